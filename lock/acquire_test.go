@@ -59,29 +59,27 @@ func TestAcquireOfExistingRecordIsTwoRoundTrips(t *testing.T) {
 func TestAcquireReturnsCancelCause(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, silent := range []bool{false, true} {
-			t.Run(name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					a := newTestClient(t, memory.New(), "a")
-					s := newStore(a.store.Store)
-					s.caps = caps
-					b := newClient(t, s, config("b"))
-					mustAcquire(t, a.Client, "k")
-					if silent {
-						s.always(loseRequest)
-					}
-					why := errors.New("why")
-					ctx, cancel := context.WithCancelCause(t.Context())
-					pending := startAcquire(ctx, b, "k")
-					time.Sleep(time.Second)
-					cancel(why)
-					wantNear(t, "ended at", pending.wait(t), fakeNow(), 0)
-					if !errors.Is(pending.err, why) || errors.Is(pending.err, lock.ErrHeld) {
-						t.Errorf("got %v", pending.err)
-					}
-					if _, err := b.Acquire(ctx, "k"); !errors.Is(err, why) {
-						t.Errorf("with an ended context: %v", err)
-					}
-				})
+			run(t, name, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
+				s := newStore(a.store.Store)
+				s.caps = caps
+				b := newClient(t, s, config("b"))
+				mustAcquire(t, a.Client, "k")
+				if silent {
+					s.always(loseRequest)
+				}
+				why := errors.New("why")
+				ctx, cancel := context.WithCancelCause(t.Context())
+				pending := startAcquire(ctx, b, "k")
+				time.Sleep(time.Second)
+				cancel(why)
+				wantNear(t, "ended at", pending.wait(t), fakeNow(), 0)
+				if !errors.Is(pending.err, why) || errors.Is(pending.err, lock.ErrHeld) {
+					t.Errorf("got %v", pending.err)
+				}
+				if _, err := b.Acquire(ctx, "k"); !errors.Is(err, why) {
+					t.Errorf("with an ended context: %v", err)
+				}
 			})
 		}
 	}
@@ -190,47 +188,45 @@ func (r clonedRuntime) Uint64() uint64 {
 // its own random numbers.
 func TestAcquireByClonesUsesDistinctIDs(t *testing.T) {
 	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mem := memory.New()
-				a := newTestClient(t, mem, "a")
-				diverged := &atomic.Bool{}
-				var stores [2]*testStore
-				var clients [2]*lock.Client
-				for i, name := range []string{"original", "clone"} {
-					stores[i] = newStore(mem)
-					stores[i].caps = caps
-					clients[i] = newClientOn(t, stores[i], clonedRuntime{drawn: &atomic.Uint64{}, diverged: diverged, name: name}, config("b"))
-				}
-				l := mustAcquire(t, a.Client, "k")
-				var pending [2]*pendingAcquire
-				for i, c := range clients {
-					pending[i] = startAcquire(t.Context(), c, "k")
-				}
-				time.Sleep(time.Second)
-				diverged.Store(true)
-				for _, s := range stores { // both writes are sent before one is applied
-					s.always(slow, "cas")
-				}
-				mustRelease(t, l)
-				time.Sleep(ttl)
-				if pending[0].ended() && pending[1].ended() {
-					t.Errorf("both were granted the lock, with tokens %d and %d", pending[0].lease.Token(), pending[1].lease.Token())
-					return
-				}
-				first, second := 0, 1
-				if pending[1].ended() {
-					first, second = 1, 0
-				}
-				pending[first].wait(t)
-				if err := pending[first].lease.Release(context.Background()); err != nil {
-					t.Error(err)
-				}
-				pending[second].wait(t)
-				if pending[second].err != nil || pending[second].lease.Token() <= pending[first].lease.Token() {
-					t.Errorf("then: %v", pending[second].err)
-				}
-			})
+		run(t, name, func(t *testing.T) {
+			mem := memory.New()
+			a := newTestClient(t, mem, "a")
+			diverged := &atomic.Bool{}
+			var stores [2]*testStore
+			var clients [2]*lock.Client
+			for i, name := range []string{"original", "clone"} {
+				stores[i] = newStore(mem)
+				stores[i].caps = caps
+				clients[i] = newClientOn(t, stores[i], clonedRuntime{drawn: &atomic.Uint64{}, diverged: diverged, name: name}, config("b"))
+			}
+			l := mustAcquire(t, a.Client, "k")
+			var pending [2]*pendingAcquire
+			for i, c := range clients {
+				pending[i] = startAcquire(t.Context(), c, "k")
+			}
+			time.Sleep(time.Second)
+			diverged.Store(true)
+			for _, s := range stores { // both writes are sent before one is applied
+				s.always(slow, "cas")
+			}
+			mustRelease(t, l)
+			time.Sleep(ttl)
+			if pending[0].ended() && pending[1].ended() {
+				t.Errorf("both were granted the lock, with tokens %d and %d", pending[0].lease.Token(), pending[1].lease.Token())
+				return
+			}
+			first, second := 0, 1
+			if pending[1].ended() {
+				first, second = 1, 0
+			}
+			pending[first].wait(t)
+			if err := pending[first].lease.Release(context.Background()); err != nil {
+				t.Error(err)
+			}
+			pending[second].wait(t)
+			if pending[second].err != nil || pending[second].lease.Token() <= pending[first].lease.Token() {
+				t.Errorf("then: %v", pending[second].err)
+			}
 		})
 	}
 }
@@ -366,20 +362,18 @@ func TestTryAcquireFailsAfterFourFailures(t *testing.T) {
 // resolves the write.
 func TestTryAcquireFailsIfOnlyReadsWork(t *testing.T) {
 	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newStore(memory.New())
-				s.caps = caps
-				c := newClient(t, s, config("a"))
-				s.always(breakRequest, "cas")
-				began := fakeNow()
-				if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, errBroken) {
-					t.Errorf("error %v, want the store's", err)
-				}
-				if took := fakeNow() - began; took > 2*time.Second {
-					t.Errorf("a try took %s", took)
-				}
-			})
+		run(t, name, func(t *testing.T) {
+			s := newStore(memory.New())
+			s.caps = caps
+			c := newClient(t, s, config("a"))
+			s.always(breakRequest, "cas")
+			began := fakeNow()
+			if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, errBroken) {
+				t.Errorf("error %v, want the store's", err)
+			}
+			if took := fakeNow() - began; took > 2*time.Second {
+				t.Errorf("a try took %s", took)
+			}
 		})
 	}
 }

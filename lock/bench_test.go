@@ -47,25 +47,3 @@ func BenchmarkRenew(b *testing.B) {
 		b.Fatal(err)
 	}
 }
-
-func BenchmarkEncode(b *testing.B) {
-	encode := lock.Encode()
-	b.ReportAllocs()
-	for b.Loop() {
-		encode()
-	}
-}
-
-func BenchmarkDecode(b *testing.B) {
-	value := lock.EncodedHeld()
-	for name, decode := range map[string]func([]byte) error{"fast": lock.Decode, "encoding-json": lock.DecodeSlow} {
-		b.Run(name, func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				if err := decode(value); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
-}

@@ -59,7 +59,10 @@ func (r checkedRuntime) Go(f func()) (join func()) {
 	return func() { r.w.check(); wait() }
 }
 
-func (r checkedRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+func (r checkedRuntime) GoWithin(_ time.Duration, f func()) (stop func() bool) {
+	r.Go(f)
+	return func() bool { return false }
+}
 
 func (r checkedRuntime) Uint64() uint64 {
 	r.w.check()
@@ -94,45 +97,43 @@ func (s checkedStore) Wait(ctx context.Context, key string, after lock.Revision)
 func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, bare := range []bool{false, true} {
-			t.Run(name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					w := &mutexChecker{t: t}
-					s := newStore(memory.New())
-					s.caps = caps
-					var rt lock.Runtime = checkedRuntime{w: w}
-					if bare {
-						rt = bareRuntime{rt}
-					}
-					c := newClientOn(t, checkedStore{s, w}, rt, config("a"))
-					w.client.Store(c)
-					s.set(func(c call) effect {
-						return []effect{pass, pass, slow, pass, loseReply, pass, breakReply, unavailable, pass, loseRequest}[c.count%10]
-					})
-					var all sync.WaitGroup
-					for range 5 {
-						all.Go(func() {
-							for range 4 {
-								l, err := c.Acquire(context.Background(), "k", lock.WithWaitLimit(time.Minute))
-								if err != nil {
-									continue
-								}
-								time.Sleep(5 * time.Second)
-								_ = l.Renew(context.Background())
-								_ = l.Remaining()
-								_ = l.Release(context.Background())
-							}
-						})
-					}
-					all.Wait()
-					l := mustAcquire(t, c, "k")
-					s.always(loseRequest)
-					<-l.Context().Done()
-					s.set(nil)
-					_ = c.Close(t.Context())
-					if n := w.checks.Load(); n < 300 {
-						t.Errorf("checked only %d times", n)
-					}
+			run(t, name, func(t *testing.T) {
+				w := &mutexChecker{t: t}
+				s := newStore(memory.New())
+				s.caps = caps
+				var rt lock.Runtime = checkedRuntime{w: w}
+				if bare {
+					rt = bareRuntime{rt}
+				}
+				c := newClientOn(t, checkedStore{s, w}, rt, config("a"))
+				w.client.Store(c)
+				s.set(func(c call) effect {
+					return []effect{pass, pass, slow, pass, loseReply, pass, breakReply, unavailable, pass, loseRequest}[c.count%10]
 				})
+				var all sync.WaitGroup
+				for range 5 {
+					all.Go(func() {
+						for range 4 {
+							l, err := c.Acquire(context.Background(), "k", lock.WithWaitLimit(time.Minute))
+							if err != nil {
+								continue
+							}
+							time.Sleep(5 * time.Second)
+							_ = l.Renew(context.Background())
+							_ = l.Remaining()
+							_ = l.Release(context.Background())
+						}
+					})
+				}
+				all.Wait()
+				l := mustAcquire(t, c, "k")
+				s.always(loseRequest)
+				<-l.Context().Done()
+				s.set(nil)
+				_ = c.Close(t.Context())
+				if n := w.checks.Load(); n < 300 {
+					t.Errorf("checked only %d times", n)
+				}
 			})
 		}
 	}
@@ -162,10 +163,7 @@ func TestClientUntracksFinishedWork(t *testing.T) {
 				mustRelease(t, l)
 			}
 		}
-		synctest.Wait()
-		if leases, acquires, background := a.Tracked(); leases != 0 || acquires != 0 || background > 1 {
-			t.Errorf("%d leases, %d acquires, %d background tasks", leases, acquires, background)
-		}
+		wantIdle(t, a.Client)
 	})
 }
 
@@ -228,47 +226,20 @@ func TestClientLeaksNoTasks(t *testing.T) {
 		},
 	} {
 		for kind, caps := range allCaps {
-			t.Run(name+", "+kind, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					rt := countingTasks()
-					rt.lag = time.Millisecond
-					s := newStore(memory.New())
-					s.caps = caps
-					c := newClientOn(t, s, rt, config("a"))
-					f(t, c, s)
-					if n := rt.tasks.Load(); n != 0 {
-						t.Errorf("%d tasks are left", n)
-					}
-					if leases, acquires, _ := c.Tracked(); leases+acquires != 0 {
-						t.Errorf("%d leases and %d acquires are tracked", leases, acquires)
-					}
-				})
+			run(t, name+", "+kind, func(t *testing.T) {
+				rt := countingTasks()
+				rt.lag = time.Millisecond
+				s := newStore(memory.New())
+				s.caps = caps
+				c := newClientOn(t, s, rt, config("a"))
+				f(t, c, s)
+				if n := rt.tasks.Load(); n != 0 {
+					t.Errorf("%d tasks are left", n)
+				}
+				wantIdle(t, c)
 			})
 		}
 	}
-}
-
-func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		lost := mustAcquire(t, a.Client, "k")
-		tamper(t, a.store, heldBy("b-1", 2, 0))
-		<-lost.Context().Done()
-		synctest.Wait()
-		if leases, _, _ := a.Tracked(); leases != 0 {
-			t.Errorf("%d leases are tracked after the loss", leases)
-		}
-		a.store.always(loseRequest)
-		for range 5 {
-			if _, err := a.Acquire(t.Context(), "other", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
-				t.Fatal(err)
-			}
-			time.Sleep(2 * ttl) // its rollback has ended
-		}
-		if _, acquires, background := a.Tracked(); acquires != 0 || background > 1 {
-			t.Errorf("%d acquires and %d background tasks are tracked", acquires, background)
-		}
-	})
 }
 
 // countingContext counts the functions registered with AfterFunc and not stopped.
@@ -327,7 +298,7 @@ func TestClientUnregistersFromContextOfAdoptAndAcquireAny(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := countingContext{t.Context(), make(chan struct{}), new(atomic.Int64)}
 		p, _ := newTestClients(t, "a b")
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
 		if _, err := p[1].Adopt(ctx, h); err != nil {
 			t.Error(err)
 		}
@@ -364,10 +335,7 @@ func TestClientUntracksLeaseLostDuringAcquire(t *testing.T) {
 		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
 			t.Fatal("it was not lost")
 		}
-		synctest.Wait()
-		if leases, _, _ := c.Tracked(); leases != 0 {
-			t.Errorf("%d leases are tracked", leases)
-		}
+		wantIdle(t, c)
 	})
 }
 
@@ -446,6 +414,7 @@ func TestConfigValidation(t *testing.T) {
 		{lock.Config{RequestTimeout: 11 * time.Second}, "lock: RequestTimeout 11s must not exceed TTL 10s"},
 		{lock.Config{MaxClockDriftPPM: -1}, "lock: MaxClockDriftPPM -1 must be between 0 and 500000"},
 		{lock.Config{MaxClockDriftPPM: 500_001}, "lock: MaxClockDriftPPM 500001 must be between 0 and 500000"},
+		{lock.Config{MaxClockSkew: -1}, "lock: MaxClockSkew -1ns must be between 0 and 8784h0m0s"},
 	} {
 		if _, err := lock.New(memory.New(), c.cfg); fmtErr(err) != c.want {
 			t.Errorf("got  %v\nwant %s", err, c.want)
@@ -458,9 +427,6 @@ func TestConfigValidation(t *testing.T) {
 	}
 	if _, err := lock.New(nil, lock.Config{}); err == nil {
 		t.Error("no store")
-	}
-	if _, err := lock.New(memory.New(), nil, lock.Config{}); err == nil {
-		t.Error("no runtime")
 	}
 }
 
@@ -485,10 +451,10 @@ func TestConfigDefaultOwnersDiffer(t *testing.T) {
 	})
 }
 
-func TestListOmitsSessions(t *testing.T) {
+func TestList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a := newSessionClient(t, mem, "a")
+		a := newTestClient(t, mem, "a")
 		mustAcquire(t, a.Client, "k2")
 		mustAcquire(t, a.Client, "k1")
 		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k1", "k2"}) {
@@ -513,23 +479,56 @@ func TestListReturnsStoreError(t *testing.T) {
 	}
 }
 
-func TestForceReleaseChecksToken(t *testing.T) {
+func TestForceRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a operator b")
 		l := mustAcquire(t, p[0].Client, "k")
-		if err := p[1].ForceRelease(t.Context(), "k", l.Token()+1); !errors.Is(err, lock.ErrConflict) {
-			t.Errorf("another grant's token: %v", err)
-		}
-		if err := p[1].ForceRelease(t.Context(), "k", l.Token()); err != nil {
+		next := startAcquire(t.Context(), p[2].Client, "k")
+		synctest.Wait()
+		if err := p[1].ForceRelease(t.Context(), inspect(t, p[1].Client)); err != nil {
 			t.Fatal(err)
 		}
-		next := mustAcquire(t, p[2].Client, "k")
-		if next.Token() <= l.Token() {
-			t.Errorf("token %d after %d", next.Token(), l.Token())
+		if !next.ended() || next.lease.Token() != l.Token()+1 {
+			t.Error("the lock was not handed to the waiter")
 		}
 		time.Sleep(renewEvery + time.Second)
-		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrLost) {
-			t.Errorf("the old holder's context: %v", cause)
+		if why := lostReason(context.Cause(l.Context())); why != lock.LostTaken {
+			t.Errorf("the old holder's context: %s", why)
 		}
 	})
+}
+
+// With WithDeleteOnRelease the next grant has the same token.
+func TestForceReleaseSparesLaterGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a operator")
+		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+		seen := inspect(t, p[1].Client)
+		mustRelease(t, l)
+		if err := p[1].ForceRelease(t.Context(), seen); err != nil {
+			t.Errorf("a free lock: %v", err)
+		}
+		next := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+		if err := p[1].ForceRelease(t.Context(), seen); !errors.Is(err, lock.ErrConflict) {
+			t.Errorf("another grant: %v", err)
+		}
+		if err := next.Renew(t.Context()); err != nil || next.Token() != seen.Token {
+			t.Errorf("token %d after %d: %v", next.Token(), seen.Token, err)
+		}
+	})
+}
+
+func TestForceReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
+	for _, e := range []effect{breakReply, retried} {
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "a operator")
+			mustAcquire(t, p[0].Client, "k")
+			seen := inspect(t, p[1].Client)
+			p[1].store.caps.ConflictReturnsCurrent = false
+			p[1].store.set(func(c call) effect { return map[string]effect{"cas": e, "get": unavailable}[c.op] })
+			if err := p[1].ForceRelease(t.Context(), seen); err == nil || lock.Definite(err) {
+				t.Errorf("effect %d: the lock was freed, and the error is %v", e, err)
+			}
+		})
+	}
 }

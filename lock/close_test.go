@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -57,25 +56,23 @@ func TestCloseReleasesAllLeases(t *testing.T) {
 func TestCloseCancelsPendingAcquires(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, e := range []effect{pass, loseRequest} {
-			t.Run(fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					a := newTestClient(t, memory.New(), "a")
-					s := newStore(a.store.Store)
-					s.caps = caps
-					b := newClient(t, s, config("b"))
-					mustAcquire(t, a.Client, "k")
-					s.always(e)
-					pending := startAcquire(t.Context(), b, "k", lock.WithWaitLimit(time.Hour))
-					time.Sleep(4 * time.Second)
-					began := fakeNow()
-					if err := b.Close(t.Context()); err != nil {
-						t.Error(err)
-					}
-					wantNear(t, "ended after", pending.wait(t)-began, 0, ttl/6)
-					if !errors.Is(pending.err, lock.ErrClosed) {
-						t.Error(pending.err)
-					}
-				})
+			run(t, fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
+				s := newStore(a.store.Store)
+				s.caps = caps
+				b := newClient(t, s, config("b"))
+				mustAcquire(t, a.Client, "k")
+				s.always(e)
+				pending := startAcquire(t.Context(), b, "k", lock.WithWaitLimit(time.Hour))
+				time.Sleep(4 * time.Second)
+				began := fakeNow()
+				if err := b.Close(t.Context()); err != nil {
+					t.Error(err)
+				}
+				wantNear(t, "ended after", pending.wait(t)-began, 0, ttl/6)
+				if !errors.Is(pending.err, lock.ErrClosed) {
+					t.Error(pending.err)
+				}
 			})
 		}
 	}
@@ -248,52 +245,29 @@ func TestCloseUnderLoad(t *testing.T) {
 	})
 }
 
-func TestCloseDeletesSession(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		cfg := config("a")
-		cfg.Sessions = true
-		var names []string
-		s := newStore(mem)
-		s.set(func(c call) effect { names = append(names, c.key); return pass })
-		a := newClient(t, s, cfg)
-		mustAcquire(t, a, "k")
-		if err := a.Close(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range names {
-			if rec, err := mem.Get(t.Context(), name); strings.HasPrefix(name, "session.") && !errors.Is(err, lock.ErrNotFound) {
-				t.Errorf("%s: %s, %v", name, rec.Value, err)
-			}
-		}
-	})
-}
-
 func TestCloseWaitsForPendingRelease(t *testing.T) {
 	for name, lost := range map[string]bool{"a lease": false, "a lease that ran out": true} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				l := mustAcquire(t, a.Client, "k")
-				if lost {
-					a.store.always(loseRequest)
-					<-l.Context().Done()
-					synctest.Wait()
-				}
-				a.store.always(slow)
-				first := startRelease(context.Background(), l)
-				began := fakeNow()
-				if err := a.Close(t.Context()); err != nil {
-					t.Error(err)
-				}
-				wantNear(t, "closed after", fakeNow()-began, time.Second, 0)
-				if got := record(t, a.store); got != `{"v":1,"token":1}` {
-					t.Errorf("closed, and the record is %s", got)
-				}
-				if err := <-first; err != nil {
-					t.Error(err)
-				}
-			})
+		run(t, name, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k")
+			if lost {
+				a.store.always(loseRequest)
+				<-l.Context().Done()
+				synctest.Wait()
+			}
+			a.store.always(slow)
+			first := startRelease(context.Background(), l)
+			began := fakeNow()
+			if err := a.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			wantNear(t, "closed after", fakeNow()-began, time.Second, 0)
+			if got := record(t, a.store); got != `{"v":1,"token":1}` {
+				t.Errorf("closed, and the record is %s", got)
+			}
+			if err := <-first; err != nil {
+				t.Error(err)
+			}
 		})
 	}
 }
@@ -314,7 +288,7 @@ func TestCloseReportsFailedPendingRelease(t *testing.T) {
 func TestCloseReleasesAdoptedLeaseInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
-		h := mustAcquire(t, p[0].Client, "adopted").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "adopted"))
 		mustAcquire(t, p[1].Client, "acquired")
 		if _, err := p[1].Adopt(t.Context(), h); err != nil {
 			t.Fatal(err)
@@ -332,9 +306,9 @@ func TestCloseReleasesAdoptedLeaseInOrder(t *testing.T) {
 
 func TestCloseWithdrawsWaiters(t *testing.T) {
 	for _, holder := range []string{"own holder", "other holder"} {
-		withAndWithoutSessions(t, holder, func(t *testing.T, cfg lock.Config) {
+		run(t, holder, func(t *testing.T) {
 			s := newRemote()
-			c := newClient(t, s, cfg)
+			c := newClient(t, s, config("a"))
 			if holder == "own holder" {
 				mustAcquire(t, c, "k", shared())
 			} else {
@@ -367,9 +341,9 @@ func TestCloseReportsWaiterLeftBehind(t *testing.T) {
 
 func TestCloseKeepsLockUntilDoReturns(t *testing.T) {
 	for _, drain := range []time.Duration{time.Second, 5 * ttl} {
-		withAndWithoutSessions(t, drain.String(), func(t *testing.T, cfg lock.Config) {
+		run(t, drain.String(), func(t *testing.T) {
 			mem := memory.New()
-			c := newClient(t, mem, cfg)
+			c := newClient(t, mem, config("a"))
 			var returnedAt time.Duration
 			done := make(chan error)
 			go func() {
@@ -397,9 +371,9 @@ func TestCloseKeepsLockUntilDoReturns(t *testing.T) {
 }
 
 func TestCloseInsideDo(t *testing.T) {
-	withAndWithoutSessions(t, "returns", func(t *testing.T, cfg lock.Config) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		c := newClient(t, mem, cfg)
+		c := newClient(t, mem, config("a"))
 		err := c.Do(t.Context(), "k", func(ctx context.Context, l *lock.Lease) error {
 			if err := c.Close(ctx); err == nil || !l.Valid() {
 				t.Errorf("Close: %v; valid: %t", err, l.Valid())
@@ -413,29 +387,10 @@ func TestCloseInsideDo(t *testing.T) {
 	})
 }
 
-// Abandon cannot take the lease out of its session, so releasing the session would free the lock.
-func TestCloseKeepsSessionOfAbandonedLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, cfg := newStore(memory.New()), config("a")
-		cfg.Sessions = true
-		c := newClient(t, s, cfg)
-		l := mustAcquire(t, c, "k")
-		s.always(unavailable, "get")
-		l.Abandon()
-		if err := c.Close(t.Context()); err != nil {
-			t.Error(err)
-		}
-		mustAcquire(t, newClient(t, s.Store, config("b")), "k")
-		if early := l.ValidUntil() - fakeNow(); early > 0 {
-			t.Errorf("taken over %s before the abandoned lease ended", early)
-		}
-	})
-}
-
 func TestCloseKeepsLockUntilUnlock(t *testing.T) {
-	withAndWithoutSessions(t, "Locker", func(t *testing.T, cfg lock.Config) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		c := newClient(t, mem, cfg)
+		c := newClient(t, mem, config("a"))
 		m := c.Locker("k")
 		m.Lock()
 		next := startAcquire(t.Context(), newClient(t, mem, config("b")), "k")

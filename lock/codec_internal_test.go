@@ -12,39 +12,30 @@ import (
 	"pgregory.net/rapid"
 )
 
-func drawHolders(t *rapid.T, label string, ids *rapid.Generator[string], least, most int) []holder {
-	distinct := rapid.SliceOfNDistinct(ids, least, most, rapid.ID[string]).Draw(t, label)
-	var out []holder
-	for _, id := range distinct {
-		out = append(out, holder{
-			id: id, owner: rapid.String().Draw(t, "owner"), seq: rapid.Uint64().Draw(t, "beat"), session: rapid.SampledFrom([]string{"", "s", "é"}).Draw(t, "session"),
-			ttl: time.Duration(rapid.Int64Range(1, maxTTL.Milliseconds()).Draw(t, "ttl ms")) * time.Millisecond,
+func drawState(t *rapid.T) state {
+	s := state{token: rapid.Uint64Range(1, 1<<63).Draw(t, "token")}
+	modes := rapid.SampledFrom([]Mode{Exclusive, Shared})
+	for _, id := range rapid.SliceOfNDistinct(rapid.StringN(1, -1, 20), 0, 6, rapid.ID[string]).Draw(t, "ids") {
+		s.entries = append(s.entries, entry{
+			id: id, owner: rapid.String().Draw(t, "owner"), mode: modes.Draw(t, "mode"), seq: rapid.Uint64().Draw(t, "beat"),
+			ttl:           time.Duration(rapid.Int64Range(1, maxTTL.Milliseconds()).Draw(t, "ttl ms")) * time.Millisecond,
+			expiresMillis: rapid.Int64Range(0, maxExpiresMillis).Draw(t, "expires ms"),
 		})
 	}
-	return out
-}
-
-func drawState(t *rapid.T) *state {
-	s := &state{token: rapid.Uint64Range(1, 1<<63).Draw(t, "token")}
-	ids := rapid.StringN(1, -1, 20)
-	switch s.mode = rapid.SampledFrom([]Mode{"", Exclusive, Shared}).Draw(t, "mode"); s.mode {
-	case Exclusive:
-		s.holders = drawHolders(t, "holder", ids, 1, 1)
-	case Shared:
-		s.holders = drawHolders(t, "holders", ids, 1, 4)
+	r := correctRules()
+	s.held = rapid.IntRange(0, r.advance(s, 0).held).Draw(t, "held")
+	if data := rapid.SliceOf(rapid.Byte()).Draw(t, "data"); len(data) > 0 {
+		s.data = data
 	}
-	if rapid.Bool().Draw(t, "more") {
-		for _, h := range drawHolders(t, "queue", ids, 0, 3) {
-			s.queue = append(s.queue, waiter{h, rapid.SampledFrom([]Mode{Exclusive, Shared}).Draw(t, "wanted"), rapid.Uint64().Draw(t, "ticket")})
-		}
-		if data := rapid.SliceOf(rapid.Byte()).Draw(t, "data"); len(data) > 0 {
-			s.data = data
-		}
-		if attributes := rapid.MapOf(rapid.String(), rapid.String()).Draw(t, "attributes"); len(attributes) > 0 {
-			s.attributes = attributes
-		}
+	if attributes := rapid.MapOf(rapid.String(), rapid.String()).Draw(t, "attributes"); len(attributes) > 0 {
+		s.attributes = attributes
 	}
 	return s
+}
+
+func exclusive(token uint64, e entry) state {
+	e.mode = Exclusive
+	return state{token: token, entries: []entry{e}, held: 1}
 }
 
 func TestEncodeRoundTrip(t *testing.T) {
@@ -62,24 +53,28 @@ func TestEncodeRoundTrip(t *testing.T) {
 }
 
 var goldenRecords = []struct {
-	s    *state
+	s    state
 	text string
 }{
-	{&state{}, `{"v":1,"token":0}`},
-	{&state{token: 12}, `{"v":1,"token":12}`},
+	{state{}, `{"v":1,"token":0}`},
+	{state{token: 12}, `{"v":1,"token":12}`},
 	{
-		exclusive(7, holder{id: "f00-1", owner: "worker-3", ttl: 10 * time.Second, seq: 4}),
+		exclusive(7, entry{id: "f00-1", owner: "worker-3", ttl: 10 * time.Second, seq: 4}),
 		`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":"f00-1","owner":"worker-3","ttl_ms":10000,"beat":4}]}`,
 	},
 	{
-		&state{
-			token: 9, mode: Shared, holders: []holder{{id: "a", owner: "Zoë", ttl: time.Second, session: "s"}, {id: "b", owner: `"quoted"`, ttl: time.Minute, seq: 1 << 63}},
-			queue: []waiter{{holder{id: "c", owner: "<c>", ttl: time.Millisecond, seq: 2}, Exclusive, 8}, {holder{id: "d", owner: "d", ttl: time.Second}, Shared, 9}},
-			data:  []byte("at step 5"), attributes: map[string]string{"zone": "b", "build": "1.2"},
+		state{
+			token: 9, held: 2, entries: []entry{
+				{id: "a", owner: "Zoë", mode: Shared, ttl: time.Second, expiresMillis: 1700000000000},
+				{id: "b", owner: `"quoted"`, mode: Shared, ttl: time.Minute, seq: 1 << 63},
+				{id: "c", owner: "<c>", mode: Exclusive, ttl: time.Millisecond, seq: 2},
+				{id: "d", owner: "d", mode: Shared, ttl: time.Second},
+			},
+			content: content{[]byte("at step 5"), map[string]string{"zone": "b", "build": "1.2"}},
 		},
-		`{"v":1,"token":9,"mode":"shared","holders":[{"id":"a","owner":"Zoë","ttl_ms":1000,"beat":0,"session":"s"},` +
+		`{"v":1,"token":9,"mode":"shared","holders":[{"id":"a","owner":"Zoë","ttl_ms":1000,"beat":0,"expires_ms":1700000000000},` +
 			`{"id":"b","owner":"\"quoted\"","ttl_ms":60000,"beat":9223372036854775808}],` +
-			`"queue":[{"id":"c","owner":"<c>","ttl_ms":1,"beat":2,"ticket":8},{"id":"d","owner":"d","ttl_ms":1000,"beat":0,"ticket":9,"mode":"shared"}],` +
+			`"queue":[{"id":"c","owner":"<c>","ttl_ms":1,"beat":2},{"id":"d","owner":"d","ttl_ms":1000,"beat":0,"mode":"shared"}],` +
 			`"data":"YXQgc3RlcCA1","attributes":{"build":"1.2","zone":"b"}}`,
 	},
 }
@@ -138,14 +133,17 @@ func TestDecodeRejectsForeignRecords(t *testing.T) {
 		{`{"v":1,"token":1,"holders":[` + held("a", 1) + `]}`, `mode "" is neither`},
 		{`{"v":1,"token":1,"mode":"update","holders":[` + held("a", 1) + `]}`, `mode "update" is neither "exclusive" nor "shared"`},
 		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 1) + `,` + held("b", 1) + `]}`, `2 holders of an exclusive lock`},
-		{`{"v":1,"token":1,"mode":"shared","holders":[` + held("a", 1) + `,` + held("a", 1) + `]}`, `holder "a" twice`},
-		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("", 1) + `]}`, `a holder without an id`},
+		{`{"v":1,"token":1,"mode":"shared","holders":[` + held("a", 1) + `,` + held("a", 1) + `]}`, `id "a" twice`},
+		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("", 1) + `]}`, `an entry without an id`},
 		{`{"v":1,"token":0,"mode":"exclusive","holders":[` + held("a", 1) + `]}`, `held with token 0`},
-		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 0) + `]}`, `holders: ttl_ms 0 is not between 1 and`},
-		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 1<<40) + `]}`, `holders: ttl_ms 1099511627776 is not between 1 and`},
-		{`{"v":1,"token":1,"queue":[` + held("a", -5) + `]}`, `queue: ttl_ms -5 is not between 1 and`},
-		{`{"v":1,"token":1,"queue":[` + held("", 5) + `]}`, `a waiter without an id`},
-		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"mode":"update"}]}`, `a waiter for mode "update"`},
+		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 0) + `]}`, `ttl_ms 0 is not between 1 and`},
+		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 1<<40) + `]}`, `ttl_ms 1099511627776 is not between 1 and`},
+		{`{"v":1,"token":1,"queue":[` + held("a", -5) + `]}`, `ttl_ms -5 is not between 1 and`},
+		{`{"v":1,"token":1,"queue":[` + held("", 5) + `]}`, `an entry without an id`},
+		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"mode":"update"}]}`, `mode "update" is neither`},
+		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"expires_ms":-1}]}`, `expires_ms -1 is out of range`},
+		{`{"v":1,"token":1,"mode":"shared","holders":[` + held("a", 1) + `],"queue":[` + held("a", 1) + `]}`, `id "a" twice`},
+		{`{"v":1,"token":}`, `not JSON`},
 		{`{"v":1,"token":1,"data":"***"}`, `base64`},
 	} {
 		_, err := decodeState([]byte(c.text))
@@ -157,16 +155,16 @@ func TestDecodeRejectsForeignRecords(t *testing.T) {
 
 func encodedRecords() [][]byte {
 	return [][]byte{
-		(&state{}).encode(),
-		(&state{token: 7}).encode(),
-		(&state{token: math.MaxUint64}).encode(),
-		exclusive(1, holder{id: "a-1", owner: "", ttl: time.Millisecond}).encode(),
-		exclusive(90, holder{id: " !#[]~", owner: "w 17~", ttl: maxTTL, seq: 109}).encode(),
-		(&state{token: 4, data: []byte("at 5")}).encode(),
-		(&state{
-			token: 8, mode: Shared, holders: []holder{{id: "a", ttl: time.Second, session: "s"}, {id: "b", ttl: time.Second, seq: 2}},
-			queue: []waiter{{holder{id: "c", ttl: time.Second}, Exclusive, 17}, {holder{id: "d", ttl: time.Minute, seq: 1}, Shared, 18}},
-		}).encode(),
+		state{}.encode(),
+		state{token: 7}.encode(),
+		state{token: math.MaxUint64}.encode(),
+		exclusive(1, entry{id: "a-1", owner: "", ttl: time.Millisecond}).encode(),
+		exclusive(90, entry{id: " !#[]~", owner: "w 17~", ttl: maxTTL, seq: 109}).encode(),
+		state{token: 4, content: content{data: []byte("at 5")}}.encode(),
+		state{token: 8, held: 2, entries: []entry{
+			{id: "a", mode: Shared, ttl: time.Second, expiresMillis: maxExpiresMillis}, {id: "b", mode: Shared, ttl: time.Second, seq: 2},
+			{id: "c", mode: Exclusive, ttl: time.Second}, {id: "d", mode: Shared, ttl: time.Minute, seq: 1, expiresMillis: 1},
+		}}.encode(),
 	}
 }
 
@@ -250,102 +248,6 @@ func TestDecodeNumberBounds(t *testing.T) {
 	}
 }
 
-func TestDecodeFastFailureIsSticky(t *testing.T) {
-	steps := map[string]func(*reader){
-		"literal": func(r *reader) { r.literal(`{`) },
-		"uint":    func(r *reader) { r.uint() },
-		"string":  func(r *reader) { r.string() },
-	}
-	for name, fail := range steps {
-		r := &reader{text: `[`}
-		fail(r)
-		if !r.failed {
-			t.Errorf("%s did not fail", name)
-		}
-		r.text = `{12"`
-		for next, step := range steps {
-			if step(r); !r.failed {
-				t.Errorf("a %s clears the failure of a %s that failed", next, name)
-			}
-		}
-		if r.at = 0; r.optional(`{`) {
-			t.Errorf("after a %s that failed there is still something optional", name)
-		}
-	}
-}
-
-func TestDecodeRejectsMissingValues(t *testing.T) {
-	for _, value := range []string{
-		`{"v":1,"token":}`,
-		`{"v":1,"token":,"mode":"exclusive","holders":[{"id":"a-1","owner":"a","ttl_ms":9000,"beat":0}]}`,
-		`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":,"owner":"a","ttl_ms":9000,"beat":0}]}`,
-		`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":"a-1","owner":,"ttl_ms":9000,"beat":0}]}`,
-		`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":"a-1","owner":"a","ttl_ms":,"beat":0}]}`,
-		`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":"a-1","owner":"a","ttl_ms":9000,"beat":}]}`,
-	} {
-		wantSameDecision(t, []byte(value))
-		if _, err := decodeState([]byte(value)); err == nil {
-			t.Errorf("%s is taken for a record", value)
-		}
-	}
-}
-
-func TestDecodeRejectsTrailingData(t *testing.T) {
-	for _, text := range []string{
-		`{"v":1,"token":1,"attributes":{}} {}`, `{"v":1,"token":1,"attributes":{}}x`, `{"v":1,"token":1,"attributes":{}}]`,
-	} {
-		if s, err := decodeState([]byte(text)); err == nil || s != nil {
-			t.Errorf("%s: %+v, %v", text, s, err)
-		}
-	}
-}
-
-func TestDecodeBoundsTTL(t *testing.T) {
-	for ttl, ok := range map[int64]bool{maxTTL.Milliseconds(): true, maxTTL.Milliseconds() + 1: false, 2 * maxTTL.Milliseconds(): false} {
-		text := fmt.Sprintf(`{"v":1,"token":1,"mode":"shared","holders":[{"id":"a","owner":"","ttl_ms":%d,"beat":0}]}`, ttl)
-		_, err := decodeState([]byte(text))
-		if (err == nil) != ok {
-			t.Errorf("%s: %v", text, err)
-		}
-		if err != nil && !strings.Contains(err.Error(), fmt.Sprintf("between 1 and %d", maxTTL.Milliseconds())) {
-			t.Error(err)
-		}
-	}
-}
-
-func TestStateUpdatesOneHolder(t *testing.T) {
-	s := &state{token: 3, mode: Shared, holders: []holder{
-		{id: "a", owner: "a", ttl: time.Second, seq: 1}, {id: "b", owner: "b", ttl: time.Second, seq: 2}, {id: "c", owner: "c", ttl: time.Second, seq: 3},
-	}}
-	ids := func(s *state) string {
-		text := ""
-		for _, h := range s.holders {
-			text += fmt.Sprint(h.id, h.seq)
-		}
-		return text
-	}
-	for id, want := range map[string]string{"a": "a9b2c3", "b": "a1b9c3", "c": "a1b2c9", "d": "a1b2c3"} {
-		if got := ids(s.withSeq(id, 9)); got != want {
-			t.Errorf("seq of %s: %s, want %s", id, got, want)
-		}
-	}
-	for id, want := range map[string]string{"a": "b2c3", "b": "a1c3", "c": "a1b2", "d": "a1b2c3"} {
-		if got := ids(s.without(id)); got != want {
-			t.Errorf("without %s: %s, want %s", id, got, want)
-		}
-	}
-	if got := ids(s); got != "a1b2c3" {
-		t.Errorf("the state was changed: %s", got)
-	}
-}
-
-func TestStateRejectsDuplicateHolder(t *testing.T) {
-	s := &state{token: 1, mode: Shared, holders: []holder{{id: "a", ttl: 1}, {id: "b", ttl: 1}, {id: "c", ttl: 1}, {id: "b", ttl: 1}}}
-	if err := s.validate(); err == nil || !strings.Contains(err.Error(), `holder "b" twice`) {
-		t.Error(err)
-	}
-}
-
 func FuzzDecode(f *testing.F) {
 	for _, g := range goldenRecords {
 		f.Add([]byte(g.text))
@@ -376,4 +278,21 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("%+v reads as %+v, %v", slow, again, err)
 		}
 	})
+}
+
+func BenchmarkCodec(b *testing.B) {
+	s := exclusive(123456, entry{id: "9f3a77aa01c2d3e4-42", owner: "worker-17", ttl: maxTTL, seq: 1234})
+	value := s.encode()
+	for name, f := range map[string]func(){
+		"encode":      func() { s.encode() },
+		"decode":      func() { _, _ = decodeState(value) },
+		"decode slow": func() { _, _ = decodeSlow(value) },
+	} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				f()
+			}
+		})
+	}
 }

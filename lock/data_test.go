@@ -195,9 +195,9 @@ func TestDataLeavesRoomForHolderAndWaiter(t *testing.T) {
 			return reader.Release(ctx)
 		},
 	} {
-		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+		run(t, name, func(t *testing.T) {
 			s := smallStore{memory.New()}
-			c := newClient(t, s, cfg)
+			c := newClient(t, s, config("a"))
 			const fits = 1500
 			n := fits
 			for ; ; n += 16 {
@@ -225,7 +225,7 @@ func TestDataLostToForceReleaseIsReported(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		l.SetData([]byte("offset 7"))
-		if err := a.ForceRelease(t.Context(), "k", l.Token()); err != nil {
+		if err := a.ForceRelease(t.Context(), inspect(t, a.Client)); err != nil {
 			t.Fatal(err)
 		}
 		if l.Release(t.Context()) == nil {

@@ -50,36 +50,34 @@ func TestDeleteOnReleaseLeavesNoRecord(t *testing.T) {
 // Tickets derive from tokens, which restart.
 func TestDeleteOnReleaseKeepsWaiterOrder(t *testing.T) {
 	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p, _ := newTestClients(t, "a b c d")
-				for i := range p {
-					p[i].store.caps = caps
-					p[i].Client = newClient(t, p[i].store, config(string("abcd"[i])))
-				}
-				for range 10 {
-					mustRelease(t, mustAcquire(t, p[0].Client, "k"))
-				}
-				l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
-				early := startAcquire(t.Context(), p[1].Client, "k")
-				time.Sleep(time.Second)
-				p[1].store.set(func(call) effect { return slow }) // so that it is overtaken
-				mustRelease(t, l)
-				l = mustAcquire(t, p[2].Client, "k")
-				p[1].store.set(nil)
-				late := startAcquire(t.Context(), p[3].Client, "k")
-				time.Sleep(2 * ttl)
-				mustRelease(t, l)
-				time.Sleep(2 * time.Second)
-				first, second := early, late
-				if late.ended() {
-					t.Error("the later waiter was granted first")
-					first, second = late, early
-				}
-				first.wait(t)
-				mustRelease(t, first.lease)
-				second.wait(t)
-			})
+		run(t, name, func(t *testing.T) {
+			p, _ := newTestClients(t, "a b c d")
+			for i := range p {
+				p[i].store.caps = caps
+				p[i].Client = newClient(t, p[i].store, config(string("abcd"[i])))
+			}
+			for range 10 {
+				mustRelease(t, mustAcquire(t, p[0].Client, "k"))
+			}
+			l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+			early := startAcquire(t.Context(), p[1].Client, "k")
+			time.Sleep(time.Second)
+			p[1].store.set(func(call) effect { return slow }) // so that it is overtaken
+			mustRelease(t, l)
+			l = mustAcquire(t, p[2].Client, "k")
+			p[1].store.set(nil)
+			late := startAcquire(t.Context(), p[3].Client, "k")
+			time.Sleep(2 * ttl)
+			mustRelease(t, l)
+			time.Sleep(2 * time.Second)
+			first, second := early, late
+			if late.ended() {
+				t.Error("the later waiter was granted first")
+				first, second = late, early
+			}
+			first.wait(t)
+			mustRelease(t, first.lease)
+			second.wait(t)
 		})
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func downgradeBeforeAWriter(t *testing.T, injected effect, sessions bool) {
+func downgradeBeforeAWriter(t *testing.T, injected effect) {
 	mem := memory.New()
 	store := newStore(mem)
-	writer := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl, Sessions: sessions}), "k")
+	writer := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl}), "k")
 	next := startAcquire(t.Context(), newTestClient(t, mem, "b").Client, "k")
 	time.Sleep(ttl + time.Second)
 	writer.SetData([]byte("written"))
@@ -41,9 +41,7 @@ func TestDowngradeIsAtomic(t *testing.T) {
 	}
 	for name, injected := range faults {
 		t.Run(name, func(t *testing.T) {
-			for _, sessions := range []bool{false, true} {
-				synctest.Test(t, func(t *testing.T) { downgradeBeforeAWriter(t, injected, sessions) })
-			}
+			synctest.Test(t, func(t *testing.T) { downgradeBeforeAWriter(t, injected) })
 		})
 	}
 }
@@ -93,8 +91,8 @@ func TestDowngradeFailureReleasesLock(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
 			store := newStore(mem)
-			writer := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl, Sessions: true}), "k")
-			store.set(func(c call) effect { return map[string]effect{"k": injected}[c.key] }) // the session continues
+			writer := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl}), "k")
+			store.always(injected)
 			if _, err := writer.Downgrade(t.Context()); err == nil || lock.Definite(err) || writer.Valid() {
 				t.Fatalf("%v; valid: %t", err, writer.Valid())
 			}

@@ -57,12 +57,12 @@ func TestStoreErrorInAcquire(t *testing.T) {
 			return errOf(c.Adopt(ctx, lock.Handle{Name: "k"}))
 		},
 	} {
-		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+		run(t, name, func(t *testing.T) {
 			s := newStore(memory.New())
 			s.always(breakRequest)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			err := call(ctx, newClient(t, s, cfg))
+			err := call(ctx, newClient(t, s, config("a")))
 			if !errors.Is(err, errBroken) || !errors.Is(err, lock.ErrUnreachable) || lock.Definite(err) {
 				t.Errorf("got %v", err)
 			}
@@ -73,10 +73,10 @@ func TestStoreErrorInAcquire(t *testing.T) {
 func TestStoreErrorAtWaitLimit(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, recovers := range []bool{false, true} {
-			withAndWithoutSessions(t, fmt.Sprint(name, "/recovers=", recovers), func(t *testing.T, cfg lock.Config) {
+			run(t, fmt.Sprint(name, "/recovers=", recovers), func(t *testing.T) {
 				s := newStore(memory.New())
 				s.caps = caps
-				mustAcquire(t, newClient(t, s.Store, cfg), "k")
+				mustAcquire(t, newClient(t, s.Store, config("a")), "k")
 				waiter := startAcquire(t.Context(), newClient(t, s, config("b")), "k", lock.WithWaitLimit(8*time.Second))
 				time.Sleep(time.Second)
 				s.always(unavailable)
@@ -96,7 +96,8 @@ func TestStoreErrorAtWaitLimit(t *testing.T) {
 
 func TestStoreErrorInLossAndLog(t *testing.T) {
 	for name, ops := range map[string][]string{"all requests": nil, "writes": {"cas"}} {
-		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+		run(t, name, func(t *testing.T) {
+			cfg := config("a")
 			var log strings.Builder
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			s := newStore(memory.New())

@@ -57,6 +57,47 @@ func ExampleClient_Do() {
 	// <nil>
 }
 
+// A job that is already running elsewhere is skipped.
+func ExampleClient_TryDo() {
+	ctx := context.Background()
+	client, _ := lock.New(memory.New(), lock.Config{})
+	defer client.Close(ctx)
+	report := func(context.Context, *lock.Lease) error {
+		fmt.Println("writing the report")
+		return nil
+	}
+
+	fmt.Println(client.TryDo(ctx, "nightly-report", report))
+	_, _ = client.Acquire(ctx, "nightly-report")
+	if err := client.TryDo(ctx, "nightly-report", report); errors.Is(err, lock.ErrHeld) {
+		fmt.Println("skipped")
+	}
+	// Output:
+	// writing the report
+	// <nil>
+	// skipped
+}
+
+// A cron job exits before it could see a dead holder's lease expire. With MaxClockSkew it
+// takes over by the wall clock.
+func ExampleConfig_maxClockSkew() {
+	ctx := context.Background()
+	store := memory.New()
+	config := lock.Config{TTL: time.Minute, MaxClockSkew: 5 * time.Second}
+
+	yesterday := config
+	yesterday.WallClock = func() time.Time { return time.Now().Add(-24 * time.Hour) }
+	crashed, _ := lock.New(store, yesterday)
+	lease, _ := crashed.Acquire(ctx, "nightly-report")
+	_, _ = lease.Abandon(ctx) // like a crash, this leaves the lock held
+
+	client, _ := lock.New(store, config)
+	defer client.Close(ctx)
+	lease, err := client.TryAcquire(ctx, "nightly-report")
+	fmt.Println(lease.Token(), err)
+	// Output: 2 <nil>
+}
+
 func ExampleClient_TryAcquire() {
 	ctx := context.Background()
 	store := memory.New()
@@ -175,22 +216,29 @@ func ExampleLease_NameSuccessor() {
 	defer client.Close(ctx)
 	lease, _ := client.Acquire(ctx, "index")
 
-	other, _ := lock.New(store, lock.Config{Owner: "worker-2", TTL: 200 * time.Millisecond})
-	defer other.Close(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = other.Do(ctx, "index", func(context.Context, *lock.Lease) error {
-			fmt.Println("worker-2 continues")
-			return nil
+	waits := make(chan struct{})
+	var all sync.WaitGroup
+	for _, owner := range []string{"worker-2", "worker-3"} {
+		other, _ := lock.New(store, lock.Config{
+			Owner: owner,
+			Hooks: lock.Hooks{Waiting: func(*lock.HeldError) { waits <- struct{}{} }},
 		})
-	}()
-	if err := lease.NameSuccessor(ctx, "worker-2"); errors.Is(err, lock.ErrNotWaiting) {
-		fmt.Println("worker-1 continues")
+		all.Go(func() {
+			defer other.Close(ctx)
+			_ = other.Do(ctx, "index", func(context.Context, *lock.Lease) error {
+				fmt.Println(owner, "continues")
+				return nil
+			})
+		})
+		<-waits // until it is in the queue
 	}
+	fmt.Println(lease.NameSuccessor(ctx, "worker-3"))
 	_ = lease.Release(ctx)
-	<-done
-	// Output: worker-2 continues
+	all.Wait()
+	// Output:
+	// <nil>
+	// worker-3 continues
+	// worker-2 continues
 }
 
 func ExampleWithWaitLimit() {
@@ -274,7 +322,8 @@ func ExampleLease_Context() {
 	defer client.Close(ctx)
 
 	lease, _ := client.Acquire(ctx, "nightly-report")
-	_ = client.ForceRelease(ctx, "nightly-report", lease.Token())
+	info, _ := client.Inspect(ctx, "nightly-report")
+	_ = client.ForceRelease(ctx, info)
 	fmt.Println(lease.Valid()) // the holder learns of it at its next renewal
 	_ = lease.Renew(ctx)
 
@@ -324,7 +373,8 @@ func ExampleClient_Adopt() {
 	defer bob.Close(ctx)
 
 	lease, _ := alice.Acquire(ctx, "nightly-report")
-	message, _ := json.Marshal(lease.Abandon()) // a Handle
+	abandoned, _ := lease.Abandon(ctx)
+	message, _ := json.Marshal(abandoned)
 
 	var handle lock.Handle
 	_ = json.Unmarshal(message, &handle)
@@ -346,7 +396,7 @@ func ExampleClient_ForceRelease() {
 
 	info, _ := client.Inspect(ctx, "nightly-report")
 	fmt.Println("held by", info.Holders[0].Owner)
-	fmt.Println(client.ForceRelease(ctx, "nightly-report", info.Token))
+	fmt.Println(client.ForceRelease(ctx, info))
 	// Output:
 	// held by host-3
 	// <nil>
@@ -374,12 +424,12 @@ func ExampleClient_AcquireAny() {
 	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
-	entries := []string{"download-1", "download-2"}
-	first, _ := client.AcquireAny(ctx, entries)
-	second, _ := client.AcquireAny(ctx, entries)
+	permits := []string{"download-1", "download-2"}
+	first, _ := client.AcquireAny(ctx, permits)
+	second, _ := client.AcquireAny(ctx, permits)
 	fmt.Println(first.Name() != second.Name())
 
-	_, err := client.AcquireAny(ctx, entries, lock.WithWaitLimit(20*time.Millisecond))
+	_, err := client.AcquireAny(ctx, permits, lock.WithWaitLimit(20*time.Millisecond))
 	fmt.Println(errors.Is(err, lock.ErrWaitLimit))
 	// Output:
 	// true
@@ -420,22 +470,6 @@ func ExampleConfig_WithDefaults() {
 	// renewed every 10s
 	// a request may take 5s
 	// polled every 3s if the store cannot watch
-}
-
-// A client that holds many locks renews them together.
-func ExampleConfig_sessions() {
-	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.Config{Sessions: true})
-	defer client.Close(ctx)
-
-	held := 0
-	for device := range 1000 {
-		if lease, err := client.Acquire(ctx, fmt.Sprint("device-", device)); err == nil && lease.Valid() {
-			held++
-		}
-	}
-	fmt.Println("locks:", held)
-	// Output: locks: 1000
 }
 
 func ExampleHooks() {
@@ -488,8 +522,8 @@ func Example_record() {
 	store := memory.New()
 	_, err := store.CompareAndSwap(ctx, "nightly-report", "", []byte(`{"v":1,"token":7,"mode":"exclusive",
 "holders":[{"id":"9f3c62d1a0b4e877-12","owner":"worker-7","ttl_ms":10000,"beat":3}],
-"queue":[{"id":"51d0c9e2b7a63f18-3","owner":"worker-2","ttl_ms":10000,"beat":0,"ticket":7168},
-{"id":"c07be4419a5d2e60-9","owner":"worker-5","ttl_ms":10000,"beat":0,"ticket":7169,"mode":"shared"}],
+"queue":[{"id":"51d0c9e2b7a63f18-3","owner":"worker-2","ttl_ms":10000,"beat":0},
+{"id":"c07be4419a5d2e60-9","owner":"worker-5","ttl_ms":10000,"beat":0,"mode":"shared"}],
 "data":"cm93IDEyMDA=","attributes":{"version":"7"}}`))
 	if err != nil {
 		fmt.Println(err)

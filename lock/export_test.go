@@ -1,50 +1,39 @@
 package lock
 
 import (
+	"maps"
 	"runtime"
+	"slices"
 	"sync"
 )
+
+// The limits of waiting.
+const (
+	MaxQueue     = maxQueue
+	MaxWaiterTTL = maxWaiterTTL
+)
+
+// ErrLeftBehind is the error of Close for an Acquire that could not leave the record.
+var ErrLeftBehind = errLeftBehind
 
 // MutexesFree reports whether every mutex of c becomes free. A Store or Runtime
 // calls it during a request: a mutex that its caller holds never becomes free.
 func (c *Client) MutexesFree() bool {
-	if !getsFree(&c.mu) {
+	if !getsFree(&c.mu) || !getsFree(&c.locals.mu) || !getsFree(&c.busy.mu) {
 		return false
 	}
+	var all []*sync.Mutex
 	c.mu.Lock()
-	leases := make([]*Lease, 0, len(c.leases))
-	for l := range c.leases {
-		leases = append(leases, l)
+	for l := range maps.Keys(c.leases) {
+		all = append(all, &l.mu, &l.calls.mu)
 	}
 	c.mu.Unlock()
-	for _, l := range leases {
-		if !getsFree(&l.mu) {
-			return false
-		}
+	c.locals.mu.Lock()
+	for _, k := range c.locals.used {
+		all = append(all, &k.waiting.mu, &k.writing.mu)
 	}
-	return true
-}
-
-// EncodedHeld returns the encoded record of a held lock.
-func EncodedHeld() []byte { return heldState().encode() }
-
-// Encode returns a function that encodes the record of a held lock.
-func Encode() func() []byte { return heldState().encode }
-
-// Decode decodes value as a client does.
-func Decode(value []byte) error {
-	_, err := decodeState(value)
-	return err
-}
-
-// DecodeSlow is Decode using encoding/json.
-func DecodeSlow(value []byte) error {
-	_, err := decodeSlow(value)
-	return err
-}
-
-func heldState() *state {
-	return exclusive(123456, holder{id: "9f3a77aa01c2d3e4-42", owner: "worker-17", ttl: maxTTL, seq: 1234})
+	c.locals.mu.Unlock()
+	return !slices.ContainsFunc(all, func(mu *sync.Mutex) bool { return !getsFree(mu) })
 }
 
 // getsFree retries for a while, because the goroutine that holds mu may have been
@@ -60,23 +49,24 @@ func getsFree(mu *sync.Mutex) bool {
 	return false
 }
 
-// Tracked returns how many leases, Acquires in progress and background tasks the
-// client holds.
-func (c *Client) Tracked() (leases, acquires, background int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.leases), len(c.acquires), len(c.background)
+// Usage counts what a client keeps for work in progress.
+type Usage struct{ Leases, Calls, Cleanups, Tasks, Locks int }
+
+// Usage returns the zero Usage if c is idle.
+func (c *Client) Usage() Usage {
+	for _, mu := range []*sync.Mutex{&c.mu, &c.busy.mu, &c.locals.mu} {
+		mu.Lock()
+		defer mu.Unlock()
+	}
+	return Usage{len(c.leases), len(c.calls), len(c.cleanups), c.busy.n, len(c.locals.used)}
 }
 
-// Lose ends the lease as the background tasks do.
-func (l *Lease) Lose(reason LostReason) { _ = l.lose(reason) }
-
-// RenewalsInDoubt returns the number of renewals with an unknown outcome.
-func (l *Lease) RenewalsInDoubt() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.renewalsInDoubt)
+// Remembered returns the number of unused locks whose record c remembers.
+func (c *Client) Remembered() int {
+	c.locals.mu.Lock()
+	defer c.locals.mu.Unlock()
+	return len(c.locals.free) + len(c.locals.held)
 }
 
-// ErrLeftBehind is the error of Close for an Acquire that could not leave the record.
-var ErrLeftBehind = errLeftBehind
+// WritesKept returns the number of writes that the lease remembers.
+func (l *Lease) WritesKept() int { return len(l.claim.sent) }

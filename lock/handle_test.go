@@ -18,7 +18,7 @@ func TestAdoptAbandonedLease(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p, _ := newTestClients(t, "a b c")
 			l := mustAcquire(t, p[0].Client, "k")
-			h := l.Abandon()
+			h := mustAbandon(t, l)
 			if l.Valid() || l.Context().Err() == nil {
 				t.Error("an abandoned lease is valid")
 			}
@@ -47,7 +47,7 @@ func TestAdoptAbandonedLease(t *testing.T) {
 func TestAdoptHonorsContextAndClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
 		p[1].store.always(unavailable)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -68,7 +68,7 @@ func TestAdoptHonorsContextAndClose(t *testing.T) {
 func TestAdoptRetriesIfReplyComesAtExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newTestClients(t, "a")
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
 		s, rt := newStore(mem), jumpRuntime{by: new(atomic.Int64)}
 		s.set(func(c call) effect {
 			if c.op == "cas" && c.count == 0 {
@@ -85,7 +85,7 @@ func TestAdoptRetriesIfReplyComesAtExpiry(t *testing.T) {
 func TestAdoptDuringCloseReturnsErrClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
 		p[1].store.always(slow, "cas")
 		time.AfterFunc(time.Millisecond, func() {
 			if err := p[1].Close(context.Background()); err != nil {
@@ -122,7 +122,7 @@ func TestAdoptBackoff(t *testing.T) {
 func TestAdoptAdvancesHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b c")
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
 		if _, err := p[2].TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
 		}
@@ -140,7 +140,7 @@ func TestAdoptAdvancesHeartbeat(t *testing.T) {
 func TestAdoptKeepsMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
-		h := mustAcquire(t, p[0].Client, "k", lock.WithMode(lock.Shared)).Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k", lock.WithMode(lock.Shared)))
 		l, err := p[1].Adopt(t.Context(), h)
 		if err != nil || l.Mode() != lock.Shared {
 			t.Errorf("mode %q, %v", l.Mode(), err)
@@ -153,7 +153,7 @@ func TestAdoptOfDeletedRecordIsLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newTestClients(t, "a b")
 		mustRelease(t, mustAcquire(t, p[0].Client, "k"))
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
 		if err := mem.Remove(t.Context(), "k"); err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +169,7 @@ func TestAdoptOfDeletedRecordIsLoss(t *testing.T) {
 func TestAbandonedLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
 		taken := mustAcquire(t, p[1].Client, "k")
 		if _, err := p[0].Adopt(t.Context(), h); !errors.Is(err, lock.ErrLost) {
 			t.Errorf("adopting a lease that was taken over: %v", err)

@@ -272,7 +272,8 @@ func newClient(t testing.TB, store lock.Store, cfg lock.Config) *lock.Client {
 
 func newClientOn(t testing.TB, store lock.Store, rt lock.Runtime, cfg lock.Config) *lock.Client {
 	t.Helper()
-	c, err := lock.New(store, rt, cfg)
+	cfg.Runtime = rt
+	c, err := lock.New(store, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -418,14 +419,6 @@ func record(t *testing.T, s *testStore) string {
 	return string(rec.Value)
 }
 
-func newSessionClient(t *testing.T, mem *memory.Store, owner string) testClient {
-	t.Helper()
-	cfg := config(owner)
-	cfg.Sessions = true
-	s := newStore(mem)
-	return testClient{newClient(t, s, cfg), s}
-}
-
 // shared is the option of a reader.
 func shared() lock.Option { return lock.WithMode(lock.Shared) }
 
@@ -471,22 +464,8 @@ func startRelease(ctx context.Context, l *lock.Lease) <-chan error {
 
 func dataOf(t *testing.T, c *lock.Client) string {
 	t.Helper()
-	info, err := c.Inspect(t.Context(), "k")
-	if err != nil {
-		t.Fatal(err)
-	}
+	info := inspect(t, c)
 	return string(info.Data) + " " + info.Attributes["step"]
-}
-
-// withAndWithoutSessions runs f in a bubble for each value of Config.Sessions.
-func withAndWithoutSessions(t *testing.T, name string, f func(*testing.T, lock.Config)) {
-	for _, sessions := range []bool{false, true} {
-		t.Run(fmt.Sprintf("%s/sessions=%t", name, sessions), func(t *testing.T) {
-			cfg := config("a")
-			cfg.Sessions = sessions
-			synctest.Test(t, func(t *testing.T) { f(t, cfg) })
-		})
-	}
 }
 
 func errOf[T any](_ T, err error) error { return err }
@@ -688,5 +667,36 @@ func wantTakeoverAfterExpiry(t *testing.T, l *lock.Lease, contender *pendingAcqu
 	t.Helper()
 	if contender.wait(t); contender.err != nil || l.Valid() {
 		t.Fatalf("takeover (%v) with %s left of the old lease", contender.err, l.Remaining())
+	}
+}
+
+// run runs f as a subtest on a fake clock.
+func run(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
+}
+
+func mustAbandon(t *testing.T, l *lock.Lease) lock.Handle {
+	t.Helper()
+	h, err := l.Abandon(t.Context())
+	if err != nil {
+		t.Fatalf("abandon: %v", err)
+	}
+	return h
+}
+
+func inspect(t *testing.T, c *lock.Client) lock.Info {
+	t.Helper()
+	info, err := c.Inspect(t.Context(), "k")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return info
+}
+
+// wantIdle checks that c keeps nothing for calls, leases or tasks.
+func wantIdle(t *testing.T, c *lock.Client) {
+	t.Helper()
+	if synctest.Wait(); c.Usage() != (lock.Usage{}) {
+		t.Errorf("the client is not idle: %+v", c.Usage())
 	}
 }

@@ -50,27 +50,6 @@ func TestHooksReportEachRenewal(t *testing.T) {
 	})
 }
 
-// Sessions are internal, so hooks do not report them.
-func TestHooksOmitSessions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cfg := config("a")
-		cfg.Sessions = true
-		var events []string
-		cfg.Hooks = lock.Hooks{
-			Granted: func(l *lock.Lease) { events = append(events, "granted "+l.Name()) },
-			Lost:    func(l *lock.Lease, _ *lock.LostError) { events = append(events, "lost "+l.Name()) },
-		}
-		s := newStore(memory.New())
-		l := mustAcquire(t, newClient(t, s, cfg), "k")
-		s.always(loseRequest)
-		<-l.Context().Done()
-		synctest.Wait()
-		if want := []string{"granted k", "lost k"}; !slices.Equal(events, want) {
-			t.Errorf("hooks reported %q, want %q", events, want)
-		}
-	})
-}
-
 func TestHooksReportWaitGrantAndLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newTestClients(t, "a")

@@ -18,31 +18,29 @@ import (
 func TestInDoubtAcquireIsResolved(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, e := range []effect{loseRequest, loseReply, breakReply, breakRequest, delayRequest, retried} {
-			t.Run(fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					s := newStore(memory.New())
-					s.caps = caps
-					c := newClient(t, s, config("a"))
-					s.once(e, "cas")
-					called := fakeNow()
-					l := mustAcquire(t, c, "k", lock.WithManualRenewal())
-					if l.Token() != 1 {
-						t.Errorf("token %d", l.Token())
-					}
-					if took := fakeNow() - called; took > ttl/2 {
-						t.Errorf("it took %s", took)
-					}
-					counted := called
-					if e == loseRequest || e == delayRequest || e == breakRequest {
-						counted = fakeNow() // the second write
-					}
-					wantNear(t, "counts from", l.ValidUntil(), counted+validFor, 0)
-					s.applyDelayed() // a late write must not harm
-					if err := l.Renew(t.Context()); err != nil {
-						t.Error(err)
-					}
-					mustRelease(t, l)
-				})
+			run(t, fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
+				s := newStore(memory.New())
+				s.caps = caps
+				c := newClient(t, s, config("a"))
+				s.once(e, "cas")
+				called := fakeNow()
+				l := mustAcquire(t, c, "k", lock.WithManualRenewal())
+				if l.Token() != 1 {
+					t.Errorf("token %d", l.Token())
+				}
+				if took := fakeNow() - called; took > ttl/2 {
+					t.Errorf("it took %s", took)
+				}
+				counted := called
+				if e == loseRequest || e == delayRequest || e == breakRequest {
+					counted = fakeNow() // the second write
+				}
+				wantNear(t, "counts from", l.ValidUntil(), counted+validFor, 0)
+				s.applyDelayed() // a late write must not harm
+				if err := l.Renew(t.Context()); err != nil {
+					t.Error(err)
+				}
+				mustRelease(t, l)
 			})
 		}
 	}
@@ -108,35 +106,33 @@ func TestInDoubtRenewalIsResolved(t *testing.T) {
 			{loseReply, true, false}, {breakReply, true, false}, {retried, true, false},
 			{loseRequest, false, true}, {breakRequest, false, true}, {delayRequest, false, true}, {unavailable, false, true},
 		} {
-			t.Run(fmt.Sprint(name, ", effect ", c.effect), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					s := newStore(memory.New())
-					s.caps = caps
-					client := newClient(t, s, config("a"))
-					l := mustAcquire(t, client, "k", lock.WithManualRenewal())
-					end := l.ValidUntil()
-					time.Sleep(time.Second)
-					s.once(c.effect, "cas")
-					sent := fakeNow()
-					err := l.Renew(t.Context())
-					if (err != nil) != c.fails || errors.Is(err, lock.ErrLost) {
-						t.Errorf("got %v", err)
-					}
-					if c.renewed {
-						end = sent + validFor
-					}
-					wantNear(t, "the lease's end", l.ValidUntil(), end, 0)
+			run(t, fmt.Sprint(name, ", effect ", c.effect), func(t *testing.T) {
+				s := newStore(memory.New())
+				s.caps = caps
+				client := newClient(t, s, config("a"))
+				l := mustAcquire(t, client, "k", lock.WithManualRenewal())
+				end := l.ValidUntil()
+				time.Sleep(time.Second)
+				s.once(c.effect, "cas")
+				sent := fakeNow()
+				err := l.Renew(t.Context())
+				if (err != nil) != c.fails || errors.Is(err, lock.ErrLost) {
+					t.Errorf("got %v", err)
+				}
+				if c.renewed {
+					end = sent + validFor
+				}
+				wantNear(t, "the lease's end", l.ValidUntil(), end, 0)
 
-					// The delayed write is applied before the next renewal, which
-					// conflicts with it.
-					s.applyDelayed()
-					next := fakeNow()
-					if err := l.Renew(t.Context()); err != nil {
-						t.Fatal(err)
-					}
-					wantNear(t, "the next renewal's end", l.ValidUntil(), next+validFor, 0)
-					mustRelease(t, l)
-				})
+				// The delayed write is applied before the next renewal, which
+				// conflicts with it.
+				s.applyDelayed()
+				next := fakeNow()
+				if err := l.Renew(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				wantNear(t, "the next renewal's end", l.ValidUntil(), next+validFor, 0)
+				mustRelease(t, l)
 			})
 		}
 	}
@@ -185,45 +181,43 @@ func TestInDoubtAcquireErrorIsNotDefinite(t *testing.T) {
 // first.
 func TestInDoubtAcquireDoesNotLivelock(t *testing.T) {
 	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newStore(memory.New())
-				s.caps = caps
-				c := newClient(t, s, config("a"))
-				mustRelease(t, mustAcquire(t, c, "k"))
-				blackout := true
-				s.set(func(c call) effect {
-					if c.op == "cas" {
-						return loseReply
-					}
-					if blackout {
-						return loseRequest
-					}
-					return pass
-				})
-				pending := startAcquire(t.Context(), c, "k", lock.WithManualRenewal())
-				time.Sleep(3 * ttl)
-				s.mu.Lock()
-				blackout = false
-				s.mu.Unlock()
-				healed := fakeNow()
-				time.Sleep(2 * ttl)
-				if !pending.ended() {
-					info, err := c.Inspect(context.Background(), "k")
-					t.Errorf("not granted in two leases; the record: %+v, %v", info.Holders, err)
-					s.set(nil)
+		run(t, name, func(t *testing.T) {
+			s := newStore(memory.New())
+			s.caps = caps
+			c := newClient(t, s, config("a"))
+			mustRelease(t, mustAcquire(t, c, "k"))
+			blackout := true
+			s.set(func(c call) effect {
+				if c.op == "cas" {
+					return loseReply
 				}
-				pending.wait(t)
-				if pending.err != nil {
-					t.Fatal(pending.err)
+				if blackout {
+					return loseRequest
 				}
-				// The write that was found was sent a RequestTimeout before it was read.
-				if end := pending.lease.ValidUntil(); end < healed+validFor || end > pending.at+validFor-ttl/6 {
-					t.Errorf("healed at %s, granted at %s, ends at %s", healed, pending.at, end)
-				}
-				s.set(nil)
-				mustRelease(t, pending.lease)
+				return pass
 			})
+			pending := startAcquire(t.Context(), c, "k", lock.WithManualRenewal())
+			time.Sleep(3 * ttl)
+			s.mu.Lock()
+			blackout = false
+			s.mu.Unlock()
+			healed := fakeNow()
+			time.Sleep(2 * ttl)
+			if !pending.ended() {
+				info, err := c.Inspect(context.Background(), "k")
+				t.Errorf("not granted in two leases; the record: %+v, %v", info.Holders, err)
+				s.set(nil)
+			}
+			pending.wait(t)
+			if pending.err != nil {
+				t.Fatal(pending.err)
+			}
+			// The write that was found was sent a RequestTimeout before it was read.
+			if end := pending.lease.ValidUntil(); end < healed+validFor || end > pending.at+validFor-ttl/6 {
+				t.Errorf("healed at %s, granted at %s, ends at %s", healed, pending.at, end)
+			}
+			s.set(nil)
+			mustRelease(t, pending.lease)
 		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -25,83 +24,77 @@ func TestLeaseIsLostWhenRecordChanges(t *testing.T) {
 		{"removed", "", lock.LostFreed},
 		{"same token, another holder", heldBy("b-1", 1, 0), lock.LostFreed},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				l := mustAcquire(t, a.Client, "k")
-				if c.record == "" {
-					if err := a.store.Remove(t.Context(), "k"); err != nil {
-						t.Fatal(err)
-					}
-				} else {
-					tamper(t, a.store, c.record)
+		run(t, c.name, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k")
+			if c.record == "" {
+				if err := a.store.Remove(t.Context(), "k"); err != nil {
+					t.Fatal(err)
 				}
-				a.store.takeCalls()
-				began := fakeNow()
-				<-l.Context().Done()
-				wantNear(t, "lost after", fakeNow()-began, renewEvery, 0)
-				if why := lostReason(context.Cause(l.Context())); why != c.want {
-					t.Errorf("cause %s, want %s", why, c.want)
-				}
-				if l.Valid() || l.Remaining() != 0 {
-					t.Error("valid after the loss")
-				}
-				if why := lostReason(l.Renew(t.Context())); why != c.want {
-					t.Errorf("renewed: %s, want %s", why, c.want)
-				}
-				if why := lostReason(l.Release(t.Context())); why != c.want {
-					t.Errorf("released: %s, want %s", why, c.want)
-				}
-				time.Sleep(time.Minute)
-				wantCalls(t, a.store, "after the loss", "cas")
-			})
+			} else {
+				tamper(t, a.store, c.record)
+			}
+			a.store.takeCalls()
+			began := fakeNow()
+			<-l.Context().Done()
+			wantNear(t, "lost after", fakeNow()-began, renewEvery, 0)
+			if why := lostReason(context.Cause(l.Context())); why != c.want {
+				t.Errorf("cause %s, want %s", why, c.want)
+			}
+			if l.Valid() || l.Remaining() != 0 {
+				t.Error("valid after the loss")
+			}
+			if why := lostReason(l.Renew(t.Context())); why != c.want {
+				t.Errorf("renewed: %s, want %s", why, c.want)
+			}
+			if why := lostReason(l.Release(t.Context())); why != c.want {
+				t.Errorf("released: %s, want %s", why, c.want)
+			}
+			time.Sleep(time.Minute)
+			wantCalls(t, a.store, "after the loss", "cas")
 		})
 	}
 }
 
 func TestLeaseExpiresOnTimeDespiteFaults(t *testing.T) {
 	for _, e := range []effect{loseRequest, breakRequest, unavailable, delayRequest, refuse} {
-		t.Run(fmt.Sprint("effect ", e), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				sent := fakeNow()
-				l := mustAcquire(t, a.Client, "k")
-				a.store.always(e)
-				time.Sleep(validFor - 1)
-				if synctest.Wait(); !l.Valid() || l.Context().Err() != nil {
-					t.Fatal("lost early")
-				}
-				<-l.Context().Done()
-				wantNear(t, "lost after", fakeNow()-sent, validFor, 0)
-				if why := lostReason(context.Cause(l.Context())); why != lock.LostExpired {
-					t.Errorf("cause %s", why)
-				}
-				a.store.takeCalls()
-				time.Sleep(time.Minute)
-				wantCalls(t, a.store, "after the loss")
-			})
+		run(t, fmt.Sprint("effect ", e), func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			sent := fakeNow()
+			l := mustAcquire(t, a.Client, "k")
+			a.store.always(e)
+			time.Sleep(validFor - 1)
+			if synctest.Wait(); !l.Valid() || l.Context().Err() != nil {
+				t.Fatal("lost early")
+			}
+			<-l.Context().Done()
+			wantNear(t, "lost after", fakeNow()-sent, validFor, 0)
+			if why := lostReason(context.Cause(l.Context())); why != lock.LostExpired {
+				t.Errorf("cause %s", why)
+			}
+			a.store.takeCalls()
+			time.Sleep(time.Minute)
+			wantCalls(t, a.store, "after the loss")
 		})
 	}
 }
 
 func TestLeaseSurvivesShortOutage(t *testing.T) {
 	for _, e := range []effect{loseRequest, loseReply, breakReply, unavailable, refuse} {
-		t.Run(fmt.Sprint("effect ", e), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				l := mustAcquire(t, a.Client, "k")
-				time.Sleep(20 * time.Second)
-				for range 10 {
-					a.store.always(e)
-					time.Sleep(4 * time.Second)
-					a.store.set(nil)
-					time.Sleep(3 * time.Second)
-				}
-				if !l.Valid() {
-					t.Error(context.Cause(l.Context()))
-				}
-				mustRelease(t, l)
-			})
+		run(t, fmt.Sprint("effect ", e), func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k")
+			time.Sleep(20 * time.Second)
+			for range 10 {
+				a.store.always(e)
+				time.Sleep(4 * time.Second)
+				a.store.set(nil)
+				time.Sleep(3 * time.Second)
+			}
+			if !l.Valid() {
+				t.Error(context.Cause(l.Context()))
+			}
+			mustRelease(t, l)
 		})
 	}
 }
@@ -140,28 +133,29 @@ func (r countingRuntime) Go(f func()) (join func()) {
 	})
 }
 
-func (r countingRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+func (r countingRuntime) GoWithin(_ time.Duration, f func()) (stop func() bool) {
+	r.Go(f)
+	return func() bool { return false }
+}
 
 func TestLeaseLossStopsAllTasks(t *testing.T) {
 	for name, lose := range map[string]func(*testing.T, *testStore){
 		"taken over":         func(t *testing.T, s *testStore) { tamper(t, s, heldBy("b-1", 2, 0)) },
 		"unresponsive store": func(_ *testing.T, s *testStore) { s.always(loseRequest) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s, tasks := newStore(memory.New()), &atomic.Int64{}
-				c := newClientOn(t, s, countingRuntime{tasks: tasks}, config("a"))
-				l := mustAcquire(t, c, "k")
-				if n := tasks.Load(); n != 2 {
-					t.Errorf("%d tasks for a lease", n)
-				}
-				lose(t, s)
-				<-l.Context().Done()
-				synctest.Wait()
-				if n := tasks.Load(); n != 0 {
-					t.Errorf("%d tasks after the loss", n)
-				}
-			})
+		run(t, name, func(t *testing.T) {
+			s, tasks := newStore(memory.New()), &atomic.Int64{}
+			c := newClientOn(t, s, countingRuntime{tasks: tasks}, config("a"))
+			l := mustAcquire(t, c, "k")
+			if n := tasks.Load(); n != 2 {
+				t.Errorf("%d tasks for a lease", n)
+			}
+			lose(t, s)
+			<-l.Context().Done()
+			synctest.Wait()
+			if n := tasks.Load(); n != 0 {
+				t.Errorf("%d tasks after the loss", n)
+			}
 		})
 	}
 }
@@ -188,52 +182,6 @@ func TestLeaseExpiresBeforeTimersFire(t *testing.T) {
 			t.Errorf("a renewal after the end: %v", err)
 		}
 		wantCalls(t, s, "a renewal after the end")
-	})
-}
-
-func TestLeaseKeepsFirstLossReasonUnlessExpired(t *testing.T) {
-	for _, c := range []struct{ first, second, want lock.LostReason }{
-		{lock.LostTaken, lock.LostFreed, lock.LostTaken},
-		{lock.LostTaken, lock.LostExpired, lock.LostTaken},
-		{lock.LostFreed, lock.LostTaken, lock.LostFreed},
-		{lock.LostExpired, lock.LostTaken, lock.LostTaken},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			a, logs := newLoggingClient(t, memory.New(), "a")
-			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-			logs()
-			l.Lose(c.first)
-			l.Lose(c.second)
-			var lost *lock.LostError
-			if err := l.Renew(t.Context()); !errors.As(err, &lost) || *lost != (lock.LostError{Name: "k", Token: 1, Reason: c.want}) {
-				t.Errorf("%s, then %s: %v", c.first, c.second, err)
-			}
-			if got := logs(); strings.Count(got, "lease lost") != 1 {
-				t.Errorf("%s, then %s, is logged as\n%s", c.first, c.second, got)
-			}
-		})
-	}
-}
-
-func TestLeaseLossDuringReleaseIsNotReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, logs := newLoggingClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		logs()
-		a.store.always(slow, "cas")
-		released := make(chan error)
-		go func() { released <- l.Release(context.Background()) }()
-		synctest.Wait()
-		l.Lose(lock.LostTaken)
-		if err := <-released; err != nil {
-			t.Error(err)
-		}
-		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrReleased) {
-			t.Errorf("the context ended with %v", cause)
-		}
-		if got := logs(); strings.Contains(got, "lease lost") {
-			t.Errorf("a lease that was released is logged as\n%s", got)
-		}
 	})
 }
 

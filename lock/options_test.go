@@ -25,7 +25,7 @@ func TestOptionsRejectUnknownMode(t *testing.T) {
 func TestOptionsOverrideTTLAndOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		c := newClient(t, mem, lock.Config{Owner: "a", TTL: time.Hour, Sessions: true})
+		c := newClient(t, mem, lock.Config{Owner: "a", TTL: time.Hour})
 		own := mustAcquire(t, c, "k", lock.WithTTL(ttl), lock.WithOwner("job"))
 		wantNear(t, "its lease", own.Remaining(), validFor, 0)
 		wantNear(t, "the next one", mustAcquire(t, c, "other").Remaining(), 59*time.Minute, time.Minute)
@@ -76,19 +76,19 @@ func TestMinHoldDelaysRelease(t *testing.T) {
 		"until it is over":        {func(testClient, context.CancelFunc) {}, time.Minute},
 		"until the context ends":  {func(_ testClient, cancel context.CancelFunc) { cancel() }, 2 * time.Second},
 		"until the client closes": {func(a testClient, _ context.CancelFunc) { _ = a.Close(context.Background()) }, 2 * time.Second},
-		"until the lease is lost": {func(a testClient, _ context.CancelFunc) { _ = a.ForceRelease(context.Background(), "k", 1) }, renewEvery},
+		"until the lease is lost": {func(a testClient, _ context.CancelFunc) {
+			_ = a.ForceRelease(context.Background(), inspect(t, a.Client))
+		}, renewEvery},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				l := mustAcquire(t, a.Client, "k", lock.WithMinHold(time.Minute))
-				time.AfterFunc(2*time.Second, func() { c.meanwhile(a, cancel) })
-				time.Sleep(time.Second)
-				_ = l.Release(ctx)
-				wantNear(t, "Release returned at", fakeNow(), c.ends, 0)
-			})
+		run(t, name, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			l := mustAcquire(t, a.Client, "k", lock.WithMinHold(time.Minute))
+			time.AfterFunc(2*time.Second, func() { c.meanwhile(a, cancel) })
+			time.Sleep(time.Second)
+			_ = l.Release(ctx)
+			wantNear(t, "Release returned at", fakeNow(), c.ends, 0)
 		})
 	}
 }

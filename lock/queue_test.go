@@ -2,7 +2,6 @@ package lock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,50 +17,29 @@ import (
 
 func TestQueueIsFIFO(t *testing.T) {
 	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p, _ := newTestClients(t, "holder a b c d")
-				var waiting []*pendingAcquire
-				held := mustAcquire(t, p[0].Client, "k")
-				for _, next := range p[1:] {
-					next.store.caps = caps
-					client := newClient(t, next.store, config("waits"))
-					waiting = append(waiting, startAcquire(t.Context(), client, "k"))
-					time.Sleep(ttl) // so that it enqueues before the next one arrives
-				}
-				for i, w := range waiting {
-					mustRelease(t, held)
-					w.wait(t)
-					for _, later := range waiting[i+1:] {
-						if later.ended() {
-							t.Fatalf("waiter %d was overtaken", i)
-						}
-					}
-					held = w.lease
-				}
+		run(t, name, func(t *testing.T) {
+			p, _ := newTestClients(t, "holder a b c d")
+			var waiting []*pendingAcquire
+			held := mustAcquire(t, p[0].Client, "k")
+			for _, next := range p[1:] {
+				next.store.caps = caps
+				client := newClient(t, next.store, config("waits"))
+				waiting = append(waiting, startAcquire(t.Context(), client, "k"))
+				time.Sleep(ttl) // so that it enqueues before the next one arrives
+			}
+			for i, w := range waiting {
 				mustRelease(t, held)
-			})
-		})
-	}
-}
-
-// Two clients that take turns need no queue: their requests are those of a lock without
-// one.
-func TestQueueIsNotWrittenByAlternatingClients(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b")
-		held := mustAcquire(t, p[0].Client, "k")
-		for i := range 6 {
-			next := startAcquire(t.Context(), p[(i+1)%2].Client, "k")
-			time.Sleep(time.Second)
-			if got := record(t, p[0].store); strings.Contains(got, "queue") {
-				t.Fatalf("after %d turns: %s", i, got)
+				w.wait(t)
+				for _, later := range waiting[i+1:] {
+					if later.ended() {
+						t.Fatalf("waiter %d was overtaken", i)
+					}
+				}
+				held = w.lease
 			}
 			mustRelease(t, held)
-			next.wait(t)
-			held = next.lease
-		}
-	})
+		})
+	}
 }
 
 func TestQueueEntryIsRemovedOnCancel(t *testing.T) {
@@ -162,8 +140,8 @@ func TestQueueOverflowBoundsRecordAndRequests(t *testing.T) {
 			})
 		}
 		time.Sleep(2 * ttl)
-		entries := strings.Count(record(t, holder.store), `"ticket"`)
-		if entries < 60 || entries > 100 {
+		entries := len(inspect(t, holder.Client).Queue)
+		if entries != lock.MaxQueue {
 			t.Errorf("%d of %d clients are in the queue", entries, len(parties))
 		}
 		requests := 0
@@ -205,27 +183,4 @@ type laggingStore struct{ *testStore }
 func (s laggingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	time.Sleep(10 * time.Millisecond)
 	return s.testStore.CompareAndSwap(ctx, key, old, value)
-}
-
-// A client without a queue entry removes a dead waiter, and learns the result only from
-// its watch. That write is still in doubt when it writes its own entry.
-func TestQueueEntryHasIDAfterDroppingWaiter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStore(memory.New())
-		s.caps = lock.Capabilities{Watch: true}
-		tamper(t, s, `{"v":1,"token":1,"mode":"shared","holders":[{"id":"r-1","owner":"reader","ttl_ms":3600000,"beat":0}],`+
-			`"queue":[{"id":"w-1","owner":"dead","ttl_ms":9000,"beat":0,"ticket":1024}]}`)
-		c := newClient(t, laggingStore{s}, config("a"))
-		if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
-			t.Fatal(err)
-		}
-		time.Sleep(takeoverAfter)
-		s.once(retried, "cas")
-		startAcquire(t.Context(), c, "k")
-		time.Sleep(time.Second)
-		got := record(t, s)
-		if err := lock.Decode([]byte(got)); err != nil || !strings.Contains(got, `"owner":"a"`) {
-			t.Errorf("record %s: %v", got, err)
-		}
-	})
 }

@@ -85,41 +85,39 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 		{name: "refused", effect: refuse, is: lock.ErrRefused},
 		{name: "a foreign record", between: `what`, is: lock.ErrRefused},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-				if c.late {
-					time.Sleep(ttl)
+		run(t, c.name, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+			if c.late {
+				time.Sleep(ttl)
+			}
+			done := false
+			a.store.set(func(call call) effect {
+				if c.between != "" && (call.op == "get" || c.effect == pass) {
+					_, _ = a.store.Put(context.Background(), "k", []byte(c.between))
 				}
-				done := false
-				a.store.set(func(call call) effect {
-					if c.between != "" && (call.op == "get" || c.effect == pass) {
-						_, _ = a.store.Put(context.Background(), "k", []byte(c.between))
-					}
-					if done {
-						return pass
-					}
-					done = true
-					return c.effect
-				})
-				err := l.Release(t.Context())
-				switch {
-				case c.lost != "":
-					if why := lostReason(err); why != c.lost {
-						t.Errorf("got %s, want %s", why, c.lost)
-					}
-				case !errors.Is(err, c.is):
-					t.Errorf("got %v, want %v", err, c.is)
-				case c.is == nil && c.between == "":
-					if got := record(t, a.store); got != `{"v":1,"token":1}` {
-						t.Errorf("the record is %s", got)
-					}
+				if done {
+					return pass
 				}
-				if again := l.Release(t.Context()); again != err {
-					t.Errorf("the second release: %v, the first: %v", again, err)
-				}
+				done = true
+				return c.effect
 			})
+			err := l.Release(t.Context())
+			switch {
+			case c.lost != "":
+				if why := lostReason(err); why != c.lost {
+					t.Errorf("got %s, want %s", why, c.lost)
+				}
+			case !errors.Is(err, c.is):
+				t.Errorf("got %v, want %v", err, c.is)
+			case c.is == nil && c.between == "":
+				if got := record(t, a.store); got != `{"v":1,"token":1}` {
+					t.Errorf("the record is %s", got)
+				}
+			}
+			if again := l.Release(t.Context()); again != err {
+				t.Errorf("the second release: %v, the first: %v", again, err)
+			}
 		})
 	}
 }
@@ -285,7 +283,10 @@ func (r preemptedRuntime) Go(f func()) (join func()) {
 	return join
 }
 
-func (r preemptedRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+func (r preemptedRuntime) GoWithin(_ time.Duration, f func()) (stop func() bool) {
+	r.Go(f)
+	return func() bool { return false }
+}
 
 // The first renewal is due before Acquire has returned, and its hook passes the
 // lease to a goroutine that releases it.
@@ -354,9 +355,9 @@ func TestReleaseWithDoneContext(t *testing.T) {
 			return nil
 		},
 	} {
-		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+		run(t, name, func(t *testing.T) {
 			s := newRemote()
-			c := newClient(t, s, cfg)
+			c := newClient(t, s, config("a"))
 			if err := free(c, mustAcquire(t, c, "k")); err != nil {
 				t.Error(err)
 			}
@@ -389,9 +390,9 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 func TestReleaseRetry(t *testing.T) {
 	for _, calls := range []string{"release release", "release close", "close release", "close close"} {
-		withAndWithoutSessions(t, calls, func(t *testing.T, cfg lock.Config) {
+		run(t, calls, func(t *testing.T) {
 			s := newRemote()
-			c := newClient(t, s, cfg)
+			c := newClient(t, s, config("a"))
 			l := mustAcquire(t, c, "k")
 			l.SetData([]byte("kept"))
 			free := map[string]func(context.Context) error{"release": l.Release, "close": c.Close}
@@ -411,9 +412,9 @@ func TestReleaseRetry(t *testing.T) {
 }
 
 func TestReleaseRetryLeavesNextHolderAlone(t *testing.T) {
-	withAndWithoutSessions(t, "outage", func(t *testing.T, cfg lock.Config) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newRemote()
-		l := mustAcquire(t, newClient(t, s, cfg), "k")
+		l := mustAcquire(t, newClient(t, s, config("a")), "k")
 		s.down.Store(true)
 		_ = l.Release(t.Context())
 		next := mustAcquire(t, newClient(t, s.Store, config("b")), "k")
@@ -509,35 +510,33 @@ func TestReleaseInDoubtIsNotLoss(t *testing.T) {
 		{"conflict, removed", []effect{pass}, "-", []string{"cas"}, lock.LostFreed},
 		{"no reply, removed", []effect{breakRequest}, "-", []string{"cas", "get"}, ""},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-				a.store.takeCalls()
-				n := 0
-				if c.effects[0] == pass {
-					replaceRecord(t, a.store, c.after)
-				}
-				a.store.set(func(call call) effect {
-					switch call.op {
-					case "cas":
-						n++
-						return c.effects[min(n, len(c.effects))-1]
-					case "get":
-						if n == 1 && c.effects[0] != pass {
-							replaceRecord(t, a.store, c.after)
-						}
+		run(t, c.name, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+			a.store.takeCalls()
+			n := 0
+			if c.effects[0] == pass {
+				replaceRecord(t, a.store, c.after)
+			}
+			a.store.set(func(call call) effect {
+				switch call.op {
+				case "cas":
+					n++
+					return c.effects[min(n, len(c.effects))-1]
+				case "get":
+					if n == 1 && c.effects[0] != pass {
+						replaceRecord(t, a.store, c.after)
 					}
-					return pass
-				})
-				err := l.Release(t.Context())
-				if c.lost == "" && err != nil || c.lost != "" && lostReason(err) != c.lost {
-					t.Errorf("error %v, want a loss: %q", err, c.lost)
 				}
-				if calls := a.store.takeCalls(); !slices.Equal(calls, c.want) {
-					t.Errorf("requests %v, want %v", calls, c.want)
-				}
+				return pass
 			})
+			err := l.Release(t.Context())
+			if c.lost == "" && err != nil || c.lost != "" && lostReason(err) != c.lost {
+				t.Errorf("error %v, want a loss: %q", err, c.lost)
+			}
+			if calls := a.store.takeCalls(); !slices.Equal(calls, c.want) {
+				t.Errorf("requests %v, want %v", calls, c.want)
+			}
 		})
 	}
 }
@@ -575,18 +574,16 @@ func TestReleaseBackoff(t *testing.T) {
 			return pass
 		}, []time.Duration{at, at, at, at, at, at, at, 168750000, at, 337500000, at, 675000000, at, 675000000}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newStore(memory.New())
-				l := mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("a")), "k", lock.WithManualRenewal())
-				got := recordIntervals(s, c.decide)
-				if err := l.Release(t.Context()); err == nil {
-					t.Error("it was released")
-				}
-				if gaps := got(); len(gaps) < len(c.want) || !slices.Equal(gaps[:len(c.want)], c.want) {
-					t.Errorf("intervals %v, want %v", gaps, c.want)
-				}
-			})
+		run(t, c.name, func(t *testing.T) {
+			s := newStore(memory.New())
+			l := mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("a")), "k", lock.WithManualRenewal())
+			got := recordIntervals(s, c.decide)
+			if err := l.Release(t.Context()); err == nil {
+				t.Error("it was released")
+			}
+			if gaps := got(); len(gaps) < len(c.want) || !slices.Equal(gaps[:len(c.want)], c.want) {
+				t.Errorf("intervals %v, want %v", gaps, c.want)
+			}
 		})
 	}
 }

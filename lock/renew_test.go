@@ -153,7 +153,7 @@ func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
 	rt := &resumedRuntime{}
 	store := &lostReplyStore{Store: memory.New()}
 	store.asleep = func() { rt.now.Store(int64(12 * time.Second)) }
-	c, err := lock.New(store, rt, lock.Config{TTL: 10 * time.Second})
+	c, err := lock.New(store, lock.Config{TTL: 10 * time.Second, Runtime: rt})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,20 +294,15 @@ func TestRenewForgetsResolvedWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		renew := func(what string, e effect, want int) {
-			t.Helper()
-			a.store.once(e, "cas")
-			_ = l.Renew(t.Context())
-			if got := l.RenewalsInDoubt(); got != want {
-				t.Errorf("%d renewals are in doubt after one that %s, want %d", got, what, want)
+		for _, e := range []effect{pass, unavailable, breakRequest, breakReply, refuse, retried} {
+			for _, e := range []effect{e, pass} {
+				a.store.once(e, "cas")
+				_ = l.Renew(t.Context())
+			}
+			if n := l.WritesKept(); n != 1 {
+				t.Errorf("effect %d: %d writes are kept after a confirmed renewal", e, n)
 			}
 		}
-		renew("was confirmed", pass, 0)
-		renew("was throttled", unavailable, 0)
-		renew("got no reply", breakRequest, 1)
-		renew("was throttled", unavailable, 1)
-		renew("was confirmed", pass, 0)
-		mustRelease(t, l)
 	})
 }
 

@@ -16,34 +16,32 @@ import (
 func TestRollbackReleasesLateGrant(t *testing.T) {
 	for _, e := range []effect{loseReply, delayRequest} {
 		for _, limit := range []lock.Option{nil, lock.WithWaitLimit(time.Second)} {
-			t.Run(fmt.Sprint("effect ", e, ", wait limit ", limit != nil), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					mem := memory.New()
-					a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
-					mustRelease(t, mustAcquire(t, b.Client, "k"))
-					ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
-					defer cancel()
-					options := []lock.Option{lock.WithManualRenewal()}
-					if limit != nil {
-						options = append(options, limit)
-					}
-					a.store.once(e, "cas")
-					if l, err := a.Acquire(ctx, "k", options...); err == nil {
-						t.Fatal("granted", l.Token())
-					}
-					time.Sleep(time.Second)
-					a.store.applyDelayed()
-					began := fakeNow()
-					mustRelease(t, mustAcquire(t, b.Client, "k"))
-					if took := fakeNow() - began; took > 2*time.Second {
-						t.Errorf("b waited %s", took)
-					}
-					time.Sleep(ttl)
-					synctest.Wait()
-					a.store.takeCalls()
-					time.Sleep(time.Minute)
-					wantCalls(t, a.store, "long after")
-				})
+			run(t, fmt.Sprint("effect ", e, ", wait limit ", limit != nil), func(t *testing.T) {
+				mem := memory.New()
+				a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+				mustRelease(t, mustAcquire(t, b.Client, "k"))
+				ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
+				defer cancel()
+				options := []lock.Option{lock.WithManualRenewal()}
+				if limit != nil {
+					options = append(options, limit)
+				}
+				a.store.once(e, "cas")
+				if l, err := a.Acquire(ctx, "k", options...); err == nil {
+					t.Fatal("granted", l.Token())
+				}
+				time.Sleep(time.Second)
+				a.store.applyDelayed()
+				began := fakeNow()
+				mustRelease(t, mustAcquire(t, b.Client, "k"))
+				if took := fakeNow() - began; took > 2*time.Second {
+					t.Errorf("b waited %s", took)
+				}
+				time.Sleep(ttl)
+				synctest.Wait()
+				a.store.takeCalls()
+				time.Sleep(time.Minute)
+				wantCalls(t, a.store, "long after")
 			})
 		}
 	}
@@ -216,21 +214,19 @@ func TestRollbackUndoesDelayedWrite(t *testing.T) {
 
 func TestRollbackRetries(t *testing.T) {
 	for name, e := range map[string]effect{"throttled": unavailable, "no reply": breakRequest} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mem := memory.New()
-				a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
-				failAcquire(t, a, func(op string, n int) effect {
-					switch {
-					case op == "cas" && n == 1:
-						return loseReply
-					case op == "cas" && n == 2:
-						return e
-					}
-					return pass
-				})
-				wantFreeWithin(t, b, 3*time.Second)
+		run(t, name, func(t *testing.T) {
+			mem := memory.New()
+			a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+			failAcquire(t, a, func(op string, n int) effect {
+				switch {
+				case op == "cas" && n == 1:
+					return loseReply
+				case op == "cas" && n == 2:
+					return e
+				}
+				return pass
 			})
+			wantFreeWithin(t, b, 3*time.Second)
 		})
 	}
 }

@@ -2,6 +2,7 @@ package lock
 
 import (
 	"fmt"
+	"maps"
 	"math/big"
 	"slices"
 	"strings"
@@ -115,220 +116,169 @@ func TestLeaseEndPrecedesTakeoverOnAnyClocks(t *testing.T) {
 	})
 }
 
-func someHolder(id string, seq uint64) holder {
-	return holder{id: id, owner: "o" + id, ttl: 10 * time.Second, seq: seq}
-}
-
-func TestObserveKeepsFirstSighting(t *testing.T) {
-	r := correctRules()
-	before := &view{rev: "1", state: exclusive(3, someHolder("a", 5)), seenAt: []time.Duration{time.Second}}
-	two := &view{
-		rev:    "1",
-		state:  &state{token: 3, mode: Shared, holders: []holder{someHolder("a", 5), someHolder("b", 1)}},
-		seenAt: []time.Duration{time.Second, 2 * time.Second},
-	}
-	const now = 9 * time.Second
-	for _, c := range []struct {
-		name   string
-		before *view
-		s      *state
-		want   []time.Duration
-	}{
-		{"nothing known", nil, exclusive(3, someHolder("a", 5)), []time.Duration{now}},
-		{"same heartbeat", before, exclusive(3, someHolder("a", 5)), []time.Duration{time.Second}},
-		{"same heartbeat in another record", before, exclusive(4, someHolder("a", 5)), []time.Duration{time.Second}},
-		{"renewed", before, exclusive(3, someHolder("a", 6)), []time.Duration{now}},
-		{"another holder with that seq", before, exclusive(4, someHolder("b", 5)), []time.Duration{now}},
-		{"freed", before, &state{token: 3}, nil},
-		{"was free", &view{rev: "1", state: &state{token: 3}}, exclusive(4, someHolder("a", 0)), []time.Duration{now}},
-		{
-			"each holder by itself, in any order", two,
-			&state{token: 3, mode: Shared, holders: []holder{someHolder("b", 1), someHolder("c", 0), someHolder("a", 6)}},
-			[]time.Duration{2 * time.Second, now, now},
-		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			v := r.observe(c.before, "2", c.s, now)
-			if v.rev != "2" || v.state != c.s || !slices.Equal(v.seenAt, c.want) {
-				t.Errorf("got revision %s, seen at %v, want %v", v.rev, v.seenAt, c.want)
-			}
-		})
-	}
-}
-
-func TestObserveTracksEachHolder(t *testing.T) {
-	r := correctRules()
-	holders := func(seqs ...uint64) *state {
-		s := &state{token: 1, mode: Shared}
-		for i, b := range seqs {
-			s.holders = append(s.holders, holder{id: fmt.Sprint(i), ttl: time.Second, seq: b})
+// parse returns the state with token 1 that is written as "holders | waiters". An upper-case id is
+// a writer, and a lower-case one a reader. An entry expires at time 10, or at 0 if its id ends in "!".
+func parse(text string) state {
+	s := state{token: 1}
+	for _, id := range strings.Fields(text) {
+		if id == "|" {
+			s.held = len(s.entries)
+			continue
 		}
-		return s
+		e := entry{id: id, mode: Shared, ttl: time.Second, observed: true, takeoverAt: 10}
+		if id == strings.ToUpper(id) {
+			e.mode = Exclusive
+		}
+		if strings.HasSuffix(id, "!") {
+			e.takeoverAt = 0
+		}
+		s.entries = append(s.entries, e)
 	}
-	first := r.observe(nil, "1", holders(1, 1, 1), 10)
-	second := r.observe(first, "2", holders(1, 2, 1), 20)
-	if got := fmt.Sprint(second.seenAt); got != "[10ns 20ns 10ns]" {
-		t.Errorf("seen at %s", got)
+	return s
+}
+
+// format is the inverse of parse.
+func format(s state) string {
+	var ids []string
+	for _, e := range s.entries {
+		ids = append(ids, e.id)
 	}
-	if got := fmt.Sprint(first.seenAt); got != "[10ns 10ns 10ns]" {
-		t.Errorf("seen at first: %s", got)
+	return strings.Join(slices.Insert(ids, s.held, "|"), " ")
+}
+
+func TestAdvance(t *testing.T) {
+	r := correctRules()
+	for _, c := range []struct {
+		name, before, after string
+		token               uint64
+	}{
+		{"free", "|", "|", 1},
+		{"held", "A | B c", "A | B c", 1},
+		{"hand-off", "| A B", "A | B", 2},
+		{"adjacent readers are granted together", "| a b C d", "a b | C d", 2},
+		{"a reader joins readers", "a | b C", "a b | C", 1},
+		{"a reader does not pass a writer", "a | B c", "a | B c", 1},
+		{"takeover", "A! | B", "B |", 2},
+		{"an expired holder leaves the token", "A! |", "|", 1},
+		{"expired waiters get no token", "A! | B! c! D E!", "D |", 2},
+		{"one live reader keeps a writer out", "a! b c! | D", "b | D", 1},
+		{"an expired writer admits readers", "a | B! c", "a c |", 1},
+		{"a reader after expired readers gets a new token", "a! | b", "b |", 2},
+	} {
+		s := parse(c.before)
+		if got := r.advance(s, 0); format(got) != c.after || got.token != c.token {
+			t.Errorf("%s: %q with token %d, want %q with %d", c.name, format(got), got.token, c.after, c.token)
+		}
+		if format(s) != c.before {
+			t.Errorf("%s: the argument became %q", c.name, format(s))
+		}
 	}
-	if at, free := r.availableAt(second, Exclusive, 0); free || at != 20+time.Second {
-		t.Errorf("available at %s, free %v", at, free)
+}
+
+func TestAdvanceRemovesOnlyExpiredEntries(t *testing.T) {
+	r, s := correctRules(), parse("A | B")
+	s.entries[1].observed = false // it is being written
+	for now, want := range map[time.Duration]string{9: "A | B", 10: "B |", time.Hour: "B |"} {
+		if got := format(r.advance(s, now)); got != want {
+			t.Errorf("at %d: %q, want %q", now, got, want)
+		}
 	}
 }
 
 func TestStatusOf(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		s    *state
-		want grantStatus
+		record string
+		token  uint64
+		want   grantStatus
 	}{
-		{"ours", exclusive(5, someHolder("a", 0)), statusHeld},
-		{"ours among others, under a later token", &state{token: 7, mode: Shared, holders: []holder{someHolder("b", 0), someHolder("a", 2)}}, statusHeld},
-		{"before our grant, held", exclusive(4, someHolder("b", 0)), statusStale},
-		{"before our grant, free", &state{token: 4}, statusStale},
-		{"free since", &state{token: 5}, statusFreed},
-		{"removed", &state{}, statusFreed},
-		{"granted since", exclusive(6, someHolder("b", 0)), statusReplaced},
-		{"granted and freed since", &state{token: 6}, statusReplaced},
+		{"a |", 5, statusHeld},
+		{"b a |", 7, statusHeld},
+		{"B | a", 4, statusStale},
+		{"|", 4, statusStale},
+		{"|", 5, statusFreed},
+		{"|", 0, statusFreed},
+		{"B |", 6, statusReplaced},
+		{"|", 6, statusReplaced},
 	} {
-		if got := statusOf(c.s, "a", 5); got != c.want {
-			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		s := parse(c.record)
+		if s.token = c.token; statusOf(s, "a", 5) != c.want {
+			t.Errorf("%q with token %d: %d, want %d", c.record, c.token, statusOf(s, "a", 5), c.want)
 		}
 	}
 }
 
-func TestAvailableAtWaitsForLastHolder(t *testing.T) {
-	r := correctRules()
-	long := holder{id: "long", ttl: 20 * time.Second}
-	short := holder{id: "short", ttl: time.Second}
-	const ppm = 10_000
-	for _, c := range []struct {
-		name    string
-		holders []holder
-		seenAt  []time.Duration
-		at      time.Duration
-		free    bool
-	}{
-		{"free", nil, nil, 0, true},
-		{"one", []holder{short}, []time.Duration{5 * time.Second}, 6010 * time.Millisecond, false},
-		{"long first", []holder{long, short}, []time.Duration{0, 5 * time.Second}, 20200 * time.Millisecond, false},
-		{"long last", []holder{short, long}, []time.Duration{5 * time.Second, 0}, 20200 * time.Millisecond, false},
-		{"short, but seen late", []holder{long, short}, []time.Duration{0, 30 * time.Second}, 31010 * time.Millisecond, false},
-		{"on a clock that reads less than zero", []holder{short}, []time.Duration{-time.Hour}, 1010*time.Millisecond - time.Hour, false},
+func TestWallClockUntilExpiry(t *testing.T) {
+	const ttl, skew = 10 * time.Second, time.Second
+	written := time.UnixMilli(1_700_000_000_000)
+	e := &entry{ttl: ttl, expiresMillis: expiresMillis(written, ttl, skew)}
+	for after, want := range map[time.Duration]time.Duration{
+		-time.Hour:                      ttl, // never longer than without a wall clock
+		0:                               ttl,
+		ttl:                             2*skew + time.Millisecond,
+		ttl + 2*skew:                    time.Millisecond,
+		ttl + 2*skew + time.Millisecond: 0,
+		time.Hour:                       0,
 	} {
-		at, free := r.availableAt(&view{state: &state{holders: c.holders}, seenAt: c.seenAt}, Exclusive, ppm)
-		if at != c.at || free != c.free {
-			t.Errorf("%s: %s, %t, want %s, %t", c.name, at, free, c.at, c.free)
+		if got := untilExpiry(e, written.Add(after), skew); got != want {
+			t.Errorf("%s after the write: %s, want %s", after, got, want)
+		}
+	}
+	if got := untilExpiry(&entry{ttl: ttl}, written, skew); got != ttl {
+		t.Errorf("without an expiry time: %s", got)
+	}
+	for wall, want := range map[time.Time]int64{{}: 1, time.UnixMilli(maxExpiresMillis): maxExpiresMillis} {
+		if got := expiresMillis(wall, ttl, skew); got != want {
+			t.Errorf("a clock that reads %s writes %d, want %d", wall, got, want)
 		}
 	}
 }
 
-func TestGrantTokenIncreases(t *testing.T) {
-	for _, s := range []*state{{}, {token: 8}, exclusive(8, someHolder("a", 1))} {
-		if got := grantToken(s, Exclusive); got != s.token+1 {
-			t.Errorf("after token %d: %d", s.token, got)
-		}
-	}
-}
-
-func TestRenewAt(t *testing.T) {
-	if got := renewAt(5*time.Second, 3*time.Second); got != 8*time.Second {
-		t.Error(got)
-	}
-}
-
-func TestJitterBounds(t *testing.T) {
-	for _, d := range []time.Duration{0, -1} {
-		if got := jitter(d, 77); got != 0 {
-			t.Errorf("between(%d) = %d", d, got)
-		}
-	}
+// For any two wall clocks within their bounds, an entry lasts a TTL from when it was written.
+func TestWallClockExpiryIsNeverEarly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		d := rapid.Int64Range(1, int64(maxTTL)).Draw(t, "d")
-		got := int64(jitter(time.Duration(d), rapid.Uint64().Draw(t, "r")))
-		if got < d-d/4 || got > d+(d+3)/4 {
-			t.Fatalf("between(%d) = %d", d, got)
+		draw := func(label string, low, high time.Duration) time.Duration {
+			return time.Duration(rapid.Int64Range(int64(low), int64(high)).Draw(t, label))
+		}
+		ttl, seenAfter := draw("ttl", 1, time.Minute), draw("seen after", 0, time.Minute)
+		writer, reader := draw("writer's skew", 1, time.Second), draw("reader's skew", 1, time.Second)
+		written := time.UnixMilli(1_700_000_000_000)
+		e := &entry{ttl: ttl, expiresMillis: expiresMillis(written.Add(draw("writer's error", -writer, writer)), ttl, writer)}
+		if left := untilExpiry(e, written.Add(seenAfter+draw("reader's error", -reader, reader)), reader); seenAfter+left < ttl {
+			t.Fatalf("it expires after %s", seenAfter+left)
 		}
 	})
-	if lo, hi := jitter(1000, 0), jitter(1000, 500); lo != 750 || hi != 1250 {
-		t.Errorf("the bounds are %d and %d, want 750 and 1250", lo, hi)
-	}
 }
 
-type (
-	nilStore   struct{ Store }
-	nilRuntime struct{ Runtime }
+type mutatingRuntime struct {
+	SystemRuntime
+	mutation string
+}
 
-	mutatingRuntime struct {
-		nilRuntime
-		mutation string
-	}
-)
+func (r mutatingRuntime) LockMutation() string { return r.mutation }
 
 // signature returns the results of r for a few inputs.
 func signature(r rules) string {
-	held := exclusive(3, someHolder("a", 1))
-	read := held.heldBy(Shared, 3, held.holders...).withWaiter(waiter{holder: someHolder("b", 0), mode: Exclusive})
-	return fmt.Sprint(r.grantToken(held, Shared), r.compatible(Exclusive, Shared), r.compatible(Shared, Exclusive),
-		r.turn(read, "", Shared), r.turn(read, "", Exclusive),
-		r.leaseEnd(5, 6, time.Second, 10_000), r.takeoverAt(5, time.Second, 10_000),
-		r.sameHeartbeat(someHolder("a", 1), someHolder("a", 2)), r.grantToken(held, Exclusive), r.inDoubtOutcome, r.joinHeartbeat, r.endSession,
-		r.successor(read).token, r.successor(read.heldBy("", 3)).token, r.successorFrom(5, 6),
-		r.ordered([]string{"b", "a"}),
-		r.downgraded(held, "a", someHolder("c", 0)).token, r.downgraded(held, "b", someHolder("c", 0)) == nil)
+	show := func(s state) string { return fmt.Sprint(format(s), s.token) }
+	reader := entry{id: "r", mode: Shared}
+	downgraded, _ := r.downgrade(parse("A |"), "A", reader)
+	_, blind := r.downgrade(parse("A |"), "B", reader)
+	return fmt.Sprint(r.leaseEnd(5, 6, time.Second, 10_000), r.takeoverAt(5, time.Second, 10_000),
+		r.sameHeartbeat(&entry{seq: 1}, &entry{seq: 2}), r.compatible(Exclusive, Shared), r.compatible(Shared, Exclusive),
+		r.nextToken(parse("| a")), show(r.enqueue(parse("a | B"), reader)), show(r.leave(parse("A | B"), 0)),
+		show(r.leave(parse("a b | C"), 0)), show(r.withoutExpired(parse("A! | B"), 0)), show(downgraded), blind,
+		r.lockOrder([]string{"b", "a"}))
 }
 
 func TestMutationsEachBreakARule(t *testing.T) {
-	for m := range mutations() {
-		c, err := New(nilStore{}, mutatingRuntime{mutation: m}, Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if sound := correctRules(); signature(c.rules) == signature(sound) {
-			t.Errorf("%s decides everything as the sound rules do", m)
+	all := timeMutations()
+	maps.Copy(all, recordMutations())
+	for m := range all {
+		if r, err := rulesFor(mutatingRuntime{mutation: m}); err != nil || signature(r) == signature(correctRules()) {
+			t.Errorf("%s decides everything as the correct rules do; %v", m, err)
 		}
 	}
-	_, err := New(nilStore{}, mutatingRuntime{mutation: "none"}, Config{})
-	if err == nil || !strings.HasPrefix(err.Error(), `lock: no mutation "none"; there are beat-ignored, `) {
+	_, err := rulesFor(mutatingRuntime{mutation: "none"})
+	if err == nil || !strings.HasPrefix(err.Error(), `no mutation "none"; there are beat-ignored, `) {
 		t.Errorf("an unknown mutation: %v", err)
-	}
-}
-
-// A holder with a session has no heartbeat in the lock's own record.
-func TestWithoutDead(t *testing.T) {
-	r := correctRules()
-	s := &state{token: 3, mode: Shared, queue: queueOf("W r").queue}
-	for _, id := range []string{"me", "silent", "alive", "session"} {
-		s.holders = append(s.holders, holder{id: id, ttl: 10 * time.Second})
-	}
-	s.holders[3].session = "session.1"
-	v := &view{state: s, seenAt: []time.Duration{0, 0, time.Second, 0}, headSeenAt: 0}
-	for _, c := range []struct {
-		now           time.Duration
-		holders, left string
-	}{
-		{10*time.Second - 1, "me silent alive session", "W r"},
-		{10 * time.Second, "me alive session", "W r"},
-		{11 * time.Second, "me session", "W r"},
-		{40*time.Second - 1, "me session", "W r"},
-		{40 * time.Second, "me session", "r"},
-	} {
-		next := r.withoutDead(v, "me", 0, c.now)
-		var left []string
-		for _, h := range next.holders {
-			left = append(left, h.id)
-		}
-		if got := strings.Join(left, " "); got != c.holders || names(next) != c.left {
-			t.Errorf("at %s: held by %q, queue %q; want %q and %q", c.now, got, names(next), c.holders, c.left)
-		}
-	}
-	if len(s.holders) != 4 || names(s) != "W r" {
-		t.Error("the record that was read has changed")
-	}
-	alone := &view{state: exclusive(3, s.holders[0]), seenAt: []time.Duration{0}}
-	if alone.state.queue = s.queue; r.withoutDead(alone, "me", 0, time.Hour) != alone.state {
-		t.Error("a writer changes the queue")
 	}
 }

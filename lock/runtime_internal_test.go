@@ -20,21 +20,16 @@ func TestTimerSlice(t *testing.T) {
 	}
 }
 
-// A delayed task runs once, whether or not it is joined before it starts.
-func TestSystemGoWithinRunsOnce(t *testing.T) {
+func TestSystemGoWithinRunsUnlessStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, joinedAfter := range []time.Duration{0, 10 * time.Second} {
-			var runs atomic.Int64
-			join := SystemRuntime{}.GoWithin(time.Second, func() { runs.Add(1) })
-			time.Sleep(joinedAfter)
-			if began := runs.Load() > 0; began != (joinedAfter > 0) {
-				t.Errorf("after %s the task has begun: %v", joinedAfter, began)
-			}
-			join()
-			join()
+		for _, stopAfter := range []time.Duration{0, sleepSlice + 1} {
+			var ran atomic.Bool
+			stop := SystemRuntime{}.GoWithin(time.Second, func() { ran.Store(true) })
+			time.Sleep(stopAfter)
+			stopped := stop()
 			time.Sleep(10 * time.Second)
-			if runs.Load() != 1 {
-				t.Errorf("joined after %s, the task ran %d times", joinedAfter, runs.Load())
+			if stopped != (stopAfter == 0) || ran.Load() == stopped {
+				t.Errorf("after %s: stopped %t, ran %t", stopAfter, stopped, ran.Load())
 			}
 		}
 	})
@@ -56,15 +51,5 @@ func TestSystemSleepSpansSlices(t *testing.T) {
 	time.AfterFunc(20*time.Millisecond, func() { cancel(why) })
 	if err := rt.Sleep(ctx, time.Hour); !errors.Is(err, why) {
 		t.Errorf("a sleep whose context ended: %v", err)
-	}
-}
-
-func TestLatchPrefersOpenOverDoneContext(t *testing.T) {
-	w := newLatch(context.Background())
-	w.open()
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	if err := w.waitFor(ended, SystemRuntime{}); err != nil {
-		t.Errorf("it was open, and the wait ended with %v", err)
 	}
 }

@@ -34,7 +34,6 @@ import (
 //
 //	trace        also print when each write arrives at the store
 //	clones       all clients draw the same id, like clones of one process
-//	sessions     set Config.Sessions
 //	hooks, log   print the calls of the hooks, or the clients' logs
 //	breaks=RULE  run that mutant of mutant.go
 func TestScripts(t *testing.T) {
@@ -58,8 +57,8 @@ type script struct {
 	lockers map[string]*locker // by node and incarnation
 	handles map[string]lock.Handle
 
-	trace, clones, sessions, hooks, log bool
-	breaks                              string
+	trace, clones, hooks, log bool
+	breaks                    string
 }
 
 func (s *script) printf(format string, args ...any) {
@@ -73,7 +72,7 @@ func (s *script) parseArgs(t *testing.T, d *datadriven.TestData) sim.Config {
 	c.Latency = sim.LatencyConfig{Min: time.Millisecond, Max: time.Millisecond, Departure: 1}
 	switches := map[string]*bool{
 		"watch": &c.Store.Watch, "current": &c.Store.ConflictReturnsCurrent,
-		"trace": &s.trace, "clones": &s.clones, "sessions": &s.sessions, "hooks": &s.hooks, "log": &s.log,
+		"trace": &s.trace, "clones": &s.clones, "hooks": &s.hooks, "log": &s.log,
 	}
 	for _, a := range d.CmdArgs {
 		switch value := strings.Join(a.Vals, ""); {
@@ -184,9 +183,10 @@ func duration(t *testing.T, s string) time.Duration {
 
 // locker is the lock client of one incarnation of a node's process.
 type locker struct {
-	client  *lock.Client
-	leases  map[string]*lock.Lease
-	mutexes map[string]sync.Locker
+	client    *lock.Client
+	leases    map[string]*lock.Lease
+	mutexes   map[string]sync.Locker
+	inspected map[string]lock.Info
 }
 
 // locker returns the lock client of the process that runs on n now.
@@ -213,19 +213,19 @@ func (s *script) open(n *sim.Node, cfg lock.Config) error {
 	if s.breaks != "" {
 		rt = brokenRuntime{rt, s.breaks}
 	}
-	cfg.Sessions = cfg.Sessions || s.sessions
+	cfg.Runtime = rt
 	if s.hooks {
 		cfg.Hooks = s.printedHooks(n)
 	}
 	if s.log {
 		cfg.Logger = s.printedLog(n)
 	}
-	c, err := lock.New(scriptStore{n.Store(), s, n}, rt, cfg)
+	c, err := lock.New(scriptStore{n.Store(), s, n}, cfg)
 	if err != nil {
 		return err
 	}
 	s.lockers[fmt.Sprint(n, " ", n.Incarnation())] = &locker{
-		client: c, leases: map[string]*lock.Lease{}, mutexes: map[string]sync.Locker{},
+		client: c, leases: map[string]*lock.Lease{}, mutexes: map[string]sync.Locker{}, inspected: map[string]lock.Info{},
 	}
 	return nil
 }
@@ -370,8 +370,7 @@ func (l logLines) Write(line []byte) (int, error) {
 //	n0 1s abandon job                n1 2s adopt job
 //	n0 1s lock job                   n0 2s unlock job          by a sync.Locker
 //	n0 1s inspect job                n0 1s info job            all that Inspect returns
-//	n0 1s force job TOKEN            n0 1s force session:job TOKEN
-//	n0 1s close
+//	n0 2s force job                  n0 1s close
 //	n0 1s put job RECORD             n0 1s record job          bypassing the lock
 func lockCommands() map[string]func(*lockCall) string {
 	return map[string]func(*lockCall) string{
@@ -571,7 +570,10 @@ func (c *lockCall) attributes() string {
 
 // abandon keeps the handle for a later adopt, on any node.
 func (c *lockCall) abandon() string {
-	h := c.lease().Abandon()
+	h, err := c.lease().Abandon(c.ctx)
+	if err != nil {
+		return err.Error()
+	}
 	c.s.handles[h.Name] = h
 	return fmt.Sprintf("token %d", h.Token)
 }
@@ -583,26 +585,9 @@ func (c *lockCall) adopt() string {
 	return c.granted(err, lease)
 }
 
+// force removes the holders that the node's last inspect has shown.
 func (c *lockCall) force() string {
-	token, err := strconv.ParseUint(c.args[1], 10, 64)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	name := c.args[0]
-	if member, ok := strings.CutPrefix(name, "session:"); ok {
-		name = c.sessionOf(member)
-	}
-	return errorText(c.client.ForceRelease(c.ctx, name, token), "ok")
-}
-
-// sessionOf returns the name of the session on which the lock depends.
-func (c *lockCall) sessionOf(name string) string {
-	_, rest, _ := strings.Cut(string(c.s.stored(name)), `"session":"`)
-	session, _, ok := strings.Cut(rest, `"`)
-	if !ok {
-		c.t.Fatalf("%s has no session", name)
-	}
-	return session
+	return errorText(c.client.ForceRelease(c.ctx, c.inspected[c.args[0]]), "ok")
 }
 
 // mutex uses the lock as a sync.Locker, which panics if it fails.
@@ -630,7 +615,7 @@ func (c *lockCall) mutex() (text string) {
 
 func (c *lockCall) inspect() string {
 	info, err := c.client.Inspect(c.ctx, c.args[0])
-	if err == nil && info.Held() {
+	if c.inspected[c.args[0]] = info; err == nil && info.Held() {
 		return fmt.Sprintf("held by %s, token %d", info.Holders[0].Owner, info.Token)
 	}
 	return errorText(err, fmt.Sprintf("free, token %d", info.Token))

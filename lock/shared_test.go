@@ -101,7 +101,7 @@ func TestSharedHeldErrorNamesWaitingWriter(t *testing.T) {
 			t.Errorf("got  %v\nwant %s", err, want)
 		}
 		tamper(t, p[0].store, `{"v":1,"token":1,"mode":"shared","holders":[{"id":"x","owner":"a","ttl_ms":9000,"beat":1}],"queue":[`+
-			`{"id":"y","owner":"r","ttl_ms":9000,"beat":0,"ticket":1,"mode":"shared"},{"id":"z","owner":"w","ttl_ms":9000,"beat":0,"ticket":2}]}`)
+			`{"id":"y","owner":"r","ttl_ms":9000,"beat":0,"mode":"shared"},{"id":"z","owner":"w","ttl_ms":9000,"beat":0}]}`)
 		if _, err = p[2].TryAcquire(t.Context(), "k", shared()); fmtErr(err) != want {
 			t.Errorf("got  %v\nwant %s", err, want)
 		}
@@ -157,33 +157,31 @@ func TestSharedDeadWriterBlocksForOneTTL(t *testing.T) {
 // Clients that only call TryAcquire do not wait for the entry to be dropped.
 func TestSharedDeadWriterBlocksTryAcquireForOneTTL(t *testing.T) {
 	for name, hold := range map[string]time.Duration{"one stays": 10 * ttl, "all come and go": ttl / 4} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p, _ := newTestClients(t, "a dead b")
-				leases := []*lock.Lease{mustAcquire(t, p[0].Client, "k", shared()), nil}
-				ctx, cancel := context.WithCancel(t.Context())
-				writer := startAcquire(ctx, p[1].Client, "k")
-				time.Sleep(time.Second)
-				p[1].store.always(loseRequest)
-				began := fakeNow()
-				until := []time.Duration{began + hold, 0}
-				for leases[0] == nil || leases[1] == nil {
-					if time.Sleep(ttl / 16); fakeNow() > began+3*ttl {
-						t.Fatal("two readers never hold the lock together")
-					}
-					for i, l := range leases {
-						if l != nil && fakeNow() >= until[i] {
-							mustRelease(t, l)
-							leases[i] = nil
-						} else if l == nil {
-							leases[i], _ = p[2*i].TryAcquire(t.Context(), "k", shared())
-							until[i] = fakeNow() + hold
-						}
+		run(t, name, func(t *testing.T) {
+			p, _ := newTestClients(t, "a dead b")
+			leases := []*lock.Lease{mustAcquire(t, p[0].Client, "k", shared()), nil}
+			ctx, cancel := context.WithCancel(t.Context())
+			writer := startAcquire(ctx, p[1].Client, "k")
+			time.Sleep(time.Second)
+			p[1].store.always(loseRequest)
+			began := fakeNow()
+			until := []time.Duration{began + hold, 0}
+			for leases[0] == nil || leases[1] == nil {
+				if time.Sleep(ttl / 16); fakeNow() > began+3*ttl {
+					t.Fatal("two readers never hold the lock together")
+				}
+				for i, l := range leases {
+					if l != nil && fakeNow() >= until[i] {
+						mustRelease(t, l)
+						leases[i] = nil
+					} else if l == nil {
+						leases[i], _ = p[2*i].TryAcquire(t.Context(), "k", shared())
+						until[i] = fakeNow() + hold
 					}
 				}
-				cancel()
-				writer.wait(t)
-			})
+			}
+			cancel()
+			writer.wait(t)
 		})
 	}
 }

@@ -72,48 +72,41 @@ func TestHandOffCountsFromQueueEntry(t *testing.T) {
 }
 
 func TestNameSuccessor(t *testing.T) {
-	for name, cfg := range map[string]lock.Config{"": {}, "with sessions": {Sessions: true}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p, mem := newTestClients(t, "b c d reader")
-				cfg.Owner, cfg.TTL = "a", ttl
-				own := newStore(mem)
-				held := mustAcquire(t, newClient(t, own, cfg), "k")
-				var others []*pendingAcquire
-				for _, next := range p[:3] {
-					others = append(others, startAcquire(t.Context(), next.Client, "k"))
-					time.Sleep(ttl)
-				}
-				reading := startAcquire(t.Context(), p[3].Client, "k", shared())
-				time.Sleep(5 * ttl)
-				for _, owner := range []string{"a", "reader", "nobody"} {
-					began := fakeNow()
-					if err := held.NameSuccessor(t.Context(), owner); !errors.Is(err, lock.ErrNotWaiting) || !held.Valid() {
-						t.Errorf("%s: %v", owner, err)
-					}
-					wantNear(t, "NameSuccessor took", fakeNow()-began, ttl/2, ttl/2)
-				}
-				if err := held.NameSuccessor(t.Context(), "c"); err != nil || !held.Valid() {
-					t.Error(err)
-				}
-				if others[1].ended() {
-					t.Error("the successor did not wait for the release")
-				}
-				own.takeCalls()
-				mustRelease(t, held)
-				if calls := own.takeCalls(); len(calls) != 1 && !cfg.Sessions {
-					t.Errorf("the release sent %v", calls)
-				}
-				for _, next := range []*pendingAcquire{others[1], others[0], others[2], reading} {
-					if !next.ended() {
-						t.Fatal("it was not handed on in order")
-					}
-					mustRelease(t, next.lease)
-					time.Sleep(ttl)
-				}
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "b c d reader")
+		own := newStore(mem)
+		held := mustAcquire(t, newClient(t, own, config("a")), "k")
+		var others []*pendingAcquire
+		for _, next := range p[:3] {
+			others = append(others, startAcquire(t.Context(), next.Client, "k"))
+			time.Sleep(ttl)
+		}
+		reading := startAcquire(t.Context(), p[3].Client, "k", shared())
+		time.Sleep(5 * ttl)
+		for _, owner := range []string{"a", "reader", "nobody"} {
+			if err := held.NameSuccessor(t.Context(), owner); !errors.Is(err, lock.ErrNotWaiting) || !held.Valid() {
+				t.Errorf("%s: %v", owner, err)
+			}
+		}
+		if err := held.NameSuccessor(t.Context(), "c"); err != nil || !held.Valid() {
+			t.Error(err)
+		}
+		if others[1].ended() {
+			t.Error("the successor did not wait for the release")
+		}
+		own.takeCalls()
+		mustRelease(t, held)
+		if calls := own.takeCalls(); len(calls) != 1 {
+			t.Errorf("the release sent %v", calls)
+		}
+		for _, next := range []*pendingAcquire{others[1], others[0], others[2], reading} {
+			if !next.ended() {
+				t.Fatal("it was not handed on in order")
+			}
+			mustRelease(t, next.lease)
+			time.Sleep(ttl)
+		}
+	})
 }
 
 func TestNameSuccessorSkipsCanceledWaiter(t *testing.T) {

@@ -40,22 +40,20 @@ func TestTakeoverByRepeatedTryAcquire(t *testing.T) {
 
 func TestTakeoverByWaiter(t *testing.T) {
 	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				s := newStore(a.store.Store)
-				s.caps = caps
-				b := newClientOn(t, s, bareRuntime{fakeRuntime{}}, config("b"))
-				first := mustAcquire(t, a.Client, "k")
-				time.Sleep(renewEvery + time.Second) // one renewal
-				a.store.always(loseRequest)
-				began := fakeNow()
-				l := mustAcquire(t, b, "k")
-				wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, 0)
-				if first.Valid() || context.Cause(first.Context()) == nil || l.Token() != first.Token()+1 {
-					t.Errorf("first valid: %t, cause %v; token %d", first.Valid(), context.Cause(first.Context()), l.Token())
-				}
-			})
+		run(t, name, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			s := newStore(a.store.Store)
+			s.caps = caps
+			b := newClientOn(t, s, bareRuntime{fakeRuntime{}}, config("b"))
+			first := mustAcquire(t, a.Client, "k")
+			time.Sleep(renewEvery + time.Second) // one renewal
+			a.store.always(loseRequest)
+			began := fakeNow()
+			l := mustAcquire(t, b, "k")
+			wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, 0)
+			if first.Valid() || context.Cause(first.Context()) == nil || l.Token() != first.Token()+1 {
+				t.Errorf("first valid: %t, cause %v; token %d", first.Valid(), context.Cause(first.Context()), l.Token())
+			}
 		})
 	}
 }
@@ -260,36 +258,34 @@ func TestTakeoverFromCachedViewIsOneRequest(t *testing.T) {
 // A takeover waits for the lock delay; a release does not.
 func TestLockDelay(t *testing.T) {
 	const delay = 20 * time.Second
-	for _, sessions := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			mem := memory.New()
-			s, cfg := newStore(mem), config("a")
-			cfg.LockDelay, cfg.Sessions = delay, sessions
-			a, b := newClient(t, s, cfg), newTestClient(t, mem, "b")
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		s, cfg := newStore(mem), config("a")
+		cfg.LockDelay = delay
+		a, b := newClient(t, s, cfg), newTestClient(t, mem, "b")
 
-			l := mustAcquire(t, a, "k")
-			waiting := startAcquire(t.Context(), b.Client, "k")
-			time.Sleep(renewEvery + time.Second) // one renewal
-			released := fakeNow()
-			mustRelease(t, l)
-			wantNear(t, "handed over after", waiting.wait(t)-released, 0, 0)
-			mustRelease(t, waiting.lease)
+		l := mustAcquire(t, a, "k")
+		waiting := startAcquire(t.Context(), b.Client, "k")
+		time.Sleep(renewEvery + time.Second) // one renewal
+		released := fakeNow()
+		mustRelease(t, l)
+		wantNear(t, "handed over after", waiting.wait(t)-released, 0, 0)
+		mustRelease(t, waiting.lease)
 
-			l = mustAcquire(t, a, "k")
-			time.Sleep(renewEvery + time.Second)
-			s.always(loseRequest)
-			began := fakeNow()
-			waiting = startAcquire(t.Context(), b.Client, "k")
-			<-l.Context().Done()
-			ended := fakeNow() - began
-			if ended > validFor {
-				t.Errorf("sessions %t: the lease ended after %s", sessions, ended)
-			}
-			if taken := waiting.wait(t) - began; taken < ended+delay || taken > 2*ttl+delay {
-				t.Errorf("sessions %t: the lease ended after %s, and the lock was taken over after %s", sessions, ended, taken)
-			}
-		})
-	}
+		l = mustAcquire(t, a, "k")
+		time.Sleep(renewEvery + time.Second)
+		s.always(loseRequest)
+		began := fakeNow()
+		waiting = startAcquire(t.Context(), b.Client, "k")
+		<-l.Context().Done()
+		ended := fakeNow() - began
+		if ended > validFor {
+			t.Errorf("the lease ended after %s", ended)
+		}
+		if taken := waiting.wait(t) - began; taken < ended+delay || taken > 2*ttl+delay {
+			t.Errorf("the lease ended after %s, and the lock was taken over after %s", ended, taken)
+		}
+	})
 }
 
 // The lock delay also applies to an adopted lease.
@@ -298,7 +294,7 @@ func TestLockDelayOfAdoptedLease(t *testing.T) {
 		mem, cfg := memory.New(), config("b")
 		cfg.LockDelay = time.Minute
 		a, b := newTestClient(t, mem, "a"), newClient(t, newStore(mem), cfg)
-		l, err := b.Adopt(t.Context(), mustAcquire(t, a.Client, "k").Abandon())
+		l, err := b.Adopt(t.Context(), mustAbandon(t, mustAcquire(t, a.Client, "k")))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,26 +17,24 @@ import (
 
 func TestWaitEndsAtRelease(t *testing.T) {
 	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				s := newStore(a.store.Store)
-				s.caps = caps
-				b := newClient(t, s, config("b"))
-				l := mustAcquire(t, a.Client, "k")
-				pending := startAcquire(t.Context(), b, "k")
-				time.Sleep(30 * time.Second)
-				if pending.ended() {
-					t.Fatal("granted while held")
-				}
-				released := fakeNow()
-				mustRelease(t, l)
-				slack := time.Duration(0)
-				if !caps.Watch {
-					slack = ttl / 10 * 5 / 4
-				}
-				wantNear(t, "handed over after", pending.wait(t)-released, 0, slack)
-			})
+		run(t, name, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			s := newStore(a.store.Store)
+			s.caps = caps
+			b := newClient(t, s, config("b"))
+			l := mustAcquire(t, a.Client, "k")
+			pending := startAcquire(t.Context(), b, "k")
+			time.Sleep(30 * time.Second)
+			if pending.ended() {
+				t.Fatal("granted while held")
+			}
+			released := fakeNow()
+			mustRelease(t, l)
+			slack := time.Duration(0)
+			if !caps.Watch {
+				slack = ttl / 10 * 5 / 4
+			}
+			wantNear(t, "handed over after", pending.wait(t)-released, 0, slack)
 		})
 	}
 }

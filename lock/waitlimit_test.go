@@ -35,23 +35,21 @@ func TestWaitLimit(t *testing.T) {
 
 func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
 	for name, first := range map[string]effect{"at once": loseRequest, "after a read": pass} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mem := memory.New()
-				a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
-				mustAcquire(t, a.Client, "k")
-				a.store.always(loseRequest)
-				b.store.set(func(c call) effect {
-					if c.op == "cas" && c.count > 0 {
-						return loseRequest // the takeover
-					}
-					return first
-				})
-				_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(takeoverAfter+time.Second))
-				if !errors.Is(err, lock.ErrWaitLimit) {
-					t.Errorf("got %v", err)
+		run(t, name, func(t *testing.T) {
+			mem := memory.New()
+			a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+			mustAcquire(t, a.Client, "k")
+			a.store.always(loseRequest)
+			b.store.set(func(c call) effect {
+				if c.op == "cas" && c.count > 0 {
+					return loseRequest // the takeover
 				}
+				return first
 			})
+			_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(takeoverAfter+time.Second))
+			if !errors.Is(err, lock.ErrWaitLimit) {
+				t.Errorf("got %v", err)
+			}
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -70,50 +68,48 @@ func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
 //	store                                                                  takeover lands
 func TestWaitLimitWithTakeoverInDoubtIsNotDefinite(t *testing.T) {
 	for name, later := range map[string]effect{"throttled since": unavailable, "nothing since": pass} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mem := memory.New()
-				a, b, c := newTestClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")
-				mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-				a.store.always(loseRequest)
-				if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
-					t.Fatal(err)
+		run(t, name, func(t *testing.T) {
+			mem := memory.New()
+			a, b, c := newTestClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")
+			mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+			a.store.always(loseRequest)
+			if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
+				t.Fatal(err)
+			}
+			time.Sleep(takeoverAfter - time.Second) // so that b takes over before it would enqueue
+			b.store.takeCalls()
+			b.store.set(func(call call) effect {
+				switch {
+				case call.op == "cas" && call.count == 0:
+					return delayRequest
+				case call.op == "cas":
+					return later
 				}
-				time.Sleep(takeoverAfter - time.Second) // so that b takes over before it would enqueue
-				b.store.takeCalls()
-				b.store.set(func(call call) effect {
-					switch {
-					case call.op == "cas" && call.count == 0:
-						return delayRequest
-					case call.op == "cas":
-						return later
-					}
-					return pass
-				})
-				limit := ttl/6 + 2*time.Second
-				if later == pass {
-					limit = 2 * time.Second
-				}
-				_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(limit))
-				if !errors.Is(err, lock.ErrWaitLimit) || errors.Is(err, lock.ErrHeld) || lock.Definite(err) {
-					t.Errorf("with its takeover in doubt, b got %v", err)
-				}
-				if held := (*lock.HeldError)(nil); errors.As(err, &held) {
-					t.Errorf("b's error names holder %s", held.Owner)
-				}
-				b.store.set(nil)
-				synctest.Wait() // b's rollback has read once and sleeps, so c sees b's grant
-				b.store.applyDelayed()
-				_, err = c.TryAcquire(t.Context(), "k")
-				if held := (*lock.HeldError)(nil); !errors.As(err, &held) || held.Owner != "b" {
-					t.Errorf("c got %v", err)
-				}
-				began := fakeNow()
-				mustRelease(t, mustAcquire(t, c.Client, "k"))
-				if took := fakeNow() - began; took > 2*time.Second {
-					t.Errorf("b released the lock after %s", took)
-				}
+				return pass
 			})
+			limit := ttl/6 + 2*time.Second
+			if later == pass {
+				limit = 2 * time.Second
+			}
+			_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(limit))
+			if !errors.Is(err, lock.ErrWaitLimit) || errors.Is(err, lock.ErrHeld) || lock.Definite(err) {
+				t.Errorf("with its takeover in doubt, b got %v", err)
+			}
+			if held := (*lock.HeldError)(nil); errors.As(err, &held) {
+				t.Errorf("b's error names holder %s", held.Owner)
+			}
+			b.store.set(nil)
+			synctest.Wait() // b's rollback has read once and sleeps, so c sees b's grant
+			b.store.applyDelayed()
+			_, err = c.TryAcquire(t.Context(), "k")
+			if held := (*lock.HeldError)(nil); !errors.As(err, &held) || held.Owner != "b" {
+				t.Errorf("c got %v", err)
+			}
+			began := fakeNow()
+			mustRelease(t, mustAcquire(t, c.Client, "k"))
+			if took := fakeNow() - began; took > 2*time.Second {
+				t.Errorf("b released the lock after %s", took)
+			}
 		})
 	}
 }
@@ -121,9 +117,9 @@ func TestWaitLimitWithTakeoverInDoubtIsNotDefinite(t *testing.T) {
 // A process dies with one goroutine holding the lock and two in the queue.
 func TestWaitLimitTakesOverPastDeadWaiters(t *testing.T) {
 	for name, caps := range allCaps {
-		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+		run(t, name, func(t *testing.T) {
 			dead := newRemote()
-			a := newClient(t, dead, cfg)
+			a := newClient(t, dead, config("a"))
 			mustAcquire(t, a, "k")
 			startAcquire(t.Context(), a, "k")
 			startAcquire(t.Context(), a, "k")

@@ -30,7 +30,6 @@ func TestCampaignHonorsContext(t *testing.T) {
 }
 
 func TestNewValidation(t *testing.T) {
-	rt := fakeRuntime{}
 	for _, c := range []struct {
 		store lock.Store
 		name  string
@@ -43,11 +42,11 @@ func TestNewValidation(t *testing.T) {
 		{memory.New(), "x", election.Config{Grace: -1}, "Grace -1ns"},
 		{memory.New(), "x", election.Config{Grace: 6567 * time.Millisecond}, "Grace 6.567s and RenewEvery 3.333333333s"},
 	} {
-		if _, err := election.New(c.store, rt, c.name, c.cfg); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := election.New(c.store, c.name, c.cfg); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v does not say %q", err, c.want)
 		}
 	}
-	if _, err := election.New(memory.New(), rt, "x", election.Config{Grace: 6566 * time.Millisecond}); err != nil {
+	if _, err := election.New(memory.New(), "x", election.Config{Grace: 6566 * time.Millisecond}); err != nil {
 		t.Error(err)
 	}
 }

@@ -95,7 +95,8 @@ func open(t *testing.T, store lock.Store, identity string, change ...func(*elect
 	for _, f := range change {
 		f(&cfg)
 	}
-	e, err := election.New(store, fakeRuntime{}, "scheduler", cfg)
+	cfg.Lock.Runtime = fakeRuntime{}
+	e, err := election.New(store, "scheduler", cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

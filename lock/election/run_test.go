@@ -296,20 +296,18 @@ func TestRunSkipsExpiredTerm(t *testing.T) {
 }
 
 func TestRunWithoutReleaseOnCancelLeavesGrace(t *testing.T) {
-	for _, sessions := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			store := memory.New()
-			e := open(t, store, "a", func(c *election.Config) { c.ReleaseOnCancel, c.Lock.Sessions = false, sessions })
-			run := start(e, leads(newEventLog(), "a", 0))
-			time.Sleep(time.Second)
-			if err := errors.Join(run.stop(), e.Close(t.Context())); err != nil {
-				t.Error(err)
-			}
-			if _, took := elect(t, open(t, store, "b")); took < grace {
-				t.Errorf("sessions %t: next leader after %s", sessions, took)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		store := memory.New()
+		e := open(t, store, "a", func(c *election.Config) { c.ReleaseOnCancel = false })
+		run := start(e, leads(newEventLog(), "a", 0))
+		time.Sleep(time.Second)
+		if err := errors.Join(run.stop(), e.Close(t.Context())); err != nil {
+			t.Error(err)
+		}
+		if _, took := elect(t, open(t, store, "b")); took < grace {
+			t.Errorf("next leader after %s", took)
+		}
+	})
 }
 
 func TestOnNewLeaderReportsEachLeader(t *testing.T) {

@@ -85,8 +85,8 @@ func (c *simulation) candidate(n *sim.Node) {
 		rt = mutant{rt, c.behavior.mutation}
 	}
 	background := !c.behavior.waits && c.w.Choose("background", 3) == 0 // the callback leaves its work to a task
-	e, err := election.New(n.Store(), rt, "scheduler", election.Config{
-		Lock: lock.Config{Owner: n.String(), TTL: ttl}, Grace: grace, ReleaseOnCancel: !background || c.behavior.returnsEarly,
+	e, err := election.New(n.Store(), "scheduler", election.Config{
+		Lock: lock.Config{Owner: n.String(), TTL: ttl, Runtime: rt}, Grace: grace, ReleaseOnCancel: !background || c.behavior.returnsEarly,
 	})
 	if err != nil {
 		c.fail("%v", err)
