@@ -157,6 +157,9 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 	}
 	switch {
 	case errors.Is(err, ErrRefused):
+		if _, foreign := errors.AsType[*FormatError](err); foreign {
+			a.sent = nil // they can no longer be applied, nor be undone
+		}
 		a.failures = 0
 		return err
 	case r.outcome == applied, r.outcome == inDoubt && r.view != nil && a.find(r.view.state) >= 0 && !a.inDoubt():
