@@ -193,7 +193,11 @@ func (k *claim) join(base *view, now time.Duration, holder bool) state {
 	if holder {
 		ttl = c.cfg.recordTTL()
 	}
-	e := k.heartbeat(k.nextID(), ttl, base, now)
+	id := k.nextID()
+	for j := base.index(id); j >= 0 && j != i; j = base.index(id) {
+		id += "+" // a clone drew the same id, and nobody could read a record with both
+	}
+	e := k.heartbeat(id, ttl, base, now)
 	if i < 0 {
 		return c.rules.advance(c.rules.enqueue(base.state, e), now)
 	}
