@@ -165,6 +165,9 @@ func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 	for {
 		r := k.update(ctx, evict)
 		if err := r.err(); err != nil {
+			if r.outcome != notApplied {
+				err = indefinite(err)
+			}
 			return fmt.Errorf("force release of lock %q: %w", info.Name, err)
 		}
 		switch _, present := evict(r.view, c.rt.Now()); {
