@@ -73,6 +73,7 @@ func (c *Client) cleanupTimeout() time.Duration { return 2 * c.cfg.RequestTimeou
 type releaseState struct {
 	inDoubt bool  // a write may have freed the lock
 	dataErr error // the store refused the data, which was dropped
+	lastErr error // of the last request that failed
 	done    bool  // result is final
 	result  error
 }
@@ -85,15 +86,15 @@ var errNoReply = errors.New("not confirmed")
 func (l *Lease) free(ctx context.Context) error {
 	c := l.c
 	defer l.leaveClient()
-	ctx, stop := withTimeout(ctx, c.rt, max(l.ValidUntil()+c.cfg.LockDelay-c.rt.Now(), c.cleanupTimeout()), errRequestTimeout)
+	limited, stop := withTimeout(ctx, c.rt, max(l.ValidUntil()+c.cfg.LockDelay-c.rt.Now(), c.cleanupTimeout()), errRequestTimeout)
 	defer stop()
-	if err := l.calls.lock(ctx, c.rt); err != nil {
+	if err := l.calls.lock(ctx, c.rt); err != nil { // an earlier call gives up no later than this one
 		return fmt.Errorf("release lock %q: %w: another call is in progress: %w", l.name, errNoReply, err)
 	}
 	defer l.calls.unlock()
 	s := &l.release
 	if !s.done {
-		s.result = l.remove(ctx)
+		s.result = l.remove(limited)
 		s.done = !errors.Is(s.result, errNoReply)
 		c.noteCleanup(l.claim.serial, s.result)
 	}
@@ -113,7 +114,6 @@ func (l *Lease) remove(ctx context.Context) error {
 	}
 	s, k := &l.release, l.claim
 	var retry retrier
-	var lastErr error
 	for r := (reply{}); ctx.Err() == nil; {
 		e := l.pendingEdit()
 		if r.outcome == conflicted && l.o.mode == Shared {
@@ -139,12 +139,15 @@ func (l *Lease) remove(ctx context.Context) error {
 			}
 			r.readErr = errOldRecord
 		}
-		if err := r.err(); err != nil && (ctx.Err() == nil || lastErr == nil) {
-			lastErr = err
+		if err := r.err(); err != nil && (ctx.Err() == nil || s.lastErr == nil) {
+			s.lastErr = indefinite(err)
 			retry.afterFailure(ctx, l.c)
 		}
 	}
-	return l.giveUp(errors.Join(indefinite(lastErr), CauseOf(ctx)))
+	if errors.Is(s.lastErr, CauseOf(ctx)) {
+		return l.giveUp(s.lastErr)
+	}
+	return l.giveUp(errors.Join(s.lastErr, CauseOf(ctx)))
 }
 
 // giveUp returns the error of a release that got no reply.
