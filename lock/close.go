@@ -38,7 +38,7 @@ func (c *Client) Close(ctx context.Context) error {
 	}
 	ctx, stop := c.cleanupContext(ctx)
 	defer stop()
-	leases = slices.DeleteFunc(leases, func(l *Lease) bool { return l.o.scoped })
+	leases = slices.DeleteFunc(leases, func(l *Lease) bool { return !errors.Is(l.endCause(), ErrReleased) })
 	for i, err := range c.freeAll(ctx, leases) {
 		c.noteCleanup(leases[i].claim.serial, err)
 	}
@@ -128,6 +128,15 @@ func (c *Client) track(l *Lease) bool {
 		c.leases[l] = struct{}{}
 	}
 	return !c.closed
+}
+
+// keepForClose tracks a lease that a closed client failed to release, for the next Close.
+func (c *Client) keepForClose(l *Lease) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		c.leases[l] = struct{}{}
+	}
 }
 
 func (c *Client) untrack(l *Lease) {

@@ -206,8 +206,8 @@ func (l *Lease) stopTasks(cause error) {
 
 // leaveClient lets the client forget an ended lease, and admits the next local waiter.
 func (l *Lease) leaveClient() {
+	l.c.untrack(l)
 	l.finish.Do(func() {
-		l.c.untrack(l)
 		if l.inLocalQueue {
 			l.claim.local.waiting.unlock()
 		}

@@ -83,9 +83,13 @@ var errNoReply = errors.New("not confirmed")
 
 // free removes a stopped lease from the record. It gives up when ctx is done or others can
 // take the lock over, but not within cleanupTimeout.
-func (l *Lease) free(ctx context.Context) error {
+func (l *Lease) free(ctx context.Context) (err error) {
 	c := l.c
-	defer l.leaveClient()
+	defer func() {
+		if l.leaveClient(); errors.Is(err, errNoReply) {
+			c.keepForClose(l)
+		}
+	}()
 	limited, stop := withTimeout(ctx, c.rt, max(l.ValidUntil()+c.cfg.LockDelay-c.rt.Now(), c.cleanupTimeout()), errRequestTimeout)
 	defer stop()
 	if err := l.calls.lock(ctx, c.rt); err != nil { // an earlier call gives up no later than this one
