@@ -29,7 +29,8 @@ type Client struct {
 type clientState struct {
 	rules  rules
 	locals localTable
-	busy   waitGroup // the calls and tasks for which Close waits
+	// Close waits for the calls and tasks in busy, and then for the cleanups that they have left.
+	busy, cleaning waitGroup
 
 	mu         sync.Mutex // never held over a Store or Runtime call
 	lastSerial uint64

@@ -42,21 +42,29 @@ func (c *Client) Close(ctx context.Context) error {
 	for i, err := range c.freeAll(ctx, leases) {
 		c.noteCleanup(leases[i].claim.serial, err)
 	}
-	idle := c.busy.wait(ctx, c.rt, max(deadline-c.rt.Now(), c.cfg.RequestTimeout))
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.gaveUp = !idle
-	cancelAll(c.cleanups)
 	var errs []error
-	if !idle {
+	if !c.drain(ctx, max(deadline, c.rt.Now()+c.cfg.RequestTimeout)) {
 		errs = append(errs, errStillBusy)
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, serial := range slices.Sorted(maps.Keys(c.leftBehind)) {
 		errs = append(errs, c.leftBehind[serial])
 	}
 	clear(c.leftBehind)
 	return errors.Join(errs...)
+}
+
+// drain waits for the calls and tasks in progress until ctx is done or the deadline, and
+// reports whether they have ended. Cleanups that are left are canceled, and record why.
+func (c *Client) drain(ctx context.Context, deadline time.Duration) bool {
+	idle := c.busy.wait(ctx, c.rt, deadline-c.rt.Now())
+	c.cleaning.wait(ctx, c.rt, deadline-c.rt.Now())
+	c.mu.Lock()
+	c.gaveUp = !idle
+	cancelAll(c.cleanups)
+	c.mu.Unlock()
+	return c.cleaning.wait(context.WithoutCancel(ctx), c.rt, c.cfg.RequestTimeout) && idle
 }
 
 var errStillBusy = errors.New("close lock client: a call of Do, a Locker, a hook or a request to the store has not finished")
@@ -156,7 +164,9 @@ func (c *Client) cleanUp(ctx context.Context, serial uint64, f func(context.Cont
 		cancel(ErrClosed)
 	}
 	c.mu.Unlock()
-	c.spawn(func() {
+	c.cleaning.add()
+	c.rt.Go(func() {
+		defer c.cleaning.done()
 		c.noteCleanup(serial, f(ctx))
 		cancel(nil)
 		c.mu.Lock()
