@@ -24,6 +24,7 @@ type attempt struct {
 	inLocalQueue    bool // it holds local.waiting
 	firstContact    bool // the client knew nothing of the lock before
 	waited          bool
+	takesOver       bool // its last write removes an expired holder
 
 	lastReply    *view    // of a request of this attempt; nil if the next step must read
 	watched      Revision // to pass to the next watch
@@ -131,6 +132,7 @@ func (a *attempt) change(base *view, now time.Duration) (state, bool) {
 		s := a.situation(base, now)
 		switch action, _ := s.next(now); action {
 		case actionJoin:
+			a.takesOver = s.ahead == 0 && base.held > 0 && base.entries[0].expired(now)
 			return a.join(base, now, s.ahead == 0), true
 		case actionWithdraw:
 			return a.withdraw(base, now)
@@ -144,6 +146,9 @@ func (a *attempt) accept(v *view, now time.Duration) *Lease {
 	sentAt, end, ok := a.grant(v.state, now)
 	if !ok {
 		return nil
+	}
+	if a.takesOver {
+		defer a.c.log.Info("lock taken over", "lock", a.local.name, "token", v.token)
 	}
 	return startLease(a, v, sentAt, end)
 }

@@ -39,7 +39,7 @@ type Config struct {
 	// holder without this setting is never taken over that way. If a clock exceeds its bound,
 	// two leases can overlap, and only fencing tokens protect the resource.
 	MaxClockSkew time.Duration
-	// Logger receives grants, lost leases and failed requests. Default: no logging.
+	// Logger receives grants, takeovers, lost leases and failed requests. Default: no logging.
 	Logger *slog.Logger
 	// Hooks are callbacks for metrics.
 	Hooks Hooks
