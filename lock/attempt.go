@@ -181,11 +181,23 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 			return a.limitError()
 		}
 		c.logRetry(ctx, "acquire", a.local.name, a.failures, err)
-		_ = c.rt.Sleep(ctx, errorBackoff(a.failures, min(c.cfg.PollEvery, c.cfg.waiterTTL()/3), c.rt.Uint64()))
+		_ = c.rt.Sleep(ctx, a.retryDelay())
 	case err != nil && a.failures == 0 && errors.Is(context.Cause(ctx), ErrWaitLimit) && a.caller.Err() == nil:
 		a.failures, a.storeErr = 1, errRequestTimeout
 	}
 	return nil
+}
+
+// retryDelay returns the backoff after a failure, which ends when a takeover is possible.
+func (a *attempt) retryDelay() time.Duration {
+	c, now := a.c, a.c.rt.Now()
+	d := errorBackoff(a.failures, min(c.cfg.PollEvery, c.cfg.waiterTTL()/3), c.rt.Uint64())
+	if v := a.local.latest.Load(); v != nil {
+		if p := c.rules.positionOf(v.state, a.find(v.state), a.o.mode, now); p.ahead > 0 {
+			d = min(d, p.freeAt-now)
+		}
+	}
+	return d
 }
 
 // limitError returns the error of an attempt that may not wait for the store to recover.
