@@ -66,6 +66,7 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 // abort ends an attempt that got no lease.
 func (a *attempt) abort() {
 	if a.inLocalQueue {
+		a.local.backoff = a.backoff
 		a.local.waiting.unlock()
 	}
 	if len(a.sent) == 0 {

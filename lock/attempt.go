@@ -26,12 +26,11 @@ type attempt struct {
 	waited          bool
 	takesOver       bool // its last write removes an expired holder
 
-	lastReply    *view    // of a request of this attempt; nil if the next step must read
-	watched      Revision // to pass to the next watch
-	conflicts    int      // since its last write, or since the lock changed hands
-	backoffUntil time.Duration
-	failures     int   // consecutive
-	storeErr     error // of the last failure, if failures > 0
+	lastReply *view    // of a request of this attempt; nil if the next step must read
+	watched   Revision // to pass to the next watch
+	backoff
+	failures int   // consecutive
+	storeErr error // of the last failure, if failures > 0
 }
 
 // acquire waits in the local queue, and then in that of the record.
@@ -49,6 +48,12 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 			a.noteWaiting(latest)
 			a.inLocalQueue = a.local.waiting.lockWithin(ctx, c.rt, a.deadline-c.rt.Now())
 		}
+	}
+	if a.inLocalQueue && a.local.backoff.conflicts > 0 { // short waits in a loop back off like a long one
+		if c.rt.Now() < a.local.backoff.backoffUntil+c.cfg.waiterTTL() {
+			a.backoff = a.local.backoff
+		}
+		a.local.backoff = backoff{}
 	}
 	// A write that guesses the revision saves a read if the guess is right. Under
 	// contention it would not be, and a client that reacquires in a loop would leave others
@@ -115,7 +120,7 @@ func (a *attempt) situation(v *view, now time.Duration) situation {
 	c := a.c
 	s := situation{
 		position: c.rules.positionOf(v.state, a.find(v.state), a.o.mode, now),
-		inRecord: len(a.sent) > 0, backoffUntil: a.backoffUntil, deadline: a.deadline,
+		inRecord: len(a.sent) > 0, backoff: a.backoff, deadline: a.deadline,
 		stalledSince: max(a.began, v.tokenSince), roundTrip: a.roundTrip,
 		canWatch: c.watcher != nil, pollEvery: min(c.cfg.PollEvery, c.cfg.waiterTTL()/3),
 	}

@@ -30,6 +30,8 @@ type local struct {
 	// waiting is the local queue. A blocking Acquire holds it until it returns, and an
 	// exclusive lease keeps it until it ends, so the store sees one waiter per client.
 	waiting mutex
+	// backoff is that of the last Acquire that gave up. It is guarded by waiting.
+	backoff backoff
 	// writing is held during a write, so that a client does not conflict with itself.
 	writing mutex
 	users   int // guarded by the mutex of localTable

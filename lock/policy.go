@@ -22,10 +22,11 @@ const never time.Duration = 1 << 62
 
 // position is where an Acquire stands in a record. Expired entries do not count.
 type position struct {
-	ahead  int           // the entries before it with which it conflicts
-	freeAt time.Duration // when they have all expired, if none is renewed
-	queued bool          // it has an entry
-	full   bool          // the queue has no room for another
+	ahead   int           // the entries before it with which it conflicts
+	freeAt  time.Duration // when they have all expired, if none is renewed
+	queued  bool          // it has an entry
+	full    bool          // the queue has no room for another
+	overdue bool          // a holder's heartbeat is older than half of its TTL
 	// sawExpired is set if an entry before it has expired, and noExpiry if one of those ahead
 	// has no wall-clock expiry.
 	sawExpired, noExpiry bool
@@ -45,6 +46,8 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 		}
 		if j >= s.held {
 			waiters++
+		} else if e.takeoverAt-now < e.ttl/2 {
+			p.overdue = true
 		}
 		if !r.compatible(e.mode, mode) {
 			if p.ahead++; p.ahead == 1 || e.takeoverAt > p.freeAt {
@@ -57,12 +60,18 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 	return p
 }
 
+// backoff is what a client has learned from its conflicts.
+type backoff struct {
+	conflicts    int           // since its last write, or since the lock changed hands
+	backoffUntil time.Duration // it does not write before
+}
+
 // situation is all that the policy knows of an Acquire.
 type situation struct {
 	position
+	backoff
 	inRecord     bool          // it has an entry, or a write in doubt
 	heartbeatAt  time.Duration // when its entry is due for renewal
-	backoffUntil time.Duration // it does not write before
 	deadline     time.Duration // the end of its wait limit
 	stalledSince time.Duration // when it last saw the lock change hands, or began
 	roundTrip    time.Duration
@@ -93,7 +102,7 @@ func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
 		return actionGiveUp, now
 	case s.queued:
 		at = min(s.heartbeatAt, s.freeAt, s.deadline)
-	case s.full:
+	case s.full, s.overdue && s.conflicts > 1: // the renewal may be losing to the waiters' writes
 		at = min(s.freeAt, s.deadline)
 	}
 	at = max(at, s.backoffUntil)
