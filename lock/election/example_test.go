@@ -73,8 +73,9 @@ func ExampleTerm_Transfer() {
 	defer e.Close(ctx)
 	term, _ := e.Campaign(ctx)
 
+	waits := make(chan struct{})
 	other, _ := election.New(store, "scheduler", election.Config{
-		Lock: lock.Config{Owner: "host-2", TTL: 200 * time.Millisecond},
+		Lock: lock.Config{Owner: "host-2", Hooks: lock.Hooks{Waiting: func(*lock.HeldError) { close(waits) }}},
 	})
 	defer other.Close(ctx)
 	done := make(chan struct{})
@@ -84,6 +85,7 @@ func ExampleTerm_Transfer() {
 		fmt.Println("host-2 leads with token", next.Token())
 		_ = next.Resign(ctx)
 	}()
+	<-waits // until host-2 is a candidate
 	if err := term.Transfer(ctx, "host-2"); errors.Is(err, lock.ErrNotWaiting) {
 		fmt.Println("host-1 still leads")
 	}

@@ -354,5 +354,6 @@ func TestOnNewLeaderSkipsSameLeader(t *testing.T) {
 			t.Error(err)
 		}
 		wantEvents(t, d, "0s b", "2s c", "3s b")
+		time.Sleep(2 * ttl) // until it has stopped trying to undo its writes
 	})
 }

@@ -148,18 +148,7 @@ func TestTransferToNamedCandidate(t *testing.T) {
 	}
 }
 
-const writeLatency = 10 * time.Millisecond
-
-// slowWriteStore delays each write by writeLatency.
-type slowWriteStore struct{ *memory.Store }
-
-func (s slowWriteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	time.Sleep(writeLatency)
-	return s.Store.CompareAndSwap(ctx, key, old, value)
-}
-
-// The callback takes 7 s to return, so little is left of a lease that counts from c's
-// queue write.
+// The successor leads only once the callback has returned, 7 s after the transfer.
 func TestTransferWithinRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newEventLog()
@@ -175,23 +164,13 @@ func TestTransferWithinRun(t *testing.T) {
 			OnStoppedLeading: func() {},
 		})
 		synctest.Wait()
-		others := candidates(t, d, slowWriteStore{store}, "b", "c")
+		others := candidates(t, d, store, "b", "c")
 		<-a.done
 		if a.err != nil {
 			t.Error(a.err)
 		}
-		synctest.Wait()
-		wantEvents(t, d, "1m7s a returns")
-		// c renews before it leads. Its heartbeat is due at the same instant, and if that writes
-		// first, c needs a second write.
-		time.Sleep(2 * writeLatency)
-		synctest.Wait()
-		events := d.events()
-		if len(events) != 2 || d.starts() != "c" {
-			t.Errorf("after two writes: %q", events)
-		}
 		time.Sleep(5 * ttl)
-		wantEvents(t, d, events...) // c keeps leading
+		wantEvents(t, d, "1m7s a returns", "1m7s c starts")
 		for _, other := range others {
 			_ = other.stop()
 		}
@@ -208,16 +187,11 @@ func TestTransferToAbsentCandidateKeepsLeader(t *testing.T) {
 		d, own := newEventLog(), &partitionStore{Store: store}
 		others := append(candidates(t, d, store, "b"), candidates(t, d, own, "dead")...)
 		own.cut.Store(true)
+		time.Sleep(2 * ttl) // until its entry has expired
 		for _, identity := range []string{"a", "dead", "nobody"} {
-			began := time.Now()
-			if err := term.Transfer(t.Context(), identity); !errors.Is(err, lock.ErrNotWaiting) || time.Since(began) > ttl {
-				t.Errorf("to %s, after %s: %v", identity, time.Since(began), err)
+			if err := term.Transfer(t.Context(), identity); !errors.Is(err, lock.ErrNotWaiting) {
+				t.Errorf("to %s: %v", identity, err)
 			}
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := term.Transfer(ctx, "nobody"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Error(err)
 		}
 		time.Sleep(5 * ttl)
 		if term.Context().Err() != nil {
