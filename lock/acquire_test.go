@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -96,9 +95,10 @@ func TestAcquireFailsOnRefusal(t *testing.T) {
 			func() error { _, err := a.Acquire(t.Context(), ""); return err },
 			func() error { _, err := a.TryAcquire(t.Context(), ""); return err },
 			func() error { _, err := a.Inspect(t.Context(), ""); return err },
+			func() error { return a.ForceRelease(t.Context(), lock.Info{}) },
 			func() error { return a.Do(t.Context(), "", nil) },
 		} {
-			if err := f(); !errors.Is(err, lock.ErrRefused) || fmtErr(err) != "lock name is empty: refused" {
+			if err := f(); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "lock name is empty") {
 				t.Errorf("empty name: %v", err)
 			}
 		}
@@ -184,121 +184,60 @@ func (r clonedRuntime) Uint64() uint64 {
 	return h.Sum64()
 }
 
-// A process is cloned while it waits for the lock. From then on each clone draws
-// its own random numbers.
+// A process is cloned after it has read a free lock. Both copies write, and neither gets a reply.
 func TestAcquireByClonesUsesDistinctIDs(t *testing.T) {
-	for name, caps := range allCaps {
-		run(t, name, func(t *testing.T) {
-			mem := memory.New()
-			a := newTestClient(t, mem, "a")
-			diverged := &atomic.Bool{}
-			var stores [2]*testStore
-			var clients [2]*lock.Client
-			for i, name := range []string{"original", "clone"} {
-				stores[i] = newStore(mem)
-				stores[i].caps = caps
-				clients[i] = newClientOn(t, stores[i], clonedRuntime{drawn: &atomic.Uint64{}, diverged: diverged, name: name}, config("b"))
-			}
-			l := mustAcquire(t, a.Client, "k")
-			var pending [2]*pendingAcquire
-			for i, c := range clients {
-				pending[i] = startAcquire(t.Context(), c, "k")
-			}
-			time.Sleep(time.Second)
-			diverged.Store(true)
-			for _, s := range stores { // both writes are sent before one is applied
-				s.always(slow, "cas")
-			}
-			mustRelease(t, l)
-			time.Sleep(ttl)
-			if pending[0].ended() && pending[1].ended() {
-				t.Errorf("both were granted the lock, with tokens %d and %d", pending[0].lease.Token(), pending[1].lease.Token())
-				return
-			}
-			first, second := 0, 1
-			if pending[1].ended() {
-				first, second = 1, 0
-			}
-			pending[first].wait(t)
-			if err := pending[first].lease.Release(context.Background()); err != nil {
-				t.Error(err)
-			}
-			pending[second].wait(t)
-			if pending[second].err != nil || pending[second].lease.Token() <= pending[first].lease.Token() {
-				t.Errorf("then: %v", pending[second].err)
-			}
-		})
-	}
-}
-
-// Two alternating clients each learn that the record changes, and stop sending a
-// write that must conflict.
-func TestAcquireReadsFirstAfterRecordChanged(t *testing.T) {
-	for name, caps := range allCaps {
-		synctest.Test(t, func(t *testing.T) {
-			mem := memory.New()
-			stores := [2]*testStore{newStore(mem), newStore(mem)}
-			var clients [2]*lock.Client
-			for i := range clients {
-				stores[i].caps = caps
-				clients[i] = newClient(t, stores[i], config(fmt.Sprint(i)))
-			}
-			for turn := range 8 {
-				who := turn % 2
-				time.Sleep(time.Minute) // so that the lock does not count as contended
-				stores[who].takeCalls()
-				l := mustAcquire(t, clients[who], "k", lock.WithManualRenewal())
-				if calls := stores[who].takeCalls(); turn >= 4 && !slices.Equal(calls, []string{"get", "cas"}) {
-					t.Errorf("%s, turn %d: %v", name, turn, calls)
-				}
-				mustRelease(t, l)
-			}
-			time.Sleep(time.Minute)
-			for turn := range 3 {
-				stores[1].takeCalls()
-				l := mustAcquire(t, clients[1], "k", lock.WithManualRenewal())
-				if calls := stores[1].takeCalls(); turn == 2 && !slices.Equal(calls, []string{"cas"}) {
-					t.Errorf("%s, alone: %v", name, calls)
-				}
-				mustRelease(t, l)
-			}
-		})
-	}
-}
-
-func TestAcquireResendsThrottledWriteWithoutRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		a.store.once(unavailable, "cas")
-		mustAcquire(t, a.Client, "k")
-		wantCalls(t, a.store, "an acquire that was throttled", "cas", "cas")
+		mem, diverged := memory.New(), &atomic.Bool{}
+		var clones [2]*pendingAcquire
+		for i := range clones {
+			s := newStore(mem)
+			s.caps = lock.Capabilities{}
+			s.set(func(c call) effect {
+				if c.count > 0 {
+					return pass
+				}
+				return map[string]effect{"get": slow, "cas": loseReply}[c.op]
+			})
+			rt := clonedRuntime{drawn: &atomic.Uint64{}, diverged: diverged, name: fmt.Sprint(i)}
+			clones[i] = startAcquire(t.Context(), newClientOn(t, s, rt, config("b")), "k")
+		}
+		time.Sleep(time.Second / 2)
+		diverged.Store(true)
+		time.Sleep(ttl)
+		if clones[0].ended() == clones[1].ended() {
+			t.Errorf("granted: %t and %t, want one", clones[0].ended(), clones[1].ended())
+		}
 	})
 }
 
-// A conflict without the current record does not tell whether the lease is gone.
-type bareConflictStore struct{ *testStore }
+// bareConflictStore reports conflicts as err, without the current record.
+type bareConflictStore struct {
+	*testStore
+	err error
+}
 
 func (s bareConflictStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
 	if errors.Is(err, lock.ErrConflict) {
-		err = &lock.ConflictError{}
+		err = s.err
 	}
 	return rev, err
 }
 
+// Some stores return ErrNotFound for a record that was removed.
 func TestAcquireReadsAfterConflictWithoutRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		holder := newTestClient(t, mem, "holder")
-		mustAcquire(t, holder.Client, "k")
-		s := newStore(mem)
-		c := newClient(t, bareConflictStore{s}, config("a"))
-		var held *lock.HeldError
-		if _, err := c.TryAcquire(t.Context(), "k"); !errors.As(err, &held) || held.Owner != "holder" {
-			t.Error(err)
-		}
-		wantCalls(t, s, "a try", "cas", "get")
-	})
+	for _, conflict := range []error{&lock.ConflictError{}, lock.ErrNotFound} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStore(memory.New())
+			tamper(t, s, freeRecord)
+			l := mustAcquire(t, newClient(t, bareConflictStore{s, conflict}, config("a")), "k")
+			wantCalls(t, s, "acquire", "cas", "get", "cas")
+			tamper(t, s, heldBy("b-1", 9, 0))
+			if err := l.Renew(t.Context()); lostReason(err) != lock.LostTaken || l.Token() != 8 || fakeNow() != 0 {
+				t.Errorf("%v: token %d after %s; renew: %v", conflict, l.Token(), fakeNow(), err)
+			}
+		})
+	}
 }
 
 func TestTryAcquireNamesHolder(t *testing.T) {
@@ -326,54 +265,50 @@ func TestTryAcquireNamesHolder(t *testing.T) {
 	})
 }
 
-func TestTryAcquireBoundsRetries(t *testing.T) {
-	for e, want := range map[effect]int{unavailable: 4, breakRequest: 3} {
-		synctest.Test(t, func(t *testing.T) {
-			a := newTestClient(t, memory.New(), "a")
-			a.store.always(e)
-			_, err := a.TryAcquire(t.Context(), "k")
-			if err == nil || errors.Is(err, lock.ErrHeld) {
-				t.Error(err)
-			}
-			// Four of TryAcquire, and perhaps the first read of the rollback.
-			if calls := a.store.takeCalls(); len(calls) < want || len(calls) > 5 {
-				t.Errorf("effect %d: %v", e, calls)
-			}
-		})
-	}
-}
-
-func TestTryAcquireFailsAfterFourFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStore(memory.New())
-		s.caps.ConflictReturnsCurrent = false
-		s.always(unavailable, "cas")
-		if _, err := newClient(t, s, config("a")).TryAcquire(t.Context(), "k"); err == nil {
-			t.Error("it was granted")
+func TestAcquireReadsFirstAfterContention(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		for _, c := range []testClient{a, b, a, b} {
+			mustRelease(t, mustAcquire(t, c.Client, "k"))
 		}
-		// A read of the rollback may follow: a throttled write may have a duplicate.
-		if got := s.takeCalls(); len(got) < 5 || !slices.Equal(got[:5], []string{"get", "cas", "cas", "cas", "cas"}) {
-			t.Errorf("requests %v", got)
-		}
+		a.store.takeCalls()
+		mustRelease(t, mustAcquire(t, a.Client, "k"))
+		wantCalls(t, a.store, "taking turns", "get", "cas", "cas")
+		time.Sleep(ttl)
+		mustRelease(t, mustAcquire(t, a.Client, "k"))
+		a.store.takeCalls()
+		mustRelease(t, mustAcquire(t, a.Client, "k"))
+		wantCalls(t, a.store, "alone for a TTL", "cas", "cas")
 	})
 }
 
-// The store serves reads, but writes get no reply: every read succeeds and none
-// resolves the write.
-func TestTryAcquireFailsIfOnlyReadsWork(t *testing.T) {
-	for name, caps := range allCaps {
-		run(t, name, func(t *testing.T) {
-			s := newStore(memory.New())
-			s.caps = caps
-			c := newClient(t, s, config("a"))
-			s.always(breakRequest, "cas")
-			began := fakeNow()
-			if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, errBroken) {
-				t.Errorf("error %v, want the store's", err)
-			}
-			if took := fakeNow() - began; took > 2*time.Second {
-				t.Errorf("a try took %s", took)
-			}
-		})
+// A read that succeeds is no progress while no write does.
+func TestTryAcquireFailsAfterFourFailures(t *testing.T) {
+	for _, ops := range [][]string{nil, {"cas"}} {
+		for _, e := range []effect{unavailable, breakRequest} {
+			synctest.Test(t, func(t *testing.T) {
+				c, logs := newLoggingClient(t, memory.New(), "a")
+				c.store.always(e, ops...)
+				_, err := c.TryAcquire(t.Context(), "k")
+				failures := strings.Count(logs(), "acquire: retrying")
+				if !errors.Is(err, lock.ErrUnreachable) || errors.Is(err, lock.ErrHeld) || failures != 3 || fakeNow() > time.Second {
+					t.Errorf("effect %d on %v: %d retries in %s: %v", e, ops, failures, fakeNow(), err)
+				}
+			})
+		}
 	}
+}
+
+// The clones draw the same random numbers throughout, so they choose the same ids.
+func TestAcquireByClonesKeepsRecordReadable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a")
+		mustAcquire(t, p[0].Client, "k")
+		for range 3 {
+			startAcquire(t.Context(), newClientOn(t, mem, noJitterRuntime{}, config("b")), "k")
+			synctest.Wait()
+		}
+		if got := waiters(t, p[0].Client); got != "b b b" {
+			t.Errorf("the queue is %q", got)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -154,9 +155,10 @@ func TestClientUntracksFinishedWork(t *testing.T) {
 				a.store.set(nil)
 			case 2: // abandoned
 				a.store.once(loseReply, "cas")
-				if _, err := a.Acquire(t.Context(), name, lock.WithWaitLimit(time.Second)); err == nil {
+				if _, err := a.Acquire(within(t, time.Second), name); err == nil {
 					t.Fatal("granted")
 				}
+				synctest.Wait() // for the rollback
 			case 3: // lost, and released anyway
 				l := mustAcquire(t, a.Client, name, lock.WithManualRenewal())
 				<-l.Context().Done()
@@ -193,27 +195,35 @@ func TestClientLeaksNoTasks(t *testing.T) {
 			}
 			mustRelease(t, l)
 		},
-		"abandoned": func(t *testing.T, c *lock.Client, s *testStore) {
+		"canceled": func(t *testing.T, c *lock.Client, s *testStore) {
 			s.once(loseReply, "cas")
-			if _, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
-				t.Error(err)
+			if _, err := c.Acquire(within(t, time.Second), "k"); err == nil {
+				t.Error("granted")
 			}
-			time.Sleep(5 * time.Second)
 		},
-		"closed during rollback": func(t *testing.T, c *lock.Client, s *testStore) {
-			s.always(unavailable, "get")
-			s.set(func(call call) effect {
-				if call.op == "cas" {
-					return loseRequest
-				}
-				return unavailable
-			})
-			if _, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
-				t.Error(err)
+		"rollback fails": func(t *testing.T, c *lock.Client, s *testStore) {
+			s.always(loseRequest, "cas")
+			if _, err := c.Acquire(within(t, time.Second), "k"); err == nil {
+				t.Error("granted")
 			}
-			if err := c.Close(t.Context()); err != nil {
-				t.Error(err)
+			time.Sleep(ttl)
+		},
+		"taken over": func(t *testing.T, c *lock.Client, s *testStore) {
+			l := mustAcquire(t, c, "k", lock.WithWarning(time.Second, func(*lock.Lease) {}))
+			tamper(t, s, heldBy("b-1", 2, 0))
+			<-l.Context().Done()
+		},
+		"expired": func(t *testing.T, c *lock.Client, s *testStore) {
+			l := mustAcquire(t, c, "k")
+			s.always(loseRequest)
+			<-l.Context().Done()
+		},
+		"downgraded and abandoned": func(t *testing.T, c *lock.Client, _ *testStore) {
+			reader, err := mustAcquire(t, c, "k").Downgrade(t.Context())
+			if err != nil {
+				t.Fatal(err)
 			}
+			mustAbandon(t, reader)
 		},
 		"released twice at once": func(t *testing.T, c *lock.Client, s *testStore) {
 			s.always(slow, "cas")
@@ -228,13 +238,12 @@ func TestClientLeaksNoTasks(t *testing.T) {
 		for kind, caps := range allCaps {
 			run(t, name+", "+kind, func(t *testing.T) {
 				rt := countingTasks()
-				rt.lag = time.Millisecond
 				s := newStore(memory.New())
 				s.caps = caps
 				c := newClientOn(t, s, rt, config("a"))
 				f(t, c, s)
-				if n := rt.tasks.Load(); n != 0 {
-					t.Errorf("%d tasks are left", n)
+				if synctest.Wait(); rt.tasks.Load() != 0 {
+					t.Errorf("%d tasks are left", rt.tasks.Load())
 				}
 				wantIdle(t, c)
 			})
@@ -311,28 +320,13 @@ func TestClientUnregistersFromContextOfAdoptAndAcquireAny(t *testing.T) {
 	})
 }
 
-// timeoutRuntime adds WithTimeoutCause.
-type timeoutRuntime struct{ taskRuntime }
-
-func (timeoutRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
-	return fakeRuntime{}.WithTimeoutCause(ctx, d, cause)
-}
-
-// A lease may be lost before Acquire has returned it.
+// The lease expires while Acquire logs its grant.
 func TestClientUntracksLeaseLostDuringAcquire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStore(memory.New())
-		rt := countingTasks()
-		rt.Runtime = fakeRuntime{} // a task is one of a lease
-		rt.onGo = func() {
-			if rt.started.Load() == 1 { // the first has started, and no renewal gets a reply
-				s.always(loseRequest)
-				time.Sleep(2 * ttl)
-			}
-		}
-		c := newClientOn(t, s, timeoutRuntime{rt}, config("a"))
-		l := mustAcquire(t, c, "k")
-		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
+		cfg := config("a")
+		cfg.Logger = slog.New(slowLog{slog.DiscardHandler, slog.LevelDebug, 2 * ttl})
+		c := newClient(t, memory.New(), cfg)
+		if l := mustAcquire(t, c, "k", lock.WithManualRenewal()); !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
 			t.Fatal("it was not lost")
 		}
 		wantIdle(t, c)
@@ -370,7 +364,8 @@ func TestInspectReturnsAllFields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		tamper(t, a.store, `{"v":1,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":9000,"beat":3},`+
-			`{"id":"y-2","owner":"y","ttl_ms":8000,"beat":4}],"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
+			`{"id":"y-2","owner":"y","ttl_ms":8000,"beat":4}],`+
+			`"queue":[{"id":"w-1","owner":"w","ttl_ms":1,"beat":0},{"id":"r-1","owner":"r","ttl_ms":1,"beat":0,"mode":"shared"}],"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
 		rec, err := a.store.Store.Get(t.Context(), "k")
 		if err != nil {
 			t.Fatal(err)
@@ -382,6 +377,7 @@ func TestInspectReturnsAllFields(t *testing.T) {
 		want := lock.Info{
 			Name: "k", Token: 5, Mode: lock.Shared, Revision: rec.Revision, Data: []byte{1, 2},
 			Attributes: map[string]string{"one": "1", "two": "2"},
+			Queue:      []lock.WaiterInfo{{Owner: "w", Mode: lock.Exclusive}, {Owner: "r", Mode: lock.Shared}},
 			Holders:    []lock.HolderInfo{{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3}, {ID: "y-2", Owner: "y", TTL: 8 * time.Second, Seq: 4}},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -392,62 +388,6 @@ func TestInspectReturnsAllFields(t *testing.T) {
 			t.Errorf("got %+v, %v", none, err)
 		}
 		none.Attributes["mine"] = "to write to"
-	})
-}
-
-func TestConfigValidation(t *testing.T) {
-	const year = 366 * 24 * time.Hour
-	for _, c := range []struct {
-		cfg  lock.Config
-		want string
-	}{
-		{lock.Config{TTL: -time.Second}, "lock: TTL -1s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
-		{lock.Config{TTL: 1500 * time.Microsecond}, "lock: TTL 1.5ms must be whole milliseconds, more than 0 and at most 8784h0m0s"},
-		{lock.Config{TTL: 10_000 * time.Hour}, "lock: TTL 10000h0m0s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
-		{lock.Config{LockDelay: -time.Second}, "lock: LockDelay -1s must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
-		{lock.Config{LockDelay: 1500 * time.Microsecond}, "lock: LockDelay 1.5ms must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
-		{lock.Config{TTL: year - time.Second, LockDelay: time.Second + time.Millisecond}, "lock: LockDelay 1.001s must be whole milliseconds, not negative, and with TTL 8783h59m59s at most 8784h0m0s"},
-		{lock.Config{RenewEvery: -1}, "lock: RenewEvery -1ns, PollEvery 1s and RequestTimeout 1.666666666s must not be negative"},
-		{lock.Config{PollEvery: -1}, "lock: RenewEvery 3.333333333s, PollEvery -1ns and RequestTimeout 1.666666666s must not be negative"},
-		{lock.Config{RequestTimeout: -1}, "lock: RenewEvery 3.333333333s, PollEvery 1s and RequestTimeout -1ns must not be negative"},
-		{lock.Config{RenewEvery: 4 * time.Second}, "lock: RenewEvery 4s must be at most a third of TTL 10s"},
-		{lock.Config{RequestTimeout: 11 * time.Second}, "lock: RequestTimeout 11s must not exceed TTL 10s"},
-		{lock.Config{MaxClockDriftPPM: -1}, "lock: MaxClockDriftPPM -1 must be between 0 and 500000"},
-		{lock.Config{MaxClockDriftPPM: 500_001}, "lock: MaxClockDriftPPM 500001 must be between 0 and 500000"},
-		{lock.Config{MaxClockSkew: -1}, "lock: MaxClockSkew -1ns must be between 0 and 8784h0m0s"},
-	} {
-		if _, err := lock.New(memory.New(), c.cfg); fmtErr(err) != c.want {
-			t.Errorf("got  %v\nwant %s", err, c.want)
-		}
-	}
-	for _, cfg := range []lock.Config{{}, {TTL: time.Millisecond}, {TTL: year}, {TTL: year - time.Second, LockDelay: time.Second}, {MaxClockDriftPPM: 500_000}} {
-		if _, err := lock.New(memory.New(), cfg); err != nil {
-			t.Errorf("%+v: %v", cfg, err)
-		}
-	}
-	if _, err := lock.New(nil, lock.Config{}); err == nil {
-		t.Error("no store")
-	}
-}
-
-func TestConfigDefaultOwnersDiffer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		seen := map[string]bool{}
-		for i := range 3 {
-			c := newClient(t, newStore(mem), lock.Config{TTL: ttl})
-			name := fmt.Sprint("k", i)
-			mustAcquire(t, c, name)
-			info, err := c.Inspect(t.Context(), name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if owner := info.Holders[0].Owner; owner == "" || seen[owner] {
-				t.Errorf("owner %q", owner)
-			} else {
-				seen[owner] = true
-			}
-		}
 	})
 }
 

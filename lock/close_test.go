@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -41,6 +42,8 @@ func TestCloseReleasesAllLeases(t *testing.T) {
 		if err := a.Close(t.Context()); err != nil {
 			t.Error("closed again:", err)
 		}
+		a.store.takeCalls()
+		defer wantCalls(t, a.store, "after Close")
 		for _, f := range []func() error{
 			func() error { _, err := a.Acquire(t.Context(), "k"); return err },
 			func() error { _, err := a.TryAcquire(t.Context(), "k"); return err },
@@ -54,27 +57,25 @@ func TestCloseReleasesAllLeases(t *testing.T) {
 }
 
 func TestCloseCancelsPendingAcquires(t *testing.T) {
-	for name, caps := range allCaps {
-		for _, e := range []effect{pass, loseRequest} {
-			run(t, fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
-				a := newTestClient(t, memory.New(), "a")
-				s := newStore(a.store.Store)
-				s.caps = caps
-				b := newClient(t, s, config("b"))
-				mustAcquire(t, a.Client, "k")
-				s.always(e)
-				pending := startAcquire(t.Context(), b, "k", lock.WithWaitLimit(time.Hour))
-				time.Sleep(4 * time.Second)
-				began := fakeNow()
-				if err := b.Close(t.Context()); err != nil {
-					t.Error(err)
+	for _, e := range []effect{pass, loseRequest, breakRequest} {
+		eachStore(t, func(t *testing.T, a, b testClient) {
+			mustAcquire(t, a.Client, "k")
+			first := startAcquire(t.Context(), b.Client, "k", lock.WithWaitLimit(time.Hour))
+			synctest.Wait()
+			second := startAcquire(t.Context(), b.Client, "k") // in the local queue
+			time.Sleep(time.Second)
+			b.store.always(e)
+			err := b.Close(t.Context())
+			if e == pass && (err != nil || waiters(t, a.Client) != "") ||
+				e != pass && (!errors.Is(err, lock.ErrLeftBehind) || !errors.Is(err, errBroken)) {
+				t.Errorf("effect %d: %v", e, err)
+			}
+			for _, pending := range []*pendingAcquire{first, second} {
+				if pending.wait(t) != time.Second || !errors.Is(pending.err, lock.ErrClosed) {
+					t.Errorf("effect %d: at %s: %v", e, pending.at, pending.err)
 				}
-				wantNear(t, "ended after", pending.wait(t)-began, 0, ttl/6)
-				if !errors.Is(pending.err, lock.ErrClosed) {
-					t.Error(pending.err)
-				}
-			})
-		}
+			}
+		})
 	}
 }
 
@@ -103,6 +104,22 @@ func TestCloseReleasesConcurrentGrant(t *testing.T) {
 			wantCalls(t, a.store, "after the close")
 		})
 	}
+}
+
+// Close is called while Acquire logs its grant.
+func TestCloseReleasesLeaseBeforeAcquireReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := memory.New(), config("a")
+		cfg.Logger = slog.New(slowLog{slog.DiscardHandler, slog.LevelDebug, time.Second})
+		c := newClient(t, mem, cfg)
+		pending := startAcquire(t.Context(), c, "k")
+		synctest.Wait()
+		err := c.Close(t.Context())
+		if pending.wait(t); err != nil || !errors.Is(pending.err, lock.ErrClosed) {
+			t.Errorf("Close: %v; Acquire: %v", err, pending.err)
+		}
+		wantNoTrace(t, mem, "")
+	})
 }
 
 func TestCloseWaitsForRollback(t *testing.T) {
@@ -137,8 +154,7 @@ func TestCloseOnUnresponsiveStoreHonorsContext(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
-		pending := startAcquire(t.Context(), a.Client, "other", lock.WithWaitLimit(time.Second))
-		pending.wait(t) // its rollback continues in the background
+		startAcquire(within(t, time.Second), a.Client, "other").wait(t) // its rollback continues in the background
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		began := fakeNow()
@@ -161,26 +177,18 @@ func TestCloseOnUnresponsiveStoreTakesOneTTL(t *testing.T) {
 		}
 		a.store.always(loseRequest)
 		began := fakeNow()
-		_ = a.Close(t.Context()) // reports unreleased locks, except those already lost
+		if err := a.Close(t.Context()); strings.Count(fmtErr(err), "release lock") != 100 {
+			t.Errorf("want an error for each lock: %v", err)
+		}
 		wantNear(t, "closed after", fakeNow()-began, ttl/2, ttl)
 	})
-}
-
-// slowWriteStore delays each write, and drops it if its context is done by then.
-type slowWriteStore struct{ *memory.Store }
-
-func (s slowWriteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if time.Sleep(500 * time.Millisecond); ctx.Err() != nil {
-		return "", lock.ErrUnavailable
-	}
-	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
 // Close does not give up while the store responds, however long that takes.
 func TestCloseReleasesAllLocksOnSlowStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newClient(t, slowWriteStore{mem}, config("a")), newTestClient(t, mem, "b")
+		a, b := newClient(t, newLink(mem, mem.Capabilities(), 500*time.Millisecond), config("a")), newTestClient(t, mem, "b")
 		for i := range 40 {
 			mustAcquire(t, a, fmt.Sprint("k", i))
 		}
@@ -192,19 +200,6 @@ func TestCloseReleasesAllLocksOnSlowStore(t *testing.T) {
 				t.Error(err)
 			}
 		}
-	})
-}
-
-func TestCloseAfterLoss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k")
-		a.store.always(loseRequest)
-		<-l.Context().Done()
-		if err := a.Close(t.Context()); err != nil {
-			t.Error(err)
-		}
-		synctest.Wait()
 	})
 }
 
@@ -279,27 +274,8 @@ func TestCloseReportsFailedPendingRelease(t *testing.T) {
 		a.store.always(breakRequest)
 		first := startRelease(context.Background(), l)
 		err := a.Close(t.Context())
-		if own := <-first; own == nil || !errors.Is(err, own) {
+		if own := <-first; !errors.Is(own, errBroken) || !errors.Is(err, errBroken) {
 			t.Errorf("Close: %v, Release: %v", err, own)
-		}
-	})
-}
-
-func TestCloseReleasesAdoptedLeaseInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b")
-		h := mustAbandon(t, mustAcquire(t, p[0].Client, "adopted"))
-		mustAcquire(t, p[1].Client, "acquired")
-		if _, err := p[1].Adopt(t.Context(), h); err != nil {
-			t.Fatal(err)
-		}
-		var released []string
-		p[1].store.set(func(c call) effect {
-			released = append(released, c.key)
-			return pass
-		})
-		if err := p[1].Close(t.Context()); err != nil || !slices.Equal(released, []string{"acquired", "adopted"}) {
-			t.Errorf("released %v; %v", released, err)
 		}
 	})
 }
@@ -314,7 +290,7 @@ func TestCloseWithdrawsWaiters(t *testing.T) {
 			} else {
 				mustAcquire(t, newClient(t, s.Store, config("b")), "k", shared())
 			}
-			for range 30 { // more than can leave one by one within RequestTimeout
+			for range 30 {
 				startAcquire(t.Context(), c, "k")
 				time.Sleep(200 * time.Millisecond)
 			}
@@ -324,19 +300,6 @@ func TestCloseWithdrawsWaiters(t *testing.T) {
 			wantNoTrace(t, s.Store, "")
 		})
 	}
-}
-
-func TestCloseReportsWaiterLeftBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b")
-		mustAcquire(t, p[1].Client, "k")
-		startAcquire(t.Context(), p[0].Client, "k")
-		time.Sleep(ttl)
-		p[0].store.always(breakRequest)
-		if err := p[0].Close(t.Context()); !errors.Is(err, errBroken) {
-			t.Errorf("got %v", err)
-		}
-	})
 }
 
 func TestCloseKeepsLockUntilDoReturns(t *testing.T) {
@@ -404,125 +367,42 @@ func TestCloseKeepsLockUntilUnlock(t *testing.T) {
 	})
 }
 
-// Close may be called between the end of an Acquire and its rollback.
-func TestCloseDuringRollbackStart(t *testing.T) {
+func TestCloseReportsEachFailedRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := countingTasks()
-		rt.lag = time.Millisecond
-		s := newStore(memory.New())
-		var c *lock.Client
-		var closer sync.WaitGroup
-		var closing atomic.Bool
-		rt.onGo = func() {
-			if closing.Swap(false) {
-				closer.Go(func() { _ = c.Close(context.Background()) })
-				time.Sleep(time.Millisecond)
-			}
-		}
-		c = newClientOn(t, s, rt, config("a"))
-		s.always(loseRequest)
-		ctx, cancel := context.WithCancel(t.Context())
-		pending := startAcquire(ctx, c, "k")
-		time.Sleep(100 * time.Millisecond)
-		closing.Store(true) // the next task that starts is the background task
-		cancel()
-		began := fakeNow()
-		wantNear(t, "the acquire ended", pending.wait(t)-began, ttl/6, ttl/9) // it cleans up for RequestTimeout
-		closer.Wait()
-		if n := rt.tasks.Load(); n != 0 {
-			t.Errorf("%d tasks are left", n)
-		}
-		s.takeCalls()
-		time.Sleep(time.Minute)
-		wantCalls(t, s, "after Close")
-	})
-}
-
-func TestCloseReleasesInGrantOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		holder, a := newTestClient(t, mem, "holder"), newTestClient(t, mem, "a")
-		var want []string
-		for i := range 12 {
-			name := fmt.Sprint("mine-", i)
-			mustAcquire(t, a.Client, name)
-			want = append(want, name)
-		}
-		var waiting []*pendingAcquire
-		for i := range 4 {
-			name := fmt.Sprint("theirs-", i)
-			mustAcquire(t, holder.Client, name)
-			waiting = append(waiting, startAcquire(t.Context(), a.Client, name))
+		a := newTestClient(t, memory.New(), "a")
+		a.store.set(func(c call) effect { return map[string]effect{"cas": breakRequest, "get": slow}[c.op] })
+		for i := range 3 {
+			startAcquire(t.Context(), a.Client, fmt.Sprint("k", i))
 		}
 		time.Sleep(time.Second)
-		var order []string
-		a.store.set(func(c call) effect {
-			if c.op == "cas" {
-				order = append(order, c.key)
-			}
-			return pass
-		})
-		if err := a.Close(t.Context()); err != nil {
-			t.Error(err)
-		}
-		if !slices.Equal(order, want) {
-			t.Errorf("released %v, want %v", order, want)
-		}
-		for i, w := range waiting {
-			if !w.ended() || !errors.Is(w.err, lock.ErrClosed) {
-				t.Errorf("acquire %d after Close: ended %v, %v", i, w.ended(), w.err)
-			}
+		err := a.Close(within(t, 2500*time.Millisecond))
+		if strings.Count(fmtErr(err), lock.ErrLeftBehind.Error()) != 3 || a.Usage() != (lock.Usage{}) {
+			t.Errorf("left: %+v; error: %v", a.Usage(), err)
 		}
 	})
 }
 
-func TestCloseWaitsForAllBackgroundTasks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		rt := countingTasks()
-		s := newStore(memory.New())
-		c := newClientOn(t, s, rt, config("a"))
-		s.set(func(call call) effect {
-			if call.op == "cas" {
-				return loseRequest
+// The process exits as soon as Close has returned, whatever its goroutines were doing.
+func TestCloseThenExitLeavesLockFree(t *testing.T) {
+	for i := range 50 {
+		synctest.Test(t, func(t *testing.T) {
+			s := newLink(memory.New(), allCaps["watch and current"], 2*time.Millisecond)
+			c := newClient(t, s, config("a"))
+			for range 8 {
+				go func() {
+					for err := error(nil); !errors.Is(err, lock.ErrClosed); {
+						err = c.Do(context.Background(), "k", hold(10*time.Millisecond))
+					}
+				}()
 			}
-			return unavailable
+			time.Sleep(100*time.Millisecond + time.Duration(i)*time.Millisecond/3)
+			if err := c.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			s.down.Store(true)
+			wantFreeWithin(t, s.Store, 0)
 		})
-		for i := range 3 {
-			if _, err := c.Acquire(t.Context(), fmt.Sprint("k", i), lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
-				t.Fatal(err)
-			}
-		}
-		began := fakeNow()
-		if err := c.Close(t.Context()); err != nil {
-			t.Error(err)
-		}
-		wantNear(t, "Close took", fakeNow()-began, ttl/6, 0)
-		if n := rt.tasks.Load(); n != 0 {
-			t.Errorf("%d tasks are left after Close", n)
-		}
-	})
-}
-
-func TestCloseReturnsWhenBackgroundTasksEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
-		a.store.set(func(c call) effect {
-			if c.op == "get" {
-				return slow
-			}
-			return loseRequest
-		})
-		if _, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
-			t.Fatal(err)
-		}
-		mustAcquire(t, b.Client, "k") // a's write can no longer be applied
-		began := fakeNow()
-		if err := a.Close(t.Context()); err != nil {
-			t.Error(err)
-		}
-		wantNear(t, "Close took", fakeNow()-began, time.Second, 0)
-	})
+	}
 }
 
 // uncancelableStore ignores the cancellation of a write's context.
@@ -536,8 +416,7 @@ func (s uncancelableStore) CompareAndSwap(ctx context.Context, key string, old l
 	return s.testStore.CompareAndSwap(ctx, key, old, value)
 }
 
-// watchExpiry has returned with the lease, but a renewal is still running: Close waits
-// for it.
+// The lease has expired, but its renewal is still running.
 func TestCloseWaitsForRenewalOfLostLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := uncancelableStore{newStore(memory.New()), new(atomic.Int64)}
@@ -551,18 +430,5 @@ func TestCloseWaitsForRenewalOfLostLease(t *testing.T) {
 			t.Error(err)
 		}
 		wantNear(t, "Close took", fakeNow()-began, 13*time.Second-validFor-time.Second, 0)
-	})
-}
-
-func TestClosedClientSendsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		if err := a.Close(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrClosed) {
-			t.Error(err)
-		}
-		wantCalls(t, a.store, "after Close")
 	})
 }

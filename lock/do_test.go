@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,19 +59,45 @@ func TestDo(t *testing.T) {
 	})
 }
 
+// The caller recovers, as net/http does.
 func TestDoReleasesOnPanic(t *testing.T) {
+	for name, hooks := range map[string]lock.Hooks{"f": {}, "Granted": {Granted: func(*lock.Lease) { panic("Granted") }}} {
+		run(t, name, func(t *testing.T) {
+			mem := memory.New()
+			c := newClient(t, mem, lock.Config{Hooks: hooks})
+			p := panicOf(func() { _ = c.Do(t.Context(), "k", func(context.Context, *lock.Lease) error { panic("f") }) })
+			if p != name {
+				t.Errorf("it panics with %v", p)
+			}
+			wantFreeWithin(t, mem, time.Second)
+			wantIdle(t, c)
+		})
+	}
+}
+
+func TestDoAllowsReleaseByF(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRemote()
+		err := newClient(t, s, config("a")).Do(t.Context(), "k", func(ctx context.Context, l *lock.Lease) error {
+			defer wantFreeWithin(t, s.Store, 0)
+			return l.Release(ctx)
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestTryDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		func() {
-			defer func() {
-				if recover() != "why" {
-					t.Error("the panic was lost")
-				}
-			}()
-			_ = a.Do(t.Context(), "k", func(context.Context, *lock.Lease) error { panic("why") })
-		}()
-		if got := record(t, a.store); got != `{"v":1,"token":1}` {
-			t.Errorf("the record is %s", got)
+		err := a.TryDo(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error { return a.TryDo(ctx, "k", nil) })
+		if !errors.Is(err, lock.ErrHeld) || errors.Is(err, lock.ErrWaitLimit) || fakeNow() != 0 {
+			t.Errorf("after %s: %v", fakeNow(), err)
+		}
+		wantCalls(t, a.store, "two tries", "cas", "get", "cas")
+		if err := a.TryDo(t.Context(), "k", nil, lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrRefused) {
+			t.Errorf("with a wait limit: %v", err)
 		}
 	})
 }
@@ -148,23 +175,6 @@ func TestDoReportsLossDuringOutage(t *testing.T) {
 	})
 }
 
-// No client took over, so the release succeeds; still, f ran without the lock for a while.
-func TestDoReportsLossDespiteSuccessfulRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		err := a.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
-			<-ctx.Done()
-			return nil
-		}, lock.WithManualRenewal(), lock.WithWaitLimit(time.Minute))
-		if lostReason(err) != lock.LostExpired {
-			t.Error(err)
-		}
-		if got := record(t, a.store); got != `{"v":1,"token":1}` {
-			t.Errorf("the record is %s", got)
-		}
-	})
-}
-
 func TestLockerExcludes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
@@ -184,11 +194,49 @@ func TestLockerExcludes(t *testing.T) {
 		}
 		a.Unlock()
 		<-entered
-		defer func() {
-			if recover() == nil {
-				t.Error("Unlock of a lock that is not held did not panic")
-			}
+		if panicOf(a.Unlock) == nil {
+			t.Error("Unlock of a lock that is not held did not panic")
+		}
+	})
+}
+
+// The first goroutine's lease is lost while it is inside. The second must wait all the same, or
+// the first one's Unlock would free its lock.
+func TestLockerExcludesGoroutinesAfterLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		m := a.Locker("k")
+		m.Lock()
+		a.store.always(breakRequest)
+		time.Sleep(2 * ttl)
+		a.store.set(nil)
+		var entered atomic.Bool
+		go func() {
+			m.Lock()
+			entered.Store(true)
 		}()
-		a.Unlock()
+		if time.Sleep(2 * ttl); entered.Load() {
+			t.Error("both goroutines are inside")
+		}
+		m.Unlock()
+		if synctest.Wait(); !entered.Load() || !inspect(t, a.Client).Held() {
+			t.Fatal("the second goroutine does not hold the lock")
+		}
+		m.Unlock()
+	})
+}
+
+func TestLockerPanicsAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		m := a.Locker("k")
+		for range 2 {
+			if err := a.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			if err, _ := panicOf(m.Lock).(error); !errors.Is(err, lock.ErrClosed) {
+				t.Error(err)
+			}
+		}
 	})
 }

@@ -54,7 +54,7 @@ func TestStoreErrorInAcquire(t *testing.T) {
 			return errOf(c.Acquire(ctx, "k", lock.WithWaitLimit(ttl)))
 		},
 		"adopt": func(ctx context.Context, c *lock.Client) error {
-			return errOf(c.Adopt(ctx, lock.Handle{Name: "k"}))
+			return errOf(c.Adopt(ctx, lock.Handle{Name: "k", Mode: lock.Exclusive}))
 		},
 	} {
 		run(t, name, func(t *testing.T) {
@@ -152,37 +152,4 @@ func TestHeldErrorIs(t *testing.T) {
 	if !errors.Is(held, lock.ErrWaitLimit) || !errors.Is(held, lock.ErrHeld) || errors.Is(held, lock.ErrClosed) {
 		t.Error("a HeldError after a wait is another error")
 	}
-}
-
-// Some stores return ErrNotFound for a record that was removed.
-type notFoundStore struct{ *testStore }
-
-func (s notFoundStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
-	if errors.Is(err, lock.ErrConflict) {
-		err = lock.ErrNotFound
-	}
-	return rev, err
-}
-
-func TestNotFoundIsConflict(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		s := newStore(mem)
-		s.caps.ConflictReturnsCurrent = false
-		c := newClient(t, notFoundStore{s}, config("a"))
-		mustRelease(t, mustAcquire(t, c, "k"))
-		tamper(t, s, `{"v":1,"token":7}`) // another client acquired and released it
-		s.takeCalls()
-		began := fakeNow()
-		l := mustAcquire(t, c, "k", lock.WithManualRenewal())
-		if l.Token() != 8 || fakeNow() != began {
-			t.Errorf("token %d after %s", l.Token(), fakeNow()-began)
-		}
-		wantCalls(t, s, "an acquire that knew an old revision", "cas", "get", "cas")
-		tamper(t, s, heldBy("b-1", 9, 0))
-		if err := l.Renew(t.Context()); lostReason(err) != lock.LostTaken {
-			t.Errorf("a renewal of a lock that was taken over: %v", err)
-		}
-	})
 }

@@ -7,10 +7,11 @@ import (
 	"sync"
 )
 
-// The limits of waiting.
+// Limits that tests refer to.
 const (
-	MaxQueue     = maxQueue
-	MaxWaiterTTL = maxWaiterTTL
+	MaxRememberedFree = maxRememberedFree
+	MaxQueue          = maxQueue
+	MaxWaiterTTL      = maxWaiterTTL
 )
 
 // ErrLeftBehind is the error of Close for an Acquire that could not leave the record.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -430,30 +431,6 @@ func newTestClients(t *testing.T, names string) (all []testClient, mem *memory.S
 	return all, mem
 }
 
-// latencyStore delays each request and response by oneWay. Its conflicts omit the record.
-type latencyStore struct {
-	*memory.Store
-	oneWay time.Duration
-}
-
-func (latencyStore) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }
-
-func (s latencyStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	time.Sleep(s.oneWay)
-	defer time.Sleep(s.oneWay)
-	return s.Store.Get(ctx, key)
-}
-
-func (s latencyStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	time.Sleep(s.oneWay)
-	defer time.Sleep(s.oneWay)
-	rev, err := s.Store.CompareAndSwap(ctx, key, old, value)
-	if errors.Is(err, lock.ErrConflict) {
-		err = lock.ErrConflict
-	}
-	return rev, err
-}
-
 // startRelease calls Release in a goroutine and returns its result.
 func startRelease(ctx context.Context, l *lock.Lease) <-chan error {
 	done := make(chan error, 1)
@@ -470,67 +447,6 @@ func dataOf(t *testing.T, c *lock.Client) string {
 
 func errOf[T any](_ T, err error) error { return err }
 
-// grants lets n clients acquire, hold and release one lock in a loop, and returns
-// each client's number of grants in the second half of the given time.
-func grants(t *testing.T, store lock.Store, n int, hold, during time.Duration, half func()) []int {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	begun := fakeNow()
-	times := make([]int, n)
-	var all sync.WaitGroup
-	for i := range n {
-		c := newClient(t, store, config(fmt.Sprint(i)))
-		all.Go(func() {
-			for {
-				l, err := c.Acquire(ctx, "k")
-				if err != nil {
-					return
-				}
-				if fakeNow()-begun > during/2 {
-					times[i]++
-				}
-				time.Sleep(hold)
-				mustRelease(t, l)
-			}
-		})
-	}
-	time.Sleep(during / 2)
-	half()
-	time.Sleep(during / 2)
-	cancel()
-	all.Wait()
-	return times
-}
-
-// remoteStore takes 50 ms to deliver a request, and drops it if its context ends before.
-type remoteStore struct {
-	*memory.Store
-	down atomic.Bool
-}
-
-func (s *remoteStore) deliver(ctx context.Context) error {
-	if (fakeRuntime{}).Sleep(ctx, 50*time.Millisecond) != nil || s.down.Load() {
-		return errBroken
-	}
-	return nil
-}
-
-func (s *remoteStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	if err := s.deliver(ctx); err != nil {
-		return lock.Record{}, err
-	}
-	return s.Store.Get(ctx, key)
-}
-
-func (s *remoteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if err := s.deliver(ctx); err != nil {
-		return "", err
-	}
-	return s.Store.CompareAndSwap(ctx, key, old, value)
-}
-
-func newRemote() *remoteStore { return &remoteStore{Store: memory.New()} }
-
 // wantNoTrace checks that no record names owner "a" as a holder or a waiter.
 func wantNoTrace(t *testing.T, mem *memory.Store, prefix string) {
 	t.Helper()
@@ -545,87 +461,10 @@ func wantNoTrace(t *testing.T, mem *memory.Store, prefix string) {
 	}
 }
 
-// contender is a client that waits for the lock or holds it.
-type contender struct {
-	testClient
-	*pendingAcquire
-}
-
 // noJitterRuntime always draws 0, so that every backoff is the shortest possible.
 type noJitterRuntime struct{ fakeRuntime }
 
 func (noJitterRuntime) Uint64() uint64 { return 0 }
-
-// intervals returns the times between consecutive requests.
-func intervals(at []time.Duration) (gaps []time.Duration) {
-	for i := range at[1:] {
-		gaps = append(gaps, at[i+1]-at[i])
-	}
-	return gaps
-}
-
-// recordIntervals injects faults with decide, and records the times between
-// consecutive requests.
-func recordIntervals(s *testStore, decide func(call) effect) (gaps func() []time.Duration) {
-	var at []time.Duration
-	s.set(func(c call) effect {
-		at = append(at, fakeNow())
-		return decide(c)
-	})
-	return func() []time.Duration {
-		s.mu.Lock() // a rollback may still be sending requests
-		defer s.mu.Unlock()
-		return intervals(at)
-	}
-}
-
-// acquireIntervals returns the times between consecutive requests of a waiting Acquire.
-func acquireIntervals(t *testing.T, s *testStore, cfg lock.Config, decide func(call) effect) []time.Duration {
-	t.Helper()
-	got := recordIntervals(s, decide)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	c := newClientOn(t, s, noJitterRuntime{}, cfg)
-	if _, err := c.Acquire(ctx, "k"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
-	}
-	return got()
-}
-
-// newPollingClient returns a client whose store cannot watch.
-func newPollingClient(t *testing.T, mem *memory.Store) testClient {
-	t.Helper()
-	s := newStore(mem)
-	s.caps.Watch = false
-	return testClient{newClient(t, s, config("b")), s}
-}
-
-// taskRuntime counts its tasks. It hides WithTimeoutCause, so that every
-// request has a task of its own.
-type taskRuntime struct {
-	lock.Runtime
-	tasks, started *atomic.Int64
-	onGo           func()
-	lag            time.Duration // delays the end of each task, to expose a missing join
-}
-
-func (r taskRuntime) Go(f func()) (join func()) {
-	if r.onGo != nil {
-		r.onGo()
-	}
-	r.tasks.Add(1)
-	r.started.Add(1)
-	lag := r.lag * time.Duration(r.started.Load()) // no two end at once
-	return r.Runtime.Go(func() {
-		defer r.tasks.Add(-1)
-		f()
-		time.Sleep(lag)
-	})
-}
-
-func countingTasks() taskRuntime {
-	return taskRuntime{Runtime: bareRuntime{fakeRuntime{}}, tasks: new(atomic.Int64), started: new(atomic.Int64)}
-}
 
 // newLoggingClient returns a client and a function that drains its log.
 func newLoggingClient(t *testing.T, mem *memory.Store, owner string) (testClient, func() string) {
@@ -700,3 +539,175 @@ func wantIdle(t *testing.T, c *lock.Client) {
 		t.Errorf("the client is not idle: %+v", c.Usage())
 	}
 }
+
+// link is one process's connection to a remote store. Each message takes 40 to 60 % of the
+// round trip, and is dropped if its context ends first or the link is down.
+type link struct {
+	*memory.Store
+	caps             lock.Capabilities
+	roundTrip        time.Duration
+	down             atomic.Bool
+	requests, events atomic.Int64
+}
+
+func newLink(mem *memory.Store, caps lock.Capabilities, roundTrip time.Duration) *link {
+	return &link{Store: mem, caps: caps, roundTrip: roundTrip}
+}
+
+func (l *link) Capabilities() lock.Capabilities { return l.caps }
+
+func (l *link) hop(ctx context.Context) error {
+	if (fakeRuntime{}).Sleep(ctx, l.roundTrip*2/5+rand.N(l.roundTrip/5)) != nil {
+		return lock.CauseOf(ctx)
+	}
+	if l.down.Load() {
+		return errBroken
+	}
+	return nil
+}
+
+func (l *link) request(ctx context.Context, apply func(context.Context) error) error {
+	l.requests.Add(1)
+	if err := l.hop(ctx); err != nil {
+		return err
+	}
+	result := apply(context.WithoutCancel(ctx))
+	if err := l.hop(ctx); err != nil {
+		return err
+	}
+	if errors.Is(result, lock.ErrConflict) && !l.caps.ConflictReturnsCurrent {
+		return lock.ErrConflict
+	}
+	return result
+}
+
+func (l *link) Get(ctx context.Context, key string) (rec lock.Record, err error) {
+	err = l.request(ctx, func(ctx context.Context) (err error) {
+		rec, err = l.Store.Get(ctx, key)
+		return err
+	})
+	return rec, err
+}
+
+func (l *link) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (rev lock.Revision, err error) {
+	err = l.request(ctx, func(ctx context.Context) (err error) {
+		rev, err = l.Store.CompareAndSwap(ctx, key, old, value)
+		return err
+	})
+	return rev, err
+}
+
+func (l *link) Delete(ctx context.Context, key string, old lock.Revision) error {
+	return l.request(ctx, func(ctx context.Context) error { return l.Store.Delete(ctx, key, old) })
+}
+
+func (l *link) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	rec, result := l.Store.Wait(ctx, key, after)
+	if err := l.hop(ctx); err != nil {
+		return lock.Record{}, err
+	}
+	l.events.Add(1)
+	return rec, result
+}
+
+// newRemote returns a link to a new store that takes about 50 ms to deliver a request.
+func newRemote() *link {
+	return newLink(memory.New(), allCaps["watch and current"], 100*time.Millisecond)
+}
+
+// newClientWith returns a client whose store has the given capabilities.
+func newClientWith(t testing.TB, mem *memory.Store, caps lock.Capabilities, owner string) testClient {
+	t.Helper()
+	s := newStore(mem)
+	s.caps = caps
+	return testClient{newClient(t, s, config(owner)), s}
+}
+
+// eachStore runs f for each kind of store, with two clients of it.
+func eachStore(t *testing.T, f func(t *testing.T, a, b testClient)) {
+	for name, caps := range allCaps {
+		run(t, name, func(t *testing.T) {
+			mem := memory.New()
+			f(t, newClientWith(t, mem, caps, "a"), newClientWith(t, mem, caps, "b"))
+		})
+	}
+}
+
+// wantFreeWithin checks that a new client acquires the lock within limit.
+func wantFreeWithin(t *testing.T, mem *memory.Store, limit time.Duration) {
+	t.Helper()
+	l, err := newClient(t, mem, config("next")).Acquire(t.Context(), "k", lock.WithWaitLimit(limit))
+	if err != nil {
+		t.Fatalf("the lock is not free within %s: %v", limit, err)
+	}
+	mustRelease(t, l)
+}
+
+// waiters returns the owners in the queue.
+func waiters(t *testing.T, c *lock.Client) string {
+	t.Helper()
+	synctest.Wait()
+	var owners []string
+	for _, w := range inspect(t, c).Queue {
+		owners = append(owners, w.Owner)
+	}
+	return strings.Join(owners, " ")
+}
+
+// panicOf returns the value with which f panics.
+func panicOf(f func()) (p any) {
+	defer func() { p = recover() }()
+	f()
+	return nil
+}
+
+// taskRuntime counts its running tasks. It hides the optional methods of a Runtime, so that
+// every request has a task of its own.
+type taskRuntime struct {
+	lock.Runtime
+	tasks *atomic.Int64
+}
+
+func countingTasks() taskRuntime { return taskRuntime{fakeRuntime{}, new(atomic.Int64)} }
+
+func (r taskRuntime) Go(f func()) (join func()) {
+	r.tasks.Add(1)
+	return r.Runtime.Go(func() {
+		defer r.tasks.Add(-1)
+		f()
+	})
+}
+
+func canceled() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}
+
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// slowLog takes d for each message of one level, and discards the others.
+type slowLog struct {
+	slog.Handler
+	level slog.Level
+	d     time.Duration
+}
+
+func (h slowLog) Enabled(_ context.Context, level slog.Level) bool { return level == h.level }
+func (h slowLog) WithAttrs([]slog.Attr) slog.Handler               { return h }
+
+func (h slowLog) Handle(context.Context, slog.Record) error {
+	time.Sleep(h.d)
+	return nil
+}
+
+// hold returns a function for Do that takes d, or until its context is done.
+func hold(d time.Duration) func(context.Context, *lock.Lease) error {
+	return func(ctx context.Context, _ *lock.Lease) error { return fakeRuntime{}.Sleep(ctx, d) }
+}
+
+const freeRecord = `{"v":1,"token":7}`

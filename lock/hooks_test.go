@@ -1,7 +1,7 @@
 package lock_test
 
 import (
-	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -37,7 +37,6 @@ func TestHooksReportEachRenewal(t *testing.T) {
 		s.always(breakRequest)
 		time.Sleep(renewEvery - time.Second)
 		synctest.Wait()
-		s.always(unavailable)
 		s.set(nil)
 		tamper(t, s, heldBy("b-1", 2, 0))
 		time.Sleep(time.Minute)
@@ -76,40 +75,6 @@ func TestHooksReportWaitGrantAndLoss(t *testing.T) {
 	})
 }
 
-func TestLogLevels(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		a := newTestClient(t, mem, "a")
-		var text bytes.Buffer
-		cfg := config("b")
-		cfg.Logger = slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		s := newStore(mem)
-		b := newClient(t, s, cfg)
-		logs := func(want ...string) {
-			t.Helper()
-			synctest.Wait()
-			for _, w := range want {
-				if !strings.Contains(text.String(), w+" owner=b lock=k token=") {
-					t.Errorf("not logged: %s\n%s", w, text.String())
-				}
-			}
-			if n := strings.Count(text.String(), "\n"); n != len(want) {
-				t.Errorf("%d lines:\n%s", n, text.String())
-			}
-			text.Reset()
-		}
-		mustRelease(t, mustAcquire(t, b, "k"))
-		logs(`level=DEBUG msg="lock granted"`)
-		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		l := mustAcquire(t, b, "k", lock.WithManualRenewal())
-		logs(`level=DEBUG msg="lock granted"`, `level=INFO msg="lock taken over"`)
-		<-l.Context().Done()
-		logs(`level=WARN msg="lease lost"`)
-		mustRelease(t, l)
-		logs()
-	})
-}
-
 func TestLogMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
@@ -132,10 +97,51 @@ func TestLogMessages(t *testing.T) {
 		mustAcquire(t, b.Client, "k")
 		want("takeover", logsB(), `level=INFO msg="lock taken over" owner=b lock=k token=2`, `msg="lock granted" owner=b lock=k token=2`)
 		want("loss", logs(), `level=WARN msg="lease lost" owner=a lock=k token=1 reason=expired`)
-		a.store.once(breakReply, "cas")
+		a.store.once(breakRequest, "cas")
 		mustAcquire(t, a.Client, "other")
-		want("lost reply", logs(), `level=DEBUG msg="acquire: no reply to a write" owner=a lock=other error="connection reset"`,
-			`level=WARN msg="acquire: retrying" owner=a lock=other failures=1 error="connection reset"`,
+		want("retry", logs(), `level=WARN msg="acquire: retrying" owner=a lock=other failures=1 error="connection reset"`,
 			`msg="lock granted" owner=a lock=other token=1`)
+	})
+}
+
+func TestHooksMayRelease(t *testing.T) {
+	release := func(l *lock.Lease) { _ = l.Release(context.Background()) }
+	for name, hooks := range map[string]lock.Hooks{
+		"Granted":    {Granted: release},
+		"RenewStart": {RenewStart: release},
+		"RenewEnd":   {RenewEnd: func(l *lock.Lease, _ error) { release(l) }},
+	} {
+		run(t, name, func(t *testing.T) {
+			mem := memory.New()
+			c := newClient(t, mem, lock.Config{TTL: ttl, Hooks: hooks})
+			mustAcquire(t, c, "k")
+			wantFreeWithin(t, mem, renewEvery+time.Second)
+			wantIdle(t, c)
+		})
+	}
+}
+
+func TestHooksThatBlockDoNotDelayLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := config("a")
+		cfg.Hooks.RenewStart = func(*lock.Lease) { time.Sleep(ttl) }
+		<-mustAcquire(t, newClient(t, memory.New(), cfg), "k").Context().Done()
+		wantNear(t, "lost at", fakeNow(), validFor, 0)
+	})
+}
+
+func TestLogThatBlocksDoesNotDelayLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, cfg := newStore(memory.New()), config("a")
+		cfg.Logger = slog.New(slowLog{slog.DiscardHandler, slog.LevelWarn, time.Second})
+		c := newClient(t, s, cfg)
+		var leases []*lock.Lease
+		for i := range 500 {
+			leases = append(leases, mustAcquire(t, c, fmt.Sprint(i), lock.WithManualRenewal()))
+		}
+		for _, l := range leases {
+			<-l.Context().Done()
+		}
+		wantNear(t, "the last was lost at", fakeNow(), validFor, 0)
 	})
 }

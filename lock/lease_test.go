@@ -119,47 +119,6 @@ func TestLeaseContextKeepsValuesNotCancellation(t *testing.T) {
 	})
 }
 
-// countingRuntime counts the running tasks.
-type countingRuntime struct {
-	fakeRuntime
-	tasks *atomic.Int64
-}
-
-func (r countingRuntime) Go(f func()) (join func()) {
-	r.tasks.Add(1)
-	return r.fakeRuntime.Go(func() {
-		defer r.tasks.Add(-1)
-		f()
-	})
-}
-
-func (r countingRuntime) GoWithin(_ time.Duration, f func()) (stop func() bool) {
-	r.Go(f)
-	return func() bool { return false }
-}
-
-func TestLeaseLossStopsAllTasks(t *testing.T) {
-	for name, lose := range map[string]func(*testing.T, *testStore){
-		"taken over":         func(t *testing.T, s *testStore) { tamper(t, s, heldBy("b-1", 2, 0)) },
-		"unresponsive store": func(_ *testing.T, s *testStore) { s.always(loseRequest) },
-	} {
-		run(t, name, func(t *testing.T) {
-			s, tasks := newStore(memory.New()), &atomic.Int64{}
-			c := newClientOn(t, s, countingRuntime{tasks: tasks}, config("a"))
-			l := mustAcquire(t, c, "k")
-			if n := tasks.Load(); n != 2 {
-				t.Errorf("%d tasks for a lease", n)
-			}
-			lose(t, s)
-			<-l.Context().Done()
-			synctest.Wait()
-			if n := tasks.Load(); n != 0 {
-				t.Errorf("%d tasks after the loss", n)
-			}
-		})
-	}
-}
-
 func TestLeaseExpiresBeforeTimersFire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := jumpRuntime{by: new(atomic.Int64)}
@@ -217,4 +176,22 @@ func TestWarnFiresAgainOnTime(t *testing.T) {
 			t.Errorf("warned %v before the end, want %s", warned, left)
 		}
 	})
+}
+
+// The store has lost the grant, as in a failover, and another client has acquired the lock.
+func TestLeaseIsLostAfterLostWrite(t *testing.T) {
+	for _, earlier := range []uint64{0, 1} {
+		eachStore(t, func(t *testing.T, a, b testClient) {
+			for range earlier {
+				mustRelease(t, mustAcquire(t, a.Client, "k"))
+			}
+			l := mustAcquire(t, a.Client, "k")
+			tamper(t, a.store, fmt.Sprintf(`{"v":1,"token":%d}`, earlier))
+			next := mustAcquire(t, b.Client, "k")
+			time.Sleep(renewEvery + time.Second)
+			if l.Valid() || !next.Valid() {
+				t.Errorf("valid: %t and %t", l.Valid(), next.Valid())
+			}
+		})
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -68,7 +69,9 @@ func TestAcquireAllErrorIsNotDefiniteIfLockRemains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[1].Client, "y")
-		time.AfterFunc(time.Second, func() { p[0].store.always(refuse, "cas") })
+		time.AfterFunc(time.Second, func() {
+			p[0].store.set(func(c call) effect { return map[string]effect{"x": refuse}[c.key] })
+		})
 		_, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WithWaitLimit(2*time.Second))
 		if err == nil || lock.Definite(err) || errors.Is(err, lock.ErrHeld) {
 			t.Errorf("x is still held, and the error is %v", err)
@@ -233,6 +236,38 @@ func TestAcquireAnyWaitsOutOutage(t *testing.T) {
 		time.AfterFunc(2*ttl, func() { p[0].store.set(nil) })
 		if _, err := p[0].AcquireAny(t.Context(), []string{"x", "y"}); err != nil {
 			t.Errorf("after %s: %v", fakeNow(), err)
+		}
+	})
+}
+
+func TestAcquireAnyIsBoundedDuringOutage(t *testing.T) {
+	for _, limit := range []time.Duration{0, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			a.store.always(loseRequest)
+			var names []string
+			for i := range 100 {
+				names = append(names, fmt.Sprint(i))
+			}
+			if _, err := a.AcquireAny(t.Context(), names, lock.WithWaitLimit(limit)); !errors.Is(err, lock.ErrUnreachable) || fakeNow() > ttl {
+				t.Errorf("limit %s: after %s: %.200s", limit, fakeNow(), fmtErr(err))
+			}
+		})
+	}
+}
+
+// Two holders of a semaphore have crashed, and each later client lives for one try.
+func TestAcquireAnyRecoversPermitsByWallClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg, permits := memory.New(), lock.Config{MaxClockSkew: time.Second}, []string{"p0", "p1", "p2"}
+		for _, name := range permits[:2] {
+			mustAbandon(t, mustAcquire(t, newClient(t, mem, cfg), name))
+		}
+		time.Sleep(time.Minute)
+		for i := range 4 {
+			if _, err := newClient(t, mem, cfg).AcquireAny(t.Context(), permits, lock.WithWaitLimit(0)); errors.Is(err, lock.ErrHeld) != (i == 3) {
+				t.Errorf("client %d: %v", i, err)
+			}
 		}
 	})
 }

@@ -12,16 +12,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestOptionsRejectUnknownMode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a")
-		if _, err := p[0].Acquire(t.Context(), "k", lock.WithMode("update")); err == nil || !strings.Contains(err.Error(), `mode "update"`) {
-			t.Errorf("got %v", err)
-		}
-		wantCalls(t, p[0].store, "an invalid mode")
-	})
-}
-
 func TestOptionsOverrideTTLAndOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
@@ -42,28 +32,28 @@ func TestOptionsOverrideTTLAndOwner(t *testing.T) {
 
 func TestOptionsValidation(t *testing.T) {
 	for want, options := range map[string][]lock.Option{
-		"TTL -1s must be":        {lock.WithTTL(-time.Second)},
-		"TTL 1.5ms must be":      {lock.WithTTL(1500 * time.Microsecond)},
-		"TTL 10000h0m0s must be": {lock.WithTTL(10_000 * time.Hour)},
-		"MinHold -1s must be":    {lock.WithMinHold(-time.Second)},
-
-		"MinHold 1s cannot be combined with ManualRenewal": {lock.WithMinHold(time.Second), lock.WithManualRenewal()},
+		`mode "update"`:                   {lock.WithMode("update")},
+		"WithTTL: 0s is not positive":     {lock.WithTTL(0)},
+		"TTL 1.5ms must be":               {lock.WithTTL(1500 * time.Microsecond)},
+		"TTL 10000h0m0s must be":          {lock.WithTTL(10_000 * time.Hour)},
+		"WithMinHold: -1s":                {lock.WithMinHold(-time.Second)},
+		"WithWarning needs":               {lock.WithWarning(time.Second, nil)},
+		"combined with WithManualRenewal": {lock.WithMinHold(time.Second), lock.WithManualRenewal()},
 	} {
 		a := newTestClient(t, memory.New(), "a")
-		if _, err := a.Acquire(t.Context(), "k", options...); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := a.Acquire(t.Context(), "k", options...); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 		wantCalls(t, a.store, want)
 	}
 }
 
-func TestOptionsCombine(t *testing.T) {
+func TestOptionsLongTTLDoesNotSlowDownTry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.WithWaitLimit(time.Second), lock.WithManualRenewal())
-		time.Sleep(takeoverAfter)
-		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
-			t.Error("it was renewed")
+		a.store.always(breakRequest)
+		if _, err := a.TryAcquire(t.Context(), "k", lock.WithTTL(time.Hour)); !errors.Is(err, errBroken) || fakeNow() > time.Second {
+			t.Errorf("after %s: %v", fakeNow(), err)
 		}
 	})
 }
@@ -77,7 +67,7 @@ func TestMinHoldDelaysRelease(t *testing.T) {
 		"until the context ends":  {func(_ testClient, cancel context.CancelFunc) { cancel() }, 2 * time.Second},
 		"until the client closes": {func(a testClient, _ context.CancelFunc) { _ = a.Close(context.Background()) }, 2 * time.Second},
 		"until the lease is lost": {func(a testClient, _ context.CancelFunc) {
-			_ = a.ForceRelease(context.Background(), inspect(t, a.Client))
+			_ = a.store.Remove(context.Background(), "k")
 		}, renewEvery},
 	} {
 		run(t, name, func(t *testing.T) {

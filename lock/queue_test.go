@@ -5,13 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/memory"
-	slowtest "github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -61,126 +58,108 @@ func TestQueueEntryIsRemovedOnCancel(t *testing.T) {
 	})
 }
 
-// Short-lived waiters keep writing to the record that the holder must renew.
-func TestQueueChurnDoesNotStarveRenewals(t *testing.T) {
+func TestHandOffNeedsNoRequestOfWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := latencyStore{memory.New(), 50 * time.Millisecond}
-		l := mustAcquire(t, newClient(t, store, config("holder")), "k")
-		ctx, cancel := context.WithCancel(t.Context())
-		var all sync.WaitGroup
-		waiter := newClient(t, store, config("patient"))
-		all.Go(func() { _, _ = waiter.Acquire(ctx, "k") }) // its entry makes the others enqueue sooner
-		for i := range 40 {
-			c := newClient(t, store, config(fmt.Sprint(i)))
-			all.Go(func() {
-				for ctx.Err() == nil {
-					if l, err := c.Acquire(ctx, "k", lock.WithWaitLimit(2*time.Second)); err == nil {
-						_ = l.Release(context.Background())
-					}
-				}
-			})
-		}
-		time.Sleep(5 * ttl)
-		if !l.Valid() {
-			t.Errorf("after five leases: %v", context.Cause(l.Context()))
-		}
-		cancel()
-		all.Wait()
-		_ = l.Release(context.Background())
-	})
-}
-
-// At each grant all waiters enqueue at once. The new holder's release must not have
-// to wait for them.
-func TestQueueWritesDoNotDelayRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := latencyStore{memory.New(), time.Millisecond}
-		first := mustAcquire(t, newClient(t, store, config("first")), "k")
-		var all sync.WaitGroup
-		var mu sync.Mutex
-		slowest, granted := time.Duration(0), 0
-		for i := range 200 {
-			c := newClient(t, store, config(fmt.Sprint(i)))
-			all.Go(func() {
-				l := mustAcquire(t, c, "k")
-				time.Sleep(5 * time.Millisecond)
-				began := fakeNow()
-				mustRelease(t, l)
-				mu.Lock()
-				defer mu.Unlock()
-				slowest, granted = max(slowest, fakeNow()-began), granted+1
-			})
-		}
-		time.Sleep(time.Second)
+		p, _ := newTestClients(t, "a b c")
+		first := mustAcquire(t, p[0].Client, "k")
+		holder := startAcquire(t.Context(), p[1].Client, "k")
+		synctest.Wait()
 		mustRelease(t, first)
-		all.Wait()
-		if slowest > 100*time.Millisecond {
-			t.Errorf("one of %d releases took %s, with a round trip of 2 ms", granted, slowest)
+		holder.wait(t)
+		next := startAcquire(t.Context(), p[2].Client, "k")
+		time.Sleep(time.Second)
+		p[1].store.takeCalls()
+		p[2].store.takeCalls()
+		mustRelease(t, holder.lease) // it had to wait, so it has followed the record
+		if next.wait(t); next.err != nil || next.lease.Token() != 3 {
+			t.Fatal(next.err)
 		}
+		for i, want := range map[int]string{1: "[cas]", 2: "[]"} {
+			if got := slices.DeleteFunc(p[i].store.takeCalls(), func(op string) bool { return op == "wait" }); fmt.Sprint(got) != want {
+				t.Errorf("client %d sent %v, want %s", i, got, want)
+			}
+		}
+		wantNear(t, "remaining since its heartbeat", next.lease.Remaining(), validFor-time.Second, 0)
 	})
 }
 
-// The queue stays bounded, and each waiter in the overflow sends about one request
-// per poll interval.
-func TestQueueOverflowBoundsRecordAndRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		holder := newTestClient(t, mem, "holder")
-		l := mustAcquire(t, holder.Client, "k")
-		var all sync.WaitGroup
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		parties := make([]testClient, 200)
-		for i := range parties {
-			parties[i] = newTestClient(t, mem, fmt.Sprint(i))
-			all.Go(func() {
-				if l, err := parties[i].Acquire(ctx, "k"); err == nil {
-					mustRelease(t, l)
-				}
-			})
-		}
-		time.Sleep(2 * ttl)
-		entries := len(inspect(t, holder.Client).Queue)
-		if entries != lock.MaxQueue {
-			t.Errorf("%d of %d clients are in the queue", entries, len(parties))
-		}
-		requests := 0
-		for _, p := range parties {
-			p.store.takeCalls()
-		}
-		time.Sleep(10 * time.Second)
-		for _, p := range parties {
-			requests += len(p.store.takeCalls())
-		}
-		if most := (len(parties) - entries) * 10 * 3 / 2; requests > most {
-			t.Errorf("%d requests in 10 s, want at most %d", requests, most)
-		}
-		mustRelease(t, l)
-		all.Wait()
-		if free, err := holder.TryAcquire(t.Context(), "k"); err != nil || free.Token() != uint64(len(parties)+2) {
-			t.Errorf("not all were granted the lock: %v", err)
-		}
-	})
-}
-
-// A client that has just released the lock is the first to know that it is free.
-func TestQueuePreventsStarvationByReacquire(t *testing.T) {
-	slowtest.Test(t)
-	for _, n := range []int{2, 3, 8} {
-		synctest.Test(t, func(t *testing.T) {
-			times := grants(t, latencyStore{memory.New(), time.Millisecond}, n, 0, 20*time.Second, func() {})
-			if slices.Min(times) < slices.Max(times)/8 {
-				t.Errorf("%d clients had the lock %v times", n, times)
+// A queue entry has a shorter TTL than these leases.
+func TestHandOffGivesFullTTL(t *testing.T) {
+	for _, c := range []struct {
+		cfg  lock.Config
+		want time.Duration
+	}{{lock.Config{TTL: time.Hour}, time.Hour}, {lock.Config{TTL: ttl, LockDelay: time.Minute}, ttl + time.Minute}} {
+		eachStore(t, func(t *testing.T, a, b testClient) {
+			l := mustAcquire(t, a.Client, "k")
+			next := startAcquire(t.Context(), newClient(t, b.store, c.cfg), "k")
+			time.Sleep(time.Minute + time.Second)
+			mustRelease(t, l)
+			next.wait(t)
+			if info := inspect(t, a.Client); info.Token != 2 || info.Holders[0].TTL != c.want || next.lease.Remaining() != c.cfg.TTL*99/100 {
+				t.Errorf("valid for %s with the record %+v", next.lease.Remaining(), info)
 			}
 		})
 	}
 }
 
-// laggingStore delays each write, which gives the client time to get a watch event
-// after a conflict.
-type laggingStore struct{ *testStore }
+// a is handed the lock at once, but learns of it only seconds later. b counts from
+// the hand-off.
+func TestHandOffCountsFromQueueEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "reader a b")
+		reader := mustAcquire(t, p[0].Client, "k", shared())
+		p[1].store.always(loseRequest, "wait")
+		a := startAcquire(t.Context(), p[1].Client, "k", lock.WithManualRenewal())
+		time.Sleep(time.Millisecond)
+		mustRelease(t, reader)
+		b := startAcquire(t.Context(), p[2].Client, "k")
+		if at := a.wait(t); a.err != nil || at < time.Second {
+			t.Fatalf("a returned at %s: %v", at, a.err)
+		}
+		wantTakeoverAfterExpiry(t, a.lease, b)
+	})
+}
 
-func (s laggingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	time.Sleep(10 * time.Millisecond)
-	return s.testStore.CompareAndSwap(ctx, key, old, value)
+func TestQueueDeadWaiterWithLongTTLBlocksBriefly(t *testing.T) {
+	for name, c := range map[string]struct {
+		cfg     lock.Config
+		options []lock.Option
+	}{
+		"WithTTL":    {lock.Config{}, []lock.Option{lock.WithTTL(time.Hour)}},
+		"Config.TTL": {lock.Config{TTL: time.Hour}, nil},
+	} {
+		for deadFor, limit := range map[time.Duration]time.Duration{0: lock.MaxWaiterTTL * 102 / 100, 10 * time.Minute: 0} {
+			run(t, fmt.Sprint(name, ", dead for ", deadFor), func(t *testing.T) {
+				dead := newRemote()
+				l := mustAcquire(t, newClient(t, dead.Store, config("a")), "k", shared())
+				startAcquire(t.Context(), newClient(t, dead, c.cfg), "k", c.options...)
+				time.Sleep(time.Second)
+				dead.down.Store(true)
+				defer dead.down.Store(false)
+				time.Sleep(deadFor)
+				mustRelease(t, l)
+				wantFreeWithin(t, dead.Store, limit)
+			})
+		}
+	}
+}
+
+// b is cut off for so long that its entry expires.
+func TestQueueIsRejoinedAtEnd(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		mustAcquire(t, a.Client, "k")
+		for _, c := range []*lock.Client{b.Client, newClient(t, a.store.Store, config("c"))} {
+			startAcquire(t.Context(), c, "k")
+			synctest.Wait()
+		}
+		for _, c := range []struct {
+			effect effect
+			want   string
+		}{{pass, "b c"}, {breakRequest, "c"}, {pass, "c b"}} {
+			b.store.always(c.effect)
+			if time.Sleep(3 * ttl); waiters(t, a.Client) != c.want {
+				t.Errorf("the queue is %q, want %q", waiters(t, a.Client), c.want)
+			}
+		}
+	})
 }

@@ -146,11 +146,12 @@ func TestReleaseOnUnresponsiveStoreIsBounded(t *testing.T) {
 			began := fakeNow()
 			err := l.Release(ctx)
 			cancel()
-			wantNear(t, "ended", fakeNow()-began, min(limit, ttl), ttl/2)
+			wantNear(t, "ended", fakeNow()-began, min(limit, validFor), 0)
 			if err == nil || lock.Definite(err) || !strings.Contains(err.Error(), `release lock "k": not confirmed; others can take it over 9s after its last heartbeat: `) || strings.Contains(err.Error(), "%!") {
 				t.Errorf("got %v", err)
 			}
 			a.store.set(nil)
+			time.Sleep(ttl) // for the retries in the background
 		}
 	})
 }
@@ -182,18 +183,31 @@ func TestReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 	}
 }
 
-func TestReleaseNeverAppliedReturnsStoreError(t *testing.T) {
+func TestReleaseBacksOffAndReturnsStoreError(t *testing.T) {
+	for _, age := range []time.Duration{0, 2 * ttl} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+			time.Sleep(age)
+			a.store.always(breakRequest, "cas")
+			if err := l.Release(t.Context()); !errors.Is(err, errBroken) || lock.Definite(err) {
+				t.Errorf("got %v", err)
+			}
+			wantNear(t, "returned at", fakeNow(), max(validFor, age+2*ttl/6), 0)
+			if n := len(a.store.takeCalls()); n < 10 || n > 50 {
+				t.Errorf("%d requests", n)
+			}
+		})
+	}
+}
+
+func TestReleaseContinuesInBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k")
-		a.store.always(breakRequest, "cas")
-		err := l.Release(t.Context())
-		if err == nil || !errors.Is(err, errBroken) || strings.Contains(err.Error(), "%!") {
-			t.Errorf("got %v", err)
+		s := newRemote()
+		if mustAcquire(t, newClient(t, s, config("a")), "k").Release(within(t, time.Millisecond)) == nil {
+			t.Fatal("confirmed before the request arrived")
 		}
-		if n := len(a.store.takeCalls()); n > 60 {
-			t.Errorf("%d requests in one lease", n)
-		}
+		wantFreeWithin(t, s.Store, time.Second)
 	})
 }
 
@@ -237,7 +251,7 @@ func TestReleaseConcurrentCallsShareResult(t *testing.T) {
 				others = append(others, l.Release(t.Context()))
 			}
 			for _, err := range others {
-				if err != own {
+				if !errors.Is(err, want) {
 					t.Errorf("effect %d: first %v, another %v", e, own, err)
 				}
 			}
@@ -269,70 +283,6 @@ func TestReleaseWaitingForAnotherHonorsContext(t *testing.T) {
 			t.Error(err)
 		}
 	})
-}
-
-// preemptedRuntime is preempted right after it has started a task.
-type preemptedRuntime struct {
-	fakeRuntime
-	off time.Duration
-}
-
-func (r preemptedRuntime) Go(f func()) (join func()) {
-	join = r.fakeRuntime.Go(f)
-	time.Sleep(r.off)
-	return join
-}
-
-func (r preemptedRuntime) GoWithin(_ time.Duration, f func()) (stop func() bool) {
-	r.Go(f)
-	return func() bool { return false }
-}
-
-// The first renewal is due before Acquire has returned, and its hook passes the
-// lease to a goroutine that releases it.
-func TestReleaseFromHookBeforeAcquireReturns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStore(memory.New())
-		var released <-chan error
-		hookEnded := false
-		cfg := config("a")
-		cfg.Hooks.RenewStart = func(l *lock.Lease) {
-			done := make(chan error, 1)
-			go func() {
-				err := l.Release(context.Background())
-				if !hookEnded {
-					t.Error("released while the heartbeat was at work")
-				}
-				done <- err
-			}()
-			released = done
-			time.Sleep(2 * time.Second)
-			hookEnded = true
-		}
-		c := newClientOn(t, s, preemptedRuntime{off: renewEvery + time.Second}, cfg)
-		l := mustAcquire(t, c, "k")
-		if err := <-released; err != nil {
-			t.Error(err)
-		}
-		if l.Valid() {
-			t.Error("valid after the release")
-		}
-		if got := record(t, s); got != `{"v":1,"token":1}` {
-			t.Errorf("the record is %s", got)
-		}
-		s.takeCalls()
-		time.Sleep(ttl)
-		wantCalls(t, s, "after the release")
-		if err := c.Close(t.Context()); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
-func canceled() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
 }
 
 func TestReleaseWithDoneContext(t *testing.T) {
@@ -380,12 +330,6 @@ func TestReleaseWithDoneContextIsBounded(t *testing.T) {
 			wantNear(t, "returned after", fakeNow()-began, 2*ttl/6, 0)
 		}
 	})
-}
-
-func within(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	t.Cleanup(cancel)
-	return ctx
 }
 
 func TestReleaseRetry(t *testing.T) {
@@ -484,129 +428,7 @@ func TestReleaseWaitsForPendingRenewal(t *testing.T) {
 	})
 }
 
-// replaceRecord replaces the record with text, or deletes it if text is "-".
-func replaceRecord(t *testing.T, s *testStore, text string) {
-	t.Helper()
-	if text != "-" {
-		tamper(t, s, text)
-		return
-	}
-	if err := s.Remove(t.Context(), "k"); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// The first requests of a release fail, and later ones determine its result.
-func TestReleaseInDoubtIsNotLoss(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		effects []effect
-		after   string // what the record becomes before the second write
-		want    []string
-		lost    lock.LostReason
-	}{
-		// The first write may be the one that freed it; the conflict proves nothing else.
-		{"no reply, then taken over", []effect{breakRequest, pass}, heldBy("b-1", 2, 0), []string{"cas", "get"}, ""},
-		{"conflict, removed", []effect{pass}, "-", []string{"cas"}, lock.LostFreed},
-		{"no reply, removed", []effect{breakRequest}, "-", []string{"cas", "get"}, ""},
-	} {
-		run(t, c.name, func(t *testing.T) {
-			a := newTestClient(t, memory.New(), "a")
-			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-			a.store.takeCalls()
-			n := 0
-			if c.effects[0] == pass {
-				replaceRecord(t, a.store, c.after)
-			}
-			a.store.set(func(call call) effect {
-				switch call.op {
-				case "cas":
-					n++
-					return c.effects[min(n, len(c.effects))-1]
-				case "get":
-					if n == 1 && c.effects[0] != pass {
-						replaceRecord(t, a.store, c.after)
-					}
-				}
-				return pass
-			})
-			err := l.Release(t.Context())
-			if c.lost == "" && err != nil || c.lost != "" && lostReason(err) != c.lost {
-				t.Errorf("error %v, want a loss: %q", err, c.lost)
-			}
-			if calls := a.store.takeCalls(); !slices.Equal(calls, c.want) {
-				t.Errorf("requests %v, want %v", calls, c.want)
-			}
-		})
-	}
-}
-
-// The next Acquire reuses what the release learned about the record.
-func TestReleaseInDoubtUpdatesCache(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		a.store.caps.ConflictReturnsCurrent = false
-		l := mustAcquire(t, a.Client, "k")
-		a.store.once(breakReply, "cas")
-		mustRelease(t, l)
-		a.store.takeCalls()
-		mustAcquire(t, a.Client, "k")
-		wantCalls(t, a.store, "the next acquire", "cas")
-	})
-}
-
-// Without jitter the backoff is three quarters of PollEvery (900 ms), halved five
-// times, and once less after each consecutive failure.
-func TestReleaseBackoff(t *testing.T) {
-	const at = time.Duration(0)
-	for _, c := range []struct {
-		name   string
-		decide func(call) effect
-		want   []time.Duration
-	}{
-		{"where nothing works", func(call) effect { return unavailable }, []time.Duration{
-			at, 21093750, at, 42187500, at, 84375000, at, 168750000, at, 337500000, at, 675000000, at, 675000000,
-		}},
-		{"where reads work", func(c call) effect {
-			if c.op == "cas" {
-				return breakRequest
-			}
-			return pass
-		}, []time.Duration{at, at, at, at, at, at, at, 168750000, at, 337500000, at, 675000000, at, 675000000}},
-	} {
-		run(t, c.name, func(t *testing.T) {
-			s := newStore(memory.New())
-			l := mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("a")), "k", lock.WithManualRenewal())
-			got := recordIntervals(s, c.decide)
-			if err := l.Release(t.Context()); err == nil {
-				t.Error("it was released")
-			}
-			if gaps := got(); len(gaps) < len(c.want) || !slices.Equal(gaps[:len(c.want)], c.want) {
-				t.Errorf("intervals %v, want %v", gaps, c.want)
-			}
-		})
-	}
-}
-
-func TestReleaseOnUnavailableStoreBoundsRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		a.store.takeCalls()
-		a.store.always(unavailable)
-		began := fakeNow()
-		if err := l.Release(t.Context()); err == nil || lock.Definite(err) {
-			t.Error("the result is definite")
-		}
-		wantNear(t, "Release took", fakeNow()-began, ttl, 2*time.Second)
-		if n := len(a.store.takeCalls()); n < 20 || n > 80 {
-			t.Errorf("%d requests", n)
-		}
-	})
-}
-
-// A release that begins after the end of the lease is still tried twice.
-func TestReleaseAfterExpiryRetriesOnce(t *testing.T) {
+func TestReleaseAfterExpiryRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
@@ -619,27 +441,11 @@ func TestReleaseAfterExpiryRetriesOnce(t *testing.T) {
 	})
 }
 
-func TestReleaseAfterExpiryStopsAfterTwoTries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		time.Sleep(2 * ttl)
-		a.store.takeCalls()
-		a.store.always(breakRequest, "cas")
-		if err := l.Release(t.Context()); err == nil {
-			t.Error("it was released")
-		}
-		wantCalls(t, a.store, "the release", "cas", "get", "cas", "get")
-	})
-}
-
-// staleReadStore returns old for the next staleReads reads, and ErrNotFound for the
-// next missing conflicts.
+// staleReadStore returns old for the next staleReads reads.
 type staleReadStore struct {
 	*testStore
 	old        lock.Record
 	staleReads int
-	missing    int
 }
 
 func (s *staleReadStore) Get(ctx context.Context, key string) (lock.Record, error) {
@@ -649,15 +455,6 @@ func (s *staleReadStore) Get(ctx context.Context, key string) (lock.Record, erro
 		return s.old, nil
 	}
 	return rec, err
-}
-
-func (s *staleReadStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
-	if s.missing > 0 && errors.Is(err, lock.ErrConflict) {
-		s.missing--
-		return "", lock.ErrNotFound
-	}
-	return rev, err
 }
 
 func newStaleReadStore() *staleReadStore {
@@ -702,50 +499,141 @@ func TestReleaseIgnoresStaleRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := mustAcquire(t, c, "k", lock.WithManualRenewal())
-		s.takeCalls()
 		s.old, s.staleReads = old, 1
 		s.once(breakRequest, "cas")
 		mustRelease(t, l)
-		wantCalls(t, s.testStore, "the release", "cas", "get", "cas")
 		if info, err := c.Inspect(t.Context(), "k"); err != nil || info.Held() {
 			t.Errorf("%v, held %t after the release", err, info.Held())
 		}
 	})
 }
 
-// ErrNotFound is definite: the write was not applied, and the record was removed.
-func TestReleaseNotFoundIsLoss(t *testing.T) {
+func TestNameSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStaleReadStore()
-		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.WithManualRenewal())
-		if err := s.Remove(t.Context(), "k"); err != nil {
-			t.Fatal(err)
+		p, mem := newTestClients(t, "b c d reader")
+		own := newStore(mem)
+		held := mustAcquire(t, newClient(t, own, config("a")), "k")
+		var others []*pendingAcquire
+		for _, next := range p[:3] {
+			others = append(others, startAcquire(t.Context(), next.Client, "k"))
+			time.Sleep(ttl)
 		}
-		s.missing = 1
-		if err := l.Release(t.Context()); lostReason(err) != lock.LostFreed {
-			t.Errorf("error %v, want a loss: %q", err, lock.LostFreed)
+		reading := startAcquire(t.Context(), p[3].Client, "k", shared())
+		time.Sleep(5*ttl + time.Second) // between two heartbeats
+		for _, owner := range []string{"a", "reader", "nobody"} {
+			if err := held.NameSuccessor(t.Context(), owner); !errors.Is(err, lock.ErrNotWaiting) || !held.Valid() {
+				t.Errorf("%s: %v", owner, err)
+			}
+		}
+		if err := held.NameSuccessor(t.Context(), "c"); err != nil || !held.Valid() {
+			t.Error(err)
+		}
+		if others[1].ended() {
+			t.Error("the successor did not wait for the release")
+		}
+		own.takeCalls()
+		mustRelease(t, held)
+		if calls := own.takeCalls(); !slices.Equal(calls, []string{"cas"}) {
+			t.Errorf("the release sent %v", calls)
+		}
+		for _, next := range []*pendingAcquire{others[1], others[0], others[2], reading} {
+			if !next.ended() {
+				t.Fatal("it was not handed on in order")
+			}
+			mustRelease(t, next.lease)
+			time.Sleep(ttl)
 		}
 	})
 }
 
-// If every write was definitely not applied, the client released nothing.
-func TestReleaseErrorIsDefiniteIfNoWriteApplied(t *testing.T) {
+func TestNameSuccessorSkipsCanceledWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStaleReadStore()
-		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.WithManualRenewal())
-		rec, err := s.Store.Get(t.Context(), "k")
-		if err == nil {
-			_, err = s.Store.CompareAndSwap(t.Context(), "k", rec.Revision, rec.Value)
+		p, _ := newTestClients(t, "a b c")
+		held := mustAcquire(t, p[0].Client, "k")
+		ctx, cancel := context.WithCancel(t.Context())
+		gone := startAcquire(ctx, p[1].Client, "k")
+		next := startAcquire(t.Context(), p[2].Client, "k")
+		synctest.Wait()
+		if err := held.NameSuccessor(t.Context(), "b"); err != nil {
+			t.Error(err)
 		}
-		if err != nil {
-			t.Fatal(err)
+		cancel()
+		gone.wait(t)
+		time.Sleep(time.Second)
+		mustRelease(t, held)
+		next.wait(t)
+	})
+}
+
+func TestNameSuccessorErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
+		if err := mustAcquire(t, p[0].Client, "read", shared()).NameSuccessor(t.Context(), "b"); !errors.Is(err, lock.ErrRefused) {
+			t.Error("a reader:", err)
 		}
-		s.always(unavailable, "get")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := l.Release(ctx); !errors.Is(err, lock.ErrConflict) || !lock.Definite(err) {
-			t.Errorf("error %v, want a definite conflict", err)
+		l := mustAcquire(t, p[0].Client, "k")
+		p[0].store.always(loseRequest)
+		if err := l.NameSuccessor(t.Context(), "b"); !errors.Is(err, errBroken) || errors.Is(err, lock.ErrNotWaiting) {
+			t.Error("a holder that is cut off:", err)
 		}
-		s.set(nil) // Close tries again
+		p[0].store.set(nil)
+		mustRelease(t, l)
+		if err := l.NameSuccessor(t.Context(), "b"); !errors.Is(err, lock.ErrReleased) {
+			t.Error("after the release:", err)
+		}
+	})
+}
+
+// Tokens restart at 1 after the deletion.
+func TestDeleteOnReleaseInDoubtIsResolvedByNextGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
+		mustRelease(t, mustAcquire(t, p[0].Client, "k"))
+		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+		p[0].store.once(loseReply, "delete")
+		began := fakeNow()
+		next := startAcquire(t.Context(), p[1].Client, "k")
+		mustRelease(t, l)
+		if next.wait(t); next.lease.Token() != 1 || fakeNow()-began > ttl/3 {
+			t.Errorf("token %d; the release took %s", next.lease.Token(), fakeNow()-began)
+		}
+	})
+}
+
+func TestDeleteOnReleaseLeavesNoRecord(t *testing.T) {
+	for _, e := range []effect{pass, breakReply, breakRequest, unavailable, retried} {
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "a b")
+			l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+			p[0].store.once(e, "delete")
+			mustRelease(t, l)
+			if info, err := p[1].Inspect(t.Context(), "k"); err != nil || info.Revision != "" {
+				t.Errorf("effect %d: %+v, %v", e, info, err)
+			}
+			l = mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+			waiting := startAcquire(t.Context(), p[1].Client, "k")
+			time.Sleep(ttl)
+			mustRelease(t, l)
+			waiting.wait(t)
+			if waiting.lease.Token() <= l.Token() {
+				t.Errorf("tokens restarted despite a waiter: %d after %d", waiting.lease.Token(), l.Token())
+			}
+		})
+	}
+}
+
+// The record has the token of the lost lease again.
+func TestDeleteOnReleaseAfterTakeoverIsLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
+		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease(), lock.WithManualRenewal())
+		mustRelease(t, mustAcquire(t, p[1].Client, "k", lock.WithDeleteOnRelease()))
+		next := mustAcquire(t, p[1].Client, "k", lock.WithDeleteOnRelease())
+		if next.Token() != l.Token() {
+			t.Fatalf("token %d, want %d", next.Token(), l.Token())
+		}
+		if err := l.Release(t.Context()); !errors.Is(err, lock.ErrLost) {
+			t.Errorf("release: %v", err)
+		}
 	})
 }

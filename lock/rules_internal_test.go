@@ -125,7 +125,7 @@ func parse(text string) state {
 			s.held = len(s.entries)
 			continue
 		}
-		e := entry{id: id, mode: Shared, ttl: time.Second, observed: true, takeoverAt: 10}
+		e := entry{id: id, mode: Shared, ttl: 10, observed: true, takeoverAt: 10}
 		if id == strings.ToUpper(id) {
 			e.mode = Exclusive
 		}

@@ -33,7 +33,6 @@ import (
 // Each command runs in its own task. The options are:
 //
 //	trace        also print when each write arrives at the store
-//	clones       all clients draw the same id, like clones of one process
 //	hooks, log   print the calls of the hooks, or the clients' logs
 //	breaks=RULE  run that mutant of mutant.go
 func TestScripts(t *testing.T) {
@@ -57,8 +56,8 @@ type script struct {
 	lockers map[string]*locker // by node and incarnation
 	handles map[string]lock.Handle
 
-	trace, clones, hooks, log bool
-	breaks                    string
+	trace, hooks, log bool
+	breaks            string
 }
 
 func (s *script) printf(format string, args ...any) {
@@ -72,7 +71,7 @@ func (s *script) parseArgs(t *testing.T, d *datadriven.TestData) sim.Config {
 	c.Latency = sim.LatencyConfig{Min: time.Millisecond, Max: time.Millisecond, Departure: 1}
 	switches := map[string]*bool{
 		"watch": &c.Store.Watch, "current": &c.Store.ConflictReturnsCurrent,
-		"trace": &s.trace, "clones": &s.clones, "hooks": &s.hooks, "log": &s.log,
+		"trace": &s.trace, "hooks": &s.hooks, "log": &s.log,
 	}
 	for _, a := range d.CmdArgs {
 		switch value := strings.Join(a.Vals, ""); {
@@ -183,10 +182,9 @@ func duration(t *testing.T, s string) time.Duration {
 
 // locker is the lock client of one incarnation of a node's process.
 type locker struct {
-	client    *lock.Client
-	leases    map[string]*lock.Lease
-	mutexes   map[string]sync.Locker
-	inspected map[string]lock.Info
+	client  *lock.Client
+	leases  map[string]*lock.Lease
+	mutexes map[string]sync.Locker
 }
 
 // locker returns the lock client of the process that runs on n now.
@@ -207,13 +205,10 @@ func (s *script) locker(t *testing.T, n *sim.Node) *locker {
 // open gives the process that runs on n a new client.
 func (s *script) open(n *sim.Node, cfg lock.Config) error {
 	rt := n.Runtime()
-	if s.clones {
-		rt = &cloneRuntime{Runtime: rt}
-	}
 	if s.breaks != "" {
 		rt = brokenRuntime{rt, s.breaks}
 	}
-	cfg.Runtime = rt
+	cfg.Runtime, cfg.WallClock = rt, func() time.Time { return time.Unix(1e9, 0).Add(s.w.Now()) }
 	if s.hooks {
 		cfg.Hooks = s.printedHooks(n)
 	}
@@ -225,7 +220,7 @@ func (s *script) open(n *sim.Node, cfg lock.Config) error {
 		return err
 	}
 	s.lockers[fmt.Sprint(n, " ", n.Incarnation())] = &locker{
-		client: c, leases: map[string]*lock.Lease{}, mutexes: map[string]sync.Locker{}, inspected: map[string]lock.Info{},
+		client: c, leases: map[string]*lock.Lease{}, mutexes: map[string]sync.Locker{},
 	}
 	return nil
 }
@@ -307,21 +302,6 @@ type brokenRuntime struct {
 
 func (r brokenRuntime) LockMutation() string { return r.rule }
 
-// cloneRuntime is the runtime of a process that was cloned right after it had drawn
-// a random number.
-type cloneRuntime struct {
-	lock.Runtime
-	drawn bool
-}
-
-func (r *cloneRuntime) Uint64() uint64 {
-	if !r.drawn {
-		r.drawn = true
-		return 1
-	}
-	return r.Runtime.Uint64()
-}
-
 // printedHooks are hooks that show their calls.
 func (s *script) printedHooks(n *sim.Node) lock.Hooks {
 	return lock.Hooks{
@@ -359,7 +339,7 @@ func (l logLines) Write(line []byte) (int, error) {
 // lockCommands returns the commands of a lock client. OPTIONS are any of shared, mode=M, limit=5s,
 // manual, delete and warn=2s. An argument may be quoted as a Go string without spaces.
 //
-//	n0 1s open ttl=5s renew=1s timeout=1s poll=1s drift=10000 owner=O
+//	n0 1s open ttl=5s renew=1s timeout=1s poll=1s drift=10000 skew=1s owner=O
 //	                                 a new client with these settings and no others
 //	n0 1s acquire job OPTIONS        n0 1s try job OPTIONS
 //	n0 1s all a,b OPTIONS            n0 1s any a,b OPTIONS     whose lease is called a,b
@@ -447,7 +427,7 @@ func (c *lockCall) open() string {
 			cfg.MaxClockDriftPPM, _ = strconv.ParseInt(value, 10, 64)
 		default:
 			setting := map[string]*time.Duration{
-				"ttl": &cfg.TTL, "renew": &cfg.RenewEvery, "timeout": &cfg.RequestTimeout, "poll": &cfg.PollEvery,
+				"ttl": &cfg.TTL, "renew": &cfg.RenewEvery, "timeout": &cfg.RequestTimeout, "poll": &cfg.PollEvery, "skew": &cfg.MaxClockSkew,
 			}[name]
 			if setting == nil {
 				c.t.Fatalf("unknown setting %q", arg)
@@ -585,9 +565,13 @@ func (c *lockCall) adopt() string {
 	return c.granted(err, lease)
 }
 
-// force removes the holders that the node's last inspect has shown.
+// force inspects the lock and removes its holders.
 func (c *lockCall) force() string {
-	return errorText(c.client.ForceRelease(c.ctx, c.inspected[c.args[0]]), "ok")
+	info, err := c.client.Inspect(c.ctx, c.args[0])
+	if err == nil {
+		err = c.client.ForceRelease(c.ctx, info)
+	}
+	return errorText(err, "ok")
 }
 
 // mutex uses the lock as a sync.Locker, which panics if it fails.
@@ -615,7 +599,7 @@ func (c *lockCall) mutex() (text string) {
 
 func (c *lockCall) inspect() string {
 	info, err := c.client.Inspect(c.ctx, c.args[0])
-	if c.inspected[c.args[0]] = info; err == nil && info.Held() {
+	if err == nil && info.Held() {
 		return fmt.Sprintf("held by %s, token %d", info.Holders[0].Owner, info.Token)
 	}
 	return errorText(err, fmt.Sprintf("free, token %d", info.Token))

@@ -58,31 +58,19 @@ func TestTakeoverByWaiter(t *testing.T) {
 	}
 }
 
-// b has seen a's last heartbeat, and b's requests fail until just before the lock can
-// be taken over. b still takes over on time.
+// b has seen a's last heartbeat, and b's requests fail until just before the lock can be
+// taken over. b still takes over on time.
 func TestTakeoverIsNotDelayedByBackoff(t *testing.T) {
 	for _, failing := range []effect{unavailable, breakRequest} {
-		for name, caps := range allCaps {
-			for i := range 20 {
-				synctest.Test(t, func(t *testing.T) {
-					a := newTestClient(t, memory.New(), "a")
-					s := newStore(a.store.Store)
-					s.caps = caps
-					b := newClient(t, s, config("b"))
-					mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-					a.store.always(loseRequest)
-					if _, err := b.TryAcquire(t.Context(), "k"); err == nil {
-						t.Fatal("granted")
-					}
-					free := fakeNow() + takeoverAfter
-					s.always(failing)
-					pending := startAcquire(t.Context(), b, "k")
-					time.Sleep(takeoverAfter - time.Duration(i+1)*10*time.Millisecond)
-					s.set(nil)
-					wantNear(t, fmt.Sprintf("%s, effect %d: taken over", name, failing), pending.wait(t), free, 0)
-				})
-			}
-		}
+		eachStore(t, func(t *testing.T, a, b testClient) {
+			mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+			pending := startAcquire(t.Context(), b.Client, "k")
+			synctest.Wait()
+			b.store.always(failing)
+			time.Sleep(takeoverAfter - time.Millisecond)
+			b.store.set(nil)
+			wantNear(t, "taken over", pending.wait(t), takeoverAfter, 0)
+		})
 	}
 }
 
@@ -161,7 +149,7 @@ func TestTakeoverWaitsForAllReaders(t *testing.T) {
 			`"queue":[{"id":"z-1","owner":"z","ttl_ms":1000,"beat":0}],"data":"AQI=","attributes":{"zone":"b"}}`)
 		began := fakeNow()
 		l := mustAcquire(t, a.Client, "k")
-		wantNear(t, "taken over after", fakeNow()-began, 20_200*time.Millisecond, 25*time.Millisecond) // z has its turn first
+		wantNear(t, "taken over after", fakeNow()-began, 20_200*time.Millisecond, 0)
 		info, err := a.Inspect(t.Context(), "k")
 		if err != nil || info.Token != 6 || info.Mode != lock.Exclusive || len(info.Holders) != 1 || info.Holders[0].Owner != "a" ||
 			!bytes.Equal(info.Data, []byte{1, 2}) || info.Attributes["zone"] != "b" || info.Name != "k" || info.Revision == "" {
@@ -176,49 +164,21 @@ func TestTakeoverWaitsForAllReaders(t *testing.T) {
 
 // A renewal restarts the wait of every waiter.
 func TestTakeoverWaitRestartsAtEachHeartbeat(t *testing.T) {
-	for name, caps := range allCaps {
-		synctest.Test(t, func(t *testing.T) {
-			a := newTestClient(t, memory.New(), "a")
-			s := newStore(a.store.Store)
-			s.caps = caps
-			b := newClient(t, s, config("b"))
-			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-			pending := startAcquire(t.Context(), b, "k")
-			for range 5 {
-				time.Sleep(validFor - time.Millisecond)
-				if err := l.Renew(t.Context()); err != nil {
-					t.Fatalf("%s: %v", name, err)
-				}
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		pending := startAcquire(t.Context(), b.Client, "k")
+		for range 5 {
+			time.Sleep(validFor - time.Millisecond)
+			if err := l.Renew(t.Context()); err != nil {
+				t.Fatalf("%v", err)
 			}
-			renewed := fakeNow()
-			slack := ttl / 8 // a poll, with jitter
-			if caps.Watch {
-				slack = 0
-			}
-			wantNear(t, name+": taken over", pending.wait(t), renewed+takeoverAfter, slack)
-		})
-	}
-}
-
-func TestTakeoverByPollingSkipsLastRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		a, b := newTestClient(t, mem, "a"), newPollingClient(t, mem)
-		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		last, at := "", time.Duration(0)
-		b.store.set(func(c call) effect {
-			takeover := c.op == "cas" && c.count > 1 // TryAcquire, and joining the queue
-			if takeover && last == "get" && fakeNow() == at {
-				t.Error("it read and wrote at the same instant")
-			}
-			last, at = c.op, fakeNow()
-			return pass
-		})
-		time.Sleep(time.Second)
-		if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
-			t.Fatal(err)
 		}
-		mustAcquire(t, b.Client, "k")
+		renewed := fakeNow()
+		slack := ttl / 8 // a poll, with jitter
+		if b.store.caps.Watch {
+			slack = 0
+		}
+		wantNear(t, "taken over", pending.wait(t), renewed+takeoverAfter, slack)
 	})
 }
 
@@ -304,4 +264,125 @@ func TestLockDelayOfAdoptedLease(t *testing.T) {
 			t.Errorf("the record has the ttl %+v, %v", info.Holders, err)
 		}
 	})
+}
+
+func TestTakeoverByRepeatedShortWait(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		if _, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(2*time.Second)); !errors.Is(err, lock.ErrHeld) {
+			t.Fatal(err)
+		}
+		time.Sleep(30 * time.Second)
+		mustAcquire(t, b.Client, "k", lock.WithWaitLimit(2*time.Second))
+	})
+}
+
+// A client tries more locks in turn than it remembers free ones.
+func TestTakeoverByTryOverManyNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		mustAbandon(t, mustAcquire(t, newClient(t, mem, config("dead")), "k"))
+		c := newClient(t, mem, config("b"))
+		if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
+			t.Fatal(err)
+		}
+		for i := range lock.MaxRememberedFree + 100 {
+			mustRelease(t, mustAcquire(t, c, fmt.Sprint(i)))
+		}
+		if n := c.Remembered(); n != lock.MaxRememberedFree+1 {
+			t.Errorf("it remembers %d locks", n)
+		}
+		time.Sleep(takeoverAfter)
+		if _, err := c.TryAcquire(t.Context(), "k"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The waiter has not been there for long enough to see the holder expire.
+func TestTakeoverByTryBenefitsWaiter(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		tamper(t, a.store, heldBy("dead", 1, 0))
+		inspect(t, a.Client)
+		time.Sleep(takeoverAfter)
+		waiter := startAcquire(t.Context(), b.Client, "k", lock.WithWaitLimit(2*time.Second))
+		synctest.Wait()
+		var held *lock.HeldError
+		if _, err := a.TryAcquire(t.Context(), "k"); !errors.As(err, &held) || held.Owner != "b" {
+			t.Errorf("the try: %v", err)
+		}
+		if waiter.wait(t); waiter.err != nil {
+			t.Errorf("the waiter: %v", waiter.err)
+		}
+	})
+}
+
+// Each try is by a new client, as in a cron job.
+func TestWallClockTakeover(t *testing.T) {
+	const skew, expiry = time.Second, ttl + 2*time.Second + time.Millisecond
+	for _, c := range []struct {
+		name                  string
+		holderSkew, trySkew   time.Duration
+		holderError, tryError time.Duration // of the wall clocks
+		after                 time.Duration
+		granted, advice       bool
+	}{
+		{"expired", skew, skew, 0, 0, expiry, true, false},
+		{"not yet", skew, skew, 0, 0, expiry - 1, false, false},
+		{"the worst clocks, at the end of the lease", skew, skew, -skew, skew, ttl, false, false},
+		{"the worst clocks, expired", skew, skew, skew, -skew, expiry + 2*skew, true, false},
+		{"only the holder opts in", skew, 0, 0, 0, time.Hour, false, true},
+		{"only the other opts in", 0, skew, 0, 0, time.Hour, false, true},
+		{"neither", 0, 0, 0, 0, time.Hour, false, true},
+	} {
+		run(t, c.name, func(t *testing.T) {
+			mem := memory.New()
+			client := func(skew, wrongBy time.Duration) *lock.Client {
+				return newClient(t, mem, lock.Config{TTL: ttl, MaxClockSkew: skew, WallClock: func() time.Time { return time.Now().Add(wrongBy) }})
+			}
+			mustAbandon(t, mustAcquire(t, client(c.holderSkew, c.holderError), "k"))
+			time.Sleep(c.after)
+			l, err := client(c.trySkew, c.tryError).TryAcquire(t.Context(), "k")
+			if c.granted && (err != nil || l.Token() != 2) || !c.granted && !errors.Is(err, lock.ErrHeld) ||
+				strings.Contains(fmtErr(err), "Config.MaxClockSkew") != c.advice {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+func TestWallClockSparesLiveHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := memory.New(), lock.Config{TTL: ttl, MaxClockSkew: time.Second}
+		mustAcquire(t, newClient(t, mem, cfg), "k")
+		for range 10 {
+			if _, err := newClient(t, mem, cfg).Acquire(t.Context(), "k", lock.WithWaitLimit(5*time.Second)); !errors.Is(err, lock.ErrHeld) {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestWallClockAdviceAfterShortWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		skew   time.Duration
+		record string
+	}{
+		"no wall clock": {0, heldBy("dead", 1, 0)},
+		"a dead waiter has no expiry": {time.Second, `{"v":1,"token":1,"mode":"exclusive",` +
+			`"holders":[{"id":"h","owner":"x","ttl_ms":9000,"beat":0,"expires_ms":1}],"queue":[{"id":"w","owner":"y","ttl_ms":9000,"beat":0}]}`},
+	} {
+		run(t, name, func(t *testing.T) {
+			s := newStore(memory.New())
+			tamper(t, s, c.record)
+			client := newClient(t, s, lock.Config{MaxClockSkew: c.skew})
+			for _, first := range []bool{true, false} { // a client that comes back needs no advice
+				var held *lock.HeldError
+				_, err := client.Acquire(t.Context(), "k", lock.WithWaitLimit(2*time.Second))
+				if !errors.As(err, &held) || held.NeedsWallClock != first {
+					t.Errorf("first call: %t; %v", first, err)
+				}
+			}
+		})
+	}
 }

@@ -270,23 +270,6 @@ func TestInDoubtRepeatedGrantIsDistinguishable(t *testing.T) {
 	}
 }
 
-// The sequence number in the record identifies the applied write.
-func TestInDoubtSecondWriteIsRecognized(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		n := 0
-		a.store.set(func(c call) effect {
-			if c.op != "cas" {
-				return pass
-			}
-			n++
-			return []effect{breakRequest, breakReply, pass}[min(n, 3)-1]
-		})
-		mustAcquire(t, a.Client, "k")
-		wantCalls(t, a.store, "the acquire", "cas", "get", "cas", "get")
-	})
-}
-
 // Two writes of one grant are in flight; the record shows the second.
 func TestInDoubtGrantCountsFromAppliedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -356,5 +339,114 @@ func TestInDoubtThrottledWriteCountsFromFirstSend(t *testing.T) {
 			t.Fatal("a has not recognized its own write")
 		}
 		wantTakeoverAfterExpiry(t, a.lease, b)
+	})
+}
+
+func TestRollbackBacksOffAndEndsAfterOneTTL(t *testing.T) {
+	for _, e := range []effect{unavailable, breakRequest, loseRequest} {
+		eachStore(t, func(t *testing.T, a, _ testClient) {
+			failAcquire(t, a, loseReply, e)
+			time.Sleep(ttl)
+			if wantIdle(t, a.Client); len(a.store.takeCalls()) > 50 {
+				t.Errorf("effect %d: more than 50 requests in one lease", e)
+			}
+		})
+	}
+}
+
+func TestRollbackIsSkippedAfterDefiniteFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		a.store.always(refuse)
+		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrRefused) {
+			t.Fatal(err)
+		}
+		a.store.takeCalls()
+		time.Sleep(time.Minute)
+		wantCalls(t, a.store, "after the refusal")
+	})
+}
+
+// failAcquire lets an Acquire time out after a second. Its nth write has the nth effect, and
+// later ones the last.
+func failAcquire(t *testing.T, a testClient, effects ...effect) {
+	t.Helper()
+	writes := 0
+	a.store.set(func(c call) effect {
+		if c.op != "cas" {
+			return pass
+		}
+		writes++
+		return effects[min(writes, len(effects))-1]
+	})
+	if _, err := a.Acquire(within(t, time.Second), "k"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatal(err)
+	}
+}
+
+func TestRollbackFreesLock(t *testing.T) {
+	for _, effects := range [][]effect{
+		{loseReply, pass}, {delayRequest, pass}, {loseRequest, pass}, {loseReply, retried},
+		{loseReply, unavailable, pass}, {loseReply, breakRequest, pass}, {delayRequest, breakReply, pass},
+	} {
+		t.Run(fmt.Sprint(effects), func(t *testing.T) {
+			eachStore(t, func(t *testing.T, a, _ testClient) {
+				failAcquire(t, a, effects...)
+				time.Sleep(time.Second)
+				wantIdle(t, a.Client)
+				a.store.applyDelayed() // must no longer apply
+				wantFreeWithin(t, a.store.Store, 0)
+			})
+		})
+	}
+}
+
+func TestRollbackLeavesNextHolderAlone(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		failAcquire(t, a, delayRequest, slow)
+		l := mustAcquire(t, b.Client, "k")
+		time.Sleep(2 * time.Second)
+		wantIdle(t, a.Client)
+		if err := l.Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The waiter gives up without having learned that it holds the lock.
+func TestRollbackPassesHandOffOn(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		l := mustAcquire(t, a.Client, "k")
+		b.store.always(loseRequest, "wait")
+		pending := startAcquire(within(t, time.Second), b.Client, "k")
+		synctest.Wait()
+		b.store.always(loseRequest, "wait", "get")
+		mustRelease(t, l)
+		time.Sleep(time.Second - 1)
+		b.store.set(nil)
+		if pending.wait(t); pending.err == nil {
+			t.Fatal("granted")
+		}
+		wantFreeWithin(t, a.store.Store, time.Second)
+	})
+}
+
+// The client has never seen the record, and cannot read it.
+func TestRollbackAfterConflictWithoutRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(memory.New())
+		a := newClient(t, bareConflictStore{s, lock.ErrConflict}, config("a"))
+		s.set(func(c call) effect {
+			if c.op == "cas" && c.count == 0 {
+				return loseReply
+			}
+			return map[string]effect{"get": unavailable}[c.op]
+		})
+		if _, err := a.Acquire(within(t, time.Second), "k"); err == nil {
+			t.Fatal("granted")
+		}
+		time.Sleep(time.Second)
+		s.set(nil)
+		wantFreeWithin(t, s.Store, 2*time.Second)
 	})
 }

@@ -1,0 +1,67 @@
+package lock_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+)
+
+func TestConfigValidation(t *testing.T) {
+	const year = 366 * 24 * time.Hour
+	for _, c := range []struct {
+		cfg  lock.Config
+		want string
+	}{
+		{lock.Config{TTL: -time.Second}, "lock: TTL -1s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
+		{lock.Config{TTL: 1500 * time.Microsecond}, "lock: TTL 1.5ms must be whole milliseconds, more than 0 and at most 8784h0m0s"},
+		{lock.Config{TTL: 10_000 * time.Hour}, "lock: TTL 10000h0m0s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
+		{lock.Config{LockDelay: -time.Second}, "lock: LockDelay -1s must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
+		{lock.Config{LockDelay: 1500 * time.Microsecond}, "lock: LockDelay 1.5ms must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
+		{lock.Config{TTL: year - time.Second, LockDelay: time.Second + time.Millisecond}, "lock: LockDelay 1.001s must be whole milliseconds, not negative, and with TTL 8783h59m59s at most 8784h0m0s"},
+		{lock.Config{RenewEvery: -1}, "lock: RenewEvery -1ns, PollEvery 1s and RequestTimeout 1.666666666s must not be negative"},
+		{lock.Config{PollEvery: -1}, "lock: RenewEvery 3.333333333s, PollEvery -1ns and RequestTimeout 1.666666666s must not be negative"},
+		{lock.Config{RequestTimeout: -1}, "lock: RenewEvery 3.333333333s, PollEvery 1s and RequestTimeout -1ns must not be negative"},
+		{lock.Config{RenewEvery: 4 * time.Second}, "lock: RenewEvery 4s must be at most a third of TTL 10s"},
+		{lock.Config{RequestTimeout: 11 * time.Second}, "lock: RequestTimeout 11s must not exceed TTL 10s"},
+		{lock.Config{MaxClockDriftPPM: -1}, "lock: MaxClockDriftPPM -1 must be between 0 and 500000"},
+		{lock.Config{MaxClockDriftPPM: 500_001}, "lock: MaxClockDriftPPM 500001 must be between 0 and 500000"},
+		{lock.Config{MaxClockSkew: -1}, "lock: MaxClockSkew -1ns must be between 0 and 8784h0m0s"},
+	} {
+		if _, err := lock.New(memory.New(), c.cfg); fmtErr(err) != c.want {
+			t.Errorf("got  %v\nwant %s", err, c.want)
+		}
+	}
+	for _, cfg := range []lock.Config{{}, {TTL: time.Millisecond}, {TTL: year}, {TTL: year - time.Second, LockDelay: time.Second}, {MaxClockDriftPPM: 500_000}} {
+		if _, err := lock.New(memory.New(), cfg); err != nil {
+			t.Errorf("%+v: %v", cfg, err)
+		}
+	}
+	if _, err := lock.New(nil, lock.Config{}); err == nil {
+		t.Error("no store")
+	}
+}
+
+func TestConfigDefaultOwnersDiffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		seen := map[string]bool{}
+		for i := range 3 {
+			c := newClient(t, newStore(mem), lock.Config{TTL: ttl})
+			name := fmt.Sprint("k", i)
+			mustAcquire(t, c, name)
+			info, err := c.Inspect(t.Context(), name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if owner := info.Holders[0].Owner; owner == "" || seen[owner] {
+				t.Errorf("owner %q", owner)
+			} else {
+				seen[owner] = true
+			}
+		}
+	})
+}
