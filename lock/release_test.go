@@ -592,10 +592,10 @@ func TestDeleteOnReleaseInDoubtIsResolvedByNextGrant(t *testing.T) {
 		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
 		p[0].store.once(loseReply, "delete")
 		began := fakeNow()
-		next := startAcquire(t.Context(), p[1].Client, "k")
-		mustRelease(t, l)
-		if next.wait(t); next.lease.Token() != 1 || fakeNow()-began > ttl/3 {
-			t.Errorf("token %d; the release took %s", next.lease.Token(), fakeNow()-began)
+		released := startRelease(t.Context(), l)
+		next := mustAcquire(t, p[1].Client, "k")
+		if err := <-released; err != nil || next.Token() != 1 || fakeNow()-began > ttl/3 {
+			t.Errorf("token %d; the release took %s: %v", next.Token(), fakeNow()-began, err)
 		}
 	})
 }
