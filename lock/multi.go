@@ -29,14 +29,18 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option)
 	}
 }
 
-func (c *Client) acquireEach(ctx context.Context, names []string, opts []Option) ([]*Lease, error) {
+// acquireEach acquires the locks in order. It releases them if one fails, or if a hook panics.
+func (c *Client) acquireEach(ctx context.Context, names []string, opts []Option) (all []*Lease, err error) {
 	leases := make([]*Lease, len(names))
-	for _, name := range c.rules.lockOrder(names) {
-		l, err := c.Acquire(ctx, name, opts...)
-		if err != nil {
-			return nil, joinErrors(append(c.releaseAll(ctx, leases), err))
+	defer func() {
+		if all == nil {
+			err = joinErrors(append(c.releaseAll(ctx, leases), err))
 		}
-		leases[slices.Index(names, name)] = l
+	}()
+	for _, name := range c.rules.lockOrder(names) {
+		if leases[slices.Index(names, name)], err = c.Acquire(ctx, name, opts...); err != nil {
+			return nil, err
+		}
 	}
 	return leases, nil
 }
