@@ -21,7 +21,8 @@ import (
 //
 // Close waits until ctx is done, or for about one TTL. If ctx is done already, or is the
 // Context of one of the leases, Close still works for twice RequestTimeout. It returns an
-// error for each lock that may still be blocked, joined. It may be called again.
+// error for each lock that it could not free, joined. It does not retry a release that had
+// failed before, or the lock of a lost lease: those expire. It may be called again.
 func (c *Client) Close(ctx context.Context) error {
 	deadline := c.rt.Now() + c.cfg.TTL
 	c.mu.Lock()
