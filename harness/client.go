@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,6 +46,9 @@ func (r *run) start(index int, m machine) (*client, error) {
 		if !c.crashed() {
 			r.fail(fmt.Errorf("client %s: %w", ownerName(index), err))
 		}
+	}
+	if sm, ok := m.(*simMachine); ok && r.subject.UsesOracle {
+		c.env.Oracle = oracle{c, sm.w}
 	}
 	if r.ops != nil {
 		c.env.Store = r.ops.logged(index, c.env.Store)
@@ -125,6 +129,14 @@ func (c *client) currentLocker() subjects.Locker {
 	return c.locker
 }
 
+// role returns the role of the client's current locker.
+func (c *client) role() subjects.Role {
+	if p, ok := c.currentLocker().(subjects.RolePlayer); ok {
+		return p.Role()
+	}
+	return subjects.Role{}
+}
+
 // byClose is the detail of a release that was part of a close.
 const byClose = "by close"
 
@@ -132,6 +144,7 @@ const byClose = "by close"
 // the client's grants but does not report the outcomes.
 func (t *task) close(ctx context.Context) {
 	c := t.c
+	exit := c.role().ExitAfterClose
 	c.mu.Lock()
 	closer, ok := c.locker.(subjects.Closer)
 	if !ok || c.dead {
@@ -161,6 +174,10 @@ func (t *task) close(ctx context.Context) {
 		e.Phase, e.Detail = history.Info, err.Error()
 	}
 	c.record(e)
+	if exit {
+		c.m.die(c.randomDuration("exit/for", c.run.scenario.TTL.D()))
+		_ = c.rt.Sleep(context.Background(), forever)
+	}
 	c.lockTasks.closed(e.Process)
 	c.reopen()
 }
@@ -201,10 +218,12 @@ func (t *task) inspect(ctx context.Context, i int) {
 	t.c.record(e)
 }
 
-// ownerName and ownerIndex convert between the index of a client and its owner name.
+// ownerName and ownerIndex convert between the index of a client and its owner name. A subject may
+// append a slash and any text to that name.
 func ownerName(index int) string { return "c" + strconv.Itoa(index) }
 
 func ownerIndex(owner string) int {
+	owner, _, _ = strings.Cut(owner, "/")
 	if len(owner) > 1 && owner[0] == 'c' {
 		if i, err := strconv.Atoi(owner[1:]); err == nil {
 			return i

@@ -112,6 +112,7 @@ type run struct {
 	service  *backend.Service // nil unless the server is a program in the simulator
 	health   serverHealth
 	opening  openingState
+	contract contractCheck
 	control  *control // nil unless this is a control run
 	calls    []int    // per client, with Scenario.Moves
 	tries    int      // acquires that did not wait, with Scenario.Moves
@@ -125,6 +126,7 @@ type run struct {
 }
 
 func newRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration) *run {
+	subject, _ = s.WithFeatures(subject) // ValidateFor reports the error
 	r := &run{scenario: s, subject: subject, promises: s.Promises(subject), rec: &recorder{now: now}, calls: make([]int, s.Clients)}
 	r.resource = newResource(s.Locks, r.rec)
 	for i := range s.Locks {
@@ -213,6 +215,9 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 	result.runCheckers(ctx, c)
 	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK && r.external() && !reportsRenewals(result.History) {
 		skip(linearizability.RenewalOff, "the lock reports no renewals")
+	}
+	if r.subject.UsesOracle {
+		r.contract.addTo(result)
 	}
 	for _, u := range unchecked {
 		result.override(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])

@@ -46,7 +46,9 @@ func (t *task) loop(ctx context.Context) {
 		if c.rt.Sleep(ctx, c.randomDuration("think", w.ThinkMax.D())) != nil {
 			return
 		}
-		t.turn(ctx)
+		if t.turn(ctx); c.role().OneTurn {
+			t.close(ctx)
+		}
 	}
 }
 
@@ -73,6 +75,7 @@ func (t *task) turn(ctx context.Context) {
 		t.inspect(ctx, i)
 	}
 	o := subjects.Options{Try: c.chance("try", w.Try), NoRenewal: c.run.promises.RenewalOff && c.chance("abandon", w.Abandon)}
+	o.Try = o.Try || c.role().TryOnly
 	o.Shared = c.run.scenario.Readers && c.m.choose("shared", 2) == 0
 	if !o.Try && !o.NoRenewal && !o.Shared && c.chance("do", w.Do) && t.do(ctx, i) {
 		return
@@ -166,7 +169,11 @@ func (t *task) hold(ctx context.Context, g *grant, d time.Duration) {
 func (t *task) acquireSecond(ctx context.Context, g *grant) {
 	c := t.c
 	i := g.lock + 1 + int(c.m.choose("another/lock", uint64(len(c.run.locks)-g.lock-1)))
-	h := t.acquire(ctx, i, subjects.Options{WaitLimit: c.randomDuration("another/wait", c.run.scenario.TTL.D())})
+	o := subjects.Options{Try: true}
+	if !c.role().TryOnly {
+		o = subjects.Options{WaitLimit: c.randomDuration("another/wait", c.run.scenario.TTL.D())}
+	}
+	h := t.acquire(ctx, i, o)
 	if h == nil {
 		return
 	}

@@ -32,6 +32,8 @@ type Env struct {
 	Server Server
 	// Node is the simulated node that the client runs on. It is nil in the live world.
 	Node Node
+	// Oracle is set for a subject with UsesOracle.
+	Oracle Oracle
 	// Observe must be notified of every renewal. It is never nil.
 	Observe Observer
 	// Fail aborts the run because the subject cannot be tested, for example because its process
@@ -44,6 +46,18 @@ type Env struct {
 type Node interface {
 	// Local reads Env.Runtime's clock without the risk of being preempted.
 	Local() time.Duration
+}
+
+// Oracle lets a simulated subject check the claims of its API that a history does not show. Its
+// methods take no time and are not affected by faults.
+type Oracle interface {
+	// Record returns the value of key in the store, or nil. The caller must not modify it.
+	Record(key string) []byte
+	// Wall returns what Env.Wall would return if the clock were exact.
+	Wall() time.Duration
+	// Check counts a case of the property api-contract. Unless ok, it is a violation, which the
+	// other arguments describe as a predicate of the client.
+	Check(ok bool, format string, args ...any)
 }
 
 // Settings are the lease settings of a run.
@@ -113,6 +127,12 @@ type Subject struct {
 	// SimulatedServer means that the lock connects through Env.Server to a server in the simulator,
 	// as a WebAssembly program does. Backends such as sim:nats accept no other subject.
 	SimulatedServer bool
+	// UsesOracle means that the subject needs Env.Oracle, and so the simulated store.
+	UsesOracle bool
+	// DrawFeatures, if set, draws the names of the features that one run uses; choose returns a
+	// number in [0, n). WithFeatures returns the subject for those features, or any subset of them.
+	DrawFeatures func(choose func(n uint64) uint64) []string
+	WithFeatures func([]string) (Subject, error)
 	// Program is set if the lock is a separate program. The world then starts one process per
 	// client, and New is not used.
 	Program *Program
@@ -182,6 +202,21 @@ type Lease interface {
 // error of f and that of the lease.
 type Doer interface {
 	Do(ctx context.Context, name string, o Options, f func(context.Context, Lease) error) error
+}
+
+// RolePlayer is a Locker that restricts how the random workload uses it.
+type RolePlayer interface {
+	Role() Role
+}
+
+// Role is how a client uses its Locker. The zero value has no restrictions.
+type Role struct {
+	// TryOnly sets Options.Try in every acquire.
+	TryOnly bool
+	// OneTurn closes the Locker after each turn, as a cron job would.
+	OneTurn bool
+	// ExitAfterClose ends the process as soon as Close has returned.
+	ExitAfterClose bool
 }
 
 // Closer is a Locker that can be closed. Close releases all its leases and fails the acquires in

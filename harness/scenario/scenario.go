@@ -81,6 +81,8 @@ type Scenario struct {
 	Readers bool `json:"readers,omitempty"`
 	// Data makes holders read and write the data stored with the lock.
 	Data bool `json:"data,omitempty"`
+	// Features are those that the subject uses in this run; see subjects.Subject.DrawFeatures.
+	Features []string `json:"features,omitempty"`
 
 	// Opening, if set, precedes the random workload. Draw sets it for runs against a server.
 	Opening *Opening `json:"opening,omitempty"`
@@ -290,7 +292,12 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	if err := s.Validate(); err != nil {
 		return err
 	}
+	if _, err := s.WithFeatures(subject); err != nil {
+		return err
+	}
 	switch {
+	case subject.UsesOracle && s.Backend != BackendSim:
+		return fmt.Errorf("subject %s needs the simulated store, not backend %s", s.Subject, s.Backend)
 	case strings.HasPrefix(s.Backend, SimulatedPrefix) && !subject.SimulatedServer:
 		return fmt.Errorf("backend %s needs a WebAssembly program; subject %s cannot connect to it", s.Backend, s.Subject)
 	case subject.Program != nil:
@@ -303,13 +310,32 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	return s.validatePreemption(subject)
 }
 
-// Draw returns s with the given seed and everything generated from it: the variant, per-client
-// settings, the opening, and a plan with faults of s.Kinds. If ratePPM is not 0, it is the rate of all
-// clock-rate faults.
+// WithFeatures returns subject as it is with the scenario's features.
+func (s Scenario) WithFeatures(subject subjects.Subject) (subjects.Subject, error) {
+	switch {
+	case len(s.Features) == 0:
+		return subject, nil
+	case subject.WithFeatures == nil:
+		return subject, fmt.Errorf("features: subject %s has none", s.Subject)
+	}
+	return subject.WithFeatures(s.Features)
+}
+
+// Draw returns s with the given seed and everything generated from it: the variant, the features,
+// per-client settings, the opening, and a plan with faults of s.Kinds. If ratePPM is not 0, it is the
+// rate of all clock-rate faults.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
 	s.Seed, s.ClockRatePPM, s.Leases = seed, ratePPM, s.drawLeases(seed)
 	if s.Leases != nil && s.promisesFixedLease(subject) {
 		s.Leases = nil
+	}
+	if s.Features = nil; subject.DrawFeatures != nil {
+		r := sim.NewRandom(seed)
+		s.Features = subject.DrawFeatures(func(n uint64) uint64 { return r.Choose("features", n) })
+		var err error
+		if subject, err = s.WithFeatures(subject); err != nil {
+			return s, err
+		}
 	}
 	s.Processes = subject.Program != nil && s.Backend != BackendSim
 	s.Readers = subject.SharedMode && s.Workload.Shared > 0 && sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared

@@ -3,6 +3,7 @@ package search
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
@@ -96,6 +97,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 	for s.Clients > 2 && try(withClients(s, s.Clients-1)) {
 		s = best.Scenario
 	}
+	shrinkFeatures(best.Scenario, try)
 	shrinkVariant(best.Scenario, try)
 	return harness.Explain(ctx, subject, best), ctx.Err()
 }
@@ -134,6 +136,16 @@ func withClients(s scenario.Scenario, n int) scenario.Scenario {
 func tryShorter(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 	s.Duration = s.Duration / 4 * 3
 	return try(s)
+}
+
+// shrinkFeatures removes the subject's features one by one, and keeps each change that try accepts.
+func shrinkFeatures(s scenario.Scenario, try func(scenario.Scenario) bool) {
+	for i := len(s.Features) - 1; i >= 0; i-- {
+		simpler := s
+		if simpler.Features = slices.Concat(s.Features[:i], s.Features[i+1:]); try(simpler) {
+			s = simpler
+		}
+	}
 }
 
 // shrinkVariant turns off the features of s.World one by one, and keeps each change that try accepts.
