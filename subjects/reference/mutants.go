@@ -42,7 +42,7 @@ func Mutants() []subjects.Subject {
 		cache := &dataCache{data: map[string][]byte{}}
 		return newLocker(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return cachingLease{l, cache} })
 	})
-	return append(append(semaphoreMutants(), downgradeMutants()...), unsortedMutant(),
+	return append(append(semaphoreMutants(), downgradeMutants()...), unsortedMutant(), skewMutant(),
 		staleData,
 		mutant("deletion-ignored", "goes on renewing a lock whose record was deleted", "recovery", func(env subjects.Env) (subjects.Locker, error) {
 			return newLocker(env, &deletionIgnoringStore{Store: env.Store}, env.Runtime, plain)

@@ -15,6 +15,7 @@ import (
 func All() []subjects.Subject {
 	all := []subjects.Subject{
 		reference.Subject(), reference.Semaphore(), reference.Several(), reference.Downgrade(), reference.Election(),
+		reference.Combined(), reference.WallClock(),
 		models.NATSLock(), models.DocLock(), models.DocLockReused(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
 		models.LeaderElection(), models.LeaderElectionAlone(), models.EtcdMutex(), models.EtcdMutexAlone(),
 	}

@@ -1,0 +1,427 @@
+package reference
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/lock/election"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// combined is one process of the combined subject. It runs only in the simulator, where one task
+// runs at a time, so it needs no mutex.
+type combined struct {
+	subjects.Env // with the settings of a lease
+	features
+	role  subjects.Role
+	delay time.Duration // Config.LockDelay
+
+	main       *client
+	elections  map[string]*client             // by lock name
+	clients    []*client                      // all that are open
+	leases     map[*lock.Lease]*combinedLease // those that the harness has
+	unreported map[*lock.Lease]int            // renewals in progress of the others
+
+	closing context.Context // done once Close was called
+	close   context.CancelFunc
+	busy    int    // calls and tasks for which Close waits
+	idle    func() // called when busy drops to 0
+}
+
+func newCombined(env subjects.Env, f features) (subjects.Locker, error) {
+	if env.Oracle == nil {
+		return nil, errors.New("this subject runs only on the simulated store")
+	}
+	c := &combined{Env: env, features: f, elections: map[string]*client{}, leases: map[*lock.Lease]*combinedLease{}, idle: func() {}}
+	c.unreported = map[*lock.Lease]int{}
+	c.Settings, c.delay = f.leaseSettings(env.Settings)
+	c.closing, c.close = context.WithCancel(context.Background())
+	c.role = subjects.Role{
+		TryOnly: f.has(nobodyWaits) || c.sometimes(tryOnly, 2),
+		// Without a wall clock, such a client cannot take over, and the history has to show why.
+		OneTurn:        !f.has(wallClock) && c.sometimes(shortLived, 2),
+		ExitAfterClose: c.sometimes(exitAfterClose, 2),
+	}
+	var err error
+	c.main, err = c.open()
+	return c, err
+}
+
+// Role implements RolePlayer.
+func (c *combined) Role() subjects.Role { return c.role }
+
+func (c *combined) closed() bool { return c.closing.Err() != nil }
+
+func (c *combined) oneIn(n uint64) bool { return c.Runtime.Uint64()%n == 0 }
+
+// sometimes returns true for one call in n, if the run has the feature.
+func (c *combined) sometimes(f features, n uint64) bool { return c.has(f) && c.oneIn(n) }
+
+// upTo draws a duration of at most limit. Short ones, such as a round trip, are common.
+func (c *combined) upTo(limit time.Duration) time.Duration {
+	return time.Duration(c.Runtime.Uint64()%uint64(limit+1)) >> (3 * (c.Runtime.Uint64() % 4))
+}
+
+// await blocks until ctx is done.
+func (c *combined) await(ctx context.Context) {
+	for ctx.Err() == nil {
+		_ = c.Runtime.Sleep(ctx, 24*time.Hour)
+	}
+}
+
+// begin makes Close wait until end is called.
+func (c *combined) begin() (end func()) {
+	c.busy++
+	return func() {
+		if c.busy--; c.busy == 0 {
+			c.idle()
+		}
+	}
+}
+
+// spawn runs f in a task for which Close waits. The result is done when f has returned.
+func (c *combined) spawn(f func()) context.Context {
+	done, finish := context.WithCancel(context.Background())
+	end := c.begin()
+	c.Runtime.Go(func() {
+		f()
+		finish()
+		end()
+	})
+	return done
+}
+
+// block is the body of a hook or callback that may be slow.
+func (c *combined) block() {
+	if c.sometimes(blockingHooks, 4) {
+		_ = c.Runtime.Sleep(context.Background(), c.upTo(c.Settings.TTL/blockFraction))
+	}
+}
+
+var errPanicked = errors.New("a hook or callback panicked")
+
+// recovered calls f, and returns errPanicked if it panics with that, or as a Locker does.
+func recovered(f func() error) (err error) {
+	defer func() {
+		r := recover()
+		if cause, ok := r.(error); ok && (errors.Is(cause, errPanicked) || strings.HasPrefix(cause.Error(), "acquire lock")) {
+			err = errPanicked
+		} else if r != nil {
+			panic(r)
+		}
+	}()
+	return f()
+}
+
+// withCancellation returns a context for a release or close that may be canceled before or during
+// the call. The caller must call stop.
+func (c *combined) withCancellation(ctx context.Context) (_ context.Context, stop func()) {
+	switch {
+	case !c.sometimes(canceledContext, 2):
+		return ctx, func() {}
+	case c.oneIn(2):
+		return subjects.WithTimeout(ctx, c.Runtime, c.upTo(c.Settings.RequestTimeout))
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	return ctx, cancel
+}
+
+// client is a lock.Client or an Election, with what the checks need to know of it.
+type client struct {
+	*lock.Client
+	election        *election.Election
+	releaseOnCancel bool
+	runs            []*callback              // calls of Run
+	locker          map[string]*sharedLocker // by lock name
+
+	cfg     lock.Config
+	keys    []string                 // that it has written
+	sent    map[string]time.Duration // when it first wrote each entry, by id
+	granted map[string]*lock.Lease   // by id; nil once it was abandoned
+	// refusedUntil is when the entries expire that it may have left because the store refused a request.
+	refusedUntil time.Duration
+}
+
+// newClient returns a client that has only its settings. Its owner is unique, so that its entries
+// can be found in a record.
+func (c *combined) newClient() (*client, error) {
+	if c.closed() {
+		return nil, lock.ErrClosed
+	}
+	s := c.Settings
+	k := &client{locker: map[string]*sharedLocker{}, sent: map[string]time.Duration{}, granted: map[string]*lock.Lease{}}
+	k.cfg = lock.Config{
+		Owner: fmt.Sprintf("%s/%08x", c.Owner, uint32(c.Runtime.Uint64())), TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
+		RequestTimeout: s.RequestTimeout, LockDelay: c.delay, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: c.Runtime, Hooks: c.hooks(k),
+	}
+	if c.has(wallClock) {
+		skew := s.TTL / skewFraction
+		k.cfg.MaxClockSkew, k.cfg.WallClock = skew, func() time.Time {
+			wall, exact := c.Wall(), c.Oracle.Wall()
+			if !c.has(skewExceeded) {
+				wall = min(max(wall, exact-skew), exact+skew)
+			}
+			return time.Unix(0, int64(wall))
+		}
+	}
+	c.clients = append(c.clients, k)
+	return k, nil
+}
+
+// open returns a new lock.Client. If its TTL is not that of a lease, each call needs WithTTL.
+func (c *combined) open() (*client, error) {
+	k, err := c.newClient()
+	if err != nil {
+		return nil, err
+	}
+	switch cfg := &k.cfg; {
+	case c.sometimes(shorterTTL, 2):
+		cfg.TTL, cfg.RenewEvery = ttlFactor*cfg.TTL, ttlFactor*cfg.RenewEvery
+		cfg.PollEvery, cfg.RequestTimeout = ttlFactor*cfg.PollEvery, ttlFactor*cfg.RequestTimeout
+	case c.sometimes(longerTTL, 2):
+		cfg.TTL = (cfg.TTL / ttlFactor).Truncate(time.Millisecond)
+		cfg.RenewEvery = time.Duration(float64(cfg.RenewEvery)*float64(cfg.TTL)/float64(c.Settings.TTL)) - 1
+		cfg.RequestTimeout = min(cfg.RequestTimeout, cfg.TTL)
+	}
+	k.Client, err = lock.New(c.storeFor(k), k.cfg)
+	return k, err
+}
+
+// openElection returns the process's Election with the given name.
+func (c *combined) openElection(name string) (*client, error) {
+	if k := c.elections[name]; k != nil {
+		return k, nil
+	}
+	k, err := c.newClient()
+	if err != nil {
+		return nil, err
+	}
+	c.elections[name], k.releaseOnCancel = k, c.oneIn(2)
+	k.election, err = election.New(c.storeFor(k), name, election.Config{Lock: k.cfg, ReleaseOnCancel: k.releaseOnCancel})
+	return k, err
+}
+
+// grantKey is the key of a context value, a **lock.Lease that Hooks.Granted sets. It reveals the
+// lease of an election.
+type grantKey struct{}
+
+func (c *combined) hooks(k *client) lock.Hooks {
+	// AcquireAny calls the hooks on goroutines of its own, where a panic would crash the program.
+	inAcquire := func() {
+		if c.block(); k.election == nil && !c.has(permits) && c.sometimes(panics, 16) {
+			panic(errPanicked)
+		}
+	}
+	return lock.Hooks{
+		Waiting: func(*lock.HeldError) { inAcquire() },
+		Granted: func(l *lock.Lease) {
+			k.granted[l.Handle().ID] = l
+			if to, ok := l.Context().Value(grantKey{}).(**lock.Lease); ok {
+				*to = l
+			} else if shared := k.locker[l.Name()]; shared != nil { // only a Locker has no context
+				shared.lease = l
+			}
+			inAcquire()
+		},
+		Lost: func(l *lock.Lease, _ *lock.LostError) {
+			if held := c.leases[l]; held != nil && held.auxiliary != nil {
+				_ = held.auxiliary.Release(l.Context())
+			}
+			c.block()
+		},
+		RenewStart: func(l *lock.Lease) {
+			switch held := c.leases[l]; {
+			case held == nil:
+				c.unreported[l]++
+			case !held.ending:
+				held.renewals++
+				c.Observe.RenewInvoked(held.self)
+			}
+			c.block()
+		},
+		RenewEnd: func(l *lock.Lease, err error) {
+			switch held := c.leases[l]; {
+			case held == nil:
+				c.unreported[l]--
+			case held.renewals > 0:
+				held.renewals--
+				c.Observe.RenewReturned(held.self, err, lostInStore(err))
+			}
+			c.block()
+		},
+	}
+}
+
+// maxRecordSize is the store's limit in bytes.
+const maxRecordSize = 32 << 10
+
+// clientStore is the store of one client. It refuses large records, and takes the client's notes.
+type clientStore struct {
+	subjects.RawStore
+	c *combined
+	k *client
+}
+
+func (c *combined) storeFor(k *client) lock.Store {
+	s := clientStore{c.Store, c, k}
+	if w, ok := c.Store.(lock.Watcher); ok {
+		return struct {
+			clientStore
+			lock.Watcher
+		}{s, w}
+	}
+	return s
+}
+
+func (s clientStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
+
+func (s clientStore) note(err error) error {
+	if errors.Is(err, lock.ErrRefused) {
+		s.k.refusedUntil = s.c.Node.Local() + s.c.Settings.TTL
+	}
+	return err
+}
+
+func (s clientStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	rec, err := s.RawStore.Get(ctx, key)
+	return rec, s.note(err)
+}
+
+func (s clientStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	return s.note(s.RawStore.Delete(ctx, key, old))
+}
+
+func (s clientStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if len(value) > maxRecordSize {
+		return "", fmt.Errorf("a record of %d bytes is too large: %w", len(value), lock.ErrRefused)
+	}
+	k := s.k
+	if !slices.Contains(k.keys, key) {
+		k.keys = append(k.keys, key)
+	}
+	for _, e := range entriesOf(value, k.cfg.Owner) {
+		if _, ok := k.sent[e.id]; !ok {
+			k.sent[e.id] = s.c.Node.Local()
+		}
+	}
+	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
+	return rev, s.note(err)
+}
+
+type recordEntry struct{ id, owner string }
+
+// entriesOf returns the entries of a record whose owner has the given prefix. It relies on how
+// package lock writes a record, because decoding JSON would double the cost of a run.
+func entriesOf(record []byte, prefix string) []recordEntry {
+	var entries []recordEntry
+	for {
+		var id, owner []byte
+		var found bool
+		if _, record, found = bytes.Cut(record, []byte(`{"id":"`)); !found {
+			return entries
+		}
+		id, record, _ = bytes.Cut(record, []byte(`","owner":"`))
+		if owner, record, _ = bytes.Cut(record, []byte(`"`)); bytes.HasPrefix(owner, []byte(prefix)) {
+			entries = append(entries, recordEntry{string(id), string(owner)})
+		}
+	}
+}
+
+// stored reports whether the record in the store has the entry of l.
+func (c *combined) stored(l *lock.Lease) bool {
+	return bytes.Contains(c.Oracle.Record(l.Name()), []byte(`"`+l.Handle().ID+`"`))
+}
+
+// Inspect implements Inspector.
+func (c *combined) Inspect(ctx context.Context, name string) (owner string, err error) {
+	owner, _, err = c.Describe(ctx, name)
+	return owner, err
+}
+
+// Describe implements Describer.
+func (c *combined) Describe(ctx context.Context, name string) (owner string, token uint64, err error) {
+	owner, token, err = (&refLocker{client: c.main.Client}).Describe(ctx, name)
+	return owner, c.visible(token), err
+}
+
+// visible returns a token as the harness sees it: 0 if tokens do not order the grants of a lock.
+func (c *combined) visible(token uint64) uint64 {
+	if c.has(permits | deleteOnRelease) {
+		return 0
+	}
+	return token
+}
+
+// Close implements Closer.
+func (c *combined) Close(ctx context.Context) error {
+	c.close()
+	var errs []error
+	for _, k := range slices.Clone(c.clients) {
+		c.spawn(func() {
+			err := c.closeClient(ctx, k)
+			errs = append(errs, err)
+		})
+	}
+	idle, stop := context.WithCancel(ctx)
+	defer stop()
+	if c.idle = stop; c.busy > 0 {
+		c.await(idle)
+	}
+	return errors.Join(errs...)
+}
+
+// closeClient closes k, and checks what it leaves in the store.
+func (c *combined) closeClient(ctx context.Context, k *client) error {
+	i := slices.Index(c.clients, k)
+	if i < 0 {
+		return nil
+	}
+	c.clients = slices.Delete(c.clients, i, i+1)
+	for _, b := range k.runs {
+		b.cancel()
+		b.leave()
+		c.await(b.returned)
+	}
+	var valid []*lock.Lease
+	for _, id := range slices.Sorted(maps.Keys(k.granted)) {
+		if l := k.granted[id]; l != nil && l.Valid() {
+			valid = append(valid, l)
+		}
+	}
+	ctx, stop := c.withCancellation(ctx)
+	defer stop()
+	closeIt := k.Close
+	if k.election != nil {
+		closeIt = k.election.Close
+	}
+	began, canceled, refusedBefore := c.Node.Local(), ctx.Err() != nil, c.Node.Local() < k.refusedUntil
+	err := closeIt(ctx)
+	if canceled && began >= k.refusedUntil && c.Node.Local()-began < k.cfg.RequestTimeout/ttlFactor {
+		c.Oracle.Check(!slices.ContainsFunc(valid, c.stored), "called Close with a canceled context, which did not try to free a lock: %v", err)
+	}
+	if err == nil && !refusedBefore {
+		c.checkClosed(k)
+	}
+	return err
+}
+
+// checkClosed checks that no record names k, unless the entry was abandoned or has expired.
+func (c *combined) checkClosed(k *client) {
+	for _, key := range k.keys {
+		live := slices.ContainsFunc(entriesOf(c.Oracle.Record(key), k.cfg.Owner), func(e recordEntry) bool {
+			if l, ok := k.granted[e.id]; ok {
+				return l != nil && c.Node.Local() < l.ValidUntil()
+			}
+			return c.Node.Local() < k.sent[e.id]+c.Settings.TTL
+		})
+		c.Oracle.Check(!live, "got nil from Close, but the record of %s still names the client", key)
+	}
+}
