@@ -25,6 +25,7 @@ type attempt struct {
 	firstContact    bool // the client knew nothing of the lock before
 	waited          bool
 	takesOver       bool // its last write removes an expired holder
+	unanswered      bool // a write got no reply, nor has any request since
 
 	lastReply *view    // of a request of this attempt; nil if the next step must read
 	watched   Revision // to pass to the next watch
@@ -165,10 +166,11 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 	if a.lastReply = r.view; r.view != nil {
 		a.watched = r.view.rev
 	}
+	a.unanswered = r.view == nil && (a.unanswered || r.outcome == inDoubt && !Definite(r.writeErr))
 	switch {
 	case errors.Is(err, ErrRefused):
 		if _, foreign := errors.AsType[*FormatError](err); foreign {
-			a.sent = nil // they can no longer be applied, nor be undone
+			a.sent, a.unanswered = nil, false // they can no longer be applied, nor be undone
 		}
 		a.failures = 0
 		return err
@@ -246,13 +248,13 @@ func (a *attempt) heldError(v *view, waited bool) *HeldError {
 }
 
 // finalError returns the error of an attempt that ended with err. As long as the record
-// may name the attempt, the error must not claim that the lock was not acquired.
+// may name the attempt, or any of its writes is unanswered, the error is not Definite.
 func (a *attempt) finalError(op string, err error) error {
 	if held, ok := err.(*HeldError); ok && a.caller.Err() == nil { //nolint:errorlint // a wrapped one is the cause of a context
 		return held
 	}
 	switch {
-	case len(a.sent) == 0:
+	case len(a.sent) == 0 && !a.unanswered:
 	case errors.Is(err, ErrWaitLimit) && a.caller.Err() == nil:
 		err = fmt.Errorf("not known to have failed: %w", ErrWaitLimit)
 	case Definite(err) || errors.Is(err, ErrHeld):
