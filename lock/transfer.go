@@ -114,11 +114,16 @@ func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
 	o.mode, o.minHold, o.try, o.waitLimit = Shared, h.MinHold, false, never
 	limited, stop := withTimeout(ctx, c.rt, c.cfg.TTL, errRequestTimeout)
 	defer stop()
+	var reader *Lease
+	defer func() {
+		if reader == nil { // also if a hook panics
+			_ = l.freeNow(limited) // on failure the lease expires
+		}
+	}()
 	reader, err := c.start(limited, "downgrade", l.name, o, func(a *attempt, ctx context.Context) (*Lease, error) {
 		return a.inherit(ctx, h, func(s state, e entry) (state, bool) { return c.rules.downgrade(edit.apply(s), h.ID, e) })
 	})
 	if err != nil {
-		_ = l.freeNow(limited)      // on failure the lease expires
 		return nil, indefinite(err) // ErrRefused would mean that the lease is still valid
 	}
 	l.skipRelease()
