@@ -80,7 +80,8 @@ func WithManualRenewal() Option { return func(o *options) { o.manualRenewal = tr
 
 // WithDeleteOnRelease deletes the lock's record if nobody waits at the release. It is for
 // single-use lock names. The data is lost and tokens restart at 1, so do not use them for
-// fencing.
+// fencing. Use it in all clients of the lock: one without it relies on tokens, and its Release
+// of an expired lease may return nil although another client has held the lock since.
 func WithDeleteOnRelease() Option { return func(o *options) { o.deleteOnRelease = true } }
 
 // WithMinHold makes Release, and so Do, wait until d has passed since the grant. It is for
