@@ -65,10 +65,12 @@ func (c *Checker) lossNotice(_ context.Context, p *history.Params) Property {
 }
 
 // successor returns the last element of rivals, all of which returned after g, or nil. It skips
-// those whose token and lease show that they held the lock before g and only responded late.
+// those whose token and lease show that they held the lock before g and only responded late. Without
+// tokens, that is a lease that had already ended when it was returned.
 func (g *grant) successor(rivals []*grant, tokens bool) *grant {
 	for _, r := range slices.Backward(rivals) {
-		if earlier := tokens && r.token != 0 && r.token < g.token && r.expiry <= g.ok; !earlier {
+		older := tokens && r.token != 0 && r.token < g.token || !tokens && r.token == 0 && r.neverValid()
+		if !older || r.expiry > g.ok {
 			return r
 		}
 	}
