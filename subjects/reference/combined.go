@@ -176,7 +176,9 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	if f.has(deleteOnRelease) {
 		p.Tokens = false
 	}
-	if f.has(forceRelease | electionRun) { // neither tells whether the lease was still held
+	// ForceRelease and Run do not tell whether the lease was still held. Nor can a call that has no
+	// WithDeleteOnRelease, while others use it.
+	if f.has(forceRelease|electionRun) || f.has(deleteOnRelease) && f.has(syncLocker|campaign) {
 		p.Release = history.ReleaseProvesGone
 	}
 	if f.has(acquireAll | adopt | forceRelease | successor | electionRun | campaign | shortLived | panics | largeData | minHold) {
@@ -189,7 +191,8 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	extend(acquireAll, &p.HandOff, p.HandOff)
 	extend(acquireAll|adopt|forceRelease|electionRun, &p.CallLimit, 2*p.CallLimit) // several steps, each with its own limit
 	extend(minHold, &p.CallLimit, s.TTL/holdFraction)
-	if f.has(canceledContext | longerTTL) { // Close may stop waiting
+	if f.has(canceledContext | longerTTL) { // Close may stop waiting for a hook, or for a Release with a canceled context
+		p.TasksEnd += 2 * s.RequestTimeout
 		extend(blockingHooks, &p.TasksEnd, 3*s.TTL/blockFraction)
 	}
 	for _, limit := range []*time.Duration{&p.CallLimit, &p.RenewEvery, &p.HandOff, &p.FairAfter} {

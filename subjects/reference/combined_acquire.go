@@ -46,12 +46,12 @@ func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options)
 
 // acquire acquires the lock in one of the ways that the run has.
 func (c *combined) acquire(ctx context.Context, name string, o subjects.Options) (l *combinedLease, err error) {
-	if !o.Try && !o.Shared && !o.NoRenewal {
+	if o == (subjects.Options{}) { // an election has no options
 		switch {
 		case c.sometimes(electionRun, 4):
-			return c.run(ctx, name, o)
+			return c.run(ctx, name)
 		case c.sometimes(campaign, 4):
-			return c.campaign(ctx, name, o)
+			return c.campaign(ctx, name)
 		}
 	}
 	k := c.main
@@ -122,7 +122,7 @@ func (c *combined) options(k *client, o subjects.Options) []lock.Option {
 	if !o.NoRenewal && c.sometimes(minHold, 2) {
 		opts = append(opts, lock.WithMinHold(c.upTo(ttl/holdFraction)))
 	}
-	if c.sometimes(deleteOnRelease, 2) {
+	if c.has(deleteOnRelease) {
 		opts = append(opts, lock.WithDeleteOnRelease())
 	}
 	if c.sometimes(warning, 2) {
@@ -242,14 +242,6 @@ func (c *combined) do(ctx context.Context, k *client, name string, try bool, opt
 	}}, nil
 }
 
-// withWaitLimit returns ctx with the wait limit of o, for a call that has no such option.
-func (c *combined) withWaitLimit(ctx context.Context, o subjects.Options) (_ context.Context, stop func()) {
-	if o.WaitLimit == 0 {
-		return ctx, func() {}
-	}
-	return subjects.WithTimeout(ctx, c.Runtime, o.WaitLimit)
-}
-
 // leaseOf returns the lease of an election's term.
 func leaseOf(t *election.Term) *lock.Lease { return *t.Context().Value(grantKey{}).(**lock.Lease) }
 
@@ -262,13 +254,11 @@ func resign(ctx context.Context, t *election.Term, next string) error {
 }
 
 // campaign acquires the lock with Election.Campaign.
-func (c *combined) campaign(ctx context.Context, name string, o subjects.Options) (*combinedLease, error) {
+func (c *combined) campaign(ctx context.Context, name string) (*combinedLease, error) {
 	k, err := c.openElection(name)
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := c.withWaitLimit(ctx, o)
-	defer stop()
 	term, err := k.election.Campaign(ctx)
 	if err != nil {
 		return nil, errors.New(err.Error()) // it may have released a lease that was too short
@@ -280,13 +270,11 @@ func (c *combined) campaign(ctx context.Context, name string, o subjects.Options
 
 // run acquires the lock with Election.Run. Its callback ignores the end of the term and returns only
 // with the release, so the lease must be kept until then.
-func (c *combined) run(ctx context.Context, name string, o subjects.Options) (*combinedLease, error) {
+func (c *combined) run(ctx context.Context, name string) (*combinedLease, error) {
 	k, err := c.openElection(name)
 	if err != nil || c.closed() {
 		return nil, lock.ErrClosed
 	}
-	ctx, stop := c.withWaitLimit(ctx, o)
-	defer stop()
 	var term *election.Term
 	b := c.newCallback(ctx)
 	k.runs = append(slices.DeleteFunc(k.runs, func(b *callback) bool { return b.returned.Err() != nil }), b)
