@@ -1,0 +1,117 @@
+package reverts
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects/reference"
+)
+
+// breakages are bugs where features meet, which a sweep of reference/combined must find. Files are
+// relative to lock/, and the replacement is as in edits.
+var breakages = []struct{ name, faults, property, file, old, replacement string }{
+	{"observations-forgotten", "all", linearizability.Progress,
+		"local.go", `v == nil || v.rev == ""`, `$0 || UNDONE`},
+	{"canceled-context-frees-nothing", "all", harness.APIContract,
+		"release.go", `if ctx.Err() == nil {`, `if ctx.Err() == nil || UNDONE {`},
+	{"election-frees-at-once", "all", harness.APIContract,
+		"election/run.go", `!e.cfg.ReleaseOnCancel`, `$0 && !UNDONE`},
+	{"close-frees-under-do", "all", harness.APIContract,
+		"close.go", `l.cancel(ErrClosed)`, `$0; if UNDONE { _ = l.Release(ctx) }`},
+	{"close-leaves-waiter", "all", harness.APIContract,
+		"acquire.go", `return a.rollBack(ctx)`, `if UNDONE && a.c.closed { return nil }; $0`},
+	{"deleted-record-unnoticed", "remove-record", linearizability.Recovery,
+		"renew.go", `switch statusOf(r.view.state, l.id, l.token) {`, unnoticed},
+	{"lost-write-unnoticed", "lost-write", linearizability.Recovery,
+		"renew.go", `switch statusOf(r.view.state, l.id, l.token) {`, unnoticed},
+	{"renew-after-release", "all", harness.APIContract,
+		"renew.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && !background { err = nil }`},
+}
+
+// unnoticed extends a lease that the record no longer names.
+const unnoticed = `if UNDONE && !r.view.holds(l.id) && l.Valid() { l.sentAt = l.c.rt.Now(); l.end = l.sentAt + l.c.cfg.TTL*9/10; return nil }; $0`
+
+// maxCombinedSeeds is how soon each breakage must be found.
+const maxCombinedSeeds = 1000
+
+// withBreakages returns the files that the breakages change, by their path within lockDir.
+func withBreakages(t *testing.T) map[string]string {
+	files := map[string]string{}
+	for _, b := range breakages {
+		if files[b.file] == "" {
+			files[b.file] = read(t, filepath.Join(lockDir, b.file))
+		}
+		if n := strings.Count(files[b.file], b.old); n != 1 {
+			t.Fatalf("%s: %s has %q %d times, want once; adapt the edit to the code", b.name, b.file, b.old, n)
+		}
+		edit := strings.NewReplacer("$0", b.old, "UNDONE", fmt.Sprintf("undone(%q)", b.name)).Replace(b.replacement)
+		files[b.file] = strings.Replace(files[b.file], b.old, edit, 1)
+		dir := path.Dir(b.file)
+		files[path.Join(dir, "undone.go")] = fmt.Sprintf(undoneSource, path.Base(path.Join(lockDir, dir)))
+	}
+	return files
+}
+
+func TestBreakagesMatchCode(t *testing.T) { withBreakages(t) }
+
+// TestCombinedFindsBreakages builds this package with the broken lock, and runs itself in that
+// binary once for each breakage.
+func TestCombinedFindsBreakages(t *testing.T) {
+	slow.Test(t)
+	undone, binary := os.Getenv("UNDONE"), filepath.Join(t.TempDir(), "test.exe")
+	if undone == "" {
+		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", writeOverlay(t, withBreakages(t)), "-o", binary, ".")
+		if out, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("build: %v\n%s", err, out)
+		}
+	}
+	for _, b := range breakages {
+		if undone == b.name {
+			fmt.Println(firstViolation(t, b.faults, b.property))
+		} else if undone == "" {
+			cmd := exec.CommandContext(t.Context(), binary, "-test.run=^"+t.Name()+"$")
+			cmd.Env = append(os.Environ(), "UNDONE="+b.name)
+			out, err := cmd.CombinedOutput()
+			if err != nil {
+				t.Errorf("%s: %v\n%s", b.name, err, out)
+			}
+			t.Logf("%s: %s", b.name, strings.TrimSuffix(string(out), "\nPASS\n"))
+		}
+	}
+}
+
+// firstViolation sweeps reference/combined until a run violates the property, and describes that.
+func firstViolation(t *testing.T, faults, property string) string {
+	kinds, err := fault.ParseKinds(faults)
+	if err != nil {
+		t.Fatal(err)
+	}
+	subject := reference.Combined()
+	base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}.WithDefaults()
+	var runner harness.Runner
+	for seed := uint64(1); seed <= maxCombinedSeeds; seed++ {
+		s, err := base.Draw(subject, seed, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := runner.Run(t.Context(), subject, s, harness.LogNothing)
+		if err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		if p, _ := r.Verdict.Property(property); p.Verdict == linearizability.Violation {
+			return fmt.Sprintf("seed %d violates %s: %s", seed, property, p.Detail)
+		}
+	}
+	t.Fatalf("no violation of %s in %d seeds", property, maxCombinedSeeds)
+	return ""
+}
