@@ -79,6 +79,9 @@ func build(ctx context.Context, o options, p target, s *schemata.Schemata) (*bin
 			return nil, err
 		}
 	}
+	if p.sweepOnly {
+		return b, nil
+	}
 	b.Tests = testBinary{Pkg: p.pkg, Path: filepath.Join(dir, p.name+".test")}
 	return b, goTool(ctx, "test", "-c", "-vet=off", "-overlay", file, "-o", b.Tests.Path, p.pkg)
 }

@@ -3,6 +3,7 @@
 //
 //	go run ./tools/mutate [-pkg lock] [-jobs 2] [-out results]
 //	go run ./tools/mutate -pkg lock -match lock/queue.go           one file
+//	go run ./tools/mutate -pkg lock-safety                         what violates a property
 //	go run ./tools/mutate -pkg lock -again                         what survived last time
 //
 // It exits with status 1 if a survivor is not listed in explained.txt. Results are cached
@@ -79,6 +80,8 @@ type target struct {
 	seeds int
 	// One mutant in sweepOneIn is swept even if a test has caught it.
 	sweepOneIn int
+	// sweepOnly measures the simulator alone: no test is run, and survivors need no explanation.
+	sweepOnly bool
 	// known also sweeps the subjects that have known bugs.
 	known bool
 	// One mutant in oneIn is run.
@@ -101,6 +104,10 @@ func targets() []target {
 			name: "lock", pkg: "./lock", seeds: 150, sweepOneIn: 6, oneIn: 3,
 			// mutant.go holds the deliberate bugs.
 			files: func(name string) bool { return name != "lock/mutant.go" },
+		},
+		{
+			name: "lock-safety", pkg: "./lock", seeds: 300, sweepOnly: true, sweepOneIn: 1, oneIn: 4,
+			files: withPrefix("lock/rules.go", "lock/state.go", "lock/claim.go", "lock/local.go", "lock/lease.go", "lock/renew.go", "lock/release.go"),
 		},
 		// The checkers are pure functions: their own tests have to catch everything.
 		{

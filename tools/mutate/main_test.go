@@ -83,7 +83,7 @@ func TestReportCountsUnexplainedSurvivors(t *testing.T) {
 	if r.Unexplained != 1 || len(r.Stale) != 0 {
 		t.Errorf("%d unexplained, stale %q", r.Unexplained, r.Stale)
 	}
-	if got, want := r.Targets[0].Total, (score{File: "all", Run: 6, Equivalent: 1, Reached: 3, Sampled: 2, Violated: 1, Aborted: 1, Caught: 3, Accepted: 1}); got != want {
+	if got, want := r.Targets[0].Total, (score{File: "all", Run: 6, Equivalent: 1, Reached: 3, Sampled: 2, Violated: 1, Aborted: 1, Hung: 1, Caught: 3, Accepted: 1}); got != want {
 		t.Errorf("the total is %+v, want %+v", got, want)
 	}
 	text := r.markdown()

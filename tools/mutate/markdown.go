@@ -45,12 +45,14 @@ func (p *targetReport) markdown(b *strings.Builder) {
 		fmt.Fprintf(b, " (one in %d, chosen by a hash of its name)", p.OneIn)
 	}
 	b.WriteString(".\n")
-	if p.Seeds > 0 {
+	if p.SweepOnly {
+		fmt.Fprintf(b, "No test was run. Each was swept with %d seeds.\n", p.Seeds)
+	} else if p.Seeds > 0 {
 		fmt.Fprintf(b, "Those that no test caught were swept with %d seeds.\n", p.Seeds)
 	}
 	if t := p.Total; t.Sampled > 0 {
-		fmt.Fprintf(b, "\nThe simulator alone: of a sample of %d, **%d (%s) violated a property**, and %d more made the sweep fail, hang or end without a verdict.\n",
-			t.Sampled, t.Violated, percent(t.Violated, t.Sampled), t.Aborted)
+		fmt.Fprintf(b, "\nThe simulator alone: of a sample of %d, **%d (%s) violated a property**, and %d more made the sweep fail or end without a verdict (%d hung, %d panicked).\n",
+			t.Sampled, t.Violated, percent(t.Violated, t.Sampled), t.Aborted, t.Hung, t.Panicked)
 	}
 	b.WriteString("\n| file | run | equivalent | caught | accepted | unexplained |\n| --- | --: | --: | --: | --: | --: |\n")
 	for _, s := range append(p.Files, p.Total) {

@@ -25,16 +25,18 @@ type report struct {
 }
 
 type targetReport struct {
-	Name    string     `json:"name"`
-	Commit  string     `json:"commit"`
-	Seeds   int        `json:"seeds"`
-	Made    int        `json:"made"`
-	Dropped int        `json:"do_not_compile"`
-	Run     int        `json:"run"`
-	OneIn   int        `json:"one_in"`
-	Total   score      `json:"total"`
-	Files   []score    `json:"files"`
-	Mutants []*outcome `json:"mutants"`
+	Name   string `json:"name"`
+	Commit string `json:"commit"`
+	Seeds  int    `json:"seeds"`
+	// SweepOnly means that no test was run.
+	SweepOnly bool       `json:"sweep_only,omitempty"`
+	Made      int        `json:"made"`
+	Dropped   int        `json:"do_not_compile"`
+	Run       int        `json:"run"`
+	OneIn     int        `json:"one_in"`
+	Total     score      `json:"total"`
+	Files     []score    `json:"files"`
+	Mutants   []*outcome `json:"mutants"`
 
 	names []string // keys of all mutants, sampled or not
 }
@@ -48,9 +50,12 @@ type score struct {
 	Reached int `json:"reached"`
 	// Sampled counts those swept regardless of the tests' result. Of these, Violated
 	// violated a property, and Aborted made the sweep fail, hang or end without a verdict.
+	// Hung and Panicked are parts of Aborted.
 	Sampled  int `json:"sampled"`
 	Violated int `json:"violated"`
 	Aborted  int `json:"aborted"`
+	Hung     int `json:"hung"`
+	Panicked int `json:"panicked"`
 	Caught   int `json:"caught"`
 	Accepted int `json:"accepted"`
 }
@@ -60,7 +65,7 @@ func (s *score) nonEquivalent() int { return s.Run - s.Equivalent }
 func (r *report) add(p target, f *targetResult) {
 	r.Schema = "lockproof.mutation/v2"
 	r.Targets = append(r.Targets, &targetReport{
-		Name: p.name, Commit: r.Commit, Seeds: p.seeds, Made: f.made, Dropped: f.dropped, Run: len(f.outcomes), OneIn: p.oneIn,
+		Name: p.name, Commit: r.Commit, Seeds: p.seeds, SweepOnly: p.sweepOnly, Made: f.made, Dropped: f.dropped, Run: len(f.outcomes), OneIn: p.oneIn,
 		Mutants: f.outcomes, names: f.names,
 	})
 }
@@ -84,7 +89,7 @@ func (r *report) explain(all []*explanation) {
 			}
 			if o.caught() {
 				o.Class, o.Reason = "", ""
-			} else if o.Class == "" {
+			} else if o.Class == "" && !p.SweepOnly {
 				r.Unexplained++
 			}
 		}
@@ -140,6 +145,11 @@ func (s *score) count(o *outcome) {
 		} else if o.Simulator != "" {
 			s.Aborted++
 		}
+		if strings.HasPrefix(o.Simulator, "hang:") {
+			s.Hung++
+		} else if strings.HasPrefix(o.Simulator, "panic:") {
+			s.Panicked++
+		}
 	}
 	switch {
 	case o.caught():
@@ -162,7 +172,8 @@ func (r *report) print(w io.Writer) {
 		t := p.Total
 		fmt.Fprintf(w, "%s: %d of %d mutants run, %d equivalent; caught %s", p.Name, p.Run, p.Made, t.Equivalent, percent(t.Caught, t.nonEquivalent()))
 		if t.Sampled > 0 {
-			fmt.Fprintf(w, "; %d of %d swept violate a property", t.Violated, t.Sampled)
+			fmt.Fprintf(w, "; %d of %d swept (%s) violate a property, %d hang, %d panic",
+				t.Violated, t.Sampled, percent(t.Violated, t.Sampled), t.Hung, t.Panicked)
 		}
 		fmt.Fprintln(w)
 		for _, o := range p.Mutants {

@@ -145,7 +145,7 @@ const (
 // violates a property.
 func (r *runner) next(key string, k *cacheEntry) step {
 	switch {
-	case k.Tests == nil && !k.caught():
+	case k.Tests == nil && !k.caught() && !r.p.sweepOnly:
 		return stepTests
 	case k.Sweep == nil && r.p.seeds > 0 && (!k.caught() || inSample(r.p.sweepOneIn, "swept "+key)):
 		return stepSweep
@@ -201,8 +201,10 @@ func (r *runner) prepare(ctx context.Context, s *schemata.Schemata) error {
 			return fmt.Errorf("the original does not pass: %s", a.Caught)
 		}
 	}
-	if err := r.bins.Tests.measure(ctx, r.p.skip); err != nil {
-		return err
+	if !r.p.sweepOnly {
+		if err := r.bins.Tests.measure(ctx, r.p.skip); err != nil {
+			return err
+		}
 	}
 	r.bins.Fingerprint = of
 	return r.bins.save(path)

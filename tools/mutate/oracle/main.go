@@ -67,13 +67,16 @@ func main() {
 	flag.Parse()
 	limit := time.Duration(math.MaxInt64)
 	if *path != "" && j.budget == "" {
-		limit = time.Minute + time.Duration(j.seeds)*20*time.Millisecond // twice what the original needs
+		limit = time.Minute + time.Duration(j.seeds)*40*time.Millisecond // twice what the original needs
 	}
 	debug.SetGCPercent(800) // as locksim does for sweeps
 	go watchdog(limit)
 	a, err := j.run(*path)
 	if err != nil {
 		a.Caught = "error: " + firstLine(err.Error())
+		if strings.Contains(a.Caught, " panicked: ") { // a simulated task
+			a.Caught = "panic: " + firstLine(err.Error())
+		}
 	}
 	printAndExit(a)
 }
@@ -172,11 +175,13 @@ func (j *job) reference() (result, error) {
 		a.Seeds += s.Seeds
 		for _, f := range s.Failures {
 			a.Caught, a.Seed = "violation: "+violated(f.Verdict.Properties), f.Scenario.Seed
+			if f.Stuck != "" { // the harness reports that as a violation of call-returns
+				a.Caught = "hang: a task is stuck"
+			}
 			return a, nil
 		}
-		if s.Verdict != linearizability.OK {
+		if s.Verdict != linearizability.OK && a.Caught == "" { // a later seed may still show a violation
 			a.Caught, a.Seed = "unknown: "+unknown(s), j.first+uint64(n)
-			return a, nil
 		}
 		a.Differs = a.Differs || j.plan != nil && j.plan.hashOf(n, limit) != s.HashOfHashes
 		n += limit

@@ -17,16 +17,21 @@ type setup struct {
 // chunk is the number of seeds in one sweep: enough for every property to be checked.
 const chunk = 50
 
-// setupFor returns the setup of the nth seed. Chunks rotate among the default scenario,
-// sessions with several locks, and more clients for longer queues.
+// setupFor returns the setup of the nth seed. Chunks rotate among the combined workload,
+// with one lock and with several; the plain lock, which makes every promise, also with longer
+// queues; and takeover by wall clock.
 func setupFor(n int) (setup, error) {
-	switch n / chunk % 3 {
-	case 0:
-		return newSetup(reference.Subject(), scenario.Scenario{})
+	switch n / chunk % 6 {
+	case 0, 5:
+		return newSetup(reference.Combined(), scenario.Scenario{})
 	case 1:
-		return newSetup(reference.Downgrade(), scenario.Scenario{Locks: 3})
-	default:
+		return newSetup(reference.Subject(), scenario.Scenario{})
+	case 2:
+		return newSetup(reference.Combined(), scenario.Scenario{Locks: 3})
+	case 3:
 		return newSetup(reference.Subject(), scenario.Scenario{Clients: 9, Locks: 2})
+	default:
+		return newSetup(reference.WallClock(), scenario.Scenario{})
 	}
 }
 
