@@ -19,6 +19,10 @@ var errRetry = errors.New("the lease was lost while it was handed over")
 // Acquire implements Locker.
 func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	deadline := c.Node.Local() + o.WaitLimit
+	if o.WaitLimit > 0 {
+		c.limited++
+		defer func() { c.limited-- }()
+	}
 	for retry := false; ; retry = true {
 		l, err := c.acquire(context.WithValue(ctx, grantKey{}, new(*lock.Lease)), name, o)
 		var held *lock.HeldError

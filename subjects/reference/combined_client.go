@@ -29,6 +29,7 @@ type combined struct {
 	leases     map[*lock.Lease]*combinedLease // those that the harness has
 	unreported map[*lock.Lease]int            // renewals in progress of the others
 
+	limited int             // acquires with a wait limit in progress
 	closing context.Context // done once Close was called
 	close   context.CancelFunc
 	busy    int    // calls and tasks for which Close waits
@@ -214,9 +215,10 @@ func (c *combined) openElection(name string) (*client, error) {
 type grantKey struct{}
 
 func (c *combined) hooks(k *client) lock.Hooks {
-	// AcquireAny calls the hooks on goroutines of its own, where a panic would crash the program.
+	// AcquireAny calls the hooks on goroutines of its own, where a panic would crash the program. A
+	// call with a wait limit has to name the holder, which it cannot do for a try that panicked.
 	inAcquire := func() {
-		if c.block(); k.election == nil && !c.has(permits) && c.sometimes(panics, 16) {
+		if c.block(); k.election == nil && !c.has(permits) && c.limited == 0 && c.sometimes(panics, 16) {
 			panic(errPanicked)
 		}
 	}
