@@ -82,6 +82,9 @@ func WithManualRenewal() Option { return func(o *options) { o.manualRenewal = tr
 // single-use lock names. The data is lost and tokens restart at 1, so do not use them for
 // fencing. Use it in all clients of the lock: one without it relies on tokens, and its Release
 // of an expired lease may return nil although another client has held the lock since.
+//
+// If the network delays or repeats the write that created the record, it may be applied after
+// the deletion. The lock is then blocked for one TTL.
 func WithDeleteOnRelease() Option { return func(o *options) { o.deleteOnRelease = true } }
 
 // WithMinHold makes Release, and so Do, wait until d has passed since the grant. It is for
