@@ -106,7 +106,7 @@ func targets() []target {
 			files: func(name string) bool { return name != "lock/mutant.go" },
 		},
 		{
-			name: "lock-safety", pkg: "./lock", seeds: 300, sweepOnly: true, sweepOneIn: 1, oneIn: 4,
+			name: "lock-safety", pkg: "./lock", seeds: 300, sweepOnly: true, sweepOneIn: 1, oneIn: 2,
 			files: withPrefix("lock/rules.go", "lock/state.go", "lock/claim.go", "lock/local.go", "lock/lease.go", "lock/renew.go", "lock/release.go"),
 		},
 		// The checkers are pure functions: their own tests have to catch everything.

@@ -75,7 +75,7 @@ func (r *report) explain(all []*explanation) {
 	files := map[string]bool{}
 	for _, p := range r.Targets {
 		for _, o := range p.Mutants {
-			files[o.File] = true
+			files[o.File] = files[o.File] || !p.SweepOnly
 			for _, e := range all {
 				if !matches(e.pattern, o.Key) {
 					continue
