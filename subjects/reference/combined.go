@@ -174,7 +174,8 @@ func (f features) promises(s subjects.Settings) history.Promises {
 		}
 	}
 	if f.has(deleteOnRelease) {
-		p.Tokens = false
+		p.Tokens, p.Exact, p.Requests = false, false, history.RequestBudget{}
+		extend(deleteOnRelease, &p.HandOff, s.TTL) // see combined.mayReturn
 	}
 	// ForceRelease and Run do not tell whether the lease was still held. Nor can a call that has no
 	// WithDeleteOnRelease, while others use it.

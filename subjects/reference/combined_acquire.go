@@ -35,7 +35,7 @@ func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options)
 			}
 		case retry: // the error says nothing about the first try
 			return nil, errors.New(err.Error())
-		case errors.As(err, &held) && held.Name != name: // this lock need not be held
+		case errors.As(err, &held) && (held.Name != name || c.mayHaveReturned(held.Token)): // nobody need hold this lock
 			return nil, fmt.Errorf("%w: %s", lock.ErrUnavailable, err.Error())
 		case held != nil:
 			held.Token, held.Waited = c.visible(held.Token), held.Waited && !o.Try
@@ -71,11 +71,15 @@ func (c *combined) acquire(ctx context.Context, name string, o subjects.Options)
 }
 
 func (c *combined) acquireWith(ctx context.Context, k *client, name string, o subjects.Options) (l *combinedLease, err error) {
-	opts := c.options(k, o)
+	opts, keepUntil := c.options(k, o), c.Node.Local()
+	if !o.NoRenewal && c.sometimes(minHold, 2) {
+		d := c.upTo(c.Settings.TTL / holdFraction)
+		opts, keepUntil = append(opts, lock.WithMinHold(d)), keepUntil+d
+	}
 	if c.sometimes(scopedDo, 3) {
 		return c.do(ctx, k, name, o.Try, opts)
 	}
-	l = &combinedLease{c: c, client: k}
+	l = &combinedLease{c: c, client: k, keepUntil: keepUntil}
 	if o.Try && c.has(permits|acquireAll) {
 		opts = append(opts, lock.WithWaitLimit(0))
 	}
@@ -83,7 +87,7 @@ func (c *combined) acquireWith(ctx context.Context, k *client, name string, o su
 		switch {
 		case c.has(permits):
 			l.l, err = k.AcquireAny(ctx, lockNames(name, semaphoreHolders), opts...)
-		case c.sometimes(acquireAll, 2):
+		case o.WaitLimit == 0 && c.sometimes(acquireAll, 2): // with a limit, the error would have to name the holder
 			var both []*lock.Lease
 			if both, err = k.AcquireAll(ctx, []string{name, "aux-" + name + "-"}, opts...); err == nil {
 				l.l, l.auxiliary = both[0], both[1]
@@ -122,9 +126,6 @@ func (c *combined) options(k *client, o subjects.Options) []lock.Option {
 	}
 	if c.sometimes(withOwner, 2) {
 		opts = append(opts, lock.WithOwner(k.cfg.Owner+"/job"))
-	}
-	if !o.NoRenewal && c.sometimes(minHold, 2) {
-		opts = append(opts, lock.WithMinHold(c.upTo(ttl/holdFraction)))
 	}
 	if c.has(deleteOnRelease) {
 		opts = append(opts, lock.WithDeleteOnRelease())
@@ -297,7 +298,7 @@ func (c *combined) run(ctx context.Context, name string) (*combinedLease, error)
 		})
 	})
 	if err != nil {
-		return nil, err
+		return nil, errors.New(err.Error()) // as for Campaign
 	}
 	return &combinedLease{c: c, client: k, refLease: refLease{b.lease}, end: func(ctx context.Context, next string) error {
 		if b.resigned = b.ctx.Err() == nil && c.oneIn(2); b.resigned {

@@ -28,6 +28,8 @@ type combined struct {
 	clients    []*client                      // all that are open
 	leases     map[*lock.Lease]*combinedLease // those that the harness has
 	unreported map[*lock.Lease]int            // renewals in progress of the others
+	// mayReturn has the ids of entries that created a record. After a deletion, a duplicate of that write can be applied.
+	mayReturn map[string]bool
 
 	limited int             // acquires with a wait limit in progress
 	closing context.Context // done once Close was called
@@ -41,7 +43,7 @@ func newCombined(env subjects.Env, f features) (subjects.Locker, error) {
 		return nil, errors.New("this subject runs only on the simulated store")
 	}
 	c := &combined{Env: env, features: f, elections: map[string]*client{}, leases: map[*lock.Lease]*combinedLease{}, idle: func() {}}
-	c.unreported = map[*lock.Lease]int{}
+	c.unreported, c.mayReturn = map[*lock.Lease]int{}, map[string]bool{}
 	c.Settings, c.delay = f.leaseSettings(env.Settings)
 	c.closing, c.close = context.WithCancel(context.Background())
 	c.role = subjects.Role{
@@ -313,6 +315,9 @@ func (s clientStore) CompareAndSwap(ctx context.Context, key string, old lock.Re
 		if _, ok := k.sent[e.id]; !ok {
 			k.sent[e.id] = s.c.Node.Local()
 		}
+		if old == "" && s.c.has(deleteOnRelease) {
+			s.c.mayReturn[e.id] = true
+		}
 	}
 	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
 	return rev, s.note(err)
@@ -342,6 +347,12 @@ func (c *combined) stored(l *lock.Lease) bool {
 	return bytes.Contains(c.Oracle.Record(l.Name()), []byte(`"`+l.Handle().ID+`"`))
 }
 
+// leftBehind reports whether the entry of l is stored, and cannot be one that has returned.
+func (c *combined) leftBehind(l *lock.Lease) bool { return c.stored(l) && !c.mayReturn[l.Handle().ID] }
+
+// mayHaveReturned reports whether a record with the given token may be one that was deleted before.
+func (c *combined) mayHaveReturned(token uint64) bool { return c.has(deleteOnRelease) && token == 1 }
+
 // Inspect implements Inspector.
 func (c *combined) Inspect(ctx context.Context, name string) (owner string, err error) {
 	owner, _, err = c.Describe(ctx, name)
@@ -351,6 +362,9 @@ func (c *combined) Inspect(ctx context.Context, name string) (owner string, err 
 // Describe implements Describer.
 func (c *combined) Describe(ctx context.Context, name string) (owner string, token uint64, err error) {
 	owner, token, err = (&refLocker{client: c.main.Client}).Describe(ctx, name)
+	if c.mayHaveReturned(token) {
+		return "", 0, errors.New("the holder may have released the lock")
+	}
 	return owner, c.visible(token), err
 }
 
@@ -407,7 +421,7 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 	began, canceled, refusedBefore := c.Node.Local(), ctx.Err() != nil, c.Node.Local() < k.refusedUntil
 	err := closeIt(ctx)
 	if canceled && began >= k.refusedUntil && c.Node.Local()-began < k.cfg.RequestTimeout/ttlFactor {
-		c.Oracle.Check(!slices.ContainsFunc(valid, c.stored), "called Close with a canceled context, which did not try to free a lock: %v", err)
+		c.Oracle.Check(!slices.ContainsFunc(valid, c.leftBehind), "called Close with a canceled context, which did not try to free a lock: %v", err)
 	}
 	if err == nil && !refusedBefore {
 		c.checkClosed(k)
@@ -419,6 +433,9 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 func (c *combined) checkClosed(k *client) {
 	for _, key := range k.keys {
 		live := slices.ContainsFunc(entriesOf(c.Oracle.Record(key), k.cfg.Owner), func(e recordEntry) bool {
+			if c.mayReturn[e.id] {
+				return false
+			}
 			if l, ok := k.granted[e.id]; ok {
 				return l != nil && c.Node.Local() < l.ValidUntil()
 			}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -16,7 +17,8 @@ type combinedLease struct {
 	refLease
 	c         *combined
 	client    *client
-	auxiliary *lock.Lease // the other lock of AcquireAll, or nil
+	auxiliary *lock.Lease   // the other lock of AcquireAll, or nil
+	keepUntil time.Duration // the end of WithMinHold is no earlier
 	// end, if set, replaces Release for a lease of Do or an election. next is the successor, or "".
 	end func(ctx context.Context, next string) error
 
@@ -106,12 +108,13 @@ func (l *combinedLease) Downgrade(ctx context.Context) (subjects.Lease, error) {
 	c := l.c
 	defer c.begin()()
 	l.ending = true
-	reader := &combinedLease{c: c, client: l.client}
+	reader := &combinedLease{c: c, client: l.client, keepUntil: l.keepUntil}
 	err := recovered(func() (err error) {
 		reader.l, err = l.l.Downgrade(ctx)
 		return err
 	})
 	if err != nil {
+		c.checkNotLost(l.l, "Downgrade", err)
 		c.retire(l.client)
 		return nil, err
 	}
@@ -174,13 +177,23 @@ func (l *combinedLease) release(ctx context.Context, next string) error {
 	} else {
 		err = l.l.Release(ctx)
 	}
-	switch stored := c.stored(l.l); {
+	if ctx.Err() == nil && !c.closed() && errors.Is(context.Cause(l.Lost()), lock.ErrReleased) {
+		c.Oracle.Check(c.Node.Local() >= l.keepUntil, "released %s before the end of WithMinHold", l.l.Name())
+	}
+	switch stored := c.leftBehind(l.l); {
 	case err == nil:
 		c.Oracle.Check(!stored, "released %s without an error, but the record still names the lease", l.l.Name())
 	case canceled && l.end == nil && began >= l.client.refusedUntil && c.Node.Local()-began < c.Settings.RequestTimeout/ttlFactor:
 		c.Oracle.Check(!stored, "called Release with a canceled context, which did not try to free %s: %v", l.l.Name(), err)
 	}
 	return err
+}
+
+// checkNotLost checks that a call which continues l does not report it lost before it has expired.
+func (c *combined) checkNotLost(l *lock.Lease, call string, err error) {
+	if c.Node.Local() < l.ValidUntil() && !c.closed() {
+		c.Oracle.Check(!errors.Is(err, lock.ErrLost), "called %s in time, and got: %v", call, err)
+	}
 }
 
 // checkEnded checks that a lease cannot be used after its release.
@@ -215,8 +228,8 @@ func (l *combinedLease) force(ctx context.Context) error {
 		return l.release(ctx, "")
 	}
 	if err = operator.ForceRelease(ctx, info); err == nil {
-		c.Oracle.Check(!c.stored(l.l), "got nil from ForceRelease, but the record of %s still names the holder", info.Name)
-		c.Oracle.Check(l.l.Renew(ctx) != nil, "renewed a lease of %s after ForceRelease had removed it", info.Name)
+		c.Oracle.Check(!c.leftBehind(l.l), "got nil from ForceRelease, but the record of %s still names the holder", info.Name)
+		c.Oracle.Check(l.l.Renew(ctx) != nil || c.mayReturn[id], "renewed a lease of %s after ForceRelease had removed it", info.Name)
 		_ = operator.ForceRelease(ctx, info) // must not affect the next holder
 	}
 	if released := l.release(ctx, ""); err != nil && released != nil {
@@ -251,12 +264,14 @@ func (l *combinedLease) handOver(ctx context.Context) (*combinedLease, error) {
 		if handle.Owner != "" {
 			opts = append(opts, lock.WithOwner(k.cfg.Owner))
 		}
-		adopted := &combinedLease{c: c, client: k}
+		adopted := &combinedLease{c: c, client: k, keepUntil: l.keepUntil}
 		if failure = recovered(func() (err error) {
 			adopted.l, err = k.Adopt(ctx, handle, opts...)
 			return err
 		}); failure != nil {
-			err = failure
+			if err == nil || errors.Is(err, lock.ErrLost) { // otherwise the other adopter may have replaced it
+				err = failure
+			}
 			c.retire(k)
 			return
 		}
@@ -271,6 +286,7 @@ func (l *combinedLease) handOver(ctx context.Context) (*combinedLease, error) {
 	})
 	try()
 	if join(); winner == nil {
+		c.checkNotLost(old, "Adopt", err)
 		return nil, err
 	}
 	return winner, nil
