@@ -248,7 +248,7 @@ func (sub *subhistory) insertionPoint(m *hold, delay bool) int {
 				by = sub.holds[next].takeHi
 			}
 		}
-		if m.earliestEnd(earliest) <= by && (at == len(sub.holds) || earliest <= sub.holds[at].take) {
+		if m.earliestEnd(earliest) <= by && (at == len(sub.holds) || earliest <= sub.holds[at].take) && sub.tokensAllow(m, at) {
 			return at
 		}
 		if at < len(sub.holds) {
@@ -259,6 +259,20 @@ func (sub *subhistory) insertionPoint(m *hold, delay bool) int {
 		}
 	}
 	return -1
+}
+
+// tokensAllow reports whether the tokens of the holds leave room for m at the given position.
+func (sub *subhistory) tokensAllow(m *hold, at int) bool {
+	before, ok := sub.before, true
+	for i := 0; sub.tokens && ok && i < len(sub.holds); i++ {
+		if i == at {
+			before, ok = before.next(m.token, m.mode, m.reacquired)
+		}
+		if s := &sub.holds[i]; ok {
+			before, ok = before.next(s.token, s.mode, s.reacquired)
+		}
+	}
+	return ok
 }
 
 // orderSearch is a breadth-first search for a linearization, one hold at a time. Its frontier
