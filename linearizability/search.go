@@ -248,7 +248,8 @@ func (sub *subhistory) insertionPoint(m *hold, delay bool) int {
 				by = sub.holds[next].takeHi
 			}
 		}
-		if m.earliestEnd(earliest) <= by && (at == len(sub.holds) || earliest <= sub.holds[at].take) && sub.tokensAllow(m, at) {
+		inOrder := at == len(sub.holds) || earliest <= sub.holds[at].take || delay && earliest <= sub.holds[at].takeHi
+		if m.earliestEnd(earliest) <= by && inOrder && sub.tokensAllow(m, at) {
 			return at
 		}
 		if at < len(sub.holds) {
