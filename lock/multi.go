@@ -20,12 +20,16 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option)
 	if len(slices.Compact(slices.Sorted(slices.Values(names)))) != len(names) {
 		return nil, fmt.Errorf("acquire locks %q: duplicate name", names)
 	}
+	var unreleased []error // of earlier rounds
 	for {
 		leases, err := c.acquireEach(ctx, names, opts)
-		if err != nil || !slices.ContainsFunc(leases, func(l *Lease) bool { return !l.Valid() }) {
-			return leases, err
+		if err != nil {
+			return nil, joinErrors(append(unreleased, err))
 		}
-		c.releaseAll(ctx, leases) // on failure the lease expires
+		if !slices.ContainsFunc(leases, func(l *Lease) bool { return !l.Valid() }) {
+			return leases, nil
+		}
+		unreleased = append(unreleased, c.releaseAll(ctx, leases)...)
 	}
 }
 
