@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,10 +112,8 @@ func (a *attempt) step(ctx context.Context, guess bool) (*Lease, error) {
 		}
 		until = min(until, a.c.rt.Now()+s.pollDelay(now))
 	}
-	if a.c.rt.Sleep(ctx, until-a.c.rt.Now()) == nil {
-		a.lastReply = nil
-	}
-	return nil, nil
+	a.lastReply = nil
+	return nil, a.c.rt.Sleep(ctx, until-a.c.rt.Now())
 }
 
 func (a *attempt) situation(v *view, now time.Duration) situation {
@@ -188,7 +187,7 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 			return a.limitError()
 		}
 		c.logRetry(ctx, "acquire", a.local.name, a.failures, err)
-		_ = c.rt.Sleep(ctx, a.retryDelay())
+		return c.rt.Sleep(ctx, a.retryDelay())
 	case err != nil && a.failures == 0 && errors.Is(context.Cause(ctx), ErrWaitLimit) && a.caller.Err() == nil:
 		a.failures, a.storeErr = 1, errRequestTimeout
 	}
@@ -298,7 +297,9 @@ func (r *retrier) afterConflict(ctx context.Context, k *claim) reply {
 	if d == 0 {
 		return reply{}
 	}
-	_ = k.c.rt.Sleep(ctx, d)
+	if k.c.rt.Sleep(ctx, d) != nil {
+		return reply{readErr: cmp.Or(CauseOf(ctx), ErrClosed)}
+	}
 	return k.read(ctx)
 }
 

@@ -523,7 +523,7 @@ func Example_record() {
 	_, err := store.CompareAndSwap(ctx, "nightly-report", "", []byte(`{"v":1,"token":7,"mode":"exclusive",
 "holders":[{"id":"9f3c62d1a0b4e877-12","owner":"worker-7","ttl_ms":10000,"beat":3}],
 "queue":[{"id":"51d0c9e2b7a63f18-3","owner":"worker-2","ttl_ms":10000,"beat":0},
-{"id":"c07be4419a5d2e60-9","owner":"worker-5","ttl_ms":10000,"beat":0,"mode":"shared"}],
+{"id":"c07be4419a5d2e60-9","owner":"worker-5","ttl_ms":10000,"beat":1,"mode":"shared"}],
 "data":"cm93IDEyMDA=","attributes":{"version":"7"}}`))
 	if err != nil {
 		fmt.Println(err)

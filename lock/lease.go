@@ -222,7 +222,9 @@ func (l *Lease) maintain() {
 		l.c.spawn(l.heartbeat)
 	}
 	for left := l.Remaining(); left > 0; left = l.Remaining() {
-		_ = l.c.rt.Sleep(l.work, left) // if work is done, nothing remains
+		if l.c.rt.Sleep(l.work, left) != nil {
+			return
+		}
 	}
 	_ = l.lose(LostExpired)
 }
@@ -239,7 +241,9 @@ func (l *Lease) warn() {
 			warned = end
 			l.o.warn(l)
 		}
-		_ = l.c.rt.Sleep(l.work, pause)
+		if l.c.rt.Sleep(l.work, pause) != nil {
+			return
+		}
 	}
 }
 

@@ -144,8 +144,9 @@ func (l *Lease) remove(ctx context.Context) error {
 			r.readErr = errOldRecord
 		}
 		if err := r.err(); err != nil && (ctx.Err() == nil || s.lastErr == nil) {
-			s.lastErr = indefinite(err)
-			retry.afterFailure(ctx, l.c)
+			if s.lastErr = indefinite(err); !retry.afterFailure(ctx, l.c) {
+				break
+			}
 		}
 	}
 	if errors.Is(s.lastErr, CauseOf(ctx)) {

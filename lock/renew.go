@@ -45,7 +45,7 @@ func (l *Lease) untilRenewal() time.Duration {
 // heartbeat renews the lease until it ends.
 func (l *Lease) heartbeat() {
 	c := l.c
-	for failures := 0; l.work.Err() == nil; {
+	for failures := 0; ; {
 		pause := l.untilRenewal()
 		if pause > 0 {
 			failures = 0
@@ -54,7 +54,9 @@ func (l *Lease) heartbeat() {
 			c.logRetry(l.work, "renew", l.name, failures, err)
 			pause = errorBackoff(failures, c.cfg.RenewEvery/2, c.rt.Uint64())
 		}
-		_ = c.rt.Sleep(l.work, pause)
+		if c.rt.Sleep(l.work, pause) != nil {
+			return
+		}
 	}
 }
 

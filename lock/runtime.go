@@ -14,7 +14,8 @@ type Runtime interface {
 	Now() time.Duration
 	// Sleep returns nil once Now has advanced by d, or context.Cause(ctx) if ctx is
 	// done first. After a suspend it may return late, by a bound that the
-	// implementation documents.
+	// implementation documents. Any other error means that the Runtime has stopped, and
+	// ends the call or task that sleeps.
 	Sleep(ctx context.Context, d time.Duration) error
 	// Go runs f concurrently. The returned function waits until f has returned.
 	Go(f func()) (join func())

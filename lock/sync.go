@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -80,7 +81,7 @@ func (m *mutex) lock(ctx context.Context, rt Runtime) error {
 	if m.lockWithin(ctx, rt, never) {
 		return nil
 	}
-	return CauseOf(ctx)
+	return cmp.Or(CauseOf(ctx), ErrClosed) // or the Runtime has stopped
 }
 
 func (m *mutex) unlock() {

@@ -160,7 +160,9 @@ func (a *attempt) inherit(ctx context.Context, old Handle, swap func(s state, e 
 		if err := a.handle(ctx, r); err != nil {
 			return nil, err
 		}
-		_ = c.rt.Sleep(ctx, a.backoffUntil-c.rt.Now())
+		if err := c.rt.Sleep(ctx, a.backoffUntil-c.rt.Now()); err != nil {
+			return nil, err
+		}
 	}
 	return nil, context.Cause(ctx)
 }

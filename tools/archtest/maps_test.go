@@ -9,10 +9,7 @@ import (
 // mapRanges lists the functions that may range over a map, with the reason that its order
 // does not matter.
 var mapRanges = map[string]string{
-	"lock/client.go Inspect":         "copies a map",
-	"lock/close.go Close":            "sorts before use",
-	"lock/close.go sortedLeases":     "sorts before use",
-	"lock/codec.go appendAttributes": "sorts before use",
+	"lock/local.go remember": "evicts at random, beyond more locks than a scenario can have",
 }
 
 // mapNames returns the names of fields, variables and parameters declared with a map type.
