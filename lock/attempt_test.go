@@ -372,3 +372,27 @@ func TestWaitLimitIgnoresHolderFromStaleWatch(t *testing.T) {
 		}
 	})
 }
+
+// The try only removes an expired holder, so it writes no entry of its own.
+func TestTryErrorIsNotDefiniteWhileWriteIsUnanswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		tamper(t, a.store, `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"x","ttl_ms":1000}],"queue":[{"id":"y","ttl_ms":9000}]}`)
+		inspect(t, a.Client)
+		time.Sleep(2 * time.Second)
+		written := false
+		a.store.set(func(c call) effect {
+			switch {
+			case written:
+				return refuse
+			case c.op == "cas":
+				written = true
+				return breakReply
+			}
+			return pass
+		})
+		if _, err := a.TryAcquire(t.Context(), "k"); !written || err == nil || lock.Definite(err) {
+			t.Errorf("written: %t, error: %v", written, err)
+		}
+	})
+}

@@ -271,3 +271,39 @@ func TestAcquireAnyRecoversPermitsByWallClock(t *testing.T) {
 		}
 	})
 }
+
+func TestAcquireAllReleasesIfHookPanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := memory.New(), config("a")
+		cfg.Hooks.Granted = func(l *lock.Lease) {
+			if l.Name() == "y" {
+				panic("hook")
+			}
+		}
+		c := newClient(t, mem, cfg)
+		if p := panicOf(func() { _, _ = c.AcquireAll(t.Context(), []string{"x", "y"}) }); p != "hook" {
+			t.Errorf("panic: %v", p)
+		}
+		wantIdle(t, c)
+		wantNoTrace(t, mem, "")
+	})
+}
+
+// The lease of x expires during the wait for y. Then the store refuses both the release of y
+// and the next round.
+func TestAcquireAllErrorIsNotDefiniteAfterFailedRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := memory.New(), config("a")
+		mustAcquire(t, newClient(t, mem, config("b")), "y", lock.WithManualRenewal(), lock.WithTTL(2*ttl))
+		s := newStore(mem)
+		cfg.Hooks.Granted = func(l *lock.Lease) {
+			if l.Name() == "y" {
+				s.always(refuse)
+			}
+		}
+		_, err := newClient(t, s, cfg).AcquireAll(t.Context(), []string{"x", "y"}, lock.WithManualRenewal())
+		if err == nil || lock.Definite(err) {
+			t.Errorf("y is still held, and the error is %v", err)
+		}
+	})
+}

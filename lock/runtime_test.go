@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -126,5 +128,58 @@ func TestSystemRuntimeRunsLock(t *testing.T) {
 	all.Wait()
 	if counter != 200 {
 		t.Errorf("counted %d", counter)
+	}
+}
+
+var errStopped = errors.New("runtime stopped")
+
+// stoppingRuntime fails every Sleep that ends at or after stopAt. A loop that ignores the
+// error panics instead of spinning.
+type stoppingRuntime struct {
+	fakeRuntime
+	stopAt time.Duration
+	failed atomic.Int64
+}
+
+func (r *stoppingRuntime) Sleep(ctx context.Context, d time.Duration) error {
+	if err := r.fakeRuntime.Sleep(ctx, min(d, r.stopAt-fakeNow())); err != nil || fakeNow() < r.stopAt {
+		return err
+	}
+	if r.failed.Add(1) > 1000 {
+		panic("a loop ignores the error of Sleep")
+	}
+	return errStopped
+}
+
+func TestStoppedRuntimeEndsCallsAndTasks(t *testing.T) {
+	const stopAt = renewEvery + time.Second // the heartbeat has started
+	for name, f := range map[string]func(*testing.T, testClient) error{
+		"wait": func(t *testing.T, a testClient) error {
+			tamper(t, a.store, heldBy("b-1", 1, 0))
+			return errOf(a.Acquire(t.Context(), "k"))
+		},
+		"retry": func(t *testing.T, a testClient) error {
+			a.store.always(unavailable)
+			return errOf(a.Acquire(t.Context(), "k"))
+		},
+		"release": func(t *testing.T, a testClient) error {
+			l := mustAcquire(t, a.Client, "k", lock.WithWarning(time.Second, func(*lock.Lease) {}))
+			time.Sleep(stopAt)
+			if synctest.Wait(); a.Usage().Tasks != 0 {
+				t.Errorf("tasks are left: %+v", a.Usage())
+			}
+			a.store.always(unavailable)
+			return l.Release(t.Context())
+		},
+	} {
+		run(t, name, func(t *testing.T) {
+			s := newStore(memory.New())
+			s.caps.Watch = false
+			c := newClientOn(t, s, &stoppingRuntime{stopAt: stopAt}, config("a"))
+			if err := f(t, testClient{c, s}); err == nil || fakeNow() != stopAt {
+				t.Errorf("after %s: %v", fakeNow(), err)
+			}
+			wantIdle(t, c)
+		})
 	}
 }

@@ -320,3 +320,23 @@ func TestUpgradeIsRefusedOnlyForHeldLock(t *testing.T) {
 		}
 	})
 }
+
+func TestDowngradeFreesLockIfHookPanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := config("a")
+		cfg.Hooks.Granted = func(l *lock.Lease) {
+			if l.Mode() == lock.Shared {
+				panic("hook")
+			}
+		}
+		c := newClient(t, memory.New(), cfg)
+		l := mustAcquire(t, c, "k")
+		if p := panicOf(func() { _, _ = l.Downgrade(t.Context()) }); p != "hook" {
+			t.Errorf("panic: %v", p)
+		}
+		wantIdle(t, c)
+		if _, err := c.Acquire(within(t, time.Second), "k"); err != nil {
+			t.Error(err)
+		}
+	})
+}
