@@ -133,6 +133,9 @@ func (l *Lease) renew(ctx context.Context, e *edit) error {
 		case statusReplaced:
 			return l.lose(LostTaken)
 		case statusStale:
+			if l.o.deleteOnRelease { // tokens restart if the record was recreated
+				return l.lose(LostTaken)
+			}
 			return errOldRecord
 		}
 		// An earlier renewal that was applied late extends the lease too, but only from when

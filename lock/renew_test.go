@@ -336,3 +336,19 @@ func TestEnsureRenewsOnlyIfNeeded(t *testing.T) {
 		}
 	})
 }
+
+// Tokens restart when the record is deleted, so a smaller one does not mean an old record.
+func TestRenewNoticesRecreatedRecord(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		tamper(t, a.store, freeRecord)
+		l := mustAcquire(t, a.Client, "k", lock.WithDeleteOnRelease())
+		if err := b.ForceRelease(t.Context(), inspect(t, b.Client)); err != nil {
+			t.Fatal(err)
+		}
+		mustRelease(t, mustAcquire(t, b.Client, "k", lock.WithDeleteOnRelease()))
+		mustAcquire(t, b.Client, "k", lock.WithDeleteOnRelease())
+		if err := l.Renew(t.Context()); lostReason(err) != lock.LostTaken || l.Valid() {
+			t.Errorf("with %s left: %v", l.Remaining(), err)
+		}
+	})
+}
