@@ -59,7 +59,9 @@ type locker struct {
 
 func (l *locker) Lock() {
 	ctx := context.Background()
-	_ = l.owned.lock(ctx, l.c.rt) // fails only if ctx is done
+	if err := l.owned.lock(ctx, l.c.rt); err != nil { // the Runtime has stopped
+		panic(err)
+	}
 	l.c.busy.add()
 	var lease *Lease
 	defer func() {

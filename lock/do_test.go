@@ -240,3 +240,15 @@ func TestLockerPanicsAfterClose(t *testing.T) {
 		}
 	})
 }
+
+func TestLockerExcludesAfterRuntimeStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mu := newClientOn(t, memory.New(), &stoppingRuntime{stopAt: time.Second}, config("a")).Locker("k")
+		mu.Lock()
+		defer mu.Unlock()
+		time.Sleep(2 * ttl) // the lease has expired
+		if panicOf(mu.Lock) == nil {
+			t.Error("locked twice")
+		}
+	})
+}
