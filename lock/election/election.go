@@ -128,9 +128,8 @@ func (e *Election) endRun() {
 	e.runs--
 }
 
-// wait returns when ctx is done.
+// wait returns when ctx is done or the Runtime has stopped.
 func (e *Election) wait(ctx context.Context) {
-	for ctx.Err() == nil {
-		_ = e.rt.Sleep(ctx, time.Hour)
+	for e.rt.Sleep(ctx, time.Hour) == nil {
 	}
 }

@@ -45,7 +45,9 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 				yield(Leader{}, fmt.Errorf("election: %w", err))
 				return
 			case err != nil:
-				_ = e.rt.Sleep(ctx, e.pollInterval())
+				if e.rt.Sleep(ctx, e.pollInterval()) != nil {
+					return
+				}
 				continue
 			case info.Token < last:
 				yield(Leader{}, fmt.Errorf("election %q: %w: %d after %d", e.name, ErrReset, info.Token, last))
@@ -59,7 +61,9 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 			if first {
 				seen = info.Revision
 			}
-			seen = e.awaitChange(ctx, seen, info.Token)
+			if seen, err = e.awaitChange(ctx, seen, info.Token); err != nil {
+				return
+			}
 		}
 	}
 }
@@ -67,28 +71,27 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 // awaitChange waits until the token may have changed since revision seen, and returns
 // the revision to wait for next. That is the one that the watch has reported, not the
 // one that was read: a watch may lag behind, and would otherwise report the same old
-// revision again and again.
-func (e *Election) awaitChange(ctx context.Context, seen lock.Revision, token uint64) lock.Revision {
+// revision again and again. It fails if ctx is done or the Runtime has stopped.
+func (e *Election) awaitChange(ctx context.Context, seen lock.Revision, token uint64) (lock.Revision, error) {
 	store, watches := e.store.(lock.Watcher)
 	if !watches || !lock.CapabilitiesOf(e.store).Watch {
-		_ = e.rt.Sleep(ctx, e.pollInterval())
-		return seen
+		return seen, e.rt.Sleep(ctx, e.pollInterval())
 	}
+	began := e.rt.Now()
 	limited, stop := e.withTimeout(ctx, e.cfg.Lock.TTL)
 	rec, err := store.Wait(limited, e.name, seen)
 	for err == nil && hasToken(rec, token) { // a heartbeat
 		seen = rec.Revision
 		rec, err = store.Wait(limited, e.name, seen)
 	}
-	timedOut := limited.Err() != nil
 	stop()
 	switch {
 	case err == nil, errors.Is(err, lock.ErrNotFound):
-		return rec.Revision
-	case !timedOut:
-		_ = e.rt.Sleep(ctx, e.pollInterval())
+		return rec.Revision, nil
+	case e.rt.Now()-began >= e.cfg.Lock.TTL:
+		return seen, nil
 	}
-	return seen
+	return seen, e.rt.Sleep(ctx, e.pollInterval())
 }
 
 // hasToken reports whether rec is a lock record with the given token.

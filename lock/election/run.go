@@ -65,9 +65,12 @@ func (e *Election) reportLeaders(ctx context.Context, report func(identity strin
 	var refused error
 	join := e.rt.Go(func() {
 		reported, known := "", false
-		for ctx.Err() == nil && refused == nil {
+		for again := true; again; {
+			again = false
 			for leader, err := range e.Observe(ctx) {
 				switch {
+				case errors.Is(err, ErrReset):
+					again = true
 				case errors.Is(err, lock.ErrRefused):
 					refused = err
 				case err == nil && (!known || leader.Identity != reported):
@@ -127,10 +130,9 @@ func (e *Election) awaitReturn(returned context.Context, lease *lock.Lease) bool
 	until := e.rt.Now() + e.cfg.Grace
 	for returned.Err() == nil {
 		left := min(until-e.rt.Now(), lease.Remaining())
-		if left <= 0 {
+		if left <= 0 || e.rt.Sleep(returned, left) != nil && returned.Err() == nil {
 			return false
 		}
-		_ = e.rt.Sleep(returned, left)
 	}
 	return true
 }

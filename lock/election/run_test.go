@@ -357,3 +357,36 @@ func TestOnNewLeaderSkipsSameLeader(t *testing.T) {
 		time.Sleep(2 * ttl) // until it has stopped trying to undo its writes
 	})
 }
+
+// stoppingRuntime fails every Sleep that ends a second or more after the start. A loop that
+// ignores the error panics instead of spinning.
+type stoppingRuntime struct {
+	fakeRuntime
+	failed atomic.Int64
+}
+
+func (r *stoppingRuntime) Sleep(ctx context.Context, d time.Duration) error {
+	if err := r.fakeRuntime.Sleep(ctx, min(d, time.Second-r.Now())); err != nil || r.Now() < time.Second {
+		return err
+	}
+	if r.failed.Add(1) > 1000 {
+		panic("a loop ignores the error of Sleep")
+	}
+	return errors.New("runtime stopped")
+}
+
+func TestRunEndsWhenRuntimeStops(t *testing.T) {
+	for _, store := range []lock.Store{memory.New(), pollingStore{memory.New()}} {
+		synctest.Test(t, func(t *testing.T) {
+			e, err := election.New(store, "scheduler", election.Config{Lock: lock.Config{Runtime: &stoppingRuntime{}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			callbacks := leads(newEventLog(), "a", time.Second)
+			callbacks.OnNewLeader = func(string) {}
+			if err := e.Run(t.Context(), callbacks); !errors.Is(err, lock.ErrLost) {
+				t.Error(err)
+			}
+		})
+	}
+}

@@ -59,7 +59,10 @@ func (t *Term) watch() {
 			t.lose(cause)
 			return
 		}
-		_ = t.election.rt.Sleep(held, left)
+		if t.election.rt.Sleep(held, left) != nil && held.Err() == nil { // the Runtime has stopped
+			t.lose(errExpiring)
+			return
+		}
 	}
 	t.lose(context.Cause(held))
 }
