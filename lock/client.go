@@ -146,6 +146,7 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 // ForceRelease removes the holders in info, a result of Inspect, without waiting for their
 // leases to end. It is for an operator who knows that they are gone. A live holder considers
 // its lease valid until its next renewal; only fencing tokens protect a resource from it.
+// Its Release may return nil without having stored its data.
 //
 // The error matches ErrConflict if the lock has only other holders by now.
 func (c *Client) ForceRelease(ctx context.Context, info Info) error {

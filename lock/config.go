@@ -54,6 +54,7 @@ type Config struct {
 // Acquire, the client releases the lock; on a background goroutine, the program crashes.
 type Hooks struct {
 	// Waiting is called once in each Acquire that has to wait. The error names the holder.
+	// It may be skipped for a wait behind a call of this client that is not yet in the record.
 	Waiting func(*HeldError)
 	// Granted is called before Acquire or Adopt returns a lease.
 	Granted func(*Lease)

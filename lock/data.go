@@ -53,6 +53,7 @@ func (l *Lease) SetData(data []byte) {
 }
 
 // SetAttributes sets the attributes of the lock. They are stored like the data of SetData.
+// Names and values must be UTF-8: invalid bytes are stored as U+FFFD.
 func (l *Lease) SetAttributes(attributes map[string]string) {
 	l.updateEdit(func(e *edit) { e.attributes, e.setAttributes = maps.Clone(attributes), true })
 }
