@@ -57,12 +57,12 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 		}
 		a.local.backoff = backoff{}
 	}
-	// A write that guesses the revision saves a read if the guess is right. Under
-	// contention it would not be, and a client that reacquires in a loop would leave others
-	// no gap to write in.
+	// A write that guesses the revision saves a read if the guess is right. A free lock
+	// that others use would not be free any more, and a client that reacquires it in a loop
+	// would leave them no gap to write in.
 	guess := c.caps.ConflictReturnsCurrent
 	if latest = a.local.latest.Load(); latest != nil {
-		guess = !latest.contended
+		guess = !latest.contended || latest.held > 0
 	}
 	for ; ctx.Err() == nil; guess = false {
 		if l, err := a.step(ctx, guess); l != nil || err != nil {

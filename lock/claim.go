@@ -66,10 +66,12 @@ func (r reply) err() error { return cmp.Or(r.readErr, r.writeErr) }
 // includes the record or rules out a change, it then reads the record.
 func (k *claim) update(ctx context.Context, f change) reply {
 	c := k.c
-	if err := k.local.writing.lock(ctx, c.rt); err != nil {
-		return reply{readErr: err}
+	// The write ahead may hang for a longer RequestTimeout than this lease can afford.
+	if k.local.writing.lockWithin(ctx, c.rt, c.cfg.RenewEvery) {
+		defer k.local.writing.unlock()
+	} else if ctx.Err() != nil {
+		return reply{readErr: CauseOf(ctx)}
 	}
-	defer k.local.writing.unlock()
 	base := k.local.latest.Load()
 	if base == nil {
 		base = &view{} // assume that there is no record

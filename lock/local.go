@@ -32,7 +32,8 @@ type local struct {
 	waiting mutex
 	// backoff is that of the last Acquire that gave up. It is guarded by waiting.
 	backoff backoff
-	// writing is held during a write, so that a client does not conflict with itself.
+	// writing is held during a write, so that a client does not conflict with itself. Safety
+	// does not depend on it.
 	writing mutex
 	users   int // guarded by the mutex of localTable
 }

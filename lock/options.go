@@ -62,8 +62,7 @@ func WithWaitLimit(d time.Duration) Option {
 
 // WithTTL overrides Config.TTL for this lease. It must be a positive number of whole
 // milliseconds. RenewEvery is scaled in proportion; RequestTimeout and PollEvery only if
-// ttl is shorter. A client writes to a lock one request at a time, so a lost request of
-// another call for the same lock delays a renewal by up to that call's RequestTimeout.
+// ttl is shorter.
 func WithTTL(ttl time.Duration) Option {
 	return func(o *options) {
 		if o.ttl = ttl; ttl <= 0 {

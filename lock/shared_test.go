@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -176,4 +177,22 @@ func TestSharedDeadWriterBlocksTryAcquireForOneTTL(t *testing.T) {
 			writer.wait(t)
 		})
 	}
+}
+
+// A lost write of one lease hangs for a RequestTimeout, which may outlast another.
+func TestSharedRenewalPassesHangingWriteOfSameClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(memory.New())
+		c := newClient(t, s, lock.Config{TTL: time.Hour})
+		long := mustAcquire(t, c, "k", shared())
+		short := mustAcquire(t, c, "k", shared(), lock.WithTTL(ttl))
+		s.once(loseRequest, "cas")
+		done := make(chan error)
+		go func() { done <- long.Renew(t.Context()) }()
+		time.Sleep(3 * ttl)
+		if !short.Valid() {
+			t.Error(context.Cause(short.Context()))
+		}
+		<-done
+	})
 }
