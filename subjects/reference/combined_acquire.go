@@ -19,9 +19,11 @@ var errRetry = errors.New("the lease was lost while it was handed over")
 // Acquire implements Locker.
 func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	deadline := c.Node.Local() + o.WaitLimit
-	if o.WaitLimit > 0 {
-		c.limited++
-		defer func() { c.limited-- }()
+	// A retry hides a grant from the history. It must not outlast a wait limit, and a reader's could
+	// succeed while the hidden grant still holds the lock.
+	if o.WaitLimit > 0 || o.Shared {
+		c.noRetry++
+		defer func() { c.noRetry-- }()
 	}
 	for retry := false; ; retry = true {
 		l, err := c.acquire(context.WithValue(ctx, grantKey{}, new(*lock.Lease)), name, o)
@@ -103,7 +105,7 @@ func (c *combined) acquireWith(ctx context.Context, k *client, name string, o su
 	if err != nil {
 		return nil, err
 	}
-	if l.auxiliary == nil && c.sometimes(adopt, 4) {
+	if l.auxiliary == nil && !o.Shared && c.sometimes(adopt, 4) {
 		if l, err = l.handOver(ctx); err != nil {
 			return nil, fmt.Errorf("%w: %s", errRetry, err.Error())
 		}

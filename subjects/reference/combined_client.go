@@ -31,7 +31,7 @@ type combined struct {
 	// mayReturn has the ids of entries that created a record. After a deletion, a duplicate of that write can be applied.
 	mayReturn map[string]bool
 
-	limited int             // acquires with a wait limit in progress
+	noRetry int             // acquires in progress that cannot be retried
 	closing context.Context // done once Close was called
 	close   context.CancelFunc
 	busy    int    // calls and tasks for which Close waits
@@ -220,7 +220,7 @@ func (c *combined) hooks(k *client) lock.Hooks {
 	// AcquireAny calls the hooks on goroutines of its own, where a panic would crash the program. A
 	// call with a wait limit has to name the holder, which it cannot do for a try that panicked.
 	inAcquire := func() {
-		if c.block(); k.election == nil && !c.has(permits) && c.limited == 0 && c.sometimes(panics, 16) {
+		if c.block(); k.election == nil && !c.has(permits) && c.noRetry == 0 && c.sometimes(panics, 16) {
 			panic(errPanicked)
 		}
 	}
