@@ -61,7 +61,7 @@ func TestPredictIsDeterministic(t *testing.T) {
 func TestPredictPinnedHash(t *testing.T) {
 	p := mustPredict(t, predictConfig{Settings: lease(2*time.Second, 500*time.Millisecond), Clients: 3,
 		Profile: Profiles()[3].Profile, Hours: 2, Trials: 10, Episodes: 5, Seed: 1})
-	const want = 0xac9b0364c89d19e8
+	const want = 0x7ec418252834fe69
 	if p.Hash != want {
 		t.Errorf("hash %#x, want %#x", p.Hash, uint64(want))
 	}
@@ -130,17 +130,18 @@ func TestPredictOneRequestPerRenewal(t *testing.T) {
 	}
 }
 
-func TestPredictOneReadPerPoll(t *testing.T) {
+// In each third of a TTL, a waiter that polls reads four times and writes one heartbeat.
+func TestPredictRequestsOfPollingWaiter(t *testing.T) {
 	store := instant()
 	store.Watch = false
 	const ttl = 6 * time.Second
 	p := mustPredict(t, predictConfig{Settings: lease(ttl, ttl/3), Clients: 4, Profile: calm(), Store: store, Hours: 4, Seed: 1})
-	want := 3 * float64(p.Observed) / float64(ttl/10)
-	if got := float64(p.Waiters.Requests); math.Abs(got/want-1) > 0.02 {
-		t.Errorf("%v requests by three waiters, want about %v", got, want)
+	heartbeats := 3 * float64(p.Observed) / float64(ttl/3)
+	if reads := float64(p.Waiters.Requests - p.Waiters.Swaps); math.Abs(reads/(4*heartbeats)-1) > 0.02 || p.Units.Read != reads {
+		t.Errorf("%v reads by three waiters and %v units, want about %v", reads, p.Units.Read, 4*heartbeats)
 	}
-	if p.Waiters.Swaps != 0 || p.Units.Read != float64(p.Waiters.Requests) {
-		t.Errorf("%+v, %+v", p.Waiters, p.Units)
+	if got := float64(p.Waiters.Swaps); math.Abs(got/heartbeats-1) > 0.02 {
+		t.Errorf("%v writes by three waiters, want about %v", got, heartbeats)
 	}
 }
 

@@ -3,10 +3,10 @@ package search
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -15,17 +15,11 @@ import (
 // explore explores a lock with two clients.
 func explore(t *testing.T, name string, m scenario.Moves, most int) *ExplorationResult {
 	t.Helper()
-	return exploreHolding(t, name, 0, m, most)
-}
-
-// exploreHolding is like explore, with the given hold time.
-func exploreHolding(t *testing.T, name string, hold time.Duration, m scenario.Moves, most int) *ExplorationResult {
-	t.Helper()
 	s, err := registry.Find(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := Exploration{Subject: s, Clients: 2, Moves: m, Hold: hold, MaxSchedules: most}.Run(t.Context())
+	r, err := Exploration{Subject: s, Clients: 2, Moves: m, MaxSchedules: most}.Run(t.Context())
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
@@ -54,10 +48,10 @@ func TestExplorationFindsBugs(t *testing.T) {
 		{"early-takeover", linearizability.LockLinearizability, small},
 		{"beat-ignored", linearizability.LockLinearizability, small},
 		{"no-local-end", linearizability.MutualExclusion, small},
-		{"takeover-blind", linearizability.MutualExclusion, small},
-		{"renew-blind", linearizability.LockLinearizability, small},
+		{"takeover-blind", linearizability.DataKept, small},
+		{"renew-blind", linearizability.DataKept, small},
 		{"release-blind", linearizability.LockLinearizability, small},
-		{"unanswered-is-success", linearizability.DataKept, small},
+		{"unanswered-is-success", linearizability.DataKept, scenario.Moves{Ops: 2, Tries: 1, Faults: 1, Drops: 1}},
 	} {
 		r := explore(t, x.name, x.size, 2000)
 		if r.Failure == nil {
@@ -70,24 +64,17 @@ func TestExplorationFindsBugs(t *testing.T) {
 	}
 }
 
-// These bugs need a non-waiting client that is told of the wrong holder, or a hold that outlasts
-// another client's pause.
+// These bugs need a non-waiting client that is told of the wrong holder.
 func TestExplorationFindsBugsThatNeedObserver(t *testing.T) {
-	for _, x := range []struct {
-		name, breaks string
-		hold         time.Duration
-		size         scenario.Moves
-	}{
-		{"unanswered-is-failure", linearizability.LockLinearizability, 0, scenario.DefaultMoves()},
-		{"heartbeat-not-joined", linearizability.LockLinearizability, 0, scenario.DefaultMoves()},
-	} {
-		r := exploreHolding(t, x.name, x.hold, x.size, 10_000)
+	slow.Test(t)
+	for _, name := range []string{"unanswered-is-failure", "heartbeat-not-joined"} {
+		r := explore(t, name, scenario.DefaultMoves(), 50_000)
 		if r.Failure == nil {
-			t.Errorf("%s: nothing found: %+v", x.name, r)
+			t.Errorf("%s: nothing found: %+v", name, r)
 			continue
 		}
-		if p, _ := r.Failure.Verdict.Property(x.breaks); p.Verdict != linearizability.Violation {
-			t.Errorf("%s: %s is %s, want a violation", x.name, x.breaks, p.Verdict)
+		if p, _ := r.Failure.Verdict.Property(linearizability.LockLinearizability); p.Verdict != linearizability.Violation {
+			t.Errorf("%s: %s is %s, want a violation", name, p.Name, p.Verdict)
 		}
 	}
 }
@@ -137,8 +124,8 @@ func TestExplorationIsIndependentOfWorkers(t *testing.T) {
 }
 
 func TestExplorationStoppedEarly(t *testing.T) {
-	r := explore(t, reference.Name, scenario.Moves{Ops: 2, Faults: 1, Drops: 1}, 20)
-	if r.Schedules != 20 || r.Pending == 0 || r.Faults != 0 {
+	r := explore(t, reference.Name, scenario.Moves{Ops: 2, Faults: 1, Drops: 1}, 60)
+	if r.Schedules != 60 || r.Pending == 0 || r.Faults != 0 {
 		t.Errorf("explored %+v", r)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
