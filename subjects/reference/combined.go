@@ -185,6 +185,9 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	if f.has(acquireAll | adopt | forceRelease | successor | electionRun | campaign | shortLived | panics | largeData | minHold) {
 		p.Requests = history.RequestBudget{} // one call of the workload is several of the lock
 	}
+	if f.has(canceledContext) {
+		p.Requests.Release = 0 // the history does not show the cancellation, after which the client retries
+	}
 	// A waiter is passed on purpose, or queues twice, or its process has more than one local queue.
 	if f.has(successor | acquireAll | panics | electionRun | campaign) {
 		p.FairAfter, p.FairPerClient = 0, false
