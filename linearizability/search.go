@@ -196,16 +196,22 @@ const insertSteps = 1 << 22
 
 // orderWithIndeterminate is greedyOrder for indeterminate acquires that may have taken effect. It
 // explains each observation that no grant explains by inserting such an acquire where it delays
-// the least, and reports whether it found a linearization. It fails if one choice depends on
-// another; orderSearch then tries all combinations.
+// the least or, if that fails, as early as possible: a long wait may have been granted only at its
+// end. It reports whether it found a linearization. It fails if one choice depends on another;
+// orderSearch then tries all combinations.
 func (l *linearizer) orderWithIndeterminate(sub *subhistory) bool {
+	return l.insertAll(sub, false, true) || l.insertAll(sub, true)
+}
+
+// insertAll is one try of orderWithIndeterminate. See insertionPoint for delays.
+func (l *linearizer) insertAll(sub *subhistory, delays ...bool) bool {
 	trial := *sub
 	trial.holds, trial.indeterminate = slices.Clone(sub.holds), slices.Clone(sub.indeterminate)
 	for steps := 0; steps <= insertSteps; steps += len(trial.holds) + len(trial.observed) {
 		switch found := l.greedyOrder(&trial); {
 		case found.kind == noConflict:
 			return true
-		case found.kind != wrongHolder || !trial.insertFor(&trial.observed[found.observation]):
+		case found.kind != wrongHolder || !trial.insertFor(&trial.observed[found.observation], delays):
 			return false
 		}
 	}
@@ -214,8 +220,8 @@ func (l *linearizer) orderWithIndeterminate(sub *subhistory) bool {
 
 // insertFor turns an indeterminate acquire of the observed client into a hold that explains n. It
 // reports whether there is one.
-func (sub *subhistory) insertFor(n *observation) bool {
-	for _, delay := range []bool{false, true} {
+func (sub *subhistory) insertFor(n *observation, delays []bool) bool {
+	for _, delay := range delays {
 		for k := range sub.indeterminate {
 			m := sub.indeterminate[k]
 			if m.client != n.client {

@@ -299,7 +299,7 @@ var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []s
 	// The position of the indeterminate acquire that explains the first observation.
 	"insert": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
 		sub.schedule()
-		sub.insertFor(&sub.observed[0])
+		sub.insertFor(&sub.observed[0], []bool{false, true})
 		for _, h := range sub.holds {
 			all = append(all, fmt.Sprint("c", h.client))
 		}
@@ -389,5 +389,26 @@ func TestNextToken(t *testing.T) {
 	}
 	if got := before.after([]hold{{token: 6}, {token: 7, mode: history.Shared}}); got != (tokenState{7, 6}) {
 		t.Errorf("after a writer and a reader: %v", got)
+	}
+}
+
+// Client 1 waited for long and was granted the lock at the end. Client 0, which was seen to hold
+// it before then, fits after client 1 too, but then nothing explains the later observation.
+func TestIndeterminateAcquirePrecedesLongWait(t *testing.T) {
+	exclusive := func(h hold) hold {
+		h.mode = history.Exclusive
+		return h
+	}
+	sub := &subhistory{
+		holds:         []hold{exclusive(reader(1, 17, 920))},
+		indeterminate: []hold{exclusive(reader(0, 8, never))},
+		observed:      []observation{{client: 0, lo: 822, hi: 826}, {client: 1, lo: 927, hi: 929}},
+	}
+	l := new(linearizer)
+	if l.insertAll(sub, false, true) {
+		t.Fatal("the first try succeeds, so the history does not test the second")
+	}
+	if !l.orderWithIndeterminate(sub) {
+		t.Error("no order was found")
 	}
 }
