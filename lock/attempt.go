@@ -122,10 +122,10 @@ func (a *attempt) situation(v *view, now time.Duration) situation {
 		position: c.rules.positionOf(v.state, a.find(v.state), a.o.mode, now),
 		inRecord: len(a.sent) > 0, backoff: a.backoff, deadline: a.deadline,
 		stalledSince: max(a.began, v.tokenSince), roundTrip: a.roundTrip,
-		canWatch: c.watcher != nil, pollEvery: min(c.cfg.PollEvery, c.cfg.waiterTTL()/3),
+		canWatch: c.watcher != nil, renewEvery: c.cfg.waiterTTL() / 3, pollEvery: min(c.cfg.PollEvery, c.cfg.waiterTTL()/3),
 	}
 	if s.heartbeatAt = now; s.inRecord && !a.inDoubt() {
-		s.heartbeatAt = a.sent[len(a.sent)-1].at + c.cfg.waiterTTL()/3
+		s.heartbeatAt = a.sent[len(a.sent)-1].at + s.renewEvery
 	}
 	return s
 }

@@ -148,7 +148,8 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 // its lease valid until its next renewal; only fencing tokens protect a resource from it.
 // Its Release may return nil without having stored its data.
 //
-// The error matches ErrConflict if the lock has only other holders by now.
+// It retries conflicts until ctx is done. The error matches ErrConflict if the lock has only
+// other holders by now.
 func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 	if err := checkName(info.Name); err != nil {
 		return err

@@ -93,6 +93,26 @@ func TestQueueChurnDoesNotStarveRenewals(t *testing.T) {
 	}
 }
 
+// The waiters' heartbeats are closer together than the holder's round trip, and do not conflict
+// with each other, so they never back off.
+func TestQueueHeartbeatsDoNotStarveDistantHolder(t *testing.T) {
+	for _, kind := range []string{"watch and current", "neither"} {
+		run(t, kind, func(t *testing.T) {
+			waiters, near := newLinkedClients(t, 40, allCaps[kind], time.Millisecond, lock.Config{TTL: ttl})
+			l := mustAcquire(t, newClient(t, newLink(near.Store, allCaps[kind], 300*time.Millisecond), config("far")), "k")
+			ctx := within(t, 5*ttl)
+			var all sync.WaitGroup
+			for _, c := range waiters {
+				all.Go(func() { _ = c.Do(ctx, "k", hold(0)) })
+				time.Sleep(renewEvery / 40)
+			}
+			if all.Wait(); !l.Valid() {
+				t.Errorf("after five leases: %v", context.Cause(l.Context()))
+			}
+		})
+	}
+}
+
 // The first client does not know of the second, and leaves it hardly a gap to write in.
 func TestQueueAdmitsNewcomerDespiteReacquire(t *testing.T) {
 	for kind, caps := range allCaps {

@@ -75,7 +75,7 @@ func WithTTL(ttl time.Duration) Option {
 func WithOwner(owner string) Option { return func(o *options) { o.owner = owner } }
 
 // WithManualRenewal turns off the heartbeat: the caller renews with Lease.Renew. A lease
-// that was handed over after a wait may have only two thirds of its TTL left.
+// that was handed over after a wait may have only a third of its TTL left; see Lease.Ensure.
 func WithManualRenewal() Option { return func(o *options) { o.manualRenewal = true } }
 
 // WithDeleteOnRelease deletes the lock's record if nobody waits at the release. It is for

@@ -76,6 +76,7 @@ type situation struct {
 	stalledSince time.Duration // when it last saw the lock change hands, or began
 	roundTrip    time.Duration
 	canWatch     bool
+	renewEvery   time.Duration
 	pollEvery    time.Duration
 }
 
@@ -100,9 +101,11 @@ func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
 		write = actionWithdraw
 	case now >= s.deadline:
 		return actionGiveUp, now
+	case s.queued && s.overdue: // all waiters pause, because the renewal may be losing to their writes
+		at = min(s.heartbeatAt+s.renewEvery, s.freeAt, s.deadline)
 	case s.queued:
 		at = min(s.heartbeatAt, s.freeAt, s.deadline)
-	case s.full, s.overdue && s.conflicts > 1: // the renewal may be losing to the waiters' writes
+	case s.full, s.overdue && s.conflicts > 1:
 		at = min(s.freeAt, s.deadline)
 	}
 	at = max(at, s.backoffUntil)
