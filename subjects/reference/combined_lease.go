@@ -227,10 +227,12 @@ func (l *combinedLease) force(ctx context.Context) error {
 	if info.Holders = slices.DeleteFunc(info.Holders, func(h lock.HolderInfo) bool { return h.ID != id }); err != nil || len(info.Holders) == 0 {
 		return l.release(ctx, "")
 	}
-	if err = operator.ForceRelease(ctx, info); err == nil {
+	limited, stop := subjects.WithTimeout(ctx, c.Runtime, c.Settings.TTL) // a slow client may lose every race
+	defer stop()
+	if err = operator.ForceRelease(limited, info); err == nil {
 		c.Oracle.Check(!c.leftBehind(l.l), "got nil from ForceRelease, but the record of %s still names the holder", info.Name)
 		c.Oracle.Check(l.l.Renew(ctx) != nil || c.mayReturn[id], "renewed a lease of %s after ForceRelease had removed it", info.Name)
-		_ = operator.ForceRelease(ctx, info) // must not affect the next holder
+		_ = operator.ForceRelease(limited, info) // must not affect the next holder
 	}
 	if released := l.release(ctx, ""); err != nil && released != nil {
 		return errors.New(released.Error())
