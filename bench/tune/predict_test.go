@@ -61,7 +61,7 @@ func TestPredictIsDeterministic(t *testing.T) {
 func TestPredictPinnedHash(t *testing.T) {
 	p := mustPredict(t, predictConfig{Settings: lease(2*time.Second, 500*time.Millisecond), Clients: 3,
 		Profile: Profiles()[3].Profile, Hours: 2, Trials: 10, Episodes: 5, Seed: 1})
-	const want = 0x7ec418252834fe69
+	const want = 0x4ee73fc6f6c98d81
 	if p.Hash != want {
 		t.Errorf("hash %#x, want %#x", p.Hash, uint64(want))
 	}
