@@ -63,7 +63,7 @@ func TestLiveTargetedFaults(t *testing.T) {
 	var err error
 	s.Plan, err = fault.Parse(`
 		0s +600ms targeted-delay c0 sent:1
-		0s +100ms targeted-crash c1 applied:1
+		0s +100ms targeted-crash c1 writes applied:1
 		0s +600ms targeted-partition c2 answered:1
 		0s        targeted-reject c2 op=Remove sent:1`)
 	if err != nil {
