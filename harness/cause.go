@@ -93,7 +93,7 @@ func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 			others, found = append(others, w), ""
 		case w.At >= end:
 			return overstayed(r, holder, end)
-		case len(others) == 0:
+		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }): // it may have queued first
 			others, found = append(others, w), CauseEarlyGrant
 		case len(others) == 1 && others[0] == writes[i-1] && releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At):
 			found = CauseOldRelease

@@ -95,9 +95,11 @@ func TestSummaryVerdict(t *testing.T) {
 }
 
 // causes sweeps a few seeds and returns the causes of the violations of mutual exclusion.
-func causes(t *testing.T, subject, faults string, seeds int) []string {
+func causes(t *testing.T, subject, faults string, clients, seeds int) []string {
 	t.Helper()
-	s := sweep(t, Sweep{Base: fixture.Default(t, subject, faults), First: 1, Seeds: seeds, Workers: 2})
+	base := fixture.Default(t, subject, faults)
+	base.Clients = clients
+	s := sweep(t, Sweep{Base: base, First: 1, Seeds: seeds, Workers: 2})
 	failed := 0
 	var all []string
 	for _, m := range s.Mechanisms {
@@ -116,16 +118,16 @@ func TestMechanismCauses(t *testing.T) {
 	slow.Simulation(t)
 	for _, c := range []struct {
 		subject, faults, cause string
-		seeds                  int
+		clients, seeds         int
 	}{
-		{"natslock", "none", "the next holder wrote over the record of the holder, without a condition", 5},
-		{"natslock", "lose-request", "a client was granted the lock without a write to its record", 25},
-		{"dynamolock", "suspend", harness.CauseSuspended, 25},
-		{"leaderelection-alone", "pause", harness.CausePaused, 5},
-		{"etcd-mutex-alone", "pause", "the store expired the record of the holder", 5},
-		{"early-takeover", "none", harness.CauseEarlyGrant, 10},
+		{"natslock", "none", "the next holder wrote over the record of the holder, without a condition", 5, 5},
+		{"natslock", "lose-request", "a client was granted the lock without a write to its record", 5, 25},
+		{"dynamolock", "suspend", harness.CauseSuspended, 5, 25},
+		{"leaderelection-alone", "pause", harness.CausePaused, 5, 5},
+		{"etcd-mutex-alone", "pause", "the store expired the record of the holder", 5, 5},
+		{"early-takeover", "none", harness.CauseEarlyGrant, 2, 10}, // more waiters would write in between
 	} {
-		if got := causes(t, c.subject, c.faults, c.seeds); !slices.Contains(got, c.cause) {
+		if got := causes(t, c.subject, c.faults, c.clients, c.seeds); !slices.Contains(got, c.cause) {
 			t.Errorf("%s under %s: %q is not among the causes %q", c.subject, c.faults, c.cause, got)
 		}
 	}
@@ -154,7 +156,7 @@ func TestMechanismsAreShrunk(t *testing.T) {
 func TestCauseSparesConditionalReleases(t *testing.T) {
 	slow.Test(t)
 	for subject, faults := range map[string]string{"dynamolock": "suspend", "lockgate-2020": "process"} {
-		if got := causes(t, subject, faults, 30); len(got) == 0 || slices.Contains(got, harness.CauseOldRelease) {
+		if got := causes(t, subject, faults, 5, 30); len(got) == 0 || slices.Contains(got, harness.CauseOldRelease) {
 			t.Errorf("%s: %q", subject, got)
 		}
 	}
