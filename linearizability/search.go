@@ -195,23 +195,30 @@ func (sub *subhistory) lastTakenBy(at int64) int {
 const insertSteps = 1 << 22
 
 // orderWithIndeterminate is greedyOrder for indeterminate acquires that may have taken effect. It
-// explains each observation that no grant explains by inserting such an acquire where it delays
-// the least or, if that fails, as early as possible: a long wait may have been granted only at its
-// end. It reports whether it found a linearization. It fails if one choice depends on another;
-// orderSearch then tries all combinations.
+// explains each observation that no grant explains by inserting such an acquire, and reports whether
+// it found a linearization. It fails if one choice depends on another; orderSearch then tries all
+// combinations.
 func (l *linearizer) orderWithIndeterminate(sub *subhistory) bool {
-	return l.insertAll(sub, false, true) || l.insertAll(sub, true)
+	return l.insertAll(sub, insertion{}) || l.insertAll(sub, insertion{late: true}) ||
+		l.insertAll(sub, insertion{first: true}) || l.insertAll(sub, insertion{late: true, first: true})
 }
 
-// insertAll is one try of orderWithIndeterminate. See insertionPoint for delays.
-func (l *linearizer) insertAll(sub *subhistory, delays ...bool) bool {
+// insertion says where an indeterminate acquire is inserted. The zero value chooses the earliest time
+// at which it delays no other hold, if there is one.
+type insertion struct {
+	late  bool // it takes the lock only when it is observed, so it follows those observed earlier
+	first bool // it precedes every hold that can be delayed, such as the grant of a long wait
+}
+
+// insertAll is one try of orderWithIndeterminate.
+func (l *linearizer) insertAll(sub *subhistory, how insertion) bool {
 	trial := *sub
 	trial.holds, trial.indeterminate = slices.Clone(sub.holds), slices.Clone(sub.indeterminate)
 	for steps := 0; steps <= insertSteps; steps += len(trial.holds) + len(trial.observed) {
 		switch found := l.greedyOrder(&trial); {
 		case found.kind == noConflict:
 			return true
-		case found.kind != wrongHolder || !trial.insertFor(&trial.observed[found.observation], delays):
+		case found.kind != wrongHolder || !trial.insertFor(&trial.observed[found.observation], how):
 			return false
 		}
 	}
@@ -220,15 +227,18 @@ func (l *linearizer) insertAll(sub *subhistory, delays ...bool) bool {
 
 // insertFor turns an indeterminate acquire of the observed client into a hold that explains n. It
 // reports whether there is one.
-func (sub *subhistory) insertFor(n *observation, delays []bool) bool {
-	for _, delay := range delays {
+func (sub *subhistory) insertFor(n *observation, how insertion) bool {
+	for _, delay := range []bool{how.first, true} {
 		for k := range sub.indeterminate {
 			m := sub.indeterminate[k]
 			if m.client != n.client {
 				continue
 			}
 			m.takeHi, m.endLo = min(m.takeHi, n.hi), max(m.endLo, n.lo)
-			if at := sub.insertionPoint(&m, delay); at >= 0 {
+			if how.late {
+				m.takeLo = max(m.takeLo, min(m.takeHi, n.lo))
+			}
+			if at := sub.insertionPoint(&m, delay, how.late); at >= 0 {
 				sub.holds = slices.Insert(sub.holds, at, m)
 				sub.indeterminate = slices.Delete(sub.indeterminate, k, k+1)
 				return true
@@ -239,8 +249,9 @@ func (sub *subhistory) insertFor(n *observation, delays []bool) bool {
 }
 
 // insertionPoint returns the first position in the scheduled holds at which m fits, or -1.
-// Conflicting holds may be delayed, as far as their intervals allow, only if delay is set.
-func (sub *subhistory) insertionPoint(m *hold, delay bool) int {
+// Conflicting holds may be delayed, as far as their intervals allow, only if delay is set. With late, m
+// does not go right before an indeterminate acquire that was observed earlier.
+func (sub *subhistory) insertionPoint(m *hold, delay, late bool) int {
 	excludes := func(s *hold) bool { return m.mode == history.Exclusive || s.mode == history.Exclusive }
 	earliest, next := m.takeLo, -1 // next is the first hold from a position on that m excludes
 	for at := 0; at <= len(sub.holds) && earliest <= m.takeHi; at++ {
@@ -255,6 +266,9 @@ func (sub *subhistory) insertionPoint(m *hold, delay bool) int {
 			}
 		}
 		inOrder := at == len(sub.holds) || earliest <= sub.holds[at].take || delay && earliest <= sub.holds[at].takeHi
+		if late && at < len(sub.holds) && sub.holds[at].grant < 0 && sub.holds[at].takeLo <= m.takeLo {
+			inOrder = false
+		}
 		if m.earliestEnd(earliest) <= by && inOrder && sub.tokensAllow(m, at) {
 			return at
 		}

@@ -299,7 +299,7 @@ var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []s
 	// The position of the indeterminate acquire that explains the first observation.
 	"insert": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
 		sub.schedule()
-		sub.insertFor(&sub.observed[0], []bool{false, true})
+		sub.insertFor(&sub.observed[0], insertion{})
 		for _, h := range sub.holds {
 			all = append(all, fmt.Sprint("c", h.client))
 		}
@@ -392,23 +392,35 @@ func TestNextToken(t *testing.T) {
 	}
 }
 
-// Client 1 waited for long and was granted the lock at the end. Client 0, which was seen to hold
-// it before then, fits after client 1 too, but then nothing explains the later observation.
-func TestIndeterminateAcquirePrecedesLongWait(t *testing.T) {
-	exclusive := func(h hold) hold {
-		h.mode = history.Exclusive
+// The earliest position of an indeterminate acquire may leave a later observation unexplained.
+func TestIndeterminateAcquireAtOtherPositions(t *testing.T) {
+	writer := func(client int32, from, by int64) hold {
+		h := reader(client, from, by)
+		h.mode, h.grant = history.Exclusive, -1
 		return h
 	}
-	sub := &subhistory{
-		holds:         []hold{exclusive(reader(1, 17, 920))},
-		indeterminate: []hold{exclusive(reader(0, 8, never))},
-		observed:      []observation{{client: 0, lo: 822, hi: 826}, {client: 1, lo: 927, hi: 929}},
+	lasting := func(h hold, until int64) hold {
+		h.grant, h.endLo = 0, until
+		return h
 	}
-	l := new(linearizer)
-	if l.insertAll(sub, false, true) {
-		t.Fatal("the first try succeeds, so the history does not test the second")
-	}
-	if !l.orderWithIndeterminate(sub) {
-		t.Error("no order was found")
+	for name, sub := range map[string]*subhistory{
+		"before a long wait": {
+			holds:         []hold{lasting(writer(1, 17, 920), 314)},
+			indeterminate: []hold{writer(0, 8, never)},
+			observed:      []observation{{client: 0, lo: 822, hi: 826}, {client: 1, lo: 927, hi: 929}},
+		},
+		"after one that was observed earlier": {
+			holds:         []hold{lasting(writer(2, 60, 99), 200)},
+			indeterminate: []hold{writer(0, 40, never), writer(1, 30, never)},
+			observed:      []observation{{client: 0, lo: 70, hi: 80}, {client: 1, lo: 75, hi: 85}, {client: 1, lo: 90, hi: 95}},
+		},
+	} {
+		l := new(linearizer)
+		if l.insertAll(sub, insertion{}) {
+			t.Errorf("%s: the first try succeeds, so the history does not test the others", name)
+		}
+		if !l.orderWithIndeterminate(sub) {
+			t.Errorf("%s: no order was found", name)
+		}
 	}
 }
