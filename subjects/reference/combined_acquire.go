@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -94,6 +95,7 @@ func (c *combined) acquireWith(ctx context.Context, k *client, name string, o su
 			if both, err = k.AcquireAll(ctx, []string{name, "aux-" + name + "-"}, opts...); err == nil {
 				l.l, l.auxiliary = both[0], both[1]
 				c.checkHeld(l.auxiliary, "AcquireAll returned")
+				c.awaitEarlierRounds(ctx, k, l.l)
 			}
 		case o.Try:
 			l.l, err = k.TryAcquire(ctx, name, opts...)
@@ -111,6 +113,19 @@ func (c *combined) acquireWith(ctx context.Context, k *client, name string, o su
 		}
 	}
 	return l, nil
+}
+
+// awaitEarlierRounds waits for the expiry of a reader that AcquireAll failed to release before it
+// started over and got l. The history has one grant for the call, which must outlast that reader.
+func (c *combined) awaitEarlierRounds(ctx context.Context, k *client, l *lock.Lease) {
+	for _, id := range slices.Sorted(maps.Keys(k.granted)) {
+		other := k.granted[id]
+		if other == nil || other == l || other.Name() != l.Name() || other.Context().Value(grantKey{}) != ctx.Value(grantKey{}) {
+			continue
+		}
+		for c.stored(other) && l.Valid() && c.Runtime.Sleep(ctx, c.Settings.PollEvery) == nil {
+		}
+	}
 }
 
 // retire closes a client that was opened for one call.
