@@ -125,7 +125,7 @@ func TestHandOffExcludesReacquire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	free := cell(t, r, "memory/contended/clients=2/locks=1")
+	free := cell(t, r, "memory/lockgate-2020/contended/clients=2/locks=1")
 	handed, reacquires := metric(t, free, result.HandOffCountName).Value, metric(t, free, result.ReacquiredCountName).Value
 	if reacquires < 3*handed || NewDistribution(t, free, result.ReacquiredName).Count != int64(reacquires) {
 		t.Errorf("%g handed on, %g taken again", handed, reacquires)
@@ -133,7 +133,7 @@ func TestHandOffExcludesReacquire(t *testing.T) {
 	if !strings.Contains(strings.Join(free.Notes, "\n"), "the releaser reacquired the lock") {
 		t.Errorf("notes %q", free.Notes)
 	}
-	turns := cell(t, r, "memory/hand-off/clients=2")
+	turns := cell(t, r, "memory/lockgate-2020/hand-off/clients=2")
 	q, ok := NewDistribution(t, turns, result.HandOffName).Quantile(0.5)
 	if !ok || time.Duration(q.Value) < poll/20 || metric(t, turns, result.ReacquiredCountName).Value != 0 {
 		t.Errorf("median hand-off with poll interval %s = %s", poll, time.Duration(q.Value))

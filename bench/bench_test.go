@@ -169,7 +169,7 @@ func pollingCandidate(t *testing.T, s subjects.Settings) bench.Candidate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	subject, err := registry.Find(reference.Name)
+	subject, err := registry.Find("lockgate-2020") // it has no queue
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -88,7 +88,9 @@ func TestRunReportsCost(t *testing.T) {
 	c.Prices = Prices{WritePerMillion: 2, ReadPerMillion: 0.25, Date: "2026-01-31"}
 	cell := mustRun(t, c).Cells[0]
 	write, read, cost := cell.Value(result.WriteUnitsName), cell.Value(result.ReadUnitsName), cell.Value(result.CostName)
-	if math.Abs(write-1800) > 1 || math.Abs(read-6000) > 120 || math.Abs(cost-730*(2*write+0.25*read)/1e6) > 1e-9 {
+	// In each of 1,800 intervals the waiter reads four times and writes once. The holder's renewal
+	// conflicts with that write, and is sent again.
+	if math.Abs(write-3*1800) > 10 || math.Abs(read-4*1800) > 120 || math.Abs(cost-730*(2*write+0.25*read)/1e6) > 1e-9 {
 		t.Errorf("%v write units, %v read units, %v a month", write, read, cost)
 	}
 	c.Model.Watch = true
