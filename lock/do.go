@@ -44,8 +44,9 @@ func (c *Client) TryDo(ctx context.Context, name string, f func(context.Context,
 // without a limit, and panics if the client is closed or the store refuses the request.
 // Unlock panics if the Locker is not locked. Close waits for Unlock as it waits for Do.
 //
-// Goroutines that share a Locker always exclude each other. Other processes can get the
-// lock if its lease is lost, which a Locker cannot report; use Do if that matters.
+// Goroutines that share a Locker always exclude each other, and only one of them at a time
+// is in the client's queue. Other processes can get the lock if its lease is lost, which a
+// Locker cannot report; use Do if that matters.
 func (c *Client) Locker(name string) sync.Locker { return &locker{c: c, name: name} }
 
 type locker struct {

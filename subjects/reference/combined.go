@@ -189,7 +189,7 @@ func (f features) promises(s subjects.Settings) history.Promises {
 		p.Requests.Release = 0 // the history does not show the cancellation, after which the client retries
 	}
 	// A waiter is passed on purpose, or queues twice, or its process has more than one local queue.
-	if f.has(successor | acquireAll | panics | electionRun | campaign) {
+	if f.has(successor | acquireAll | panics | electionRun | campaign | syncLocker) {
 		p.FairAfter, p.FairPerClient = 0, false
 	}
 	extend(acquireAll, &p.HandOff, p.HandOff)
