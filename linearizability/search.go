@@ -199,8 +199,12 @@ const insertSteps = 1 << 22
 // it found a linearization. It fails if one choice depends on another; orderSearch then tries all
 // combinations.
 func (l *linearizer) orderWithIndeterminate(sub *subhistory) bool {
-	return l.insertAll(sub, insertion{}) || l.insertAll(sub, insertion{late: true}) ||
-		l.insertAll(sub, insertion{first: true}) || l.insertAll(sub, insertion{late: true, first: true})
+	for choice := range 8 {
+		if l.insertAll(sub, insertion{late: choice&1 != 0, first: choice&2 != 0, readers: choice&4 != 0}) {
+			return true
+		}
+	}
+	return false
 }
 
 // insertion says where an indeterminate acquire is inserted. The zero value chooses the earliest time
@@ -208,12 +212,17 @@ func (l *linearizer) orderWithIndeterminate(sub *subhistory) bool {
 type insertion struct {
 	late  bool // it takes the lock only when it is observed, so it follows those observed earlier
 	first bool // it precedes every hold that can be delayed, such as the grant of a long wait
+	// readers prefers the client's shared acquires, which need no token of their own.
+	readers bool
 }
 
 // insertAll is one try of orderWithIndeterminate.
 func (l *linearizer) insertAll(sub *subhistory, how insertion) bool {
 	trial := *sub
 	trial.holds, trial.indeterminate = slices.Clone(sub.holds), slices.Clone(sub.indeterminate)
+	if how.readers {
+		slices.SortStableFunc(trial.indeterminate, func(a, b hold) int { return cmp.Compare(b.mode, a.mode) })
+	}
 	for steps := 0; steps <= insertSteps; steps += len(trial.holds) + len(trial.observed) {
 		switch found := l.greedyOrder(&trial); {
 		case found.kind == noConflict:

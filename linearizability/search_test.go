@@ -403,11 +403,21 @@ func TestIndeterminateAcquireAtOtherPositions(t *testing.T) {
 		h.grant, h.endLo = 0, until
 		return h
 	}
+	withToken := func(h hold, token uint64) hold {
+		h.token = token
+		return h
+	}
 	for name, sub := range map[string]*subhistory{
 		"before a long wait": {
 			holds:         []hold{lasting(writer(1, 17, 920), 314)},
 			indeterminate: []hold{writer(0, 8, never)},
 			observed:      []observation{{client: 0, lo: 822, hi: 826}, {client: 1, lo: 927, hi: 929}},
+		},
+		"as readers that share the one unused token": {
+			tokens: true, ordered: true,
+			holds:         []hold{withToken(lasting(writer(2, 0, 1), 2), 1), withToken(lasting(writer(2, 90, 91), 92), 3)},
+			indeterminate: []hold{writer(0, 5, never), reader(0, 6, never), writer(1, 5, never), reader(1, 6, never)},
+			observed:      []observation{{client: 0, lo: 20, hi: 21}, {client: 1, lo: 30, hi: 31}},
 		},
 		"after one that was observed earlier": {
 			holds:         []hold{lasting(writer(2, 60, 99), 200)},
