@@ -193,6 +193,8 @@ func TestSharedRenewalPassesHangingWriteOfSameClient(t *testing.T) {
 		if !short.Valid() {
 			t.Error(context.Cause(short.Context()))
 		}
-		<-done
+		if err := <-done; err != nil {
+			t.Error("the renewal whose write was lost:", err)
+		}
 	})
 }
