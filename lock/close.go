@@ -27,10 +27,10 @@ func (c *Client) Close(ctx context.Context) error {
 	deadline := c.rt.Now() + c.cfg.TTL
 	c.mu.Lock()
 	c.closed = true
-	leases := slices.SortedFunc(maps.Keys(c.leases), func(a, b *Lease) int { return cmp.Compare(a.claim.serial, b.claim.serial) })
+	tracked := slices.SortedFunc(maps.Keys(c.leases), func(a, b *Lease) int { return cmp.Compare(a.claim.serial, b.claim.serial) })
 	cancelAll(c.calls)
 	c.mu.Unlock()
-	for _, l := range leases {
+	for _, l := range tracked {
 		if l.o.scoped {
 			l.cancel(ErrClosed)
 		} else {
@@ -39,9 +39,9 @@ func (c *Client) Close(ctx context.Context) error {
 	}
 	ctx, stop := c.cleanupContext(ctx)
 	defer stop()
-	leases = slices.DeleteFunc(leases, func(l *Lease) bool { return !errors.Is(l.endCause(), ErrReleased) })
-	for i, err := range c.freeAll(ctx, leases) {
-		c.noteCleanup(leases[i].claim.serial, err)
+	tracked = slices.DeleteFunc(tracked, func(l *Lease) bool { return !errors.Is(l.endCause(), ErrReleased) })
+	for i, err := range c.freeAll(ctx, tracked) {
+		c.noteCleanup(tracked[i].claim.serial, err)
 	}
 	var errs []error
 	if !c.drain(ctx, max(deadline, c.rt.Now()+c.cfg.RequestTimeout)) {
