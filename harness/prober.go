@@ -135,7 +135,11 @@ func (d *director) play(script func(*director), names *atomic.Int64, cold []int)
 		d.warmUp(cold)
 		d.claims = nil
 	}
-	d.run.nameLocks(names, d.run.scenario.Locks)
+	var locks []string
+	if !d.halted() { // or calls of the warm-up may still be looking up their locks
+		d.run.nameLocks(names, d.run.scenario.Locks)
+		locks = d.run.locks
+	}
 	d.began = d.now()
 	if script != nil {
 		d.direct(script)
@@ -145,7 +149,7 @@ func (d *director) play(script func(*director), names *atomic.Int64, cold []int)
 			c.flushGrants()
 		}
 	}
-	d.history = d.run.rec.take(d.began, d.run.locks)
+	d.history = d.run.rec.take(d.began, locks)
 	d.ended = d.now()
 }
 
