@@ -289,6 +289,19 @@ type Remote interface {
 	Report() Report
 }
 
+// Timed is a Lease of a program that times its own calls to the library. A benchmark uses these times,
+// so that it does not measure the pipe to the program.
+type Timed interface {
+	// AcquireTimes returns the times of the acquire that granted the lease.
+	AcquireTimes() CallTimes
+	// ReleaseTimes returns the times of the last release that has returned.
+	ReleaseTimes() CallTimes
+}
+
+// CallTimes are readings of Env.Runtime's clock just before and just after a call. Each is 0 if the
+// program did not report it.
+type CallTimes struct{ Start, End time.Duration }
+
 // Report is the state of a lease at one moment. Times are readings of Env.Runtime's clock.
 type Report struct {
 	// At and By are the earliest and latest time at which the lease was in this state. They differ
