@@ -21,6 +21,9 @@ const (
 	maxChunksInFlight = 1024
 	// dialTimeout is the timeout for connecting to the server.
 	dialTimeout = 10 * time.Second
+	// Linux retransmits after a round trip plus TCP_RTO_MIN, and backs off up to TCP_RTO_MAX.
+	minRetransmissionTimeout = 200 * time.Millisecond
+	maxRetransmissionTimeout = 2 * time.Minute
 )
 
 // conn is one connection through a proxy.
@@ -210,6 +213,10 @@ func (p *Proxy) delay(dir Direction) time.Duration {
 	d := max(0, l.latency)
 	if l.jitter > 0 {
 		d += time.Duration(p.config.Chooser.Choose(p.jitters[dir], uint64(l.jitter)+1))
+	}
+	timeout := minRetransmissionTimeout + 2*max(0, l.latency)
+	for ; l.loss > 0 && timeout < maxRetransmissionTimeout && int64(p.config.Chooser.Choose("loss/"+p.config.Name, 1000)) < l.loss; timeout *= 2 {
+		d += timeout
 	}
 	return d
 }

@@ -216,16 +216,16 @@ func TestInjectorNetworkFaults(t *testing.T) {
 			requests, replies lane
 			holds, other      int
 		}{
-			{lane{80e6, 0, 0}, lane{80e6, 0, 0}, 0, 0},
-			{lane{80e6, 5e6, 0}, lane{80e6, 5e6, 0}, 0, 0},
-			{lane{80e6, 5e6, 1}, lane{80e6, 5e6, 1}, 0, 0},
-			{lane{80e6, 0, 2}, lane{80e6, 0, 1}, 0, 0},
-			{lane{80e6, 0, 2}, lane{80e6, 0, 2}, 0, 0},
-			{lane{80e6, 0, 3}, lane{80e6, 0, 3}, 1, 1},
-			{lane{80e6, 0, 3}, lane{80e6, 0, 3}, 1, 1},
-			{lane{80e6, 0, 2}, lane{80e6, 0, 2}, 0, 1},
-			{lane{80e6, 0, 1}, lane{80e6, 0, 2}, 0, 1},
-			{lane{80e6, 0, 1}, lane{80e6, 0, 1}, 0, 1},
+			{lane{latency: 80e6, jitter: 0, partitions: 0}, lane{latency: 80e6, jitter: 0, partitions: 0}, 0, 0},
+			{lane{latency: 80e6, jitter: 5e6, partitions: 0}, lane{latency: 80e6, jitter: 5e6, partitions: 0}, 0, 0},
+			{lane{latency: 80e6, jitter: 5e6, partitions: 1}, lane{latency: 80e6, jitter: 5e6, partitions: 1}, 0, 0},
+			{lane{latency: 80e6, jitter: 0, partitions: 2}, lane{latency: 80e6, jitter: 0, partitions: 1}, 0, 0},
+			{lane{latency: 80e6, jitter: 0, partitions: 2}, lane{latency: 80e6, jitter: 0, partitions: 2}, 0, 0},
+			{lane{latency: 80e6, jitter: 0, partitions: 3}, lane{latency: 80e6, jitter: 0, partitions: 3}, 1, 1},
+			{lane{latency: 80e6, jitter: 0, partitions: 3}, lane{latency: 80e6, jitter: 0, partitions: 3}, 1, 1},
+			{lane{latency: 80e6, jitter: 0, partitions: 2}, lane{latency: 80e6, jitter: 0, partitions: 2}, 0, 1},
+			{lane{latency: 80e6, jitter: 0, partitions: 1}, lane{latency: 80e6, jitter: 0, partitions: 2}, 0, 1},
+			{lane{latency: 80e6, jitter: 0, partitions: 1}, lane{latency: 80e6, jitter: 0, partitions: 1}, 0, 1},
 			{lane{}, lane{}, 0, 0},
 		} {
 			time.Sleep(time.Second / 2)

@@ -105,6 +105,7 @@ type Proxy struct {
 type lane struct {
 	latency    time.Duration
 	jitter     time.Duration
+	loss       int64 // per mille
 	partitions int
 }
 
@@ -203,6 +204,16 @@ func (p *Proxy) AddJitter(dir Direction, d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lanes[dir].jitter += d
+}
+
+// AddPacketLoss increases the probability, per mille, that a chunk is lost below TCP, in each direction.
+// The chunk and those behind it then arrive late by a retransmission timeout, which doubles if it is lost
+// again. A negative value undoes an earlier call.
+func (p *Proxy) AddPacketLoss(perMille int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lanes[Requests].loss += perMille
+	p.lanes[Replies].loss += perMille
 }
 
 // Partition drops traffic in the given directions, as described at Proxy. Calls nest: each needs a
