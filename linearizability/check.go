@@ -41,6 +41,18 @@ func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events)
 	return v
 }
 
+// CheckExclusion is like [Check], but checks only mutual exclusion, which takes little time for any
+// history. The verdict is Unknown if h is malformed, and OK even if Evidence.Checked is 0.
+func CheckExclusion(p history.Params, h history.Events) Property {
+	var c Checker
+	if err := c.load(&p, h); err != nil {
+		return Property{Name: MutualExclusion, Class: Safety, Detail: "malformed history: " + err.Error()}
+	}
+	property := c.mutualExclusion(context.Background(), &p)
+	property.Name, property.Class, property.Evidence = MutualExclusion, Safety, c.index.tally.evidence()
+	return property
+}
+
 // Validate returns an error if h is malformed. Only valid histories are checked, because a
 // malformed one would look like a broken lock. In a valid history:
 //
