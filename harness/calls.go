@@ -37,12 +37,21 @@ type acquireCall struct {
 // beginAcquire records the invoke of an acquire of lock i with options o. It returns nil while the
 // client is being closed. If cancellable is set, the caller may give up.
 func (t *task) beginAcquire(ctx context.Context, i int, o *subjects.Options, cancellable bool) *acquireCall {
+	a := t.beginNamedAcquire(ctx, t.c.run.locks[i], o, cancellable)
+	if a != nil {
+		a.lock = i
+	}
+	return a
+}
+
+// beginNamedAcquire is like beginAcquire, for a lock that need not be one of the run's.
+func (t *task) beginNamedAcquire(ctx context.Context, name string, o *subjects.Options, cancellable bool) *acquireCall {
 	c := t.c
 	w := c.run.scenario.Workload
 	if !o.Try && o.WaitLimit == 0 && c.chance("wait-limit", w.WaitLimit) {
 		o.WaitLimit = c.randomDuration("wait-limit/after", 2*c.run.scenario.TTL.D())
 	}
-	a := &acquireCall{t: t, lock: i, renews: !o.NoRenewal, limited: o.WaitLimit > 0}
+	a := &acquireCall{t: t, renews: !o.NoRenewal, limited: o.WaitLimit > 0}
 	ctx, a.requests = c.run.countRequests(ctx)
 	c.mu.Lock()
 	if a.locker = c.locker; a.locker == nil {
@@ -51,7 +60,7 @@ func (t *task) beginAcquire(ctx context.Context, i int, o *subjects.Options, can
 	}
 	a.closes, a.tasks = c.closes, c.lockTasks.called()
 	a.event = history.Event{
-		Client: c.index, Process: t.process, Lock: c.run.locks[i], Op: history.OpAcquire, Phase: history.Invoke, Try: o.Try,
+		Client: c.index, Process: t.process, Lock: name, Op: history.OpAcquire, Phase: history.Invoke, Try: o.Try,
 	}
 	if o.Shared {
 		a.event.Mode = history.Shared
@@ -242,12 +251,17 @@ func (t *task) releaseOrError(ctx context.Context, g *grant) error {
 	if r, ok := g.lease.(subjects.Remote); ok {
 		_ = r.Check(ctx) // a process that is stopped releases nothing
 	}
+	return t.releaseWith(ctx, g, g.callRelease)
+}
+
+// releaseWith records the release of g, which call makes.
+func (t *task) releaseWith(ctx context.Context, g *grant, call func(context.Context) error) error {
 	released := g.end(history.OpRelease, history.Invoke)
 	if !released && t.c.crashed() {
 		return nil
 	}
 	callCtx, requests := t.c.run.countRequests(ctx)
-	err := g.callRelease(callCtx)
+	err := call(callCtx)
 	switch {
 	case !released:
 	case err == nil:

@@ -198,7 +198,7 @@ func (l *liveRun) startPrograms() error {
 	}
 	for _, s := range l.slots {
 		s.program.described = l.subject.Program
-		s.program.fakeClock = s.program.fakeClock || skewsWall(l.scenario.Plan, s.index)
+		s.program.fakeClock = slices.Contains(l.skewed, s.index) || skewsWall(l.scenario.Plan, s.index)
 		s.clock = live.NewClock(l.now, live.ClockConfig{Now: boot, Wall: time.Duration(l.started.UnixNano())})
 		in, err := s.prepareProgram()
 		if err != nil {

@@ -37,10 +37,14 @@ type liveRun struct {
 	// namespace holds the run's data.
 	namespace string
 	protocol  live.Protocol // parsed by the proxies, for per-request faults
-	choices   *live.SyncChooser
-	started   time.Time
-	begun     atomic.Bool // started is final
-	slots     []*slot
+	// logsAtProxies makes the proxies log the requests of a lock that uses a Store, too.
+	logsAtProxies bool
+	// skewed are clients that will get wall-clock faults, besides those of the plan.
+	skewed  []int
+	choices *live.SyncChooser
+	started time.Time
+	begun   atomic.Bool // started is final
+	slots   []*slot
 	// background has the restarts in progress and the stall monitor.
 	background taskGroup
 	stalls     stallMonitor
@@ -183,7 +187,7 @@ func (l *liveRun) connect(ctx context.Context) error {
 			Now: time.Duration(l.choices.Choose("boot", uint64(time.Hour))), Wall: sim.Epoch,
 		})
 		config := live.ProxyConfig{Name: ownerName(i), Chooser: l.choices, Protocol: l.protocol, Faults: s.faults, Client: i}
-		if l.external() {
+		if l.external() || l.logsAtProxies {
 			config.Log = l.requests
 		} else {
 			s.faults.LogTo(l.requests, i)

@@ -125,11 +125,13 @@ func (d *director) firstTurn(k *claim) error {
 		k = d.startOn(k.client, k.lock, k.opts)
 	}
 	if d.run.sendsRequests && len(d.requests(k.client, min(from, k.state().invoked))) == 0 {
-		return errors.New("the lock was granted without a request to the client's proxy, so no fault reaches it; " +
-			"connect only to the server address that the harness gives, or use the backend none")
+		return errBypassed
 	}
 	return nil
 }
+
+var errBypassed = errors.New("the lock was granted without a request to the client's proxy, so no fault reaches it; " +
+	"connect only to the server address that the harness gives, or use the backend none")
 
 // whyNoGrant returns the error for a first acquire that failed. A waiting acquire may hide the store's
 // error behind its retries, so it tries once more.

@@ -159,6 +159,25 @@ func (r *recorder) close() {
 	}
 }
 
+// extract removes the events of the given locks from the history, and returns them sorted, together with
+// those that concern a whole client.
+func (r *recorder) extract(locks []string) (h history.Events) {
+	wanted := make(map[string]bool, len(locks))
+	for _, name := range locks {
+		wanted[name] = true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.history = slices.DeleteFunc(r.history, func(e history.Event) bool {
+		if wanted[e.Lock] || e.Lock == "" {
+			h = append(h, e)
+		}
+		return wanted[e.Lock]
+	})
+	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
+	return h
+}
+
 // take returns the events since a true time that concern the given locks or a whole client, sorted and
 // with times that count from there. It then starts a new history.
 func (r *recorder) take(since time.Duration, locks []string) history.Events {
