@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/search"
@@ -36,7 +37,7 @@ func completeBackends(_ *cobra.Command, _ []string, typed string) ([]cobra.Compl
 	if scheme := backend.TCPPrefix; typed != "" && strings.HasPrefix(scheme, typed) {
 		return []string{scheme}, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 	}
-	return append(backendNames(), backend.TCPPrefix), cobra.ShellCompDirectiveNoFileComp
+	return append(lookup.BackendNames(), backend.TCPPrefix), cobra.ShellCompDirectiveNoFileComp
 }
 
 // completeFaults completes the last name of a list.

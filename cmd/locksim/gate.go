@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
@@ -95,7 +96,7 @@ func (f *gateFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	inputs := append(subjectFiles(f.subject), f.state)
+	inputs := append(lookup.SubjectFiles(f.subject), f.state)
 	if f.baseline != "" {
 		inputs = append(inputs, f.baseline)
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/report"
@@ -88,7 +89,7 @@ func readScenario(ctx context.Context, path string) (scenario.Scenario, error) {
 		return scenario.Scenario{}, fmt.Errorf("%s is larger than %d bytes", path, maxScenarioSize)
 	}
 	s, err := scenario.Decode(b)
-	if unknown := checkBackend(s.Backend); err != nil && s.Backend != "" && unknown != nil {
+	if unknown := lookup.CheckBackend(s.Backend); err != nil && s.Backend != "" && unknown != nil {
 		err = unknown // the other errors assume a live backend
 	}
 	if err != nil {

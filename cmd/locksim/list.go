@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
@@ -29,10 +30,10 @@ func list(w io.Writer) error {
 		locks.Add(s.Name, s.Summary)
 	}
 	stores := table.New("name", "description").Wrap(1)
-	for _, b := range backendNames() {
+	for _, b := range lookup.BackendNames() {
 		stores.Add(b, describeBackend(b))
 	}
-	stores.Add(tcpBackend, "any running server, or several separated by commas, for a subject that is a program")
+	stores.Add(lookup.TCPBackend, "any running server, or several separated by commas, for a subject that is a program")
 	faults := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
 	for _, k := range fault.Kinds() {
 		d := fault.Describe(k)

@@ -16,6 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/report"
@@ -143,7 +144,7 @@ func TestHelpExamplesParse(t *testing.T) {
 		for line := range strings.Lines(cmd.Example) {
 			_, command, _ := strings.Cut(line, "locksim ")
 			command, _, _ = strings.Cut(command, "#")
-			args, err := splitWords(command)
+			args, err := lookup.SplitWords(command)
 			if err != nil {
 				t.Fatalf("%s: %v", line, err)
 			}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
@@ -127,7 +128,7 @@ func (f *matrixFlags) selectServer(changed func(flag string) bool) error {
 func (f *matrixFlags) locks(ctx context.Context) ([]subjects.Subject, error) {
 	var chosen []subjects.Subject
 	for i, name := range f.subjects {
-		s, isWasm, err := wasmSubject(ctx, name, f.backend)
+		s, isWasm, err := lookup.WasmSubject(ctx, name, f.backend)
 		if !isWasm {
 			s, err = registry.Find(name)
 		}

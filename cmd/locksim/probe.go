@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -80,11 +81,11 @@ func (f *probeFlags) validate() error {
 	case f.processes && scenario.Simulated(f.backend):
 		return errProcessesNeedServer
 	}
-	return checkBackend(f.backend)
+	return lookup.CheckBackend(f.backend)
 }
 
 func (f *probeFlags) config() (c probe.Config, err error) {
-	c = probe.Config{Backends: backendKinds(), Strict: f.strict, Only: f.only}
+	c = probe.Config{Backends: lookup.Backends(), Strict: f.strict, Only: f.only}
 	if f.baseline == "" {
 		return c, nil
 	}
@@ -105,7 +106,7 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	inputs := subjectFiles(f.subject)
+	inputs := lookup.SubjectFiles(f.subject)
 	if f.baseline != "" {
 		inputs = append(inputs, f.baseline)
 	}
@@ -132,7 +133,7 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (*probe.Summary, error) {
 	s := scenario.Scenario{Subject: f.subject, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
 	s.Processes = f.processes || s.StartsCommand()
-	subject, err := findSubject(ctx, s.Subject, s.Backend, s.Processes, trusted)
+	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, lookup.Trusted)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
@@ -42,16 +43,16 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 	if err != nil {
 		return err
 	}
-	subject, err := recordedSubject(cmd.Context(), s, recorded, trust(allowExec))
+	subject, err := recordedSubject(cmd.Context(), s, recorded, lookup.Trust(allowExec))
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	out, err := o.open(cmd, append(subjectFiles(s.Subject), subject.File, path)...)
+	out, err := o.open(cmd, append(lookup.SubjectFiles(s.Subject), subject.File, path)...)
 	if err != nil {
 		return err
 	}
 	defer out.close()
-	r, err := harness.Run(cmd.Context(), subject, s, backendKinds()...)
+	r, err := harness.Run(cmd.Context(), subject, s, lookup.Backends()...)
 	if err != nil {
 		sections, err := interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
 		if err != nil {

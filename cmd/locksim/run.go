@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
@@ -131,7 +132,7 @@ func (f *runFlags) run(cmd *cobra.Command) error {
 	if err := f.validate(cmd); err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, subjectFiles(f.subject)...)
+	out, err := f.output.open(cmd, lookup.SubjectFiles(f.subject)...)
 	if err != nil {
 		return err
 	}
@@ -151,14 +152,14 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		if err != nil {
 			return nil, err
 		}
-		if err := protectInputs(&out.files, append(subjectFiles(s.Subject), f.scenario)...); err != nil {
+		if err := protectInputs(&out.files, append(lookup.SubjectFiles(s.Subject), f.scenario)...); err != nil {
 			return nil, err
 		}
-		subject, err := scenarioSubject(cmd.Context(), s, trust(f.allowExec))
+		subject, err := scenarioSubject(cmd.Context(), s, lookup.Trust(f.allowExec))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.scenario, err)
 		}
-		r, err := harness.Run(cmd.Context(), subject, s, backendKinds()...)
+		r, err := harness.Run(cmd.Context(), subject, s, lookup.Backends()...)
 		if err != nil {
 			return interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
 		}
@@ -246,7 +247,7 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 		}
 	}
 	if f.backend != "" && f.backend != scenario.BackendSim {
-		if err := checkBackend(f.backend); err != nil {
+		if err := lookup.CheckBackend(f.backend); err != nil {
 			return err
 		}
 	}
@@ -301,7 +302,7 @@ func (f *runFlags) simulatedBase() (scenario.Scenario, int64, error) {
 	if backendName == scenario.BackendSim {
 		return f.base(backendName, faults)
 	}
-	k, err := backend.Find(backendKinds(), backendName)
+	k, err := backend.Find(lookup.Backends(), backendName)
 	if err != nil {
 		return scenario.Scenario{}, 0, err
 	}
@@ -329,12 +330,12 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 	if err != nil {
 		return sweep, err
 	}
-	subject, err := findSubject(cmd.Context(), f.subject, s.Backend, false, trusted)
+	subject, err := lookup.Subject(cmd.Context(), f.subject, s.Backend, false, lookup.Trusted)
 	if err != nil {
 		return sweep, err
 	}
 	sweep = search.Sweep{
-		Subject: subject, Base: f.withWorkload(s), Backends: backendKinds(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
+		Subject: subject, Base: f.withWorkload(s), Backends: lookup.Backends(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
 		Shrink: s.Backend == scenario.BackendSim, // too slow with a server: each run takes a second
 	}
 	switch {
@@ -436,7 +437,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 		s.Duration = scenario.Duration(liveDefaultDuration)
 	}
 	s.Processes = f.processes || s.StartsCommand()
-	subject, err := findSubject(cmd.Context(), s.Subject, backend, s.Processes, trusted)
+	subject, err := lookup.Subject(cmd.Context(), s.Subject, backend, s.Processes, lookup.Trusted)
 	if err != nil {
 		return section, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
@@ -34,23 +35,23 @@ for as long as it still fails. It writes the result to a new run folder.`,
 			if !scenario.Simulated(s.Backend) {
 				return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 			}
-			subject, err := recordedSubject(cmd.Context(), s, recorded, untrusted)
+			subject, err := recordedSubject(cmd.Context(), s, recorded, lookup.Untrusted)
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			out, err := o.open(cmd, append(subjectFiles(s.Subject), subject.File, args[0])...)
+			out, err := o.open(cmd, append(lookup.SubjectFiles(s.Subject), subject.File, args[0])...)
 			if err != nil {
 				return err
 			}
 			defer out.close()
-			r, err := harness.Run(cmd.Context(), subject, s, backendKinds()...)
+			r, err := harness.Run(cmd.Context(), subject, s, lookup.Backends()...)
 			if err != nil {
 				return err
 			}
 			if r.Verdict.Verdict != linearizability.Violation {
 				return fmt.Errorf("%s does not fail: its verdict is %s", args[0], r.Verdict.Verdict)
 			}
-			small, err := search.Shrink(cmd.Context(), subject, r, backendKinds()...)
+			small, err := search.Shrink(cmd.Context(), subject, r, lookup.Backends()...)
 			if err != nil && small == r {
 				return err
 			}

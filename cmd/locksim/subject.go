@@ -2,160 +2,58 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os/exec"
+	"io/fs"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
-	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed"
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
-
-// trust reports whether a subject may start a program on the host.
-type trust bool
-
-const (
-	// untrusted is a subject that was read from a file, a folder or a server.
-	untrusted trust = false
-	// trusted is a subject that the user gave with --subject or allowed with --allow-exec.
-	trusted trust = true
-)
-
-// findSubject returns the named subject for a backend. A wasm subject needs no trust,
-// because it cannot reach anything outside the simulator.
-func findSubject(ctx context.Context, name, backend string, processes bool, t trust) (subjects.Subject, error) {
-	if s, found, err := wasmSubject(ctx, name, backend); found {
-		return s, err
-	}
-	if strings.HasPrefix(name, scenario.CommandPrefix) {
-		return commandSubject(ctx, name, backend, t)
-	}
-	s, err := registry.Find(name)
-	if err != nil || !processes {
-		return s, err
-	}
-	return processSubject(s, backend)
-}
-
-// commandSubject starts the program of an exec:COMMAND subject. This is the only place
-// where locksim executes text as a command, so trust is enforced here.
-func commandSubject(ctx context.Context, name, backend string, t trust) (s subjects.Subject, err error) {
-	command := strings.TrimPrefix(name, scenario.CommandPrefix)
-	words, err := splitWords(command)
-	switch {
-	case err != nil:
-		return s, fmt.Errorf("subject %q: %w", name, err)
-	case redact.HasCredential(command):
-		return s, errors.New("the subject's command contains a password, which would appear in reports; pass it in the environment")
-	case scenario.Simulated(backend):
-		return s, fmt.Errorf("subject %q is a native program and needs a real server: select one with --backend", name)
-	case t == untrusted:
-		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
-	}
-	s, err = harness.Command(ctx, name, words...)
-	s.Digest = digestFiles(subjectFiles(name))
-	return s, err
-}
-
-// digestFiles returns a hash of the contents of those paths that are readable files.
-func digestFiles(paths []string) string {
-	h := sha256.New()
-	for _, path := range paths {
-		if digest, err := resultfile.Digest(path, cli.MaxProgramSize); err == nil {
-			_, _ = h.Write([]byte(digest))
-		}
-	}
-	return fmt.Sprintf("%x", h.Sum(nil))
-}
 
 // registerAllowExec registers the flag that lets a scenario file start a program.
 func registerAllowExec(fl *pflag.FlagSet, allow *bool) {
 	fl.BoolVar(allow, "allow-exec", false, "allow a scenario with an exec:COMMAND subject to start its program")
 }
 
-// subjectFiles returns the paths that may make up a subject: its wasm file, or its
-// executable and arguments, any of which may name a script or an archive.
-func subjectFiles(name string) []string {
-	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
-		return []string{file}
+// scenarioSubject returns the subject that a scenario names, and checks that it can run on
+// the scenario's backend.
+func scenarioSubject(ctx context.Context, s scenario.Scenario, t lookup.Trust) (subjects.Subject, error) {
+	if err := lookup.CheckBackend(s.Backend); err != nil {
+		return subjects.Subject{}, err
 	}
-	command, ok := strings.CutPrefix(name, scenario.CommandPrefix)
-	words, err := splitWords(command)
-	if !ok || err != nil {
-		return nil
+	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, t)
+	if err != nil {
+		return subject, err
 	}
-	if path, err := exec.LookPath(words[0]); err == nil {
-		words[0] = path
-	}
-	return words
+	return subject, s.ValidateFor(subject)
 }
 
-// splitWords splits a command at spaces. Single and double quotes keep a word together; nothing
-// else is special, because no shell is involved.
-func splitWords(command string) ([]string, error) {
-	var words []string
-	var word strings.Builder
-	quote, inWord := rune(0), false
-	for _, r := range command {
-		switch {
-		case r == quote:
-			quote = 0
-		case quote == 0 && (r == '\'' || r == '"'):
-			quote, inWord = r, true
-		case quote == 0 && unicode.IsSpace(r):
-			if inWord {
-				words = append(words, word.String())
-			}
-			word.Reset()
-			inWord = false
-		default:
-			word.WriteRune(r)
-			inWord = true
-		}
+// recordedSubject is scenarioSubject for a recorded run; recorded may be nil. If the
+// subject's wasm file is not found from this directory, it uses the recorded path, but
+// only if the file there has the recorded hash: that path is not shown in any report.
+func recordedSubject(ctx context.Context, s scenario.Scenario, recorded *harness.Result, t lookup.Trust) (subjects.Subject, error) {
+	subject, err := scenarioSubject(ctx, s, t)
+	if !errors.Is(err, fs.ErrNotExist) || !strings.HasPrefix(s.Subject, wasm.Prefix) || recorded == nil || recorded.SubjectFile == "" {
+		return subject, err
 	}
-	if inWord {
-		words = append(words, word.String())
-	}
-	switch {
-	case quote != 0:
-		return nil, fmt.Errorf("unterminated quote %c", quote)
-	case len(words) == 0:
-		return nil, errors.New("empty command")
-	}
-	return words, nil
-}
-
-// processSubject wraps a built-in subject so that each client is a child process running
-// the hidden client command.
-func processSubject(s subjects.Subject, backend string) (subjects.Subject, error) {
-	kind, err := testbed.Find(backend)
+	digest, err := resultfile.Digest(recorded.SubjectFile, cli.MaxProgramSize)
 	if err != nil {
-		return s, err
+		return subject, err
 	}
-	if kind.Attach == nil {
-		return s, fmt.Errorf("--processes: backend %s has no server that other processes could connect to", backend)
+	if digest != recorded.SubjectDigest {
+		return subject, fmt.Errorf("%q is not the program that was recorded; to run another one, change to a directory that has %q",
+			recorded.SubjectFile, strings.TrimPrefix(s.Subject, wasm.Prefix))
 	}
-	command, err := clientcmd.Line(backend, s.Name)
-	if err != nil {
-		return s, fmt.Errorf("--processes: %w", err)
+	if subject, err = lookup.WasmFile(ctx, s.Subject, recorded.SubjectFile); err != nil {
+		return subject, err
 	}
-	s.RealServer = true
-	s.Program = &subjects.Program{
-		Command: command,
-		Can:     []protocol.Capability{protocol.CanClose, protocol.CanRenew, protocol.CanSetClock},
-	}
-	return s, nil
+	return subject, s.ValidateFor(subject)
 }

@@ -1,30 +1,11 @@
 package main
 
 import (
-	"os"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/slow"
 )
-
-func TestSplitWords(t *testing.T) {
-	for command, want := range map[string][]string{
-		`./mylock --flag`:            {"./mylock", "--flag"},
-		`  python3   "my lock.py" `:  {"python3", "my lock.py"},
-		`sh -c 'echo "a b"' x""y ''`: {"sh", "-c", `echo "a b"`, "xy", ""},
-	} {
-		if got, err := splitWords(command); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s: %q, %v, want %q", command, got, err, want)
-		}
-	}
-	for command, want := range map[string]string{"": "empty command", `sh -c "x`: "unterminated quote"} {
-		if _, err := splitWords(command); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", command, err, want)
-		}
-	}
-}
 
 // A misbehaving program is reported with its standard error, and never as a violation.
 func TestSubjectProgramErrors(t *testing.T) {
@@ -58,16 +39,5 @@ func TestSubjectProgramErrors(t *testing.T) {
 				t.Errorf("exit code %d, want %q\n%s%s", code, c.want, stdout, stderr)
 			}
 		})
-	}
-}
-
-func TestSubjectDigestCoversScript(t *testing.T) {
-	t.Chdir(t.TempDir())
-	digest := func(script string) string {
-		write(t, "lock.py", script)
-		return digestFiles(subjectFiles("exec:interpreter -u lock.py " + os.DevNull))
-	}
-	if first, changed, again := digest("a"), digest("b"), digest("a"); first == changed || first != again {
-		t.Errorf("digests %s, %s, %s; want only the second to differ", first, changed, again)
 	}
 }

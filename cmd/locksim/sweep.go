@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -130,7 +131,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, append(subjectFiles(f.subject), filepath.Join(f.server.dir, portFile), filepath.Join(f.server.dir, tokenFile))...)
+	out, err := f.output.open(cmd, append(lookup.SubjectFiles(f.subject), filepath.Join(f.server.dir, portFile), filepath.Join(f.server.dir, tokenFile))...)
 	if err != nil {
 		return err
 	}
@@ -272,10 +273,10 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	sweep := remote.Spec.Sweep()
-	if sweep.Subject, err = findSubject(ctx, sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
+	if sweep.Subject, err = lookup.Subject(ctx, sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {
 		return fmt.Errorf("sweep %s: %w", remote.Name, err)
 	}
-	sweep.Backends, sweep.Workers = backendKinds(), f.workers
+	sweep.Backends, sweep.Workers = lookup.Backends(), f.workers
 	defer tuneGC()()
 	build, err := localBuild(ctx, sweep)
 	if err != nil {

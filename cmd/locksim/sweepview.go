@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
@@ -109,7 +110,7 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s in flight\n", name, humanize.Count(int64(p.Seeds)), humanize.Counted(int64(remote.Spec.Seeds), "seed"),
 		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.InFlight), "range"))
 	sweep := remote.Spec.Sweep()
-	if sweep.Subject, err = findSubject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
+	if sweep.Subject, err = lookup.Subject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {
 		return err
 	}
 	if sweep.Subject.Digest != remote.Spec.Build.Subject {

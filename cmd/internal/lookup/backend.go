@@ -1,0 +1,38 @@
+package lookup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/testbed"
+)
+
+// TCPBackend stands for the backends that are named by their addresses.
+const TCPBackend = backend.TCPPrefix + "HOST:PORT"
+
+// Backends lists the backends with a server, live or in the simulator.
+func Backends() []backend.Kind { return append(testbed.All(), testbed.Simulated()...) }
+
+// BackendNames lists the values of --backend.
+func BackendNames() []string {
+	names := []string{scenario.BackendSim}
+	for _, k := range Backends() {
+		names = append(names, k.Name)
+	}
+	return names
+}
+
+// CheckBackend returns an error that lists the backends if name is unknown.
+func CheckBackend(name string) error {
+	if strings.HasPrefix(name, backend.TCPPrefix) {
+		_, err := backend.Find(nil, name)
+		return err
+	}
+	if !slices.Contains(BackendNames(), name) {
+		return fmt.Errorf("unknown backend %q; available: %s, %s%s", name, strings.Join(BackendNames(), ", "), TCPBackend, testbed.LiteHint)
+	}
+	return nil
+}
