@@ -14,6 +14,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.StringJoiner;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
@@ -328,7 +329,18 @@ public abstract class Lockproof<L> {
 
     void answer(Json request, String type, Json fields) {
       waiters.remove(request.number("id"));
-      send(fields.with("type", type).with("id", request.number("id")));
+      send(fields.with("type", type).with("id", request.number("id"))
+          .with("started_ns", request.get("started_ns")).with("ended_ns", request.get("ended_ns")));
+    }
+
+    /** Makes a call to the adapter, and records the times for the answer to request. */
+    L timed(Json request, Callable<L> call) throws Exception {
+      request.putIfAbsent("started_ns", System.nanoTime());
+      try {
+        return call.call();
+      } finally {
+        request.put("ended_ns", System.nanoTime());
+      }
     }
 
     void refuse(Json request, String message, boolean definite) {
@@ -433,7 +445,8 @@ public abstract class Lockproof<L> {
           } else {
             call.began = System.nanoTime();
           }
-          lock = waits ? acquire(call) : tryAcquire(call);
+          Call attempt = call;
+          lock = timed(request, () -> waits ? acquire(attempt) : tryAcquire(attempt));
         } catch (Exception e) {
           fail(request, e);
           return null;
@@ -563,7 +576,10 @@ public abstract class Lockproof<L> {
     void end(Json request, Lease lease) {
       lease.ending = true;
       try {
-        release(lease.lock);
+        timed(request, () -> {
+          release(lease.lock);
+          return null;
+        });
         forget(lease);
         answer(request, "ok", new Json());
       } catch (Exception e) {

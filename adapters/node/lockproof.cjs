@@ -180,7 +180,7 @@ class Server {
 
   answer(request, type, fields) {
     this.waiters.delete(request.id)
-    send({ type, id: request.id, ...fields })
+    send({ type, id: request.id, ...request.times, ...fields })
   }
 
   fail(request, error) {
@@ -255,7 +255,7 @@ class Server {
     while (!signal.aborted) {
       hold = new Hold(this, request)
       try {
-        lock = await hold.attempt(signal, waits, call => this.adapter[waits ? 'acquire' : 'tryAcquire'](call))
+        lock = await hold.attempt(signal, waits, call => timed(request, () => this.adapter[waits ? 'acquire' : 'tryAcquire'](call)))
       } catch (error) {
         return this.fail(request, error)
       }
@@ -327,7 +327,7 @@ class Server {
   async release(request, lease) {
     lease.ending = true
     try {
-      await this.adapter.release(lease.lock)
+      await timed(request, () => this.adapter.release(lease.lock))
     } catch (error) {
       if (error instanceof Lost) this.forget(lease)
       return this.fail(request, error)
@@ -371,6 +371,16 @@ class Server {
 const now = () => process.hrtime.bigint()
 const nanoseconds = ms => BigInt(Math.floor(ms * 1e6))
 const describe = error => (String(error) || 'failed').slice(0, MESSAGE_LIMIT)
+
+/** Calls f, and records the times for the answer to request. */
+async function timed(request, f) {
+  request.times ??= { started_ns: now() }
+  try {
+    return await f()
+  } finally {
+    request.times.ended_ns = now()
+  }
+}
 
 /** Resolves after ms, or when signal aborts. */
 function sleep(ms, signal) {

@@ -239,7 +239,7 @@ class _Server:
     def answer(self, request, type="ok", **fields):
         if waiter := self.waiters.pop(request["id"], None):
             waiter.done.set()
-        self.send({"type": type, "id": request["id"], **fields})
+        self.send({"type": type, "id": request["id"], **request.get("times", {}), **fields})
 
     def fail(self, request, error):
         if isinstance(error, Lost) and "lease" in request:
@@ -313,7 +313,7 @@ class _Server:
         while not waiter.cancelled.is_set():
             call, asked = Call(self, request), True
             try:
-                lock = call._attempt(waiter, function, waits=waits)
+                lock = _timed(request, call._attempt, waiter, function, waits=waits)
             except BaseException as e:
                 return self.fail(request, e)
             if lock is not None:
@@ -407,7 +407,7 @@ class _Server:
     def release(self, request, lease):
         lease.ending = True
         try:
-            self.adapter.release(lease.lock)
+            _timed(request, self.adapter.release, lease.lock)
         except BaseException as e:
             if isinstance(e, Lost):
                 self.forget(lease)
@@ -449,6 +449,15 @@ class _Server:
         except Exception as e:
             return self.fail(request, e)
         return self.answer(request)
+
+
+def _timed(request, function, *arguments, **keywords):
+    """Calls function, and records the times for the answer to request."""
+    times = request.setdefault("times", {"started_ns": time.monotonic_ns()})
+    try:
+        return function(*arguments, **keywords)
+    finally:
+        times["ended_ns"] = time.monotonic_ns()
 
 
 def _start(function, *arguments):

@@ -280,12 +280,15 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 		s.send(protocol.Response{Type: protocol.Error, ID: r.ID, Message: s.notOpened(), Definite: true})
 		return
 	}
+	started := callTime()
 	lease, err := s.obtain(ctx, r)
+	ended := callTime()
 	if err != nil {
 		a := errorResponse(r.ID, err)
 		if a.Type == protocol.Held && r.Type == protocol.Downgrade {
 			a = protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
 		}
+		a.Started, a.Ended = started, ended
 		s.send(a)
 		return
 	}
@@ -294,12 +297,22 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 	s.leases[r.ID] = h
 	s.mu.Unlock()
 	a := s.state(h)
-	a.ID, a.Token = r.ID, lease.Token()
+	a.ID, a.Token, a.Started, a.Ended = r.ID, lease.Token(), started, ended
 	if a.Type == protocol.Lost { // already lost, but it was granted
 		a.Type, a.Valid, a.Since = protocol.OK, new(int64), 0
 	}
 	s.send(a)
 	go s.watch(h)
+}
+
+// callTime reads the clock for Response.Started and Ended. It returns 0 if the harness does not share the
+// clock, and in the simulator, where the pipe takes no time and a reading could change the schedule.
+func callTime() int64 {
+	if runtime.GOOS == "wasip1" {
+		return 0
+	}
+	reading, _ := protocol.Monotonic()
+	return int64(reading)
 }
 
 // obtain makes the call that r asks for.
@@ -436,16 +449,20 @@ func (s *server) release(r protocol.Request) protocol.Response {
 	if h == nil {
 		return s.timestamp(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
 	}
+	started := callTime()
 	err := h.Release(context.Background())
+	ended := callTime()
 	if err == nil || errors.Is(err, lock.ErrLost) {
 		s.forget(r.Lease)
 	} else {
 		h.releaseFailed.Store(true)
 	}
+	a := protocol.Response{Type: protocol.OK, ID: r.ID}
 	if err != nil {
-		return errorResponse(r.ID, err)
+		a = errorResponse(r.ID, err)
 	}
-	return protocol.Response{Type: protocol.OK, ID: r.ID}
+	a.Started, a.Ended = started, ended
+	return a
 }
 
 // close closes the lock, or releases its leases if it has no Close.

@@ -36,6 +36,7 @@ type call struct {
 
 	// Guarded by Client.mu:
 	response *protocol.Response
+	received instant
 	lease    *lease // granted by this request
 	wake     context.CancelFunc
 }
@@ -241,7 +242,7 @@ func (c *Client) handle(line []byte) error {
 	if k.request.Type == protocol.Downgrade || k.request.Type == protocol.Release && a.Type != protocol.Error {
 		delete(c.leases, k.request.Lease)
 	}
-	k.response = &a
+	k.response, k.received = &a, now
 	if k.wake != nil {
 		k.wake()
 	}

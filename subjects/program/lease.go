@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,14 +22,18 @@ type lease struct {
 	token  uint64
 	lost   context.Context
 	lose   context.CancelCauseFunc
+	// acquired has the times of the call that granted the lease.
+	acquired subjects.CallTimes
 
-	mu     sync.Mutex // never held across a call of the client's environment
-	last   instant    // time of the latest accepted message
-	report subjects.Report
+	mu       sync.Mutex // never held across a call of the client's environment
+	last     instant    // time of the latest accepted message
+	report   subjects.Report
+	released subjects.CallTimes
 }
 
 var (
 	_ subjects.Remote     = (*lease)(nil)
+	_ subjects.Timed      = (*lease)(nil)
 	_ subjects.Reentrant  = (*lease)(nil)
 	_ subjects.Renewer    = renewable{}
 	_ subjects.Downgrader = downgradable{}
@@ -49,6 +54,7 @@ func (c *Client) grant(k *call, a protocol.Response, now instant) *lease {
 		l.name, l.shared = from.name, from.shared || k.request.Type == protocol.Downgrade
 	}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
+	l.acquired = callTimes(a.Started, cmp.Or(a.Ended, a.At), k.sent, now)
 	l.update(a, k.sent, now)
 	c.leases[l.id] = l
 	return l
@@ -130,6 +136,16 @@ func (l *lease) Report() subjects.Report {
 	return l.report
 }
 
+// AcquireTimes implements subjects.Timed.
+func (l *lease) AcquireTimes() subjects.CallTimes { return l.acquired }
+
+// ReleaseTimes implements subjects.Timed.
+func (l *lease) ReleaseTimes() subjects.CallTimes {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.released
+}
+
 // Check implements subjects.Remote.
 func (l *lease) Check(ctx context.Context) error {
 	_, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Check, Lease: l.id}, true)
@@ -142,6 +158,9 @@ func (l *lease) Release(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	l.mu.Lock()
+	l.released = callTimes(k.response.Started, k.response.Ended, k.sent, k.received)
+	l.mu.Unlock()
 	l.lose(lock.ErrReleased)
 	return responseError(*k.response)
 }
@@ -261,4 +280,27 @@ func instantAt(reading int64, from, to instant) instant {
 		return from
 	}
 	return instant{max(from.local, to.local-(to.monotonic-r)), r}
+}
+
+// clockTolerance is how far Env.Monotonic may be from the program's clock. The harness derives it
+// from one reading of that clock, so the two differ by a small constant.
+const clockTolerance = time.Millisecond
+
+// callTimes converts the program's readings around a call to Env.Runtime's clock. Unlike instantAt it
+// only shifts them, which preserves the differences between the readings of several programs. A
+// reading that is missing or from another clock becomes 0.
+func callTimes(started, ended int64, sent, received instant) subjects.CallTimes {
+	// An instant reads the local clock first, so each difference is at most the true offset.
+	offset := max(sent.local-sent.monotonic, received.local-received.monotonic)
+	if offset < 0 && sent.monotonic <= received.local {
+		offset = 0 // the four readings are in order, as those of one clock are
+	}
+	convert := func(reading int64) time.Duration {
+		r := time.Duration(reading)
+		if r == 0 || r < sent.monotonic-clockTolerance || r > received.monotonic+clockTolerance {
+			return 0
+		}
+		return r + offset
+	}
+	return subjects.CallTimes{Start: convert(started), End: convert(ended)}
 }

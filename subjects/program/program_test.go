@@ -136,6 +136,54 @@ func TestGrantUsesProgramTimestamp(t *testing.T) {
 	}
 }
 
+func TestCallTimes(t *testing.T) {
+	const missing, us = time.Duration(-1 << 62), time.Microsecond
+	// Times are relative to the request, which is answered after one second.
+	for name, test := range map[string]struct{ started, ended, at, start, grantEnd, releaseEnd time.Duration }{
+		"within the request": {7 * us, 9 * us, 20 * us, 7 * us, 9 * us, 9 * us},
+		"within tolerance":   {-300 * us, time.Second + us, missing, -300 * us, time.Second + us, time.Second + us},
+		"of another clock":   {-time.Minute, time.Minute, 20 * us, missing, missing, missing},
+		"only at_ns":         {missing, missing, 20 * us, missing, 20 * us, missing},
+		"none":               {missing, missing, missing, missing, missing, missing},
+	} {
+		t.Run(name, func(t *testing.T) {
+			failed := play(t, respondWith(), func(t *testing.T, c *program.Client, s *script) {
+				var sent time.Duration
+				reading := func(d time.Duration) time.Duration {
+					if d == missing {
+						return 0
+					}
+					return sent + d
+				}
+				answer := func(id int64) {
+					sent = s.now()
+					line := fmt.Sprintf(`{"type":"ok","id":ID,"started_ns":%d,"ended_ns":%d,"at_ns":%d}`,
+						reading(test.started), reading(test.ended), reading(test.at))
+					time.AfterFunc(time.Second, func() { s.say(line, id) })
+				}
+				answer(2)
+				l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				want := subjects.CallTimes{Start: reading(test.start), End: reading(test.grantEnd)}
+				if got := l.(subjects.Timed).AcquireTimes(); got != want {
+					t.Errorf("AcquireTimes() = %v, want %v", got, want)
+				}
+				answer(3)
+				err = l.Release(t.Context())
+				want = subjects.CallTimes{Start: reading(test.start), End: reading(test.releaseEnd)}
+				if got := l.(subjects.Timed).ReleaseTimes(); err != nil || got != want {
+					t.Errorf("ReleaseTimes() = %v after %v, want %v", got, err, want)
+				}
+			})
+			if failed != nil {
+				t.Error(failed)
+			}
+		})
+	}
+}
+
 // Most libraries clamp the remaining time at 0, which does not say when the lease ended.
 func TestZeroValidityDoesNotExtendLease(t *testing.T) {
 	for name, test := range map[string]struct {

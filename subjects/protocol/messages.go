@@ -151,6 +151,10 @@ type Response struct {
 	Valid *int64 `json:"valid_ns,omitempty"`
 	// Since, in Lost, is the last time at which the lease had certainly not been reported lost.
 	Since int64 `json:"since_ns,omitempty"`
+	// Started and Ended, in a response to Acquire or Release, are optional clock readings taken just
+	// before the first call to the lock library and just after the last.
+	Started int64 `json:"started_ns,omitempty"`
+	Ended   int64 `json:"ended_ns,omitempty"`
 
 	// Token is the fencing token of the grant, or with Held that of the holder.
 	Token uint64 `json:"token,omitempty"`

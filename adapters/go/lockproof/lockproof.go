@@ -231,6 +231,17 @@ type request struct {
 	Try       bool   `json:"try"`
 	Shared    bool   `json:"shared"`
 	NoRenewal bool   `json:"no_renewal"`
+
+	started, ended int64 // around the calls to the adapter; 0 before the first
+}
+
+// timed calls f, and records the times for the answer.
+func (r *request) timed(f func()) {
+	if r.started == 0 {
+		r.started = nanotime()
+	}
+	f()
+	r.ended = nanotime()
 }
 
 type message = map[string]any
@@ -266,6 +277,9 @@ func (s *session) send(m message) {
 func (s *session) answerLocked(r request, kind string, m message) {
 	delete(s.cancels, r.ID)
 	m["type"], m["id"] = kind, r.ID
+	if r.started != 0 {
+		m["started_ns"], m["ended_ns"] = r.started, r.ended
+	}
 	s.send(m)
 }
 
@@ -438,7 +452,9 @@ func (s *server[L]) acquire(ctx context.Context, r request) {
 		if !waits {
 			attempt, call.began = s.TryAcquire, time.Now()
 		}
-		lock, err := attempt(ctx, call)
+		var lock L
+		var err error
+		r.timed(func() { lock, err = attempt(ctx, call) })
 		call.endAttempt(err)
 		if err == nil {
 			s.grant(r, call, lock)
@@ -538,7 +554,7 @@ func (s *server[L]) takeTurn(ctx context.Context, r request) {
 	case l == nil:
 		s.finish(r, ErrLost)
 	case r.Type == "release":
-		err := s.release(l)
+		err := s.release(&r, l)
 		if err == nil || errors.Is(err, ErrLost) {
 			s.forget(l)
 		}
@@ -548,11 +564,12 @@ func (s *server[L]) takeTurn(ctx context.Context, r request) {
 	}
 }
 
-func (s *server[L]) release(l *lease) error {
+func (s *server[L]) release(r *request, l *lease) (err error) {
 	s.mu.Lock()
 	l.ending = true
 	s.mu.Unlock()
-	return s.Release(context.Background(), s.lockOf(l))
+	r.timed(func() { err = s.Release(context.Background(), s.lockOf(l)) })
+	return err
 }
 
 // derive answers a reenter or a downgrade.
@@ -566,7 +583,7 @@ func (s *server[L]) derive(ctx context.Context, r request, l *lease) {
 	l.call.endAttempt(err)
 	if r.Type == "downgrade" {
 		if err != nil {
-			_ = s.release(l) // err already leaves the outcome open
+			_ = s.release(new(request), l) // err already leaves the outcome open
 		}
 		s.forget(l)
 	}

@@ -25,7 +25,7 @@ func TestKits(t *testing.T) {
 				"describe": describe, "environment": environment, "connect": connect, "polling": polling, "waiting": waiting,
 				"deadline": deadline, "release": release, "loss callback": lossCallback, "validity": validity,
 				"silent validity": silentValidity, "reentrancy": reentrancy, "downgrade": downgrade, "close": closing,
-				"misuse": misuse, "end": end,
+				"call times": callTimes, "misuse": misuse, "end": end,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, p) })
 			}
@@ -224,6 +224,42 @@ func deadline(t *testing.T, p program) {
 	h.end("return a")
 	d.expect(id, protocol.OK)
 	check(d.expect(d.on(lease, protocol.Check), protocol.OK), latest, earliest, latest)
+}
+
+// The times of an acquire span all of its attempts, but not the wait for the connection.
+func callTimes(t *testing.T, p program) {
+	check := func(a protocol.Response, before, entered, returning int64) {
+		t.Helper()
+		if times := []int64{before, a.Started, entered, returning, a.Ended, now(t)}; !slices.IsSorted(times) {
+			t.Errorf("got %+v, want the times %v in order", a, times)
+		}
+	}
+	d := p.start(t, "plain")
+	d.init()
+	h := d.hook("connect -")
+	lease := d.acquire("a")
+	d.quiet()
+	before := now(t)
+	h.end("return")
+	h = d.hook("try ns-a")
+	entered := now(t)
+	h.end("held")
+	h = d.hook("try ns-a")
+	returning := now(t)
+	h.end("return a")
+	check(d.expect(lease, protocol.OK), before, entered, returning)
+
+	for _, c := range []struct {
+		order string
+		want  protocol.ResponseType
+	}{{"fail reset", protocol.Error}, {"return", protocol.OK}} {
+		before = now(t)
+		id := d.on(lease, protocol.Release)
+		h = d.hook("release a")
+		entered = now(t)
+		h.end(c.order)
+		check(d.expect(id, c.want), before, entered, entered)
+	}
 }
 
 // A release runs on the lease's thread, and can be retried.
