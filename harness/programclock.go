@@ -56,7 +56,7 @@ func (p *programState) clockError() error {
 	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
 		return err
 	}
-	if !p.fakeClock && !slices.Contains(p.described.Can, protocol.CanSetClock) {
+	if !p.fakeClock && !p.described.SetsWallClock() {
 		return faketime.Unsupportedf("this client was started with the host's clock")
 	}
 	return nil
@@ -64,7 +64,7 @@ func (p *programState) clockError() error {
 
 // clockEnv returns the variables that give the client's next process its wall clock, if it needs any.
 func (p *programState) clockEnv() ([]string, error) {
-	if !p.fakeClock || slices.Contains(p.described.Can, protocol.CanSetClock) || p.clockError() != nil {
+	if !p.fakeClock || p.described.SetsWallClock() || p.clockError() != nil {
 		return nil, nil
 	}
 	p.mu.Lock()

@@ -91,6 +91,7 @@ func TestProgramClockKinds(t *testing.T) {
 		{subjects.Program{}, ""},
 		{subjects.Program{WallClockErr: unreachable}, ""},
 		{subjects.Program{WallClockErr: reachable}, "clock-offset clock-jump"},
+		{subjects.Program{WallClockErr: unreachable, Can: []protocol.Capability{protocol.CanSetWallClock}}, "clock-offset clock-jump"},
 		{subjects.Program{WallClockErr: unreachable, Can: []protocol.Capability{protocol.CanSetClock}}, "clock-offset clock-rate clock-jump"},
 	} {
 		kinds, err := ProgramKinds(backend.Kind{Faults: "clock-rate,crash"}, &test.program)

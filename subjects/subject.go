@@ -9,6 +9,7 @@ package subjects
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -151,6 +152,11 @@ type Program struct {
 	// WallClockErr, if set, returns nil if the program's wall clock can be offset from outside, and
 	// otherwise the reason and the remedy. The first call starts the program to find out.
 	WallClockErr func() error
+}
+
+// SetsWallClock reports whether the program applies an offset to its wall clock by itself.
+func (p *Program) SetsWallClock() bool {
+	return slices.Contains(p.Can, protocol.CanSetClock) || slices.Contains(p.Can, protocol.CanSetWallClock)
 }
 
 // PromisesFor returns what the lock promises with the given settings.

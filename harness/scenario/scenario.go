@@ -428,12 +428,14 @@ func (s Scenario) validateProgram(subject subjects.Subject) error {
 }
 
 // ProgramFaultError returns why faults of kind k cannot affect p, or nil if they can. The wall clock of
-// most programs can be offset from outside; other clock faults need protocol.CanSetClock.
+// most programs can be offset, from outside or by themselves; other clock faults need protocol.CanSetClock.
 func ProgramFaultError(k fault.Kind, p *subjects.Program) error {
-	switch {
+	switch wall := k == fault.ClockOffset || k == fault.ClockJump; {
 	case fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock):
 		return nil
-	case (k == fault.ClockOffset || k == fault.ClockJump) && p.WallClockErr != nil:
+	case wall && p.SetsWallClock():
+		return nil
+	case wall && p.WallClockErr != nil:
 		return p.WallClockErr()
 	}
 	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)

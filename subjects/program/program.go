@@ -53,7 +53,7 @@ type Description struct {
 // capabilities are the valid elements of Description.Can.
 var capabilities = []protocol.Capability{
 	protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry,
-	protocol.CanSignalLoss, protocol.CanReenter, protocol.CanDowngrade,
+	protocol.CanSignalLoss, protocol.CanReenter, protocol.CanDowngrade, protocol.CanSetWallClock,
 }
 
 // Subject returns a subject with the given name and the program's capabilities. The caller sets its
@@ -179,9 +179,9 @@ func (c *Client) Locker() subjects.Locker {
 }
 
 // SetClock sets the program's clock skew without waiting for a response. It does nothing if the
-// program lacks protocol.CanSetClock.
+// program has neither protocol.CanSetClock nor protocol.CanSetWallClock.
 func (c *Client) SetClock(s protocol.ClockSkew) {
-	if c.supports(protocol.CanSetClock) {
+	if c.supports(protocol.CanSetClock) || c.supports(protocol.CanSetWallClock) {
 		_, _ = c.call(protocol.Request{Type: protocol.Clock, Clock: &s})
 	}
 }

@@ -196,6 +196,8 @@ const (
 	CanSetClock  Capability = "clock"     // Clock: the lock reads a clock that can be set
 	CanReenter   Capability = "reentrant" // Reenter
 	CanDowngrade Capability = "downgrade" // Downgrade; needs CanShare
+	// CanSetWallClock is the part of CanSetClock that offsets the wall clock. ClockSkew.RatePPM is ignored.
+	CanSetWallClock Capability = "wall_clock"
 	// CanSignalLoss means that the lock has some way to tell a holder of a loss.
 	CanSignalLoss Capability = "loss"
 	// NeedsExpiry requires the server to remove keys that have not been written for one ttl.

@@ -79,6 +79,9 @@ type Adapter[L any] struct {
 	Close func() error
 	// NeedsExpiry says that the server must remove keys that have not been written for Env.TTL.
 	NeedsExpiry bool
+	// SetWallOffset makes the library's wall clock run ahead by offset, or behind if it is negative. It
+	// must not block. With it, clock faults reach a program that locksim build did not compile.
+	SetWallOffset func(offset time.Duration)
 	// Promises returns what the library promises beyond mutual exclusion, such as {"tokens": true}.
 	Promises func(Env) map[string]any
 }
@@ -231,6 +234,9 @@ type request struct {
 	Try       bool   `json:"try"`
 	Shared    bool   `json:"shared"`
 	NoRenewal bool   `json:"no_renewal"`
+	Clock     struct {
+		Wall time.Duration `json:"wall_ns"`
+	} `json:"clock"`
 
 	started, ended int64 // around the calls to the adapter; 0 before the first
 }
@@ -393,6 +399,9 @@ func (s *server[L]) dispatch(r request) {
 		go s.takeTurn(s.cancellable(r), r)
 	case r.Type == "close" && s.Close != nil:
 		go s.close(r)
+	case r.Type == "clock" && s.SetWallOffset != nil:
+		s.SetWallOffset(r.Clock.Wall)
+		s.finish(r, nil)
 	default:
 		s.refuse(r, "the adapter cannot "+r.Type, true)
 	}
@@ -402,7 +411,7 @@ func (s *server[L]) describe(r request) {
 	var can []string
 	for ability, has := range map[string]bool{
 		"shared": s.Shared, "loss": s.LossCallback || s.IsValid != nil, "reentrant": s.Reenter != nil,
-		"downgrade": s.Downgrade != nil, "close": s.Close != nil, "expiry": s.NeedsExpiry,
+		"downgrade": s.Downgrade != nil, "close": s.Close != nil, "expiry": s.NeedsExpiry, "wall_clock": s.SetWallOffset != nil,
 	} {
 		if has {
 			can = append(can, ability)

@@ -465,3 +465,16 @@ func end(t *testing.T, p program) {
 		t.Errorf("exit code %d", code)
 	}
 }
+
+func TestGoKitSetsWallOffset(t *testing.T) {
+	d := prepare(t, adapters.Kit{Language: "go"}).start(t, "skewed")
+	a := d.expect(d.send(protocol.Request{Type: protocol.Describe, Protocol: 1, Settings: settings()}), protocol.OK)
+	if !slices.Equal(a.Can, []protocol.Capability{protocol.CanSetWallClock}) {
+		t.Errorf("declares %v", a.Can)
+	}
+	d.expect(d.send(protocol.Request{Type: protocol.Clock, Clock: &protocol.ClockSkew{Wall: int64(-time.Minute)}}), protocol.OK)
+	must(t, d.stdin.Close())
+	if d.exit(); !strings.Contains(d.stderr.String(), "offset -1m0s") {
+		t.Errorf("the adapter printed %q, want the offset", d.stderr.String())
+	}
+}

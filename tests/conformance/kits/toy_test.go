@@ -29,7 +29,7 @@ import (
 //	tell          report the call and the environment
 //
 // The adapter is "plain", with nothing optional; "asking", with a test of validity and the library's
-// deadline; or "full", with everything else.
+// deadline; or "full", with everything else. Only Go has "skewed", which prints its wall-clock offset.
 type toy struct {
 	env   lockproof.Env
 	calls sync.Map
@@ -109,6 +109,8 @@ func (y *toy) run(variant string) {
 		a.Promises = func(env lockproof.Env) map[string]any {
 			return map[string]any{"shortest_lease": env.TTL.String(), "tokens": true}
 		}
+	case "skewed":
+		a.SetWallOffset = func(offset time.Duration) { fmt.Println("offset", offset) }
 	case "asking":
 		a.Remaining = func(string) time.Duration { return 7 * time.Second }
 		a.IsValid = func(ctx context.Context, lock string) (bool, error) {
