@@ -11,13 +11,15 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed"
 )
 
-// Config configures Measure. All fields but Progress are required.
+// Config configures Measure. All fields but TTL, RenewEvery and Progress are required.
 type Config struct {
 	// Conn must be dedicated to the measurement.
 	Conn *natsgo.Conn
@@ -26,12 +28,12 @@ type Config struct {
 	Build string
 	// Agents is the number of agents to wait for, and Clients the total number of clients.
 	Agents, Clients int
-	// Candidate is the lock, on a store that all agents can reach, and Namespace its
-	// namespace there.
-	Candidate bench.Candidate
-	Namespace string
-	// Duration is the length of the hand-off benchmark. Hold and Think are as in
-	// bench.AcquireConfig.
+	// Subject names a built-in subject, and Backend a store that all agents can reach.
+	Subject, Backend string
+	// TTL and RenewEvery are as in lock.Config.
+	TTL, RenewEvery time.Duration
+	// Duration is the length of the hand-off benchmark. Hold is the mean time for which a
+	// client holds the lock, and Think the mean time until its next acquire.
 	Duration, Hold, Think time.Duration
 	// Trials is the number of holders to crash.
 	Trials int
@@ -41,7 +43,7 @@ type Config struct {
 	Progress func(done, total time.Duration)
 }
 
-// Validate checks the name, counts and durations.
+// Validate checks c without connecting to anything. It ignores Conn, Build and Log.
 func (c Config) Validate() error {
 	if err := CheckName(c.Name); err != nil {
 		return err
@@ -62,33 +64,56 @@ func (c Config) Validate() error {
 			return fmt.Errorf("%s is not between 0 and %s", d.name, d.most)
 		}
 	}
-	return nil
+	if _, err := testbed.FindStore(c.Backend); err != nil {
+		return err
+	}
+	return c.checkTarget()
+}
+
+func (c Config) lockConfig() lock.Config { return lock.Config{TTL: c.TTL, RenewEvery: c.RenewEvery} }
+
+// settings returns the subject's settings, with the reference lock's defaults.
+func (c Config) settings() subjects.Settings {
+	l := c.lockConfig().WithDefaults()
+	return subjects.Settings{TTL: l.TTL, RenewEvery: l.RenewEvery, PollEvery: l.PollEvery, RequestTimeout: l.RequestTimeout, MaxClockDriftPPM: l.MaxClockDriftPPM}
 }
 
 // coordinator is the state of one Measure call.
 type coordinator struct {
 	Config
-	ctx     context.Context
-	result  *result.Result
-	members []*member
-	probes  sync.WaitGroup
+	ctx       context.Context
+	namespace string
+	store     backend.Instance
+	result    *result.Result
+	members   []*member
+	probes    sync.WaitGroup
 
 	done, total time.Duration
 }
 
-// Measure waits for the agents and measures hand-offs and failovers between them. If ctx
-// is canceled, it returns a partial result marked Incomplete and a nil error. If an agent
-// is lost, it returns the partial result with an error.
-func Measure(ctx context.Context, c Config) (*result.Result, error) {
+// Measure waits for the agents and measures hand-offs and failovers between them, in a
+// temporary namespace. If ctx is canceled, it returns a partial result marked Incomplete
+// and a nil error. If an agent is lost, it returns the partial result with an error.
+func Measure(ctx context.Context, c Config) (_ *result.Result, err error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+	kind, err := testbed.FindStore(c.Backend)
+	if err != nil {
+		return nil, err
+	}
+	namespace := newNamespace()
+	store, err := kind.Open(ctx, backend.Options{Namespace: namespace, PingEvery: pingInterval(c.settings().TTL)})
+	if err != nil {
+		return nil, fmt.Errorf("backend %s: %w", c.Backend, err)
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
 	working, cancel := context.WithCancelCause(ctx)
-	r := &coordinator{Config: c, ctx: working, result: result.New(result.Machines)}
+	r := &coordinator{Config: c, ctx: working, namespace: namespace, store: store, result: result.New(result.Machines)}
 	defer r.probes.Wait()
 	defer cancel(nil)
 	c.Conn.SetClosedHandler(func(conn *natsgo.Conn) { cancel(closedError(conn)) })
-	err := r.waitForAgents()
+	err = r.waitForAgents()
 	if err == nil {
 		for _, m := range r.members {
 			stop := context.AfterFunc(m.ctx, func() { cancel(context.Cause(m.ctx)) })
@@ -106,6 +131,7 @@ func Measure(ctx context.Context, c Config) (*result.Result, error) {
 		r.result.Notes = append(r.result.Notes, "interrupted: the results are partial")
 	}
 	r.stopAgents(why)
+	r.result.Advice = summary(r.Agents, r.result.Cells)
 	return r.result, err
 }
 
@@ -268,12 +294,20 @@ type withheldError struct{ error }
 
 // withSentinel holds sentinelLock while the agents connect.
 func (r *coordinator) withSentinel(connect func() error) (err error) {
-	c, err := r.Candidate.Open(r.ctx, bench.ClientOptions{Number: r.Clients})
+	subject, err := findSubject(r.Subject)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	l, err := c.Locker.Acquire(r.ctx, sentinelLock, subjects.Options{})
+	conn, err := r.store.Connect(r.ctx, r.Clients, "")
+	if err != nil {
+		return fmt.Errorf("backend %s: %w", r.Backend, err)
+	}
+	c, err := newClient(subject, r.settings(), r.Clients, conn.Store, conn.Close)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	l, err := c.Acquire(r.ctx, sentinelLock, subjects.Options{})
 	if err != nil {
 		return fmt.Errorf("acquire %s: %w", sentinelLock, err)
 	}

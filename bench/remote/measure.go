@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -21,8 +22,16 @@ const (
 	parallel = 20
 )
 
+// Names of distributions and metrics.
+const (
+	localName      = "on one machine"   // a hand-off between two clients of one agent
+	overheadName   = "beyond the lease" // a failover minus what remained of the lease
+	reacquiredName = "taken again by its releaser"
+	overlapsName   = "two holders"
+)
+
 func (r *coordinator) measure() error {
-	settings := r.Candidate.Settings
+	settings := r.settings()
 	rounds := max(minRounds, int((r.Duration+maxRoundLength-1)/maxRoundLength))
 	batch := settings.TTL + 2*settings.RenewEvery
 	r.total = r.Duration + time.Duration((r.Trials+parallel-1)/parallel)*batch
@@ -38,18 +47,18 @@ func (r *coordinator) measure() error {
 			r.result.Cells = append(r.result.Cells, r.clockCell(r.members[i], clock))
 		}
 	}
-	if err := r.add(r.handOffCell(passed), err); err != nil {
+	if err := r.add(result.HandOffName, r.handOffCell(passed), err); err != nil {
 		return err
 	}
 	failed, err := r.failovers(batch)
-	return r.add(r.failoverCell(failed), err)
+	return r.add(result.FailoverName, r.failoverCell(failed), err)
 }
 
 // add adds c to the result unless there was an error. A *withheldError becomes a note.
-func (r *coordinator) add(c result.Cell, err error) error {
+func (r *coordinator) add(name string, c result.Cell, err error) error {
 	var withheld *withheldError
 	if errors.As(err, &withheld) {
-		c.Notes = append(c.Notes, "withheld: "+withheld.Error())
+		c.Notes = append(c.Notes, name+" samples are withheld: "+withheld.Error())
 		r.result.Incomplete = true
 		err = nil
 	}
@@ -62,7 +71,7 @@ func (r *coordinator) add(c result.Cell, err error) error {
 // prepare distributes the clients over the agents.
 func (r *coordinator) prepare() error {
 	s := &spec{
-		Backend: r.Candidate.Backend, Namespace: r.Namespace, Lock: r.Candidate.Name, Settings: r.Candidate.Settings, Think: r.Think, Hold: r.Hold,
+		Backend: r.Backend, Namespace: r.namespace, Subject: r.Subject, Settings: r.settings(), Think: r.Think, Hold: r.Hold,
 	}
 	_, err := r.broadcast(func(m *member) command {
 		o := command{Do: doPrepare, Spec: s}
@@ -240,8 +249,8 @@ func (f *failovers) add(responses []response, clocks []*agentClock) {
 
 // cell returns an empty cell with the run's labels.
 func (r *coordinator) cell(name string, labels ...result.Label) result.Cell {
-	c := result.Cell{Name: r.Candidate.Backend + "/" + name, Labels: []result.Label{
-		{Key: "backend", Value: r.Candidate.Backend}, {Key: "lock", Value: r.Candidate.Name}, {Key: "ttl", Value: r.Candidate.Settings.TTL.String()},
+	c := result.Cell{Name: r.Backend + "/" + name, Labels: []result.Label{
+		{Key: "backend", Value: r.Backend}, {Key: "subject", Value: r.Subject}, {Key: "ttl", Value: r.settings().TTL.String()},
 		{Key: "agents", Value: strconv.Itoa(r.Agents)},
 	}}
 	c.Labels = append(c.Labels, labels...)
@@ -254,11 +263,11 @@ func (r *coordinator) handOffCell(h *handOffs) result.Cell {
 		return c
 	}
 	r.addIntervals(&c, result.HandOffName, h.remote)
-	r.addIntervals(&c, "on one machine", h.local)
+	r.addIntervals(&c, localName, h.local)
 	c.Metrics = append(c.Metrics,
 		result.Metric{Name: "grants", Unit: "grants", Value: float64(h.grants)},
-		result.Metric{Name: result.ReacquiredCountName, Unit: "grants", Value: float64(h.reacquired)},
-		result.Metric{Name: "two holders", Unit: "grants", Value: float64(h.overlaps), Better: result.LowerIsBetter})
+		result.Metric{Name: reacquiredName, Unit: "grants", Value: float64(h.reacquired)},
+		result.Metric{Name: overlapsName, Unit: "grants", Value: float64(h.overlaps), Better: result.LowerIsBetter})
 	if h.overlaps > 0 {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d times the lock was granted while another client held it, even allowing for clock error", h.overlaps))
 	}
@@ -266,25 +275,48 @@ func (r *coordinator) handOffCell(h *handOffs) result.Cell {
 }
 
 func (r *coordinator) failoverCell(f *failovers) result.Cell {
-	c := r.cell("failover", result.Label{Key: "failure", Value: string(bench.Crash)})
-	r.addIntervals(&c, "failover", f.took)
-	if r.Candidate.Name == reference.Name {
+	c := r.cell("failover", result.Label{Key: "failure", Value: "crash"})
+	r.addIntervals(&c, result.FailoverName, f.took)
+	if r.Subject == reference.Name {
+		// A waiter waits for the TTL plus the allowance for clock drift.
+		set := r.settings()
+		lease := set.TTL + set.TTL/1_000_000*time.Duration(set.MaxClockDriftPPM)
 		late := make([]interval, len(f.took))
 		for i, s := range f.took {
-			lease := r.Candidate.Lease() - f.phases[i]
-			late[i] = interval{s.From - lease, s.To - lease}
+			left := lease - f.phases[i]
+			late[i] = interval{s.From - left, s.To - left}
 		}
-		r.addIntervals(&c, result.OverheadName, late)
+		r.addIntervals(&c, overheadName, late)
 	}
 	c.Metrics = append(c.Metrics, result.Metric{Name: "trials", Unit: "trials", Value: float64(len(f.took))})
 	if f.invalid > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d trials were discarded: the holder had lost its lock before it crashed", f.invalid))
+		c.Notes = append(c.Notes, fmt.Sprintf("%d failover trials were discarded: the holder had lost its lock before it crashed", f.invalid))
 	}
 	if len(f.took) < f.wanted {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d of %d trials", len(f.took), f.wanted))
+		c.Notes = append(c.Notes, fmt.Sprintf("only %d of %d failover trials have a result", len(f.took), f.wanted))
 		r.result.Incomplete = true
 	}
 	return c
+}
+
+// summary states the result in one sentence.
+func summary(agents int, cells []result.Cell) string {
+	start := "Across"
+	var medians []string
+	for _, c := range cells {
+		if m, _ := c.Metric(overlapsName); m.Value > 0 {
+			start = "Two clients held the lock at once; across"
+		}
+		for _, d := range c.Distributions {
+			if q, ok := d.Quantile(0.5); ok && (d.Name == result.HandOffName || d.Name == result.FailoverName) {
+				medians = append(medians, d.Name+" p50 "+humanize.Duration(time.Duration(q.Value)))
+			}
+		}
+	}
+	if len(medians) == 0 {
+		medians = []string{"no reliable timings"}
+	}
+	return fmt.Sprintf("%s %d machines: %s.", start, agents, strings.Join(medians, "; "))
 }
 
 // addIntervals adds a distribution to c, or a note if clock uncertainty dominates it.

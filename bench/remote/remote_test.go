@@ -11,7 +11,6 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"go.uber.org/goleak"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/testbed/servers"
@@ -23,7 +22,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/nats-io/nats.go/jetstream.(*jetStream).resetPendingAcksOnReconnect"))
 }
 
-// server starts a NATS server and returns a function that connects to it.
+// server starts a NATS server, sets NATS_URL to it and returns a function that connects to it.
 func server(t *testing.T) (connect func() *natsgo.Conn) {
 	t.Helper()
 	s, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
@@ -35,6 +34,7 @@ func server(t *testing.T) (connect func() *natsgo.Conn) {
 			t.Error(err)
 		}
 	})
+	t.Setenv("NATS_URL", s.URL())
 	return func() *natsgo.Conn {
 		conn, err := natsgo.Connect(s.URL(), natsgo.NoReconnect())
 		if err != nil {
@@ -45,9 +45,9 @@ func server(t *testing.T) (connect func() *natsgo.Conn) {
 	}
 }
 
-// config returns a configuration for tests that never reach the store.
+// config returns a configuration for tests that end before the measurement starts.
 func config(conn *natsgo.Conn, log func(string)) Config {
-	return Config{Conn: conn, Name: "test", Build: "v1", Agents: 2, Clients: 2, Trials: 1, Duration: time.Second, Log: log}
+	return Config{Conn: conn, Name: "test", Build: "v1", Subject: "reference", Backend: "nats", Agents: 2, Clients: 2, Trials: 1, Duration: time.Second, Log: log}
 }
 
 func agent(conn *natsgo.Conn, build string, log func(string)) *Agent {
@@ -174,14 +174,49 @@ func TestUncertainDistributionIsWithheld(t *testing.T) {
 	}
 }
 
+func TestSummary(t *testing.T) {
+	cell := func(name string, samples int, d time.Duration) result.Cell {
+		all := slices.Repeat([]time.Duration{d}, samples)
+		dist, _ := result.DistributionBetween(name, all, all)
+		return result.Cell{Distributions: []result.Distribution{dist}}
+	}
+	handOff, failover := cell(result.HandOffName, 9, 1200*time.Microsecond), cell(result.FailoverName, 9, 850*time.Millisecond)
+	overlap := result.Cell{Metrics: []result.Metric{{Name: overlapsName, Value: 1}}}
+	for want, cells := range map[string][]result.Cell{
+		"Across 2 machines: hand-off p50 1.2ms; failover p50 850ms.":                {handOff, cell(localName, 9, time.Second), failover},
+		"Across 2 machines: no reliable timings.":                                   {cell(result.FailoverName, 5, time.Second)},
+		"Two clients held the lock at once; across 2 machines: failover p50 850ms.": {overlap, failover},
+	} {
+		if got := summary(2, cells); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestValidateRejectsTarget(t *testing.T) {
+	t.Setenv("NATS_URL", "nats://127.0.0.1:1")
+	for want, change := range map[string]func(*Config){
+		"only built-in subjects": func(c *Config) { c.Subject = "exec:true" },
+		"has no fencing tokens":  func(c *Config) { c.Subject = "natslock" },
+		"cannot be reached":      func(c *Config) { c.Backend = "memory" },
+		"RenewEvery":             func(c *Config) { c.TTL, c.RenewEvery = time.Second, time.Minute },
+	} {
+		c := config(nil, nil)
+		change(&c)
+		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestPrepareRefusesForeignTargets(t *testing.T) {
 	t.Setenv("NATS_URL", "nats://127.0.0.1:1")
 	for want, s := range map[string]spec{
 		"local to this host": {Backend: "file", Namespace: t.TempDir()},
 		"does not belong":    {Backend: "nats", Namespace: "locks"},
-		"negative":           {Backend: "nats", Namespace: bench.NewNamespace(), Think: -time.Second},
+		"negative":           {Backend: "nats", Namespace: newNamespace(), Think: -time.Second},
 	} {
-		s.Lock = "reference"
+		s.Subject = "reference"
 		err := newSession(lock.SystemRuntime{}.Now).prepare(t.Context(), command{Spec: &s, Clients: []int{0}})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -190,11 +225,11 @@ func TestPrepareRefusesForeignTargets(t *testing.T) {
 }
 
 // Otherwise a later hold command would use the spec without a subject, and panic.
-func TestPrepareDiscardsSpecOfUnknownLock(t *testing.T) {
+func TestPrepareDiscardsSpecOfCommand(t *testing.T) {
 	t.Setenv("NATS_URL", "nats://127.0.0.1:1")
 	s := newSession(lock.SystemRuntime{}.Now)
-	err := s.prepare(t.Context(), command{Spec: &spec{Backend: "nats", Namespace: bench.NewNamespace(), Lock: "exec:true"}, Clients: []int{0}})
-	if err == nil || s.spec.Backend != "" {
+	err := s.prepare(t.Context(), command{Spec: &spec{Backend: "nats", Namespace: newNamespace(), Subject: "exec:true"}, Clients: []int{0}})
+	if err == nil || !strings.Contains(err.Error(), "only built-in subjects") || s.spec.Backend != "" {
 		t.Errorf("got %v, and the spec %+v", err, s.spec)
 	}
 }

@@ -12,11 +12,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/connect"
-	"github.com/lockproof/lockproof/bench"
-	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // sentinelLock is held by the coordinator while agents connect. An agent that can acquire
@@ -28,12 +25,12 @@ type session struct {
 	now     func() time.Duration
 	spec    spec
 	subject subjects.Subject
-	clients map[int]*bench.Client // hand-off clients, by number
+	clients map[int]*client // hand-off clients, by number
 	trials  map[int]*trial
 }
 
 func newSession(now func() time.Duration) *session {
-	return &session{now: now, clients: map[int]*bench.Client{}, trials: map[int]*trial{}}
+	return &session{now: now, clients: map[int]*client{}, trials: map[int]*trial{}}
 }
 
 func (s *session) do(ctx context.Context, o command) (response, error) {
@@ -56,7 +53,7 @@ func (s *session) do(ctx context.Context, o command) (response, error) {
 func (s *session) close() {
 	var all sync.WaitGroup
 	for _, c := range s.clients {
-		all.Go(c.Close)
+		all.Go(c.close)
 	}
 	all.Wait()
 	s.closeTrials()
@@ -70,18 +67,18 @@ func (s *session) prepare(ctx context.Context, o command) (err error) {
 	if err := o.Spec.check(); err != nil {
 		return err
 	}
-	subject, err := registry.Find(o.Spec.Lock)
+	subject, err := findSubject(o.Spec.Subject)
 	if err != nil {
 		return err
 	}
 	s.spec, s.subject = *o.Spec, subject
 	for _, n := range o.Clients {
-		if s.clients[n], err = s.connect(ctx, n, nil); err != nil {
+		if s.clients[n], err = s.connect(ctx, n); err != nil {
 			delete(s.clients, n)
 			return err
 		}
 	}
-	l, err := s.clients[o.Clients[0]].Locker.Acquire(ctx, sentinelLock, subjects.Options{Try: true})
+	l, err := s.clients[o.Clients[0]].Acquire(ctx, sentinelLock, subjects.Options{Try: true})
 	if err != nil {
 		return nil // expected: the coordinator holds it
 	}
@@ -99,7 +96,7 @@ func (s *spec) check() error {
 		return fmt.Errorf("backend %s is local to this host", s.Backend)
 	case os.Getenv(kind.Variable) == "":
 		return fmt.Errorf("no server of %s is named; set %s", s.Backend, kind.Variable)
-	case !bench.IsNamespace(s.Namespace):
+	case !validNamespace.MatchString(s.Namespace):
 		return fmt.Errorf("namespace %q does not belong to a benchmark", s.Namespace)
 	case s.Think < 0 || s.Hold < 0:
 		return fmt.Errorf("think time %s and hold time %s must not be negative", s.Think, s.Hold)
@@ -108,14 +105,14 @@ func (s *spec) check() error {
 }
 
 // connect opens a client on the store that this host's environment names.
-func (s *session) connect(ctx context.Context, number int, trace func(bench.Call)) (*bench.Client, error) {
+func (s *session) connect(ctx context.Context, number int) (*client, error) {
 	kind, err := connect.Find(s.spec.Backend)
 	if err != nil {
 		return nil, err
 	}
 	store, closeStore, err := kind.Open(ctx, connect.Options{
 		Logger:    slog.New(slog.DiscardHandler),
-		Namespace: s.spec.Namespace, Existing: true, PingEvery: min(max(s.spec.Settings.TTL/2, 50*time.Millisecond), 5*time.Second),
+		Namespace: s.spec.Namespace, Existing: true, PingEvery: pingInterval(s.spec.Settings.TTL),
 	})
 	if errors.Is(err, lock.ErrRefused) {
 		return nil, fmt.Errorf("the coordinator's namespace is missing on %s; is it the same server? %w", s.spec.Backend, err)
@@ -123,7 +120,7 @@ func (s *session) connect(ctx context.Context, number int, trace func(bench.Call
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.spec.Backend, err)
 	}
-	return bench.NewClient(s.subject, &backend.Connection{Store: store, Close: closeStore}, s.spec.Settings, bench.ClientOptions{Number: number, Trace: trace})
+	return newClient(s.subject, s.spec.Settings, number, store, closeStore)
 }
 
 // acquireTimeout bounds the wait for a held lock.
@@ -164,9 +161,9 @@ func (s *session) round(ctx context.Context, name string, length time.Duration) 
 }
 
 // acquireOnce acquires, holds and releases the lock.
-func (s *session) acquireOnce(ctx context.Context, c *bench.Client, name string) (grant, error) {
+func (s *session) acquireOnce(ctx context.Context, c *client, name string) (grant, error) {
 	g := grant{Asked: s.now()}
-	l, err := c.Locker.Acquire(ctx, name, subjects.Options{})
+	l, err := c.Acquire(ctx, name, subjects.Options{})
 	if err != nil {
 		return g, fmt.Errorf("acquire %s: %w", name, err)
 	}
@@ -187,26 +184,13 @@ func jitter(d time.Duration) time.Duration { return d/2 + time.Duration(rand.Int
 // trial is this agent's side of one failover: either the holder or the waiter.
 type trial struct {
 	number   int
-	client   *bench.Client
+	client   *client
 	lease    subjects.Lease // nil on the waiter's side
 	acquired chan error     // receives the result of the waiter's Acquire; nil until it starts
 	at       time.Duration  // when Acquire returned
-
-	mu          sync.Mutex
-	lastRenewal time.Time // when the last write that succeeded was sent
 }
 
 func (t *trial) lock() string { return "failover-" + strconv.Itoa(t.number) }
-
-// trace records the client's last successful write.
-func (t *trial) trace(c bench.Call) {
-	if !c.Op.Writes() || c.Err != nil {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.lastRenewal = c.Invoked
-}
 
 // setUpTrials connects the clients of a batch of trials and acquires the holders' locks.
 func (s *session) setUpTrials(ctx context.Context, o command) error {
@@ -234,12 +218,12 @@ func (s *session) setUpTrials(ctx context.Context, o command) error {
 			if !r.holds {
 				client++
 			}
-			if t.client, errs[i] = s.connect(ctx, client, t.trace); errs[i] != nil {
+			if t.client, errs[i] = s.connect(ctx, client); errs[i] != nil {
 				return
 			}
 			trials[i] = t
 			if r.holds {
-				if t.lease, errs[i] = t.client.Locker.Acquire(ctx, t.lock(), subjects.Options{}); errs[i] != nil {
+				if t.lease, errs[i] = t.client.Acquire(ctx, t.lock(), subjects.Options{}); errs[i] != nil {
 					errs[i] = fmt.Errorf("acquire %s: %w", t.lock(), errs[i])
 				}
 			}
@@ -258,7 +242,7 @@ func (s *session) setUpTrials(ctx context.Context, o command) error {
 func (s *session) closeTrials() {
 	var all sync.WaitGroup
 	for _, t := range s.trials {
-		all.Go(t.client.Close)
+		all.Go(t.client.close)
 	}
 	all.Wait()
 	clear(s.trials)
@@ -272,13 +256,13 @@ func (s *session) startWaiters(ctx context.Context) error {
 		}
 		t.acquired = make(chan error, 1)
 		go func() { // exits on the grant, or when the client is closed
-			_, err := t.client.Locker.Acquire(ctx, t.lock(), subjects.Options{})
+			_, err := t.client.Acquire(ctx, t.lock(), subjects.Options{})
 			t.at = s.now()
 			t.acquired <- err
 		}()
 	}
 	for _, t := range s.trials {
-		for t.acquired != nil && t.client.Counts().Requests == 0 {
+		for t.acquired != nil && t.client.faults.Counts().Operations == 0 {
 			if err := sleep(ctx, time.Millisecond); err != nil {
 				return err
 			}
@@ -331,11 +315,9 @@ func (s *session) crash(ctx context.Context, t *trial) (crash, error) {
 		return crash{}, err
 	}
 	until, bounded := t.lease.ValidUntil()
-	c := crash{Trial: t.number, Invalid: t.lease.Lost().Err() != nil || bounded && t.client.Now() >= until}
-	t.mu.Lock()
-	c.Phase = time.Since(t.lastRenewal)
-	t.mu.Unlock()
+	now := t.client.runtime.Now()
+	c := crash{Trial: t.number, Phase: now - time.Duration(t.client.lastWrite.Load()), Invalid: t.lease.Lost().Err() != nil || bounded && now >= until}
 	c.At = s.now()
-	t.client.Kill()
+	t.client.kill()
 	return c, nil
 }

@@ -69,7 +69,7 @@ func checkBuild(theirSchema, theirBuild, ourBuild string) error {
 type spec struct {
 	Backend   string            `json:"backend"`
 	Namespace string            `json:"namespace"`
-	Lock      string            `json:"lock"`
+	Subject   string            `json:"subject"`
 	Settings  subjects.Settings `json:"settings"`
 	Think     time.Duration     `json:"think"`
 	Hold      time.Duration     `json:"hold"`
@@ -113,7 +113,7 @@ type grant struct {
 	Unconfirmed bool `json:"u,omitempty"`
 }
 
-// crash is the crash of a holder. Phase is the age of its last successful write. Invalid
+// crash is the crash of a holder. Phase is the age of its last successful CompareAndSwap. Invalid
 // is set if it had already lost the lock.
 type crash struct {
 	Trial   int           `json:"trial"`

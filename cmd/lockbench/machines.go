@@ -6,22 +6,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/remote"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // machinesFlags are the flags of lockbench machines.
 type machinesFlags struct {
-	lock     lockFlags
-	name     string
-	agents   int
-	clients  int
-	trials   int
-	duration time.Duration
-	think    time.Duration
-	hold     time.Duration
-	output   outputFlags
+	config remote.Config
+	output outputFlags
 }
 
 func machinesCommand() *cobra.Command {
@@ -43,21 +36,24 @@ credential variables as the nats command. By default it is also the store.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	fl := cmd.Flags()
-	f.lock.register(fl, time.Second)
-	registerMeasurement(fl, &f.name)
-	fl.IntVar(&f.agents, "agents", 2, "number of agents to wait for")
-	fl.IntVar(&f.clients, "clients", 0, "number of clients that pass a lock around, over all agents (default 2 on each)")
-	fl.DurationVar(&f.duration, "duration", 5*time.Second, "duration of the hand-offs")
-	fl.DurationVar(&f.think, "think", 10*time.Millisecond, "mean time between a release and the next acquire")
-	fl.DurationVar(&f.hold, "hold", 10*time.Millisecond, "mean time for which a lock is held")
-	fl.IntVar(&f.trials, "trials", 60, "number of holders that crash")
+	fl, c := cmd.Flags(), &f.config
+	fl.StringVar(&c.Subject, "subject", reference.Name, "built-in lock to measure (locksim list)")
+	fl.StringVar(&c.Backend, "backend", "nats", "store to measure on (locksim list)")
+	fl.DurationVar(&c.TTL, "ttl", time.Second, "lease length")
+	fl.DurationVar(&c.RenewEvery, "renew", 0, "renewal interval (default ttl/3)")
+	registerMeasurement(fl, &c.Name)
+	fl.IntVar(&c.Agents, "agents", 2, "number of agents to wait for")
+	fl.IntVar(&c.Clients, "clients", 0, "number of clients that pass a lock around, over all agents (default 2 on each)")
+	fl.DurationVar(&c.Duration, "duration", 5*time.Second, "duration of the hand-offs")
+	fl.DurationVar(&c.Think, "think", 10*time.Millisecond, "mean time between a release and the next acquire")
+	fl.DurationVar(&c.Hold, "hold", 10*time.Millisecond, "mean time for which a lock is held")
+	fl.IntVar(&c.Trials, "trials", 60, "number of holders that crash")
 	f.output.register(fl)
 	return cmd
 }
 
 func (f *machinesFlags) run(cmd *cobra.Command) error {
-	c, err := f.config(cmd)
+	c, err := f.check(cmd)
 	if err != nil {
 		return err
 	}
@@ -71,30 +67,26 @@ func (f *machinesFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer conn.Close()
-	c.Conn, c.Build, c.Namespace = conn, build, bench.NewNamespace()
+	c.Conn, c.Build = conn, build
 	c.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), cli.Line(line)) }
-	var closeAll func() error
-	if c.Candidate, closeAll, err = bench.OpenCandidateIn(cmd.Context(), c.Namespace, f.lock.backend, f.lock.name, f.lock.settings()); err != nil {
-		return err
-	}
-	bar := out.progress("measuring on " + c.Candidate.Backend)
+	bar := out.progress("measuring on " + c.Backend)
 	c.Progress = bar.set
 	r, err := remote.Measure(cmd.Context(), c)
 	bar.done()
-	return out.finish(r, err, closeAll())
+	return out.finish(r, err)
 }
 
-// config validates the flags without connecting to a server.
-func (f *machinesFlags) config(cmd *cobra.Command) (remote.Config, error) {
-	if f.clients == 0 && !cmd.Flags().Changed("clients") {
-		f.clients = 2 * f.agents
+// check validates the flags without connecting to a server.
+func (f *machinesFlags) check(cmd *cobra.Command) (remote.Config, error) {
+	c := f.config
+	if !cmd.Flags().Changed("clients") {
+		c.Clients = 2 * c.Agents
 	}
-	c := remote.Config{Name: f.name, Agents: f.agents, Clients: f.clients, Duration: f.duration, Think: f.think, Hold: f.hold, Trials: f.trials}
-	if err := f.lock.check(cmd); err != nil {
-		return c, err
+	if c.TTL <= 0 {
+		return c, fmt.Errorf("--ttl is %s and must be more than 0", c.TTL)
 	}
-	if err := c.Validate(); err != nil {
-		return c, err
+	if cmd.Flags().Changed("renew") && c.RenewEvery <= 0 {
+		return c, fmt.Errorf("--renew is %s and must be more than 0", c.RenewEvery)
 	}
-	return c, remote.CheckCandidate(f.lock.backend, f.lock.name, f.lock.settings())
+	return c, c.Validate()
 }

@@ -152,7 +152,10 @@ func TestMachinesSkewedClocks(t *testing.T) {
 		m.wantExit(a, exitOK, "joined the measurement")
 	}
 	m.wantNothingLeft()
-	_, cells := readCells(t, path)
+	r, cells := readCells(t, path)
+	if !strings.HasPrefix(r.Advice, "Across 2 machines: ") || !strings.Contains(r.Advice, "failover p50 ") {
+		t.Errorf("the summary is %q", r.Advice)
+	}
 	found := map[time.Duration]bool{}
 	for n := range ahead {
 		offset, _ := cells["nats/agent="+strconv.Itoa(n+1)].Metric(remote.ClockOffsetName)
