@@ -22,7 +22,7 @@ func ReplayLine(s scenario.Scenario) string {
 		}
 	}
 	words = append(words, "--backend "+shellQuote(s.Backend))
-	if s.Processes && !s.StartsCommand() && !scenario.Simulated(s.Backend) {
+	if s.Processes && !s.ImpliesProcesses() && !scenario.Simulated(s.Backend) {
 		words = append(words, "--processes")
 	}
 	add(s.Clients != d.Clients, "--clients", strconv.Itoa(s.Clients))

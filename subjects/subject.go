@@ -98,6 +98,8 @@ type Subject struct {
 	// Promises returns what the lock promises with the given settings. If it is nil, only mutual
 	// exclusion is promised.
 	Promises func(Settings) history.Promises
+	// ValidateSettings, if set, returns an error if the lock cannot be configured with the settings.
+	ValidateSettings func(Settings) error
 	// BucketTTL requires the store to remove keys that have not been written for TTL.
 	BucketTTL bool
 	// Expire, if set, expires parts of a record, as etcd does with the keys of a lease. It returns

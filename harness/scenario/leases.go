@@ -70,6 +70,19 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestBelief, full.ShortestBelief)
 }
 
+// validateSettings returns an error if the subject rejects the settings of a client.
+func (s Scenario) validateSettings(subject subjects.Subject) error {
+	if subject.ValidateSettings == nil {
+		return nil
+	}
+	for client := range max(1, len(s.Leases)) {
+		if err := subject.ValidateSettings(s.Settings(client)); err != nil {
+			return fmt.Errorf("subject %s: %w", subject.Name, err)
+		}
+	}
+	return nil
+}
+
 func (s Scenario) validateLeases() error {
 	if len(s.Leases) != 0 && len(s.Leases) != s.Clients {
 		return fmt.Errorf("leases: %d given for %d clients; there must be one per client, or none", len(s.Leases), s.Clients)

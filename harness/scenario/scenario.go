@@ -295,6 +295,9 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	if _, err := s.WithFeatures(subject); err != nil {
 		return err
 	}
+	if err := s.validateSettings(subject); err != nil {
+		return err
+	}
 	switch {
 	case subject.UsesOracle && s.Backend != BackendSim:
 		return fmt.Errorf("subject %s needs the simulated store, not backend %s", s.Subject, s.Backend)
@@ -326,7 +329,7 @@ func (s Scenario) WithFeatures(subject subjects.Subject) (subjects.Subject, erro
 // rate of all clock-rate faults.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
 	s.Seed, s.ClockRatePPM, s.Leases = seed, ratePPM, s.drawLeases(seed)
-	if s.Leases != nil && s.promisesFixedLease(subject) {
+	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
 		s.Leases = nil
 	}
 	if s.Features = nil; subject.DrawFeatures != nil {
@@ -410,6 +413,14 @@ const CommandPrefix = "exec:"
 
 // StartsCommand reports whether running the scenario executes a command named in its Subject.
 func (s Scenario) StartsCommand() bool { return strings.HasPrefix(s.Subject, CommandPrefix) }
+
+// LibraryPrefix begins the name of a subject that is a third-party library linked into the commands.
+const LibraryPrefix = "lib:"
+
+// ImpliesProcesses reports whether the subject's name says that each client is a process.
+func (s Scenario) ImpliesProcesses() bool {
+	return s.StartsCommand() || strings.HasPrefix(s.Subject, LibraryPrefix)
+}
 
 // validateProgram returns an error if the scenario cannot run with a subject that is a program.
 func (s Scenario) validateProgram(subject subjects.Subject) error {
