@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
 // completeNames returns a completion function that offers names and no files.
@@ -25,6 +26,9 @@ func registerCompletions(cmd *cobra.Command) {
 	var locks []string
 	for _, s := range registry.All() {
 		locks = append(locks, s.Name)
+	}
+	for _, l := range libraries.All() {
+		locks = append(locks, l.Name)
 	}
 	_ = cmd.RegisterFlagCompletionFunc("subject", completeNames(locks))
 	_ = cmd.RegisterFlagCompletionFunc("backend", completeBackends)

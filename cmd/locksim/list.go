@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
 func listCommand() *cobra.Command {
@@ -28,6 +29,9 @@ func list(w io.Writer) error {
 	locks := table.New("name", "description").Wrap(1)
 	for _, s := range registry.All() {
 		locks.Add(s.Name, s.Summary)
+	}
+	for _, l := range libraries.All() {
+		locks.Add(l.Name, l.Summary+" (--backend "+l.Backend+")")
 	}
 	stores := table.New("name", "description").Wrap(1)
 	for _, b := range lookup.BackendNames() {

@@ -132,7 +132,7 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 
 func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (*probe.Summary, error) {
 	s := scenario.Scenario{Subject: f.subject, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
-	s.Processes = f.processes || s.StartsCommand()
+	s.Processes = f.processes || s.ImpliesProcesses()
 	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, lookup.Trusted)
 	if err != nil {
 		return nil, err

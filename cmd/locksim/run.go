@@ -436,7 +436,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if s.Duration == 0 {
 		s.Duration = scenario.Duration(liveDefaultDuration)
 	}
-	s.Processes = f.processes || s.StartsCommand()
+	s.Processes = f.processes || s.ImpliesProcesses()
 	subject, err := lookup.Subject(cmd.Context(), s.Subject, backend, s.Processes, lookup.Trusted)
 	if err != nil {
 		return section, err

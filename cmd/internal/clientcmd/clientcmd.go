@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
 // Name is the name of the command.
@@ -30,6 +31,10 @@ func New() *cobra.Command {
 		Use: Name + " BACKEND SUBJECT", Hidden: true, Args: cobra.ExactArgs(2),
 		Short: "Run one lock client (internal)",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if l, err := libraries.Find(args[1]); err == nil {
+				l.Run()
+				return nil
+			}
 			kind, err := testbed.Find(args[0])
 			if err != nil {
 				return err

@@ -42,6 +42,9 @@ func Subject(ctx context.Context, name, backend string, processes bool, t Trust)
 	if strings.HasPrefix(name, scenario.CommandPrefix) {
 		return commandSubject(ctx, name, backend, t)
 	}
+	if strings.HasPrefix(name, scenario.LibraryPrefix) {
+		return librarySubject(ctx, name, backend)
+	}
 	s, err := registry.Find(name)
 	if err != nil || !processes {
 		return s, err

@@ -1,0 +1,44 @@
+package lookup
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/testbed/libraries"
+)
+
+// librarySubject returns a lib:NAME subject. It needs no trust, because its program is this one.
+func librarySubject(ctx context.Context, name, backend string) (subjects.Subject, error) {
+	l, err := libraries.Find(name)
+	if err != nil {
+		return subjects.Subject{}, err
+	}
+	if backend != l.Backend {
+		return subjects.Subject{}, fmt.Errorf("subject %s needs --backend %s, not %s", name, l.Backend, backend)
+	}
+	command, err := clientcmd.Line(backend, name)
+	if err != nil {
+		return subjects.Subject{}, fmt.Errorf("subject %s: %w", name, err)
+	}
+	s, err := harness.Command(ctx, name, command...)
+	s.ValidateSettings = l.ValidateSettings
+	return s, err
+}
+
+// Peers returns the names of the subjects to compare with the reference lock on a backend.
+func Peers(backend string) []string {
+	if backend == "nats" {
+		return []string{models.NATSLock().Name}
+	}
+	var names []string
+	for _, l := range libraries.All() {
+		if l.Backend == backend {
+			names = append(names, l.Name)
+		}
+	}
+	return names
+}

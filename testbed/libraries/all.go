@@ -1,0 +1,8 @@
+//go:build !lite
+
+package libraries
+
+// All returns the libraries in this build.
+func All() []Library {
+	return []Library{redsyncLibrary, redislockLibrary, etcdMutexLibrary, clientGoLibrary, pgAdvisoryLibrary}
+}
