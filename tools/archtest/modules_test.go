@@ -58,8 +58,6 @@ var modules = []requirements{
 	{"cmd", []string{""}, nil, "nothing imports it", ""},
 	{"tests", []string{""}, nil, "nothing imports it", ""},
 	{"tools", []string{""}, nil, "nothing imports it", ""},
-	{"bench/peers", []string{""}, nil, "the libraries of others, for a comparison: nobody imports it",
-		"what the other lock libraries require would upgrade the other modules' dependencies"},
 	{"examples/ownlock", []string{module}, []string{
 		"github.com/HdrHistogram/hdrhistogram-go", "github.com/anishathalye/porcupine", "github.com/fsnotify/fsnotify", "github.com/gofrs/flock",
 		"github.com/mattn/go-runewidth", "github.com/rivo/uniseg", "golang.org/x/sys",

@@ -1,4 +1,4 @@
-package kubepeer_test
+package leaderelection_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/lock/election"
 )
 
-// These tests of election.ResourceLock are here because no other module compiles client-go's leader election.
+// These tests of election.ResourceLock are here because its own module does not require client-go.
 
 // bubbleRuntime uses the clock of a synctest bubble.
 type bubbleRuntime struct{ lock.SystemRuntime }

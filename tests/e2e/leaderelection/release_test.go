@@ -1,6 +1,8 @@
-package kubepeer
+// Package leaderelection_test tests client-go's leader election.
+package leaderelection_test
 
 import (
+	"context"
 	"net/http"
 	"sync"
 	"testing"
@@ -8,13 +10,16 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	clientset "k8s.io/client-go/kubernetes"
+	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/leaderelection"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
-	"github.com/lockproof/lockproof/bench/peers/adapter"
-	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
+
+const leaseName = "lockproof-release-test"
 
 // gate blocks requests while it is shut, as if the process were paused.
 type gate struct {
@@ -70,20 +75,11 @@ func TestLeaderElectionGivesUpTheLeaseOfTheNextLeader(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if err := prepare(t.Context(), server.RESTConfig("")); err != nil {
-		t.Fatal(err)
-	}
-	a, atA := candidate(t, server, "a")
-	b, atB := candidate(t, server, "b")
-	if _, err := a.Acquire(t.Context(), "k", subjects.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	goOn := atA.hold()
+	goOn := lead(t, server.RESTConfig(""), "a").hold()
 	defer goOn()
-	if _, err := b.Acquire(t.Context(), "k", subjects.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	changes, err := b.client.CoordinationV1().Leases(namespace).Watch(t.Context(), metav1.ListOptions{})
+	atB := lead(t, server.RESTConfig(""), "b")
+	leases := coordination.NewForConfigOrDie(server.RESTConfig("")).Leases(metav1.NamespaceDefault)
+	changes, err := leases.Watch(t.Context(), metav1.ListOptions{FieldSelector: "metadata.name=" + leaseName})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,24 +100,37 @@ func TestLeaderElectionGivesUpTheLeaseOfTheNextLeader(t *testing.T) {
 	}
 }
 
-func candidate(t *testing.T, server *servers.Kubernetes, owner string) (*electionClient, *gate) {
+// lead runs an elector until the test ends, and returns once it leads.
+func lead(t *testing.T, config *rest.Config, identity string) *gate {
 	t.Helper()
-	dialer, at := &adapter.Dialer{}, &gate{}
-	config := configFor(server, dialer)
+	at := &gate{}
+	config.QPS = -1
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 		at.next = next
 		return at
 	})
-	client, err := clientset.NewForConfig(config)
+	leads := make(chan struct{})
+	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
+		Lock: &resourcelock.LeaseLock{
+			LeaseMeta:  metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: leaseName},
+			Client:     coordination.NewForConfigOrDie(config),
+			LockConfig: resourcelock.ResourceLockConfig{Identity: identity},
+		},
+		// a renewed at most 200ms ago, so it stops renewing 300ms before b leads, and then
+		// tries to release the Lease for four more seconds.
+		LeaseDuration: 5 * time.Second, RenewDeadline: 4500 * time.Millisecond, RetryPeriod: 200 * time.Millisecond, ReleaseOnCancel: true,
+		Callbacks: leaderelection.LeaderCallbacks{OnStartedLeading: func(context.Context) { close(leads) }, OnStoppedLeading: func() {}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &electionClient{
-		client: client, dialer: dialer, owner: owner,
-		// a renewed at most 200ms ago, so it stops renewing 300ms before b leads, and then
-		// tries to release the Lease for four more seconds.
-		settings: electionSettings{duration: 5 * time.Second, deadline: 4500 * time.Millisecond, retry: 200 * time.Millisecond},
+	var running sync.WaitGroup
+	running.Go(func() { elector.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	select {
+	case <-leads:
+	case <-time.After(time.Minute):
+		t.Fatalf("%s does not lead", identity)
 	}
-	t.Cleanup(c.Close)
-	return c, at
+	return at
 }
