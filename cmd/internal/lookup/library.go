@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
 	"github.com/lockproof/lockproof/testbed/libraries"
@@ -25,8 +26,15 @@ func librarySubject(ctx context.Context, name, backend string) (subjects.Subject
 		return subjects.Subject{}, fmt.Errorf("subject %s: %w", name, err)
 	}
 	s, err := harness.Command(ctx, name, command...)
+	if err != nil {
+		return s, err
+	}
 	s.ValidateSettings = l.ValidateSettings
-	return s, err
+	// This applies unless the adapter offsets the clock itself. The default error advises a rebuild.
+	s.Program.WallClockErr = func() error {
+		return faketime.Unsupportedf("the wall clock of %s cannot be offset", name)
+	}
+	return s, nil
 }
 
 // Peers returns the names of the subjects to compare with the reference lock on a backend.
