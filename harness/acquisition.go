@@ -156,6 +156,16 @@ func (a *Acquisition) Valid() bool {
 	return g.c.rt.Now() < until
 }
 
+// HasDeadline reports whether the lease was granted, and tells its holder when it ends.
+func (a *Acquisition) HasDeadline() bool {
+	g := a.granted()
+	if g == nil {
+		return false
+	}
+	_, bounded := g.lease.ValidUntil()
+	return bounded
+}
+
 // Check is like Valid, but first asks the holder, which may send requests. It returns false if there is no
 // answer within limit.
 func (a *Acquisition) Check(limit time.Duration) bool {

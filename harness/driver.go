@@ -101,7 +101,7 @@ func (d *Driver) LosePackets(client int, perMille int64) (end func() error, err 
 }
 
 // Restart replaces the process of each given client, and warms the new ones up.
-func (d *Driver) Restart(clients ...int) error {
+func (d *Driver) Restart(outage time.Duration, clients ...int) error {
 	for _, client := range clients {
 		end, err := d.inject(fault.Fault{Kind: fault.Crash, Target: client}, nil)
 		if err == nil {
@@ -111,7 +111,7 @@ func (d *Driver) Restart(clients ...int) error {
 			return err
 		}
 	}
-	return d.warmUp(clients)
+	return d.WarmUp(outage, clients...)
 }
 
 // Requests returns the requests that a client has sent since a time, without those that maintain a connection
@@ -187,15 +187,16 @@ func (c *client) flushGrantsOf(locks []string) {
 }
 
 func (d *Driver) play(script func(*Driver) error) error {
-	if err := d.warmUp(allClients(d.run.scenario)); err != nil {
+	if err := d.WarmUp(0, allClients(d.run.scenario)...); err != nil {
 		return err
 	}
 	return script(d)
 }
 
-// warmUp lets each client acquire and release a lock of its own. It fails if one cannot, or bypasses its proxy.
-func (d *Driver) warmUp(clients []int) error {
-	from, limit := d.Now(), warmUpTime+time.Duration(len(clients))*time.Second
+// WarmUp lets each given client acquire and release a lock of its own. It fails if one cannot, or bypasses its proxy.
+// outage is for how long faults may keep a client from the server.
+func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
+	from, limit := d.Now(), outage+warmUpTime+time.Duration(len(clients))*time.Second
 	var all []*Acquisition
 	for _, client := range clients {
 		all = append(all, d.Acquire(client, d.NewLock()))

@@ -51,10 +51,10 @@ type Script struct {
 // Run starts the clients of s, plays it, and stops them. If ctx ends, the Driver's waits return at once, and
 // Run returns the cause when Play has returned. If the lock does not work at all, the error wraps ErrSetup.
 func (lab *Lab) Run(ctx context.Context, s Script) error {
-	s.Scenario.Workload = scenario.Workload{Ask: 1000} // no random choices
 	if err := s.Scenario.ValidateFor(s.Subject); err != nil {
 		return err
 	}
+	s.Scenario.Workload = scenario.Workload{Ask: 1000} // no random choices
 	if scenario.Simulated(s.Scenario.Backend) {
 		return lab.simulate(ctx, s)
 	}
