@@ -5,308 +5,421 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/wire"
 )
 
-// AcquireConfig configures MeasureAcquire. Candidate is required; other fields have the
-// defaults given below.
-//
-// The result has these cells. The baseline is a raw compare-and-swap (CAS) on the same
-// connection, interleaved with the acquires.
-//
-//	uncontended  a lock that was never held
-//	by-turns     a free lock that another client held last
-//	reacquire    a free lock that this client held last
-//	hand-off     clients pass one lock around; a client that releases it while others
-//	             wait does not ask again until one of them has acquired it
-//	contended    each client thinks, acquires, holds and releases (closed loop)
-//	open         the same, but acquires arrive on a fixed schedule (open loop)
-//	held         one client holds many locks and does nothing else
-//
-// # What is timed
-//
-// "acquire" runs from the call to its return. In an open loop it starts when the acquire
-// was scheduled, which avoids coordinated omission: a stalled store delays every acquire
-// that is due during the stall. "hand-off" runs from the call of a release that has
-// waiters to the next grant of that lock to another client. If the releaser gets the lock
-// back ahead of the waiters, the time is recorded as "taken again" instead. That happens
-// in the "contended" and "open" cells, more often with a short Think, and biases their
-// hand-offs towards the fast ones when waiters poll. Use the "hand-off" cell for hand-off
-// latency.
-//
-// A ratio to the baseline is reported only where both are CPU-bound. Latency that is
-// dominated by polling or by Hold would give a different ratio on every machine.
+// Case is a situation in which Acquire measures.
+type Case string
+
+const (
+	// Uncontended acquires a free lock that another client held last.
+	Uncontended Case = "uncontended"
+	// Reacquire acquires a free lock that this client held last.
+	Reacquire Case = "reacquire"
+	// FirstUse acquires a lock that nobody has held.
+	FirstUse Case = "first-use"
+	// HandOff passes a lock along a standing queue, and times from the call of a release to the next grant.
+	HandOff Case = "hand-off"
+	// Burst lets all clients acquire one free lock at the same moment, and times each acquire.
+	Burst Case = "burst"
+)
+
+// Cases lists all cases.
+func Cases() []Case { return []Case{Uncontended, Reacquire, FirstUse, HandOff, Burst} }
+
+func (c Case) contended() bool { return c == HandOff || c == Burst }
+
+// AcquireConfig configures Acquire. Only Target is required.
 type AcquireConfig struct {
-	Candidate Candidate
-	// Rounds is the number of rounds. Each yields one sample of a ratio. Default 30.
-	Rounds int
-	// Samples is the maximum number of acquires in an uncontended round. Default 100.
-	Samples int
-	// Duration is the length of a contended cell and the time budget of the others.
-	// Default 5s.
-	Duration time.Duration
-	// Clients and Locks give one contended cell per combination. If Clients is empty,
-	// there are none.
+	Target
+	// Cases defaults to all but FirstUse.
+	Cases []Case
+	// Clients lists the numbers of clients for HandOff and Burst. The default is DefaultClients.
 	Clients []int
-	Locks   []int
-	// Think is the mean time from a release to the next acquire, and Hold from an acquire
-	// to its release. Both are jittered by ±50%. In the "hand-off" cell, up to one poll
-	// interval is added to Hold if waiters poll.
-	Think, Hold time.Duration
-	// Rates are total acquires per second, evenly spaced. Each gives an open-loop cell
-	// with the largest of Clients and Locks.
+	// Rates lists the acquires per second of the other cases. By default the rate is low enough that acquires
+	// do not compete for the server.
 	Rates []float64
-	// Held is the number of locks in the "held" cell, which lasts three renewal intervals.
-	// Zero skips the cell.
-	Held int
-	// Progress, if set, receives the elapsed and the expected total time.
-	Progress func(done, total time.Duration)
+	// Faults lists the conditions to measure under.
+	Faults []Faults
+	// Samples is the number of samples for each cell, by default DefaultSamples. Duration is the time after which
+	// a cell makes do with fewer, by default DefaultAcquireDuration.
+	Samples  int
+	Duration time.Duration
 }
 
-// Upper limits, to catch typos.
+// Defaults and limits of AcquireConfig.
 const (
-	maxClients  = 1024
-	maxLocks    = 1_000_000
-	maxRounds   = 10_000
-	maxSamples  = 1_000_000
-	maxRate     = 10_000_000
-	maxDuration = 24 * time.Hour
+	DefaultClients         = 8
+	DefaultAcquireDuration = 20 * time.Second
+	maxClients             = 255
+	maxSamples             = 1_000_000
+	minRate, maxRate       = 0.01, 100_000
 )
 
 func (c AcquireConfig) withDefaults() AcquireConfig {
-	if c.Rounds == 0 {
-		c.Rounds = 30
+	if len(c.Cases) == 0 {
+		c.Cases = []Case{Uncontended, Reacquire, HandOff, Burst}
 	}
-	if c.Samples == 0 {
-		c.Samples = 100
+	if len(c.Clients) == 0 {
+		c.Clients = []int{DefaultClients}
 	}
-	if c.Duration == 0 {
-		c.Duration = 5 * time.Second
-	}
-	if len(c.Locks) == 0 {
-		c.Locks = []int{1}
-	}
-	if c.Progress == nil {
-		c.Progress = func(time.Duration, time.Duration) {}
-	}
+	c.Faults, c.Samples, c.Duration = conditions(c.Faults).orNone(), cmp.Or(c.Samples, DefaultSamples), cmp.Or(c.Duration, DefaultAcquireDuration)
 	return c
 }
 
-// Validate checks all fields but Candidate, so it can run before a server is started.
+// Validate checks c without starting a server.
 func (c AcquireConfig) Validate() error {
 	c = c.withDefaults()
-	for _, n := range []struct {
-		name        string
-		value, most int
-	}{{"rounds", c.Rounds, maxRounds}, {"samples", c.Samples, maxSamples}} {
-		if err := checkRange(n.name, n.value, n.most); err != nil {
-			return err
-		}
-	}
 	for _, n := range c.Clients {
-		if err := checkRange("clients", n, maxClients); err != nil {
-			return err
-		}
-	}
-	for _, n := range c.Locks {
-		if err := checkRange("locks", n, maxLocks); err != nil {
-			return err
+		if n < 2 || n > maxClients {
+			return fmt.Errorf("clients %d is not between 2 and %d", n, maxClients)
 		}
 	}
 	for _, r := range c.Rates {
-		if !(r >= 0.001 && r <= maxRate) {
-			return fmt.Errorf("rate %g is not between 0.001 and %d acquires per second", r, maxRate)
+		if !(r >= minRate && r <= maxRate) {
+			return fmt.Errorf("rate %v is not between %v and %v", r, minRate, maxRate)
 		}
-		if r*c.Duration.Seconds() < 1 {
-			return fmt.Errorf("rate %g schedules no acquire in a duration of %s", r, c.Duration)
+		for _, f := range c.Faults {
+			if need := math.Ceil(r * (PartitionPeriod * f.Partition).Seconds()); float64(c.Samples) < need {
+				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s", r, need, f.Partition)
+			}
 		}
 	}
-	switch {
-	case c.Duration <= 0 || c.Duration > maxDuration:
-		return fmt.Errorf("duration %s is not between 0 and %s", c.Duration, maxDuration)
-	case c.Think < 0 || c.Hold < 0 || c.Think > maxDuration || c.Hold > maxDuration:
-		return fmt.Errorf("think %s and hold %s are not between 0 and %s", c.Think, c.Hold, maxDuration)
-	case c.Held < 0 || c.Held > maxLocks:
-		return fmt.Errorf("held %d is not between 0 and %d", c.Held, maxLocks)
-	case len(c.Rates) > 0 && len(c.Clients) == 0:
-		return errors.New("a rate requires clients")
+	return cmp.Or(
+		known("case", c.Cases, Cases()), distinct("case", c.Cases), distinct("clients", c.Clients), distinct("rate", c.Rates),
+		validateEffort("samples", c.Samples, c.Duration), conditions(c.Faults).validate(), c.Target.Validate())
+}
+
+func known[T ~string](what string, given, all []T) error {
+	for _, x := range given {
+		if !slices.Contains(all, x) {
+			return fmt.Errorf("unknown %s %q; available: %s", what, x, strings.ReplaceAll(strings.Trim(fmt.Sprint(all), "[]"), " ", ", "))
+		}
 	}
 	return nil
 }
 
-func checkRange(name string, value, limit int) error {
-	if value < 1 || value > limit {
-		return fmt.Errorf("%s %d is not between 1 and %d", name, value, limit)
+func distinct[T comparable](what string, list []T) error {
+	for i, x := range list {
+		if slices.Contains(list[:i], x) {
+			return fmt.Errorf("%s %v is given twice", what, x)
+		}
 	}
 	return nil
 }
 
-// acquireRun is the state of one MeasureAcquire call.
-type acquireRun struct {
-	c         AcquireConfig
-	result    *result.Result
-	clients   []*Client // connected on demand
-	baselines []backend.Swap
-	keys      int
-	prefix    string // key prefix, for runs that share a store
-	begun     time.Time
+func validateEffort(what string, n int, d time.Duration) error {
+	if n < 1 || n > maxSamples {
+		return fmt.Errorf("%s %d is not between 1 and %s", what, n, humanize.Count(maxSamples))
+	}
+	if d <= 0 || d > 24*time.Hour {
+		return fmt.Errorf("duration %s is not between 0 and 24h", d)
+	}
+	return nil
 }
 
-// MeasureAcquire measures acquire and hand-off latency. If ctx is canceled, it returns a
-// partial result marked Incomplete and a nil error. Other failures return the partial
-// result with an error.
-func MeasureAcquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
-	c = c.withDefaults()
-	if err := cmp.Or(c.Validate(), c.Candidate.validate()); err != nil {
+// row is what one cell of Acquire measures.
+type row struct {
+	Case
+	clients int     // if the case is contended
+	rate    float64 // otherwise; 0 for the default
+	faults  Faults
+}
+
+func (c AcquireConfig) rows() (rows []row) {
+	for _, k := range c.Cases {
+		variants := []row{{Case: k}}
+		if k.contended() || len(c.Rates) > 0 {
+			variants = nil
+		}
+		for _, n := range c.Clients {
+			if k.contended() {
+				variants = append(variants, row{Case: k, clients: n})
+			}
+		}
+		for _, rate := range c.Rates {
+			if !k.contended() {
+				variants = append(variants, row{Case: k, rate: rate})
+			}
+		}
+		for _, r := range variants {
+			for _, r.faults = range c.Faults {
+				rows = append(rows, r)
+			}
+		}
+	}
+	return rows
+}
+
+func (c AcquireConfig) labels(r row) []result.Label {
+	labels := []result.Label{{Key: result.CaseLabel, Value: string(r.Case)}}
+	if r.clients > 0 {
+		labels = append(labels, result.Label{Key: "clients", Value: strconv.Itoa(r.clients)})
+	}
+	if r.rate > 0 {
+		labels = append(labels, result.Label{Key: "rate", Value: strconv.FormatFloat(r.rate, 'f', -1, 64)})
+	}
+	return append(labels, conditions(c.Faults).labels(r.faults)...)
+}
+
+// distribution returns the name of what the row times.
+func (r row) distribution() string {
+	if r.Case == HandOff {
+		return result.HandOffName
+	}
+	return result.AcquireName
+}
+
+// Acquire measures how long it takes to get a lock.
+func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
+	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	r := &acquireRun{c: c, result: result.New(result.Acquire), begun: time.Now()}
-	defer r.close()
-	if c.Candidate.Server != "" {
-		r.result.Notes = append(r.result.Notes, c.Candidate.Backend+": "+c.Candidate.Server)
-	}
-	err := r.measure(ctx)
-	if ctx.Err() != nil {
-		r.result.Incomplete = true
-		r.result.Notes = append(r.result.Notes, "interrupted: the results are partial")
-		return r.result, nil
-	}
-	return r.result, err
+	c = c.withDefaults()
+	b := newBenchmark(result.Acquire, c.Target)
+	err := b.acquire(ctx, c, func(r row, measure func(*tally) error) error {
+		var t tally
+		err := measure(&t)
+		b.addCell(&t, r.distribution(), err != nil, slices.Concat(c.labels(r), leaseLabels(c.Target))...)
+		return err
+	})
+	return b.finish(ctx, err, func() string { return acquireAnswer(b.Cells) })
 }
 
-// measure runs all cells, the quick ones first.
-func (r *acquireRun) measure(ctx context.Context) error {
-	done, total := time.Duration(0), r.totalDuration()
-	step := func(measure func(context.Context) (result.Cell, error)) error {
-		cell, err := measure(ctx)
-		if len(cell.Distributions) > 0 {
-			r.result.Cells = append(r.result.Cells, cell)
+// acquireAnswer summarizes the first case and, if there is no curve to describe, the hand-off.
+func acquireAnswer(cells []result.Cell) string {
+	if len(cells) == 0 {
+		return ""
+	}
+	sentence := func(c Case) string {
+		return map[Case]string{
+			Uncontended: "Uncontended acquire", Reacquire: "Reacquire", FirstUse: "Acquire of a new lock", HandOff: "Hand-off", Burst: "Acquire in a burst",
+		}[c] + ": " + curve(cells, result.CaseLabel, string(c)) + "."
+	}
+	count := func(c Case) int {
+		return len(slices.DeleteFunc(slices.Clone(cells), func(cell result.Cell) bool { return cell.Label(result.CaseLabel) != string(c) }))
+	}
+	first := Case(cells[0].Label(result.CaseLabel))
+	if first != HandOff && count(first) == 1 && count(HandOff) > 0 {
+		return sentence(first) + " " + sentence(HandOff)
+	}
+	return sentence(first)
+}
+
+// acquire starts the clients, and calls each for every row with the function that measures it.
+func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
+	n, rows := 2, c.rows()
+	for _, r := range rows {
+		n = max(n, r.clients)
+	}
+	return b.run(ctx, c.Target, n, conditions(c.Faults).skewed(n), func(s *session) error {
+		a := &acquirer{session: s, samples: c.Samples, duration: c.Duration}
+		if err := cmp.Or(s.supported(c.Faults), a.warmUp()); err != nil {
+			return err
 		}
-		done += r.c.Duration
-		r.c.Progress(done, total)
+		for i, r := range rows {
+			c.progress("%d of %d: %s", i+1, len(rows), cellName(c.labels(r)))
+			if err := each(r, func(t *tally) error { return a.measure(r, t) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// acquirer measures the rows of Acquire, one after another.
+type acquirer struct {
+	*session
+	samples  int
+	duration time.Duration
+	// idleCycle is the time of an acquire and release without faults, and currentCycle that under the current ones.
+	idleCycle, currentCycle time.Duration
+	limit                   time.Duration // for one call
+}
+
+// The clients cycle for warmUpTime before anything is timed, so that a JIT compiler has seen their code.
+const (
+	warmUpTime   = time.Second
+	warmUpCycles = 10 // between looks at the time
+)
+
+func (a *acquirer) warmUp() (err error) {
+	for end := a.Now() + min(warmUpTime, a.duration); err == nil && (a.idleCycle == 0 || a.Now() < end); {
+		a.idleCycle, err = a.cycleTime(warmUpCycles)
+	}
+	return err
+}
+
+func (a *acquirer) measure(r row, t *tally) (err error) {
+	var turns []turn
+	if !r.contended() {
+		if turns, err = a.prepare(r); err != nil {
+			return err
+		}
+	}
+	steady := r.faults
+	steady.Partition = 0
+	end, err := a.disturb(steady)
+	if err != nil {
 		return err
 	}
-	for _, measure := range []func(context.Context) (result.Cell, error){r.uncontended, r.byTurns, r.reacquire} {
-		if err := step(measure); err != nil {
+	defer end()
+	if a.currentCycle = a.idleCycle; steady != (Faults{}) {
+		if a.currentCycle, err = a.cycleTime(3); err != nil {
 			return err
 		}
 	}
-	// Start with the fewest clients: some stores notify even idle clients of every write.
-	for _, clients := range slices.Sorted(slices.Values(r.c.Clients)) {
-		if clients > 1 {
-			if err := step(func(ctx context.Context) (result.Cell, error) { return r.contended(ctx, handOffLoop, clients, 1, 0) }); err != nil {
-				return err
-			}
+	a.limit = a.patience() + PartitionPeriod*r.faults.Partition + time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
+	if !r.contended() {
+		a.countRequests(turns[0], t)
+	}
+	heal, err := a.disturb(Faults{Partition: r.faults.Partition})
+	if err != nil {
+		return err
+	}
+	defer heal()
+	defer a.timing()()
+	w := a.newWindow(t.count()+a.samples, a.duration, r.faults)
+	switch r.Case {
+	case HandOff:
+		a.handOffs(r.clients, w, t)
+	case Burst:
+		a.bursts(r.clients, w, t)
+	default:
+		err = a.paced(r, turns[1:], w, t)
+	}
+	return cmp.Or(a.Err(), err)
+}
+
+// turn is one acquire of an uncontended case.
+type turn struct {
+	client int
+	lock   string
+}
+
+// prepare returns a turn for each sample and one more, or as many as it has time for. Each has a new lock, since
+// a client may remember what happened to an old one.
+func (a *acquirer) prepare(r row) (turns []turn, err error) {
+	failures := 0
+	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
+		next := turn{len(turns) % 2, a.NewLock()}
+		if last, used := map[Case]int{Uncontended: 1 - next.client, Reacquire: next.client}[r.Case]; used {
+			_, err = a.cycle(last, next.lock, a.patience())
 		}
-		for _, locks := range r.c.Locks {
-			if err := step(func(ctx context.Context) (result.Cell, error) { return r.contended(ctx, closedLoop, clients, locks, 0) }); err != nil {
-				return err
-			}
+		if err == nil {
+			turns = append(turns, next)
+		} else if failures++; failures > 2 {
+			return nil, fmt.Errorf("even without faults: %w", err)
 		}
 	}
-	for _, rate := range r.c.Rates {
-		clients, locks := slices.Max(r.c.Clients), slices.Max(r.c.Locks)
-		if err := step(func(ctx context.Context) (result.Cell, error) {
-			return r.contended(ctx, openLoop, clients, locks, rate)
-		}); err != nil {
-			return err
+	return turns, nil
+}
+
+// countRequests counts the requests of one acquire, which has the server to itself.
+func (a *acquirer) countRequests(x turn, t *tally) {
+	from := a.Now()
+	times, _ := a.cycle(x.client, x.lock, a.limit)
+	requests := slices.DeleteFunc(a.Requests(x.client, from), func(r wire.Request) bool { return r.Sent > times.Granted })
+	if len(requests) > 0 {
+		t.metrics = append(t.metrics, result.Metric{Name: result.RequestsName, Unit: "requests", Value: float64(len(requests)), Better: result.LowerIsBetter})
+	}
+}
+
+const (
+	// minInterval is the least time between paced acquires by default, well above the precision of timers.
+	minInterval = 5 * time.Millisecond
+	// maxInFlight is how many paced acquires may overlap by default. With more, clients would open new
+	// connections all the time: SDKs keep about ten.
+	maxInFlight = 16
+)
+
+// paced measures an uncontended case in an open loop: each acquire has a lock of its own, and begins on
+// schedule even if earlier ones have not returned. A closed loop would sample an outage only once.
+func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
+	interval := max(minInterval, 2*a.idleCycle, a.currentCycle/maxInFlight)
+	n := len(turns)
+	if r.rate > 0 {
+		interval = time.Duration(float64(time.Second) / r.rate)
+	} else {
+		interval = max(interval, (w.least-a.Now())/time.Duration(n))
+	}
+	stopBaseline, err := a.startBaseline(r, interval)
+	if err != nil {
+		return err
+	}
+	var joins []func()
+	var locks []string
+	for i, start := 0, a.Now(); i < n && a.Sleep(start+time.Duration(i)*interval-a.Now()) && a.Now() < w.most; i++ {
+		locks = append(locks, turns[i].lock)
+		joins = append(joins, a.Go(func() {
+			times, _ := a.cycle(turns[i].client, turns[i].lock, a.limit)
+			a.addAcquire(times, t)
+		}))
+	}
+	for _, join := range joins {
+		join()
+	}
+	if writes, acquires := roundMedians(stopBaseline()), roundMedians(t.samples); writes != nil && acquires != nil && t.stuck == 0 {
+		for i := range acquires {
+			acquires[i] /= writes[i]
 		}
+		t.metrics = append(t.metrics, result.MedianMetric(result.BaselineRatioName, "x", acquires))
 	}
-	if r.c.Held > 0 {
-		return step(r.held)
-	}
+	t.check(a.session, locks...)
 	return nil
 }
 
-func (r *acquireRun) totalDuration() time.Duration {
-	cells := 3 + len(r.c.Clients)*len(r.c.Locks) + len(r.c.Rates) + min(r.c.Held, 1)
-	for _, clients := range r.c.Clients {
-		if clients > 1 {
-			cells++
-		}
+// addAcquire adds the time of an acquire, which may not have been granted.
+func (a *acquirer) addAcquire(times harness.Times, t *tally) {
+	switch {
+	case times.Granted != 0:
+		t.add(times.Granted - times.Asked)
+		t.update(func() { t.piped = t.piped || times.Piped })
+	case a.Err() == nil:
+		t.addStuck(a.limit)
 	}
-	return time.Duration(cells) * r.c.Duration
 }
 
-// client returns the client with the given number and its baseline, connecting it on first
-// use.
-func (r *acquireRun) client(ctx context.Context, client int) (*Client, backend.Swap, error) {
-	for len(r.clients) <= client {
-		n := len(r.clients)
-		s, err := r.c.Candidate.Open(ctx, ClientOptions{Number: n})
-		if err != nil {
-			return nil, nil, err
-		}
-		r.clients = append(r.clients, s)
-		var swap backend.Swap
-		if s.Baseline != nil {
-			if swap, err = s.Baseline(ctx, r.key("baseline")); err != nil {
-				return nil, nil, fmt.Errorf("raw compare-and-swap of client c%d: %w", n, err)
+// startBaseline begins to time raw conditional writes, one halfway between every two acquires and through the
+// same proxy. There are none if the backend has no baseline, or if faults could make one fail.
+func (a *acquirer) startBaseline(r row, interval time.Duration) (stop func() []time.Duration, err error) {
+	none := func() []time.Duration { return nil }
+	if r.faults.Partition > 0 || r.faults.LossPerMille > 0 || r.rate > 0 {
+		return none, nil
+	}
+	write, hangUp, err := a.Baseline()
+	if errors.Is(err, errors.ErrUnsupported) {
+		return none, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("baseline: %w", err)
+	}
+	var t tally
+	stopped := false // guarded by t.mu
+	join := a.Go(func() {
+		for next, goOn := a.Now()+interval/2, true; goOn && a.Sleep(next-a.Now()); {
+			start := a.Now()
+			if write() != nil {
+				return
 			}
+			t.add(a.Now() - start)
+			next += (a.Now() - next).Truncate(interval) + interval
+			t.update(func() { goOn = !stopped })
 		}
-		r.baselines = append(r.baselines, swap)
-	}
-	return r.clients[client], r.baselines[client], nil
-}
-
-func (r *acquireRun) close() { closeClients(r.clients) }
-
-// closeClients closes each client's locker, which waits for its background work, and then
-// its connections.
-func closeClients(clients []*Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
-	defer cancel()
-	for _, s := range clients {
-		if c, ok := s.Locker.(subjects.Closer); ok {
-			_ = c.Close(ctx) // a library may have a session that outlives its locks
-		}
-		s.Close()
-	}
-}
-
-// key returns an unused key.
-func (r *acquireRun) key(prefix string) string {
-	r.keys++
-	return fmt.Sprintf("%s%s-%d", r.prefix, prefix, r.keys)
-}
-
-// recordValue returns a value of the size of a reference lock's record.
-func recordValue() []byte {
-	return []byte(`{"v":1,"token":1000,"mode":"exclusive","holders":[{"id":"0123456789abcdef-1000","owner":"c0","ttl_ms":10000,"beat":1}]}`)
-}
-
-// releaseTimeout bounds a release, which may outlive the measurement's context.
-const releaseTimeout = 5 * time.Second
-
-// release releases l even if ctx is canceled. If the release is in doubt, confirmed is
-// false, and the next holder may have to wait for the lease to expire.
-func release(ctx context.Context, l subjects.Lease) (confirmed bool, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
-	defer cancel()
-	err = l.Release(ctx)
-	if errors.Is(err, lock.ErrRefused) {
-		return false, fmt.Errorf("release: %w", err)
-	}
-	return err == nil, nil
-}
-
-// noteUnconfirmed adds a note to c if n releases were in doubt.
-func noteUnconfirmed(c *result.Cell, n int64) {
-	if n > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d releases were not confirmed by the store, so the next holder may have waited for the lease to expire", n))
-	}
-}
-
-var errAcquireTimeout = errors.New("a free lock was not granted within two ttls and 30s")
-
-// withAcquireTimeout bounds the acquire of a lock that should be free. After a release in
-// doubt, that can take a TTL.
-func (c Candidate) withAcquireTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, 2*c.Settings.TTL+30*time.Second, errAcquireTimeout)
+	})
+	return func() []time.Duration {
+		t.update(func() { stopped = true })
+		join()
+		hangUp()
+		return t.samples
+	}, nil
 }

@@ -1,177 +1,187 @@
 package bench_test
 
 import (
-	"bytes"
 	"context"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// Most tests run in the simulator, where times are exact and the same in every run.
 
-// candidate opens a lock on a backend for one test.
-func candidate(t *testing.T, backend, name string, s subjects.Settings) bench.Candidate {
+func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && strings.HasPrefix(os.Args[1], programArgument) {
+		serveProgram(os.Args[1] == programArgument+"timed")
+		return
+	}
+	os.Exit(m.Run())
+}
+
+func builtIn(t *testing.T, name string) subjects.Subject {
 	t.Helper()
-	c, closeAll, err := bench.OpenCandidate(t.Context(), backend, name, s)
+	s, err := registry.Find(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := closeAll(); err != nil {
-			t.Error(err)
+	return s
+}
+
+func simulated(s subjects.Subject) bench.Target {
+	return bench.Target{Subject: s, Backend: scenario.BackendSim}
+}
+
+func reference(t *testing.T) bench.Target { return simulated(builtIn(t, "reference")) }
+
+// variant returns the reference lock with other settings than it is given, or a changed acquire.
+func variant(t *testing.T, name string, settings func(*subjects.Settings), acquire func(context.Context, subjects.Locker, string) (subjects.Lease, error)) subjects.Subject {
+	s := builtIn(t, "reference")
+	open := s.New
+	s.Name, s.Promises = name, func(subjects.Settings) history.Promises { return history.Promises{} }
+	s.New = func(env subjects.Env) (subjects.Locker, error) {
+		if settings != nil {
+			settings(&env.Settings)
 		}
-	})
-	return c
-}
-
-// cell validates r and returns the named cell.
-func cell(t *testing.T, r *result.Result, name string) result.Cell {
-	t.Helper()
-	if err := r.Validate(); err != nil {
-		t.Fatal(err)
-	}
-	var names []string
-	for _, c := range r.Cells {
-		if c.Name == name {
-			return c
+		l, err := open(env)
+		if acquire == nil || err != nil {
+			return l, err
 		}
-		names = append(names, c.Name)
+		return lockerFunc(func(ctx context.Context, name string) (subjects.Lease, error) {
+			return acquire(context.WithValue(ctx, ownerKey{}, env.Owner), l, name)
+		}), nil
 	}
-	t.Fatalf("there is no cell %s in %v", name, names)
-	return result.Cell{}
+	return s
 }
 
-func metric(t *testing.T, c result.Cell, name string) result.Metric {
-	t.Helper()
-	m, ok := c.Metric(name)
-	if !ok {
-		t.Fatalf("cell %s has no metric %q: %v", c.Name, name, c.Metrics)
-	}
-	return m
+type ownerKey struct{}
+
+type lockerFunc func(context.Context, string) (subjects.Lease, error)
+
+func (f lockerFunc) Acquire(ctx context.Context, name string, _ subjects.Options) (subjects.Lease, error) {
+	return f(ctx, name)
 }
 
-func NewDistribution(t *testing.T, c result.Cell, name string) result.Distribution {
-	t.Helper()
-	d, ok := c.Distribution(name)
-	if !ok {
-		t.Fatalf("cell %s has no distribution %q", c.Name, name)
-	}
-	return d
+// fixedTTL returns a lock that ignores its ttl.
+func fixedTTL(t *testing.T, ttl time.Duration) subjects.Subject {
+	return variant(t, "fixed", func(s *subjects.Settings) {
+		*s = subjects.Settings{TTL: ttl, RenewEvery: ttl / 3, PollEvery: ttl / 10, RequestTimeout: ttl / 4}
+	}, nil)
 }
 
-func TestAcquireResultRoundTrip(t *testing.T) {
-	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
-		Candidate: candidate(t, "memory", "reference", subjects.Settings{}), Rounds: 6, Samples: 5, Clients: []int{2}, Duration: 50 * time.Millisecond,
+// unrenewed returns a lock whose lease is not renewed.
+func unrenewed(t *testing.T) subjects.Subject {
+	return variant(t, "unrenewed", nil, withoutRenewal)
+}
+
+func withoutRenewal(ctx context.Context, l subjects.Locker, name string) (subjects.Lease, error) {
+	return l.Acquire(ctx, name, subjects.Options{NoRenewal: true})
+}
+
+// grantAll returns a lock that excludes nobody: each client has its own.
+func grantAll(t *testing.T) subjects.Subject {
+	return variant(t, "grant-all", nil, func(ctx context.Context, l subjects.Locker, name string) (subjects.Lease, error) {
+		return l.Acquire(ctx, ctx.Value(ownerKey{}).(string)+"-"+name, subjects.Options{})
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.Machine.Cores < 1 || r.Machine.Go == "" || r.Date.IsZero() || r.Incomplete {
-		t.Errorf("%+v", r)
-	}
-	var file, again bytes.Buffer
-	if err := r.Write(&file); err != nil {
-		t.Fatal(err)
-	}
-	read, err := result.Read(file.Bytes())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := read.Write(&again); err != nil || !bytes.Equal(file.Bytes(), again.Bytes()) {
-		t.Errorf("the result changed in a round trip (%v)", err)
+}
+
+// must returns a function that fails the test on an error or an invalid result.
+func must(t *testing.T) func(*result.Result, error) *result.Result {
+	return func(r *result.Result, err error) *result.Result {
+		t.Helper()
+		if err == nil {
+			err = r.Validate()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
 	}
 }
 
-// slowBackend is a memory store that delays the compare-and-swaps of some clients.
-type slowBackend struct {
-	backend.Instance
-	slow func(client int) time.Duration
-}
-
-func (s slowBackend) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
-	c, err := s.Instance.Connect(ctx, client, via)
-	if err == nil {
-		c.Store = slowStore{c.Store.(watchable), func() time.Duration { return s.slow(client) }}
-	}
-	return c, err
-}
-
-type watchable interface {
-	subjects.RawStore
-	lock.Watcher
-	lock.Capable
-}
-
-type slowStore struct {
-	watchable
-	delay func() time.Duration
-}
-
-func (s slowStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if d := s.delay(); d > 0 {
-		time.Sleep(d)
-	}
-	return s.watchable.CompareAndSwap(ctx, key, old, value)
-}
-
-// slowCandidate opens the reference lock on a slow memory store.
-func slowCandidate(t *testing.T, s subjects.Settings, delay func(client int) time.Duration) bench.Candidate {
+func quantile(t *testing.T, c result.Cell, fraction float64) time.Duration {
 	t.Helper()
-	kind, err := testbed.Find("memory")
-	if err != nil {
-		t.Fatal(err)
+	if len(c.Distributions) == 0 {
+		t.Fatalf("%s has no samples: %s", c.Name, c.Remark)
 	}
-	opened, err := kind.Open(t.Context(), backend.Options{Namespace: "slow"})
-	if err != nil {
-		t.Fatal(err)
+	q, ok := c.Distributions[0].Quantile(fraction)
+	if !ok {
+		t.Fatalf("%s has no quantile %v", c.Name, fraction)
 	}
-	subject, err := registry.Find(reference.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return bench.NewCandidate("memory", slowBackend{opened, delay}, subject, s)
+	return time.Duration(q.Value)
 }
 
-// pollingBackend is a memory store that cannot watch.
-type pollingBackend struct{ backend.Instance }
-
-func (b pollingBackend) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
-	c, err := b.Instance.Connect(ctx, client, via)
-	if err == nil {
-		c.Store = pollingStore{c.Store.(subjects.RawStore)}
-	}
-	return c, err
-}
-
-type pollingStore struct{ subjects.RawStore }
-
-func (pollingStore) Capabilities() lock.Capabilities { return lock.Capabilities{} }
-
-// pollingCandidate opens the reference lock on a store that cannot watch.
-func pollingCandidate(t *testing.T, s subjects.Settings) bench.Candidate {
+func wantBetween(t *testing.T, what string, got, low, high time.Duration) {
 	t.Helper()
-	kind, err := testbed.Find("memory")
-	if err != nil {
-		t.Fatal(err)
+	if got < low || got > high {
+		t.Errorf("%s is %s, want %s to %s", what, got, low, high)
 	}
-	opened, err := kind.Open(t.Context(), backend.Options{Namespace: "polling"})
-	if err != nil {
-		t.Fatal(err)
+}
+
+func wantText(t *testing.T, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) {
+		t.Errorf("%q does not contain %q", got, want)
 	}
-	subject, err := registry.Find("lockgate-2020") // it has no queue
-	if err != nil {
-		t.Fatal(err)
+}
+
+const ms = time.Millisecond
+
+func TestTwoHoldersAreReported(t *testing.T) {
+	broken := simulated(grantAll(t))
+	for name, r := range map[string]*result.Result{
+		"acquire":  must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: broken, Cases: []bench.Case{bench.HandOff, bench.Burst}, Samples: 20})),
+		"failover": must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: broken, Trials: 10})),
+		"tune":     must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: broken})),
+	} {
+		if !r.Failed || !strings.HasPrefix(r.Answer, "Two clients held the lock at once.") || len(r.Cells) == 0 {
+			t.Errorf("%s: failed %v: %s", name, r.Failed, r.Answer)
+		}
+		for _, c := range r.Cells {
+			if c.Overlaps == 0 || c.Remark == result.Advised {
+				t.Errorf("%s: %+v", name, c)
+			}
+		}
 	}
-	return bench.NewCandidate("memory", pollingBackend{opened}, subject, s)
+}
+
+func TestInterruptionKeepsWhatWasMeasured(t *testing.T) {
+	// interrupted returns a target that ends its context at a step.
+	interrupted := func(step string) (context.Context, bench.Target) {
+		ctx, cancel := context.WithCancel(t.Context())
+		t.Cleanup(cancel)
+		target := reference(t)
+		target.Progress = func(s string) {
+			if strings.Contains(s, step) {
+				cancel()
+			}
+		}
+		return ctx, target
+	}
+	check := func(r *result.Result, err error) {
+		t.Helper()
+		must(t)(r, err)
+		if !r.Incomplete || r.Failed || len(r.Cells) != 1 || len(r.Cells[0].Distributions) != 1 || r.Cells[0].Remark == result.Advised {
+			t.Errorf("%s: %+v", r.Kind, r)
+		}
+		wantText(t, r.Answer, "partial")
+	}
+	ctx, target := interrupted("2 of")
+	check(bench.Acquire(ctx, bench.AcquireConfig{Target: target, Samples: 20}))
+	ctx, target = interrupted("2 of")
+	check(bench.Failover(ctx, bench.FailoverConfig{Target: target, Trials: 20}))
+	ctx, target = interrupted("ttl 9s")
+	check(bench.Tune(ctx, bench.TuneConfig{Target: target}))
+}
+
+func TestSemaphoreIsRejected(t *testing.T) {
+	if err := simulated(builtIn(t, "reference/semaphore")).Validate(); err == nil || !strings.Contains(err.Error(), "only exclusive locks") {
+		t.Error(err)
+	}
 }

@@ -1,515 +1,362 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
-	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
-	"github.com/lockproof/lockproof/live"
-	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// Failure is a way in which a holder fails.
+// Failure is what happens to a holder.
 type Failure string
 
-// Crash kills the holder and closes its connections. The partitions cut a running holder
-// off from the store, in both directions or in one. Restart stops the store's server for
-// longer than a lease and starts it again.
 const (
-	Crash             Failure = "crash"
-	Partition         Failure = "partition"
+	// Crash kills the holder, which closes its connections.
+	Crash Failure = "crash"
+	// Partition cuts the holder off. It goes on running.
+	Partition Failure = "partition"
+	// PartitionRequests loses only the holder's requests.
 	PartitionRequests Failure = "partition-requests"
-	PartitionReplies  Failure = "partition-replies"
-	Restart           Failure = "restart"
-	// Pause and Kill send SIGSTOP and SIGKILL to a holder in a separate process.
+	// PartitionReplies loses only the replies to it.
+	PartitionReplies Failure = "partition-replies"
+	// Pause stops the holder's process.
 	Pause Failure = "pause"
-	Kill  Failure = "kill"
+	// Restart stops the server for one and a half ttl, and starts it again.
+	Restart Failure = "restart"
+	// None leaves the holders alone, and counts how many lose their lock anyway: the false failovers.
+	None Failure = "none"
 )
 
-// bySignal reports whether the holder must run in a separate process.
-func (f Failure) bySignal() bool { return f == Pause || f == Kill }
-
-// halts reports whether the failure stops the holder from running.
-func (f Failure) halts() bool { return f == Crash || f.bySignal() }
-
-func allFailures() []Failure {
-	return []Failure{Crash, Partition, PartitionRequests, PartitionReplies, Restart, Pause, Kill}
+// Failures lists all failures.
+func Failures() []Failure {
+	return []Failure{Crash, Partition, PartitionRequests, PartitionReplies, Pause, Restart, None}
 }
 
-// ParseFailures parses a comma-separated list of failures. For "all" it returns nil, which
-// in a FailoverConfig selects all that the candidate supports.
-func ParseFailures(text string) ([]Failure, error) {
-	if text == "all" {
-		return nil, nil
+func (f Failure) fault() fault.Fault {
+	if f == Restart {
+		return fault.Fault{Kind: fault.StoreRestart, Target: fault.Store}
 	}
-	var found []Failure
-	for name := range strings.SplitSeq(text, ",") {
-		f := Failure(strings.TrimSpace(name))
-		if !slices.Contains(allFailures(), f) {
-			return nil, fmt.Errorf("unknown failure %q; available: %s", f, joinFailures(allFailures()))
-		}
-		if !slices.Contains(found, f) {
-			found = append(found, f)
-		}
-	}
-	return found, nil
+	return fault.Fault{Kind: fault.Kind(f), Target: holder}
 }
 
-func joinFailures(failures []Failure) string {
-	names := make([]string, len(failures))
-	for i, f := range failures {
-		names[i] = string(f)
-	}
-	return strings.Join(names, ", ")
-}
+// The clients of Failover.
+const holder, waiter = 0, 1
 
-func supportedFailures(c Candidate) []Failure {
-	return slices.DeleteFunc(allFailures(), func(f Failure) bool { return c.checkFailure(f) != nil })
-}
-
-// checkFailure returns an error if f cannot be injected into c.
-func (c Candidate) checkFailure(f Failure) error {
-	switch {
-	case f.bySignal() && (c.Command == nil || c.serverInfo == nil):
-		return fmt.Errorf("%s: a holder on %s cannot run in a separate process", f, c.Backend)
-	case f == Pause && !live.CanStop:
-		return fmt.Errorf("%s: processes cannot be stopped on this system", f)
-	case f == Restart && (c.Faults.Stop == nil || c.Faults.Start == nil):
-		return fmt.Errorf("%s: the %s server cannot be restarted: it was not started here, or would lose its data", f, c.Backend)
-	case f != Crash && f != Restart && !c.networked():
-		return fmt.Errorf("%s: backend %s has no network to partition", f, c.Backend)
-	}
-	return nil
-}
-
-func (c Candidate) networked() bool { return c.Address != nil && c.Address(0) != "" }
-
-// Network describes the network of the healthy holders.
-type Network struct {
-	// Latency is added in each direction, plus up to Jitter per chunk of bytes.
-	Latency, Jitter time.Duration
-	// LossPerMille is the fraction of requests, and of responses, that are silently
-	// dropped.
-	LossPerMille int64
-}
-
-// FailoverConfig configures MeasureFailover. Candidate is required; other fields have the
-// defaults given below.
-//
-// Each trial has its own lock, holder and waiters, each on its own connections. The holder
-// writes to a protected resource every WriteEvery while it considers its lease valid, and
-// fails at a random phase of the renewal interval. The resource is in this process, and
-// rejects reads and writes with a stale fencing token. Four intervals are timed:
-//
-//	last write   failure        takeover        grant        first write
-//	of the old      │               │             │            of the new
-//	    ·───────────┼───────────────┼─────────────┼─────────────────·
-//	                │◄── detect ───►│◄─ acquire ─►│◄──── resume ───►│
-//	    │◄────────────────────── outage ───────────────────────────►│
-//
-//	detect    from the failure until a waiter sends the write that wins the lock
-//	acquire   from then until Acquire returns
-//	resume    from then until the new holder has read and written the resource
-//	outage    from the old holder's last write to the new holder's first
-//
-// "failover" is detect plus acquire, and "beyond the lease" is the failover minus what
-// remained of the lease. "phase" is the age of the holder's last successful write to the
-// lock's key at the time of the failure. A partitioned holder keeps writing until its
-// lease expires, so its outage is shorter than its failover.
+// FailoverConfig configures Failover. Only Target is required.
 type FailoverConfig struct {
-	Candidate Candidate
-	// Failures gives one cell each. Default: all that the candidate supports.
+	Target
+	// Failures defaults to Crash and, if the backend has a network, Partition.
 	Failures []Failure
-	// Trials is the number of trials per cell. Default 60.
-	Trials int
-	// Parallel is the number of concurrent trials. Default 20.
+	// Faults lists the conditions to measure under.
+	Faults []Faults
+	// Trials is the number of failovers for each cell, by default DefaultSamples. Duration is the time after
+	// which a cell makes do with fewer, by default DefaultFailoverTTLs times the ttl.
+	Trials   int
+	Duration time.Duration
+	// Parallel is the number of locks that the holder has when it fails. The default depends on the speed of
+	// the server.
 	Parallel int
-	// Waiters is the number of waiters per lock. Default 1.
-	Waiters int
-	// WriteEvery is the interval between protected writes. Default TTL/200, at least 1ms.
-	WriteEvery time.Duration
-	// ResourceLatency is added to each access of the resource.
-	ResourceLatency time.Duration
-	// Downtime is how long Restart keeps the server down. Default 1.5 TTL.
-	Downtime time.Duration
-	// Healthy is how long HealthyHolders clients (default 30) hold locks over Network, to
-	// count false failovers. Zero skips this cell.
-	Healthy        time.Duration
-	HealthyHolders int
-	Network        Network
-	// Progress, if set, receives estimates of the elapsed and the total time.
-	Progress func(done, total time.Duration)
 }
 
-func (c FailoverConfig) withDefaults() FailoverConfig {
-	if c.Failures == nil {
-		c.Failures = supportedFailures(c.Candidate)
-	}
-	if c.Trials == 0 {
-		c.Trials = 60
-	}
-	if c.Parallel == 0 {
-		c.Parallel = 20
-	}
-	c.Parallel = min(c.Parallel, c.Trials)
-	if c.Waiters == 0 {
-		c.Waiters = 1
-	}
-	ttl := c.Candidate.Settings.TTL
-	if c.WriteEvery == 0 {
-		c.WriteEvery = max(ttl/200, time.Millisecond)
-	}
-	if c.Downtime == 0 {
-		c.Downtime = ttl + ttl/2
-	}
-	if c.HealthyHolders == 0 {
-		c.HealthyHolders = 30
-	}
-	if c.Progress == nil {
-		c.Progress = func(time.Duration, time.Duration) {}
-	}
-	return c
-}
+// DefaultFailoverTTLs leaves time for the default trials: a batch takes two to three ttl.
+const DefaultFailoverTTLs = 24
 
-// Validate checks c, including that the candidate supports its failures.
+// Bounds of the default for FailoverConfig.Parallel. A library that renews all its locks at once has one phase
+// in each batch, so there must be several batches.
+const minParallel, maxParallel = 5, DefaultSamples / 8
+
+// Validate checks c without starting a server.
 func (c FailoverConfig) Validate() error {
-	if err := c.Candidate.validate(); err != nil {
-		return err
+	const limit = 1000
+	if c.Parallel < 0 || c.Parallel > limit {
+		return fmt.Errorf("parallel %d is not between 1 and %d", c.Parallel, limit)
 	}
-	c = c.withDefaults()
-	for _, n := range []struct {
-		name        string
-		value, most int
-	}{{"trials", c.Trials, 100_000}, {"parallel", c.Parallel, maxClients}, {"waiters", c.Waiters, maxClients}, {"holders", c.HealthyHolders, maxClients}} {
-		if err := checkRange(n.name, n.value, n.most); err != nil {
-			return err
-		}
-	}
-	for _, d := range []struct {
-		name  string
-		value time.Duration
-	}{{"write interval", c.WriteEvery}, {"downtime", c.Downtime}, {"resource latency", c.ResourceLatency + 1}, {"healthy time", c.Healthy + 1},
-		{"latency", c.Network.Latency + 1}, {"jitter", c.Network.Jitter + 1}} {
-		if d.value <= 0 || d.value > maxDuration {
-			return fmt.Errorf("%s %s is not between 0 and %s", d.name, d.value, maxDuration)
-		}
-	}
-	if p := c.Network.LossPerMille; p < 0 || p > 1000 {
-		return fmt.Errorf("loss of %d per mille is not between 0 and 1000", p)
-	}
-	if c.Network.Latency+c.Network.Jitter > 0 && c.Healthy > 0 && !c.Candidate.networked() {
-		return fmt.Errorf("backend %s has no network to add latency or jitter to", c.Candidate.Backend)
-	}
-	for _, f := range c.Failures {
-		if err := c.Candidate.checkFailure(f); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(
+		known("failure", c.Failures, Failures()), distinct("failure", c.Failures),
+		validateEffort("trials", cmp.Or(c.Trials, 1), cmp.Or(c.Duration, 1)), conditions(c.Faults).validate(), c.Target.Validate())
 }
 
-// failoverRun is the state of one MeasureFailover call.
-type failoverRun struct {
-	c      FailoverConfig
-	ttl    time.Duration
-	result *result.Result
-	seed   uint64
-	trials int    // started so far
-	prefix string // lock name prefix, for runs that fraction a store
-	done   time.Duration
-	total  time.Duration
-}
-
-// MeasureFailover measures how long a lock has no working holder after a failure, and how
-// often a healthy holder loses its lock. If ctx is canceled, it returns a partial result
-// marked Incomplete and a nil error. Other failures return the partial result with an
-// error.
-func MeasureFailover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
-	c = c.withDefaults()
+// Failover measures the time from a holder's failure until a waiting client has the lock.
+func Failover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	r := &failoverRun{c: c, ttl: c.Candidate.Settings.TTL, result: result.New(result.Failover), seed: uint64(time.Now().UnixNano())}
-	if c.Candidate.Server != "" {
-		r.result.Notes = append(r.result.Notes, c.Candidate.Backend+": "+c.Candidate.Server)
-	}
-	batches := (c.Trials + c.Parallel - 1) / c.Parallel
-	each := r.ttl + 2*c.Candidate.Settings.RenewEvery
-	for _, f := range c.Failures {
-		r.total += time.Duration(batches) * each
-		if f == Restart {
-			r.total += time.Duration(batches) * c.Downtime
-		}
-	}
-	r.total += c.Healthy
-	err := r.measure(ctx)
-	if ctx.Err() != nil {
-		r.result.Incomplete = true
-		r.result.Notes = append(r.result.Notes, "interrupted: the results are partial")
-		return r.result, nil
-	}
-	return r.result, err
+	b := newBenchmark(result.Failover, c.Target)
+	err := b.failover(ctx, c, func(f Failure, faults Faults) []result.Label {
+		return slices.Concat([]result.Label{{Key: result.FailureLabel, Value: string(f)}}, conditions(c.Faults).labels(faults), leaseLabels(c.Target))
+	})
+	return b.finish(ctx, err, func() string { return failoverAnswer(b.Cells) })
 }
 
-func (r *failoverRun) measure(ctx context.Context) error {
-	for _, f := range r.c.Failures {
-		if err := r.cell(ctx, f); err != nil {
+func failoverAnswer(cells []result.Cell) string {
+	if len(cells) == 0 {
+		return ""
+	}
+	ttl := cells[0].Label(result.TTLLabel)
+	switch f := Failure(cells[0].Label(result.FailureLabel)); f {
+	case None:
+		return fmt.Sprintf("Healthy holders with ttl %s: %s.", ttl, curve(cells, result.FailureLabel, string(f)))
+	case PartitionRequests, PartitionReplies:
+		return fmt.Sprintf("Failover after a one-way partition, ttl %s: %s.", ttl, curve(cells, result.FailureLabel, string(f)))
+	default:
+		return fmt.Sprintf("Failover after a %s, ttl %s: %s.", f, ttl, curve(cells, result.FailureLabel, string(f)))
+	}
+}
+
+// failover starts the clients, and adds a cell for each failure and condition.
+func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(Failure, Faults) []result.Label) error {
+	all := conditions(c.Faults).orNone()
+	return b.run(ctx, c.Target, 2, all.skewed(2), func(s *session) error {
+		var calibration tally
+		f, err := newFailer(s, c, &calibration)
+		if err != nil {
 			return err
 		}
+		if !f.renews && b.Kind == result.Failover {
+			b.Notef("The lock is not renewed, so its holders fail within %s of acquiring it.", humanize.Duration(s.RenewEvery))
+		}
+		for i, failure := range f.c.Failures {
+			for j, faults := range all {
+				c.progress("%d of %d: %s", i*len(all)+j+1, len(f.c.Failures)*len(all), cellName(labels(failure, faults)))
+				t := &tally{overlaps: calibration.overlaps}
+				calibration.overlaps = 0
+				err := f.measure(failure, faults, t)
+				if errors.Is(err, errNotGranted) && faults != (Faults{}) {
+					t.remark, b.Incomplete, err = "no holder gets the lock", true, nil
+				}
+				name := result.FailoverName
+				if failure == None {
+					name = ""
+				}
+				if b.addCell(t, name, err != nil, labels(failure, faults)...); err != nil {
+					return err
+				}
+				if failure == Crash || failure == Partition {
+					b.noteIgnoredTTL(s, t, failure, faults)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// noteIgnoredTTL adds a note if a failover without other faults is far from what the ttl explains.
+func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure Failure, faults Faults) {
+	if faults.Partition > 0 || faults.LossPerMille > 0 || faults.ClockSkew != 0 || faults.Latency+faults.Jitter > s.TTL/20 {
+		return
 	}
-	if r.c.Healthy > 0 {
-		return r.falseFailovers(ctx)
+	median := time.Duration(result.MedianDuration(t.samples))
+	// A lock may be tied to a connection, and is then free as soon as its holder crashes.
+	if t.stuck > 0 || len(t.samples) > 0 && (median > 2*s.TTL || median < s.TTL/3 && failure == Partition) {
+		b.Notef("%s does not seem to use the ttl that it is given: a failover should take about %s. Check that its adapter passes the ttl on.",
+			s.target.name(), s.TTL)
+	}
+}
+
+// failer measures the cells of Failover, one after another.
+type failer struct {
+	*session
+	c      FailoverConfig
+	renews bool
+}
+
+// newFailer fills in the defaults of c, and finds out whether the lock is renewed.
+func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
+	if err := s.supported(c.Faults); err != nil {
+		return nil, err
+	}
+	if len(c.Failures) == 0 {
+		if c.Failures = []Failure{Crash}; s.canInject(Partition) == nil {
+			c.Failures = append(c.Failures, Partition)
+		}
+	}
+	for _, f := range c.Failures {
+		if err := s.canInject(f); err != nil {
+			return nil, err
+		}
+	}
+	parallel, err := s.parallel(maxParallel)
+	if err != nil {
+		return nil, err
+	}
+	c.Trials, c.Duration, c.Parallel = cmp.Or(c.Trials, DefaultSamples), cmp.Or(c.Duration, DefaultFailoverTTLs*s.TTL), cmp.Or(c.Parallel, parallel)
+	f := &failer{session: s, c: c}
+	if f.renews, err = s.renews(t); err == nil && !f.renews && slices.Contains(c.Failures, None) {
+		err = errors.New("the lock is not renewed, so it has no false failovers to count")
+	}
+	return f, err
+}
+
+// parallel returns how many locks a batch can have without overloading the server, up to limit. In each renewal
+// interval, a lock with a waiter costs up to two uncontended cycles.
+func (s *session) parallel(limit int) (int, error) {
+	cycle, err := s.cycleTime(2 * warmUpCycles)
+	if err != nil {
+		return 0, err
+	}
+	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
+}
+
+// canInject returns an error if the world cannot inject a failure. It tries those that do no harm.
+func (s *session) canInject(f Failure) error {
+	if f == None || f == Crash || f == Restart {
+		return nil
+	}
+	end, err := s.Inject(f.fault(), nil)
+	if err != nil {
+		return fmt.Errorf("cannot inject the failure %s: %w", f, err)
+	}
+	return end()
+}
+
+func (f *failer) measure(failure Failure, faults Faults, t *tally) error {
+	// A batch that waits for a partition to end would seldom meet one, so the waiter's are timed by the failure.
+	steady := faults
+	steady.Partition = 0
+	var ends []func()
+	defer func() {
+		for _, end := range ends {
+			end()
+		}
+	}()
+	for client, conditions := range []Faults{holder: faults, waiter: steady} {
+		end, err := f.disturb(conditions, client)
+		if err != nil {
+			return err
+		}
+		ends = append(ends, end)
+	}
+	limit := f.patience() + 2*faults.Partition + faults.ClockSkew.Abs()
+	if failure == None {
+		return f.watch(max(f.c.Duration, PartitionPeriod*faults.Partition), limit, t)
+	}
+	w, minBatches := f.newWindow(f.c.Trials, f.c.Duration, steady), 1
+	if faults.Partition > 0 {
+		minBatches = PartitionPeriod
+	}
+	batches, lost := (f.c.Trials+f.c.Parallel-1)/f.c.Parallel, 0
+	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
+		n := f.c.Parallel
+		if faults.Partition == 0 { // or the batches that a partition hits would have less weight
+			n = min(n, max(f.c.Trials-t.count(), minParallel))
+		}
+		b, err := f.newBatch(holder, waiter, n, limit)
+		if err == nil {
+			if f.renews {
+				// Spread the batches over the interval too, for a library that renews all its locks at once.
+				slot := f.RenewEvery / time.Duration(batches)
+				b.settle()
+				f.Sleep(time.Duration(i%batches)*slot + f.Random(slot))
+			}
+			stop := func() error { return nil }
+			if length := faults.Partition; length > 0 {
+				stop = f.flap(waiter, length, time.Duration(i%PartitionPeriod)*length+f.Random(length))
+			}
+			n, err = b.fail(failure, t)
+			_ = stop()
+			lost += n
+		}
+		_, endErr := b.end(t)
+		if err := cmp.Or(f.Err(), err, endErr); err != nil {
+			return err
+		}
+		if lost > 0 {
+			t.remark = fmt.Sprintf("%d lost before failing", lost)
+		}
+		if t.count() == 0 && i >= minBatches {
+			break // no holder lasts until its failure
+		}
 	}
 	return nil
 }
 
-func (r *failoverRun) advance(d time.Duration) {
-	r.done = min(r.done+d, r.total)
-	r.c.Progress(r.done, r.total)
-}
-
-// trialResults collects the trials of one cell.
-type trialResults struct {
-	mu         sync.Mutex
-	times      []trialTimes
-	noTakeover int             // trials in which no waiter got the lock
-	invalid    int             // trials in which the lock was lost before the failure
-	downtimes  []time.Duration // from stopping the server until it was up again
-	err        error
-}
-
-func (o *trialResults) add(t trialTimes, err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	switch {
-	case err == nil:
-		o.times = append(o.times, t)
-	case errors.Is(err, errNoFailover):
-		o.noTakeover++
-	case errors.Is(err, errLostEarly):
-		o.invalid++
-	case o.err == nil:
-		o.err = err
-	}
-}
-
-func (r *failoverRun) newTrial(f Failure) *trial {
-	n := r.trials
-	r.trials++
-	return &trial{
-		c: &r.c, failure: f, number: n, name: fmt.Sprintf("%s%s-%d", r.prefix, f, n),
-		random: rand.New(rand.NewPCG(r.seed, uint64(n))), resource: &resource{latency: r.c.ResourceLatency},
-	}
-}
-
-func (r *failoverRun) newTrials(f Failure, n int) []*trial {
-	trials := make([]*trial, n)
-	for i := range trials {
-		trials[i] = r.newTrial(f)
-	}
-	return trials
-}
-
-// remaining returns the number of trials still to run. Invalid trials are repeated, but
-// only up to wanted times, so that a run on an overloaded machine ends.
-func (o *trialResults) remaining(wanted int) int {
-	if o.err != nil || o.invalid > wanted {
-		return 0
-	}
-	return max(0, wanted-len(o.times)-o.noTakeover)
-}
-
-// cell measures one kind of failure in batches of concurrent trials.
-func (r *failoverRun) cell(ctx context.Context, f Failure) error {
-	var o trialResults
-	monitor, err := r.monitorInterference(ctx)
+// fail makes the holder fail, and adds the time of each takeover. It returns how many locks the holder had
+// already lost.
+func (b *batch) fail(failure Failure, t *tally) (lost int, err error) {
+	defer b.timing()()
+	kept := b.kept()
+	var began atomic.Int64
+	heal, err := b.Inject(failure.fault(), func() { began.Store(int64(b.Now())) })
 	if err != nil {
-		return err
+		return 0, fmt.Errorf("cannot inject the failure %s: %w", failure, err)
 	}
-	for o.remaining(r.c.Trials) > 0 && ctx.Err() == nil {
-		trials := r.newTrials(f, min(o.remaining(r.c.Trials), r.c.Parallel))
-		if f == Restart {
-			monitor.stop() // the baseline is meaningless while the server is down
-			r.restartBatch(ctx, trials, &o)
-			r.advance(r.c.Downtime)
-		} else {
-			r.batch(ctx, trials, &o)
+	if failure == Restart {
+		b.Sleep(3 * b.TTL / 2)
+		if err := heal(); err != nil {
+			return 0, err
 		}
-		r.advance(r.ttl + 2*r.c.Candidate.Settings.RenewEvery)
 	}
-	monitor.stop()
-	if len(o.times) > 0 {
-		r.result.Cells = append(r.result.Cells, r.describe(f, &o, monitor))
+	if b.harmed = true; failure == Crash {
+		b.restart, heal = heal, func() error { return nil }
 	}
-	if len(o.times) < r.c.Trials {
-		r.result.Incomplete = true
-	}
-	return o.err
+	return b.takeOver(kept, time.Duration(began.Load()), heal, t)
 }
 
-// batch runs trials concurrently and waits for them.
-func (r *failoverRun) batch(ctx context.Context, trials []*trial, o *trialResults) {
-	var all sync.WaitGroup
-	for _, t := range trials {
-		all.Go(func() {
-			defer t.tearDown()
-			if err := t.setUp(ctx); err != nil {
-				o.add(trialTimes{}, err)
-				return
+// kept reports for each lock whether the holder still has it.
+func (b *batch) kept() []bool {
+	kept := make([]bool, len(b.locks))
+	b.each(len(kept), func(i int) { kept[i] = b.keeps(i) })
+	return kept
+}
+
+// takeOver adds the time from the start of a failure to the waiter's grant for each kept lock, and then heals
+// the failure. It returns the number of the other locks.
+func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t *tally) (lost int, err error) {
+	var notKept atomic.Int64
+	checks := make([]func(), len(kept))
+	b.each(len(kept), func(i int) {
+		granted := kept[i] && b.awaited[i].Wait(began+b.limit-b.Now())
+		switch at := b.awaited[i].Times().Granted; {
+		case granted && at >= began:
+			t.add(at - began)
+			// Ask the old holder now what it believes. It may be unable to answer until the failure is healed.
+			checks[i] = b.Go(func() { b.held[i].Check(2 * b.limit) })
+		case granted || !kept[i]:
+			notKept.Add(1)
+		case b.Err() == nil:
+			t.addStuck(b.limit)
+		}
+	})
+	err = heal()
+	for _, join := range checks {
+		if join != nil {
+			join()
+		}
+	}
+	return int(notKept.Load()), err
+}
+
+// watch counts the false failovers of healthy holders.
+func (f *failer) watch(span, limit time.Duration, t *tally) error {
+	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
+	if err == nil {
+		began := f.Now()
+		b.harmed = true
+		f.Sleep(span)
+		var lost int64
+		var held time.Duration
+		for i, kept := range b.kept() {
+			// After an interruption the holder cannot be asked, and only a takeover shows a loss.
+			until := f.Now()
+			if b.awaited[i].Granted() || !kept && f.Err() == nil {
+				lost, until = lost+1, cmp.Or(b.awaited[i].Times().Granted, until)
 			}
-			o.add(t.run(ctx, t.injectFailure))
+			held += max(0, until-began)
+		}
+		low, high := result.PoissonInterval(lost)
+		hours := max(held, time.Millisecond).Hours()
+		t.metrics = append(t.metrics, result.Metric{
+			Name: result.FalseFailoversName, Unit: "1/h", Value: float64(lost) / hours, Low: low / hours, High: high / hours, Better: result.LowerIsBetter,
 		})
+		t.remark = fmt.Sprintf("%d of %d lost in %s", lost, f.c.Parallel, humanize.Duration((f.Now() - began).Round(100*time.Millisecond)))
 	}
-	all.Wait()
-}
-
-// restartBatch is like batch, but all trials share one server restart, each at its own
-// phase. When it returns, the server is up or o.err is set.
-func (r *failoverRun) restartBatch(ctx context.Context, trials []*trial, o *trialResults) {
-	var all, ready sync.WaitGroup
-	serverDown := make(chan struct{}) // closed when the server has been stopped
-	for _, t := range trials {
-		ready.Add(1)
-		all.Go(func() {
-			defer t.tearDown()
-			here := sync.OnceFunc(ready.Done)
-			defer here()
-			if err := t.setUp(ctx); err != nil {
-				o.add(trialTimes{}, err)
-				return
-			}
-			o.add(t.run(ctx, func(ctx context.Context) error {
-				here()
-				select {
-				case <-serverDown:
-					return nil
-				case <-ctx.Done():
-					return context.Cause(ctx)
-				}
-			}))
-		})
-	}
-	ready.Wait()
-	// The holders acquired at random times; a further random delay spreads their phases.
-	_ = sleep(ctx, time.Duration(rand.Int64N(int64(r.c.Candidate.Settings.RenewEvery))))
-	if ctx.Err() == nil {
-		for _, t := range trials {
-			t.markFailure()
-		}
-		stopped := time.Now()
-		err := r.c.Candidate.Faults.Stop()
-		close(serverDown)
-		_ = sleep(ctx, r.c.Downtime)
-		if err = errors.Join(err, r.c.Candidate.Faults.Start()); err != nil {
-			o.add(trialTimes{}, fmt.Errorf("restart of %s: %w", r.c.Candidate.Backend, err))
-		}
-		o.downtimes = append(o.downtimes, time.Since(stopped))
-	}
-	all.Wait()
-}
-
-// describe summarizes the trials.
-func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interferenceMonitor) result.Cell {
-	c := r.c.Candidate.cell(string(f), result.Label{Key: "failure", Value: string(f)}, result.Label{Key: "waiters", Value: fmt.Sprint(r.c.Waiters)})
-	part := func(name string, get func(trialTimes) time.Duration, tried bool) {
-		var all []time.Duration
-		for _, t := range o.times {
-			if !tried || t.sawTakeover {
-				all = append(all, get(t))
-			}
-		}
-		d, ok := result.NewDistribution(name, all)
-		c.AddDistribution(d, ok)
-		if ok && name != "phase" {
-			addTTLRatios(&c, d, all, r.ttl)
-		}
-	}
-	part(result.DetectName, func(t trialTimes) time.Duration { return t.detect }, true)
-	part(result.AcquireName, func(t trialTimes) time.Duration { return t.acquire }, true)
-	part(result.ResumeName, func(t trialTimes) time.Duration { return t.resume }, false)
-	part(result.OutageName, func(t trialTimes) time.Duration { return t.outage }, false)
-	part(result.FailoverName, func(t trialTimes) time.Duration { return t.failover }, false)
-	if !f.bySignal() { // renewals in another process are not traced
-		part("phase", func(t trialTimes) time.Duration { return t.phase }, false)
-	}
-	r.addOverhead(&c, f, o)
-	c.Metrics = append(c.Metrics, result.Metric{Name: "trials", Unit: "trials", Value: float64(len(o.times))})
-	stale, overlaps := int64(0), 0
-	for _, t := range o.times {
-		stale += t.stale
-		if t.overlapped {
-			overlaps++
-		}
-	}
-	c.Metrics = append(c.Metrics, result.Metric{Name: "stale accesses refused", Unit: "accesses", Value: float64(stale), Better: result.LowerIsBetter},
-		result.Metric{Name: "two holders", Unit: "trials", Value: float64(overlaps), Better: result.LowerIsBetter})
-	if overlaps > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("in %d trials the old holder still considered its lease valid at the next grant and kept writing, so their outage is meaningless", overlaps))
-	}
-	if n := len(o.times); n < r.c.Trials {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d of %d trials", n, r.c.Trials))
-	}
-	if o.noTakeover > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("in %d further trials the lock did not pass to another client", o.noTakeover))
-	}
-	if o.invalid > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d further trials were discarded: the holder lost its lock before the injected failure, so the machine is too busy or the ttl too short", o.invalid))
-	}
-	if f == Restart {
-		c.AddDistribution(result.NewDistribution("downtime", o.downtimes))
-		c.Notes = append(c.Notes, fmt.Sprintf("the server was restarted after %s (downtime includes its startup); up to %d trials shared each restart, so the samples are not independent",
-			r.c.Downtime, r.c.Parallel))
-	}
-	if len(o.times) > 0 && !o.times[0].sawTakeover {
-		c.Notes = append(c.Notes, "this lock's requests are not traced, so the failover is not split into detect and acquire")
-	}
-	monitor.describe(&c, r.ttl)
-	return c
-}
-
-// addOverhead reports the part of each failover that the lease does not explain. Most of a
-// failover is the rest of the lease: Candidate.Lease minus the age of the last renewal, on
-// any machine. Only the excess depends on the implementation and the machine. It is known
-// only for failures after which no renewal reaches the store.
-func (r *failoverRun) addOverhead(c *result.Cell, f Failure, o *trialResults) {
-	if r.c.Candidate.Name != reference.Name || f != Crash && f != Partition && f != PartitionRequests {
-		return
-	}
-	lease := r.c.Candidate.Lease()
-	var late []time.Duration
-	for _, t := range o.times {
-		late = append(late, max(0, t.failover-(lease-t.phase)))
-	}
-	c.AddDistribution(result.NewDistribution(result.OverheadName, late))
-	c.Notes = append(c.Notes, fmt.Sprintf(
-		"a failover includes the rest of the lease: %s (the ttl plus the drift allowance) minus the age of the last renewal (phase); %q is the excess", lease, result.OverheadName))
-}
-
-// addTTLRatios adds the median (with its samples) and the p99 of d as fractions of the
-// TTL.
-func addTTLRatios(c *result.Cell, d result.Distribution, all []time.Duration, ttl time.Duration) {
-	samples := make([]float64, len(all))
-	for i, t := range all {
-		samples[i] = float64(t) / float64(ttl)
-	}
-	for _, m := range []struct {
-		fraction float64
-		name     string
-		samples  []float64
-	}{{0.5, "/ttl", samples}, {0.99, " p99/ttl", nil}} {
-		q, ok := d.Quantile(m.fraction)
-		if !ok {
-			continue
-		}
-		c.Metrics = append(c.Metrics, result.Metric{
-			Name: d.Name + m.name, Unit: "x", Value: float64(q.Value) / float64(ttl),
-			Low: float64(q.Low) / float64(ttl), High: float64(q.High) / float64(ttl), Better: result.LowerIsBetter, Samples: m.samples,
-		})
-	}
+	_, endErr := b.end(t)
+	return cmp.Or(f.Err(), err, endErr)
 }

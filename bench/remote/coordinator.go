@@ -131,7 +131,7 @@ func Measure(ctx context.Context, c Config) (_ *result.Result, err error) {
 		r.result.Notes = append(r.result.Notes, "interrupted: the results are partial")
 	}
 	r.stopAgents(why)
-	r.result.Advice = summary(r.Agents, r.result.Cells)
+	r.result.Answer = summary(r.Agents, r.result.Cells)
 	return r.result, err
 }
 

@@ -58,7 +58,11 @@ func writeBenchfmt(w io.Writer, r *result.Result) error {
 func unitRecords(cells []result.Cell) []benchfmt.Record {
 	var records []benchfmt.Record
 	seen := make(map[string]bool)
-	for _, m := range distinctMetrics(cells) {
+	var metrics []result.Metric
+	for _, c := range cells {
+		metrics = append(metrics, c.Metrics...)
+	}
+	for _, m := range metrics {
 		unit := benchUnit(m)
 		if (m.Better == result.LowerIsBetter || m.Better == result.HigherIsBetter) && !seen[unit] {
 			seen[unit] = true
@@ -129,7 +133,7 @@ func field(s string) string {
 
 // benchUnit returns a metric's name, followed by its unit unless that is redundant.
 func benchUnit(m result.Metric) string {
-	if m.Unit == "" || m.Unit == unitRatio || nameHasUnit(m) {
+	if m.Unit == unitRatio || strings.Contains(m.Name, m.Unit) || strings.HasPrefix(m.Unit, "1/") && strings.HasSuffix(m.Name, m.Unit[1:]) {
 		return field(m.Name)
 	}
 	return field(m.Name + "-" + m.Unit)

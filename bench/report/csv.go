@@ -11,8 +11,8 @@ import (
 )
 
 // writeCSV writes r as RFC 4180 CSV, with one row per metric and one per statistic of each
-// distribution. The columns are cell, label.KEY for each label, of ("metric" or "timing"),
-// name, stat, unit, value, low, high, better, count and samples (space-separated).
+// distribution. The columns are cell, label.KEY for each label, overlaps, of ("metric" or
+// "timing"), name, stat, unit, value, low, high, better, count and samples (space-separated).
 func writeCSV(w io.Writer, r *result.Result) error {
 	out := csv.NewWriter(w)
 	out.UseCRLF = true
@@ -22,12 +22,13 @@ func writeCSV(w io.Writer, r *result.Result) error {
 		head = append(head, "label."+key)
 	}
 	// Write errors are sticky and checked after Flush.
-	_ = out.Write(append(head, "of", "name", "stat", "unit", "value", "low", "high", "better", "count", "samples"))
+	_ = out.Write(append(head, "overlaps", "of", "name", "stat", "unit", "value", "low", "high", "better", "count", "samples"))
 	for _, c := range r.Cells {
 		cell := []string{escapeFormula(c.Name)}
-		for _, v := range labelValues(c, keys) {
-			cell = append(cell, escapeFormula(v))
+		for _, key := range keys {
+			cell = append(cell, escapeFormula(c.Label(key)))
 		}
+		cell = append(cell, strconv.Itoa(c.Overlaps))
 		for _, row := range csvRows(c) {
 			_ = out.Write(append(cell[:len(cell):len(cell)], row...))
 		}

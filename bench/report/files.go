@@ -17,27 +17,22 @@ const (
 	textFile  = "result.txt"
 	csvFile   = "result.csv"
 	benchFile = "result.bench"
+	chartFile = "chart.svg"
 	HTMLFile  = "report.html"
 )
 
 // Paths returns every path in dir that WriteFiles may write or remove.
 func Paths(dir string) []string {
-	names := []string{JSONFile, textFile, csvFile, benchFile, HTMLFile}
-	for _, p := range allSVGCharts() {
-		names = append(names, p.file())
-	}
+	names := []string{JSONFile, textFile, csvFile, benchFile, chartFile, HTMLFile}
 	for i, name := range names {
 		names[i] = filepath.Join(dir, name)
 	}
 	return names
 }
 
-// textWidth is the width of result.txt.
-const textWidth = 100
-
 // WriteFiles writes r to dir in every format: result.json, result.txt, result.csv,
-// result.bench, report.html and the SVG charts that r has data for. It creates dir if
-// needed, replaces each file atomically, and removes charts left by an earlier result.
+// result.bench, report.html and chart.svg, if r has data for one. It creates dir if
+// needed, replaces each file atomically, and removes a chart left by an earlier result.
 // Everything is rendered before the first write, so a rendering error leaves dir
 // unchanged.
 func WriteFiles(dir string, r *result.Result) error {
@@ -54,16 +49,19 @@ type file struct {
 
 // writeFiles writes the given files and then the views of r.
 func writeFiles(dir string, r *result.Result, files ...file) error {
+	clean := sanitized(r)
+	c, err := newChart(clean)
+	if err != nil {
+		return err
+	}
 	files = append(files, []file{
-		{textFile, func(w io.Writer) error { return Terminal(w, r, textWidth) }},
+		{textFile, func(w io.Writer) error { return Terminal(w, r, true) }},
 		{csvFile, func(w io.Writer) error { return writeCSV(w, r) }},
-		{benchFile, func(w io.Writer) error { return writeBenchfmt(w, r) }},
-		{HTMLFile, func(w io.Writer) error { return writeHTML(w, r) }},
+		{benchFile, func(w io.Writer) error { return writeBenchfmt(w, clean) }},
+		{HTMLFile, func(w io.Writer) error { return writeHTML(w, clean, c) }},
 	}...)
-	drawn := make(map[svgChart]bool)
-	for _, p := range svgChartsOf(r) {
-		drawn[p] = true
-		files = append(files, file{p.file(), func(w io.Writer) error { return writeSVG(w, r, p) }})
+	if c != nil {
+		files = append(files, file{chartFile, func(w io.Writer) error { _, err := w.Write(c.svg); return err }})
 	}
 	texts := make([][]byte, len(files))
 	for i, f := range files {
@@ -81,11 +79,8 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 			return err
 		}
 	}
-	for _, p := range allSVGCharts() {
-		if drawn[p] {
-			continue
-		}
-		if err := os.Remove(filepath.Join(dir, p.file())); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if c == nil {
+		if err := os.Remove(filepath.Join(dir, chartFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove stale chart: %w", err)
 		}
 	}

@@ -31,7 +31,7 @@ func TestWriteFiles(t *testing.T) {
 	if err := WriteFiles(dir, example(t, "failover")); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"cdf.svg", "failover.svg", HTMLFile, benchFile, csvFile, JSONFile, textFile}
+	want := []string{chartFile, HTMLFile, benchFile, csvFile, JSONFile, textFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}
@@ -49,12 +49,12 @@ func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "mine.txt"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"failover", "tune"} {
+	for _, name := range []string{"failover", "empty"} {
 		if err := WriteFiles(dir, example(t, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want := []string{"mine.txt", "pareto.svg", HTMLFile, benchFile, csvFile, JSONFile, textFile}
+	want := []string{"mine.txt", HTMLFile, benchFile, csvFile, JSONFile, textFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}
@@ -62,7 +62,7 @@ func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 
 func TestWriteFilesErrorNamesFile(t *testing.T) {
 	// A directory in the file's place makes the write fail even for root.
-	for _, name := range []string{JSONFile, HTMLFile, "cdf.svg"} {
+	for _, name := range []string{JSONFile, HTMLFile, chartFile} {
 		dir := t.TempDir()
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
 			t.Fatal(err)

@@ -1,8 +1,6 @@
 package report
 
 import (
-	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -13,127 +11,206 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// none is the placeholder for a missing value.
-const none = "-"
-
-// unitRatio is the unit of a dimensionless ratio.
-const unitRatio = "x"
-
-// The labels of a lease setting.
-const (
-	labelTTL   = "ttl"
-	labelRenew = "renew"
-)
-
-type fact struct{ Name, Value string }
-
-// table is the content of a table, shared by the text and HTML reports.
+// table is the figures of a result as text, for the terminal and the page.
 type table struct {
-	Title   string
 	Columns []column
-	Rows    [][]entry
+	Rows    []row
+	// Legend explains the columns that are not obvious.
+	Legend []string
 }
 
 type column struct {
 	Name   string
 	Number bool
+	// Optional columns are left out where the table would be too wide.
+	Optional bool
 }
 
-// entry is a value and its 95% confidence interval, which is shown below it.
-type entry struct{ Text, Range string }
-
-// sanitized returns a copy of r whose strings have no newlines, control characters or
-// bidirectional overrides.
-func sanitized(r *result.Result) *result.Result {
-	c := *r
-	for _, s := range []*string{&c.Command, &c.Commit, &c.Advice, &c.Machine.OS, &c.Machine.Arch, &c.Machine.CPU, &c.Machine.Go} {
-		*s = humanize.Line(*s)
-	}
-	c.Notes = sanitizeAll(r.Notes)
-	c.Cells = slices.Clone(r.Cells)
-	for i := range c.Cells {
-		one := &c.Cells[i]
-		one.Name, one.Notes = humanize.Line(one.Name), sanitizeAll(one.Notes)
-		one.Labels, one.Metrics, one.Distributions = slices.Clone(one.Labels), slices.Clone(one.Metrics), slices.Clone(one.Distributions)
-		for j := range one.Labels {
-			one.Labels[j] = result.Label{Key: humanize.Line(one.Labels[j].Key), Value: roundDuration(humanize.Line(one.Labels[j].Value))}
-		}
-		for j := range one.Metrics {
-			one.Metrics[j].Name, one.Metrics[j].Unit = humanize.Line(one.Metrics[j].Name), humanize.Line(one.Metrics[j].Unit)
-		}
-		for j := range one.Distributions {
-			one.Distributions[j].Name = humanize.Line(one.Distributions[j].Name)
-		}
-	}
-	return &c
+type row struct {
+	Cells []string
+	// Advised marks the advised setting, and Broken a measurement in which mutual exclusion was violated.
+	Advised, Broken bool
 }
 
-// roundDuration rounds a label to three digits if it is a duration.
-func roundDuration(label string) string {
-	if d, err := time.ParseDuration(label); err == nil && d != 0 {
-		return humanize.Duration(d)
-	}
-	return label
-}
+// none stands for a figure that is missing.
+const none = "-"
 
-func sanitizeAll(texts []string) []string {
-	var all []string
-	for _, s := range texts {
-		all = append(all, humanize.Line(s))
-	}
-	return all
-}
+const twoHolders = "two holders"
 
-func title(r *result.Result) string {
-	switch r.Kind {
-	case result.Acquire:
-		return "Acquire latency"
-	case result.Failover:
-		return "Failover time"
-	case result.Tune:
-		return "Lease setting trade-offs"
-	case result.Peers:
-		return "Comparison with other lock libraries"
-	case result.Machines:
-		return "Hand-off and failover between machines"
+// newTable returns the table of r.
+func newTable(r *result.Result) table {
+	cells := r.Cells
+	if r.Kind == result.Machines {
+		cells = slices.DeleteFunc(slices.Clone(cells), func(c result.Cell) bool { return len(c.Distributions) == 0 })
 	}
-	return string(r.Kind)
-}
-
-// facts returns the header of a report: the labels that all cells share, and the details
-// of the run.
-func facts(r *result.Result) []fact {
-	all := commonLabels(r.Cells)
-	all = append(all, fact{"cells", humanize.Count(int64(len(r.Cells)))}, fact{"command", r.Command})
-	if r.Commit != "" {
-		all = append(all, fact{"commit", r.Commit})
-	}
-	all = append(all, fact{"machine", describeMachine(r.Machine)})
-	if !r.Date.IsZero() {
-		all = append(all, fact{"date", r.Date.UTC().Format("2006-01-02 15:04 UTC")})
-	}
-	return all
-}
-
-func describeMachine(m result.Machine) string {
-	var words []string
-	if m.CPU != "" {
-		words = append(words, m.CPU)
-	}
-	if m.Cores > 0 {
-		words = append(words, humanize.Counted(int64(m.Cores), "core"))
-	}
-	words = append(words, strings.Trim(m.OS+"/"+m.Arch, "/"), m.Go)
-	return strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), ", ")
-}
-
-// labelKeys returns the label keys of all cells, in order of appearance.
-func labelKeys(cells []result.Cell) []string {
-	var keys []string
+	t := table{Rows: make([]row, 0, len(cells))}
+	var rows []result.Cell // with one distribution each
 	for _, c := range cells {
+		for i := range max(1, len(c.Distributions)) {
+			one := c
+			one.Distributions = c.Distributions[min(i, len(c.Distributions)):]
+			rows = append(rows, one)
+			t.Rows = append(t.Rows, row{Advised: c.Remark == result.Advised, Broken: c.Overlaps > 0})
+		}
+	}
+	// add adds a column, unless it would be empty.
+	add := func(c column, text func(result.Cell) string) (added bool) {
+		if !slices.ContainsFunc(rows, func(c result.Cell) bool { return text(c) != none && text(c) != "" }) {
+			return false
+		}
+		t.Columns = append(t.Columns, c)
+		for i, cell := range rows {
+			t.Rows[i].Cells = append(t.Rows[i].Cells, text(cell))
+		}
+		return true
+	}
+	for _, key := range labelKeys(cells) {
+		if key != result.SourceLabel && (varies(cells, key) || leads(r.Kind, key)) {
+			add(column{Name: key}, func(c result.Cell) string { return label(c, key) })
+		}
+	}
+	if r.Kind == result.Tune {
+		t.addTuneColumns(r, add)
+	} else {
+		t.addTimeColumns(r, len(rows) > len(cells), add)
+	}
+	return t
+}
+
+// leads reports whether a label has a column even if it is the same in every row.
+func leads(k result.Kind, key string) bool {
+	return key == result.CaseLabel || key == result.FailureLabel || k == result.Tune && (key == result.TTLLabel || key == result.RenewLabel)
+}
+
+type addColumn func(column, func(result.Cell) string) bool
+
+func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
+	distribution := func(text func(result.Distribution) string) func(result.Cell) string {
+		return func(c result.Cell) string {
+			if len(c.Distributions) == 0 {
+				return none
+			}
+			return text(c.Distributions[0])
+		}
+	}
+	if named || r.Kind == result.Machines {
+		add(column{Name: "time"}, distribution(func(d result.Distribution) string { return d.Name }))
+	}
+	add(column{Name: "samples", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return humanize.Count(d.Count) }))
+	missing := false
+	for _, fraction := range []float64{0.5, 0.99} {
+		add(column{Name: percentileName(fraction), Number: true}, distribution(func(d result.Distribution) string {
+			q, ok := d.Quantile(fraction)
+			if missing = missing || !ok; !ok {
+				return none
+			}
+			return duration(float64(q.Value))
+		}))
+	}
+	add(column{Name: "slowest", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return duration(float64(d.Max)) }))
+	if add(column{Name: "ratio", Number: true}, metric(result.ReferenceRatioName)) {
+		t.Legend = append(t.Legend, "ratio: p50 over that of "+r.Subject+".")
+	}
+	add(column{Name: "lost/h", Number: true}, metric(result.FalseFailoversName))
+	if add(column{Name: "requests", Number: true, Optional: true}, metric(result.RequestsName)) {
+		t.Legend = append(t.Legend, "requests: of one acquire.")
+	}
+	if add(column{Name: "/CAS", Number: true, Optional: true}, metric(result.BaselineRatioName)) {
+		t.Legend = append(t.Legend, "/CAS: p50 over that of one raw conditional write.")
+	}
+	if missing && r.Kind != result.Peers {
+		t.Legend = append(t.Legend, "A p50 needs 6 samples, and a p99 368.")
+	}
+	add(column{}, func(c result.Cell) string { return remark(c, "") })
+}
+
+func (t *table) addTuneColumns(r *result.Result, add addColumn) {
+	add(column{Name: "failover", Number: true}, metric(result.SlowestName))
+	t.Legend = append(t.Legend, "failover: the slowest after the holder's machine vanished.")
+	partition := add(column{Name: "partition", Number: true}, metric(result.PartitionName))
+	if add(column{Name: "pause", Number: true}, metric(result.PauseName)) || partition {
+		t.Legend = append(t.Legend, "partition, pause: the longest that a holder survived, to within ttl/16.")
+	}
+	if add(column{Name: "skew", Number: true}, func(c result.Cell) string {
+		if m, ok := c.Metric(result.SkewToleratedName); ok {
+			return ">" + duration(m.Value)
+		}
+		return metric(result.SkewBreaksName)(c)
+	}) {
+		t.Legend = append(t.Legend, "skew: the difference between wall clocks that breaks mutual exclusion.")
+	}
+	if add(column{Name: "req/h", Number: true, Optional: true}, metric(result.RequestRateName)) {
+		t.Legend = append(t.Legend, "req/h: of a holder and one waiter.")
+	}
+	add(column{}, func(c result.Cell) string { return remark(c, c.Label(result.SourceLabel)) })
+	for _, c := range r.Cells {
+		if slices.ContainsFunc(c.Metrics, func(m result.Metric) bool { return m.Overlaps > 0 }) {
+			t.Legend = append(t.Legend, "*: a longer one led to "+twoHolders+" at once.")
+			break
+		}
+	}
+}
+
+// remark returns the words beside the figures of a cell.
+func remark(c result.Cell, first string) string {
+	words := []string{first, c.Remark}
+	if c.Overlaps > 0 {
+		words = []string{strings.ToUpper(twoHolders), first}
+	}
+	return strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), ", ")
+}
+
+// metric returns the function that formats a metric of a cell.
+func metric(name string) func(result.Cell) string {
+	return func(c result.Cell) string {
+		m, ok := c.Metric(name)
+		if !ok {
+			return none
+		}
+		if m.Overlaps > 0 {
+			return "*" + quantity(m.Value, m.Unit)
+		}
+		return quantity(m.Value, m.Unit)
+	}
+}
+
+const unitRatio = "x"
+
+func quantity(v float64, unit string) string {
+	if unit == "ns" {
+		return duration(v)
+	}
+	return humanize.Number(v)
+}
+
+func duration(ns float64) string {
+	if ns == 0 {
+		return "0"
+	}
+	return humanize.Duration(time.Duration(ns))
+}
+
+func percentileName(fraction float64) string {
+	return "p" + strconv.FormatFloat(math.Round(fraction*1e8)/1e6, 'f', -1, 64)
+}
+
+// label returns the value of a label, rounded to three digits if it is a duration.
+func label(c result.Cell, key string) string {
+	if d, err := time.ParseDuration(c.Label(key)); err == nil {
+		return duration(float64(d))
+	}
+	return c.Label(key)
+}
+
+// labelKeys returns the keys of all labels. A key that only some cells have follows the one before it there.
+func labelKeys(cells []result.Cell) (keys []string) {
+	for _, c := range cells {
+		at := 0
 		for _, l := range c.Labels {
-			if !slices.Contains(keys, l.Key) {
-				keys = append(keys, l.Key)
+			if i := slices.Index(keys, l.Key); i >= 0 {
+				at = i + 1
+			} else {
+				keys, at = slices.Insert(keys, at, l.Key), at+1
 			}
 		}
 	}
@@ -145,315 +222,68 @@ func varies(cells []result.Cell, key string) bool {
 	return slices.ContainsFunc(cells, func(c result.Cell) bool { return c.Label(key) != cells[0].Label(key) })
 }
 
-func commonLabels(cells []result.Cell) []fact {
-	var common []fact
-	for _, key := range labelKeys(cells) {
-		if !varies(cells, key) {
-			common = append(common, fact{key, cells[0].Label(key)})
+// setup says what was measured: the lock, the server, and the labels that have no column.
+func setup(r *result.Result) string {
+	words := []string{strings.TrimSuffix(strings.TrimPrefix(r.Subject+" on "+r.Server, " on "), " on ")}
+	for _, key := range labelKeys(r.Cells) {
+		if key != result.SourceLabel && !varies(r.Cells, key) && !leads(r.Kind, key) {
+			words = append(words, key+" "+label(r.Cells[0], key))
 		}
 	}
-	return common
+	return strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), "; ")
 }
 
-// settingKeys returns the labels that vary between cells, or nil if they do not identify
-// each cell.
-func settingKeys(cells []result.Cell) []string {
-	keys := slices.DeleteFunc(labelKeys(cells), func(key string) bool { return !varies(cells, key) })
-	seen := make(map[string]bool)
-	for _, c := range cells {
-		id := fmt.Sprintf("%q", labelValues(c, keys))
-		if seen[id] {
-			return nil
-		}
-		seen[id] = true
+// fact is a circumstance of a run.
+type fact struct{ Name, Value string }
+
+func facts(r *result.Result) []fact {
+	all := []fact{{"command", r.Command}, {"commit", r.Commit}}
+	if r.Machine != (result.Machine{}) {
+		all = append(all, fact{"machine", r.Machine.String()})
 	}
-	return keys
+	if !r.Date.IsZero() {
+		all = append(all, fact{"date", r.Date.UTC().Format("2006-01-02 15:04 UTC")})
+	}
+	return slices.DeleteFunc(all, func(f fact) bool { return f.Value == "" })
 }
 
-// chartKeys returns the shortest prefix of settingKeys that identifies each cell.
-func chartKeys(cells []result.Cell) []string {
-	keys := settingKeys(cells)
-	for len(keys) > 1 {
-		seen := make(map[string]bool)
-		for _, c := range cells {
-			seen[fmt.Sprintf("%q", labelValues(c, keys[:len(keys)-1]))] = true
-		}
-		if len(seen) < len(cells) {
-			break
-		}
-		keys = keys[:len(keys)-1]
-	}
-	return keys
-}
-
-func labelValues(c result.Cell, keys []string) []string {
-	var all []string
-	for _, key := range keys {
-		all = append(all, c.Label(key))
-	}
-	return all
-}
-
-// shortName names a cell by the given labels, for a legend.
-func shortName(c result.Cell, keys []string) string {
-	var words []string
-	for _, key := range keys {
-		if v := c.Label(key); v != "" {
-			if strings.ContainsAny(v[:1], "0123456789.-+") {
-				v = key + " " + v
-			}
-			words = append(words, v)
-		}
-	}
-	return cmp.Or(strings.Join(words, ", "), c.Name)
-}
-
-// newTable returns a table with the columns that identify a cell.
-func newTable(title string, keys []string) table {
-	t := table{Title: title}
-	for _, key := range keys {
-		t.Columns = append(t.Columns, column{Name: key})
-	}
-	if len(keys) == 0 {
-		t.Columns = []column{{Name: "cell"}}
-	}
-	return t
-}
-
-func rowLabels(c result.Cell, keys []string) []entry {
-	if len(keys) == 0 {
-		return []entry{{Text: c.Name}}
-	}
-	var row []entry
-	for _, v := range labelValues(c, keys) {
-		row = append(row, entry{Text: cmp.Or(v, none)})
-	}
-	return row
-}
-
-// tables returns all tables of a result.
-func tables(r *result.Result) []table {
-	if side := peerTables(r); side != nil {
-		return side
-	}
-	keys := settingKeys(r.Cells)
-	var all []table
-	for _, t := range []table{metricTable(r, keys), latencyTable(r, keys)} {
-		if len(t.Rows) > 0 {
-			all = append(all, t)
-		}
-	}
-	return all
-}
-
-// distinctMetrics returns the first metric of each name and unit.
-func distinctMetrics(cells []result.Cell) []result.Metric {
-	var all []result.Metric
-	for _, c := range cells {
-		for _, m := range c.Metrics {
-			if !slices.ContainsFunc(all, func(k result.Metric) bool { return k.Name == m.Name && k.Unit == m.Unit }) {
-				all = append(all, m)
-			}
-		}
-	}
-	return all
-}
-
-func metricTable(r *result.Result, keys []string) table {
-	t := newTable("Metrics", keys)
-	columns := distinctMetrics(r.Cells)
-	for _, m := range columns {
-		t.Columns = append(t.Columns, column{Name: heading(m), Number: true})
-	}
-	for _, c := range r.Cells {
-		if len(c.Metrics) == 0 {
-			continue
-		}
-		row := rowLabels(c, keys)
-		for _, k := range columns {
-			e := entry{Text: none}
-			if m, ok := c.Metric(k.Name); ok && m.Unit == k.Unit {
-				e = metricEntry(m)
-			}
-			row = append(row, e)
-		}
-		t.Rows = append(t.Rows, row)
-	}
-	return t
-}
-
-// heading returns a metric's name, unit and direction. It omits a unit that the name or
-// the values already show.
-func heading(m result.Metric) string {
-	words := m.Name
-	if m.Unit != "" && m.Unit != "ns" && m.Unit != unitRatio && !nameHasUnit(m) {
-		words += " " + m.Unit
-	}
-	switch m.Better {
-	case result.LowerIsBetter:
-		words += " ↓"
-	case result.HigherIsBetter:
-		words += " ↑"
-	}
-	return words
-}
-
-func nameHasUnit(m result.Metric) bool {
-	return strings.Contains(m.Name, m.Unit) || strings.HasPrefix(m.Unit, "1/") && strings.HasSuffix(m.Name, m.Unit[1:])
-}
-
-func metricEntry(m result.Metric) entry {
-	if m.Name == result.OnFrontName && (m.Value == 0 || m.Value == 1) {
-		return entry{Text: map[float64]string{0: "no", 1: "yes"}[m.Value]}
-	}
-	e := entry{Text: quantity(m.Value, m.Unit)}
-	if m.Low != 0 || m.High != 0 {
-		e.Range = quantity(m.Low, m.Unit) + "–" + quantity(m.High, m.Unit)
-	}
-	return e
-}
-
-// quantity formats a value in the given unit.
-func quantity(v float64, unit string) string {
-	switch {
-	case math.IsNaN(v) || math.IsInf(v, 0):
-		return none
-	case unit == "ns":
-		return humanize.Duration(time.Duration(math.Round(min(max(v, -1<<62), 1<<62))))
-	case unit == unitRatio:
-		return humanize.Number(v) + "x"
-	}
-	return humanize.Number(v)
-}
-
-func ns(v int64) string { return humanize.Duration(time.Duration(v)) }
-
-// quantileFractions returns the quantiles that occur in any distribution, in ascending
-// order.
-func quantileFractions(cells []result.Cell) []float64 {
-	var all []float64
-	for _, c := range cells {
-		for _, d := range c.Distributions {
-			for _, q := range d.Quantiles {
-				all = append(all, q.Fraction)
-			}
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-// percentileName returns "p50" for 0.5 and "p99.9" for 0.999.
-func percentileName(fraction float64) string {
-	return "p" + strconv.FormatFloat(math.Round(fraction*1e8)/1e6, 'f', -1, 64)
-}
-
-func latencyTable(r *result.Result, keys []string) table {
-	t := newTable(latencyTitle, keys)
-	t.Columns = append(t.Columns, column{Name: "what"}, column{Name: "count", Number: true})
-	quantiles := quantileFractions(r.Cells)
-	for _, fraction := range quantiles {
-		t.Columns = append(t.Columns, column{Name: percentileName(fraction), Number: true})
-	}
-	t.Columns = append(t.Columns, column{Name: "max", Number: true}, column{Name: "mean", Number: true})
-	for _, c := range r.Cells {
-		for _, d := range c.Distributions {
-			row := append(rowLabels(c, keys), entry{Text: d.Name}, entry{Text: humanize.Count(d.Count)})
-			for _, fraction := range quantiles {
-				q, ok := d.Quantile(fraction)
-				row = append(row, quantileEntry(q, ok))
-			}
-			t.Rows = append(t.Rows, append(row, entry{Text: ns(d.Max)}, entry{Text: quantity(d.Mean, "ns")}))
-		}
-	}
-	return t
-}
-
-func quantileEntry(q result.Quantile, ok bool) entry {
-	if !ok {
-		return entry{Text: none}
-	}
-	e := entry{Text: ns(q.Value)}
-	if q.Low != 0 || q.High != 0 {
-		e.Range = ns(q.Low) + "–" + ns(q.High)
-	}
-	return e
-}
-
-// notes returns the notes of the result and of its cells.
+// notes returns the notes of r and of its cells.
 func notes(r *result.Result) []string {
 	all := slices.Clone(r.Notes)
 	for _, c := range r.Cells {
-		for _, note := range c.Notes {
-			all = append(all, c.Name+": "+note)
-		}
+		all = append(all, c.Notes...)
 	}
 	return all
 }
 
-// legend explains the notation of the tables.
-const legend = "↓ lower is better, ↑ higher is better; ranges are 95 % confidence intervals."
-
-// latencyTitle is the title of the table of distributions.
-const latencyTitle = "Latencies"
-
-// Labels of a Peers result.
-const (
-	labelServer  = "server"
-	labelMeasure = "measure"
-	labelLock    = "lock"
-	labelSetting = "settings"
-)
-
-// peerTables returns one table per server and benchmark of a Peers result, with one row
-// per lock. It returns nil if r is of another kind or lacks the labels.
-func peerTables(r *result.Result) []table {
-	if r.Kind != result.Peers {
-		return nil
-	}
-	var all []table
-	at := make(map[string]int)
-	for _, c := range r.Cells {
-		server, measure := c.Label(labelServer), c.Label(labelMeasure)
-		if server == "" || measure == "" || c.Label(labelLock) == "" {
-			return nil
-		}
-		title := server + ", " + measure
-		i, known := at[title]
-		if !known {
-			i = len(all)
-			at[title] = i
-			all = append(all, table{Title: title, Columns: []column{
-				{Name: "lock"}, {Name: "settings"}, {Name: "ttl"}, {Name: "measured", Number: true},
-				{Name: "reference / this", Number: true}, {Name: "other"},
-			}})
-		}
-		all[i].Rows = append(all[i].Rows, lockRow(c))
-	}
-	return all
-}
-
-// lockRow returns the row of one lock. Its first metric and first ratio get their own
-// columns; other metrics share the last.
-func lockRow(c result.Cell) []entry {
-	measured, ratio := entry{Text: none}, entry{Text: none}
-	var others []string
-	for _, m := range c.Metrics {
-		isRatio := strings.HasPrefix(m.Name, "lockproof/peer")
-		switch {
-		case isRatio && ratio.Text == none:
-			ratio = metricEntry(m)
-		case !isRatio && measured.Text == none:
-			measured = metricEntry(m)
-		case !isRatio:
-			others = append(others, m.Name+" "+metricEntry(m).Text)
+// sanitized returns a copy of r whose text is safe for a terminal. A result file is untrusted.
+func sanitized(r *result.Result) *result.Result {
+	clean := func(texts ...*string) {
+		for _, s := range texts {
+			*s = humanize.Line(*s)
 		}
 	}
-	if len(c.Metrics) == 0 && len(c.Notes) > 0 {
-		others = c.Notes[len(c.Notes)-1:]
+	cleanAll := func(texts *[]string) {
+		*texts = slices.Clone(*texts)
+		for i := range *texts {
+			clean(&(*texts)[i])
+		}
 	}
-	return []entry{
-		{Text: c.Label(labelLock)}, {Text: c.Label(labelSetting)}, {Text: c.Label(labelTTL)}, measured, ratio,
-		{Text: strings.Join(others, ", ")},
+	c := *r
+	clean(&c.Answer, &c.Subject, &c.Server, &c.Command, &c.Commit, &c.Machine.OS, &c.Machine.Arch, &c.Machine.CPU, &c.Machine.Go)
+	cleanAll(&c.Notes)
+	c.Cells = slices.Clone(r.Cells)
+	for i := range c.Cells {
+		one := &c.Cells[i]
+		clean(&one.Name, &one.Remark)
+		cleanAll(&one.Notes)
+		one.Labels, one.Distributions = slices.Clone(one.Labels), slices.Clone(one.Distributions)
+		for j := range one.Labels {
+			clean(&one.Labels[j].Key, &one.Labels[j].Value)
+		}
+		for j := range one.Distributions {
+			clean(&one.Distributions[j].Name)
+		}
 	}
+	return &c
 }

@@ -1,54 +1,72 @@
 package result
 
-// Names of the distributions that more than one package refers to. Like all names in a
-// result they are part of the file format: Diff matches by name.
+// The names in a result are part of the file format: Diff matches by name.
+
+// Names of distributions.
 const (
-	// HandOffName is the time from a release with waiters to the grant to another client.
-	HandOffName = "hand-off"
-	// FailoverName is the time from a holder's failure to the next grant.
-	FailoverName = "failover"
-	// DetectName and AcquireName are the two phases of a failover, and ResumeName is the
-	// time from the grant to the new holder's first protected write.
-	DetectName  = "detect"
+	// AcquireName is the time from the call of an acquire to its grant.
 	AcquireName = "acquire"
-	ResumeName  = "resume"
-	// OutageName is the time from the old holder's last protected write to the new one's first.
-	OutageName = "outage"
-	// OverheadName is a failover minus what remained of the lease.
-	OverheadName = "beyond the lease"
-	// ReacquiredName is the time from a release with waiters to a grant to the releaser.
-	ReacquiredName = "taken again"
+	// HandOffName is the time from the call of a release to the grant to a client that was waiting.
+	HandOffName = "hand-off"
+	// FailoverName is the time from a holder's failure to the grant to a client that was waiting.
+	FailoverName = "failover"
 )
 
-// Names of the metrics that count the samples of HandOffName and ReacquiredName.
+// Names of the metrics of an Acquire, Failover or Peers result.
 const (
-	HandOffCountName    = "handed to another"
-	ReacquiredCountName = "taken again by its releaser"
+	// MedianName is the median of the cell's distribution, with a sample for each round.
+	MedianName = "p50"
+	// RequestsName is the number of requests of one acquire.
+	RequestsName = "requests"
+	// BaselineRatioName is the median acquire over the median raw conditional write.
+	BaselineRatioName = "acquire/CAS"
+	// ReferenceRatioName is a peer's median over that of the reference lock.
+	ReferenceRatioName = "p50/reference"
+	// FalseFailoversName is how often a healthy holder loses its lock.
+	FalseFailoversName = "false failovers/h"
 )
 
 // Names of the metrics of a Tune result.
 const (
-	// FailoverP99Name is the 99th percentile of FailoverName.
-	FailoverP99Name = "failover p99"
-	// FalseFailoversName is the rate at which a healthy holder loses its lease.
-	FalseFailoversName = "false failovers/h"
-	// TwiceAsOftenName and TwiceAsLongName are that rate with the profile's episodes doubled
-	// in frequency or in length.
-	TwiceAsOftenName = FalseFailoversName + ", episodes twice as often"
-	TwiceAsLongName  = FalseFailoversName + ", episodes twice as long"
-	// RequestsName is the rate of store requests for one lock.
-	RequestsName = "requests/lock-hour"
-	// OnFrontName is 1 for a setting on the Pareto front and 0 otherwise.
-	OnFrontName = "on front"
-	// ReadUnitsName, WriteUnitsName and CostName are what the requests cost on DynamoDB.
-	ReadUnitsName  = "read units/lock-hour"
-	WriteUnitsName = "write units/lock-hour"
-	CostName       = "cost/month"
+	// SlowestName is the longest failover.
+	SlowestName = "slowest failover"
+	// PartitionName and PauseName are the longest partition and pause that cost a holder no lock.
+	PartitionName = "survives partition"
+	PauseName     = "survives pause"
+	// SkewBreaksName is the least clock skew that broke mutual exclusion. If none did, SkewToleratedName is
+	// the greatest that was tried.
+	SkewBreaksName    = "skew that breaks"
+	SkewToleratedName = "skew tolerated"
+	// RequestRateName is the rate of requests for one lock, of its holder and one waiter.
+	RequestRateName = "requests/h"
 )
 
-// SourceLabel is the label that tells simulated cells of a Tune result from live ones.
+// Keys of labels.
 const (
-	SourceLabel     = "source"
-	SourcePredicted = "predicted"
-	SourceMeasured  = "measured"
+	CaseLabel    = "case"
+	FailureLabel = "failure"
+	SubjectLabel = "subject"
+	TTLLabel     = "ttl"
+	RenewLabel   = "renew"
+	// SourceLabel is Measured or Predicted, in a Tune result.
+	SourceLabel = "source"
+)
+
+// Values of SourceLabel.
+const (
+	Measured  = "measured"
+	Predicted = "predicted"
+)
+
+// Values of Cell.Remark in a Tune result: the setting that meets the needs, or that comes closest.
+const (
+	Advised = "advised"
+	Nearest = "nearest"
+)
+
+// Values of Cell.Remark in a Peers result: how a peer compares with the reference.
+const (
+	Faster = "faster"
+	Slower = "slower"
+	Alike  = "about the same"
 )

@@ -3,10 +3,10 @@
 package result
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -30,6 +30,13 @@ const (
 type Result struct {
 	Schema string `json:"schema"`
 	Kind   Kind   `json:"kind"`
+	// Answer states the result in a sentence or two.
+	Answer string `json:"answer,omitempty"`
+	// Subject is the lock, and Server the server with its version.
+	Subject string `json:"subject,omitempty"`
+	Server  string `json:"server,omitempty"`
+	// Needs are those that a Tune result was asked to meet.
+	Needs Needs `json:"needs,omitzero"`
 	// Command is the command line that repeats the run.
 	Command string    `json:"command"`
 	Commit  string    `json:"commit,omitempty"`
@@ -41,9 +48,17 @@ type Result struct {
 	// Incomplete is set if the run was interrupted or a cell has fewer samples than
 	// requested. The notes give the reason.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Advice is the recommendation of a Tune result, one line per profile and number of
-	// clients.
-	Advice string `json:"advice,omitempty"`
+	// Failed is set if two clients held a lock at once or, in a Tune result, if no setting can be
+	// advised.
+	Failed bool `json:"failed,omitempty"`
+}
+
+// Needs are what a user requires of a lease setting. A zero field requires nothing.
+type Needs struct {
+	// MaxFailover is the longest acceptable failover.
+	MaxFailover time.Duration `json:"max_failover_ns,omitempty"`
+	// Survive is the longest partition or pause that must not cost a holder its lock.
+	Survive time.Duration `json:"survive_ns,omitempty"`
 }
 
 // Machine describes the host of a run.
@@ -58,13 +73,17 @@ type Machine struct {
 // Cell holds the measurements for one combination of parameters.
 type Cell struct {
 	// Name is unique within the Result and has the form of a Go sub-benchmark name, such
-	// as "nats/contended/clients=8".
+	// as "case=burst/clients=8".
 	Name string `json:"name"`
 	// Labels are the parameters, in display order.
 	Labels        []Label        `json:"labels,omitempty"`
 	Metrics       []Metric       `json:"metrics,omitempty"`
 	Distributions []Distribution `json:"distributions,omitempty"`
-	Notes         []string       `json:"notes,omitempty"`
+	// Overlaps is the number of times that two clients held a lock at once during the measurement.
+	Overlaps int `json:"overlaps,omitempty"`
+	// Remark is a few words to show beside the figures, such as "partial".
+	Remark string   `json:"remark,omitempty"`
+	Notes  []string `json:"notes,omitempty"`
 }
 
 // Label is a parameter, such as ttl=1s.
@@ -95,11 +114,13 @@ type Metric struct {
 	Better Direction `json:"better,omitempty"`
 	// Samples are the per-round values behind Value, if any. Diff compares them.
 	Samples []float64 `json:"samples,omitempty"`
+	// Overlaps is like Cell.Overlaps, for a metric that has trials of its own.
+	Overlaps int `json:"overlaps,omitempty"`
 }
 
 // Distribution is a latency distribution, in nanoseconds.
 type Distribution struct {
-	// Name is what was timed: "acquire", "raw CAS", "detect".
+	// Name is what was timed: "acquire", "hand-off", "failover".
 	Name  string  `json:"name"`
 	Count int64   `json:"count"`
 	Min   int64   `json:"min"`
@@ -109,8 +130,6 @@ type Distribution struct {
 	// for a two-sided 95% confidence interval: 6 for p50, 36 for p90, 368 for p99 and
 	// 3,688 for p99.9.
 	Quantiles []Quantile `json:"quantiles"`
-	// Curve is the CDF, as at most 100 points that increase in both coordinates.
-	Curve []Point `json:"curve,omitempty"`
 }
 
 // Quantile is the value below which a fraction of the samples lie.
@@ -121,12 +140,6 @@ type Quantile struct {
 	// samples.
 	Low  int64 `json:"low,omitempty"`
 	High int64 `json:"high,omitempty"`
-}
-
-// Point is a point of a CDF.
-type Point struct {
-	Value    int64   `json:"value"`
-	Fraction float64 `json:"share"`
 }
 
 // Quantile returns the quantile at the given fraction and whether d has it.
@@ -188,9 +201,7 @@ func Read(b []byte) (*Result, error) {
 		return nil, fmt.Errorf("unsupported result schema %q, want %q", head.Schema, Schema)
 	}
 	var r Result
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&r); err != nil {
+	if err := json.Unmarshal(b, &r); err != nil {
 		return nil, fmt.Errorf("malformed lockbench result: %w", err)
 	}
 	return &r, r.Validate()
@@ -231,7 +242,9 @@ func (c Cell) Value(name string) float64 {
 	return m.Value
 }
 
-// Notef appends a formatted note.
+// Notef appends a formatted note, unless r already has it.
 func (r *Result) Notef(format string, args ...any) {
-	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+	if note := fmt.Sprintf(format, args...); !slices.Contains(r.Notes, note) {
+		r.Notes = append(r.Notes, note)
+	}
 }

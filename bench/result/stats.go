@@ -6,7 +6,6 @@ import (
 	"sort"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"gonum.org/v1/gonum/stat/distuv"
 )
 
@@ -70,81 +69,38 @@ func PoissonInterval(k int64) (low, high float64) {
 	return low, distuv.Gamma{Alpha: float64(k + 1), Beta: 1}.Quantile(1 - tail)
 }
 
-// Jain returns the fairness index of R. Jain, D. Chiu and W. Hawe (1984): 1 if all values
-// are equal, 1/n if only one of n is nonzero, and NaN if none is.
-func Jain(xs []float64) float64 {
-	sum, squares := 0.0, 0.0
-	for _, x := range xs {
-		sum += x
-		squares += x * x
+// NewDistribution summarizes samples. ok is false if there are none. See Distribution and Quantile for what
+// it omits.
+func NewDistribution(name string, samples []time.Duration) (d Distribution, ok bool) {
+	n := int64(len(samples))
+	if n == 0 {
+		return Distribution{}, false
 	}
-	if squares == 0 {
-		return math.NaN()
+	sorted := slices.Sorted(slices.Values(samples))
+	at := func(rank int64) int64 { return int64(sorted[rank-1]) }
+	d = Distribution{Name: name, Count: n, Min: at(1), Max: at(n)}
+	sum := 0.0
+	for _, s := range samples {
+		sum += float64(s)
 	}
-	return sum * sum / (float64(len(xs)) * squares)
-}
-
-// sortedSamples gives access to samples by rank.
-type sortedSamples interface {
-	count() int64
-	at(rank int64) int64 // rank is 1-based
-}
-
-// curvePoints bounds the length of a Distribution's curve.
-const curvePoints = 100
-
-// describe summarizes at least one sample. See Distribution and Quantile for what it
-// omits.
-func describe(name string, r sortedSamples, mean float64) Distribution {
-	n := r.count()
-	d := Distribution{Name: name, Count: n, Min: r.at(1), Max: r.at(n), Mean: mean}
+	d.Mean = sum / float64(n)
 	for _, fraction := range reportedQuantiles() {
 		low, high, ok := rankInterval(n, fraction)
 		if !ok {
 			continue
 		}
-		q := Quantile{Fraction: fraction, Value: r.at(rankOf(n, fraction))}
+		q := Quantile{Fraction: fraction, Value: at(rankOf(n, fraction))}
 		if low > 1 || high < n {
-			q.Low, q.High = r.at(low), r.at(high)
+			q.Low, q.High = at(low), at(high)
 		}
 		d.Quantiles = append(d.Quantiles, q)
 	}
-	points := min(n, curvePoints)
-	for i := int64(1); i <= points; i++ {
-		p := Point{Value: r.at(rankOf(n, float64(i)/float64(points))), Fraction: float64(i) / float64(points)}
-		if last := len(d.Curve) - 1; last >= 0 && d.Curve[last].Value == p.Value {
-			d.Curve[last].Fraction = p.Fraction
-			continue
-		}
-		d.Curve = append(d.Curve, p)
-	}
-	return d
+	return d, true
 }
 
 // rankOf returns the rank of a quantile of n samples, by the nearest-rank method.
 func rankOf(n int64, fraction float64) int64 {
 	return min(max(int64(math.Ceil(fraction*float64(n)-1e-9)), 1), n)
-}
-
-// sortedSlice implements sortedSamples exactly.
-type sortedSlice []int64
-
-func (e sortedSlice) count() int64        { return int64(len(e)) }
-func (e sortedSlice) at(rank int64) int64 { return e[rank-1] }
-
-// NewDistribution summarizes samples. ok is false if there are none.
-func NewDistribution(name string, samples []time.Duration) (d Distribution, ok bool) {
-	if len(samples) == 0 {
-		return Distribution{}, false
-	}
-	sorted := make(sortedSlice, len(samples))
-	sum := 0.0
-	for i, s := range samples {
-		sorted[i] = int64(s)
-		sum += float64(s)
-	}
-	slices.Sort(sorted)
-	return describe(name, sorted, sum/float64(len(samples))), true
 }
 
 // DistributionBetween summarizes durations that are only known to lie between low[i] and
@@ -166,38 +122,6 @@ func DistributionBetween(name string, low, high []time.Duration) (d Distribution
 		}
 	}
 	return d, true
-}
-
-// Histogram records durations from 1ns to one hour, to three significant digits, in
-// constant space.
-type Histogram struct{ *hdrhistogram.Histogram }
-
-// NewHistogram returns an empty Histogram.
-func NewHistogram() Histogram { return Histogram{hdrhistogram.New(1, int64(time.Hour), 3)} }
-
-// Add records d, clamped to the histogram's range.
-func (h Histogram) Add(d time.Duration) {
-	_ = h.RecordValue(min(max(int64(d), 1), int64(time.Hour))) // cannot fail after clamping
-}
-
-func (h Histogram) count() int64 { return h.TotalCount() }
-
-func (h Histogram) at(rank int64) int64 {
-	switch rank {
-	case 1:
-		return h.Min()
-	case h.TotalCount():
-		return h.Max()
-	}
-	return h.ValueAtPercentile(100 * (float64(rank) - 0.5) / float64(h.TotalCount()))
-}
-
-// Distribution summarizes the samples. ok is false if there are none.
-func (h Histogram) Distribution(name string) (d Distribution, ok bool) {
-	if h.TotalCount() == 0 {
-		return Distribution{}, false
-	}
-	return describe(name, h, h.Mean()), true
 }
 
 // MedianDuration returns the median of samples, in nanoseconds.

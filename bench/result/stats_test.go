@@ -2,7 +2,6 @@ package result
 
 import (
 	"math"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -59,20 +58,6 @@ func TestPoissonInterval(t *testing.T) {
 	}
 }
 
-func TestJain(t *testing.T) {
-	for _, c := range []struct {
-		xs   []float64
-		want float64
-	}{{[]float64{3, 3, 3}, 1}, {[]float64{1, 0, 0, 0}, 0.25}, {[]float64{1, 2, 3}, 36.0 / 42}} {
-		if got := Jain(c.xs); math.Abs(got-c.want) > 1e-12 {
-			t.Errorf("Jain(%v) = %g, want %g", c.xs, got, c.want)
-		}
-	}
-	if !math.IsNaN(Jain(nil)) || !math.IsNaN(Median(nil)) {
-		t.Error("want NaN for empty input")
-	}
-}
-
 func TestMedian(t *testing.T) {
 	xs := []float64{9, 1, 8, 2, 7, 3, 6, 4, 5, 10}
 	if m := Median(xs); m != 5.5 {
@@ -91,49 +76,12 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-func TestHistogramMatchesExactDistribution(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	h := NewHistogram()
-	var all []time.Duration
-	for range 20_000 {
-		d := time.Duration(math.Exp(random.NormFloat64()) * float64(time.Millisecond))
-		h.Add(d)
-		all = append(all, d)
-	}
-	exact, ok := NewDistribution("x", all)
-	rough, ok2 := h.Distribution("x")
-	if !ok || !ok2 || exact.Count != rough.Count {
-		t.Fatalf("%v %v, %d and %d samples", ok, ok2, exact.Count, rough.Count)
-	}
-	near := func(a, b int64) bool { return math.Abs(float64(a-b)) <= 0.002*float64(a) }
-	for i, q := range exact.Quantiles {
-		r := rough.Quantiles[i]
-		if !near(q.Value, r.Value) || !near(q.Low, r.Low) || !near(q.High, r.High) {
-			t.Errorf("p%g is %v and %v", 100*q.Fraction, q, r)
-		}
-	}
-	for _, d := range []Distribution{exact, rough} {
-		rises := slices.IsSortedFunc(d.Curve, func(a, b Point) int {
-			if a.Value < b.Value && a.Fraction < b.Fraction {
-				return -1
-			}
-			return 1
-		})
-		if !rises || len(d.Curve) > curvePoints || d.Curve[len(d.Curve)-1] != (Point{d.Max, 1}) {
-			t.Errorf("a curve of %d points that rises %v to %v", len(d.Curve), rises, d.Curve[len(d.Curve)-1])
-		}
-	}
-}
-
 func TestDistributionOfFewSamples(t *testing.T) {
 	if _, ok := NewDistribution("x", nil); ok {
 		t.Error("got a distribution of no samples")
 	}
-	if _, ok := NewHistogram().Distribution("x"); ok {
-		t.Error("got a distribution of an empty histogram")
-	}
 	first, _ := NewDistribution("x", []time.Duration{7})
-	if len(first.Quantiles) != 0 || first.Min != 7 || len(first.Curve) != 1 {
+	if len(first.Quantiles) != 0 || first.Min != 7 {
 		t.Errorf("one sample gave %+v", first)
 	}
 }

@@ -63,7 +63,7 @@ func (f *diffFlags) run(w io.Writer, oldPath, newPath string) error {
 	switch worse := c.Gate(threshold); {
 	case len(worse) > 0:
 		fmt.Fprintf(w, "\n%s got worse by more than %s\n", humanize.Counted(len(worse), "metric"), f.gate)
-		return errRegression
+		return errFailed
 	case c.Gated() == 0:
 		fmt.Fprintln(w, "\nunknown: no metric could be compared")
 		return errIncomplete

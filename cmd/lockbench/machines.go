@@ -57,7 +57,7 @@ func (f *machinesFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd)
+	out, err := f.output.open(cmd, c.Backend)
 	if err != nil {
 		return err
 	}
@@ -69,10 +69,12 @@ func (f *machinesFlags) run(cmd *cobra.Command) error {
 	defer conn.Close()
 	c.Conn, c.Build = conn, build
 	c.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), cli.Line(line)) }
-	bar := out.progress("measuring on " + c.Backend)
-	c.Progress = bar.set
+	status := out.status()
+	c.Progress = func(done, total time.Duration) {
+		status.set(fmt.Sprintf("measured %.0f of %.0f s", done.Seconds(), total.Seconds()))
+	}
 	r, err := remote.Measure(cmd.Context(), c)
-	bar.done()
+	status.done()
 	return out.finish(r, err)
 }
 

@@ -153,8 +153,8 @@ func TestMachinesSkewedClocks(t *testing.T) {
 	}
 	m.wantNothingLeft()
 	r, cells := readCells(t, path)
-	if !strings.HasPrefix(r.Advice, "Across 2 machines: ") || !strings.Contains(r.Advice, "failover p50 ") {
-		t.Errorf("the summary is %q", r.Advice)
+	if !strings.HasPrefix(r.Answer, "Across 2 machines: ") || !strings.Contains(r.Answer, "failover p50 ") {
+		t.Errorf("the summary is %q", r.Answer)
 	}
 	found := map[time.Duration]bool{}
 	for n := range ahead {

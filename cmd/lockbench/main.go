@@ -20,7 +20,7 @@ import (
 // Exit codes.
 const (
 	exitOK         = 0
-	exitRegression = 1
+	exitFailed     = 1
 	exitIncomplete = 2
 	exitCannotRun  = 3
 )
@@ -28,8 +28,9 @@ const (
 // errIncomplete means that a partial result was printed.
 var errIncomplete = errors.New("incomplete")
 
-// errRegression means that diff --gate found and printed a regression.
-var errRegression = errors.New("regression")
+// errFailed means that a result was printed that fails the command: two holders at once, needs that no
+// setting meets, or a regression.
+var errFailed = errors.New("failed")
 
 func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
@@ -57,17 +58,17 @@ func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockbench",
 		Short: "Benchmark distributed locks",
-		Long: `Lockbench measures the latency, failover time and request cost of distributed
-locks on real stores, relative to a raw compare-and-swap in the same run.
+		Long: `Lockbench measures the acquire latency and failover time of any lock that
+locksim can test, with or without faults, and advises on lease settings.
 
 Exit codes:
   0  success
-  1  diff --gate found a regression
+  1  two holders at once, no setting meets the needs, or diff --gate failed
   2  interrupted, or too few samples to report or compare
   3  could not run, or could not write a result`,
-		Example: `  lockbench acquire                      # latency, on an embedded NATS server
-  lockbench failover --failures crash    # takeover time after a crash
-  lockbench tune --backend sim           # which ttl to use`,
+		Example: `  lockbench acquire --latency 0,10ms,50ms
+  lockbench failover --backend redis --subject 'exec:python3 adapter.py'
+  lockbench tune --max-failover 15s --survive 5s`,
 	}
 	for _, g := range []struct {
 		id, title string
@@ -110,8 +111,8 @@ func exitCode(ctx context.Context, err error, stderr io.Writer) int {
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.Is(err, errRegression):
-		return exitRegression
+	case errors.Is(err, errFailed):
+		return exitFailed
 	case errors.Is(err, errIncomplete):
 		return exitIncomplete
 	case ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))):

@@ -46,7 +46,7 @@ func lockbench(args ...string) (code int, stdout, stderr string) {
 
 // quick returns the arguments of a short acquire benchmark.
 func quick(more ...string) []string {
-	return append([]string{"acquire", "--backend", "memory", "--rounds", "6", "--samples", "5", "--duration", "60ms", "--clients", "2", "--locks", "1", "--rate", "100"}, more...)
+	return append([]string{"acquire", "--backend", "memory", "--cases", "reacquire", "--samples", "10", "--duration", "10s", "--json", os.DevNull}, more...)
 }
 
 func TestWriteErrorFails(t *testing.T) {
@@ -65,9 +65,12 @@ func TestWriteErrorFails(t *testing.T) {
 
 // A result file is untrusted, and must not control the terminal.
 func TestResultTextIsEscaped(t *testing.T) {
-	text := regexp.MustCompile(`("(?:name|unit|value|cpu|advice)": ?"|"notes": ?\[\s*")`)
-	for _, name := range []string{"acquire.json", "tune.json"} {
-		original := filepath.Join("..", "..", "bench", "report", "testdata", name)
+	text := regexp.MustCompile(`("(?:name|unit|value|cpu|answer|subject|server|remark)": ?"|"notes": ?\[\s*")`)
+	for _, name := range []string{"acquire", "tune"} {
+		original := filepath.Join(t.TempDir(), name)
+		if code, _, stderr := lockbench(name, "--backend", "sim", "--ttl", "2s", "--json", original); code != exitOK {
+			t.Fatal(stderr)
+		}
 		b, err := os.ReadFile(original)
 		if err != nil {
 			t.Fatal(err)
@@ -98,7 +101,7 @@ func TestNATSPassword(t *testing.T) {
 	t.Setenv("NATS_URL", "nats://"+guarded.Addr().String())
 	t.Setenv("NATS_USER", "ann")
 	t.Setenv("NATS_PASSWORD", "wrong")
-	for _, args := range [][]string{{"agent"}, {"machines"}, {"acquire"}} {
+	for _, args := range [][]string{{"agent"}, {"machines", "--json", "-"}, {"acquire", "--json", "-"}} {
 		if code, _, stderr := lockbench(args...); code != exitCannotRun || !strings.Contains(stderr, "Authorization") || strings.Contains(stderr, "wrong") {
 			t.Errorf("%v with a wrong password: exit code %d: %s", args, code, stderr)
 		}

@@ -6,27 +6,33 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
 
 	"github.com/lockproof/lockproof/bench/report"
 	"github.com/lockproof/lockproof/bench/result"
-	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
 // outputFlags select where results are written.
 type outputFlags struct {
-	dir  string
-	json string
+	dir     string
+	json    string
+	verbose bool
 }
 
 func (f *outputFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.dir, "out", "", "write the result in all formats to this directory")
-	fl.StringVar(&f.json, "json", "", "write the result as JSON to this file, - for standard output")
+	fl.StringVar(&f.dir, "out", "", "write the result in all formats to this `directory` (default runs/COMMAND-BACKEND, unless --json is given)")
+	registerVerbose(fl, &f.verbose)
+	fl.StringVar(&f.json, "json", "", "write the result as JSON to this `file`, - for standard output")
+}
+
+func registerVerbose(fl *pflag.FlagSet, verbose *bool) {
+	fl.BoolVarP(verbose, "verbose", "v", false, "print every row and column, even if they do not fit one screen")
 }
 
 // output is the destination of one command's result. Files are opened before measuring,
@@ -37,15 +43,20 @@ type output struct {
 	stderr  io.Writer
 	json    io.Writer // nil without --json
 	files   resultfile.Set
-	dir     string // of --out
-	created bool   // whether open created dir
+	dir     string   // of --out
+	created []string // the directories that open created, innermost first
+	verbose bool
 }
 
-func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
-	o := &output{stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr(), command: commandLine(cmd), dir: f.dir}
+// open opens the outputs of a measurement on a backend. They must not replace any of the inputs.
+func (f outputFlags) open(cmd *cobra.Command, backend string, inputs ...string) (*output, error) {
+	if f.dir == "" && f.json == "" {
+		f.dir = newFolder(cmd.Name(), backend)
+	}
+	o := &output{stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr(), command: commandLine(cmd), dir: f.dir, verbose: f.verbose}
 	if f.dir != "" {
-		if _, err := os.Stat(f.dir); errors.Is(err, os.ErrNotExist) {
-			o.created = true
+		for dir := filepath.Clean(f.dir); !exists(dir); dir = filepath.Dir(dir) {
+			o.created = append(o.created, dir)
 		}
 		if err := os.MkdirAll(f.dir, 0o777); err != nil {
 			return nil, fmt.Errorf("--out: %w", err)
@@ -65,6 +76,9 @@ func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
 			err = o.files.Protect("the result", report.Paths(f.dir)...)
 		}
 		if err == nil {
+			err = o.files.Protect("the subject", inputs...)
+		}
+		if err == nil {
 			err = o.files.ProtectStream("standard output", os.Stdout)
 		}
 		if err != nil {
@@ -74,6 +88,22 @@ func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
 		o.json = file
 	}
 	return o, nil
+}
+
+// newFolder returns a name for a folder in runs that does not exist yet.
+func newFolder(command, backend string) string {
+	backend, _, _ = strings.Cut(backend, ":")
+	name := filepath.Join("runs", command+"-"+backend)
+	folder := name
+	for n := 2; exists(folder); n++ {
+		folder = name + "-" + strconv.Itoa(n)
+	}
+	return folder
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) && !errors.Is(err, os.ErrPermission) || filepath.Dir(path) == path
 }
 
 // writable checks that a file can be created in dir.
@@ -89,7 +119,15 @@ func writable(dir string) error {
 func commandLine(cmd *cobra.Command) string {
 	words := []string{cmd.CommandPath()}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if f.Name != "out" && f.Name != "json" {
+		switch list, repeated := f.Value.(pflag.SliceValue); {
+		case f.Name == "out" || f.Name == "json" || f.Name == "verbose":
+		case f.Value.Type() == "bool":
+			words = append(words, strings.TrimSuffix("--"+f.Name+"="+f.Value.String(), "=true"))
+		case repeated:
+			for _, value := range list.GetSlice() {
+				words = append(words, "--"+f.Name, quoted(value))
+			}
+		default:
 			words = append(words, "--"+f.Name, quoted(f.Value.String()))
 		}
 	})
@@ -106,8 +144,8 @@ func quoted(s string) string {
 // close removes the files and the directory that open created, if they are empty.
 func (o *output) close() {
 	_ = o.files.Close()
-	if o.created {
-		_ = os.Remove(o.dir) // only if it is empty
+	for _, dir := range o.created {
+		_ = os.Remove(dir) // only if it is empty
 	}
 }
 
@@ -115,17 +153,20 @@ func (o *output) close() {
 func (o *output) finish(r *result.Result, errs ...error) error {
 	if r != nil && len(r.Cells) > 0 {
 		r.Command = o.command
-		errs = append(errs, show(o.stdout, r))
+		errs = append(errs, report.Terminal(o.stdout, r, o.verbose))
 		if o.json != nil {
 			errs = append(errs, r.Write(o.json))
 		}
 		if o.dir != "" {
 			errs = append(errs, report.WriteFiles(o.dir, r))
-			fmt.Fprintln(o.stdout, "\n"+filepath.Join(o.dir, report.HTMLFile))
+			fmt.Fprintln(o.stdout, "\nreport: "+filepath.Join(o.dir, report.HTMLFile))
 		}
 	}
 	if err := errors.Join(append(errs, o.files.Close())...); err != nil {
 		return err
+	}
+	if r != nil && r.Failed {
+		return errFailed
 	}
 	if r != nil && r.Incomplete {
 		if len(r.Cells) == 0 {
@@ -135,28 +176,3 @@ func (o *output) finish(r *result.Result, errs ...error) error {
 	}
 	return nil
 }
-
-// show prints a result. A Tune result has its own, more compact table.
-func show(w io.Writer, r *result.Result) error {
-	if r.Kind == result.Tune {
-		return printTune(w, r)
-	}
-	return report.Terminal(w, r, width(w))
-}
-
-// width returns the width for tables: the terminal's, within readable limits.
-func width(w io.Writer) int {
-	if f, ok := cli.Terminal(w); ok {
-		if columns, _, err := term.GetSize(int(f.Fd())); err == nil {
-			return min(max(columns, minWidth), maxWidth)
-		}
-	}
-	return defaultWidth
-}
-
-// Widths of a table, in columns.
-const (
-	minWidth     = 72
-	defaultWidth = 100
-	maxWidth     = 160
-)

@@ -13,6 +13,7 @@ import (
 
 func showCommand() *cobra.Command {
 	var dir string
+	var verbose bool
 	cmd := &cobra.Command{
 		Use:   "show RESULT.json",
 		Short: "Print a result file, or render it as HTML, CSV and SVG",
@@ -29,7 +30,7 @@ func showCommand() *cobra.Command {
 				return err
 			}
 			w := cmd.OutOrStdout()
-			if err := show(w, r); err != nil {
+			if err := report.Terminal(w, r, verbose); err != nil {
 				return err
 			}
 			if dir == "" {
@@ -38,11 +39,12 @@ func showCommand() *cobra.Command {
 			if err := write(dir, r); err != nil {
 				return err
 			}
-			fmt.Fprintln(w, "\n"+filepath.Join(dir, report.HTMLFile))
+			fmt.Fprintln(w, "\nreport: "+filepath.Join(dir, report.HTMLFile))
 			return nil
 		},
 	}
 	cmd.Flags().StringVar(&dir, "out", "", "write the result in all formats to this directory")
+	registerVerbose(cmd.Flags(), &verbose)
 	return cmd
 }
 

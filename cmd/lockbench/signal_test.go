@@ -33,10 +33,9 @@ func TestSignalInterruptsBenchmark(t *testing.T) {
 		name   string
 		signal os.Signal
 		args   []string
-		cell   string
 	}{
-		{"SIGINT during acquire", os.Interrupt, []string{"acquire", "--duration", "1h", "--rounds", "6", "--samples", "5", "--clients", "4"}, "nats/reacquire"},
-		{"SIGHUP during failover", syscall.SIGHUP, []string{"failover", "--ttl", "300ms", "--failures", "crash,partition", "--trials", "1000", "--parallel", "4"}, "nats/crash"},
+		{"SIGINT during acquire", os.Interrupt, []string{"acquire", "--cases", "hand-off", "--duration", "1h", "--samples", "1000000"}},
+		{"SIGHUP during failover", syscall.SIGHUP, []string{"failover", "--ttl", "300ms", "--processes", "--trials", "100000", "--duration", "1h"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			temp, work := t.TempDir(), t.TempDir()
@@ -63,7 +62,7 @@ func TestSignalInterruptsBenchmark(t *testing.T) {
 			if code := cmd.ProcessState.ExitCode(); code != exitIncomplete || strings.Contains(stderr.String(), "panic") {
 				t.Fatalf("exit code %d\n%s%s", code, &stdout, &stderr)
 			}
-			checkInterrupted(t, filepath.Join(work, "result.json"), c.cell)
+			checkInterrupted(t, filepath.Join(work, "result.json"))
 			if left, err := filepath.Glob(filepath.Join(temp, "*")); err != nil || len(left) > 0 {
 				t.Errorf("temporary directories are left: %v %v", left, err)
 			}
@@ -90,7 +89,7 @@ func waitForClients(t *testing.T, temp string) {
 }
 
 // checkInterrupted checks the partial result. On a slow machine there may be none.
-func checkInterrupted(t *testing.T, path, cell string) {
+func checkInterrupted(t *testing.T, path string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -104,13 +103,7 @@ func checkInterrupted(t *testing.T, path, cell string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !r.Incomplete || !strings.Contains(strings.Join(r.Notes, "\n"), "interrupted") {
-		t.Errorf("incomplete %v: %v", r.Incomplete, r.Notes)
+	if !r.Incomplete || !strings.HasPrefix(r.Answer, "Interrupted") || r.Cells[0].Remark != "partial" {
+		t.Errorf("%+v", r)
 	}
-	for _, c := range r.Cells {
-		if c.Name == cell {
-			return
-		}
-	}
-	t.Logf("it was interrupted before %s", cell)
 }
