@@ -1,85 +1,108 @@
 #!/bin/sh
-# Measures everything in results/lockbench and scale.json again, and puts the figures into the
-# documents. Under 40 minutes on two cores that do nothing else:
+# Measures results/headline, results/lockbench and scale.json again, and puts the figures into the
+# documents. It takes about 40 minutes on two cores that do nothing else:
 #
 #	results/make.sh                     all of it
-#	results/make.sh acquire-nats tune-nats
+#	results/make.sh headline            the headline table
+#	results/make.sh tune-redisson peers-etcd
 #
-# Nothing is replaced before all that was asked for is measured. Servers come
-# from `go run ./cmd/locksim servers get`; what needs one that is missing is left
-# out and named at the end, with exit code 2.
+# Nothing is replaced before all that was asked for is measured. Servers come from
+# `go run ./cmd/locksim servers get`, and Redisson needs a JDK and Maven. What cannot be
+# measured is left out and named at the end, with exit code 2.
 set -eu
 cd "$(dirname "$0")/.."
+root=$PWD
 
-all="acquire-nats crowd-nats held-reference acquire-memory acquire-file acquire-dynamodb acquire-kubernetes failover-nats failover-crash killed-job tune-nats tune-seeds peers peers-etcd scale"
+all="headline tune-client-go tune-redisson tune-dynamodb acquire-nats acquire-dynamodb acquire-kubernetes acquire-latency
+failover-nats failover-latency peers-nats peers-redis peers-etcd peers-postgres peers-kubernetes killed-job scale"
 [ $# -gt 0 ] || set -- $all
 
 # What is built before anything changes is stamped with the commit alone.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 2' HUP INT TERM
-[ "$*" = scale ] || go build -o "$work/" ./cmd/lockbench
-lockbench=$work/lockbench
+[ "$*" = scale ] || go build -o "$work/" ./cmd/lockbench ./cmd/locksim
 
-# measure NAME ARGUMENTS: the result in a folder, without the forms of it that
-# `lockbench show` makes again.
+# reported COMMAND...: exit code 1 is a result too, such as a violation.
+reported() { "$@" || [ $? -eq 1 ]; }
+
+# measure ARGUMENTS: a result of lockbench, without the forms that only other programs read.
 measure() {
-	name=$1
-	shift
-	"$lockbench" "$@" --out "$work/new/$name" >"$work/$name.log" 2>&1 || return
-	rm -f "$work/new/$name/result.csv" "$work/new/$name/result.bench" "$work/new/$name/report.html"
+	out=$work/new/lockbench/$name
+	reported "$work/lockbench" "$@" --out "$out" && rm "$out/result.csv" "$out/result.bench"
 }
 
-# seeds: the advice of lockbench tune for ten seeds, one line each.
-seeds() {
-	mkdir -p "$work/new/tune-seeds"
-	echo "lockbench tune --backend sim --seed N" >"$work/new/tune-seeds/advice.txt"
-	for seed in 1 2 3 4 5 6 7 8 9 10; do
-		"$lockbench" tune --backend sim --seed $seed >"$work/seed.txt" 2>"$work/tune-seeds.log" || return
-		echo "seed $seed: $(tail -n 1 "$work/seed.txt")" >>"$work/new/tune-seeds/advice.txt"
+# cell BACKEND NAME KINDS FLAGS: one row of the headline table. locksim draws faults of the
+# given kinds at random; lockbench applies those of FLAGS throughout.
+cell() {
+	backend=$1 out=$work/new/headline/$1-$2 kinds=$3
+	shift 3
+	mkdir -p "$out" &&
+		reported "$work/locksim" run --backend "$backend" --faults "$kinds" --duration 10s --seeds 1 --out "$work/run" --json "$out/run.json" &&
+		reported "$work/lockbench" acquire --backend "$backend" --cases uncontended --duration 1m "$@" --json "$out/acquire.json" &&
+		reported "$work/lockbench" failover --backend "$backend" --failures crash --duration 3m "$@" --json "$out/failover.json"
+}
+
+headline() {
+	for store in nats dynamodb kubernetes; do
+		cell $store none none &&
+			cell $store skew clock-offset,clock-jump --clock-skew 10s &&
+			cell $store latency latency,jitter --latency 20ms &&
+			cell $store partition partition,partition-requests,partition-replies --partition 500ms || return
 	done
 }
 
+# redisson: tunes the adapter in adapters/libraries, with the flags that keep a dozen JVMs small.
+redisson() (
+	mkdir "$work/redisson" && cd "$work/redisson" &&
+		cp "$root"/adapters/libraries/redisson/* "$root/adapters/java/Lockproof.java" . &&
+		mvn --batch-mode --quiet --strict-checksums -DoutputDirectory=lib org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies &&
+		javac -proc:none -cp 'lib/*' Adapter.java Lockproof.java &&
+		measure tune --backend redis --subject 'exec:java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx64m -cp .:lib/* Adapter' $needs
+)
+
 # killed_job: from SIGKILL of a job under lockrun to the next grant.
 killed_job() {
-	go test ./cmd/lockrun -run '^$' -bench KilledJob -benchtime 100x >"$work/killed-job.log" 2>&1 || return
-	mkdir -p "$work/new/killed-job"
-	cp "$work/killed-job.log" "$work/new/killed-job/benchmark.txt"
+	mkdir -p "$work/new/lockbench/killed-job" &&
+		go test ./cmd/lockrun -run '^$' -bench KilledJob -benchtime 100x >"$work/new/lockbench/killed-job/benchmark.txt"
 }
 
+needs="--max-failover 15s --survive 5s"
+
 make_one() {
-	case $1 in
-	acquire-nats) measure "$1" acquire --backend nats --clients 2,8,64 ;;
-	crowd-nats) measure "$1" acquire --backend nats --clients 512 --locks 1 --rate none --duration 30s ;;
-	held-reference) measure "$1" acquire --backend nats --lock reference --clients none --held 10000 ;;
-	acquire-*) measure "$1" acquire --backend "${1#acquire-}" ;;
-	failover-nats) measure "$1" failover --backend nats ;;
-	failover-crash) measure "$1" failover --backend nats --failures crash --trials 400 --healthy 0s ;;
-	tune-nats) measure "$1" tune --backend nats --ttl 2s,5s,10s,20s,30s --live 2 --live-trials 40 ;;
-	tune-seeds) seeds ;;
+	case $name in
+	headline) headline ;;
+	tune-client-go) measure tune --backend kubernetes --subject lib:client-go $needs ;;
+	tune-redisson) redisson ;;
+	tune-dynamodb) measure tune --backend dynamodb $needs ;;
+	acquire-latency) measure acquire --cases uncontended,reacquire,hand-off --latency 0,5ms,20ms,50ms ;;
+	acquire-nats) measure acquire --clients 2,8,64 ;;
+	acquire-*) measure acquire --backend "${name#acquire-}" ;;
+	failover-nats) measure failover --failures crash,partition,partition-replies,pause ;;
+	failover-latency) measure failover --failures crash --latency 0,50ms,150ms --duration 2m ;;
+	peers-*) measure peers --backend "${name#peers-}" ;;
 	killed-job) killed_job ;;
-	peers) measure "$1" peers --rounds 9 ;;
-	peers-etcd) measure "$1" peers --rounds 15 --servers etcd --clients 8,64 ;;
-	scale) go run -tags lite ./tools/scale -out "$work/scale.json" >"$work/$1.log" 2>&1 ;;
-	*) echo "there is no $1; there are $all" >&2; exit 3 ;;
+	scale) go run -tags lite ./tools/scale -out "$work/scale.json" ;;
+	*) echo "there is no $name; there are $(echo $all)" && return 3 ;;
 	esac
 }
 
 missing=
 for name in "$@"; do
 	begun=$(date +%s)
-	if make_one "$name"; then
+	if make_one >"$work/log" 2>&1; then
 		echo "$name: $(($(date +%s) - begun)) s"
 	else
-		echo "$name: not made: $(tail -n 1 "$work/$name.log")"
+		echo "$name: not made:" && tail "$work/log"
 		missing="$missing $name"
-		rm -rf "$work/new/$name"
+		rm -rf "${work:?}/new/$name" "${work:?}/new/lockbench/$name"
 	fi
 done
-for made in "$work"/new/*; do
+for made in "$work"/new/headline "$work"/new/lockbench/*; do
 	[ -d "$made" ] || continue
-	rm -rf "results/lockbench/${made##*/}"
-	cp -R "$made" results/lockbench/
+	to=results/${made#"$work"/new/}
+	rm -rf "$to"
+	cp -R "$made" "$to"
 done
 [ ! -f "$work/scale.json" ] || cp "$work/scale.json" results/
 go test ./tools/figures -run TestDocumentsMatchResults -update

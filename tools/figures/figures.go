@@ -7,24 +7,24 @@
 // are separated by dots, and brackets select a list element by index or by its "name",
 // "key" or "share":
 //
-//	cells[nats/reacquire].metrics[acquire/CAS].value
-//	cells[nats/crash].distributions[failover].quantiles[0.5]
+//	cells[0].metrics[acquire/CAS].value
+//	cells[failure=crash/ttl=2s/renew=667ms].distributions[failover].quantiles[0.5]
 //
 // FORMAT is one of:
 //
 //	number    three significant digits: 1.23, 12,346
 //	count     a whole number: 12,346
 //	percent   a share of 1: 97 %
-//	yearly    an hourly rate, per year: 11.3
 //	time      nanoseconds: 858 µs
 //	text      unchanged text
 //
 // For an object with value, low and high, number and time print the value and its
 // interval. Append ".value" to PATH for the value alone.
 //
-//	<!-- table FILE peers -->...<!-- /table -->
+//	<!-- table DIR headline -->...<!-- /table -->
+//	<!-- table DIR peers -->...<!-- /table -->
 //
-// is a table of the ratios of a comparison with other locks. Between
+// are the project's headline table, and that of the comparisons with other locks. Between
 //
 //	<!-- measured -->...<!-- /measured -->
 //

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -23,7 +24,7 @@ func TestDocumentsMatchResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := 0
-	for _, path := range append(documents, filepath.Join(root, "README.md"), filepath.Join(root, "results", "README.md")) {
+	for _, path := range append(documents, filepath.Join(root, "README.md"), filepath.Join(root, "results", "README.md"), filepath.Join(root, "results", "headline.md")) {
 		b, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -47,12 +48,12 @@ func TestDocumentsMatchResults(t *testing.T) {
 	}
 }
 
-const result = `{"advice":"ttl <20 s>","cells":[{"name":"nats/again","metrics":[
+const sample = `{"advice":"ttl <20 s>","cells":[{"name":"nats/again","metrics":[
 	{"name":"acquire/CAS","value":1.2345,"low":1.21,"high":1.256},{"name":"grants","value":12345.4}],
 	"distributions":[{"name":"hand-off","count":7,"quantiles":[{"share":0.5,"value":858123},{"share":0.99,"value":2000000,"low":1000000,"high":3000000}]}]},
 	{"name":"twin"},{"name":"twin"}],"share":0.973}`
 
-func files() fstest.MapFS { return fstest.MapFS{"results/a.json": {Data: []byte(result)}} }
+func files() fstest.MapFS { return fstest.MapFS{"results/a.json": {Data: []byte(sample)}} }
 
 func TestUpdateFigure(t *testing.T) {
 	for directive, want := range map[string]string{
@@ -62,7 +63,6 @@ func TestUpdateFigure(t *testing.T) {
 		"cells[nats/again].distributions[hand-off].quantiles[0.5] time":      "858 µs",
 		"cells[nats/again].distributions[hand-off].quantiles[0.99] time":     "2 ms [1 ms, 3 ms]",
 		"cells[nats/again].distributions[hand-off].quantiles[0.99].low time": "1 ms",
-		"share yearly":  "8,523",
 		"share percent": "97.3 %",
 		"advice text":   "ttl &lt;20 s&gt;",
 	} {
@@ -87,7 +87,7 @@ func TestUpdateErrors(t *testing.T) {
 		"<!-- figure results/a.json -->1<!-- /figure -->":                             "FILE PATH FORMAT",
 		"<!-- figure results/a.json share number -->1":                                "not closed",
 		"1<!-- /figure -->": "closed without being opened",
-		"<!-- table results/a.json pears -->\n<!-- /table -->":                  "FILE peers",
+		"<!-- table results/a.json pears -->\n<!-- /table -->":                  "DIR peers",
 		"<!-- measured -->\nan acquire takes 1.23 requests\n<!-- /measured -->": `"1.23" has no comment`,
 		"<!-- measured -->\na hand-off takes 15 ms\n<!-- /measured -->":         "has no comment",
 		"<!-- measured -->\n12,000 hand-offs\n<!-- /measured -->":               "has no comment",
@@ -106,20 +106,40 @@ func TestUpdateIgnoresUnmeasuredText(t *testing.T) {
 	}
 }
 
-func TestUpdatePeersTable(t *testing.T) {
-	row := func(lock, measure, metrics string) string {
-		return `{"labels":[{"key":"lock","value":"` + lock + `"},{"key":"settings","value":"same"},{"key":"measure","value":"` + measure + `"}],"metrics":[` + metrics + `]}`
+// benchResult returns a result file with the given cells, each with a median of 1.5ms.
+func benchResult(cells ...string) *fstest.MapFile {
+	for i, c := range cells {
+		cells[i] = `{"name":"` + strconv.Itoa(i) + `","distributions":[{"count":9,"quantiles":[{"share":0.5,"value":1500000}]}],` + c + `}`
 	}
-	const time = `{"name":"failover","unit":"ns","value":1500000}`
-	file := `{"cells":[` + strings.Join([]string{
-		row("lockproof", "failover", time), row("twin", "failover", time+`,{"name":"lockproof/peer failover","unit":"x","value":0.5,"low":0.4,"high":0.6}`),
-		row("slow", "failover", time), row("two", "failover", time+`,{"name":"held by two","value":3}`), row("two", "handoff", time),
-	}, ",") + `]}`
-	const open = "<!-- table a.json peers -->\n"
-	const want = open + "| | failover | handoff |\n| --- | --- | --- |\n| twin, same | 0.5 [0.4, 0.6] | - |\n| slow, same | it takes 1.5 ms | - |\n" +
-		"| two, same | held by two at once | it takes 1.5 ms |\n<!-- /table -->"
-	got, err := figures.Update(fstest.MapFS{"a.json": {Data: []byte(file)}}, open+"<!-- /table -->")
-	if err != nil || got != want {
+	return &fstest.MapFile{Data: []byte(`{"schema":"lockproof.bench/v1","kind":"compare","cells":[` + strings.Join(cells, ",") + `]}`)}
+}
+
+func TestUpdatePeersTable(t *testing.T) {
+	labels := func(subject, name string) string {
+		return `"labels":[{"key":"subject","value":"` + subject + `"},{"key":"case","value":"` + name + `"}]`
+	}
+	root := fstest.MapFS{"r/peers-etcd/result.json": benchResult(
+		labels("reference", "burst"), labels("quick", "burst")+`,"remark":"faster"`, labels("quick", "failover")+`,"overlaps":3`)}
+	const want = "| etcd | reference | - | - | 1.5ms | - |\n| etcd | quick | - | - | **1.5ms** | 1.5ms, two holders |\n"
+	if got, err := figures.Update(root, "<!-- table r peers --><!-- /table -->"); err != nil || !strings.Contains(got, want) {
+		t.Errorf("%s\nwant\n%s\n%v", got, want, err)
+	}
+}
+
+func TestUpdateHeadlineTable(t *testing.T) {
+	root := fstest.MapFS{}
+	for _, store := range []string{"nats", "dynamodb", "kubernetes"} {
+		for _, fault := range []string{"none", "skew", "latency", "partition"} {
+			dir := "r/" + store + "-" + fault
+			root[dir+"/run.json"] = &fstest.MapFile{Data: []byte(`{"verdict":"ok"}`)}
+			root[dir+"/acquire.json"] = benchResult(`"labels":[{"key":"latency","value":"20ms"}]`)
+			root[dir+"/failover.json"] = benchResult(`"overlaps":0`)
+		}
+	}
+	root["r/nats-skew/failover.json"] = benchResult(`"overlaps":1`)
+	root["r/nats-none/run.json"].Data = []byte(`{"verdict":"unknown"}`)
+	const want = "| NATS | none | unknown | 1.5ms | - | 1.5ms | - |\n| NATS | clock skew | violation | 1.5ms | - | 1.5ms | - |\n| NATS | latency 20ms | ok |"
+	if got, err := figures.Update(root, "<!-- table r headline --><!-- /table -->"); err != nil || !strings.Contains(got, want) {
 		t.Errorf("%s\nwant\n%s\n%v", got, want, err)
 	}
 }

@@ -105,8 +105,6 @@ func formatter(format string) (func(float64) string, error) {
 		return humanize.Number, nil
 	case "count":
 		return func(n float64) string { return humanize.Count(int64(math.Round(n))) }, nil
-	case "yearly":
-		return func(n float64) string { return humanize.Number(365 * 24 * n) }, nil
 	case "percent":
 		return func(n float64) string { return humanize.Number(math.Round(1000*n)/10) + " %" }, nil
 	case "time":
@@ -116,5 +114,5 @@ func formatter(format string) (func(float64) string, error) {
 			return text[:unit] + " " + text[unit:]
 		}, nil
 	}
-	return nil, fmt.Errorf("there is no format %q; there are number, count, percent, yearly, time and text", format)
+	return nil, fmt.Errorf("there is no format %q; there are number, count, percent, time and text", format)
 }
