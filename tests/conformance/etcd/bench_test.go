@@ -60,7 +60,7 @@ func BenchmarkBurst(b *testing.B) {
 
 // burst returns the mean time per grant in which the lock was not held.
 func burst(b *testing.B, clients []turn) time.Duration {
-	const turns, hold = 3, 10 * time.Millisecond // the hold is lockbench's default
+	const turns, hold = 3, 10 * time.Millisecond
 	var mu sync.Mutex
 	var idle time.Duration
 	freeSince := time.Now()
