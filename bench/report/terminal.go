@@ -29,14 +29,16 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 	tail := notes(r)
 	if verbose {
 		tail = append(tail, otherMetrics(r)...)
-		for _, f := range facts(r) {
-			tail = append(tail, f.Name+": "+f.Value)
-		}
 	}
 	render := func(cut bool) []string {
 		lines := slices.Concat(head, t.lines())
 		for _, note := range slices.Concat(t.Legend, tail) {
 			lines = append(lines, wrap(note)...)
+		}
+		if verbose {
+			for _, f := range facts(r) {
+				lines = append(lines, f.Name+": "+f.Value) // not wrapped, so that the command can be copied
+			}
 		}
 		if cut {
 			lines = append(lines, "This is not all: see the report, or use --verbose.")
