@@ -1,6 +1,6 @@
 #!/bin/sh
 # Measures results/headline, results/lockbench and scale.json again, and puts the figures into the
-# documents. It takes about 40 minutes on two cores that do nothing else:
+# documents. It takes about an hour on two cores that do nothing else:
 #
 #	results/make.sh                     all of it
 #	results/make.sh headline            the headline table
