@@ -314,7 +314,7 @@ func seriesOf(all []result.Cell) (cells []result.Cell, marked *result.Cell) {
 func (d *drawing) tune(r *result.Result) {
 	var right, top float64
 	cells, marked := seriesOf(r.Cells)
-	plotFigure := func(name string, ink color.Color, need time.Duration, metrics ...string) {
+	plotFigure := func(name, bound string, ink color.Color, need time.Duration, metrics ...string) {
 		var all, measured, predicted plotter.XYs
 		for _, c := range cells {
 			point := plotter.XY{Y: math.Inf(1)}
@@ -338,7 +338,7 @@ func (d *drawing) tune(r *result.Result) {
 			return
 		}
 		if need > 0 {
-			name += " (dashed: your need, " + need.String() + ")"
+			name += " (dashed: " + bound + " " + need.String() + ")"
 			d.line(ink, true, plotter.XY{Y: float64(need)}, plotter.XY{X: 1.08 * right, Y: float64(need)})
 		}
 		d.explain(name, d.line(ink, false, all...))
@@ -347,13 +347,16 @@ func (d *drawing) tune(r *result.Result) {
 		d.dots(ink, draw.CircleGlyph{}, measured...)
 		d.caption = "What each ttl gives. Filled dots are measured, and hollow ones predicted."
 	}
-	plotFigure("slowest failover", orange, r.Needs.MaxFailover, result.SlowestName)
-	plotFigure("outage survived", blue, r.Needs.Survive, result.PartitionName, result.PauseName)
+	plotFigure("slowest failover", "at most", orange, r.Needs.MaxFailover, result.SlowestName)
+	plotFigure("outage survived", "at least", blue, r.Needs.Survive, result.PartitionName, result.PauseName)
 	linearAxis(&d.X, 0, right, duration)
 	linearAxis(&d.Y, 0, top, duration)
 	d.X.Label.Text, d.height = "ttl", chartHeight+30
+	if marked != nil && marked.Remark == result.Advised && r.Needs.MaxFailover > 0 && d.caption != "" {
+		d.caption += " Of the measured settings that are fast enough, the advised one survives the longest outage."
+	}
 	if len(cells) < len(r.Cells) && d.caption != "" {
-		d.caption += " Only the table has the settings that are renewed differently."
+		d.caption += " The table also has other renewal intervals."
 	}
 	if marked != nil {
 		ink := map[bool]color.Color{true: green, false: red}[marked.Remark == result.Advised]

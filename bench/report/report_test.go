@@ -114,7 +114,7 @@ uncontended      400  200ms  396ms    400ms
 reacquire          3      -      -      3ms
 burst             10    5ms      -     10ms  TWO HOLDERS
 
-A p50 needs 6 samples, and a p99 368.
+A p50 needs 6 samples, and a p99 needs 368.
 A note.
 `,
 		"tune": `The answer.

@@ -69,6 +69,9 @@ func newTable(r *result.Result) table {
 			add(column{Name: key}, func(c result.Cell) string { return label(c, key) })
 		}
 	}
+	if varies(cells, "latency") {
+		t.Legend = append(t.Legend, "latency: each way, so a request takes twice that longer.")
+	}
 	if r.Kind == result.Tune {
 		t.addTuneColumns(r, add)
 	} else {
@@ -119,7 +122,7 @@ func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
 		t.Legend = append(t.Legend, "/CAS: p50 over that of one raw conditional write.")
 	}
 	if missing && r.Kind != result.Peers {
-		t.Legend = append(t.Legend, "A p50 needs 6 samples, and a p99 368.")
+		t.Legend = append(t.Legend, "A p50 needs 6 samples, and a p99 needs 368.")
 	}
 	add(column{}, func(c result.Cell) string { return remark(c, "") })
 }
