@@ -280,6 +280,32 @@ func TestStoryLabelsReentrantCalls(t *testing.T) {
 	}
 }
 
+// While one thread of a client releases and another waits, a request may belong to either.
+func TestStoryDoesNotLabelRequestsOfConcurrentCalls(t *testing.T) {
+	for name, ops := range map[string][]string{"waiter first": {"SETNX", "DEL"}, "release first": {"DEL", "SETNX"}} {
+		p := newProbeScript("", 0, "", harness.ProbeOK)
+		p.take(1, 1, scenario.Victim)
+		p.acquire(10, scenario.Victim)
+		p.h[len(p.h)-1].Process++
+		p.request(10, scenario.Victim, "SETNX KEY", "0")
+		p.event(20, scenario.Victim, history.OpRelease, history.Invoke, 1, 0)
+		for i, op := range ops {
+			p.request(21+int64(i), scenario.Victim, op+" KEY", "1")
+		}
+		p.event(25, scenario.Victim, history.OpRelease, history.OK, 1, 0)
+
+		lines := tell(p.done(), nil, 0).lines
+		for _, l := range lines {
+			if strings.HasPrefix(l.text, "SETNX") && strings.Contains(l.note(), "release") {
+				t.Errorf("%s: %q has the note %q", name, l.text, l.note())
+			}
+		}
+		if last := lines[len(lines)-1]; last.text != "released" {
+			t.Errorf("%s: the story ends with %q, want released", name, last.text)
+		}
+	}
+}
+
 func TestStoryShowsStatementsInsteadOfTransactions(t *testing.T) {
 	p := newProbeScript("", 0, "", harness.ProbeOK)
 	p.acquire(0, scenario.Victim)

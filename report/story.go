@@ -45,6 +45,8 @@ type storyLine struct {
 	held bool
 	// call is the call that a request was sent in, or that an event begins or ends; nil if none.
 	call *storyCall
+	// guessed reports that the request may belong to another call, so no event is merged into it.
+	guessed bool
 	// landmark reports that the line changes who holds or wants the lock.
 	landmark, faulted, symptom bool
 	// holders has a bit for each client that believes that it holds the lock after this line.
@@ -153,7 +155,7 @@ func mergeEvents(lines []storyLine, gap time.Duration, all bool) []storyLine {
 			}
 		default:
 			last := lastLine(merged, l.client)
-			if last != nil && last.isMessage() && last.call == l.call && last.answered > 0 && l.at-last.answered <= gap {
+			if last != nil && last.isMessage() && last.call == l.call && !last.guessed && last.answered > 0 && l.at-last.answered <= gap {
 				last.absorb(&l)
 				continue
 			}
@@ -178,7 +180,7 @@ func (l *storyLine) introduce(later []storyLine, gap time.Duration, noted bool) 
 		return later[i].at-l.at <= gap && !slices.ContainsFunc(later[:i], func(l storyLine) bool { return l.landmark || l.faulted })
 	case !noted:
 		return true
-	case later[i].sent-l.at > gap:
+	case later[i].guessed || later[i].sent-l.at > gap:
 		return false
 	}
 	later[i].notes = slices.Insert(later[i].notes, 0, l.brief)

@@ -70,18 +70,21 @@ func callName(e *history.Event) string {
 }
 
 // callAt attributes a request to one of its client's calls in progress: to the earliest that has no request
-// yet, or else to the latest. It returns nil if there is none.
-func callAt(calls []*storyCall, client int, at time.Duration) *storyCall {
-	var found *storyCall
+// yet, or else to the latest. It returns nil if there is none, and reports whether there were several.
+func callAt(calls []*storyCall, client int, at time.Duration) (found *storyCall, guessed bool) {
 	for _, c := range calls {
-		if c != nil && c.client == client && c.from <= at && at < c.to && (found == nil || found.sent && c.from > found.from) {
+		if c == nil || c.client != client || at < c.from || at >= c.to {
+			continue
+		}
+		guessed = guessed || found != nil && c != found
+		if found == nil || found.sent && c.from > found.from {
 			found = c
 		}
 	}
 	if found != nil {
 		found.sent = true
 	}
-	return found
+	return found, guessed
 }
 
 // eventLines returns the lines for the events that a caller of the lock would see.
@@ -262,8 +265,9 @@ func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []s
 		}
 		l := storyLine{
 			kind: lineRequest, at: max(q.Sent, q.Delivered), client: q.Client, text: short.request(q.Text), reply: short.request(q.Reply),
-			sent: q.Sent, answered: q.Answered, undelivered: q.Delivered == 0, unanswered: q.Answered == 0, call: callAt(calls, q.Client, q.Sent),
+			sent: q.Sent, answered: q.Answered, undelivered: q.Delivered == 0, unanswered: q.Answered == 0,
 		}
+		l.call, l.guessed = callAt(calls, q.Client, q.Sent)
 		if several {
 			l.text = "@" + strconv.Itoa(q.Server+1) + " " + l.text
 		}
