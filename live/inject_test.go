@@ -265,7 +265,7 @@ func opaqueProxy(t *testing.T) (*Proxy, *wire.Log) {
 func TestInjectFindsOpaqueWriteThatGrew(t *testing.T) {
 	p, log := opaqueProxy(t)
 	targets := Targets{Clients: []Client{{Proxies: []*Proxy{p}}}}
-	in := inject(t, targets, fault.TargetedPartition, fault.Selector{Op: "300 bytes", Moment: fault.Sent, Nth: 1})
+	in := inject(t, targets, fault.TargetedPartition, fault.Selector{Op: "about 300 bytes", Moment: fault.Sent, Nth: 1})
 	c := dial(t, p)
 	line := func(size int) string { return strings.Repeat("x", size-len("\n")) }
 	for _, size := range []int{296, 304} {

@@ -29,20 +29,45 @@ func write(c *Conn, n int) message {
 	return message{size: n, id: c.ask(Request{Op: size(n), Text: "write " + size(n), Opaque: true}, nil)}
 }
 
-const sizeUnit = " bytes"
+const sizeUnit, aboutPrefix = " bytes", "about "
 
 func size(n int) string { return strconv.Itoa(n) + sizeUnit }
 
-// Is reports whether r has the operation op, which is the Op of a request in another run. The size
-// of an opaque write may differ from op by 1%, since it often contains a counter that gains
-// digits, such as the resourceVersion of Kubernetes.
+// sizeOf is the inverse of size. It returns 0 for any other operation.
+func sizeOf(op string) int {
+	n, _ := strconv.Atoi(strings.TrimSuffix(op, sizeUnit))
+	return n
+}
+
+// slack is how much an opaque write of n bytes may differ in another run. Many contain a counter
+// that gains digits, such as the resourceVersion of Kubernetes.
+func slack(n int) int { return n / 100 }
+
+// About returns an operation, such as "about 1008 bytes", that [Request.Is] matches with opaque
+// writes within 1% of r's size. It returns r.Op if r is readable or shorter than 100 bytes.
+func (r Request) About() string {
+	if !r.Opaque || slack(sizeOf(r.Op)) == 0 {
+		return r.Op
+	}
+	return aboutPrefix + r.Op
+}
+
+// Is reports whether r has the operation op, which is the Op or the [Request.About] of a request
+// in another run.
 func (r Request) Is(op string) bool {
-	if !r.Opaque || r.Op == op {
+	rest, about := strings.CutPrefix(op, aboutPrefix)
+	if !about || !r.Opaque {
 		return r.Op == op
 	}
-	got, gotErr := strconv.Atoi(strings.TrimSuffix(r.Op, sizeUnit))
-	want, wantErr := strconv.Atoi(strings.TrimSuffix(op, sizeUnit))
-	return gotErr == nil && wantErr == nil && max(got-want, want-got) <= want/100
+	got, want := sizeOf(r.Op), sizeOf(rest)
+	return want > 0 && max(got-want, want-got) <= slack(want)
+}
+
+// Near reports whether r is opaque, and a write with the operation op could match r.About in
+// another run.
+func (r Request) Near(op string) bool {
+	a, b := sizeOf(r.Op), sizeOf(op)
+	return r.Opaque && b > 0 && max(a-b, b-a) <= slack(a)+slack(b)
 }
 
 // The record layer of TLS (RFC 8446, section 5).

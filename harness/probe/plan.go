@@ -250,7 +250,7 @@ func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.P
 		samples = append(samples, filter(stepRequests(r, p.step), notPing))
 	}
 	first, last := samples[0], samples[len(samples)-1]
-	if points, requests = commonPoints(p, first, last); len(points) > 0 {
+	if points, requests = e.commonPoints(p, first, last); len(points) > 0 {
 		if !p.repeats && (len(points) < len(first) || len(points) < len(last)) {
 			e.varying = append(e.varying, fmt.Sprintf("%s (%d and %d)", p.step, len(first), len(last)))
 		}
@@ -261,33 +261,55 @@ func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.P
 	}
 	for _, sample := range samples {
 		if len(sample) > 0 {
-			return commonPoints(p, sample, sample)
+			return e.commonPoints(p, sample, sample)
 		}
 	}
 	return nil, nil
 }
 
 // commonPoints returns the requests that two samples of a step have in common.
-func commonPoints(p stepPlan, first, last []wire.Request) (points []scenario.Point, requests []wire.Request) {
+func (e *engine) commonPoints(p stepPlan, first, last []wire.Request) (points []scenario.Point, requests []wire.Request) {
+	opOf := func(q wire.Request) string {
+		if e.hasNeighbor(q, first, last) {
+			return q.Op
+		}
+		return q.About()
+	}
 	// Writes whose size varies, such as those with a random number as text, are known only by position.
 	bySize := !slices.ContainsFunc(first, func(q wire.Request) bool {
-		return q.Opaque && !slices.ContainsFunc(last, func(other wire.Request) bool { return other.Is(q.Op) })
+		return q.Opaque && !slices.ContainsFunc(last, func(other wire.Request) bool { return other.Is(opOf(q)) })
 	})
 	seen, texts := map[string]int{}, map[string]bool{}
-	for i, q := range first {
-		op := q.Op
+	for _, q := range first {
+		op := opOf(q)
 		if q.Opaque && !bySize {
 			op = ""
 		}
 		seen[op]++
-		selected := func(other wire.Request) bool { return op == "" || other.Is(op) } // as the fault counts them
-		nth := len(filter(first[:i+1], selected))
+		inLast := len(filter(last, func(other wire.Request) bool { return op == "" || other.Is(op) }))
 		poll := p.repeats && (op != "" && seen[op] > maxRepeats || seen[op] > maxRepeats*maxRepeats || texts[q.Text] && !q.Opaque && q.Op == requests[len(requests)-1].Op)
-		if nth <= len(filter(last, selected)) && !poll {
+		if seen[op] <= inLast && !poll {
 			texts[q.Text] = true
 			requests = append(requests, q)
-			points = append(points, scenario.Point{Step: p.step, Index: len(requests), Op: op, Nth: nth})
+			points = append(points, scenario.Point{Step: p.step, Index: len(requests), Op: op, Nth: seen[op]})
 		}
 	}
 	return points, requests
+}
+
+// hasNeighbor reports whether only its exact size tells an opaque write from a ping, or from another write
+// in one of the samples. Otherwise a fault could hit the wrong one and still count as reached.
+func (e *engine) hasNeighbor(q wire.Request, samples ...[]wire.Request) bool {
+	for _, sample := range samples {
+		near := filter(sample, func(other wire.Request) bool { return q.Near(other.Op) })
+		if slices.ContainsFunc(near, func(other wire.Request) bool { return other.Op != near[0].Op }) {
+			return true
+		}
+	}
+	for op := range e.idleOps {
+		if q.Near(op) {
+			return true
+		}
+	}
+	return false
 }

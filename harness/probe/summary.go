@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Summary is the result of probing one lock on one backend.
@@ -99,7 +100,7 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 		reached[p.Point] = reached[p.Point] || r.Outcome.Status != harness.ProbeNotReached
 	}
 	for _, r := range s.Probes {
-		if p := r.Scenario.Probe.Point; !reached[p] && p.Nth <= 1 { // a later one may be a poll that is not needed
+		if p := r.Scenario.Probe.Point; !reached[p] && !mayBePoll(r) {
 			return linearizability.Unknown, fmt.Sprintf("no fault reached request %d of the step %s; the lock's requests vary between runs", p.Index, p.Step)
 		}
 	}
@@ -107,4 +108,13 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 		return linearizability.Unknown, "no probe could be run"
 	}
 	return linearizability.OK, ""
+}
+
+// mayBePoll reports whether a probe may have missed its request because it repeats an earlier one and was
+// not needed. In a step that does not repeat, an opaque write may instead have been sent with another size.
+func mayBePoll(r *harness.Result) bool {
+	p := r.Scenario.Probe.Point
+	bySize := p.Op != "" && slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Opaque && !q.Background })
+	repeats := slices.ContainsFunc(stepPlans, func(plan stepPlan) bool { return plan.step == p.Step && plan.repeats })
+	return p.Nth > 1 && (repeats || !bySize)
 }
