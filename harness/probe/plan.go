@@ -277,7 +277,9 @@ func (e *engine) commonPoints(p stepPlan, first, last []wire.Request) (points []
 	}
 	// Writes whose size varies, such as those with a random number as text, are known only by position.
 	bySize := !slices.ContainsFunc(first, func(q wire.Request) bool {
-		return q.Opaque && !slices.ContainsFunc(last, func(other wire.Request) bool { return other.Is(opOf(q)) })
+		op := opOf(q)
+		inLast := countOp(last, op)
+		return q.Opaque && (inLast == 0 || op != q.About() && inLast < countOp(first, op))
 	})
 	seen, texts := map[string]int{}, map[string]bool{}
 	for _, q := range first {
@@ -286,15 +288,19 @@ func (e *engine) commonPoints(p stepPlan, first, last []wire.Request) (points []
 			op = ""
 		}
 		seen[op]++
-		inLast := len(filter(last, func(other wire.Request) bool { return op == "" || other.Is(op) }))
 		poll := p.repeats && (op != "" && seen[op] > maxRepeats || seen[op] > maxRepeats*maxRepeats || texts[q.Text] && !q.Opaque && q.Op == requests[len(requests)-1].Op)
-		if seen[op] <= inLast && !poll {
+		if seen[op] <= countOp(last, op) && !poll {
 			texts[q.Text] = true
 			requests = append(requests, q)
 			points = append(points, scenario.Point{Step: p.step, Index: len(requests), Op: op, Nth: seen[op]})
 		}
 	}
 	return points, requests
+}
+
+// countOp counts the requests that a fault aimed at op counts. An empty op selects all.
+func countOp(requests []wire.Request, op string) int {
+	return len(filter(requests, func(q wire.Request) bool { return op == "" || q.Is(op) }))
 }
 
 // hasNeighbor reports whether only its exact size tells an opaque write from a ping, or from another write
@@ -312,4 +318,17 @@ func (e *engine) hasNeighbor(q wire.Request, samples ...[]wire.Request) bool {
 		}
 	}
 	return false
+}
+
+// discountMisaimed marks a probe as not reached if it was aimed by position and a ping came first.
+// The plan does not count pings, but the fault does, so it hit an earlier write than planned.
+func (e *engine) discountMisaimed(r *harness.Result) {
+	p := r.Scenario.Probe.Point
+	if p.Nth == 0 || p.Op != "" || r.Outcome.Status != harness.ProbeOK {
+		return
+	}
+	requests := stepRequests(r, p.Step)
+	if slices.ContainsFunc(requests[:min(p.Nth, len(requests))], func(q wire.Request) bool { return e.idleOps[q.Op] }) {
+		r.Outcome.Status, r.Outcome.Reason = harness.ProbeNotReached, "a ping came before that request"
+	}
 }

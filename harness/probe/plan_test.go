@@ -31,6 +31,11 @@ func TestOpaqueWritesThatGrow(t *testing.T) {
 		{name: "neighbors between the samples", first: []int{1010, 1000}, last: []int{1011, 1001}, probed: []int{1011, 1001}, hit: []int{1, 2}},
 		{name: "a neighbor in one sample", first: []int{1000}, last: []int{1005, 1000}, probed: []int{1005, 1000}, hit: []int{2}},
 		{name: "beside a ping", first: []int{201}, ping: 200, probed: []int{200, 201}, hit: []int{2}},
+		{name: "within the first sample", first: []int{1008, 245, 1009}, last: []int{1009, 245, 1009}, probed: []int{1009, 245, 1009}, hit: []int{1, 2, 3}},
+		{name: "within the last sample", first: []int{1008, 1008}, last: []int{1008, 1009}, probed: []int{1009, 1009}, hit: []int{1, 2}},
+		{name: "by position, with too few", first: []int{245, 800}, last: []int{245, 900}, probed: []int{245}, hit: []int{1, 0}},
+		{name: "by position, with a ping between", first: []int{245, 800}, last: []int{245, 900}, ping: 40, probed: []int{245, 40, 900}, hit: []int{1, 0}},
+		{name: "by position, with a ping after", first: []int{245, 800}, last: []int{245, 900}, ping: 40, probed: []int{245, 900, 40}, hit: []int{1, 2}},
 	} {
 		if c.last == nil {
 			c.last = c.first
@@ -41,6 +46,9 @@ func TestOpaqueWritesThatGrow(t *testing.T) {
 		var hit []int
 		for _, p := range points {
 			r, position := probeOf(p, opaqueWrites(c.probed...))
+			if e.discountMisaimed(r); r.Outcome.Status == harness.ProbeNotReached {
+				position = 0
+			}
 			summary.Probes, hit = append(summary.Probes, r), append(hit, position)
 		}
 		verdict, reason := summary.Verdict()
@@ -73,6 +81,7 @@ func opaqueWrites(sizes ...int) (all []wire.Request) {
 func probeOf(p scenario.Point, requests []wire.Request) (*harness.Result, int) {
 	r := &harness.Result{Requests: requests, Outcome: &harness.Outcome{Status: harness.ProbeNotReached}}
 	r.Scenario.Probe = &scenario.Probe{Point: p}
+	r.Outcome.Steps = []harness.StepSpan{{Step: p.Step, End: len(requests)}}
 	for i, q := range requests {
 		if p.Op == "" || q.Is(p.Op) {
 			if p.Nth--; p.Nth == 0 {

@@ -258,6 +258,7 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int) erro
 		case err != nil:
 			return err
 		default:
+			e.discountMisaimed(r)
 			x.result = r
 		}
 		if e.progress(); x.is(harness.ProbeUnknown) && !e.simulated() {

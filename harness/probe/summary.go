@@ -114,7 +114,7 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 // not needed. In a step that does not repeat, an opaque write may instead have been sent with another size.
 func mayBePoll(r *harness.Result) bool {
 	p := r.Scenario.Probe.Point
-	bySize := p.Op != "" && slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Opaque && !q.Background })
+	opaque := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Opaque && !q.Background })
 	repeats := slices.ContainsFunc(stepPlans, func(plan stepPlan) bool { return plan.step == p.Step && plan.repeats })
-	return p.Nth > 1 && (repeats || !bySize)
+	return p.Nth > 1 && (repeats || !opaque)
 }
