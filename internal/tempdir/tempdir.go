@@ -16,13 +16,9 @@ import (
 // Dir is a temporary directory that is removed by the next process that calls New if
 // this one is killed.
 //
-// The process holds a lock on a marker file next to the directory; the kernel releases the
-// lock when the process ends. The marker outlives the directory:
-//
-//	marker created, locked | directory created ... directory removed | marker removed
-//
-// A directory without a locked marker is therefore abandoned, whenever its process was
-// killed.
+// The process holds a lock on a mark, a file next to the directory; the kernel releases the
+// lock when the process ends. Only a directory with an unlocked mark is abandoned. A name
+// proves nothing, so the mark must belong to this user and contain markText.
 type Dir struct {
 	path string
 	held *flock.Flock
@@ -31,8 +27,10 @@ type Dir struct {
 // tempMark is the suffix of a mark; the rest is the name of its directory.
 const tempMark = ".held"
 
-// oldTempMark is the mark of earlier versions, inside the directory.
-const oldTempMark = "lockproof.held"
+// markText returns the content of the mark of dir.
+func markText(dir string) string {
+	return "Lockproof removes " + filepath.Base(dir) + " unless this file is locked.\n"
+}
 
 // New creates a directory in os.TempDir, called "lockproof-NAME-" and a random suffix,
 // and removes abandoned ones of the same name. The caller must call Remove.
@@ -43,62 +41,71 @@ func In(parent, name string) (*Dir, error) {
 	prefix := "lockproof-" + name + "-"
 	removeAbandoned(parent, prefix)
 	for {
-		mark, err := os.CreateTemp(parent, prefix+"*"+tempMark)
+		path, err := os.MkdirTemp(parent, prefix)
 		if err != nil {
 			return nil, fmt.Errorf("temporary directory: %w", err)
 		}
-		path := mark.Name()
-		if err := mark.Close(); err != nil {
-			return nil, fmt.Errorf("temporary directory: %w", err)
+		d := &Dir{path: path, held: markLock(path)}
+		ok, err := d.mark()
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("temporary directory: %w", err), os.Remove(path))
 		}
-		d := &Dir{path: strings.TrimSuffix(path, tempMark), held: flock.New(path, flock.SetFlag(os.O_RDWR))}
-		ok, err := d.held.TryLock()
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			_ = os.Remove(path)
-			return nil, fmt.Errorf("lock the mark of temporary directory %s: %w", d.path, err)
+		if ok {
+			return d, nil
 		}
-		// Another process may have removed it as abandoned before it was locked.
-		if _, err := os.Stat(path); !ok || err != nil {
-			_ = d.held.Unlock()
+	}
+}
+
+func markLock(dir string) *flock.Flock {
+	return flock.New(dir+tempMark, flock.SetFlag(os.O_RDWR)) // never creates it
+}
+
+// mark creates and locks the mark. It returns false if another process has taken the
+// directory for abandoned in between.
+func (d *Dir) mark() (bool, error) {
+	f, err := os.OpenFile(d.held.Path(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return false, err
+	}
+	_, err = f.WriteString(markText(d.path))
+	if err := errors.Join(err, f.Close()); err != nil {
+		return false, errors.Join(err, os.Remove(f.Name()))
+	}
+	locked, err := d.held.TryLock()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), os.Remove(f.Name()))
+	}
+	if _, err := os.Stat(f.Name()); !locked || err != nil {
+		return false, d.held.Unlock()
+	}
+	return true, nil
+}
+
+// removeAbandoned removes the directories whose mark is not locked.
+func removeAbandoned(parent, prefix string) {
+	entries, _ := os.ReadDir(parent) // In reports a bad parent
+	for _, entry := range entries {
+		name, isMark := strings.CutSuffix(entry.Name(), tempMark)
+		dir := filepath.Join(parent, name)
+		if !isMark || !strings.HasPrefix(name, prefix) || !isMarked(dir) {
 			continue
 		}
-		if err := os.Mkdir(d.path, 0o700); err != nil {
-			return nil, errors.Join(fmt.Errorf("temporary directory: %w", err), d.Remove())
-		}
-		return d, nil
-	}
-}
-
-// removeAbandoned removes directories whose mark is missing or not locked.
-func removeAbandoned(parent, prefix string) {
-	found, err := filepath.Glob(filepath.Join(parent, prefix+"*"))
-	if err != nil {
-		return
-	}
-	for _, path := range found {
-		dir, isMark := strings.CutSuffix(path, tempMark)
-		mark := dir + tempMark
-		if _, err := os.Lstat(mark); !isMark && err == nil {
-			continue // handled by its own directory entry
-		} else if !isMark {
-			if mark = filepath.Join(dir, oldTempMark); !exists(mark) {
-				_ = os.RemoveAll(dir)
-				continue
-			}
-		}
-		hold := flock.New(mark, flock.SetFlag(os.O_RDWR)) // never creates it
-		if ok, err := hold.TryLock(); err == nil && ok {
-			if os.RemoveAll(dir) == nil {
-				_ = os.Remove(mark)
-			}
-			_ = hold.Unlock()
+		d := &Dir{path: dir, held: markLock(dir)}
+		if locked, _ := d.held.TryLock(); locked {
+			_ = d.Remove() // on failure the next process tries again
 		}
 	}
 }
 
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
+// isMarked reports whether this package created dir for the current user.
+func isMarked(dir string) bool {
+	want := markText(dir)
+	info, err := os.Lstat(dir + tempMark)
+	if err != nil || !info.Mode().IsRegular() || !isOwn(info) || info.Size() != int64(len(want)) {
+		return false
+	}
+	text, err := os.ReadFile(dir + tempMark)
+	return err == nil && string(text) == want
 }
 
 // Remove removes the directory and its contents. It may be called more than once.

@@ -67,38 +67,60 @@ func tempDirs(t *testing.T) []string {
 	return slices.DeleteFunc(found, func(path string) bool { return strings.HasSuffix(path, tempMark) })
 }
 
-// A process may be killed at any step of creating or removing its directory.
-func TestNewRemovesPartialDirectories(t *testing.T) {
-	temp := t.TempDir()
-	t.Setenv("TMPDIR", temp)
-	path := func(name string) string { return filepath.Join(temp, name) }
-	for _, dir := range []string{"lockproof-test-1", "lockproof-test-3/jetstream", "lockproof-test-4", "other"} {
-		if err := os.MkdirAll(path(dir), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, file := range []string{
-		"lockproof-test-2.held",              // its directory was not made yet
-		"lockproof-test-3.held",              // killed in its life
-		"lockproof-test-4/" + oldTempMark,    // by an earlier version
-		"lockproof-test-1/half of something", // and lockproof-test-1 has no mark
-	} {
-		if err := os.WriteFile(path(file), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	d, err := New("test")
+// abandoned returns the path of a directory whose process has ended.
+func abandoned(t *testing.T, parent string) string {
+	t.Helper()
+	d, err := In(parent, "test")
 	if err != nil {
 		t.Fatal(err)
 	}
-	left, err := os.ReadDir(temp)
-	if err != nil || len(left) != 3 {
-		t.Errorf("there are %v, %v; want the new directory, its mark and what is another's", left, err)
+	if err := d.held.Unlock(); err != nil {
+		t.Fatal(err)
 	}
-	if err := d.Remove(); err != nil {
-		t.Error(err)
+	return d.path
+}
+
+func TestNewRemovesMarkWithoutDirectory(t *testing.T) {
+	parent := filepath.Join(t.TempDir(), "[not a pattern")
+	if err := os.Mkdir(parent, 0o700); err != nil {
+		t.Fatal(err)
 	}
-	if left, err := os.ReadDir(temp); err != nil || len(left) != 1 {
-		t.Errorf("left behind: %v, %v", left, err)
+	dir := abandoned(t, parent)
+	if err := os.Remove(dir); err != nil {
+		t.Fatal(err)
+	}
+	abandoned(t, parent)
+	if _, err := os.Lstat(dir + tempMark); err == nil {
+		t.Error("the mark is still there")
+	}
+}
+
+func TestNewKeepsWhatItDidNotCreate(t *testing.T) {
+	for name, change := range map[string]func(dir, mark string) error{
+		"no mark":    func(_, mark string) error { return os.Remove(mark) },
+		"empty mark": func(_, mark string) error { return os.Truncate(mark, 0) },
+		"mark of another directory": func(_, mark string) error {
+			return os.Rename(abandoned(t, t.TempDir())+tempMark, mark)
+		},
+		"mark is a link": func(dir, mark string) error {
+			moved := filepath.Join(dir, "moved")
+			return errors.Join(os.Rename(mark, moved), os.Symlink(moved, mark))
+		},
+		"mark of another user": func(_, mark string) error { return os.Chown(mark, os.Getuid()+1, -1) },
+		"file": func(dir, mark string) error {
+			return errors.Join(os.Remove(mark), os.Remove(dir), os.WriteFile(dir, nil, 0o600))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			parent := t.TempDir()
+			dir := abandoned(t, parent)
+			if err := change(dir, dir+tempMark); err != nil {
+				t.Skip(err) // links and owners need privileges
+			}
+			abandoned(t, parent)
+			if _, err := os.Lstat(dir); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }
