@@ -66,10 +66,10 @@ type verdictFile struct {
 
 // WriteFolder writes a run folder atomically, by renaming a temporary directory to dir. If
 // the disk is full, the folder has the files that fit, and Missing names the others. On
-// error there is no folder, and the error names the path that could not be written. An
-// existing folder of the same simulated run, with the same trace hash, is replaced;
-// anything else in dir gives ErrOtherRun. Several processes may write the same folder
-// concurrently.
+// error there is no folder, and the error names the path that could not be written. In an
+// existing folder of the same simulated run, with the same trace hash, the run's files are
+// replaced; anything else in dir gives ErrOtherRun. Several processes may write the same
+// folder concurrently.
 func WriteFolder(dir string, r *harness.Result) (Folder, error) {
 	return WriteFolderWithReplay(dir, r, "")
 }
@@ -91,7 +91,10 @@ type sameRun func(dir string) error
 
 // create fills a temporary directory and renames it to f.Dir.
 func (f *Folder) create(same sameRun, fill func(temp string) error) error {
-	dir := f.Dir
+	dir, err := filepath.EvalSymlinks(f.Dir) // or the folder would replace the link
+	if err != nil {
+		dir = f.Dir
+	}
 	if _, err := checkTarget(dir, same); err != nil {
 		return err
 	}
@@ -168,43 +171,42 @@ func containsRun(dir string, r *harness.Result) error {
 // install renames temp to dir. Renaming onto a non-empty directory fails, so only one of
 // several concurrent processes wins; the others check dir again.
 func install(temp, dir string, isSame sameRun) error {
-	old := temp + "-old"
-	defer os.RemoveAll(old)
 	for attempt := 1; ; attempt++ {
 		same, err := checkTarget(dir, isSame)
 		if err != nil {
 			return err
 		}
 		if same {
-			// dir already holds the same run; replace it.
-			if err = os.Rename(dir, old); err == nil || errors.Is(err, fs.ErrNotExist) {
-				err = os.Rename(temp, dir)
-			}
+			err = moveFiles(temp, dir)
 		} else if err = removeEmpty(dir); err == nil {
 			err = os.Rename(temp, dir)
 		}
 		if err == nil {
 			return nil
 		}
-		if attempt == maxFolderAttempts || !exists(dir) {
-			// Restore the old folder, unless a new one has appeared.
-			return fmt.Errorf("run folder %s: %w", dir, errors.Join(err, restore(old, dir)))
+		if same || attempt == maxFolderAttempts || !exists(dir) {
+			return fmt.Errorf("run folder %s: %w", dir, err)
 		}
-		_ = os.RemoveAll(old)
 	}
 }
 
-// restore moves the old folder back, if there was one.
-func restore(old, dir string) error {
-	if err := os.Rename(old, dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+// moveFiles moves the files below from to the same paths below to, and leaves the other
+// files there alone.
+func moveFiles(from, to string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() {
+			return os.MkdirAll(filepath.Join(to, name), 0o755)
+		}
+		return os.Rename(filepath.Join(from, name), filepath.Join(to, name))
+	})
 }
 
 // removeEmpty removes an empty directory: not every system can rename over one.
 func removeEmpty(dir string) error {
-	err := os.Remove(dir)
+	err := os.Remove(dir + string(filepath.Separator)) // the separator spares a dangling link
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

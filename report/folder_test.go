@@ -94,6 +94,24 @@ func TestFolderKeepsUnrelatedFiles(t *testing.T) {
 	}
 }
 
+func TestFolderKeepsAdditionsAndLink(t *testing.T) {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(dir, link); err != nil {
+		t.Skip(err)
+	}
+	_, first := WriteFolder(link, violating())
+	noted := os.WriteFile(filepath.Join(link, "notes.txt"), nil, 0o600)
+	_, second := WriteFolder(link, violating())
+	if err := errors.Join(first, noted, second); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{filepath.Join(link, "notes.txt"), filepath.Join(dir, VerdictFile)} {
+		if !exists(path) {
+			t.Errorf("%s is missing", path)
+		}
+	}
+}
+
 func TestFolderErrorNamesPath(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

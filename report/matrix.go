@@ -316,14 +316,12 @@ func (s *MatrixScenario) describe() string {
 }
 
 // WriteScenarios writes the scenarios to MatrixFolder in dir, which must exist, and
-// removes all other .json files there. A matrix decoded from JSON has no scenarios to
-// write.
+// removes those that only the previous matrix in dir names. A matrix decoded from JSON has
+// no scenarios to write.
 func (m *Matrix) WriteScenarios(dir string) error {
 	dir = filepath.Join(dir, MatrixFolder)
-	old, err := filepath.Glob(filepath.Join(dir, "*.json"))
-	if err != nil {
-		return err
-	}
+	previous, _ := os.ReadFile(dir + ".json") // without it, nothing is removed
+	old, _ := os.ReadDir(dir)
 	written := map[string]bool{}
 	for _, l := range m.Locks {
 		for _, c := range l.Cells {
@@ -339,13 +337,14 @@ func (m *Matrix) WriteScenarios(dir string) error {
 				if err := writeFile(dir, name, func(w io.Writer) error { _, err := w.Write(text); return err }); err != nil {
 					return err
 				}
-				written[filepath.Join(dir, name)] = true
+				written[name] = true
 			}
 		}
 	}
 	for _, file := range old {
-		if !written[file] {
-			if err := os.Remove(file); err != nil {
+		named := strings.Contains(string(previous), strconv.Quote(path.Join(MatrixFolder, file.Name())))
+		if named && !written[file.Name()] {
+			if err := os.Remove(filepath.Join(dir, file.Name())); err != nil {
 				return err
 			}
 		}

@@ -147,10 +147,13 @@ func TestMatrixRemovesStaleScenarios(t *testing.T) {
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"older.json", "notes.txt"} {
+	for _, name := range []string{"older.json", "notes.json"} {
 		if err := os.WriteFile(filepath.Join(folder, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if err := os.WriteFile(folder+".json", []byte(`{"file": "safety-matrix/older.json"}`), 0o600); err != nil {
+		t.Fatal(err)
 	}
 	if err := matrix().WriteScenarios(dir); err != nil {
 		t.Fatal(err)
@@ -160,7 +163,7 @@ func TestMatrixRemovesStaleScenarios(t *testing.T) {
 	for _, f := range files {
 		names = append(names, f.Name())
 	}
-	if got := strings.Join(names, " "); err != nil || got != "natslock-none-mutual-exclusion.json notes.txt reference-lost-write-mutual-exclusion.json" {
+	if got := strings.Join(names, " "); err != nil || got != "natslock-none-mutual-exclusion.json notes.json reference-lost-write-mutual-exclusion.json" {
 		t.Errorf("%s, %v", got, err)
 	}
 	text, err := os.ReadFile(filepath.Join(folder, names[0]))

@@ -74,17 +74,26 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("create result directory: %w", err)
 	}
+	staleChart := c == nil && hasOwnChart(dir)
 	for i, f := range files {
 		if err := writeFile(filepath.Join(dir, f.name), texts[i]); err != nil {
 			return err
 		}
 	}
-	if c == nil {
+	if staleChart {
 		if err := os.Remove(filepath.Join(dir, chartFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove stale chart: %w", err)
 		}
 	}
 	return nil
+}
+
+// hasOwnChart reports whether the chart in dir is the one on the page there.
+func hasOwnChart(dir string) bool {
+	page, _ := os.ReadFile(filepath.Join(dir, HTMLFile)) // a missing file matches nothing
+	chart, _ := os.ReadFile(filepath.Join(dir, chartFile))
+	_, drawing, found := bytes.Cut(chart, []byte("<svg"))
+	return found && bytes.Contains(page, drawing)
 }
 
 // writeFile replaces path atomically. It syncs before renaming, to detect a full disk.

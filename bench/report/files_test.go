@@ -60,6 +60,16 @@ func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 	}
 }
 
+func TestWriteFilesKeepsForeignChart(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, chartFile), []byte("<svg>mine</svg>"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := WriteFiles(dir, example(t, "empty")); err != nil || !slices.Contains(namesIn(t, dir), chartFile) {
+		t.Errorf("%v, %v", namesIn(t, dir), err)
+	}
+}
+
 func TestWriteFilesErrorNamesFile(t *testing.T) {
 	// A directory in the file's place makes the write fail even for root.
 	for _, name := range []string{JSONFile, HTMLFile, chartFile} {

@@ -58,7 +58,7 @@ func matrixCommand() *cobra.Command {
 		Short: "Show which locks break under which faults",
 		Long: `Matrix simulates every lock under every set of faults, and writes
 safety-matrix.md, .html and .json. It shrinks each violation and writes the
-scenarios to the folder safety-matrix, replacing the .json files there. If it is
+scenarios to the folder safety-matrix, replacing the earlier ones. If it is
 interrupted, it writes nothing.
 
 Published locks that are known to be broken do not affect the exit code. It
