@@ -201,7 +201,7 @@ func (k *claim) join(base *view, now time.Duration, holder bool) state {
 	}
 	e := k.heartbeat(id, ttl, base, now)
 	if i < 0 {
-		return c.rules.advance(c.rules.enqueue(base.state, e), now)
+		return c.rules.advance(base.insert(len(base.entries), e), now)
 	}
 	return c.rules.advance(base.replace(i, e), now)
 }
@@ -223,7 +223,7 @@ func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok
 func (k *claim) withdraw(base *view, now time.Duration) (state, bool) {
 	s := base.state
 	if i := k.find(s); i >= 0 {
-		s = k.c.rules.leave(s, i)
+		s = s.remove(i)
 	}
 	s = k.c.rules.advance(s, now)
 	return s, len(s.entries) < len(base.entries) || slices.ContainsFunc(k.sent, func(w sentWrite) bool { return !w.applied && w.base == base.rev })

@@ -49,8 +49,7 @@ func New(store Store, cfg Config) (*Client, error) {
 		return nil, errors.New("lock: New needs a Store")
 	}
 	cfg = cfg.WithDefaults()
-	r, err := rulesFor(cfg.Runtime)
-	if err := errors.Join(err, cfg.validate()); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("lock: %w", err)
 	}
 	if cfg.Owner == "" {
@@ -59,7 +58,7 @@ func New(store Store, cfg Config) (*Client, error) {
 	c := &Client{
 		store: store, caps: CapabilitiesOf(store), rt: cfg.Runtime, cfg: cfg, log: cfg.Logger.With("owner", cfg.Owner),
 		clientState: &clientState{
-			rules:  r,
+			rules:  rulesFor(cfg.Runtime),
 			locals: localTable{used: map[string]*local{}, free: map[string]*local{}, held: map[string]*local{}},
 			leases: map[*Lease]struct{}{}, leftBehind: map[uint64]error{},
 			calls: map[uint64]context.CancelCauseFunc{}, cleanups: map[uint64]context.CancelCauseFunc{},

@@ -22,7 +22,7 @@ func drawState(t *rapid.T) state {
 			expiresMillis: rapid.Int64Range(0, maxExpiresMillis).Draw(t, "expires ms"),
 		})
 	}
-	r := correctRules()
+	r := rulesFor(nil)
 	s.held = rapid.IntRange(0, r.advance(s, 0).held).Draw(t, "held")
 	if data := rapid.SliceOf(rapid.Byte()).Draw(t, "data"); len(data) > 0 {
 		s.data = data

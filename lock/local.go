@@ -155,6 +155,10 @@ func (c *Client) write(ctx context.Context, k *local, base *view, next state, de
 		next, err = state{}, c.store.Delete(ctx, k.name, base.rev)
 	} else {
 		value = encodeWithHeadroom(base.state, next)
+		if c.rules.rewrite != nil {
+			value = c.rules.rewrite(c.cfg.Owner, base.encode(), value)
+			next, _ = decodeState(value)
+		}
 		rev, err = c.store.CompareAndSwap(ctx, k.name, base.rev, value)
 	}
 	stop()

@@ -8,7 +8,7 @@ import (
 )
 
 func TestPolicyPosition(t *testing.T) {
-	r := correctRules()
+	r := rulesFor(nil)
 	var crowd strings.Builder
 	for i := range maxQueue - 1 {
 		fmt.Fprint(&crowd, " W", i)
@@ -43,7 +43,7 @@ func TestPolicyPosition(t *testing.T) {
 }
 
 func TestPolicyPositionIsFreeAtLastExpiry(t *testing.T) {
-	r := correctRules()
+	r := rulesFor(nil)
 	for _, expiries := range [][]time.Duration{{-9, -5, -7}, {-5, -9, -7}, {-7, -9, -5}} { // a clock may read less than zero
 		s := parse("a b | C")
 		for i, at := range expiries {
@@ -56,7 +56,7 @@ func TestPolicyPositionIsFreeAtLastExpiry(t *testing.T) {
 }
 
 func TestPolicyPositionShowsOverdueHolder(t *testing.T) {
-	r := correctRules()
+	r := rulesFor(nil)
 	for now, want := range map[time.Duration]bool{5: false, 6: true, 9: true, 10: false} {
 		if p := r.positionOf(parse("A |"), -1, Exclusive, now); p.overdue != want {
 			t.Errorf("at %d of 10: %+v", now, p)

@@ -166,7 +166,7 @@ func (l *Lease) released(s state, now time.Duration) (state, bool) {
 	if !s.holds(l.id) {
 		return s, false
 	}
-	s = l.c.rules.leave(s, s.index(l.id))
+	s = s.remove(s.index(l.id))
 	l.mu.Lock()
 	successor := l.successor
 	l.mu.Unlock()

@@ -8,33 +8,33 @@ import (
 // rules are the pure functions that decide what is written and how long a lease lasts.
 // Every write is one change to the writer's own entry, followed by advance.
 //
-// They are called through a table so that a mutant can replace one (see mutant.go).
+// Those in this table can be replaced by a test, to check that the harness detects the bug.
 type rules struct {
-	leaseEnd       func(sentAt, learnedAt, ttl time.Duration, driftPPM int64) time.Duration
-	takeoverAt     func(seenAt, ttl time.Duration, driftPPM int64) time.Duration
-	sameHeartbeat  func(then, now *entry) bool
-	compatible     func(held, want Mode) bool
-	nextToken      func(free state) uint64
-	enqueue        func(s state, e entry) state
-	leave          func(s state, i int) state
-	withoutExpired func(s state, now time.Duration) state
-	downgrade      func(s state, writer string, reader entry) (state, bool)
-	lockOrder      func(names []string) []string
+	leaseEnd   func(sentAt, learnedAt, ttl time.Duration, driftPPM int64) time.Duration
+	takeoverAt func(seenAt, ttl time.Duration, driftPPM int64) time.Duration
+	sameSeq    func(then, now uint64) bool
+	sameWriter func(holder, writer string) bool
+	compatible func(held, want Mode) bool
+	lockOrder  func(names []string) []string
+	rewrite    func(owner string, before, after []byte) []byte // edits a record before it is written; or nil
 }
 
-func correctRules() rules {
-	return rules{
-		leaseEnd:       leaseEnd,
-		takeoverAt:     takeoverAt,
-		sameHeartbeat:  func(then, now *entry) bool { return then.id == now.id && then.seq == now.seq },
-		compatible:     func(held, want Mode) bool { return held == Shared && want == Shared },
-		nextToken:      func(free state) uint64 { return free.token + 1 },
-		enqueue:        func(s state, e entry) state { return s.insert(len(s.entries), e) },
-		leave:          state.remove,
-		withoutExpired: withoutExpired,
-		downgrade:      downgrade,
-		lockOrder:      func(names []string) []string { return slices.Sorted(slices.Values(names)) },
+// rulesFor returns the rules of a lock that runs on rt, which may replace them. That adds
+// no risk: a Runtime can already break any lock with a wrong clock.
+func rulesFor(rt Runtime) rules {
+	r := rules{
+		leaseEnd:   leaseEnd,
+		takeoverAt: takeoverAt,
+		sameSeq:    func(then, now uint64) bool { return then == now },
+		sameWriter: func(holder, writer string) bool { return holder == writer },
+		compatible: func(held, want Mode) bool { return held == Shared && want == Shared },
+		lockOrder:  func(names []string) []string { return slices.Sorted(slices.Values(names)) },
 	}
+	if test, ok := rt.(interface{ ReplaceLockRules(rules ...any) }); ok {
+		test.ReplaceLockRules(&r.leaseEnd, &r.takeoverAt, &r.sameSeq, &r.sameWriter,
+			&r.compatible, &r.lockOrder, &r.rewrite)
+	}
+	return r
 }
 
 // leaseEnd returns when a holder must consider its lease expired. A lease counts from
@@ -77,7 +77,7 @@ func untilExpiry(e *entry, wall time.Time, skew time.Duration) time.Duration {
 // Entries keep their order from one record to the next, so it starts at index from.
 func (r *rules) findHeartbeat(entries []entry, e *entry, from int) int {
 	for n := range entries {
-		if i := (from + n) % len(entries); r.sameHeartbeat(&entries[i], e) {
+		if i := (from + n) % len(entries); entries[i].id == e.id && r.sameSeq(entries[i].seq, e.seq) {
 			return i
 		}
 	}
@@ -87,15 +87,6 @@ func (r *rules) findHeartbeat(entries []entry, e *entry, from int) int {
 // expired reports whether this client may remove e.
 func (e *entry) expired(now time.Duration) bool { return e.observed && now >= e.takeoverAt }
 
-func withoutExpired(s state, now time.Duration) state {
-	for i := len(s.entries) - 1; i >= 0; i-- {
-		if s.entries[i].expired(now) {
-			s = s.remove(i)
-		}
-	}
-	return s
-}
-
 // advance removes the expired entries, and then grants the lock to the first waiter for
 // as long as that one is compatible with the holders. A grant of a free lock has a new
 // token; readers that join others share theirs.
@@ -103,9 +94,13 @@ func withoutExpired(s state, now time.Duration) state {
 // A waiter keeps its heartbeat when it becomes a holder. So its lease counts from its own
 // last write, and if it has died, it blocks the lock no longer than it blocked the queue.
 func (r *rules) advance(s state, now time.Duration) state {
-	s = r.withoutExpired(s, now)
+	for i := len(s.entries) - 1; i >= 0; i-- {
+		if s.entries[i].expired(now) {
+			s = s.remove(i)
+		}
+	}
 	if s.held == 0 && len(s.entries) > 0 {
-		s.token, s.held = r.nextToken(s), 1
+		s.token, s.held = s.token+1, 1
 	}
 	for s.held < len(s.entries) && r.compatible(s.entries[0].mode, s.entries[s.held].mode) {
 		s.held++
@@ -116,8 +111,8 @@ func (r *rules) advance(s state, now time.Duration) state {
 // downgrade returns s with reader in place of the given writer, and whether that writer
 // still holds the lock. The token increases, so that a resource rejects a delayed write
 // of the writer that arrives after a read.
-func downgrade(s state, writer string, reader entry) (state, bool) {
-	if !s.holds(writer) {
+func (r *rules) downgrade(s state, writer string, reader entry) (state, bool) {
+	if s.held == 0 || !r.sameWriter(s.entries[0].id, writer) {
 		return s, false
 	}
 	s.token++

@@ -1,8 +1,6 @@
 package lock
 
 import (
-	"fmt"
-	"maps"
 	"math/big"
 	"slices"
 	"strings"
@@ -147,7 +145,7 @@ func format(s state) string {
 }
 
 func TestAdvance(t *testing.T) {
-	r := correctRules()
+	r := rulesFor(nil)
 	for _, c := range []struct {
 		name, before, after string
 		token               uint64
@@ -176,7 +174,7 @@ func TestAdvance(t *testing.T) {
 }
 
 func TestAdvanceRemovesOnlyExpiredEntries(t *testing.T) {
-	r, s := correctRules(), parse("A | B")
+	r, s := rulesFor(nil), parse("A | B")
 	s.entries[1].observed = false // it is being written
 	for now, want := range map[time.Duration]string{9: "A | B", 10: "B |", time.Hour: "B |"} {
 		if got := format(r.advance(s, now)); got != want {
@@ -247,38 +245,4 @@ func TestWallClockExpiryIsNeverEarly(t *testing.T) {
 			t.Fatalf("it expires after %s", seenAfter+left)
 		}
 	})
-}
-
-type mutatingRuntime struct {
-	SystemRuntime
-	mutation string
-}
-
-func (r mutatingRuntime) LockMutation() string { return r.mutation }
-
-// signature returns the results of r for a few inputs.
-func signature(r rules) string {
-	show := func(s state) string { return fmt.Sprint(format(s), s.token) }
-	reader := entry{id: "r", mode: Shared}
-	downgraded, _ := r.downgrade(parse("A |"), "A", reader)
-	_, blind := r.downgrade(parse("A |"), "B", reader)
-	return fmt.Sprint(r.leaseEnd(5, 6, time.Second, 10_000), r.takeoverAt(5, time.Second, 10_000),
-		r.sameHeartbeat(&entry{seq: 1}, &entry{seq: 2}), r.compatible(Exclusive, Shared), r.compatible(Shared, Exclusive),
-		r.nextToken(parse("| a")), show(r.enqueue(parse("a | B"), reader)), show(r.leave(parse("A | B"), 0)),
-		show(r.leave(parse("a b | C"), 0)), show(r.withoutExpired(parse("A! | B"), 0)), show(downgraded), blind,
-		r.lockOrder([]string{"b", "a"}))
-}
-
-func TestMutationsEachBreakARule(t *testing.T) {
-	all := timeMutations()
-	maps.Copy(all, recordMutations())
-	for m := range all {
-		if r, err := rulesFor(mutatingRuntime{mutation: m}); err != nil || signature(r) == signature(correctRules()) {
-			t.Errorf("%s decides everything as the correct rules do; %v", m, err)
-		}
-	}
-	_, err := rulesFor(mutatingRuntime{mutation: "none"})
-	if err == nil || !strings.HasPrefix(err.Error(), `no mutation "none"; there are beat-ignored, `) {
-		t.Errorf("an unknown mutation: %v", err)
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // TestScripts runs the golden scripts in testdata/scripts in the simulator. A lease
@@ -34,7 +35,7 @@ import (
 //
 //	trace        also print when each write arrives at the store
 //	hooks, log   print the calls of the hooks, or the clients' logs
-//	breaks=RULE  run that mutant of mutant.go
+//	breaks=RULE  run that mutation of package subjects/reference
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -206,7 +207,7 @@ func (s *script) locker(t *testing.T, n *sim.Node) *locker {
 func (s *script) open(n *sim.Node, cfg lock.Config) error {
 	rt := n.Runtime()
 	if s.breaks != "" {
-		rt = brokenRuntime{rt, s.breaks}
+		rt = reference.Mutate(rt, s.breaks)
 	}
 	cfg.Runtime, cfg.WallClock = rt, func() time.Time { return time.Unix(1e9, 0).Add(s.w.Now()) }
 	if s.hooks {
@@ -293,14 +294,6 @@ func (s scriptStore) CompareAndSwap(ctx context.Context, key string, old lock.Re
 	}
 	return rev, err
 }
-
-// brokenRuntime makes the lock break a rule of lock/mutant.go.
-type brokenRuntime struct {
-	lock.Runtime
-	rule string
-}
-
-func (r brokenRuntime) LockMutation() string { return r.rule }
 
 // printedHooks are hooks that show their calls.
 func (s *script) printedHooks(n *sim.Node) lock.Hooks {

@@ -24,7 +24,7 @@ CONSTANTS
     Successor,   \* TRUE if a release may name its successor
     Synchronous, \* TRUE if writes are applied at once and waiters renew in time
     MaxCrashes,  \* if Synchronous; otherwise there is no limit
-    Broken       \* a mutation of lock/mutant.go, or "none"
+    Broken       \* a mutation of subjects/reference/rules.go, or "none"
 
 VARIABLES
     now,

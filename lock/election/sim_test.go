@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func seeds() uint64 {
@@ -28,7 +29,7 @@ type behavior struct {
 	// returnsEarly makes the callback return before its work ends, although
 	// ReleaseOnCancel is set.
 	returnsEarly bool
-	// mutation is a rule that the lock breaks (lock/mutant.go).
+	// mutation is a rule that the lock breaks (see reference.Mutate).
 	mutation string
 	// waits makes the callback always wait for its work.
 	waits bool
@@ -42,14 +43,6 @@ type work struct {
 	from  time.Duration
 	to    time.Duration // 0 while it lasts
 }
-
-// mutant is a runtime on which the lock breaks a rule.
-type mutant struct {
-	lock.Runtime
-	mutation string
-}
-
-func (m mutant) LockMutation() string { return m.mutation }
 
 const (
 	nodes     = 4
@@ -82,7 +75,7 @@ type simulation struct {
 func (c *simulation) candidate(n *sim.Node) {
 	rt := n.Runtime()
 	if c.behavior.mutation != "" {
-		rt = mutant{rt, c.behavior.mutation}
+		rt = reference.Mutate(rt, c.behavior.mutation)
 	}
 	background := !c.behavior.waits && c.w.Choose("background", 3) == 0 // the callback leaves its work to a task
 	e, err := election.New(n.Store(), "scheduler", election.Config{
@@ -302,7 +295,6 @@ func TestSimDetectsOverlappingLeaders(t *testing.T) {
 		"work goes on for longer than Grace":          {drain: 3 * grace},
 		"the callback returns before its work ends":   {drain: grace, returnsEarly: true},
 		"the lock takes over after half a lease":      {drain: grace, mutation: "early-takeover"},
-		"a successor's lease counts from the notice":  {drain: grace, mutation: "successor-from-notice"},
 		"the lease counts from the reply":             {drain: grace, mutation: "lease-from-reply"},
 		"a takeover keeps the token of the last term": {drain: grace, mutation: "token-not-raised"},
 	} {

@@ -12,11 +12,11 @@ import (
 )
 
 // Mutants returns variants of the reference lock with one injected bug each. Some bugs are inside
-// the lock (lock/mutant.go); others are in the clock or store that it is given.
+// the lock (see Mutate); others are in the clock or store that it is given.
 func Mutants() []subjects.Subject {
 	inside := func(name, summary, breaks string) subjects.Subject {
 		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
-			return newLocker(env, env.Store, mutate(env.Runtime, name), plain)
+			return newLocker(env, env.Store, Mutate(env.Runtime, name), plain)
 		})
 	}
 	clocked := func(name, summary string, now func(subjects.Env) func() time.Duration) subjects.Subject {
@@ -68,9 +68,9 @@ func Mutants() []subjects.Subject {
 		clocked("clock-stops-in-suspend", "measures leases with a clock that stops during suspend",
 			func(env subjects.Env) func() time.Duration { return env.Monotonic }),
 		blind("takeover-blind", "takes over even if the record has changed",
-			func(next record) bool { return len(next.Holders) > 0 && next.Holders[0].Beat == 0 }),
+			func(next record) bool { return len(next.Holders) > 0 && next.Holders[0]["beat"] == firstBeat }),
 		blind("renew-blind", "renews even if the record has changed",
-			func(next record) bool { return len(next.Holders) > 0 && next.Holders[0].Beat > 0 }),
+			func(next record) bool { return len(next.Holders) > 0 && next.Holders[0]["beat"] != firstBeat }),
 		blind("release-blind", "releases even if another client holds the lock",
 			func(next record) bool { return len(next.Holders) == 0 }),
 	)
@@ -100,7 +100,7 @@ func semaphoreMutants() []subjects.Subject {
 // downgradeMutants returns the mutants of Downgrade.
 func downgradeMutants() []subjects.Subject {
 	inside := func(name, summary, breaks string) subjects.Subject {
-		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) { return newDowngrade(env, mutate(env.Runtime, name)) })
+		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) { return newDowngrade(env, Mutate(env.Runtime, name)) })
 	}
 	mutants := []subjects.Subject{
 		inside("downgrade-blind", "downgrades a lock that another client has taken over", "mutual-exclusion"),
@@ -132,7 +132,7 @@ func (l reacquiringLease) Downgrade(ctx context.Context) (subjects.Lease, error)
 // unsortedMutant returns a mutant of Several that acquires locks in the order given.
 func unsortedMutant() subjects.Subject {
 	s := mutant("several-not-sorted", "acquires several locks in any order", "progress", func(env subjects.Env) (subjects.Locker, error) {
-		return newSeveral(env, mutate(env.Runtime, "several-not-sorted"))
+		return newSeveral(env, Mutate(env.Runtime, "several-not-sorted"))
 	})
 	s.Promises = severalPromises
 	return s
@@ -143,34 +143,6 @@ func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Loc
 		Name: name, Summary: "mutant: " + summary, Source: "lock/, with one rule broken",
 		Mutant: true, Breaks: breaks, Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true, New: build,
 	}
-}
-
-// mutate returns a runtime that makes package lock enable the named mutation. The lock detects it
-// by its LockMutation method.
-func mutate(rt lock.Runtime, mutation string) lock.Runtime {
-	m := mutatingRuntime{rt, mutation}
-	if t, ok := rt.(timeouter); ok {
-		return mutatingTimeouter{m, t}
-	}
-	return m
-}
-
-type mutatingRuntime struct {
-	lock.Runtime
-	mutation string
-}
-
-func (r mutatingRuntime) LockMutation() string { return r.mutation }
-
-// mutatingTimeouter preserves the optional method of the wrapped runtime.
-type mutatingTimeouter struct {
-	mutatingRuntime
-	timeouter
-}
-
-// timeouter is the optional part of a lock.Runtime.
-type timeouter interface {
-	WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc)
 }
 
 // otherClock is a runtime with a different clock.
@@ -222,12 +194,8 @@ func (l cachingLease) SetData(data []byte) {
 	l.refLease.SetData(data)
 }
 
-// record is the part of a lock record that the store mutants read.
-type record struct {
-	Holders []struct {
-		Beat uint64 `json:"beat"`
-	} `json:"holders"`
-}
+// firstBeat is the heartbeat of an entry that has never been renewed.
+const firstBeat = json.Number("0")
 
 // swapFunc is Store.CompareAndSwap.
 type swapFunc func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error)
@@ -258,8 +226,7 @@ func (s swapStore) CompareAndSwap(ctx context.Context, key string, old lock.Revi
 // blindSwap writes unconditionally if when returns true.
 func blindSwap(store subjects.RawStore, when func(next record) bool) swapFunc {
 	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-		var next record
-		if err := json.Unmarshal(value, &next); err == nil && old != "" && when(next) {
+		if old != "" && when(parse(value)) {
 			return store.Put(ctx, key, value)
 		}
 		return store.CompareAndSwap(ctx, key, old, value)
@@ -296,8 +263,7 @@ func renewAfterRelease(store subjects.RawStore) swapFunc {
 		if err != nil {
 			return rev, err
 		}
-		var next record
-		if previous, ok := last.Swap(key, value); ok && json.Unmarshal(value, &next) == nil && len(next.Holders) == 0 {
+		if previous, ok := last.Swap(key, value); ok && len(parse(value).Holders) == 0 {
 			_, _ = store.CompareAndSwap(ctx, key, rev, previous.([]byte))
 		}
 		return rev, nil
@@ -321,18 +287,9 @@ func (s *deletionIgnoringStore) CompareAndSwap(ctx context.Context, key string, 
 	}
 	// A write raises the token by at most one, and a record that was created again starts over.
 	current, readErr := s.Get(ctx, key)
-	if errors.Is(readErr, lock.ErrNotFound) || readErr == nil && tokenOf(current.Value)+1 < tokenOf(value) {
+	if errors.Is(readErr, lock.ErrNotFound) || readErr == nil && parse(current.Value).Token+1 < parse(value).Token {
 		s.deleted.Store(key, old)
 		return old, nil
 	}
 	return revision, err
-}
-
-// tokenOf returns the token of a lock record, or 0 if value is not one.
-func tokenOf(value []byte) uint64 {
-	var r struct {
-		Token uint64 `json:"token"`
-	}
-	_ = json.Unmarshal(value, &r)
-	return r.Token
 }

@@ -102,8 +102,7 @@ func targets() []target {
 	return []target{
 		{
 			name: "lock", pkg: "./lock", seeds: 150, sweepOneIn: 6, oneIn: 3,
-			// mutant.go holds the deliberate bugs.
-			files: func(name string) bool { return name != "lock/mutant.go" },
+			files: all,
 		},
 		{
 			name: "lock-safety", pkg: "./lock", seeds: 300, sweepOnly: true, sweepOneIn: 1, oneIn: 2,

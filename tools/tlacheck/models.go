@@ -59,7 +59,7 @@ func large() []model {
 	}
 }
 
-// broken returns a model for each mutation of lock/mutant.go that concerns a single lock.
+// broken returns a model for each mutation of subjects/reference/rules.go that concerns a single lock.
 func broken() []model {
 	var all []model
 	add := func(breaks string, set []string, rules ...string) {

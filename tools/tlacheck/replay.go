@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // A replay uses only faults that a store and a network can have: the store rejects every
@@ -93,7 +94,7 @@ func (r *replay) start(m move) {
 	owner := fmt.Sprint(a.name, r.started)
 	rt := node.Runtime()
 	if r.rule != "" {
-		rt = brokenRuntime{rt, r.rule}
+		rt = reference.Mutate(rt, r.rule)
 	}
 	node.Go(func() {
 		c, err := lock.New(a, lock.Config{Runtime: rt, Owner: owner, TTL: replayTTL, RenewEvery: settleTime / 2, PollEvery: settleTime / 2})

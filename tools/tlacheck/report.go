@@ -47,7 +47,7 @@ func markdown(results []*result) string {
 			fmt.Fprintf(&b, "| %s | %s | %d | %d | %s |\n", r.Name, constants(r), r.States, r.Depth, r.conclusion())
 		}
 	}
-	b.WriteString("\n## Mutants\n\nEach breaks one rule, and has the name that it has in `lock/mutant.go`. Steps is the length of the counterexample.\n" +
+	b.WriteString("\n## Mutants\n\nEach breaks one rule, and has the name that it has in `subjects/reference/rules.go`. Steps is the length of the counterexample.\n" +
 		"Each finite one was replayed in the simulator: it broke the same property in the mutant's code, and none in the correct lock.\n" +
 		"A write names who sent it, and the holders and the queue after it. A tick is half a lease.\n\n" +
 		"| rule | steps | conclusion | replayed |\n| --- | --: | --- | --- |\n")

@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // The simulated runs that are compared with docs/spec: three clients wait for, hold and release one
@@ -76,7 +77,7 @@ func (s *stored) entries() []entry { return slices.Concat(s.Holders, s.Queue) }
 type simulated struct {
 	w        *sim.World
 	seed     uint64
-	rule     string // of lock/mutant.go that is broken, or empty
+	rule     string // of subjects/reference/rules.go that is broken, or empty
 	leases   [runClients]*lock.Lease
 	before   stored             // the record before the current write
 	attempts map[string]attempt // by entry.key
@@ -128,7 +129,7 @@ func (s *simulated) runClient(n *sim.Node) {
 	s.leases[i] = nil
 	rt := n.Runtime()
 	if s.rule != "" {
-		rt = brokenRuntime{rt, s.rule}
+		rt = reference.Mutate(rt, s.rule)
 	}
 	c, err := lock.New(n.Store(), lock.Config{Runtime: rt, Owner: fmt.Sprintf("%d.%d", i, n.Incarnation()), TTL: runTTL})
 	if err != nil {
@@ -241,11 +242,3 @@ func (s *simulated) log(entries []entry, mode string, before *stored) []logged {
 	}
 	return all
 }
-
-// brokenRuntime makes package lock break a rule (lock/mutant.go).
-type brokenRuntime struct {
-	lock.Runtime
-	rule string
-}
-
-func (r brokenRuntime) LockMutation() string { return r.rule }

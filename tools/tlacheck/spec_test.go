@@ -17,7 +17,7 @@ var notModeled = map[string]string{
 }
 
 func TestModelsCoverLockMutants(t *testing.T) {
-	source, err := os.ReadFile(filepath.Join("..", "..", "lock", "mutant.go"))
+	source, err := os.ReadFile(filepath.Join("..", "..", "subjects", "reference", "rules.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,9 +25,9 @@ func TestModelsCoverLockMutants(t *testing.T) {
 	for _, m := range broken() {
 		modelled[m.Name] = true
 	}
-	rules := regexp.MustCompile(`(?m)^\t\t"([a-z-]+)": +func`).FindAllStringSubmatch(string(source), -1)
+	rules := regexp.MustCompile(`(?m)^\t"([a-z-]+)": `).FindAllStringSubmatch(string(source), -1)
 	if len(rules) < 15 {
-		t.Fatalf("found %d rules in lock/mutant.go", len(rules))
+		t.Fatalf("found %d rules in subjects/reference/rules.go", len(rules))
 	}
 	for _, rule := range rules {
 		if modelled[rule[1]] == (notModeled[rule[1]] != "") {
@@ -36,7 +36,7 @@ func TestModelsCoverLockMutants(t *testing.T) {
 		delete(modelled, rule[1])
 	}
 	if len(modelled) > 0 {
-		t.Errorf("lock/mutant.go has none of %v", modelled)
+		t.Errorf("subjects/reference/rules.go has none of %v", modelled)
 	}
 }
 
