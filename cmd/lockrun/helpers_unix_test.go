@@ -32,6 +32,11 @@ func TestMain(m *testing.M) {
 	case os.Getenv(commandVariable) != "":
 		main()
 	default:
+		for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
+			if signal.Ignored(s) { // as after "&" or nohup; children inherit that, but not a handler
+				signal.Notify(make(chan os.Signal, 1), s)
+			}
+		}
 		os.Exit(m.Run())
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -128,6 +129,21 @@ func shell(t *testing.T, s testServer) (*process, *terminal) {
 	return p, startOnTerminal(t, p)
 }
 
+// catches reports whether a process has a handler for s.
+func catches(t *testing.T, pid int, s syscall.Signal) bool {
+	t.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, field, _ := strings.Cut(string(status), "SigCgt:")
+	var mask uint64
+	if _, err := fmt.Sscanf(field, "%x", &mask); err != nil {
+		t.Fatal(err)
+	}
+	return mask&(1<<(s-1)) != 0
+}
+
 func TestTerminalSuspendAndResume(t *testing.T) {
 	t.Parallel()
 	s := startNATS(t)
@@ -140,9 +156,13 @@ func TestTerminalSuspendAndResume(t *testing.T) {
 			if how == "read" {
 				term.write(t, "it\n")
 			}
-			await(t, dir, "work")
+			job, _ := readStat(await(t, dir, "work").pid)
+			watcher, _ := readStat(job.parent)
 			term.write(t, ctrlZ)
 			term.read(t, "Stopped")
+			if catches(t, watcher.parent, syscall.SIGTSTP) {
+				t.Fatal("lockrun can receive the SIGTSTP that it sent to its group, and stop again after fg")
+			}
 			term.write(t, "fg\n")
 			term.awaitOther(t, bash.cmd.Process.Pid)
 			term.write(t, ctrlC)

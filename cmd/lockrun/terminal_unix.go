@@ -60,7 +60,9 @@ func suspend(signals chan os.Signal) {
 	continued := make(chan os.Signal, 1)
 	signal.Notify(continued, syscall.SIGCONT)
 	defer signal.Stop(continued)
-	signal.Reset(syscall.SIGTSTP) // SIGTSTP stops the rest of the group; after Notify, Go does not stop on it
+	// SIGTSTP is for the rest of the group: after Notify, Go does not stop on it. With Reset, the
+	// runtime would still catch it, and could deliver it after we continue, like another Ctrl-Z.
+	signal.Ignore(syscall.SIGTSTP)
 	_ = syscall.Kill(0, syscall.SIGTSTP)
 	_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
 	<-continued
