@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -243,8 +244,12 @@ func (h *holder) supervise(j *job, lease *lock.Lease) exitStatus {
 		end.code = exitSignal + int(status.Signal())
 		end.interrupted = status.Signal() == syscall.SIGINT
 	}
-	if <-terminated || j.expired.Load() {
+	switch {
+	case <-terminated:
 		end = exitStatus{code: exitLost}
+	case j.expired.Load():
+		end = exitStatus{code: exitLost}
+		h.logf("lockrun was stopped until the lease of lock %q ran out; the command was killed", lease.Name())
 	}
 	if j.unwatched.Load() {
 		h.logf("the watcher process was killed, so the command was killed too")
@@ -412,15 +417,13 @@ func (h *holder) enforceLease(ctx context.Context, j *job, lease *lock.Lease) bo
 	return true
 }
 
-// renewalFailure explains why the job is terminated, with the store's error if there was
-// one.
+// renewalFailure explains why the job is terminated.
 func renewalFailure(lease *lock.Lease) string {
-	text := fmt.Sprintf("lock %q could not be renewed in time; terminating the command", lease.Name())
-	if err := lease.RenewErr(); err != nil {
-		text += ": " + err.Error()
-	}
-	return text
+	return fmt.Sprintf("lock %q could not be renewed in time; terminating the command: %v",
+		lease.Name(), cmp.Or(lease.RenewErr(), errNoAnswer))
 }
+
+var errNoAnswer = errors.New("the store has not answered, or lockrun was stopped")
 
 // killIfLost kills the job and returns true, unless ctx ended because the job did.
 func (h *holder) killIfLost(ctx context.Context, j *job) bool {

@@ -27,6 +27,9 @@ func TestLossWhileLockrunIsStopped(t *testing.T) {
 		kill(t, holder.cmd.Process.Pid, syscall.SIGCONT)
 		wantSerial(t, dir, 2)
 		holder.want(t, exitLost)
+		if got := holder.stderr.String(); !strings.Contains(got, "was stopped") && !strings.Contains(got, "lost: expired") {
+			t.Errorf("no cause in %q", got)
+		}
 	})
 }
 
@@ -87,19 +90,28 @@ func TestLossMessageIncludesStoreError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = lease.Abandon(t.Context()) }()
+	if got := renewalFailure(lease); !strings.Contains(got, "the store has not answered") {
+		t.Errorf("got %q, want a cause although no renewal has failed yet", got)
+	}
 	_ = lease.Renew(t.Context())
 	if got := renewalFailure(lease); !strings.Contains(got, errOutage.Error()) {
 		t.Errorf("got %q, want the store's error", got)
 	}
 }
 
-func TestScheduleLeavesTimeToRenewAndKill(t *testing.T) {
-	for _, ttl := range []time.Duration{minTTL, defaultTTL, time.Hour} {
-		config := (&options{ttl: ttl}).config(lock.Hooks{}).WithDefaults()
-		s := schedule{ttl: ttl, grace: ttl / maxGraceDivisor}
+// The worst outage begins as a renewal is sent, and ends just after a retry has failed.
+func TestScheduleSurvivesOutageOfHalfTTL(t *testing.T) {
+	for _, ttl := range []time.Duration{minTTL, 14 * time.Second, defaultTTL, time.Hour} {
+		o := options{backend: "file", lock: "a", semaphore: 1, ttl: ttl}
+		if err := o.validate(func(string) bool { return false }); err != nil {
+			t.Fatal(err)
+		}
+		config := o.config(lock.Hooks{}).WithDefaults()
+		s := schedule{ttl: ttl, grace: o.grace}
 		end := ttl - ttl*time.Duration(config.MaxClockDriftPPM)/1_000_000
-		if at := s.terminateAt(end); at < config.RenewEvery+config.RequestTimeout {
-			t.Errorf("ttl %s: SIGTERM after %s, but one failed renewal takes until %s", ttl, at, config.RenewEvery+config.RequestTimeout)
+		retryEvery := ttl / 20
+		if at, renewed := s.terminateAt(end), config.RenewEvery+ttl/2+retryEvery; at <= renewed {
+			t.Errorf("ttl %s: SIGTERM after %s, but the lease is renewed only after %s", ttl, at, renewed)
 		}
 		if !(s.killAt(end) < s.watcherAt(end) && s.watcherAt(end) < end) {
 			t.Errorf("ttl %s: %s, %s, %s are not in order", ttl, s.killAt(end), s.watcherAt(end), end)

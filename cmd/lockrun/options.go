@@ -46,10 +46,13 @@ const (
 	maxTTL = 366 * 24 * time.Hour
 	// noLimit is the wait without --wait and --try.
 	noLimit time.Duration = math.MaxInt64
-	// maxGraceDivisor and defaultGraceDivisor give --grace as a fraction of the TTL.
-	// Renewals are sent after a third of it; the rest must leave time for a retry.
-	maxGraceDivisor     = 3
-	defaultGraceDivisor = 4
+	// The defaults survive an outage of half the TTL that begins as a renewal is due, after
+	// a sixth of it: SIGTERM comes only when a fifth is left, the grace period and the
+	// schedule's margin.
+	renewalsPerTTL      = 6
+	defaultGraceDivisor = 10
+	// maxGraceDivisor bounds --grace, so that a failed renewal can still be retried.
+	maxGraceDivisor = 3
 	// maxRenewEvery bounds how long --try takes to see that a holder is alive.
 	maxRenewEvery = 5 * time.Second
 	// maxPollEvery bounds how late a release is noticed on a store that cannot watch.
@@ -70,7 +73,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.DurationVar(&o.maxClockSkew, "max-clock-skew", 0, "how far this host's clock may be from true time; if all jobs pass it, --try answers at once (default: do not rely on the clock)")
 	fl.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotGranted, "exit code if the lock was not granted")
 	fl.DurationVar(&o.ttl, "ttl", defaultTTL, "lease duration: how long others wait if this host dies")
-	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/4)")
+	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/10)")
 	fl.DurationVar(&o.atLeast, "at-least", 0, "minimum time to hold the lock, even if the command exits sooner")
 	fl.StringVar(&o.owner, "owner", "", "holder name shown to other clients (default HOST/PID)")
 	fl.BoolVar(&o.noWarnings, "no-warnings", false, "do not warn about server settings that can lose locks")
@@ -110,8 +113,8 @@ func (o *options) storeOptions(logger *slog.Logger) connect.Options {
 
 func (o *options) config(hooks lock.Hooks) lock.Config {
 	return lock.Config{
-		Owner: o.owner, TTL: o.ttl, RenewEvery: min(o.ttl/3, maxRenewEvery), PollEvery: min(o.ttl/10, maxPollEvery), Hooks: hooks,
-		MaxClockSkew: o.maxClockSkew,
+		Owner: o.owner, TTL: o.ttl, MaxClockSkew: o.maxClockSkew, Hooks: hooks,
+		RenewEvery: min(o.ttl/renewalsPerTTL, maxRenewEvery), PollEvery: min(o.ttl/10, maxPollEvery),
 	}
 }
 
