@@ -147,14 +147,17 @@ func (x *index) findRetakes(l *lockIndex, p *history.Promises) {
 			unknown[t.client] = append(unknown[t.client], t)
 		}
 	}
+	tokens := p.Tokens && len(l.tampered) == 0
 	for client, own := range grants { // clients do not affect each other, so any order will do
+		orderGrants(own, tokens, p)
 		var older []*grant // may be the same lease as g, and have a release that may affect it
 		firstSent := earliestSends(own)
 		for k, g := range own {
 			older = slices.DeleteFunc(older, func(o *grant) bool { return o.releaseSettled < firstSent[k] })
-			over := k+1 == len(own) || g.releasePhase == history.OK && p.Release >= history.ReleaseProvesGone && x.releasedBefore(g, own[k+1])
+			next := successor(own[k+1:], firstSent[k+1:], tokens)
+			over := next == nil || g.releasePhase == history.OK && p.Release >= history.ReleaseProvesGone && x.releasedBefore(g, next)
 			if !over {
-				g.mayBeRetaken(own[k+1].sent, exemptOwnLease)
+				g.mayBeRetaken(next.sent, exemptOwnLease)
 				own[k+1].reacquired = true
 			}
 			// A successful renewal clears earlier doubts, unless it may have renewed a lease that
@@ -172,6 +175,53 @@ func (x *index) findRetakes(l *lockIndex, p *history.Promises) {
 			}
 		}
 	}
+}
+
+// orderGrants puts the grants of one client, which are in order of return, in the order in which
+// they were made. If acquires overlapped, their tokens tell. If not, a grant that was lost before it
+// could expire was replaced by the other. Otherwise either order is possible, and the one that
+// ends with a reader excludes less.
+func orderGrants(own []*grant, tokens bool, p *history.Promises) {
+	lostEarly := func(g *grant) bool {
+		return orNever(g.renewFail) < g.expiry ||
+			g.releasePhase == history.Fail && g.releaseFailedInStore(p) && g.released < g.expiry
+	}
+	precedes := func(a, b *grant) bool {
+		switch {
+		case a.sent > b.ok:
+			return false
+		case tokens && tokensDiffer(a, b):
+			return a.token < b.token
+		case lostEarly(a) != lostEarly(b):
+			return lostEarly(a)
+		}
+		return a.mode == history.Exclusive && b.mode == history.Shared
+	}
+	for i := range own {
+		for k := i; k > 0 && precedes(own[k], own[k-1]); k-- {
+			own[k], own[k-1] = own[k-1], own[k]
+		}
+	}
+}
+
+// tokensDiffer reports whether a and b are known to have different tokens.
+func tokensDiffer(a, b *grant) bool { return a.token != 0 && b.token != 0 && a.token != b.token }
+
+// successor returns the earliest requested of the grants that may have been made first, or nil if
+// there are none. firstSent is earliestSends(grants).
+func successor(grants []*grant, firstSent []int64, tokens bool) *grant {
+	var first *grant
+	for k, g := range grants {
+		switch {
+		case k == 0:
+			first = g
+		case firstSent[k] >= first.sent:
+			return first
+		case g.sent < first.sent && (!tokens || !tokensDiffer(grants[0], g)):
+			first = g
+		}
+	}
+	return first
 }
 
 // earliestSends returns, for each k, the earliest send time in grants[k:].

@@ -22,6 +22,10 @@ type oracleOp struct {
 	mode     history.Mode
 	token    uint64
 	optional bool
+	// returned is when a release with a definite outcome returned, or 0. It ends no other grant later.
+	returned int64
+	// follows is a grant that the same process had released before it invoked this take, or 0.
+	follows int64
 }
 
 // oracleForever is later than every time in the tests.
@@ -49,6 +53,7 @@ type oracleAcquire struct {
 	until    int64
 	mode     history.Mode
 	holder   int
+	follows  int64
 }
 
 // oracleOps converts the events of one lock to operations.
@@ -58,13 +63,14 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 	var order []int64
 	var acquires []*oracleAcquire
 	open := map[int]*oracleAcquire{} // by process
+	released := map[int]int64{}      // by process
 	end := int64(p.End)
 	for _, e := range h {
 		end = max(end, e.At)
 		g := grants[e.Grant]
 		switch {
 		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
-			open[e.Process] = &oracleAcquire{client: e.Client, from: e.At, mode: e.Mode}
+			open[e.Process] = &oracleAcquire{client: e.Client, from: e.At, mode: e.Mode, follows: released[e.Process]}
 			acquires = append(acquires, open[e.Process])
 		case e.Op == history.OpAcquire:
 			a := open[e.Process]
@@ -74,6 +80,7 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 				sent := max(a.from, e.Since)
 				grants[e.Grant] = &oracleGrant{extended: sent, expire: -1,
 					take: oracleOp{kind: "take", lo: sent, hi: e.At, grant: e.Grant, client: e.Client, mode: e.Mode, token: e.Token}}
+				grants[e.Grant].take.follows = a.follows
 				order = append(order, e.Grant)
 			}
 		case e.Op == history.OpCrash:
@@ -101,6 +108,9 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 			g.release, g.releasePhase = e.At, history.Invoke
 		case e.Op == history.OpRelease:
 			g.released, g.releasePhase, g.releaseUntil = e.At, e.Phase, e.Until
+			if e.Phase != history.Info {
+				released[e.Process] = e.Grant
+			}
 			g.failedInStore = e.At < g.extended+belief
 		}
 	}
@@ -127,6 +137,9 @@ func (g *oracleGrant) ops(lease int64, proof history.ReleaseProof) []oracleOp {
 	expiry.kind, expiry.lo = "expiry", g.extended+lease
 	ops = append(ops, expiry)
 	over.lo = g.release
+	if g.releasePhase == history.OK || g.releasePhase == history.Fail {
+		over.returned = g.released
+	}
 	switch g.releasePhase {
 	case history.OK:
 		switch proof {
@@ -244,7 +257,7 @@ func (s *oracleSearch) from(st oracleState) bool {
 				op.lo = max(op.lo, t.lo+s.lease)
 			}
 		}
-		if st.done&(1<<i) != 0 || max(st.now, op.lo) > op.hi {
+		if st.done&(1<<i) != 0 || max(st.now, op.lo) > op.hi || s.retake && s.awaitsRelease(st, op) {
 			continue
 		}
 		for _, next := range s.outcomes(st, op) {
@@ -255,6 +268,16 @@ func (s *oracleSearch) from(st oracleState) bool {
 		}
 	}
 	s.failed[key] = true
+	return false
+}
+
+// awaitsRelease reports whether a release that precedes op in its process has yet to take effect.
+func (s *oracleSearch) awaitsRelease(st oracleState, op oracleOp) bool {
+	for i, o := range s.ops {
+		if o.grant == op.follows && (o.kind == "release" || o.kind == "end") && !o.optional && st.done&(1<<i) == 0 {
+			return true
+		}
+	}
 	return false
 }
 
@@ -304,7 +327,12 @@ func (s *oracleSearch) outcomes(st oracleState, op oracleOp) []oracleState {
 			}
 		}
 	case "release", "end":
-		all = append(all, st, without)
+		if op.returned == 0 || st.now <= op.returned {
+			all = append(all, without)
+		}
+		if !slices.ContainsFunc(own, func(t oracleOp) bool { return t.grant == op.grant }) {
+			all = append(all, st)
+		}
 	}
 	return all
 }

@@ -123,7 +123,7 @@ func (s lockState) take(in *step, checkTokens bool) (lockState, bool) {
 	}
 	if checkTokens {
 		var ok bool
-		if s.tokens, ok = s.tokens.next(in.token, in.mode, in.reacquired); !ok {
+		if s.tokens, ok = s.tokens.next(in.client, in.token, in.mode, in.reacquired); !ok {
 			return s, false
 		}
 	}

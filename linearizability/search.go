@@ -80,7 +80,7 @@ func (sub *subhistory) schedule() conflict {
 		}
 		if sub.tokens {
 			var ok bool
-			if before, ok = before.next(s.token, s.mode, s.reacquired); !ok {
+			if before, ok = before.next(s.client, s.token, s.mode, s.reacquired); !ok {
 				return conflict{kind: tokenNotGreater, at: i, blocker: i - 1}
 			}
 		}
@@ -296,10 +296,10 @@ func (sub *subhistory) tokensAllow(m *hold, at int) bool {
 	before, ok := sub.before, true
 	for i := 0; sub.tokens && ok && i < len(sub.holds); i++ {
 		if i == at {
-			before, ok = before.next(m.token, m.mode, m.reacquired)
+			before, ok = before.next(m.client, m.token, m.mode, m.reacquired)
 		}
 		if s := &sub.holds[i]; ok {
-			before, ok = before.next(s.token, s.mode, s.reacquired)
+			before, ok = before.next(s.client, s.token, s.mode, s.reacquired)
 		}
 	}
 	return ok
@@ -482,7 +482,7 @@ func (o *orderSearch) placeAt(s *prefix, i int32, placed int, h *hold, take int6
 	t := s.tokens
 	if o.sub.tokens {
 		var ok bool
-		if t, ok = s.tokens.next(h.token, h.mode, h.reacquired); !ok {
+		if t, ok = s.tokens.next(h.client, h.token, h.mode, h.reacquired); !ok {
 			o.recordConflict(placed, conflict{kind: tokenNotGreater, at: int(i), blocker: int(s.byLast)})
 			return
 		}
@@ -612,7 +612,7 @@ func (o *orderSearch) insertForSlot(s *prefix, slot int32, by int64) {
 		n := *s
 		if o.sub.tokens {
 			var ok bool
-			if n.tokens, ok = s.tokens.next(0, m.mode, false); !ok || !o.tokenFits(&n) {
+			if n.tokens, ok = s.tokens.next(m.client, 0, m.mode, false); !ok || !o.tokenFits(&n) {
 				continue
 			}
 		}
@@ -633,7 +633,7 @@ func (o *orderSearch) tokenFits(s *prefix) bool {
 		return true
 	}
 	h := &o.sub.holds[s.first]
-	_, ok := s.tokens.next(h.token, h.mode, h.reacquired)
+	_, ok := s.tokens.next(h.client, h.token, h.mode, h.reacquired)
 	return ok
 }
 
@@ -703,6 +703,7 @@ func (o *orderSearch) keep(frontier *[]prefix, n prefix) {
 func (o *orderSearch) dominates(a, b *prefix) bool {
 	if a.last > b.last || a.freeOfAll > b.freeOfAll || a.freeOfWriters > b.freeOfWriters ||
 		a.tokens.any > b.tokens.any || a.tokens.exclusive > b.tokens.exclusive ||
+		a.tokens.exclusive == b.tokens.exclusive && a.tokens.writer != b.tokens.writer ||
 		a.first != b.first || !slices.Equal(a.ahead, b.ahead) {
 		return false
 	}

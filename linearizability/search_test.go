@@ -195,7 +195,7 @@ func (s exhaustive) complete(sub *subhistory, all []hold) bool {
 	}
 	for i, h := range all {
 		take := max(h.takeLo, s.free[h.mode])
-		after, rises := s.tokens.next(h.token, h.mode, false)
+		after, rises := s.tokens.next(h.client, h.token, h.mode, false)
 		if s.placed&(1<<i) != 0 || take > h.takeHi || sub.tokens && !rises {
 			continue
 		}
@@ -379,15 +379,15 @@ func TestNextToken(t *testing.T) {
 		again bool
 		want  tokenState // zero if the token cannot come next
 	}{
-		{6, history.Exclusive, false, tokenState{6, 6}}, {5, history.Exclusive, false, tokenState{}}, {0, history.Exclusive, false, tokenState{6, 6}},
-		{6, history.Shared, false, tokenState{6, 3}}, {5, history.Shared, false, before}, {4, history.Shared, false, tokenState{}}, {0, history.Shared, false, before},
+		{6, history.Exclusive, false, tokenState{6, 6, 0}}, {5, history.Exclusive, false, tokenState{}}, {0, history.Exclusive, false, tokenState{6, 6, 0}},
+		{6, history.Shared, false, tokenState{6, 3, 0}}, {5, history.Shared, false, before}, {4, history.Shared, false, tokenState{}}, {0, history.Shared, false, before},
 		{5, history.Exclusive, true, before}, {4, history.Exclusive, true, tokenState{}},
 	} {
-		if got, ok := before.next(c.token, c.mode, c.again); ok != (c.want != tokenState{}) || ok && got != c.want {
+		if got, ok := before.next(0, c.token, c.mode, c.again); ok != (c.want != tokenState{}) || ok && got != c.want {
 			t.Errorf("%+v: got %v, %v", c, got, ok)
 		}
 	}
-	if got := before.after([]hold{{token: 6}, {token: 7, mode: history.Shared}}); got != (tokenState{7, 6}) {
+	if got := before.after([]hold{{token: 6}, {token: 7, mode: history.Shared}}); got != (tokenState{7, 6, 0}) {
 		t.Errorf("after a writer and a reader: %v", got)
 	}
 }

@@ -182,14 +182,15 @@ type subhistory struct {
 // tokenState holds the greatest tokens that a lock has issued, to any holder and to a writer.
 type tokenState struct {
 	any, exclusive uint64
+	writer         int32 // the client that got exclusive
 }
 
 // next reports whether a grant with this token may come next, and returns the state after it. An
 // unknown token (0) is assumed to be the smallest possible one. A reacquired lease may keep its
-// token.
-func (t tokenState) next(token uint64, mode history.Mode, reacquired bool) (tokenState, bool) {
+// token, but that of another writer is not its own.
+func (t tokenState) next(client int32, token uint64, mode history.Mode, reacquired bool) (tokenState, bool) {
 	switch {
-	case reacquired && token != 0 && token == t.any:
+	case reacquired && token != 0 && token == t.any && (token > t.exclusive || client == t.writer):
 		return t, true
 	case token == 0 && mode == history.Shared:
 		token = max(t.any, t.exclusive+1)
@@ -200,7 +201,7 @@ func (t tokenState) next(token uint64, mode history.Mode, reacquired bool) (toke
 	}
 	t.any = token
 	if mode == history.Exclusive {
-		t.exclusive = token
+		t.exclusive, t.writer = token, client
 	}
 	return t, true
 }
@@ -287,8 +288,8 @@ func (t tokenState) after(holds []hold) tokenState {
 	for i := range holds {
 		s := &holds[i]
 		t.any = max(t.any, s.token)
-		if s.mode == history.Exclusive {
-			t.exclusive = max(t.exclusive, s.token)
+		if s.mode == history.Exclusive && s.token > t.exclusive {
+			t.exclusive, t.writer = s.token, s.client
 		}
 	}
 	return t

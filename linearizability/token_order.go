@@ -161,13 +161,17 @@ func (g *grant) sameLease(older *grant) bool {
 // oneLease reports whether grants with the same token may all be one lease that the same
 // client acquired repeatedly.
 func (x *index) oneLease(grants []int32) bool {
-	first := &x.grants[slices.Min(grants)]
+	fresh := 0
 	for _, at := range grants {
-		if g := &x.grants[at]; g != first && !g.sameLease(first) {
+		g := &x.grants[at]
+		if g.client != x.grants[grants[0]].client {
 			return false
 		}
+		if !g.reacquired {
+			fresh++
+		}
 	}
-	return true
+	return fresh <= 1
 }
 
 func (x *index) tokenViolation(a, b *grant) Property {
