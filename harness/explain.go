@@ -170,9 +170,13 @@ func opsLeadingTo(r *Result, ops []StoreOp) []StoreOp {
 	involved, from := involvedIn(r.History, property)
 	// Operations after the violation explain nothing, and there may be many. Of other clients,
 	// only changes of the lock's record matter: one may have removed it.
+	otherLocks := map[string]bool{}
+	for i := range r.History {
+		otherLocks[r.History[i].Lock] = property.Lock != "" && r.History[i].Lock != property.Lock
+	}
 	var kept []StoreOp
 	for _, op := range ops {
-		concerns := involved[op.Client] || op.Applied && op.Key == property.Lock
+		concerns := involved[op.Client] && !otherLocks[op.Key] || op.Applied && op.Key == property.Lock
 		if concerns && int64(op.To) >= from && int64(op.From) <= property.At {
 			kept = append(kept, op)
 		}

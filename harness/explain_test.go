@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // Two holders overlap for a minute and keep polling. The steps must show only what led to the overlap.
@@ -36,6 +37,9 @@ func TestStepsEndAtViolation(t *testing.T) {
 	add(3, s+4, "Delete") // also uninvolved, but it is the cause
 	add(0, 2*s, "Put")
 	add(1, 3*s, "Put")
+	add(1, 3*s, "Put")
+	ops[len(ops)-1].Key = "unrelated"
+	r.History = append(r.History, history.Event{At: 60 * s, Lock: "unrelated"})
 	for i := range int64(50) {
 		add(0, (4+i)*s, "Poll")
 	}
@@ -49,7 +53,7 @@ func TestStepsEndAtViolation(t *testing.T) {
 			t.Errorf("%q is missing", want)
 		}
 	}
-	for _, not := range []string{"Poll", "c2"} {
+	for _, not := range []string{"Poll", "c2", "unrelated"} {
 		if strings.Contains(told, not) {
 			t.Errorf("%q is shown", not)
 		}
@@ -59,6 +63,15 @@ func TestStepsEndAtViolation(t *testing.T) {
 	}
 	if got := opsLeadingTo(&Result{}, ops); got != nil {
 		t.Errorf("without a violation: %v", got)
+	}
+}
+
+// A pause holds a write back until its call has timed out. The call's retry is another write.
+func TestStepsShowWriteSentAfterItsCall(t *testing.T) {
+	ops := []StoreOp{{From: 1, To: 20, Outcome: noResponse}, {From: 20, To: 30, Outcome: noResponse}}
+	resolveInDoubt(ops, []sim.Write{{Called: 1, Sent: 21, At: 25}})
+	if !ops[0].Late || ops[1].Applied {
+		t.Errorf("%+v", ops)
 	}
 }
 

@@ -57,7 +57,7 @@ func resolveInDoubt(ops []StoreOp, writes []sim.Write) {
 		}
 		o.Resolution = "never applied"
 		at := slices.IndexFunc(writes, func(w sim.Write) bool {
-			return w.Client == o.Client && w.Key == o.Key && w.Sent >= o.From && w.Sent <= o.To
+			return w.Client == o.Client && w.Key == o.Key && w.Called >= o.From && w.Called < max(o.To, o.From+1)
 		})
 		if at < 0 {
 			continue

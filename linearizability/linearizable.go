@@ -3,6 +3,7 @@ package linearizability
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -229,19 +230,27 @@ func (x *index) wrongHolderViolation(property Property, sub *subhistory, lock in
 	property.Detail = fmt.Sprintf("c%d was told between %s and %s that c%d holds %s, but c%d cannot have held it then",
 		t.client, humanize.Time(t.call), humanize.Time(t.ret), n.client, property.Lock, n.client)
 	events := []int{int(t.callEvent), int(t.retEvent)}
-	// Include the last grant of the reported holder.
+	// Include the last grant of the reported holder, and a later acquire that may have written its name.
+	last := int32(-1)
 	grants := x.locks[lock].grants
 	for i := len(grants) - 1; i >= 0; i-- {
 		g := &x.grants[grants[i]]
 		if g.client != n.client || g.ok > t.ret {
 			continue
 		}
+		last = g.okEvent
 		events = append(events, int(g.okEvent))
 		if g.releaseEvent >= 0 {
 			events = append(events, int(g.releaseEvent))
 			property.Detail += fmt.Sprintf(": it released grant %d at %s", g.id, humanize.Time(g.release))
 		}
 		break
+	}
+	for _, a := range slices.Backward(x.locks[lock].attempts) {
+		if a.client == n.client && !a.inspect && a.retEvent > last && a.retEvent < t.retEvent {
+			events = append(events, int(a.callEvent), int(a.retEvent))
+			break
+		}
 	}
 	property.Events = sortedUnique(events)
 	return property
