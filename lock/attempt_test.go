@@ -396,3 +396,24 @@ func TestTryErrorIsNotDefiniteWhileWriteIsUnanswered(t *testing.T) {
 		}
 	})
 }
+
+// Each write of the call is delayed, for longer than a lease in all. Whichever is applied in the
+// end, the call must recognize its entry, and not wait for it as for another client's.
+func TestAcquireRecognizesExpiredWrite(t *testing.T) {
+	for late := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			a.store.always(delayRequest, "cas")
+			pending := startAcquire(t.Context(), a.Client, "k")
+			time.Sleep(5 * ttl)
+			synctest.Wait()
+			a.store.delayed[late]()
+			a.store.always(pass)
+			applied := fakeNow()
+			wantNear(t, "granted after", pending.wait(t)-applied, 0, ttl*3/4)
+			if token := inspect(t, a.Client).Token; token != 1 {
+				t.Errorf("token %d: it took the lock over from itself", token)
+			}
+		})
+	}
+}

@@ -31,6 +31,7 @@ type claim struct {
 type sentWrite struct {
 	id      string
 	seq     uint64
+	lastSeq uint64        // seq, unless it also stands for expired retries
 	at      time.Duration // when it was sent
 	base    Revision      // that it replaces
 	applied bool
@@ -122,7 +123,7 @@ func (k *claim) settle(v *view, sentAt time.Duration) {
 	k.roundTrip = k.c.rt.Now() - sentAt
 	kept := k.sent[:0]
 	for _, w := range k.sent {
-		if i := v.index(w.id); i >= 0 && v.entries[i].seq == w.seq {
+		if i := v.index(w.id); i >= 0 && w.seq <= v.entries[i].seq && v.entries[i].seq <= w.lastSeq {
 			w.applied = true
 		} else if w.base != v.rev || w.applied {
 			continue
@@ -167,11 +168,14 @@ func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Dur
 	if cfg.MaxClockSkew > 0 {
 		e.expiresMillis = expiresMillis(cfg.WallClock(), ttl, cfg.MaxClockSkew)
 	}
-	// Retries must not accumulate during an outage. An expired one grants nothing.
-	k.sent = slices.DeleteFunc(k.sent, func(w sentWrite) bool {
-		return w.id == id && w.base == base.rev && now-w.at > cfg.recordTTL()
-	})
-	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, at: now, base: base.rev})
+	// Retries must not accumulate during an outage. Expired ones grant nothing, but may still be
+	// applied, so the first stands for all.
+	expired := func(w sentWrite) bool { return w.id == id && w.base == base.rev && now-w.at > cfg.recordTTL() }
+	if i := slices.IndexFunc(k.sent, expired); i >= 0 && i+1 < len(k.sent) && expired(k.sent[i+1]) {
+		k.sent[i].lastSeq = k.sent[i+1].lastSeq
+		k.sent = slices.Delete(k.sent, i+1, i+2)
+	}
+	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, lastSeq: e.seq, at: now, base: base.rev})
 	k.nextSeq++
 	return e
 }
