@@ -41,12 +41,30 @@ func (c *Client) acquireEach(ctx context.Context, names []string, opts []Option)
 			err = joinErrors(append(c.releaseAll(ctx, leases), err))
 		}
 	}()
+	defer c.observeWhileWaiting(ctx, names)()
 	for _, name := range c.rules.lockOrder(names) {
 		if leases[slices.Index(names, name)], err = c.Acquire(ctx, name, opts...); err != nil {
 			return nil, err
 		}
 	}
 	return leases, nil
+}
+
+// observeWhileWaiting reads the locks now and then until stop is called. A lease expires a TTL after
+// it was first seen, so otherwise each lock of a dead holder would take another TTL.
+func (c *Client) observeWhileWaiting(ctx context.Context, names []string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	join := c.rt.Go(func() {
+		for d := c.cfg.PollEvery; c.rt.Sleep(ctx, d) == nil; d = c.cfg.RenewEvery {
+			for _, name := range names {
+				_, _ = c.Inspect(ctx, name) // Acquire reports a failure that lasts
+			}
+		}
+	})
+	return func() {
+		cancel()
+		join()
+	}
 }
 
 // releaseAll releases the non-nil leases, and returns an error for each lock that may

@@ -307,3 +307,18 @@ func TestAcquireAllErrorIsNotDefiniteAfterFailedRelease(t *testing.T) {
 		}
 	})
 }
+
+// The leases of a dead holder expire side by side, and not each after the one before.
+func TestAcquireAllTakesOverLocksTogether(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		names := []string{"x", "y", "z"}
+		for _, name := range names {
+			mustAcquire(t, a.Client, name, lock.WithManualRenewal())
+		}
+		began := fakeNow()
+		if _, err := b.AcquireAll(t.Context(), names); err != nil {
+			t.Fatal(err)
+		}
+		wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, ttl/3)
+	})
+}
