@@ -108,7 +108,7 @@ func (s *several) combine(all []*lock.Lease) subjects.Lease {
 			}
 			cause := context.Cause(one.Context())
 			if l.lose(cause); !errors.Is(cause, lock.ErrReleased) {
-				_ = l.Release(context.Background())
+				_ = l.releaseAll(context.Background())
 			}
 		})
 		s.mu.Lock()
@@ -136,8 +136,18 @@ func (l *multiLease) minOf(of func(*lock.Lease) time.Duration) time.Duration {
 	return least
 }
 
-// Release implements Lease. If any release is in doubt, the error does not wrap lock.ErrLost.
+// Release implements Lease. After a loss it never succeeds: combine has freed the locks by then,
+// and each would repeat the result of that release.
 func (l *multiLease) Release(ctx context.Context) error {
+	err := l.releaseAll(ctx)
+	if cause := context.Cause(l.lost); err == nil && errors.Is(cause, lock.ErrLost) {
+		return cause
+	}
+	return err
+}
+
+// releaseAll releases each lock. If any release is in doubt, the error does not wrap lock.ErrLost.
+func (l *multiLease) releaseAll(ctx context.Context) error {
 	var lost, inDoubt error
 	for _, one := range l.all {
 		switch err := one.Release(ctx); {
