@@ -93,16 +93,15 @@ jobs:
       - run: go install ./cmd/locksim
       - run: go install sigs.k8s.io/kind@v0.30.0
       - run: docker compose pull --quiet
+      - run: locksim servers get kubernetes # kind's image; each use below creates a cluster
       - name: Test the containers that Lockproof starts
         run: |
           go test ./testbed/servers -timeout 20m -run '^Test(Container|EachImage|Image)'
-          locksim doctor --start --timeout 15m dynamodb mongodb docstore-firestore
-      - name: Start kind and the services of compose.yml
+          locksim doctor --start --timeout 20m dynamodb mongodb docstore-firestore kubernetes
+      - name: Start the services of compose.yml
         run: |
           docker compose up --detach --wait
-          kind create cluster --config docker/kind.yaml --kubeconfig "$RUNNER_TEMP/kubeconfig" --wait 5m
           cat >>"$GITHUB_ENV" <<END
-          KUBECONFIG=$RUNNER_TEMP/kubeconfig
           NATS_URL=nats://127.0.0.1:4222
           LOCKPROOF_DYNAMODB_ENDPOINT=http://127.0.0.1:8000
           MONGODB_URI=mongodb://127.0.0.1:27017/?replicaSet=rs0
@@ -115,6 +114,8 @@ jobs:
           for backend in nats dynamodb mongodb docstore-firestore kubernetes kubernetes-annotation; do
             locksim run --backend "$backend" --duration 30s --out "runs/$backend"
           done
+      - name: Check that no cluster is left
+        run: test -z "$(kind get clusters)"
       - if: failure()
         run: docker compose logs --tail 200
       - if: failure()

@@ -75,18 +75,12 @@ func TestImagesArePinned(t *testing.T) {
 	}
 }
 
-func TestKindConfigMatchesFile(t *testing.T) {
-	text, err := os.ReadFile("../../docker/kind.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(text) != kindConfig {
-		t.Errorf("docker/kind.yaml is\n%s\nwant\n%s", text, kindConfig)
-	}
-	var file struct {
+func TestKindConfigPinsNode(t *testing.T) {
+	var config struct {
 		Nodes []struct{ Image string }
 	}
-	if err := yaml.Unmarshal(text, &file); err != nil || len(file.Nodes) != 1 || !strings.Contains(file.Nodes[0].Image, "@sha256:") {
-		t.Errorf("%v: want one node with a digest, got %+v", err, file)
+	err := yaml.Unmarshal([]byte(kindConfig), &config)
+	if err != nil || len(config.Nodes) != 1 || !strings.Contains(config.Nodes[0].Image, "@sha256:") {
+		t.Errorf("%v: want one node with a digest, got %+v", err, config)
 	}
 }

@@ -21,15 +21,16 @@ const (
 	// kindNode is the node image of kind v0.30.0. Kind recommends the digest, because the tag
 	// may be rebuilt for a later release.
 	kindNode = "kindest/node:v1.34.0@sha256:7416a61b42b1662ca6ca89f02028ac133a309a2a30ba309614e8ec94d976dc5a"
-	// kindStartTimeout bounds a start whose context has no earlier deadline. The
-	// first one pulls a gigabyte.
+	// kindStartTimeout bounds a start whose context has no earlier deadline.
 	kindStartTimeout = 10 * time.Minute
 	kindStopTimeout  = 2 * time.Minute
 )
 
-// kindConfig is docker/kind.yaml; a test compares them.
-const kindConfig = `# A Kubernetes cluster of one node, its API on loopback alone.
-kind: Cluster
+// kindImage is only pulled and looked for; kind runs it.
+var kindImage = image{server: "kubernetes", reference: kindNode, variable: connect.KubernetesVariable}
+
+// kindConfig describes a cluster of one node, with its API on loopback only.
+const kindConfig = `kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 networking:
   apiServerAddress: 127.0.0.1
@@ -49,8 +50,7 @@ type kindCluster struct {
 }
 
 // startKindCluster creates a cluster with a random name and waits up to ten minutes for its
-// node, pulling the node image if necessary. Without kind or a Docker engine, the error is a
-// *MissingError.
+// node. Without kind, a Docker engine or the node's image, the error is a *MissingError.
 func startKindCluster(ctx context.Context) (*kindCluster, error) {
 	command, err := findKind(ctx)
 	if err != nil {
@@ -68,18 +68,16 @@ func startKindCluster(ctx context.Context) (*kindCluster, error) {
 	return k, nil
 }
 
-// findKind returns the path of kind, or a *MissingError if it or Docker is missing.
+// findKind returns the path of kind, or a *MissingError if it, Docker or the image is missing.
+// kind would pull the image, a gigabyte, without asking.
 func findKind(ctx context.Context) (command string, err error) {
 	command, err = exec.LookPath("kind")
 	if err != nil {
 		return "", &MissingError{"kubernetes", "there is no kind in PATH",
 			"install it (go install sigs.k8s.io/kind@v0.30.0), or set KUBECONFIG to a running cluster"}
 	}
-	engine, err := image{server: "kubernetes", variable: connect.KubernetesVariable}.engine(ctx)
-	if err != nil {
-		return "", err
-	}
-	return command, engine.Close()
+	_, err = kindImage.source(ctx)
+	return command, err
 }
 
 func (k *kindCluster) create(ctx context.Context) error {
@@ -92,13 +90,17 @@ func (k *kindCluster) create(ctx context.Context) error {
 }
 
 func (k *kindCluster) createArguments() []string {
-	return []string{"create", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig(), "--config", k.configFile(), "--wait", "5m", "--quiet"}
+	return []string{
+		"create", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig(),
+		"--config", k.configFile(), "--wait", "5m",
+	}
 }
 
 func (k *kindCluster) deleteArguments() []string {
-	return []string{"delete", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig(), "--quiet"}
+	return []string{"delete", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig()}
 }
 
+// run runs kind. Its flag --quiet must not be used: that also discards its errors.
 func (k *kindCluster) run(ctx context.Context, arguments []string) error {
 	cmd := exec.CommandContext(ctx, k.command, arguments...)
 	cmd.WaitDelay = childGrace

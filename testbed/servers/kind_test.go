@@ -3,7 +3,11 @@
 package servers
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +23,50 @@ func TestKindMissing(t *testing.T) {
 	onlyInPath(t, "kind", "exit 1")
 	if _, err := startKindCluster(t.Context()); !isMissing(err) || !strings.Contains(err.Error(), "LOCKPROOF_DOCKER") {
 		t.Errorf("want a MissingError that names the variable, got %v", err)
+	}
+}
+
+// kind would pull the image by itself.
+func TestKindNeedsImage(t *testing.T) {
+	const childVariable = "LOCKPROOF_TEST_KIND"
+	if os.Getenv(childVariable) != "" {
+		onlyInPath(t, "kind", "exit 1")
+		_, err := startKindCluster(t.Context())
+		if !isMissing(err) || !strings.Contains(err.Error(), "docker pull "+kindNode) {
+			t.Errorf("want a MissingError that names the image, got %v", err)
+		}
+		return
+	}
+	withoutImages := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, "/_ping") && !strings.HasSuffix(r.URL.Path, "/info") {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		fmt.Fprint(w, "{}")
+	}))
+	defer withoutImages.Close()
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$") // testcontainers keeps its first engine
+	host := "tcp://" + withoutImages.Listener.Addr().String()
+	cmd.Env = append(os.Environ(), childVariable+"=1", dockerVariable+"=", "DOCKER_HOST="+host)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestKindIsRequiredWithDocker(t *testing.T) {
+	onlyInPath(t, "etcd", "exit 1")
+	dir := os.Getenv("PATH")
+	if err := os.Link(filepath.Join(dir, "etcd"), filepath.Join(dir, "kube-apiserver")); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv(kubebuilderVariable, dir)
+	t.Setenv("KUBECONFIG", "")
+	t.Setenv(dockerVariable, "require")
+	t.Setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
+	_, start := StartKubernetes(t.Context(), KubernetesConfig{})
+	_, source := kubernetesSource(t.Context())
+	get := installKubernetes(t.Context(), nil)
+	if !isMissing(start) || !isMissing(source) || !isMissing(get) || CanRestartKubernetes() {
+		t.Errorf("start: %v; source: %v; get: %v; restarts: %v", start, source, get, CanRestartKubernetes())
 	}
 }
 
@@ -41,7 +89,10 @@ func TestKindFailureCleansUp(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	log := filepath.Join(t.TempDir(), "log")
-	onlyInPath(t, "kind", `echo "$1" >>'`+log+`'; echo "this node is broken" >&2; [ "$1" = delete ]`)
+	onlyInPath(t, "kind", `echo "$1" >>'`+log+`'
+case " $* " in *" --quiet "* | *" -q "*) exec 2>/dev/null ;; esac # as kind does, also to its errors
+echo "this node is broken" >&2
+[ "$1" = delete ]`)
 	command := filepath.Join(os.Getenv("PATH"), "kind")
 	work, err := os.MkdirTemp("", "lockproof-kind-")
 	if err != nil {

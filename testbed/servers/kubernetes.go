@@ -53,8 +53,9 @@ type Kubernetes struct {
 // Otherwise it starts kube-apiserver and etcd as child processes, from KUBEBUILDER_ASSETS,
 // PATH or the cache. There are no controllers and no nodes.
 //
-// If those programs are not installed, it creates a cluster with kind. That is the last
-// resort, because it takes a minute and survives if this process is killed.
+// If those programs are not installed, or LOCKPROOF_DOCKER is "require", it creates a cluster
+// with kind. That is the last resort, because it takes a minute and survives if this process
+// is killed.
 func StartKubernetes(ctx context.Context, config KubernetesConfig) (*Kubernetes, error) {
 	if err := config.validate(); err != nil {
 		return nil, err
@@ -65,6 +66,9 @@ func StartKubernetes(ctx context.Context, config KubernetesConfig) (*Kubernetes,
 			return nil, fmt.Errorf("servers: Kubernetes of %s (from %s): %w", files, connect.KubernetesVariable, err)
 		}
 		return k, nil
+	}
+	if dockerOnly() {
+		return kindKubernetes(ctx)
 	}
 	programs, err := findKubernetes()
 	if isMissing(err) {
@@ -176,7 +180,7 @@ func (k *Kubernetes) CanRestart() bool { return k.local != nil }
 // CanRestartKubernetes reports whether [StartKubernetes] would start child processes.
 func CanRestartKubernetes() bool {
 	_, err := findKubernetes()
-	return Kubeconfig() == "" && err == nil
+	return Kubeconfig() == "" && !dockerOnly() && err == nil
 }
 
 // Describe returns a short description of the server, such as its name and version.

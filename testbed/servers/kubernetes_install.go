@@ -139,6 +139,9 @@ func installKubernetes(ctx context.Context, progress func(line string)) error {
 	if progress == nil {
 		progress = func(string) {}
 	}
+	if dockerOnly() {
+		return kindImage.pull(ctx, progress)
+	}
 	if _, err := findKubernetes(); !isMissing(err) {
 		return err
 	}

@@ -95,14 +95,10 @@ func kubernetesSource(ctx context.Context) (string, error) {
 		return describeVariable(connect.KubernetesVariable, files), nil
 	}
 	programs, err := findKubernetes()
-	if err == nil {
-		return programs.apiServer + " and etcd as child processes", nil
+	if dockerOnly() || isMissing(err) {
+		if command, noKind := findKind(ctx); dockerOnly() || !isMissing(noKind) {
+			return command + " creates a cluster in Docker", noKind
+		}
 	}
-	if !isMissing(err) {
-		return "", err
-	}
-	if command, noKind := findKind(ctx); noKind == nil {
-		return command + " creates a cluster in Docker", nil
-	}
-	return "", err
+	return programs.apiServer + " and etcd as child processes", err
 }
