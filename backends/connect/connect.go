@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -53,8 +54,10 @@ type Options struct {
 	Existing bool
 	// PingEvery is the keepalive interval, for SDKs that have one. A connection is
 	// closed after two missed pings, and dialing times out after two intervals. The
-	// default is 1s.
+	// default is TTL/20, or 1s without a TTL.
 	PingEvery time.Duration
+	// TTL is as in [Endpoint].
+	TTL time.Duration
 	// Via is as in [Endpoint]. Only etcd, mongodb, postgres and redis use it.
 	Via string
 	// Logger receives the backend's warnings about dangerous settings, during Open.
@@ -70,6 +73,27 @@ type Endpoint struct {
 	Via string
 	// DialTimeout bounds each connection attempt. Zero selects the client's default.
 	DialTimeout time.Duration
+	// TTL, if set, is the length of the leases that depend on the client. The SDK's own
+	// timeouts and pauses then follow it, so that the client waits for a slow server and
+	// reconnects soon after an outage.
+	TTL time.Duration
+}
+
+const (
+	// pingsPerTTL is as often as a lock retries a failed renewal.
+	pingsPerTTL = 20
+	// maxConnectTimeout lets a client with a long lease move on from a server that hangs.
+	maxConnectTimeout = 10 * time.Second
+)
+
+// connectTimeout bounds a connection attempt with its handshake, which takes several round trips.
+func (e Endpoint) connectTimeout() time.Duration {
+	return cmp.Or(min(e.TTL/2, maxConnectTimeout), e.DialTimeout)
+}
+
+// dialer gives up early, because the kernel resends a lost SYN at ever longer intervals.
+func (e Endpoint) dialer() *net.Dialer {
+	return &net.Dialer{Timeout: min(e.DialTimeout, e.connectTimeout())}
 }
 
 // defaultNamespace is the default name of the bucket, table or collection.
@@ -94,14 +118,15 @@ func (o Options) namespace() string { return cmp.Or(o.Namespace, defaultNamespac
 
 func (o Options) pingEvery() time.Duration {
 	if o.PingEvery <= 0 {
-		return time.Second
+		return cmp.Or(o.TTL/pingsPerTTL, time.Second)
 	}
 	return o.PingEvery
 }
 
 // endpoint returns the endpoint of o. The server defaults to the environment variable.
 func (o Options) endpoint(variable string) Endpoint {
-	return Endpoint{Server: cmp.Or(o.Server, os.Getenv(variable)), Via: o.Via, DialTimeout: 2 * o.pingEvery()}
+	server := cmp.Or(o.Server, os.Getenv(variable))
+	return Endpoint{Server: server, Via: o.Via, DialTimeout: 2 * o.pingEvery(), TTL: o.TTL}
 }
 
 func errNoServer(title, variable string) error {
@@ -148,7 +173,7 @@ var fileKind = Kind{
 		if o.Namespace == "" {
 			return nil, nil, errors.New("no directory given; pass --namespace")
 		}
-		store, err := file.Open(o.Namespace, file.Config{})
+		store, err := file.Open(o.Namespace, file.Config{Existing: o.Existing})
 		if err != nil {
 			return nil, nil, err
 		}

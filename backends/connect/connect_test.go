@@ -3,8 +3,14 @@
 package connect_test
 
 import (
+	"context"
+	"net"
+	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/backends/connect"
 )
@@ -29,5 +35,34 @@ func TestOpenNamesMissingSetting(t *testing.T) {
 func TestFindListsBackends(t *testing.T) {
 	if _, err := connect.Find("oracle"); err == nil || !strings.Contains(err.Error(), "available: file, nats") {
 		t.Error(err)
+	}
+}
+
+func TestRedisDialsAtOnceAfterOutage(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	client, err := connect.Redis(connect.Endpoint{Server: "unix://" + socket + "?max_retries=-1", TTL: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	var outage sync.WaitGroup
+	for range min(10*runtime.GOMAXPROCS(0), 500) { // the default size of the pool
+		outage.Go(func() { client.Ping(t.Context()) })
+	}
+	outage.Wait()
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Skip(err)
+	}
+	defer listener.Close()
+	ctx, accepted := context.WithCancel(t.Context())
+	go func() {
+		if conn, err := listener.Accept(); err == nil {
+			accepted()
+			_ = conn.Close()
+		}
+	}()
+	if err := client.Ping(ctx).Err(); ctx.Err() == nil {
+		t.Errorf("it did not dial: %v", err)
 	}
 }

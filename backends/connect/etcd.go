@@ -3,6 +3,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func openEtcd(ctx context.Context, o Options) (lock.Store, func(), error) {
 func Etcd(e Endpoint, options ...grpc.DialOption) (*clientv3.Client, error) {
 	endpoints := strings.Split(e.Server, ",")
 	spec := &clientv3.ConfigSpec{
-		Endpoints: endpoints, DialTimeout: max(e.DialTimeout, time.Second/2),
+		Endpoints: endpoints, DialTimeout: max(e.connectTimeout(), time.Second/2),
 		// Without keepalives a dead connection goes unnoticed for minutes. 10s is gRPC's minimum.
 		KeepAliveTime: 10 * time.Second, KeepAliveTimeout: 2 * time.Second,
 		Secure: &clientv3.SecureConfig{
@@ -79,7 +80,8 @@ func Etcd(e Endpoint, options ...grpc.DialOption) (*clientv3.Client, error) {
 	}
 	config.Logger = zap.NewNop()
 	// gRPC's default reconnect backoff grows to two minutes.
-	reconnect := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: config.DialTimeout}
+	maxDelay := cmp.Or(e.TTL/pingsPerTTL, config.DialTimeout)
+	reconnect := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxDelay}
 	config.DialOptions = []grpc.DialOption{
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: config.DialTimeout}),
 		grpc.WithChainUnaryInterceptor(dropStaleToken),

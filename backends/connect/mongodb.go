@@ -57,6 +57,9 @@ func openMongoDB(ctx context.Context, o Options) (lock.Store, func(), error) {
 // must be valid for the proxy's name.
 func MongoDB(e Endpoint, opts ...*options.ClientOptions) (client *mongo.Client, closeClient func(), err error) {
 	o := options.Client().ApplyURI(e.Server)
+	if e.TTL > 0 {
+		o.SetDialer(e.dialer())
+	}
 	if e.Via != "" {
 		o.SetHosts([]string{e.Via}).SetDirect(true)
 	}

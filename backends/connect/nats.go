@@ -24,11 +24,12 @@ var natsKind = Kind{
 }
 
 func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
-	url := o.endpoint(NATSVariable).Server
-	if url == "" {
+	e := o.endpoint(NATSVariable)
+	if e.Server == "" {
 		return nil, nil, errNoServer("NATS", NATSVariable)
 	}
-	conn, err := NATS(url, NATSOptions(o.pingEvery())...)
+	options := append(NATSOptions(o.pingEvery()), natsgo.Timeout(e.connectTimeout()), natsgo.SetCustomDialer(e.dialer()))
+	conn, err := NATS(e.Server, options...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -57,6 +58,7 @@ func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
 func NATSOptions(pingEvery time.Duration) []natsgo.Option {
 	return []natsgo.Option{
 		natsgo.MaxReconnects(-1), natsgo.ReconnectWait(20 * time.Millisecond), natsgo.ReconnectBufSize(-1),
+		natsgo.ReconnectJitter(natsgo.DefaultReconnectJitter, natsgo.DefaultReconnectJitter), // with TLS it is 1s
 		natsgo.Timeout(2 * pingEvery), natsgo.PingInterval(pingEvery), natsgo.MaxPingsOutstanding(2),
 		// The default handler prints to stderr. Requests in flight return the error anyway.
 		natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {}),

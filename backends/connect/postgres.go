@@ -3,6 +3,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"strconv"
@@ -54,13 +55,10 @@ func Postgres(ctx context.Context, e Endpoint) (pool *pgxpool.Pool, closePool fu
 		}
 		config.ConnConfig.Host, config.ConnConfig.Port, config.ConnConfig.Fallbacks = host, uint16(number), nil
 	}
-	if e.DialTimeout > 0 {
-		config.ConnConfig.ConnectTimeout = e.DialTimeout
-	}
+	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, e.connectTimeout())
 	var open sync.Map // set of *trackedConn; Pool.Close alone would wait for those in use
-	dial := config.ConnConfig.DialFunc
 	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
+		conn, err := e.dialer().DialContext(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}

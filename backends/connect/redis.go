@@ -3,6 +3,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -15,6 +16,10 @@ import (
 
 // RedisVariable is the environment variable that holds the URL of a Redis server.
 const RedisVariable = "LOCKPROOF_REDIS_URL"
+
+// redisPoolSize is more dials than fail in an outage. After as many failures as its size, the
+// SDK's pool dials only once a second. It opens connections only when they are needed.
+const redisPoolSize = 1000
 
 var redisKind = Kind{
 	Name: "redis", Server: "a URL, with user and password if needed", Variable: RedisVariable,
@@ -54,6 +59,10 @@ func Redis(e Endpoint) (*goredis.Client, error) {
 	if e.Via != "" {
 		options.Addr = e.Via
 	}
-	options.DialTimeout, options.ContextTimeoutEnabled = e.DialTimeout, true
+	options.DialTimeout, options.ContextTimeoutEnabled = e.connectTimeout(), true
+	if e.TTL > 0 {
+		options.ReadTimeout = cmp.Or(options.ReadTimeout, e.TTL) // each request has an earlier deadline
+		options.PoolSize = cmp.Or(options.PoolSize, redisPoolSize)
+	}
 	return goredis.NewClient(options), nil
 }

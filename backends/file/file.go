@@ -103,6 +103,8 @@ type Config struct {
 	// AllowVolatile permits a directory on an in-memory file system (tmpfs), which is
 	// enough for tests. A reboot then loses the locks and resets the fencing tokens.
 	AllowVolatile bool
+	// Existing makes Open refuse a directory that is not a store yet, and leave it unchanged.
+	Existing bool
 }
 
 func (c Config) withDefaults() Config {

@@ -125,6 +125,9 @@ func (c Config) checkFileSystem(kind fsKind, name string) error {
 func (s *Store) openLock() error {
 	flags := os.O_RDWR
 	if _, err := s.root.Lstat(floorName); errors.Is(err, fs.ErrNotExist) {
+		if s.config.Existing {
+			return fmt.Errorf("%w: it is not a store: no lock was ever used there", lock.ErrRefused)
+		}
 		flags |= os.O_CREATE
 	}
 	var err error

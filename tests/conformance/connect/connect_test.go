@@ -5,11 +5,16 @@ package connect_test
 import (
 	"errors"
 	"log/slog"
+	"net/url"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/testbed"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
@@ -118,6 +123,34 @@ func TestOpenFromEnvironment(t *testing.T) {
 			if r, err := other.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 				t.Errorf("another namespace has the same record: %v, %v", r, err)
 			}
+		})
+	}
+}
+
+// A handshake takes several round trips, so it may take longer than two pings.
+func TestOpenWaitsForSlowHandshake(t *testing.T) {
+	const pingEvery = time.Second
+	slow.Test(t)
+	for _, name := range []string{"nats", "postgres"} {
+		t.Run(name, func(t *testing.T) {
+			k, err := connect.Find(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			server, err := url.Parse(serve(t, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			chooser := live.NewSyncChooser(sim.NewRandom(1))
+			proxy, err := live.NewProxy(server.Host, live.ProxyConfig{Name: "p", Chooser: chooser})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = proxy.Close() })
+			proxy.Hold()
+			defer time.AfterFunc(3*pingEvery, proxy.Release).Stop()
+			server.Host = proxy.Addr()
+			openStore(t, k, connect.Options{Server: server.String(), PingEvery: pingEvery, TTL: time.Hour})
 		})
 	}
 }
