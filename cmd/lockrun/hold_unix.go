@@ -16,11 +16,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/lock"
 )
-
-// openTimeout bounds how long it may take to connect to the store.
-const openTimeout = 15 * time.Second
 
 // signalBuffer has room for a burst of all forwarded signals.
 const signalBuffer = 16
@@ -130,10 +128,8 @@ const releaseGrace = 3 * time.Second
 func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err error) {
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
-	opening, cancel := context.WithTimeout(ctx, openTimeout)
 	warnings := &warnings{off: h.noWarnings}
-	store, closeStore, err := h.kind.Open(opening, h.storeOptions(slog.New(warnings)))
-	cancel()
+	store, closeStore, err := h.open(ctx, connect.Options{TTL: h.ttl, Logger: slog.New(warnings)})
 	if err != nil {
 		return end, causeOr(ctx, err)
 	}

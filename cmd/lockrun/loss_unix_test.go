@@ -102,7 +102,7 @@ func TestLossMessageIncludesStoreError(t *testing.T) {
 // The worst outage begins as a renewal is sent, and ends just after a retry has failed.
 func TestScheduleSurvivesOutageOfHalfTTL(t *testing.T) {
 	for _, ttl := range []time.Duration{minTTL, 14 * time.Second, defaultTTL, time.Hour} {
-		o := options{backend: "file", lock: "a", semaphore: 1, ttl: ttl}
+		o := options{address: address{backend: "file", lock: "a"}, semaphore: 1, ttl: ttl}
 		if err := o.validate(func(string) bool { return false }); err != nil {
 			t.Fatal(err)
 		}

@@ -5,7 +5,8 @@
 //
 // The command runs only while the lease is valid: it is terminated before a lease
 // that cannot be renewed expires, and killed if lockrun itself dies. docs/guides/lockrun.md
-// lists the guarantees on each operating system.
+// lists the guarantees on each operating system. The subcommands list, inspect and
+// force-release are for operators; see docs/guides/operate.md.
 //
 // The exit code is the command's, or 128+N if signal N killed it, except: 75, the
 // lock was not granted; 124, the command was terminated because the lease was
@@ -19,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +31,7 @@ import (
 // of timeout(1) and env(1).
 const (
 	exitOK         = 0
+	exitNotFound   = 1 // only from inspect and force-release
 	exitNotGranted = 75
 	exitLost       = 124
 	exitInternal   = 125
@@ -81,6 +84,10 @@ func run(args []string, stdout, stderr io.Writer) exitStatus {
 	root.SetOut(out)
 	root.SetErr(stderr)
 	cli.Prepare(root)
+	// A subcommand comes first. After a flag, its name is that of a job that lacks the "--".
+	if sub, _, _ := root.Find(args); sub != root && strings.HasPrefix(args[0], "-") {
+		root.RemoveCommand(sub)
+	}
 	err := root.ExecuteContext(context.Background())
 	if err == nil && out.Err() != nil {
 		err = out.Err()
@@ -137,5 +144,6 @@ func command(end *exitStatus, logf func(format string, args ...any)) *cobra.Comm
 		},
 	}
 	o.register(root)
+	root.AddCommand(operatorCommands()...)
 	return root
 }

@@ -15,15 +15,23 @@ func lockrun(args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-func TestHelpFits80Columns(t *testing.T) {
-	code, text, _ := lockrun("--help")
-	if code != exitOK || !strings.Contains(text, "--lock") {
-		t.Errorf("exit code %d:\n%s", code, text)
-	}
+func wantFitsScreen(t *testing.T, text string) {
+	t.Helper()
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSuffix(line, "\n"); humanize.Columns(line) > 80 {
-			t.Errorf("%d columns: %s", humanize.Columns(line), line)
+		line = strings.TrimSuffix(line, "\n")
+		if humanize.Columns(line) > 80 || humanize.Line(line) != line {
+			t.Errorf("%d columns, or a control character: %q", humanize.Columns(line), line)
 		}
+	}
+}
+
+func TestHelpFits80Columns(t *testing.T) {
+	for _, line := range []string{"--help", "list --help", "inspect --help", "force-release --help"} {
+		code, text, _ := lockrun(strings.Fields(line)...)
+		if code != exitOK || !strings.Contains(text, "--backend") {
+			t.Errorf("exit code %d:\n%s", code, text)
+		}
+		wantFitsScreen(t, text)
 	}
 }
 
@@ -32,6 +40,11 @@ func TestUsageErrors(t *testing.T) {
 		{"", "no command given"},
 		{"--backend nats --lock a ./job", "put -- before the command: -- ./job"},
 		{"--backend nats nightly -- ./job", `unexpected argument "nightly" before --`},
+		{"--backend nats --lock a inspect", "put -- before the command: -- inspect"},
+		{"inspect --backend nats --lock a -- ./job", "inspect takes only flags, and runs no command"},
+		{"inspect --backend nats", "--lock is required"},
+		{"force-release --backend nats --lock a", "--holder is required"},
+		{"list --backend nats --server nats://127.0.0.1:1", "no servers available"},
 		{"--lock a -- ./job", "--backend is required"},
 		{"--backend nats -- ./job", "--lock is required"},
 		{"--backend oracle --lock a -- ./job", `unknown backend "oracle"; available: file, nats`},

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"os"
 	"strings"
@@ -11,17 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/lock"
 )
 
 // options holds the parsed command line.
 type options struct {
-	kind         connect.Kind
-	backend      string
-	server       string
-	namespace    string
-	lock         string
+	address
 	owner        string
 	shared       bool
 	semaphore    int
@@ -61,11 +55,8 @@ const (
 )
 
 func (o *options) register(cmd *cobra.Command) {
+	o.address.register(cmd, true)
 	fl := cmd.Flags()
-	fl.StringVar(&o.backend, "backend", "", "store that holds the lock: "+strings.Join(backends(), ", "))
-	fl.StringVar(&o.server, "server", "", "server address (default from the environment: NATS_URL, KUBECONFIG, MONGODB_URI, AWS_REGION...)")
-	fl.StringVar(&o.namespace, "namespace", "", "bucket, table, collection, key prefix, Kubernetes namespace or directory that holds the locks; the default depends on the backend")
-	fl.StringVar(&o.lock, "lock", "", "name of the lock")
 	fl.BoolVar(&o.shared, "shared", false, "acquire the lock in shared mode")
 	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; all must pass the same value")
 	fl.BoolVar(&o.try, "try", false, "fail instead of waiting if the holder is alive")
@@ -77,10 +68,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.DurationVar(&o.atLeast, "at-least", 0, "minimum time to hold the lock, even if the command exits sooner")
 	fl.StringVar(&o.owner, "owner", "", "holder name shown to other clients (default HOST/PID)")
 	fl.BoolVar(&o.noWarnings, "no-warnings", false, "do not warn about server settings that can lose locks")
-	_ = cmd.RegisterFlagCompletionFunc("backend", cobra.FixedCompletions(backendCompletions(), cobra.ShellCompDirectiveNoFileComp))
-	for _, name := range []string{"server", "lock", "owner"} { // fails only for flags that do not exist
-		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
-	}
+	_ = cmd.RegisterFlagCompletionFunc("owner", cobra.NoFileCompletions) // the flag exists
 }
 
 // maxPermits bounds --semaphore, because each waiter watches every permit.
@@ -106,33 +94,11 @@ func (o *options) mode() lock.Option {
 	return lock.WithMode(lock.Exclusive)
 }
 
-// storeOptions pings often enough to detect a dead connection within one renewal.
-func (o *options) storeOptions(logger *slog.Logger) connect.Options {
-	return connect.Options{Server: o.server, Namespace: o.namespace, PingEvery: o.ttl / 20, Logger: logger}
-}
-
 func (o *options) config(hooks lock.Hooks) lock.Config {
 	return lock.Config{
 		Owner: o.owner, TTL: o.ttl, MaxClockSkew: o.maxClockSkew, Hooks: hooks,
 		RenewEvery: min(o.ttl/renewalsPerTTL, maxRenewEvery), PollEvery: min(o.ttl/10, maxPollEvery),
 	}
-}
-
-func backends() []string {
-	var names []string
-	for _, k := range connect.All() {
-		names = append(names, k.Name)
-	}
-	return names
-}
-
-// backendCompletions returns the shell completions of --backend.
-func backendCompletions() []cobra.Completion {
-	var all []cobra.Completion
-	for _, k := range connect.All() {
-		all = append(all, cobra.CompletionWithDesc(k.Name, "--server: "+k.Server+"; --namespace: "+k.Namespace))
-	}
-	return all
 }
 
 // setCommand stores the arguments after "--". The dashes are required, or cobra would
@@ -151,13 +117,8 @@ func (o *options) setCommand(before int, args []string) error {
 }
 
 // validate checks the flags and fills in defaults.
-func (o *options) validate(given func(flag string) bool) (err error) {
-	for _, f := range []struct{ name, value string }{{"backend", o.backend}, {"lock", o.lock}} {
-		if f.value == "" {
-			return fmt.Errorf("--%s is required", f.name)
-		}
-	}
-	if o.kind, err = connect.Find(o.backend); err != nil {
+func (o *options) validate(given func(flag string) bool) error {
+	if err := o.address.validate(true); err != nil {
 		return err
 	}
 	if !given("grace") {

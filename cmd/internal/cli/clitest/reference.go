@@ -48,8 +48,10 @@ func (r *reference) command(cmd *cobra.Command) {
 	subcommands := slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool {
 		return !c.IsAvailableCommand() || c.Name() == "completion"
 	})
-	if len(subcommands) == 0 {
+	if len(subcommands) == 0 || cmd.HasAvailableLocalFlags() && cmd.HasExample() {
 		r.usage(cmd)
+	}
+	if len(subcommands) == 0 {
 		return
 	}
 	for _, c := range subcommands {
@@ -102,5 +104,5 @@ func (r *reference) prose(text string) {
 // link returns a link to the section of the command with the given path.
 func link(path string) string {
 	_, name, _ := strings.Cut(path, " ")
-	return "[" + name + "](#" + strings.ReplaceAll(path, " ", "-") + ")"
+	return "[" + cmp.Or(name, path) + "](#" + strings.ReplaceAll(path, " ", "-") + ")"
 }
