@@ -287,7 +287,7 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 		return err
 	}
 	defer heal()
-	defer a.timing()()
+	defer a.timing(t)()
 	w := a.newWindow(t.count()+a.samples, a.duration, r.faults)
 	switch r.Case {
 	case HandOff:

@@ -86,9 +86,6 @@ func newBenchmark(kind result.Kind, t Target) *benchmark {
 	return b
 }
 
-// stalledShare is the share of a measurement for which the host may stall before that is worth a note.
-const stalledShare = 0.1
-
 // run starts n clients and plays a script. skewed lists those whose wall clock it may offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
 	t.progress("starting %s", humanize.Counted(n, "client"))
@@ -105,9 +102,6 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 		if s.blind {
 			b.Notef("The lease is not renewed, and the adapter gives it no deadline (valid_for), so a holder cannot know when it ends.")
 		}
-		if float64(s.stalled) > stalledShare*float64(s.timed) {
-			b.Notef("The host was overloaded for over %.0f%% of the time; figures may be pessimistic.", 100*stalledShare)
-		}
 		return err
 	}})
 }
@@ -119,6 +113,9 @@ func (b *benchmark) finish(ctx context.Context, err error, answer func() string)
 		if b.Failed = true; b.Kind != result.Peers { // whose answer names the lock
 			b.Answer = "Two clients held the lock at once. " + b.Answer
 		}
+	}
+	if b.Overloaded() {
+		b.Notef("overloaded: the host stalled for over %.0f%% of the time. Measure when it is idle.", 100*maxStalledShare)
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -138,15 +135,17 @@ type session struct {
 	clients int
 	// blind is set once the lock has been seen to have neither renewals nor a deadline.
 	blind bool
-	// timed is for how long something was measured, and stalled is the part of that in which the host stalled.
-	timed, stalled time.Duration
 }
 
-// timing marks the beginning of a measurement, and returns the function that marks its end. Only the script's
-// first task may call them.
-func (s *session) timing() (end func()) {
+// timing marks the beginning of a measurement for t, and returns the function that marks its end.
+func (s *session) timing(t *tally) (end func()) {
 	began := s.Now()
-	return func() { s.timed, s.stalled = s.timed+s.Now()-began, s.stalled+s.Stalled(began) }
+	return func() {
+		t.update(func() {
+			t.timed += s.Now() - began
+			t.stalled += s.Stalled(began)
+		})
+	}
 }
 
 // patience returns how long a client may take to get a lock that nobody uses, or to return from a call.

@@ -280,7 +280,7 @@ func (f *failer) measure(failure Failure, faults Faults, t *tally) error {
 // fail makes the holder fail, and adds the time of each takeover. It returns how many locks the holder had
 // already lost.
 func (b *batch) fail(failure Failure, t *tally) (lost int, err error) {
-	defer b.timing()()
+	defer b.timing(t)()
 	kept := b.kept()
 	var began atomic.Int64
 	heal, err := b.Inject(failure.fault(), func() { began.Store(int64(b.Now())) })
@@ -337,9 +337,10 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 func (f *failer) watch(span, limit time.Duration, t *tally) error {
 	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
 	if err == nil {
-		began := f.Now()
+		began, end := f.Now(), f.timing(t)
 		b.harmed = true
 		f.Sleep(span)
+		end()
 		var lost int64
 		var held time.Duration
 		for i, kept := range b.kept() {

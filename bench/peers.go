@@ -36,9 +36,13 @@ const (
 	roundFailovers = 30
 )
 
-// A difference between two medians counts if their confidence intervals are disjoint, and one exceeds the other
-// by minDifference: the intervals do not cover a drift between turns.
-const minDifference = 1.1
+const (
+	// minDifference is the least ratio of two medians that counts as a difference. Their confidence intervals must
+	// be disjoint too, but do not cover a drift between turns.
+	minDifference = 1.1
+	// maxAlike is the greatest ratio that the confidence intervals may allow if two medians are called alike.
+	maxAlike = 1.25
+)
 
 func (c PeersConfig) targets() []Target {
 	all := []Target{c.Target}
@@ -143,61 +147,63 @@ func peerNames(targets []Target) []string {
 func compare(cells []result.Cell, names []string) string {
 	var sentences []string
 	for _, name := range names {
-		where := map[string][]string{}
+		var broken []string
+		cases := map[string][]string{} // by verdict
 		for i := range cells {
-			c := &cells[i]
+			c, which := &cells[i], cells[i].Label(result.CaseLabel)
 			first := slices.IndexFunc(cells, func(other result.Cell) bool {
-				return other.Label(result.CaseLabel) == c.Label(result.CaseLabel) && other.Label(result.SubjectLabel) == names[0]
+				return other.Label(result.CaseLabel) == which && other.Label(result.SubjectLabel) == names[0]
 			})
 			switch {
 			case c.Label(result.SubjectLabel) != name:
 			case c.Overlaps > 0:
-				where["broken"] = append(where["broken"], c.Label(result.CaseLabel))
+				broken = append(broken, which)
 			case first >= 0 && first != i:
 				verdict := compareCell(c, cells[first])
-				where[verdict] = append(where[verdict], c.Label(result.CaseLabel))
+				cases[verdict] = append(cases[verdict], which)
 			}
 		}
 		var clauses []string
-		if cases := where["broken"]; len(cases) > 0 {
-			sentences = slices.Insert(sentences, 0, name+" had two holders at once in "+list(cases)+".")
-			continue
+		for _, verdict := range []string{result.Faster, result.Slower, result.Alike, result.Noisy, result.NotCompared} {
+			if len(cases[verdict]) > 0 {
+				clauses = append(clauses, verdict+" in "+list(cases[verdict]))
+			}
 		}
-		if cases := where[result.Faster]; len(cases) > 0 {
-			clauses = append(clauses, fmt.Sprintf("is faster than %s in %s", names[0], list(cases)))
+		if len(cases[result.NotCompared]) > 0 {
+			clauses[len(clauses)-1] += ", because the host was overloaded"
 		}
-		switch cases := where[result.Slower]; {
-		case len(cases) > 0 && len(where[result.Faster]) > 0:
-			clauses = append(clauses, "it is slower in "+list(cases))
-		case len(cases) > 0:
-			clauses = append(clauses, fmt.Sprintf("is slower than %s in %s", names[0], list(cases)))
-		case len(clauses) == 0 && len(where[result.Alike]) > 0:
-			clauses = append(clauses, "is about as fast as "+names[0])
-		}
-		if len(clauses) > 0 {
-			sentences = append(sentences, name+" "+strings.Join(clauses, "; ")+".")
+		if len(broken) > 0 {
+			sentences = slices.Insert(sentences, 0, name+" had two holders at once in "+list(broken)+".")
+		} else if len(clauses) > 0 {
+			sentences = append(sentences, "Against "+names[0]+", "+name+" is "+strings.Join(clauses, "; ")+".")
 		}
 	}
 	return strings.Join(sentences, " ")
 }
 
-// compareCell adds the ratio of the two medians to c, and returns how c compares, or "" if that is unknown.
+// compareCell adds the ratio of the two medians to c, and returns how c compares, or "" if a median is missing.
 func compareCell(c *result.Cell, reference result.Cell) string {
 	q, ok := quantile(*c, 0.5)
 	r, refOK := quantile(reference, 0.5)
 	if !ok || !refOK || r.Value == 0 {
 		return ""
 	}
+	if c.Overloaded || reference.Overloaded {
+		c.Remark = cmp.Or(c.Remark, result.NotCompared)
+		return result.NotCompared
+	}
 	ratio := float64(q.Value) / float64(r.Value)
 	c.Metrics = append(c.Metrics, result.Metric{Name: result.ReferenceRatioName, Unit: "x", Value: ratio})
-	verdict := result.Alike
+	differs := max(ratio, 1/ratio) > minDifference
+	verdict := result.Noisy
 	switch {
-	case q.High == 0 || r.High == 0:
-		return ""
-	case q.High < r.Low && ratio < 1/minDifference:
+	case q.High == 0 || r.High == 0: // too few samples for an interval
+	case differs && q.High < r.Low:
 		verdict = result.Faster
-	case q.Low > r.High && ratio > minDifference:
+	case differs && q.Low > r.High:
 		verdict = result.Slower
+	case !differs && float64(q.High) <= maxAlike*float64(r.Low) && float64(r.High) <= maxAlike*float64(q.Low):
+		verdict = result.Alike
 	}
 	c.Remark = cmp.Or(c.Remark, verdict)
 	return verdict

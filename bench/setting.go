@@ -215,7 +215,7 @@ func (s *session) tuneRound(set *setting, round, parallel int, survive time.Dura
 	batches, tallies, errs := make([]*batch, len(trials)), make([]*tally, len(trials)), make([]error, len(trials))
 	// The renewal timer of a released lock may still be running, and would give the next one extra renewals.
 	s.Sleep(s.RenewEvery + s.PollEvery/2)
-	end := s.timing()
+	end := s.timing(&set.undisturbed)
 	s.each(len(trials), func(i int) { batches[i], tallies[i], errs[i] = trials[i]() })
 	end()
 	s.each(len(trials), func(i int) {

@@ -27,7 +27,14 @@ type tally struct {
 	piped     bool // see harness.Times.Piped
 	metrics   []result.Metric
 	remark    string
+	// timed is the duration of the measurement, and stalled the part of it in which the host stalled.
+	timed, stalled time.Duration
 }
+
+// maxStalledShare is the share of a measurement for which the host may stall before it counts as overloaded.
+const maxStalledShare = 0.1
+
+func (t *tally) overloaded() bool { return float64(t.stalled) > maxStalledShare*float64(t.timed) }
 
 func (t *tally) update(f func()) {
 	t.mu.Lock()
@@ -103,7 +110,7 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 	if partial && t.count() == 0 && t.overlaps == 0 && t.remark == "" {
 		return
 	}
-	c := result.Cell{Name: cellName(labels), Labels: labels, Overlaps: t.overlaps, Remark: t.remark}
+	c := result.Cell{Name: cellName(labels), Labels: labels, Overlaps: t.overlaps, Overloaded: t.overloaded(), Remark: t.remark}
 	if t.stuck == 0 {
 		c.AddDistribution(result.NewDistribution(name, t.samples))
 	}
@@ -153,6 +160,8 @@ func duration[N int64 | float64](ns N) string { return humanize.Duration(time.Du
 func summary(c result.Cell) string {
 	p50, ok := quantile(c, 0.5)
 	switch p99, enough := quantile(c, 0.99); {
+	case c.Overloaded:
+		return "unknown, because the host was overloaded"
 	case enough:
 		return fmt.Sprintf("p50 %s, p99 %s", duration(p50.Value), duration(p99.Value))
 	case ok:

@@ -434,6 +434,7 @@ func (s *setting) cell(c TuneConfig) result.Cell {
 	}
 	labels := slices.Concat(leaseLabels(c.with(s.ttl, Renewal{Every: s.renew})), conditions{c.Network}.labels(c.Network))
 	cell := result.Cell{Name: cellName(labels), Labels: append(labels, result.Label{Key: result.SourceLabel, Value: source}), Overlaps: s.undisturbed.overlaps}
+	cell.Overloaded = s.undisturbed.overloaded()
 	add := func(name string, d time.Duration, better result.Direction, overlaps int) {
 		if d >= 0 {
 			cell.Metrics = append(cell.Metrics, result.Metric{Name: name, Unit: "ns", Value: float64(d), Better: better, Overlaps: overlaps})

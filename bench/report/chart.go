@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"html"
 	"image/color"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,6 +44,7 @@ var (
 	orange = color.RGBA{0xc8, 0x64, 0x1b, 0xff}
 	green  = color.RGBA{0x1a, 0x7f, 0x45, 0xff}
 	red    = color.RGBA{0xb3, 0x26, 0x1e, 0xff}
+	dim    = color.RGBA{0x95, 0xa1, 0xb2, 0xff}
 	gray   = color.RGBA{0xdd, 0xe0, 0xe6, 0xff}
 )
 
@@ -70,7 +73,19 @@ func newChart(r *result.Result) (*chart, error) {
 	if _, err := canvas.WriteTo(&b); err != nil {
 		return nil, fmt.Errorf("report: chart: %w", err)
 	}
-	return &chart{d.caption, b.Bytes()}, nil
+	return &chart{d.caption, fixTextWidths(b.Bytes(), d.legend.TextStyle)}, nil
+}
+
+var svgText = regexp.MustCompile(`<text ([^>]*>([^<]*))`)
+
+// fixTextWidths gives each text the width for which the chart was laid out. A viewer that lacks the font
+// substitutes another, and a wider one would run across the axis.
+func fixTextWidths(svg []byte, style text.Style) []byte {
+	return svgText.ReplaceAllFunc(svg, func(element []byte) []byte {
+		m := svgText.FindSubmatch(element)
+		width := style.Width(html.UnescapeString(string(m[2])))
+		return fmt.Appendf(nil, `<text textLength="%.1f" lengthAdjust="spacingAndGlyphs" %s`, width, m[1])
+	})
 }
 
 // drawing is a chart in the making. It has a caption once it shows something.
@@ -229,6 +244,9 @@ func (d *drawing) curve(key string, cells []result.Cell) {
 	name, which := cells[0].Distributions[0].Name, cells[0].Labels[0]
 	d.X.Label.Text, d.Y.Label.Text = key, name
 	d.caption = fmt.Sprintf("Time of the %s against %s (%s: %s).", name, key, which.Key, which.Value)
+	if slices.ContainsFunc(cells, func(c result.Cell) bool { return c.Overloaded }) {
+		d.caption += " The host was overloaded for some points: see the table."
+	}
 }
 
 // ranges draws one row for each cell, from its p50 to its p99.
@@ -247,6 +265,8 @@ func (d *drawing) ranges(r *result.Result) {
 		switch {
 		case c.Overlaps > 0:
 			ink = red
+		case c.Overloaded:
+			ink = dim
 		case r.Kind == result.Peers && c.Label(result.SubjectLabel) != r.Cells[0].Label(result.SubjectLabel):
 			ink = orange
 		}
@@ -266,6 +286,9 @@ func (d *drawing) ranges(r *result.Result) {
 	}
 	if slices.ContainsFunc(cells, func(c result.Cell) bool { return c.Overlaps > 0 }) {
 		d.caption += " Red: " + twoHolders + " at once."
+	}
+	if slices.ContainsFunc(cells, func(c result.Cell) bool { return c.Overloaded }) {
+		d.caption += " Gray: the host was overloaded."
 	}
 }
 

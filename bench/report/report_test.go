@@ -240,3 +240,13 @@ func TestCSVHasEveryValue(t *testing.T) {
 		t.Errorf("%v, want %d rows: %q", err, want, rows)
 	}
 }
+
+// A viewer that lacks the font substitutes another, which may be wider.
+func TestChartFixesWidthOfText(t *testing.T) {
+	for _, name := range []string{"acquire", "failover", "tune"} {
+		svg := files(t, example(t, name))[chartFile]
+		if all, fixed := strings.Count(svg, "<text "), strings.Count(svg, " textLength="); all == 0 || fixed != all {
+			t.Errorf("%s: %d of %d texts have a width", name, fixed, all)
+		}
+	}
+}

@@ -160,6 +160,9 @@ func remark(c result.Cell, first string) string {
 	if c.Overlaps > 0 {
 		words = []string{strings.ToUpper(twoHolders), first}
 	}
+	if c.Overloaded {
+		words = append(words, "overloaded")
+	}
 	return strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), ", ")
 }
 

@@ -117,6 +117,9 @@ func (c *Comparison) cell(old, current Cell) {
 	if !slices.Equal(old.Labels, current.Labels) {
 		other = fmt.Sprintf("the labels differ: %v, was %v", current.Labels, old.Labels)
 	}
+	if old.Overloaded || current.Overloaded {
+		other = "the host was overloaded"
+	}
 	for _, m := range current.Metrics {
 		before, ok := matchingMetric(old, m)
 		if !ok {

@@ -69,4 +69,8 @@ const (
 	Faster = "faster"
 	Slower = "slower"
 	Alike  = "about the same"
+	// Noisy means that the samples show neither a difference nor its absence.
+	Noisy = "too noisy to compare"
+	// NotCompared means that one of the two was measured on an overloaded host.
+	NotCompared = "not compared"
 )

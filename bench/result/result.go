@@ -81,6 +81,8 @@ type Cell struct {
 	Distributions []Distribution `json:"distributions,omitempty"`
 	// Overlaps is the number of times that two clients held a lock at once during the measurement.
 	Overlaps int `json:"overlaps,omitempty"`
+	// Overloaded is set if the host stalled so much that the figures describe it rather than the lock.
+	Overloaded bool `json:"overloaded,omitempty"`
 	// Remark is a few words to show beside the figures, such as "partial".
 	Remark string   `json:"remark,omitempty"`
 	Notes  []string `json:"notes,omitempty"`
@@ -180,6 +182,11 @@ func (c Cell) Distribution(name string) (d Distribution, ok bool) {
 		}
 	}
 	return Distribution{}, false
+}
+
+// Overloaded reports whether any cell was measured on an overloaded host.
+func (r *Result) Overloaded() bool {
+	return slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Overloaded })
 }
 
 // Write writes r as indented JSON.

@@ -70,6 +70,9 @@ func (f *diffFlags) run(w io.Writer, oldPath, newPath string) error {
 	case before.Incomplete || after.Incomplete:
 		fmt.Fprintln(w, "\nunknown: a result is incomplete")
 		return errIncomplete
+	case before.Overloaded() || after.Overloaded():
+		fmt.Fprintln(w, "\nunknown: the host was overloaded for some cells")
+		return errIncomplete
 	}
 	fmt.Fprintf(w, "\n%s compared, none worse by more than %s\n", humanize.Counted(c.Gated(), "metric"), f.gate)
 	return nil
