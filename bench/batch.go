@@ -2,10 +2,12 @@ package bench
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 )
@@ -90,23 +92,54 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 	return t.check(b.session, b.locks...), err
 }
 
-// injectAtRequest injects a partition or pause at one of the holder's next requests, which are renewals.
-// If the holder sends none for a ttl, the fault begins anyway. It returns when it has begun.
-func (b *batch) injectAtRequest(plain, targeted fault.Kind, at fault.Selector) (end func() error, began time.Duration, err error) {
-	var firedAt atomic.Int64
-	fired := func() {
-		firedAt.Store(int64(b.Now()))
-		b.Notify()
+// outage is a way in which a holder loses touch with the server for a while.
+type outage struct {
+	name string
+	// targeted begins the outage at a request, and plain begins it at once. If both is set, targeted affects only
+	// that request.
+	targeted fault.Kind
+	plain    func(s *session, client int) (end func() error, err error)
+	both     bool
+}
+
+var (
+	stall     = outage{result.Stall, fault.TargetedDelay, injector(fault.Hold), true}
+	partition = outage{result.Partition, fault.TargetedPartition, injector(fault.Partition), false}
+	reset     = outage{result.Reset, fault.TargetedReset, (*session).Disconnect, true}
+	pause     = outage{result.Pause, fault.TargetedPause, injector(fault.Pause), false}
+)
+
+func injector(k fault.Kind) func(*session, int) (func() error, error) {
+	return func(s *session, client int) (func() error, error) {
+		return s.Inject(fault.Fault{Kind: k, Target: client}, nil)
 	}
-	hasFired := func() bool { return firedAt.Load() != 0 }
-	if end, err = b.Inject(fault.Fault{Kind: targeted, Target: b.holder, Selector: at}, fired); err == nil {
-		if b.Until(b.TTL, hasFired) {
-			return end, time.Duration(firedAt.Load()), nil
+}
+
+// beginAtRequest begins an outage at one of the holder's next requests, which are renewals. If the holder sends
+// none for a ttl, the outage begins anyway. It returns when the outage has begun.
+func (b *batch) beginAtRequest(o outage, at fault.Selector) (end func() error, began time.Duration, err error) {
+	var fired atomic.Bool
+	var plainErr error
+	endPlain := func() error { return nil }
+	endTargeted, err := b.Inject(fault.Fault{Kind: o.targeted, Target: b.holder, Selector: at}, func() {
+		if o.both { // at once, or a retry could get through
+			endPlain, plainErr = o.plain(b.session, b.holder)
 		}
-		_ = end()
+		began = b.Now()
+		fired.Store(true)
+		b.Notify()
+	})
+	if err == nil {
+		if b.Until(b.TTL, fired.Load) && plainErr == nil {
+			return func() error { return errors.Join(endPlain(), endTargeted()) }, began, nil
+		}
+		_ = endTargeted()
+		if fired.Load() && plainErr == nil { // between the last two calls
+			_ = endPlain()
+		}
 	}
-	end, err = b.Inject(fault.Fault{Kind: plain, Target: b.holder}, fired)
-	return end, time.Duration(firedAt.Load()), err
+	end, err = o.plain(b.session, b.holder)
+	return end, b.Now(), err
 }
 
 // leaseSpan returns a time by which a lease that is not renewed has ended, and a waiter has noticed.

@@ -115,7 +115,8 @@ func (b *benchmark) finish(ctx context.Context, err error, answer func() string)
 		}
 	}
 	if b.Overloaded() {
-		b.Notef("overloaded: the host stalled for over %.0f%% of the time. Measure when it is idle.", 100*maxStalledShare)
+		b.Notef("overloaded: the host stalled for over %.0f%% of the time. Measure when it is idle.",
+			100*maxStalledShare)
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -176,8 +176,10 @@ func TestInterruptionKeepsWhatWasMeasured(t *testing.T) {
 	check(bench.Acquire(ctx, bench.AcquireConfig{Target: target, Samples: 20}))
 	ctx, target = interrupted("2 of")
 	check(bench.Failover(ctx, bench.FailoverConfig{Target: target, Trials: 20}))
-	ctx, target = interrupted("ttl 9s")
+	ctx, target = interrupted("ttl 8s")
 	check(bench.Tune(ctx, bench.TuneConfig{Target: target, Needs: result.Needs{MaxFailover: 9500 * ms}}))
+	ctx, target = interrupted("final trial")
+	check(bench.Tune(ctx, bench.TuneConfig{Target: target, TTLs: []time.Duration{s}, Needs: result.Needs{Survive: ms}}))
 }
 
 func TestSemaphoreIsRejected(t *testing.T) {

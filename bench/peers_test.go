@@ -8,6 +8,8 @@ import (
 	"github.com/lockproof/lockproof/bench/result"
 )
 
+var burst = result.Label{Key: result.CaseLabel, Value: string(Burst)}
+
 // uniform returns a tally of n samples, spread evenly from low to high milliseconds.
 func uniform(n, low, high time.Duration) *tally {
 	t := &tally{timed: time.Second}
@@ -38,8 +40,7 @@ func TestPeersVerdicts(t *testing.T) {
 	} {
 		b, names := newBenchmark(result.Peers, Target{}), []string{"first", "peer"}
 		for i, one := range []*tally{c.first, c.peer} {
-			b.addCell(one, result.AcquireName, false,
-				result.Label{Key: result.CaseLabel, Value: "burst"}, result.Label{Key: result.SubjectLabel, Value: names[i]})
+			b.addCell(one, result.AcquireName, false, burst, result.Label{Key: result.SubjectLabel, Value: names[i]})
 		}
 		answer := compare(b.Cells, names)
 		if got := b.Cells[1].Remark; got != c.want || !strings.Contains(answer, "peer is "+c.want+" in burst") {
@@ -50,8 +51,8 @@ func TestPeersVerdicts(t *testing.T) {
 
 func TestOverloadedFiguresAreNotTheAnswer(t *testing.T) {
 	b := newBenchmark(result.Acquire, Target{})
-	b.addCell(stalled(uniform(200, 90, 110)), result.AcquireName, false, result.Label{Key: result.CaseLabel, Value: "reacquire"})
-	if got, want := acquireAnswer(b.Cells), "Reacquire: unknown, because the host was overloaded."; got != want {
+	b.addCell(stalled(uniform(200, 90, 110)), result.AcquireName, false, burst)
+	if got, want := acquireAnswer(b.Cells), "Acquire in a burst: unknown, because the host was overloaded."; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if got := failoverAnswer(b.Cells); !strings.Contains(got, "overloaded") {

@@ -2,8 +2,8 @@ package bench
 
 import (
 	"cmp"
-	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,94 +11,151 @@ import (
 	"github.com/lockproof/lockproof/wire"
 )
 
-// setting is a lease setting, and what it gives. A negative duration was not measured.
+// outages are the kinds that a holder must survive.
+var outages = [...]outage{stall, partition, reset, pause}
+
+// setting is a lease setting, and what it gives.
 type setting struct {
 	ttl, renew time.Duration
-	// predicted is set if nothing was measured, and partial if the measurement was cut short.
-	predicted, partial bool
+	uses       []Use
+	// failover and survives are the figures of the advice. They include the margin, hold for all uses and outages,
+	// and are negative if they are unknown.
+	failover, survives time.Duration
+	// partial is set if the measurement was cut short.
+	partial bool
 	// renews reports whether the lock is renewed, and renewedEvery how often the holder was seen to send
 	// requests, or 0.
 	renews       bool
 	renewedEvery time.Duration
-	// failover is the slowest of the failovers.
-	failover  time.Duration
+	// parallel is the number of failovers in a round.
+	parallel  int
 	failovers tally
-	// partition and pause are the longest that cost a holder no lock.
-	partition, pause search
-	// skew is the greatest clock skew that did no harm.
-	skew search
+	// outages has the longest outage of each kind that cost a holder no lock, and skew the greatest harmless skew.
+	outages [len(outages)]search
+	skew    search
 	// requests is the rate per hour, of a holder and one waiter; 0 if the lock sends none.
 	requests float64
 	// silent reports that the holder sent at most one request in two ttl.
 	silent bool
-	// undisturbed has the checks of the trials without a fault.
+	// undisturbed has the checks of the trials without a fault, and the stalls of the host.
 	undisturbed tally
 }
 
-// survives returns the longest outage of either kind that a holder survives, or a negative duration.
-func (s *setting) survives() time.Duration {
-	switch {
-	case s.partition.skipped != nil:
-		return s.pause.result()
-	case s.pause.skipped != nil:
-		return s.partition.result()
+func (s *setting) partition() *search { return &s.outages[1] }
+
+// slowest returns the slowest failover, or -1 if there was none or one did not end.
+func (s *setting) slowest() time.Duration {
+	if len(s.failovers.samples) == 0 || s.failovers.stuck > 0 {
+		return -1
 	}
-	return min(s.partition.result(), s.pause.result())
+	return slices.Max(s.failovers.samples)
 }
 
-// search narrows down the size of a fault at which a lock begins to fail.
+// reserve returns the greatest Reserve of the uses.
+func (s *setting) reserve() (d time.Duration) {
+	for _, u := range s.uses {
+		d = max(d, u.Reserve)
+	}
+	return d
+}
+
+// outagesWhere returns the names of the outages whose search satisfies f.
+func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
+	for i, o := range outages {
+		if f(&s.outages[i]) {
+			names = append(names, o.name)
+		}
+	}
+	return names
+}
+
+// setFigures derives failover and survives from the measurements.
+func (s *setting) setFigures() {
+	s.failover, s.survives = withMargin(s.slowest()), -1
+	for i := range s.outages {
+		passed := s.outages[i].passed()
+		d := withoutMargin(max(0, passed-s.reserve()))
+		if passed >= 0 && (s.survives < 0 || d < s.survives) {
+			s.survives = d
+		}
+	}
+}
+
+// search finds the size of a fault at which a lock begins to fail.
 type search struct {
-	// passed is the greatest size that did no harm, and failed the least that did, or 0 if none has.
-	passed, failed time.Duration
-	skipped        error // why the fault cannot be injected
+	passes  []time.Duration // the sizes that did no harm
+	failed  time.Duration   // the least size that did, or 0
+	skipped error           // why the fault cannot be injected
 	tally
 }
 
-func (s *search) result() time.Duration {
-	if s.skipped != nil || s.passed == 0 && s.failed == 0 {
-		return -1
+// passed returns the greatest harmless size below the least harmful one, or -1 if no size was tried.
+func (s *search) passed() time.Duration {
+	greatest := time.Duration(-1)
+	if s.failed > 0 {
+		greatest = 0
 	}
-	return s.passed
+	for _, size := range s.passes {
+		if s.failed == 0 || size < s.failed {
+			greatest = max(greatest, size)
+		}
+	}
+	return greatest
 }
 
-// next returns n sizes that divide the range that is still open, which ends at limit. If need lies in that
-// range, it is one of them.
+// next returns n sizes that divide the open range, which ends at limit. If need is in that range, it replaces the
+// nearest of them.
 func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) {
-	high := cmp.Or(s.failed, limit)
+	low, high := max(0, s.passed()), cmp.Or(s.failed, limit)
+	step := (high - low) / time.Duration(n+1)
 	for i := range n {
-		sizes = append(sizes, (s.passed + (high-s.passed)*time.Duration(i+1)/time.Duration(n+1)).Round(time.Millisecond))
+		sizes = append(sizes, (low + step*time.Duration(i+1)).Round(time.Millisecond))
 	}
-	if s.passed < need && need < high {
-		nearest := slices.MinFunc(sizes, func(a, b time.Duration) int { return cmp.Compare((a - need).Abs(), (b - need).Abs()) })
-		sizes[slices.Index(sizes, nearest)] = need
+	if low < need && need < high {
+		nearest := int((need - low + step/2) / step)
+		sizes[min(max(nearest, 1), n)-1] = need
 	}
 	return sizes
 }
 
-// record notes the outcomes of ascending sizes. A size that passed counts only if all smaller ones did.
-func (s *search) record(sizes []time.Duration, passed []bool) {
-	for i, size := range sizes {
-		if !passed[i] {
-			s.failed = size
-			return
-		}
-		s.passed = size
-	}
+// trial is one experiment of a round. The caller ends the batch that run returns, if any, and checks it for tally.
+type trial struct {
+	tally *tally
+	run   func() (*batch, error)
 }
 
-// The clients that measure a setting. All kinds of trials run side by side, and each has holders of its own.
+// trial returns a trial that tries one size, and records the outcome.
+func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, err error)) trial {
+	return trial{&s.tally, func() (*batch, error) {
+		b, harmless, err := try()
+		s.update(func() {
+			switch {
+			case errors.Is(err, errors.ErrUnsupported):
+				s.skipped, err = err, nil
+			case err != nil:
+			case harmless:
+				s.passes = append(s.passes, size)
+			default:
+				s.failed = min(size, cmp.Or(s.failed, size))
+			}
+		})
+		return b, err
+	}}
+}
+
+// The clients that measure a setting. The trials of a round run concurrently, so each has its own holder.
 const (
-	skewHolder, skewWaiter         = 0, 1
-	requestHolder, requestWaiter   = 2, 3
-	failoverHolder, commonWaiter   = 4, 5
-	partitionHolders, pauseHolders = 6, partitionHolders + searchWidth
-	cutOffHolder                   = pauseHolders + searchWidth
-	settingClients                 = cutOffHolder + 1
+	skewHolder, skewWaiter       = 0, 1
+	requestHolder, requestWaiter = 2, 3
+	failoverHolder, commonWaiter = 4, 5
+	cutOffHolder, outageHolders  = 6, 7
+	settingClients               = outageHolders + len(outages)*searchWidth
 )
 
 const (
-	// A search tries searchWidth lengths in each of searchRounds, which finds a length to a sixteenth of the ttl.
-	searchWidth, searchRounds = 3, 2
+	// A search tries searchWidth lengths in each of searchRounds, which finds a length to a 27th of the ttl. Each
+	// length takes a process, and many JVMs cannot start at once on a small host.
+	searchWidth, searchRounds = 2, 3
 	// survivalLocks is the number of locks that must all survive. One is at the worst phase; the others are at
 	// different ones, in case the library's backoff makes another phase worse.
 	survivalLocks = 4
@@ -108,140 +165,100 @@ const (
 	skewRounds = 6
 )
 
-// measureSetting measures what a setting gives under the given network conditions. known is an earlier
-// measurement of the lock, or nil. survive is a length of an outage that should be among those tried.
-func (b *benchmark) measureSetting(ctx context.Context, t Target, network Faults, known *setting, survive time.Duration) (*setting, error) {
-	set := &setting{failover: -1}
-	err := b.run(ctx, t, settingClients, []int{skewHolder, skewWaiter}, func(s *session) (err error) {
-		set.ttl, set.renew = s.TTL, s.RenewEvery
-		parallel, err := s.parallel(2 * maxParallel)
-		if err != nil {
-			return err
-		}
-		parallel = max(parallel/2, minParallel) // the other trials need the rest
-		if known != nil {
-			set.renews = known.renews
-		} else if set.renews, err = s.calibrate(&set.undisturbed); err != nil {
-			return err
-		}
-		set.partition.skipped, set.pause.skipped = s.canInject(Partition), s.canInject(Pause)
-		if !set.renews {
-			set.partition.skipped, set.pause.skipped = errNotRenewed, errNotRenewed
-		}
-		set.skew.skipped = s.supported(conditions{{ClockSkew: s.TTL}})
-		end, err := s.disturb(network)
-		if err != nil {
-			return err
-		}
-		defer end()
-		for round := 0; round < searchRounds || set.skew.failed > 0 && round < skewRounds; round++ {
-			t.progress("ttl %s, round %d", s.TTL, round+1)
-			if err := s.tuneRound(set, round, parallel, survive); err != nil {
-				return err
-			}
-		}
+// prepare finds out which trials are possible. known is an earlier measurement of the lock, or nil.
+func (s *session) prepare(set, known *setting) error {
+	parallel, err := s.parallel(2 * maxParallel)
+	if err != nil {
+		return err
+	}
+	set.parallel = max(parallel/2, minParallel) // the other trials need the rest
+	set.skew.skipped = s.supported(conditions{{ClockSkew: s.TTL}})
+	if known != nil {
+		set.renews = known.renews
 		return nil
-	})
-	if len(set.failovers.samples) > 0 && set.failovers.stuck == 0 {
-		set.failover = slices.Max(set.failovers.samples)
 	}
-	if set.partial = err != nil; set.partial {
-		set.requests, set.renewedEvery = 0, 0
-	}
-	return set, err
-}
-
-// calibrate is like renews, and also lets some clients contend for a lock, which no other trial does.
-func (s *session) calibrate(t *tally) (renews bool, err error) {
+	// No other trial lets clients contend for a free lock.
 	const clients, samples = 4, 200
 	a := &acquirer{session: s, limit: s.patience()}
-	a.bursts(clients, s.newWindow(samples, s.TTL, Faults{}), t)
-	return s.renews(t)
+	a.bursts(clients, s.newWindow(samples, s.TTL, Faults{}), &set.undisturbed)
+	set.renews, err = s.renews(&set.undisturbed)
+	return err
 }
 
-var errNotRenewed = errors.New("the lock is not renewed")
-
-// tuneRound runs one trial of each kind, side by side. Holders are replaced only when all trials have ended,
-// because starting a process would disturb the others.
-func (s *session) tuneRound(set *setting, round, parallel int, survive time.Duration) error {
-	var trials []func() (*batch, *tally, error)
-	var record []func()
-	try := func(x *search, sizes []time.Duration, trial func(i int, size time.Duration) (*batch, bool, error)) {
-		if x.skipped != nil {
-			return
-		}
-		passed := make([]bool, len(sizes))
-		for i, size := range sizes {
-			trials = append(trials, func() (b *batch, _ *tally, err error) {
-				b, passed[i], err = trial(i, size)
-				return b, &x.tally, err
-			})
-		}
-		record = append(record, func() { x.record(sizes, passed) })
-	}
+// searchTrials returns the trials of one round. need is a length of an outage that should be among those tried.
+func (s *session) searchTrials(set *setting, round int, need time.Duration) (trials []trial) {
 	if round < searchRounds {
-		try(&set.partition, set.partition.next(searchWidth, s.TTL, survive), func(i int, d time.Duration) (*batch, bool, error) {
-			return s.survival(partitionHolders+i, fault.Partition, fault.TargetedPartition, d)
-		})
-		try(&set.pause, set.pause.next(searchWidth, s.TTL, survive), func(i int, d time.Duration) (*batch, bool, error) {
-			return s.survival(pauseHolders+i, fault.Pause, fault.TargetedPause, d)
-		})
-		trials = append(trials, func() (*batch, *tally, error) {
-			return nil, nil, s.countRequests(set)
-		})
+		trials = s.outageTrials(set, func(x *search) []time.Duration { return x.next(searchWidth, s.TTL, need) })
+		trials = append(trials, trial{run: func() (*batch, error) { return nil, s.countRequests(set) }})
 		if set.failovers.stuck == 0 {
-			trials = append(trials, func() (*batch, *tally, error) {
-				// A renewal is one write, or the third request after a conflict and a read.
-				b, err := s.powerLoss(set.renews, parallel, 1+2*round, &set.failovers)
-				return b, &set.failovers, err
-			})
+			trials = append(trials, s.failoverTrial(set, round))
 		}
 	}
-	skews := set.skew.next(1, 0, 0)
-	if round == 0 && set.partition.skipped == nil {
+	if round == 0 && set.renews && s.canInject(Partition) == nil {
 		// The search stays below the ttl, but a holder that stops too late overlaps only after it.
-		trials = append(trials, func() (*batch, *tally, error) {
-			b, err := s.cutOff()
-			return b, &set.partition.tally, err
-		})
+		trials = append(trials, trial{&set.partition().tally, s.cutOff})
 	}
-	if round == 0 {
-		skews = []time.Duration{maxSkewTTLs * s.TTL}
+	skew := maxSkewTTLs * s.TTL
+	if set.skew.failed > 0 {
+		skew = set.skew.next(1, 0, 0)[0]
 	}
-	if round == 0 || set.skew.failed > 0 {
-		try(&set.skew, skews, func(_ int, d time.Duration) (*batch, bool, error) { return s.skewTrial(set, d) })
+	if set.skew.skipped == nil && (round == 0 || set.skew.failed > 0) {
+		trials = append(trials, set.skew.trial(skew, func() (*batch, bool, error) { return s.skewTrial(set, skew) }))
 	}
+	return trials
+}
 
-	batches, tallies, errs := make([]*batch, len(trials)), make([]*tally, len(trials)), make([]error, len(trials))
+// outageTrials returns a trial for each kind of outage and each of its lengths, of which there are searchWidth.
+func (s *session) outageTrials(set *setting, lengths func(*search) []time.Duration) (trials []trial) {
+	for i, o := range outages {
+		x := &set.outages[i]
+		if !set.renews || x.skipped != nil {
+			continue
+		}
+		for j, d := range lengths(x) {
+			client := outageHolders + i*searchWidth + j
+			trials = append(trials, x.trial(d, func() (*batch, bool, error) { return s.survival(client, o, d) }))
+		}
+	}
+	return trials
+}
+
+func (s *session) failoverTrial(set *setting, round int) trial {
+	// A renewal is one write, or the third request after a conflict and a read.
+	nth := 1 + 2*(round%2)
+	return trial{&set.failovers, func() (*batch, error) {
+		return s.powerLoss(set.renews, set.parallel, nth, &set.failovers)
+	}}
+}
+
+// runRound runs trials concurrently. It replaces holders only when all have ended, because starting a process
+// would disturb the others.
+func (s *session) runRound(set *setting, trials []trial) error {
 	// The renewal timer of a released lock may still be running, and would give the next one extra renewals.
 	s.Sleep(s.RenewEvery + s.PollEvery/2)
+	batches, errs := make([]*batch, len(trials)), make([]error, len(trials))
 	end := s.timing(&set.undisturbed)
-	s.each(len(trials), func(i int) { batches[i], tallies[i], errs[i] = trials[i]() })
+	s.each(len(trials), func(i int) { batches[i], errs[i] = trials[i].run() })
 	end()
 	s.each(len(trials), func(i int) {
 		if b := batches[i]; b != nil {
-			_, err := b.end(tallies[i])
+			_, err := b.end(trials[i].tally)
 			errs[i] = cmp.Or(errs[i], err)
 		}
 	})
-	if err := cmp.Or(s.Err(), cmp.Or(errs...)); err != nil {
-		return err
-	}
-	for _, f := range record {
-		f()
-	}
-	return nil
+	return cmp.Or(s.Err(), cmp.Or(errs...))
 }
 
-// survival reports whether a holder keeps its locks through a fault of length d that begins just as it sends a
+// survival reports whether a holder keeps its locks through an outage of length d that begins just as it sends a
 // renewal, which is the worst moment.
-func (s *session) survival(client int, plain, targeted fault.Kind, d time.Duration) (b *batch, survived bool, err error) {
-	if b, err = s.newBatch(client, commonWaiter, survivalLocks, s.patience()); err != nil {
-		return b, false, err
-	}
-	heal, began, err := b.injectAtRequest(plain, targeted, fault.Selector{Moment: fault.Sent, Nth: 1})
+func (s *session) survival(client int, o outage, d time.Duration) (b *batch, survived bool, err error) {
+	b, err = s.newBatch(client, commonWaiter, survivalLocks, s.patience())
 	if err != nil {
 		return b, false, err
+	}
+	heal, began, err := b.beginAtRequest(o, fault.Selector{Moment: fault.Sent, Nth: 1})
+	if err != nil {
+		return b, false, fmt.Errorf("cannot inject a %s: %w", o.name, err)
 	}
 	s.Sleep(began + d - s.Now())
 	if err := heal(); err != nil {
@@ -250,7 +267,7 @@ func (s *session) survival(client int, plain, targeted fault.Kind, d time.Durati
 	// A renewal that was held back may be the last one: wait until its lease would have ended.
 	survived = !s.Until(s.leaseSpan(), b.taken) && b.keepsAll()
 	b.harmed = !survived
-	return b, survived, nil
+	return b, survived, s.Err()
 }
 
 // cutOff partitions a holder until the waiter has its locks, and asks it at that moment whether it still holds them.
@@ -288,7 +305,7 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	switch {
 	case s.canInject(Partition) != nil:
 	case renews:
-		heal, began, err = b.injectAtRequest(fault.Partition, fault.TargetedPartition, fault.Selector{Moment: fault.Applied, Nth: nth})
+		heal, began, err = b.beginAtRequest(partition, fault.Selector{Moment: fault.Applied, Nth: nth})
 	default:
 		heal, err = s.Inject(fault.Fault{Kind: fault.Partition, Target: failoverHolder}, nil)
 	}
@@ -321,7 +338,7 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 	// A holder that must ask the server to learn of a loss never overlaps, but has been robbed all the same.
 	robbed := err == nil && s.Until(hold, b.taken) && b.held[0].Valid()
 	overlaps, endErr := b.end(&set.skew.tally)
-	return nil, !robbed && overlaps == 0, cmp.Or(err, endErr)
+	return nil, !robbed && overlaps == 0, cmp.Or(s.Err(), err, endErr)
 }
 
 // countRequests adds one round's share of the request rate of an undisturbed holder and its waiter.

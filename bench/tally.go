@@ -110,7 +110,8 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 	if partial && t.count() == 0 && t.overlaps == 0 && t.remark == "" {
 		return
 	}
-	c := result.Cell{Name: cellName(labels), Labels: labels, Overlaps: t.overlaps, Overloaded: t.overloaded(), Remark: t.remark}
+	c := result.Cell{Name: cellName(labels), Labels: labels, Overlaps: t.overlaps, Remark: t.remark}
+	c.Overloaded = t.overloaded()
 	if t.stuck == 0 {
 		c.AddDistribution(result.NewDistribution(name, t.samples))
 	}
@@ -154,7 +155,7 @@ func quantile(c result.Cell, fraction float64) (q result.Quantile, ok bool) {
 	return c.Distributions[0].Quantile(fraction)
 }
 
-func duration[N int64 | float64](ns N) string { return humanize.Duration(time.Duration(ns)) }
+func duration[N ~int64 | float64](ns N) string { return humanize.Duration(time.Duration(ns)) }
 
 // summary returns the figures of a cell as words: "p50 1.2s, p99 2s".
 func summary(c result.Cell) string {

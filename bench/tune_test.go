@@ -1,6 +1,9 @@
 package bench_test
 
 import (
+	"context"
+	"errors"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -32,14 +36,13 @@ func TestTuneAdvice(t *testing.T) {
 		answer string
 	}{
 		{result.Needs{}, nil, "Use ttl 9s, renew every 3s:"},
-		{result.Needs{MaxFailover: 15 * s, Survive: 5 * s}, nil, "Use ttl 14s, renew every 4.67s: slowest failover 14.1s; survives outages up to 7s."},
-		{result.Needs{Survive: 20 * s}, nil, "Use ttl 40s,"},
-		{result.Needs{MaxFailover: 3 * s}, nil, "Use ttl 2s,"},
+		{result.Needs{MaxFailover: 15 * s, Survive: 5 * s}, nil, "Use ttl 13s, renew every 4.33s:"},
+		{result.Needs{Survive: 20 * s}, nil, "Use ttl 4"},
 		{result.Needs{Survive: 4 * s}, []time.Duration{30 * s, 5 * s, 10 * s}, "Use ttl 10s,"},
 		{result.Needs{}, []time.Duration{30 * s}, "With ttl 30s, renew every 10s:"},
-		{result.Needs{MaxFailover: 15 * s, Survive: 9 * s}, nil, "Use ttl 14s, renew every 1.4s:"},
-		{result.Needs{MaxFailover: 15 * s, Survive: 14 * s}, nil, "No setting that was tried fails over within 15s and survives an outage of 14s. The nearest is ttl 14s,"},
-		{result.Needs{MaxFailover: 950 * ms}, nil, "Use ttl 900ms,"},
+		{result.Needs{MaxFailover: 15 * s, Survive: 9 * s}, nil, "Use ttl 13s, renew every 1.3s:"},
+		{result.Needs{MaxFailover: 15 * s, Survive: 14 * s}, nil, "No setting that was tried fails over within 15s and survives an outage of 14s. The nearest is ttl 13s,"},
+		{result.Needs{MaxFailover: 950 * ms}, nil, "Use ttl 800ms,"},
 		{result.Needs{MaxFailover: 100 * ms}, nil, "No setting that was tried fails over within 100ms. The nearest is ttl 2s,"},
 	} {
 		r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: c.needs, TTLs: c.ttls}))
@@ -49,12 +52,96 @@ func TestTuneAdvice(t *testing.T) {
 	}
 }
 
+func TestTuneLeavesMarginAndReserve(t *testing.T) {
+	const reserve = 2 * s
+	uses := func(_, _ time.Duration) []bench.Use { return []bench.Use{{Name: "a"}, {Name: "b", Reserve: reserve}} }
+	needs := result.Needs{MaxFailover: 30 * s, Survive: 8 * s}
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: needs, Uses: uses}))
+	wantText(t, r.Answer, "for a and b:")
+	c := marked(t, r, result.Advised)
+	wantBetween(t, "the stated failover", value(c, result.FailsOverName), value(c, result.SlowestName)*109/100, 30*s)
+	for _, kind := range []string{result.Stall, result.Partition, result.Reset, result.Pause} {
+		longest := value(c, result.OutageName(kind))
+		wantBetween(t, "the stated "+kind, value(c, result.SurvivesName), 8*s, (longest-reserve)*10/11)
+	}
+}
+
+// brittleStore fails for good after limit errors in a row, like a library whose renewal thread gives up.
+type brittleStore struct {
+	subjects.RawStore
+	limit, failures int
+}
+
+func (b *brittleStore) CompareAndSwap(
+	ctx context.Context, key string, old lock.Revision, value []byte,
+) (lock.Revision, error) {
+	if b.failures >= b.limit {
+		return "", lock.ErrUnavailable
+	}
+	revision, err := b.RawStore.CompareAndSwap(ctx, key, old, value)
+	if err == nil {
+		b.failures = 0
+	} else if ctx.Err() == nil && !errors.Is(err, lock.ErrConflict) {
+		b.failures++
+	}
+	return revision, err
+}
+
+// brittle returns a lock that gives up after limit() errors, but not after timeouts.
+func brittle(t *testing.T, limit func() int) bench.Target {
+	subject := variant(t, "brittle", nil, nil)
+	open := subject.New
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		env.Store = &brittleStore{RawStore: env.Store, limit: limit()}
+		return open(env)
+	}
+	return simulated(subject)
+}
+
+// One reset is not enough: connections must be refused for the whole outage.
+func TestTuneTriesResets(t *testing.T) {
+	target := brittle(t, func() int { return 3 })
+	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 10 * s}}
+	r := must(t)(bench.Tune(t.Context(), c))
+	stall := value(r.Cells[0], result.OutageName(result.Stall))
+	if !r.Failed || !strings.HasPrefix(r.Answer, "No setting") || stall < 10*s {
+		t.Errorf("%s\n%+v", r.Answer, r.Cells[0].Metrics)
+	}
+}
+
+func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
+	inTrial, starts := false, 0
+	progress := func(step string) {
+		if strings.HasPrefix(step, "starting") {
+			starts++
+			inTrial = starts > 1
+		}
+	}
+	losesLock := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[inTrial] })
+	failsOverLate := simulated(variant(t, "late", func(set *subjects.Settings) {
+		if inTrial {
+			set.TTL += set.TTL / 2
+		}
+	}, nil))
+	targets := map[string]bench.Target{"did not survive a reset": losesLock, "a failover took": failsOverLate}
+	for want, target := range targets {
+		starts, target.Progress = 0, progress
+		target.Subject.DescribeSettings = func(subjects.Settings) string { return "settings" }
+		c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
+		r := must(t)(bench.Tune(t.Context(), c))
+		wantText(t, r.Answer, want)
+		if !r.Failed || r.Settings != nil || r.Cells[0].Remark != result.Refuted {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
 func TestTuneNamesTheLibrarysSettings(t *testing.T) {
 	target := reference(t)
 	target.Subject.DescribeSettings = func(s subjects.Settings) string { return "Lease " + s.TTL.String() + ", Beat " + s.RenewEvery.String() }
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}}))
-	if !strings.HasSuffix(r.Answer, ". That is Lease 30s, Beat 10s.") {
-		t.Error(r.Answer)
+	if !slices.Equal(r.Settings, []string{"Lease 30s, Beat 10s"}) {
+		t.Error(r.Settings)
 	}
 }
 
@@ -72,7 +159,7 @@ func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
 func TestTuneGoesOnAfterSlowRenewals(t *testing.T) {
 	slow := variant(t, "slow", func(c *subjects.Settings) { c.RenewEvery = max(c.RenewEvery, 400*ms) }, nil)
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(slow), Needs: result.Needs{MaxFailover: 15 * s, Survive: 9 * s}}))
-	wantText(t, r.Answer, "Use ttl 14s, renew every 1.4s:")
+	wantText(t, r.Answer, "Use ttl 13s, renew every 1.3s:")
 }
 
 func TestTuneFigures(t *testing.T) {
@@ -82,8 +169,8 @@ func TestTuneFigures(t *testing.T) {
 	for i, renew := range []time.Duration{16 * s, 6 * s} {
 		c := r.Cells[i]
 		// At the worst phase the lease has ttl - renew left. At the best one it would have all of the ttl.
-		wantBetween(t, "the pause", value(c, result.PauseName), 48*s-renew-4*s, 48*s-renew)
-		wantBetween(t, "the partition", value(c, result.PartitionName), 3*s, 48*s-renew)
+		wantBetween(t, "the pause", value(c, result.OutageName(result.Pause)), 48*s-renew-4*s, 48*s-renew)
+		wantBetween(t, "the partition", value(c, result.OutageName(result.Partition)), 3*s, 48*s-renew)
 		wantBetween(t, "the failover", value(c, result.SlowestName), 48*s, 49*s)
 		if value(c, result.SkewToleratedName) != 4*48*s {
 			t.Errorf("%+v", c.Metrics)
@@ -103,7 +190,7 @@ func TestTuneFindsSkewThatBreaks(t *testing.T) {
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(builtIn(t, "lockgate-2020")), Needs: result.Needs{MaxFailover: time.Minute}, TTLs: []time.Duration{24 * s}}))
 	// Just before a renewal, two thirds of the lease are left.
 	wantBetween(t, "the skew", value(marked(t, r, result.Advised), result.SkewBreaksName), 15*s, 21*s)
-	wantText(t, r.Answer, "clocks must differ by less than")
+	wantText(t, r.Answer, "Clocks must differ by less than")
 }
 
 func TestTuneRejectsIgnoredTTL(t *testing.T) {
@@ -146,7 +233,7 @@ func TestTuneReportsActualRenewal(t *testing.T) {
 func TestTuneUnrenewedLock(t *testing.T) {
 	target := simulated(unrenewed(t))
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target}))
-	wantText(t, r.Answer, "Use ttl 9s: slowest failover")
+	wantText(t, r.Answer, "Use ttl 8s: fails over")
 	wantText(t, r.Answer, "not renewed")
 	if r = must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, Needs: result.Needs{Survive: s}})); !r.Failed {
 		t.Error(r.Answer)

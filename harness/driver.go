@@ -100,6 +100,34 @@ func (d *Driver) LosePackets(client int, perMille int64) (end func() error, err 
 	return func() error { return add(-perMille) }, add(perMille)
 }
 
+// Disconnect is like Inject, for a client whose connections are reset and whose new ones are refused, as during
+// a restart of the server. In the simulator, each of its requests is reset.
+func (d *Driver) Disconnect(client int) (end func() error, err error) {
+	if d.live == nil {
+		next := fault.Fault{Kind: fault.TargetedReset, Target: client}
+		next.Selector = fault.Selector{Moment: fault.Sent, Nth: 1}
+		var disarm func() error
+		var arm func()
+		arm = func() { disarm, err = d.inject(next, arm) }
+		arm()
+		return func() error { return disarm() }, err
+	}
+	proxies := d.live.slots[client].proxies
+	if len(proxies) == 0 {
+		return nil, unsupported("there is no proxy between the client and the store")
+	}
+	for _, p := range proxies {
+		p.RefuseDials()
+		p.ResetAll()
+	}
+	return func() (err error) {
+		for _, p := range proxies {
+			err = errors.Join(err, p.AllowDials())
+		}
+		return err
+	}, nil
+}
+
 // Restart replaces the process of each given client, and warms the new ones up.
 func (d *Driver) Restart(outage time.Duration, clients ...int) error {
 	for _, client := range clients {

@@ -337,41 +337,29 @@ func seriesOf(all []result.Cell) (cells []result.Cell, marked *result.Cell) {
 func (d *drawing) tune(r *result.Result) {
 	var right, top float64
 	cells, marked := seriesOf(r.Cells)
-	plotFigure := func(name, bound string, ink color.Color, need time.Duration, metrics ...string) {
-		var all, measured, predicted plotter.XYs
+	plotFigure := func(metric, bound string, ink color.Color, need time.Duration) {
+		var points plotter.XYs
 		for _, c := range cells {
-			point := plotter.XY{Y: math.Inf(1)}
-			for _, name := range metrics {
-				if m, ok := c.Metric(name); ok {
-					point.Y = min(point.Y, m.Value)
-				}
+			m, measured := c.Metric(metric)
+			ttl, _, isNumber := number(c.Label(result.TTLLabel))
+			if measured && isNumber && math.Abs(m.Value) < math.MaxInt64 {
+				points = append(points, plotter.XY{X: ttl, Y: m.Value})
+				right, top = max(right, ttl), max(top, m.Value, float64(need))
 			}
-			var ok bool
-			if point.X, _, ok = number(c.Label(result.TTLLabel)); !ok || !(math.Abs(point.Y) < math.MaxInt64) {
-				continue
-			}
-			if all = append(all, point); c.Label(result.SourceLabel) == result.Predicted {
-				predicted = append(predicted, point)
-			} else {
-				measured = append(measured, point)
-			}
-			right, top = max(right, point.X), max(top, point.Y, float64(need))
 		}
-		if len(all) == 0 {
+		if len(points) == 0 {
 			return
 		}
+		name := metric
 		if need > 0 {
 			name += " (dashed: " + bound + " " + need.String() + ")"
 			d.line(ink, true, plotter.XY{Y: float64(need)}, plotter.XY{X: 1.08 * right, Y: float64(need)})
 		}
-		d.explain(name, d.line(ink, false, all...))
-		d.dots(color.White, draw.CircleGlyph{}, predicted...)
-		d.dots(ink, draw.RingGlyph{}, predicted...)
-		d.dots(ink, draw.CircleGlyph{}, measured...)
-		d.caption = "What each ttl gives. Filled dots are measured, and hollow ones predicted."
+		d.explain(name, d.line(ink, false, points...), d.dots(ink, draw.CircleGlyph{}, points...))
+		d.caption = "The failover and the outage for each ttl that was measured, with the margin of the advice."
 	}
-	plotFigure("slowest failover", "at most", orange, r.Needs.MaxFailover, result.SlowestName)
-	plotFigure("outage survived", "at least", blue, r.Needs.Survive, result.PartitionName, result.PauseName)
+	plotFigure(result.FailsOverName, "at most", orange, r.Needs.MaxFailover)
+	plotFigure(result.SurvivesName, "at least", blue, r.Needs.Survive)
 	linearAxis(&d.X, 0, right, duration)
 	linearAxis(&d.Y, 0, top, duration)
 	d.X.Label.Text, d.height = "ttl", chartHeight+30

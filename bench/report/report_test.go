@@ -39,11 +39,12 @@ func timed(n int, labels ...string) result.Cell {
 	return c
 }
 
-func setting(ttl time.Duration, source, remark string) result.Cell {
-	c := timed(0, "ttl", ttl.String(), "renew", (ttl / 4).String(), "source", source)
+func setting(ttl time.Duration, remark string) result.Cell {
+	c := timed(0, "ttl", ttl.String(), "renew", (ttl / 4).String())
 	c.Remark, c.Metrics = remark, []result.Metric{
+		{Name: result.FailsOverName, Unit: "ns", Value: float64(ttl + ttl/10)},
 		{Name: result.SlowestName, Unit: "ns", Value: float64(ttl)},
-		{Name: result.PartitionName, Unit: "ns", Value: float64(ttl / 2), Overlaps: map[bool]int{true: 1}[remark != ""]},
+		{Name: result.OutageName(result.Partition), Unit: "ns", Value: float64(ttl / 2), Overlaps: map[bool]int{true: 1}[remark != ""]},
 		{Name: result.SkewToleratedName, Unit: "ns", Value: float64(4 * ttl)},
 	}
 	return c
@@ -62,7 +63,8 @@ func example(t *testing.T, name string) *result.Result {
 		r.Cells = []result.Cell{timed(400, "failure", "crash", "latency", "0s"), timed(800, "failure", "crash", "latency", "50ms")}
 	case "tune":
 		r.Kind, r.Needs = result.Tune, result.Needs{MaxFailover: 15 * time.Second}
-		r.Cells = []result.Cell{setting(2*time.Second, result.Measured, ""), setting(12*time.Second, result.Measured, result.Advised), setting(20*time.Second, result.Predicted, "")}
+		r.Settings = []string{"--ttl 12s", "TTL: 12s"}
+		r.Cells = []result.Cell{setting(2*time.Second, ""), setting(12*time.Second, result.Advised), setting(20*time.Second, "")}
 	case "large":
 		for i := range 100 {
 			d := (time.Duration(i+1) * 111 * time.Millisecond).String()
@@ -119,12 +121,15 @@ A note.
 `,
 		"tune": `The answer.
 
+--ttl 12s
+TTL: 12s
+
 mylock on a server
 
 ttl  renew  failover  partition  skew
-2s   500ms        2s         1s   >8s  measured
-12s  3s          12s        *6s  >48s  measured, advised
-20s  5s          20s        10s  >80s  predicted
+2s   500ms        2s         1s   >8s
+12s  3s          12s        *6s  >48s  advised
+20s  5s          20s        10s  >80s
 `,
 	} {
 		if got := terminal(t, example(t, name), false); !strings.HasPrefix(got, want) {
@@ -166,6 +171,7 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 	for _, name := range []string{"acquire", "failover", "tune"} {
 		r := example(t, name)
 		r.Answer, r.Subject, r.Server, r.Command, r.Notes[0] = evil, evil, evil, evil, evil
+		r.Settings = []string{evil}
 		for i := range r.Cells {
 			c := &r.Cells[i]
 			c.Name, c.Remark, c.Labels[0].Value = evil+strconv.Itoa(i), evil, c.Labels[0].Value+map[bool]string{true: evil}[name != "tune"]

@@ -65,7 +65,7 @@ func newTable(r *result.Result) table {
 		return true
 	}
 	for _, key := range labelKeys(cells) {
-		if key != result.SourceLabel && (varies(cells, key) || leads(r.Kind, key)) {
+		if varies(cells, key) || leads(r.Kind, key) {
 			add(column{Name: key}, func(c result.Cell) string { return label(c, key) })
 		}
 	}
@@ -124,15 +124,20 @@ func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
 	if missing && r.Kind != result.Peers {
 		t.Legend = append(t.Legend, "A p50 needs 6 samples, and a p99 needs 368.")
 	}
-	add(column{}, func(c result.Cell) string { return remark(c, "") })
+	add(column{}, remark)
 }
 
 func (t *table) addTuneColumns(r *result.Result, add addColumn) {
 	add(column{Name: "failover", Number: true}, metric(result.SlowestName))
 	t.Legend = append(t.Legend, "failover: the slowest after the holder's machine vanished.")
-	partition := add(column{Name: "partition", Number: true}, metric(result.PartitionName))
-	if add(column{Name: "pause", Number: true}, metric(result.PauseName)) || partition {
-		t.Legend = append(t.Legend, "partition, pause: the longest that a holder survived, to within ttl/16.")
+	var outages []string
+	for _, kind := range []string{result.Stall, result.Partition, result.Reset, result.Pause} {
+		if add(column{Name: kind, Number: true}, metric(result.OutageName(kind))) {
+			outages = append(outages, kind)
+		}
+	}
+	if len(outages) > 0 {
+		t.Legend = append(t.Legend, strings.Join(outages, ", ")+": the longest survived, to within ttl/27.")
 	}
 	if add(column{Name: "skew", Number: true}, func(c result.Cell) string {
 		if m, ok := c.Metric(result.SkewToleratedName); ok {
@@ -145,7 +150,7 @@ func (t *table) addTuneColumns(r *result.Result, add addColumn) {
 	if add(column{Name: "req/h", Number: true, Optional: true}, metric(result.RequestRateName)) {
 		t.Legend = append(t.Legend, "req/h: of a holder and one waiter.")
 	}
-	add(column{}, func(c result.Cell) string { return remark(c, c.Label(result.SourceLabel)) })
+	add(column{}, remark)
 	for _, c := range r.Cells {
 		if slices.ContainsFunc(c.Metrics, func(m result.Metric) bool { return m.Overlaps > 0 }) {
 			t.Legend = append(t.Legend, "*: a longer one led to "+twoHolders+" at once.")
@@ -155,15 +160,14 @@ func (t *table) addTuneColumns(r *result.Result, add addColumn) {
 }
 
 // remark returns the words beside the figures of a cell.
-func remark(c result.Cell, first string) string {
-	words := []string{first, c.Remark}
-	if c.Overlaps > 0 {
-		words = []string{strings.ToUpper(twoHolders), first}
+func remark(c result.Cell) string {
+	switch {
+	case c.Overlaps > 0:
+		return strings.ToUpper(twoHolders)
+	case c.Overloaded:
+		return strings.TrimPrefix(c.Remark+", overloaded", ", ")
 	}
-	if c.Overloaded {
-		words = append(words, "overloaded")
-	}
-	return strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), ", ")
+	return c.Remark
 }
 
 // metric returns the function that formats a metric of a cell.
@@ -232,7 +236,7 @@ func varies(cells []result.Cell, key string) bool {
 func setup(r *result.Result) string {
 	words := []string{strings.TrimSuffix(strings.TrimPrefix(r.Subject+" on "+r.Server, " on "), " on ")}
 	for _, key := range labelKeys(r.Cells) {
-		if key != result.SourceLabel && !varies(r.Cells, key) && !leads(r.Kind, key) {
+		if !varies(r.Cells, key) && !leads(r.Kind, key) {
 			words = append(words, key+" "+label(r.Cells[0], key))
 		}
 	}
@@ -277,6 +281,7 @@ func sanitized(r *result.Result) *result.Result {
 	}
 	c := *r
 	clean(&c.Answer, &c.Subject, &c.Server, &c.Command, &c.Commit, &c.Machine.OS, &c.Machine.Arch, &c.Machine.CPU, &c.Machine.Go)
+	cleanAll(&c.Settings)
 	cleanAll(&c.Notes)
 	c.Cells = slices.Clone(r.Cells)
 	for i := range c.Cells {

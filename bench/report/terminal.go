@@ -25,7 +25,7 @@ const (
 func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 	r = sanitized(r)
 	t := newTable(r)
-	head := paragraphs(r.Answer, setup(r))
+	head := slices.Concat(paragraph(r.Answer), paragraph(r.Settings...), paragraph(setup(r)))
 	tail := notes(r)
 	if verbose {
 		tail = append(tail, otherMetrics(r)...)
@@ -86,14 +86,17 @@ func tooWide(line string) bool { return humanize.Columns(line) > screenWidth }
 
 func wrap(s string) []string { return strings.Split(humanize.Wrap(s, screenWidth), "\n") }
 
-// paragraphs wraps each text that is not empty, and puts an empty line after it.
-func paragraphs(texts ...string) (lines []string) {
+// paragraph wraps each text that is not empty, and puts an empty line after the last.
+func paragraph(texts ...string) (lines []string) {
 	for _, s := range texts {
 		if s != "" {
-			lines = append(append(lines, wrap(s)...), "")
+			lines = append(lines, wrap(s)...)
 		}
 	}
-	return lines
+	if len(lines) == 0 {
+		return nil
+	}
+	return append(lines, "")
 }
 
 // lines returns the table as text, followed by an empty line.

@@ -28,11 +28,11 @@ const (
 
 // Names of the metrics of a Tune result.
 const (
+	// FailsOverName and SurvivesName are the figures of the advice, which include its margin.
+	FailsOverName = "fails over within"
+	SurvivesName  = "survives"
 	// SlowestName is the longest failover.
 	SlowestName = "slowest failover"
-	// PartitionName and PauseName are the longest partition and pause that cost a holder no lock.
-	PartitionName = "survives partition"
-	PauseName     = "survives pause"
 	// SkewBreaksName is the least clock skew that broke mutual exclusion. If none did, SkewToleratedName is
 	// the greatest that was tried.
 	SkewBreaksName    = "skew that breaks"
@@ -41,6 +41,17 @@ const (
 	RequestRateName = "requests/h"
 )
 
+// The kinds of outage in a Tune result.
+const (
+	Stall     = "stall"     // traffic is held back, and then delivered
+	Partition = "partition" // traffic is dropped
+	Reset     = "reset"     // connections are reset, and new ones refused
+	Pause     = "pause"     // the holder's process is stopped
+)
+
+// OutageName returns the name of the metric for the longest outage of a kind that cost a holder no lock.
+func OutageName(kind string) string { return SurvivesName + " " + kind }
+
 // Keys of labels.
 const (
 	CaseLabel    = "case"
@@ -48,20 +59,13 @@ const (
 	SubjectLabel = "subject"
 	TTLLabel     = "ttl"
 	RenewLabel   = "renew"
-	// SourceLabel is Measured or Predicted, in a Tune result.
-	SourceLabel = "source"
 )
 
-// Values of SourceLabel.
-const (
-	Measured  = "measured"
-	Predicted = "predicted"
-)
-
-// Values of Cell.Remark in a Tune result: the setting that meets the needs, or that comes closest.
+// Values of Cell.Remark in a Tune result.
 const (
 	Advised = "advised"
-	Nearest = "nearest"
+	Nearest = "nearest"      // no setting meets the needs
+	Refuted = "failed trial" // it met the needs, but not in the final trial
 )
 
 // Values of Cell.Remark in a Peers result: how a peer compares with the reference.

@@ -32,6 +32,8 @@ type Result struct {
 	Kind   Kind   `json:"kind"`
 	// Answer states the result in a sentence or two.
 	Answer string `json:"answer,omitempty"`
+	// Settings has the configuration to paste for the answer of a Tune result, a line for each way to run the lock.
+	Settings []string `json:"settings,omitempty"`
 	// Subject is the lock, and Server the server with its version.
 	Subject string `json:"subject,omitempty"`
 	Server  string `json:"server,omitempty"`
@@ -57,7 +59,7 @@ type Result struct {
 type Needs struct {
 	// MaxFailover is the longest acceptable failover.
 	MaxFailover time.Duration `json:"max_failover_ns,omitempty"`
-	// Survive is the longest partition or pause that must not cost a holder its lock.
+	// Survive is the longest outage that must not cost a holder its lock.
 	Survive time.Duration `json:"survive_ns,omitempty"`
 }
 

@@ -104,12 +104,21 @@ func tuneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tune",
 		Short: "Find the lease setting that meets your needs",
-		Long: `Tune finds the ttl that meets your needs, or the nearest. For each setting it
-measures the slowest failover, the longest partition and pause that a holder
-survives, the clock skew that breaks mutual exclusion, and requests per hour.
+		Long: `Tune finds the ttl that meets your needs with a margin of 10%, and advises it
+only after a final trial. For each setting it measures the slowest failover, the
+clock skew that breaks mutual exclusion, requests per hour, and the longest
+outage that a holder survives. Outages begin just as a renewal is sent:
 
-It measures a ttl of 2s, predicts which one meets the needs, and measures that
-too. A setting takes about five times its ttl.`,
+  stall      traffic is held back, and then delivered
+  partition  traffic is dropped
+  reset      connections are reset, and new ones refused
+  pause      the holder's process is stopped
+
+For the reference lock, the advice also holds for an election and lockrun.
+With --renew it is for the lock alone, which can then survive longer.
+
+Tune measures a ttl of 2s, predicts which one meets the needs, and measures that
+too. A setting takes about eight times its ttl, and the final trial three.`,
 		Example: `  lockbench tune --max-failover 15s --survive 5s
   lockbench tune --backend kubernetes --subject lib:client-go --ttl 15s
   lockbench tune --backend sim --survive 1m --latency 30ms`,
@@ -122,6 +131,7 @@ too. A setting takes about five times its ttl.`,
 			if !cmd.Flags().Changed("processes") {
 				f.processes = f.canRunProcesses() // only a process can be paused
 			}
+			setUses(&c, f.subject)
 			return measure(cmd, &f, &c, &c.Target, bench.Tune)
 		},
 	}
@@ -130,9 +140,10 @@ too. A setting takes about five times its ttl.`,
 	f.registerSubject(fl)
 	faults.registerNetwork(fl)
 	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0, fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))
-	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest partition or pause that must not cost a holder its lock")
+	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest outage that must not cost a holder its lock")
 	listVar(fl, &c.TTLs, time.ParseDuration, "ttl", "measure these lease durations, and choose among them")
-	listVar(fl, &c.Renewals, bench.ParseRenewal, "renew", "renewal intervals, as times or fractions of the ttl (default 1/3, then 1/10 if necessary)")
+	listVar(fl, &c.Renewals, bench.ParseRenewal, "renew",
+		"renewal intervals, as times or fractions of the ttl (default 1/3; for other libraries then 1/10)")
 	return cmd
 }
 
