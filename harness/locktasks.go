@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -87,7 +88,29 @@ type taskTimeouts struct {
 	timeouter
 }
 
+// simTasks is a simulated runtime that counts its tasks. One that may start later counts from now.
+type simTasks struct{ taskTimeouts }
+
+func (r simTasks) GoWithin(d time.Duration, f func()) (stop func() bool) {
+	ended := func() { r.n.change(func() { r.n.running-- }) }
+	r.n.change(func() { r.n.running++ })
+	cancel := r.Runtime.(*sim.Runtime).GoWithin(d, func() {
+		defer ended()
+		f()
+	})
+	return func() bool {
+		stopped := cancel()
+		if stopped {
+			ended()
+		}
+		return stopped
+	}
+}
+
 func countingTasks(rt lock.Runtime, n *lockTasks) lock.Runtime {
+	if s, ok := rt.(*sim.Runtime); ok {
+		return simTasks{taskTimeouts{taskRuntime{rt, n}, s}}
+	}
 	if t, ok := rt.(timeouter); ok {
 		return taskTimeouts{taskRuntime{rt, n}, t}
 	}
