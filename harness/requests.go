@@ -19,6 +19,15 @@ type requestCounter struct {
 	from    time.Duration // when the call began
 	refused atomic.Bool   // the store refused one of them permanently
 	inDoubt atomic.Bool   // a write got no response, nor has any request since
+	// answered is the last CompareAndSwap that got a response. No other on that revision can be
+	// applied afterwards, such as a copy that was still in flight.
+	answered atomic.Pointer[version]
+}
+
+// version is a revision of a key.
+type version struct {
+	key      string
+	revision lock.Revision
 }
 
 type requestCounterKey struct{}
@@ -138,7 +147,14 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 	n := s.count(ctx)
 	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
 	s.observe(n, err)
-	n.observeWrite(err)
+	if n == nil {
+		return rev, err
+	}
+	if err == nil || errors.Is(err, lock.ErrConflict) {
+		n.answered.Store(&version{key, old})
+	} else if v := n.answered.Load(); v == nil || *v != (version{key, old}) {
+		n.observeWrite(err)
+	}
 	return rev, err
 }
 
