@@ -8,6 +8,7 @@ package scenario
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -138,12 +139,12 @@ func (s Scenario) WithDefaults() Scenario {
 		s.LivenessTTLs = DefaultLivenessTTLs
 	}
 	lease := lock.Config{
-		TTL: s.TTL.D(), RenewEvery: s.RenewEvery.D(), PollEvery: s.PollEvery.D(), RequestTimeout: s.RequestTimeout.D(),
-		MaxClockDriftPPM: s.MaxClockDriftPPM,
+		TTL: s.TTL.D(), RenewEvery: s.RenewEvery.D(), PollEvery: s.PollEvery.D(), MaxClockDriftPPM: s.MaxClockDriftPPM,
 	}.WithDefaults()
 	ttl := lease.TTL
 	s.TTL, s.RenewEvery, s.MaxClockDriftPPM = Duration(ttl), Duration(lease.RenewEvery), lease.MaxClockDriftPPM
-	s.PollEvery, s.RequestTimeout = Duration(lease.PollEvery), Duration(lease.RequestTimeout)
+	s.PollEvery = Duration(lease.PollEvery)
+	s.RequestTimeout = cmp.Or(s.RequestTimeout, s.TTL/6) // so that a failed renewal can be repeated in time
 	if s.Duration == 0 {
 		s.Duration = Duration(defaultDuration)
 	}
