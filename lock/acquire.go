@@ -6,7 +6,8 @@ import (
 )
 
 // Acquire acquires the named lock. It blocks until the lock is granted or ctx is done,
-// and retries while the store is unavailable. Waiters are served in FIFO order.
+// and retries while the store is unavailable. Waiters are served in FIFO order;
+// the package documentation has the limits of that.
 //
 // The error matches ErrWaitLimit (see WithWaitLimit), ErrClosed or ErrRefused, or is the
 // cause of ctx. If the store was failing at the time, it also matches ErrUnreachable and
@@ -17,7 +18,7 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 }
 
 // TryAcquire is like Acquire, but returns a *HeldError instead of waiting for other
-// holders, and gives up after four failed requests.
+// holders, and gives up after four failed requests or one that times out.
 //
 // The client remembers since when it has seen each heartbeat, for up to 65,536 locks, so
 // calling TryAcquire repeatedly on the same Client takes over from a dead holder.
@@ -51,7 +52,13 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 		}
 	}()
 	if l, err = run(a, running); err != nil {
-		return nil, a.finalError(op, err)
+		err = a.finalError(op, err)
+	}
+	if hook := c.cfg.Hooks.Waited; hook != nil {
+		hook(name, c.rt.Now()-a.began, err)
+	}
+	if err != nil {
+		return nil, err
 	}
 	if !c.track(l) {
 		return nil, fmt.Errorf("%s lock %q: %w", op, name, ErrClosed)
@@ -65,9 +72,8 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 
 // abort ends an attempt that got no lease.
 func (a *attempt) abort() {
-	if a.inLocalQueue {
-		a.local.backoff = a.backoff
-		a.local.waiting.unlock()
+	if a.turn != nil {
+		a.turn.unlock()
 	}
 	if len(a.sent) == 0 {
 		a.c.locals.close(a.local)

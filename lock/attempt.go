@@ -9,63 +9,46 @@ import (
 	"time"
 )
 
-const (
-	// maxLateFailures is how often an Acquire retries a failed request once it may no
-	// longer wait, as in TryAcquire.
-	maxLateFailures = 3
-	// maxOvertime bounds the time after a wait limit in which an Acquire leaves the queue.
-	maxOvertime = 5 * time.Second
-)
+// maxOvertime bounds the time after a wait limit in which an Acquire leaves the queue.
+const maxOvertime = 5 * time.Second
 
 // attempt is one Acquire in progress. It follows the policy, and writes through its claim.
 type attempt struct {
 	claim
 	caller          context.Context // without the wait limit
 	began, deadline time.Duration
-	inLocalQueue    bool // it holds local.waiting
-	firstContact    bool // the client knew nothing of the lock before
-	waited          bool
-	takesOver       bool // its last write removes an expired holder
-	unanswered      bool // a write got no reply, nor has any request since
+	known           *view  // the client's view when the attempt began, or nil
+	turn            *mutex // local.waiting, once it holds that
 
-	lastReply *view    // of a request of this attempt; nil if the next step must read
+	phase     phase
+	lastReply *view    // of a request of this attempt; set in phaseCurrent
 	watched   Revision // to pass to the next watch
 	backoff
 	failures int   // consecutive
 	storeErr error // of the last failure, if failures > 0
+	blocker  *view // in which it first had to wait, or nil
 }
 
 // acquire waits in the local queue, and then in that of the record.
 func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
-	c := a.c
-	latest := a.local.latest.Load()
-	a.firstContact, a.deadline = latest == nil, a.began+a.o.waitLimit
-	if a.o.waitLimit > 0 {
-		if a.o.waitLimit < never {
-			var stop func()
-			ctx, stop = c.withWaitLimit(ctx, a.o.waitLimit)
-			defer stop()
-		}
-		if a.inLocalQueue = a.local.waiting.tryLock(); !a.inLocalQueue {
-			a.noteWaiting(latest)
-			a.inLocalQueue = a.local.waiting.lockWithin(ctx, c.rt, a.deadline-c.rt.Now())
+	c, queue := a.c, &a.local.waiting
+	a.known, a.deadline = a.local.latest.Load(), a.began+a.o.waitLimit
+	if 0 < a.o.waitLimit && a.o.waitLimit < never {
+		var stop func()
+		ctx, stop = c.withWaitLimit(ctx, a.o.waitLimit)
+		defer stop()
+	}
+	if a.o.waitLimit > 0 && queue.tryLock() {
+		a.turn = queue
+	} else if a.o.waitLimit > 0 {
+		a.noteWaiting(a.known)
+		if queue.lockWithin(ctx, c.rt, a.deadline-c.rt.Now()) {
+			a.turn = queue
 		}
 	}
-	if a.inLocalQueue && a.local.backoff.conflicts > 0 { // short waits in a loop back off like a long one
-		if c.rt.Now() < a.local.backoff.backoffUntil+c.cfg.waiterTTL() {
-			a.backoff = a.local.backoff
-		}
-		a.local.backoff = backoff{}
-	}
-	// A write that guesses the revision saves a read if the guess is right. A free lock
-	// that others use would not be free any more, and a client that reacquires it in a loop
-	// would leave them no gap to write in.
-	guess := c.caps.ConflictReturnsCurrent
-	if latest = a.local.latest.Load(); latest != nil {
-		guess = !latest.contended || latest.held > 0
-	}
-	for ; ctx.Err() == nil; guess = false {
-		if l, err := a.step(ctx, guess); l != nil || err != nil {
+	a.phase = firstPhase(a.local.latest.Load(), c.caps)
+	for ctx.Err() == nil {
+		if l, err := a.step(ctx); l != nil || err != nil {
 			return l, err
 		}
 	}
@@ -74,36 +57,38 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 
 // withWaitLimit returns a context that ends when a call with that limit must return.
 func (c *Client) withWaitLimit(ctx context.Context, limit time.Duration) (_ context.Context, stop func()) {
-	return withTimeout(ctx, c.rt, limit+min(c.cfg.RequestTimeout, maxOvertime), ErrWaitLimit)
+	return withTimeout(ctx, c.rt, limit+min(c.cfg.RequestTimeout, c.cfg.TTL/6, maxOvertime), ErrWaitLimit)
 }
 
-// step performs one action. With guess it may write although it has not read the record.
-func (a *attempt) step(ctx context.Context, guess bool) (*Lease, error) {
-	v, now := a.local.latest.Load(), a.c.rt.Now()
-	if v == nil {
-		v = &view{}
-	}
+// step performs one action.
+func (a *attempt) step(ctx context.Context) (*Lease, error) {
+	v, now := a.local.view(), a.c.rt.Now()
 	if l := a.accept(v, now); l != nil {
 		return l, nil
 	}
 	s := a.situation(v, now)
 	action, until := s.next(now)
-	switch {
-	case a.lastReply == nil && (!guess || action != actionJoin):
+	switch action {
+	case actionRead:
 		return nil, a.handle(ctx, a.read(ctx))
-	case action == actionJoin, action == actionWithdraw:
+	case actionJoin, actionWithdraw:
 		return nil, a.handle(ctx, a.update(ctx, a.change))
-	case action == actionGiveUp:
-		// v may be a guess. Only a reply proves that the lock was held during this call.
+	case actionAsk:
+		a.c.askForPause(ctx, a.local.name)
+		a.askedAt, a.phase = a.passed, phaseOutdated
+		return nil, nil
+	case actionGiveUp:
+		// v may be from a watch. Only a reply proves that the lock was held during this call.
 		if a.c.rules.positionOf(a.lastReply.state, -1, a.o.mode, now).ahead == 0 {
 			return nil, a.handle(ctx, a.read(ctx))
 		}
 		return nil, a.heldError(a.lastReply, !a.o.try)
+	case actionWatch, actionPoll:
 	}
 	if !a.inDoubt() && until > a.backoffUntil {
 		a.failures = 0 // it has nothing to write, so a read is progress
 	}
-	if s.ahead > 0 && !a.waited {
+	if s.ahead > 0 {
 		a.noteWaiting(v)
 	}
 	if action == actionWatch {
@@ -112,20 +97,28 @@ func (a *attempt) step(ctx context.Context, guess bool) (*Lease, error) {
 		}
 		until = min(until, a.c.rt.Now()+s.pollDelay(now))
 	}
-	a.lastReply = nil
+	a.phase = phaseOutdated
 	return nil, a.c.rt.Sleep(ctx, until-a.c.rt.Now())
 }
 
-func (a *attempt) situation(v *view, now time.Duration) situation {
-	c := a.c
-	s := situation{
-		position: c.rules.positionOf(v.state, a.find(v.state), a.o.mode, now),
-		inRecord: len(a.sent) > 0, backoff: a.backoff, deadline: a.deadline,
-		stalledSince: max(a.began, v.tokenSince), roundTrip: a.roundTrip,
-		canWatch: c.watcher != nil, renewEvery: c.cfg.waiterTTL() / 3, pollEvery: min(c.cfg.PollEvery, c.cfg.waiterTTL()/3),
+func (a *attempt) position(v *view, now time.Duration) position {
+	i := a.find(v.state)
+	if i < 0 && passesQueue(v.state, a.o.waitLimit, now) {
+		return position{}
 	}
-	if s.heartbeatAt = now; s.inRecord && !a.inDoubt() {
-		s.heartbeatAt = a.sent[len(a.sent)-1].at + s.renewEvery
+	return a.c.rules.positionOf(v.state, i, a.o.mode, now)
+}
+
+func (a *attempt) situation(v *view, now time.Duration) situation {
+	c, renewEvery := a.c, a.c.cfg.waiterTTL()/3
+	s := situation{
+		position: a.position(v, now), backoff: a.backoff, phase: a.phase,
+		inRecord: len(a.sent) > 0, heartbeatAt: now, excusedAt: v.excusedAt, deadline: a.deadline,
+		stalledSince: max(a.began, v.tokenSince), roundTrip: c.roundTrip(),
+		canWatch: c.watcher != nil, renewEvery: renewEvery, pollEvery: min(c.cfg.PollEvery, renewEvery),
+	}
+	if s.inRecord && !a.inDoubt() {
+		s.heartbeatAt = a.sent[len(a.sent)-1].at + renewEvery
 	}
 	return s
 }
@@ -137,7 +130,6 @@ func (a *attempt) change(base *view, now time.Duration) (state, bool) {
 		s := a.situation(base, now)
 		switch action, _ := s.next(now); action {
 		case actionJoin:
-			a.takesOver = s.ahead == 0 && base.held > 0 && base.entries[0].expired(now)
 			return a.join(base, now, s.ahead == 0), true
 		case actionWithdraw:
 			return a.withdraw(base, now)
@@ -146,26 +138,31 @@ func (a *attempt) change(base *view, now time.Duration) (state, bool) {
 	return state{}, false
 }
 
-// accept returns the lease if v grants it.
+// accept returns the lease if v grants it. An exclusive lease keeps the attempt's turn.
 func (a *attempt) accept(v *view, now time.Duration) *Lease {
 	sentAt, end, ok := a.grant(v.state, now)
 	if !ok {
 		return nil
 	}
-	if a.takesOver {
-		defer a.c.log.Info("lock taken over", "lock", a.local.name, "token", v.token)
+	if a.turn != nil && a.o.mode == Shared {
+		a.turn.unlock()
+		a.turn = nil
 	}
-	return startLease(a, v, sentAt, end)
+	l := startLease(a.caller, &a.claim, a.turn, v, sentAt, end)
+	if a.c.watcher != nil && a.o.mode == Exclusive && (a.blocker != nil && v.contended || len(v.queue()) > 0) {
+		a.c.spawn(func() { l.follow(v.rev) })
+	}
+	return l
 }
 
 // handle records the result of a request. After a failure it backs off, or returns the
 // error if the attempt must end.
 func (a *attempt) handle(ctx context.Context, r reply) error {
 	c, err := a.c, r.err()
-	if a.lastReply = r.view; r.view != nil {
-		a.watched = r.view.rev
+	a.phase = phaseOutdated
+	if r.view != nil {
+		a.phase, a.lastReply, a.watched = phaseCurrent, r.view, r.view.rev
 	}
-	a.unanswered = r.view == nil && (a.unanswered || r.outcome == inDoubt && !Definite(r.writeErr))
 	switch {
 	case errors.Is(err, ErrRefused):
 		if _, foreign := errors.AsType[*FormatError](err); foreign {
@@ -174,36 +171,26 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		a.failures = 0
 		return err
 	case r.outcome == applied, r.outcome == inDoubt && r.view != nil && a.find(r.view.state) >= 0 && !a.inDoubt():
-		a.conflicts, a.failures = 0, 0
-	case err == nil && r.outcome == conflicted:
-		a.conflicts, a.failures = a.conflicts+1, 0
-		if r.view.token != r.base.token || r.view.held == 0 {
-			a.conflicts = 0 // backing off from grants and releases would favor those who make them
+		a.backoff, a.failures = backoff{}, 0
+		if a.find(r.view.state) == 0 && r.base.abandoned(c.rt.Now()) {
+			c.log.Info("lock taken over", "lock", a.local.name, "token", r.view.token)
 		}
-		a.backoffUntil = c.rt.Now() + conflictBackoff(a.conflicts, a.roundTrip, &c.cfg, c.rt.Uint64())
+	case err == nil && r.outcome == conflicted:
+		a.noteConflict(r.base, r.view, a.o.mode)
+		a.backoffUntil, a.failures = c.rt.Now()+conflictBackoff(a.conflicts, c.roundTrip(), &c.cfg, c.rt.Uint64()), 0
 	case err != nil && ctx.Err() == nil:
-		a.failures, a.storeErr, a.lastReply = a.failures+1, err, nil
-		if a.failures > maxLateFailures && c.rt.Now() >= a.deadline {
+		a.failures, a.storeErr, a.phase = a.failures+1, err, phaseOutdated
+		if a.failures > maxLateFailures && c.rt.Now() >= a.deadline || a.o.waitLimit == 0 && errors.Is(err, errRequestTimeout) {
 			return a.limitError()
 		}
 		c.logRetry(ctx, "acquire", a.local.name, a.failures, err)
-		return c.rt.Sleep(ctx, a.retryDelay())
+		now := c.rt.Now()
+		s := a.situation(a.local.view(), now)
+		return c.rt.Sleep(ctx, s.retryDelay(a.failures, now, c.rt.Uint64()))
 	case err != nil && a.failures == 0 && errors.Is(context.Cause(ctx), ErrWaitLimit) && a.caller.Err() == nil:
 		a.failures, a.storeErr = 1, errRequestTimeout
 	}
 	return nil
-}
-
-// retryDelay returns the backoff after a failure, which ends when a takeover is possible.
-func (a *attempt) retryDelay() time.Duration {
-	c, now := a.c, a.c.rt.Now()
-	d := errorBackoff(a.failures, min(c.cfg.PollEvery, c.cfg.waiterTTL()/3), c.rt.Uint64())
-	if v := a.local.latest.Load(); v != nil {
-		if p := c.rules.positionOf(v.state, a.find(v.state), a.o.mode, now); p.ahead > 0 {
-			d = min(d, p.freeAt-now)
-		}
-	}
-	return d
 }
 
 // limitError returns the error of an attempt that may not wait for the store to recover.
@@ -223,10 +210,14 @@ func (a *attempt) watch(ctx context.Context, d time.Duration) bool {
 	return err == nil || ctx.Err() != nil
 }
 
-// noteWaiting calls the Waiting hook, if v shows for whom the attempt waits.
+// noteWaiting calls the Waiting hook for the first v that shows for whom the attempt waits.
 func (a *attempt) noteWaiting(v *view) {
-	if a.waited = v != nil && len(v.entries) > 0; a.waited && a.c.cfg.Hooks.Waiting != nil {
-		a.c.cfg.Hooks.Waiting(a.heldError(v, false))
+	if a.blocker != nil || v == nil || len(v.entries) == 0 {
+		return
+	}
+	a.blocker = v
+	if hook := a.c.cfg.Hooks.Waiting; hook != nil {
+		hook(a.heldError(v, false))
 	}
 }
 
@@ -234,9 +225,9 @@ func (a *attempt) noteWaiting(v *view) {
 func (a *attempt) heldError(v *view, waited bool) *HeldError {
 	now, h := a.c.rt.Now(), &v.entries[0]
 	e := &HeldError{Name: a.local.name, Owner: h.owner, Token: v.token, TTL: h.ttl, Waited: waited}
-	if p := a.c.rules.positionOf(v.state, a.find(v.state), a.o.mode, now); p.ahead > 0 {
+	if p := a.position(v, now); p.ahead > 0 {
 		e.FreeIn = p.freeAt - now
-		e.NeedsWallClock = a.firstContact && now-a.began < h.ttl && (a.c.cfg.MaxClockSkew == 0 || p.noExpiry)
+		e.NeedsWallClock = a.known == nil && now-a.began < h.ttl && (a.c.cfg.MaxClockSkew == 0 || p.noExpiry)
 	}
 	for _, w := range v.queue() {
 		if e.Writer == "" && a.o.mode == Shared && h.mode == Shared && w.mode == Exclusive {
@@ -293,7 +284,7 @@ type retrier struct{ conflicts, failures int }
 // afterConflict backs off, and reads the record because it has probably changed meanwhile.
 func (r *retrier) afterConflict(ctx context.Context, k *claim) reply {
 	r.conflicts++
-	d := conflictBackoff(r.conflicts, k.roundTrip, &k.c.cfg, k.c.rt.Uint64())
+	d := conflictBackoff(r.conflicts, k.c.roundTrip(), &k.c.cfg, k.c.rt.Uint64())
 	if d == 0 {
 		return reply{}
 	}
@@ -315,7 +306,5 @@ func (c *Client) logRetry(ctx context.Context, op, name string, n int, err error
 	if n == 1 {
 		level = slog.LevelWarn
 	}
-	if c.log.Enabled(ctx, level) {
-		c.log.Log(ctx, level, op+": retrying", "lock", name, "failures", n, "error", err)
-	}
+	c.log.Log(ctx, level, op+": retrying", "lock", name, "failures", n, "error", err)
 }

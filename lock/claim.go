@@ -22,9 +22,9 @@ type claim struct {
 	serial uint64
 	o      options
 
-	sent      []sentWrite // those that are in the record, or in doubt
-	nextSeq   uint64
-	roundTrip time.Duration // of the last write or read that got a reply
+	sent       []sentWrite // those that are in the record, or in doubt
+	nextSeq    uint64
+	unanswered bool // a write got no reply, nor has any request since
 }
 
 // sentWrite is a write of a claim's entry.
@@ -35,6 +35,7 @@ type sentWrite struct {
 	at      time.Duration // when it was sent
 	base    Revision      // that it replaces
 	applied bool
+	first   bool // the client had not measured a round trip yet
 }
 
 // A change returns the record to write in place of base, or false if there is nothing to
@@ -73,22 +74,26 @@ func (k *claim) update(ctx context.Context, f change) reply {
 	} else if ctx.Err() != nil {
 		return reply{readErr: CauseOf(ctx)}
 	}
-	base := k.local.latest.Load()
-	if base == nil {
-		base = &view{} // assume that there is no record
-	}
+	base := k.local.view()
 	now, seq := c.rt.Now(), k.nextSeq
 	next, ok := f(base, now)
 	if !ok {
 		return k.read(ctx)
 	}
-	v, err := c.write(ctx, k.local, base, next, k.o.deleteOnRelease)
+	v, resent, err := c.write(ctx, k.local, base, next.charged(""), k.o.deleteOnRelease)
+	k.unanswered = k.unanswered || !Definite(err)
 	r := reply{outcome: inDoubt, base: base, view: v, writeErr: err}
 	switch {
 	case err == nil:
 		r.outcome = applied
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrNotFound):
-		r.outcome, r.writeErr = conflicted, nil
+		r.writeErr = nil
+		if !resent { // or it may have conflicted with its own copy
+			r.outcome = conflicted
+		}
+		if hook := c.cfg.Hooks.Conflict; hook != nil {
+			hook(k.local.name)
+		}
 	case errors.Is(err, ErrRefused):
 		k.sent = slices.DeleteFunc(k.sent, func(w sentWrite) bool { return w.seq >= seq })
 		return reply{writeErr: err}
@@ -100,7 +105,7 @@ func (k *claim) update(ctx context.Context, f change) reply {
 		r.view, r.readErr = read.view, read.readErr
 		return r
 	}
-	k.settle(v, now)
+	k.settle(v)
 	return r
 }
 
@@ -109,18 +114,17 @@ func (k *claim) read(ctx context.Context) reply {
 	if ctx.Err() != nil {
 		return reply{readErr: CauseOf(ctx)}
 	}
-	sentAt := k.c.rt.Now()
 	v, err := k.c.read(ctx, k.local)
 	if err == nil {
-		k.settle(v, sentAt)
+		k.settle(v)
 	}
 	return reply{view: v, readErr: err}
 }
 
 // settle forgets the writes that are not in v and can no longer be applied. v must be the
-// response to a request, which was sent at sentAt: a watch may lag.
-func (k *claim) settle(v *view, sentAt time.Duration) {
-	k.roundTrip = k.c.rt.Now() - sentAt
+// response to a request: a watch may lag.
+func (k *claim) settle(v *view) {
+	k.unanswered = false
 	kept := k.sent[:0]
 	for _, w := range k.sent {
 		if i := v.index(w.id); i >= 0 && w.seq <= v.entries[i].seq && v.entries[i].seq <= w.lastSeq {
@@ -164,7 +168,10 @@ func (k *claim) leaseOf(e *entry, now time.Duration) (sentAt, end time.Duration,
 // records that write. The caller must send it.
 func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Duration) entry {
 	cfg := &k.c.cfg
-	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: k.nextSeq}
+	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: k.nextSeq, credit: credit(cfg.TTL, k.c.roundTrip())}
+	if ttl == cfg.recordTTL() {
+		e.delay = cfg.LockDelay
+	}
 	if cfg.MaxClockSkew > 0 {
 		e.expiresMillis = expiresMillis(cfg.WallClock(), ttl, cfg.MaxClockSkew)
 	}
@@ -175,7 +182,7 @@ func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Dur
 		k.sent[i].lastSeq = k.sent[i+1].lastSeq
 		k.sent = slices.Delete(k.sent, i+1, i+2)
 	}
-	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, lastSeq: e.seq, at: now, base: base.rev})
+	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, lastSeq: e.seq, at: now, base: base.rev, first: k.c.roundTrip() == 0})
 	k.nextSeq++
 	return e
 }
@@ -193,29 +200,37 @@ func (k *claim) nextID() string {
 }
 
 // join returns the record in which the claim has a new heartbeat, in its old position or
-// at the end of the queue. The entry has a full lease if it is a holder afterwards.
+// at the end of the queue. With holder it has a full lease, and takes over an abandoned lock.
 func (k *claim) join(base *view, now time.Duration, holder bool) state {
-	c, i, ttl := k.c, k.find(base.state), k.c.cfg.waiterTTL()
+	c, s, i, ttl := k.c, base.state, k.find(base.state), k.c.cfg.waiterTTL()
 	if holder {
-		ttl = c.cfg.recordTTL()
+		s, ttl = k.o.edit.apply(s), c.cfg.recordTTL()
 	}
 	id := k.nextID()
 	for j := base.index(id); j >= 0 && j != i; j = base.index(id) {
 		id += "+" // a clone drew the same id, and nobody could read a record with both
 	}
 	e := k.heartbeat(id, ttl, base, now)
-	if i < 0 {
-		return c.rules.advance(base.insert(len(base.entries), e), now)
+	switch {
+	case i >= 0:
+		s = s.replace(i, e)
+	case holder && s.abandoned(now):
+		s = s.insert(s.held, e)
+	default:
+		s = s.insert(len(s.entries), e)
 	}
-	return c.rules.advance(base.replace(i, e), now)
+	return c.rules.advance(s, now)
 }
 
 // grant returns when the lease that s grants to the claim began and when it ends. ok is
-// false if the claim is not a holder, or must write again to get a full lease.
+// false if the claim is not a holder, or must write again to get a full lease or store its data.
 func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok bool) {
 	i := k.find(s)
-	if i < 0 || i >= s.held || s.entries[i].ttl != k.c.cfg.recordTTL() {
+	if i < 0 || i >= s.held || s.entries[i].ttl != k.c.cfg.recordTTL() || !s.equal(k.o.edit.apply(s).content) {
 		return 0, 0, false
+	}
+	if k.sent[0].first && credit(k.c.cfg.TTL, k.c.roundTrip()) < credit(k.c.cfg.TTL, 0) {
+		return 0, 0, false // it has granted more credit than it can afford
 	}
 	sentAt, end, ok = k.leaseOf(&s.entries[i], now)
 	return sentAt, end, ok && now < end

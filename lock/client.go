@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -27,10 +28,12 @@ type Client struct {
 
 // clientState is shared by a Client and the copies that withOptions makes of it.
 type clientState struct {
-	rules  rules
-	locals localTable
-	// Close waits for the calls and tasks in busy, and then for the cleanups that they have left.
-	busy, cleaning waitGroup
+	rules   rules
+	locals  localTable
+	latency latency
+	// Close waits for the calls and tasks in busy, then for the cleanups that they have left, and
+	// briefly for the callbacks.
+	busy, cleaning, callbacks waitGroup
 
 	mu         sync.Mutex // never held over a Store or Runtime call
 	lastSerial uint64
@@ -58,7 +61,7 @@ func New(store Store, cfg Config) (*Client, error) {
 	c := &Client{
 		store: store, caps: CapabilitiesOf(store), rt: cfg.Runtime, cfg: cfg, log: cfg.Logger.With("owner", cfg.Owner),
 		clientState: &clientState{
-			rules:  rulesFor(cfg.Runtime),
+			rules:  rulesFor(&cfg),
 			locals: localTable{used: map[string]*local{}, free: map[string]*local{}, held: map[string]*local{}},
 			leases: map[*Lease]struct{}{}, leftBehind: map[uint64]error{},
 			calls: map[uint64]context.CancelCauseFunc{}, cleanups: map[uint64]context.CancelCauseFunc{},
@@ -138,6 +141,7 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list locks %q: %w", prefix, err)
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, pausePrefix) })
 	slices.Sort(names)
 	return names, nil
 }
@@ -182,11 +186,9 @@ func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 	}
 }
 
-var errRequestTimeout = errors.New("the store did not answer in time")
-
 func checkName(name string) error {
-	if name == "" {
-		return fmt.Errorf("lock name is empty: %w", ErrRefused)
+	if name == "" || strings.HasPrefix(name, pausePrefix) {
+		return fmt.Errorf("lock name is empty, or begins with %q: %w", pausePrefix, ErrRefused)
 	}
 	return nil
 }

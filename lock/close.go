@@ -12,7 +12,8 @@ import (
 
 // Close shuts the client down. It releases all leases, and makes every Acquire in progress
 // leave the queue and return ErrClosed. It waits for these calls and for the client's
-// background tasks, so the process may exit when it returns.
+// background tasks, so the process may exit when it returns. For a hook or another callback on
+// such a task it waits only a hundredth of the TTL, so those may call Close.
 //
 // Close never frees a lock under a running Do or a locked Locker. It cancels the context of
 // the lease with cause ErrClosed and waits for the release. If it has to stop waiting, as
@@ -20,7 +21,7 @@ import (
 // until the function returns.
 //
 // Close waits until ctx is done, or for about one TTL. If ctx is done already, or is the
-// Context of one of the leases, Close still works for twice RequestTimeout. It returns an
+// Context of one of the leases, Close still works for up to half a TTL. It returns an
 // error for each lock that it could not free, joined. It does not retry a release that had
 // failed before, or the lock of a lost lease: those expire. It may be called again.
 func (c *Client) Close(ctx context.Context) error {
@@ -61,6 +62,8 @@ func (c *Client) Close(ctx context.Context) error {
 func (c *Client) drain(ctx context.Context, deadline time.Duration) bool {
 	idle := c.busy.wait(ctx, c.rt, deadline-c.rt.Now())
 	c.cleaning.wait(ctx, c.rt, deadline-c.rt.Now())
+	c.callbacks.wait(ctx, c.rt, c.cfg.moment())
+	idle = idle && c.busy.wait(ctx, c.rt, deadline-c.rt.Now()) // the rest of their tasks
 	c.mu.Lock()
 	c.gaveUp = !idle
 	cancelAll(c.cleanups)
@@ -187,31 +190,15 @@ func (c *Client) noteCleanup(serial uint64, err error) {
 	}
 }
 
-// spawn runs f in a task that Close waits for.
-func (c *Client) spawn(f func()) {
-	c.busy.add()
-	c.rt.Go(func() {
-		defer c.busy.done()
-		f()
-	})
+// callBack calls the user's function f from a task of spawn. Close waits only briefly for
+// f, because f may have called it.
+func (c *Client) callBack(f func()) {
+	c.callbacks.add()
+	c.busy.done()
+	defer c.callbacks.done()
+	defer c.busy.add()
+	f()
 }
 
-// spawnWithin is like spawn, but may start f up to d later. It returns nil, or a function
-// that keeps f from starting if it has not yet.
-func (c *Client) spawnWithin(d time.Duration, f func()) (cancel func()) {
-	s, ok := c.rt.(starter)
-	if !ok || d <= 0 {
-		c.spawn(f)
-		return nil
-	}
-	c.busy.add()
-	stop := s.GoWithin(d, func() {
-		defer c.busy.done()
-		f()
-	})
-	return func() {
-		if stop() {
-			c.busy.done()
-		}
-	}
-}
+// spawn runs f in a task that Close waits for.
+func (c *Client) spawn(f func()) { c.busy.spawn(c.rt, f) }

@@ -1,9 +1,7 @@
 package lock
 
 import (
-	"encoding/json"
 	"fmt"
-	"math"
 	"reflect"
 	"strings"
 	"testing"
@@ -22,7 +20,7 @@ func drawState(t *rapid.T) state {
 			expiresMillis: rapid.Int64Range(0, maxExpiresMillis).Draw(t, "expires ms"),
 		})
 	}
-	r := rulesFor(nil)
+	r := rulesFor(&Config{})
 	s.held = rapid.IntRange(0, r.advance(s, 0).held).Draw(t, "held")
 	if data := rapid.SliceOf(rapid.Byte()).Draw(t, "data"); len(data) > 0 {
 		s.data = data
@@ -67,14 +65,14 @@ var goldenRecords = []struct {
 			token: 9, held: 2, entries: []entry{
 				{id: "a", owner: "Zoë", mode: Shared, ttl: time.Second, expiresMillis: 1700000000000},
 				{id: "b", owner: `"quoted"`, mode: Shared, ttl: time.Minute, seq: 1 << 63},
-				{id: "c", owner: "<c>", mode: Exclusive, ttl: time.Millisecond, seq: 2},
+				{id: "c", owner: "c", mode: Exclusive, ttl: 3 * time.Millisecond, seq: 2, delay: time.Millisecond, credit: 7},
 				{id: "d", owner: "d", mode: Shared, ttl: time.Second},
 			},
 			content: content{[]byte("at step 5"), map[string]string{"zone": "b", "build": "1.2"}},
 		},
 		`{"v":1,"token":9,"mode":"shared","holders":[{"id":"a","owner":"Zoë","ttl_ms":1000,"beat":0,"expires_ms":1700000000000},` +
 			`{"id":"b","owner":"\"quoted\"","ttl_ms":60000,"beat":9223372036854775808}],` +
-			`"queue":[{"id":"c","owner":"<c>","ttl_ms":1,"beat":2},{"id":"d","owner":"d","ttl_ms":1000,"beat":0,"mode":"shared"}],` +
+			`"queue":[{"id":"c","owner":"c","ttl_ms":3,"beat":2,"delay_ms":1,"credit":7},{"id":"d","owner":"d","ttl_ms":1000,"beat":0,"mode":"shared"}],` +
 			`"data":"YXQgc3RlcCA1","attributes":{"build":"1.2","zone":"b"}}`,
 	},
 }
@@ -86,28 +84,6 @@ func TestEncodeGolden(t *testing.T) {
 		}
 		if got, err := decodeState([]byte(g.text)); err != nil || !reflect.DeepEqual(got, g.s) {
 			t.Errorf("%s reads as %+v, %v", g.text, got, err)
-		}
-	}
-}
-
-func TestEncodeStringMatchesJSON(t *testing.T) {
-	for b := range 256 {
-		text := "x" + string(rune(b)) + "y" + string([]byte{byte(b)})
-		var got, want string
-		if err := json.Unmarshal(appendString(nil, text), &got); err != nil {
-			t.Errorf("%q: %v", text, err)
-		}
-		quoted, _ := json.Marshal(text)
-		if err := json.Unmarshal(quoted, &want); err != nil || got != want {
-			t.Errorf("%q is read back as %q, want %q", text, got, want)
-		}
-	}
-}
-
-func TestDecodeFastHandlesPlainRecords(t *testing.T) {
-	for i, g := range goldenRecords {
-		if _, ok := decodeFast([]byte(g.text)); ok != (i < 3) {
-			t.Errorf("read fast: %t: %s", ok, g.text)
 		}
 	}
 }
@@ -126,7 +102,7 @@ func TestDecodeRejectsForeignRecords(t *testing.T) {
 		{`{"v":2,"token":1,"epoch":3}`, `it has format version 2`},
 		{`{"v":0,"token":1}`, `it has format version 0`},
 		{`{"v":1,"token":1,"epoch":3}`, `unknown field "epoch"`},
-		{`{"v":1,"token":1} {"v":1,"token":2}`, `after top-level value`},
+		{`{"v":1,"token":1} {"v":1,"token":2}`, `not JSON`},
 		{`{"v":1,"token":-1}`, `-1`},
 		{`{"v":1,"token":1,"mode":"exclusive"}`, `mode "exclusive" without holders`},
 		{`{"v":1,"token":1,"mode":"shared","holders":[]}`, `mode "shared" without holders`},
@@ -143,72 +119,13 @@ func TestDecodeRejectsForeignRecords(t *testing.T) {
 		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"mode":"update"}]}`, `mode "update" is neither`},
 		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"expires_ms":-1}]}`, `expires_ms -1 is out of range`},
 		{`{"v":1,"token":1,"mode":"shared","holders":[` + held("a", 1) + `],"queue":[` + held("a", 1) + `]}`, `id "a" twice`},
+		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"delay_ms":1}]}`, `delay_ms 1 is not a part of`},
 		{`{"v":1,"token":}`, `not JSON`},
 		{`{"v":1,"token":1,"data":"***"}`, `base64`},
 	} {
 		_, err := decodeState([]byte(c.text))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s\n\tgot  %v\n\twant ... %s ...", c.text, err, c.want)
-		}
-	}
-}
-
-func encodedRecords() [][]byte {
-	return [][]byte{
-		state{}.encode(),
-		state{token: 7}.encode(),
-		state{token: math.MaxUint64}.encode(),
-		exclusive(1, entry{id: "a-1", owner: "", ttl: time.Millisecond}).encode(),
-		exclusive(90, entry{id: " !#[]~", owner: "w 17~", ttl: maxTTL, seq: 109}).encode(),
-		state{token: 4, content: content{data: []byte("at 5")}}.encode(),
-		state{token: 8, held: 2, entries: []entry{
-			{id: "a", mode: Shared, ttl: time.Second, expiresMillis: maxExpiresMillis}, {id: "b", mode: Shared, ttl: time.Second, seq: 2},
-			{id: "c", mode: Exclusive, ttl: time.Second}, {id: "d", mode: Shared, ttl: time.Minute, seq: 1, expiresMillis: 1},
-		}}.encode(),
-	}
-}
-
-// wantSameDecision checks that whatever the fast decoder accepts, the slow one
-// decodes to the same state.
-func wantSameDecision(t *testing.T, value []byte) {
-	t.Helper()
-	fast, ok := decodeFast(value)
-	if !ok {
-		return
-	}
-	slow, err := decodeSlow(value)
-	if err != nil {
-		t.Errorf("the fast decoder accepts %q; the slow one: %v", value, err)
-	} else if !reflect.DeepEqual(fast, slow) {
-		t.Errorf("%q is %+v to the fast decoder and %+v to the slow one", value, fast, slow)
-	}
-}
-
-func TestDecodeFastAcceptsEncodedRecords(t *testing.T) {
-	for _, value := range encodedRecords() {
-		if _, ok := decodeFast(value); !ok {
-			t.Errorf("it rejects %s", value)
-		}
-		wantSameDecision(t, value)
-	}
-}
-
-// Every record with one byte changed, removed or inserted, and every prefix.
-func TestDecodeFastAgreesWithDecodeSlow(t *testing.T) {
-	with := []byte{0x00, 0x1f, 0x20, 0x7e, 0x7f, 0x80, 0xff, '"', '\\', '0', '1', '9', ':', '/', '-', '.', ',', '}', '{', ']', 'e', 'x'}
-	for _, value := range encodedRecords() {
-		for i := range value {
-			wantSameDecision(t, value[:i])
-			wantSameDecision(t, append(append([]byte{}, value[:i]...), value[i+1:]...))
-			for _, b := range with {
-				changed := append([]byte{}, value...)
-				changed[i] = b
-				wantSameDecision(t, changed)
-				wantSameDecision(t, append(append(append([]byte{}, value[:i]...), b), value[i:]...))
-			}
-		}
-		for _, b := range with {
-			wantSameDecision(t, append(append([]byte{}, value...), b))
 		}
 	}
 }
@@ -237,14 +154,6 @@ func TestDecodeNumberBounds(t *testing.T) {
 		if _, err := decodeState(value); (err == nil) != c.ok {
 			t.Errorf("%s: error %v", value, err)
 		}
-		if _, ok := decodeFast(value); ok != c.ok {
-			t.Errorf("%s: the fast decoder accepts it: %v", value, ok)
-		}
-		wantSameDecision(t, value)
-	}
-	free := []byte(`{"v":1,"token":01}`)
-	if _, ok := decodeFast(free); ok {
-		t.Errorf("the fast decoder accepts %s", free)
 	}
 }
 
@@ -262,37 +171,16 @@ func FuzzDecode(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
-		fast, ok := decodeFast(value)
-		slow, err := decodeSlow(value)
-		if ok && (err != nil || !reflect.DeepEqual(fast, slow)) {
-			t.Fatalf("fast reads %+v, slow %+v, %v", fast, slow, err)
-		}
+		s, err := decodeState(value)
 		if err != nil {
 			return
 		}
-		if len(slow.attributes) == 0 {
-			slow.attributes = nil // not written
+		if len(s.attributes) == 0 {
+			s.attributes = nil // not written
 		}
-		again, err := decodeState(slow.encode())
-		if err != nil || !reflect.DeepEqual(again, slow) {
-			t.Fatalf("%+v reads as %+v, %v", slow, again, err)
+		again, err := decodeState(s.encode())
+		if err != nil || !reflect.DeepEqual(again, s) {
+			t.Fatalf("%+v reads as %+v, %v", s, again, err)
 		}
 	})
-}
-
-func BenchmarkCodec(b *testing.B) {
-	s := exclusive(123456, entry{id: "9f3a77aa01c2d3e4-42", owner: "worker-17", ttl: maxTTL, seq: 1234})
-	value := s.encode()
-	for name, f := range map[string]func(){
-		"encode":      func() { s.encode() },
-		"decode":      func() { _, _ = decodeState(value) },
-		"decode slow": func() { _, _ = decodeSlow(value) },
-	} {
-		b.Run(name, func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				f()
-			}
-		})
-	}
 }

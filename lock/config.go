@@ -12,12 +12,14 @@ import (
 type Config struct {
 	// Owner is a human-readable name of the client; it need not be unique. Default: a random id.
 	Owner string
-	// TTL is the length of a lease, in whole milliseconds: how long a holder can be cut off
-	// from the store without losing the lock, and how long a dead holder blocks it. Default 10 s.
+	// TTL is the length of a lease, in whole milliseconds: how long a dead holder blocks the lock.
+	// A live one can be cut off from the store for about 0.9 TTL less RenewEvery. Default 10 s.
 	TTL time.Duration
 	// RenewEvery is the time between renewals. It must be at most TTL/3, which is the default.
 	RenewEvery time.Duration
-	// RequestTimeout bounds a single request to the store. Default TTL/6.
+	// RequestTimeout is the longest wait for the store's answer to a request. Default TTL/2, since
+	// no lease can be kept on a slower store. The wait is at most 15 s until the store has proved
+	// slow. After each tenth of it, or two round trips, the request is sent again beside the first.
 	RequestTimeout time.Duration
 	// PollEvery is the longest time between two reads of a waiter that does not watch the
 	// record. It reads more often while the lock changes hands quickly. Default TTL/10, at
@@ -39,6 +41,9 @@ type Config struct {
 	// holder without this setting is never taken over that way. If a clock exceeds its bound,
 	// two leases can overlap, and only fencing tokens protect the resource.
 	MaxClockSkew time.Duration
+	// FirstToken is the least token that this client grants, at most 2^62. Set it in all clients
+	// of a lock that moves to another store, above the last token of the old one.
+	FirstToken uint64
 	// Logger receives grants, takeovers, lost leases and failed requests. Default: no logging.
 	Logger *slog.Logger
 	// Hooks are callbacks for metrics.
@@ -52,12 +57,17 @@ type Config struct {
 // Hooks are called with no mutex held, and may be called concurrently. A hook that blocks
 // delays its own call or heartbeat, but never the notice of a loss. If a hook panics within
 // Acquire, the client releases the lock; on a background goroutine, the program crashes.
+// Only a hook on a background goroutine, such as Lost, may call Close.
 type Hooks struct {
 	// Waiting is called once in each Acquire that has to wait. The error names the holder.
 	// It may be skipped for a wait behind a call of this client that is not yet in the record.
 	Waiting func(*HeldError)
 	// Granted is called before Acquire or Adopt returns a lease.
 	Granted func(*Lease)
+	// Waited is called before Acquire returns, with the time that it took and its error.
+	Waited func(name string, d time.Duration, err error)
+	// Conflict is called for each write that has lost to another.
+	Conflict func(name string)
 	// Lost is called after a lease has ended without having been released.
 	Lost func(*Lease, *LostError)
 	// RenewStart and RenewEnd are called before and after each renewal. The error is that of
@@ -70,7 +80,7 @@ type Hooks struct {
 func (cfg Config) WithDefaults() Config {
 	cfg.TTL = cmp.Or(cfg.TTL, 10*time.Second)
 	cfg.RenewEvery = cmp.Or(cfg.RenewEvery, cfg.TTL/3)
-	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, cfg.TTL/6)
+	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, cfg.TTL/2)
 	cfg.PollEvery = cmp.Or(cfg.PollEvery, min(cfg.TTL, maxWaiterTTL)/10)
 	cfg.MaxClockDriftPPM = cmp.Or(cfg.MaxClockDriftPPM, 10_000)
 	if cfg.Logger == nil {
@@ -100,6 +110,8 @@ func (cfg *Config) validate() error {
 		return fmt.Errorf("RequestTimeout %s must not exceed TTL %s", cfg.RequestTimeout, cfg.TTL)
 	case cfg.MaxClockDriftPPM < 0, cfg.MaxClockDriftPPM > 500_000:
 		return fmt.Errorf("MaxClockDriftPPM %d must be between 0 and 500000", cfg.MaxClockDriftPPM)
+	case cfg.FirstToken > 1<<62: // resources store tokens as signed integers
+		return fmt.Errorf("FirstToken %d must be at most 2^62", cfg.FirstToken)
 	case cfg.MaxClockSkew < 0, cfg.MaxClockSkew > maxTTL:
 		return fmt.Errorf("MaxClockSkew %s must be between 0 and %s", cfg.MaxClockSkew, maxTTL)
 	}
@@ -108,6 +120,9 @@ func (cfg *Config) validate() error {
 
 // recordTTL returns the TTL of a holder's entry, for which others wait.
 func (cfg *Config) recordTTL() time.Duration { return cfg.TTL + cfg.LockDelay }
+
+// moment returns a time that is long enough for a few statements, and short beside the TTL.
+func (cfg *Config) moment() time.Duration { return cfg.waiterTTL() / 100 }
 
 // waiterTTL returns the TTL of a queue entry.
 func (cfg *Config) waiterTTL() time.Duration { return min(cfg.TTL, maxWaiterTTL) }

@@ -2,7 +2,6 @@ package lock
 
 import (
 	"bytes"
-	"encoding/base64"
 	"maps"
 	"slices"
 )
@@ -18,9 +17,7 @@ func (c content) equal(other content) bool {
 }
 
 // size returns how many bytes c takes in a record.
-func (c content) size() int {
-	return base64.StdEncoding.EncodedLen(len(c.data)) + len(appendAttributes(nil, c.attributes))
-}
+func (c content) size() int { return len(state{content: c}.encode()) - len(state{}.encode()) }
 
 // edit is a change of the content that is not known to be stored. Every write of the
 // lease includes it until one is confirmed.
@@ -44,10 +41,11 @@ func (e *edit) apply(s state) state {
 // SetData sets the data stored in the lock's record, which outlives the lease. Shared
 // holders should not set it: the last write wins.
 //
-// SetData sends no request. The data is stored with the next renewal or the release; if
-// Renew or Release returns nil, it is stored. Their error matches ErrRefused if the data is
-// too large. It must fit the store in base64, and leave room for holders and waiters: about
-// an eighth of its size, at most 16 KiB.
+// SetData does not block. The data is stored with the next renewal or the release, and the
+// first call starts a renewal, unless renewal is manual; see also WithData. If Renew or
+// Release returns nil, it is stored. Their error matches ErrRefused if the data is too large.
+// It must fit the store in base64, and leave room for holders and waiters: about an eighth
+// of its size, at most 16 KiB.
 func (l *Lease) SetData(data []byte) {
 	l.updateEdit(func(e *edit) { e.data, e.setData = slices.Clone(data), true })
 }
@@ -73,13 +71,22 @@ func (l *Lease) content() content {
 
 func (l *Lease) updateEdit(set func(*edit)) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
+	first := !l.edited
+	l.edited = true
 	e := &edit{} // a write in progress still uses the old one
 	if old := l.edit; old != nil {
 		e.content, e.setData, e.setAttributes = old.content, old.setData, old.setAttributes
 	}
 	set(e)
 	l.edit = e
+	l.mu.Unlock()
+	if first && !l.o.manualRenewal && l.work.Err() == nil { // the record shows the last holder's content
+		l.c.spawn(func() {
+			if l.c.rt.Sleep(l.work, l.c.cfg.moment()) == nil && l.pendingEdit() != nil {
+				_ = l.renewWithHooks(l.work, true) // on failure the heartbeat stores it
+			}
+		})
+	}
 }
 
 func (l *Lease) pendingEdit() *edit {

@@ -233,3 +233,28 @@ func TestDataLostToForceReleaseIsReported(t *testing.T) {
 		}
 	})
 }
+
+func TestDataOfNewHolderIsStoredAtOnce(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		l := mustAcquire(t, a.Client, "k", lock.WithData([]byte("a")))
+		if got := dataOf(t, b.Client); got != "a " {
+			t.Errorf("with the grant: %q", got)
+		}
+		next := startAcquire(t.Context(), b.Client, "k", lock.WithData([]byte("b")))
+		time.Sleep(time.Second)
+		if got := dataOf(t, b.Client); got != "a " {
+			t.Errorf("with a waiter: %q", got)
+		}
+		mustRelease(t, l)
+		next.wait(t)
+		if got := dataOf(t, a.Client); got != "b " {
+			t.Errorf("after a hand-off: %q", got)
+		}
+		next.lease.SetData([]byte("c"))
+		next.lease.SetAttributes(map[string]string{"step": "1"})
+		time.Sleep(ttl / 50)
+		if got := dataOf(t, a.Client); got != "c 1" {
+			t.Errorf("after SetData: %q", got)
+		}
+	})
+}

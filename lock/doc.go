@@ -25,7 +25,12 @@
 // Every grant has a greater token than all earlier ones, unless the record was deleted.
 // Concurrent shared holders have the same token.
 //
-// Waiting clients are served in FIFO order, and so are the goroutines of one client.
+// A running holder keeps its lease whatever waiters do, if its round trip to the store is at
+// most a tenth of the TTL. It survives an outage of half the TTL.
+//
+// Clients in the queue are served in FIFO order, and so are the goroutines of one client.
+// A client within that distance gets into the queue after a bounded number of grants. Only
+// a call that waits for less than a TTL can pass the queue, when it takes over a dead holder.
 //
 // # Limitations
 //
@@ -46,7 +51,7 @@
 //  1. Safety: the record (state.go), the rules that change it (rules.go), writes in
 //     doubt (claim.go), and the life of a lease (lease.go, renew.go, release.go).
 //  2. Waiting: a pure policy that decides when to write (policy.go), and the loop that
-//     follows it (attempt.go). It cannot affect what is written.
+//     follows it (attempt.go, pause.go). It cannot affect who holds the lock.
 //  3. Conveniences built on the public API (do.go, multi.go, package election).
 //
 // docs/reference/lock-protocol.md specifies the protocol for other languages. The package reads

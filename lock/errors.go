@@ -96,8 +96,8 @@ type LostError struct {
 	Name   string
 	Token  uint64
 	Reason LostReason
-	// Err is why the last renewal failed, if the lease expired after that; see
-	// Lease.RenewErr. Otherwise it is nil.
+	// Err is why the lease was not renewed, if it expired; see Lease.RenewErr.
+	// For the other reasons it is nil.
 	Err error
 }
 

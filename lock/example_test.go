@@ -468,7 +468,7 @@ func ExampleConfig_WithDefaults() {
 	fmt.Println("polled every", cfg.PollEvery, "if the store cannot watch")
 	// Output:
 	// renewed every 10s
-	// a request may take 5s
+	// a request may take 15s
 	// polled every 3s if the store cannot watch
 }
 

@@ -10,6 +10,7 @@ import (
 // Limits that tests refer to.
 const (
 	MaxRememberedFree = maxRememberedFree
+	PauseCheckEvery   = pauseCheckEvery
 	MaxQueue          = maxQueue
 	MaxWaiterTTL      = maxWaiterTTL
 )

@@ -74,7 +74,8 @@ type call struct {
 }
 
 // testStore is one client's connection to a memory store. It records requests and
-// injects failures.
+// injects failures. It loses the copies of a slow request, and does not record them, so that a
+// test controls how the request ends; request_test.go covers the copies.
 type testStore struct {
 	*memory.Store
 	caps lock.Capabilities
@@ -83,10 +84,11 @@ type testStore struct {
 	calls   []string
 	fault   func(call) effect
 	delayed []func()
+	pending map[context.Context]bool
 }
 
 func newStore(mem *memory.Store) *testStore {
-	return &testStore{Store: mem, caps: mem.Capabilities()}
+	return &testStore{Store: mem, caps: mem.Capabilities(), pending: map[context.Context]bool{}}
 }
 
 func (s *testStore) Capabilities() lock.Capabilities { return s.caps }
@@ -140,9 +142,13 @@ func (s *testStore) applyDelayed() {
 	}
 }
 
-func (s *testStore) begin(op, key string) effect {
+func (s *testStore) begin(ctx context.Context, op, key string) effect {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.pending[ctx] {
+		return loseRequest
+	}
+	s.pending[ctx] = op != "wait"
 	count := 0
 	for _, c := range s.calls {
 		if c == op {
@@ -162,7 +168,7 @@ func hang(ctx context.Context) error {
 }
 
 func (s *testStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	switch s.begin("get", key) {
+	switch s.begin(ctx, "get", key) {
 	case pass, retried:
 		return s.Store.Get(ctx, key)
 	case unavailable:
@@ -189,7 +195,7 @@ func (s *testStore) CompareAndSwap(ctx context.Context, key string, old lock.Rev
 		}
 		return rev, err
 	}
-	switch s.begin("cas", key) {
+	switch s.begin(ctx, "cas", key) {
 	case loseRequest:
 		return "", hang(ctx)
 	case loseReply:
@@ -219,7 +225,7 @@ func (s *testStore) CompareAndSwap(ctx context.Context, key string, old lock.Rev
 }
 
 func (s *testStore) Delete(ctx context.Context, key string, old lock.Revision) error {
-	switch s.begin("delete", key) {
+	switch s.begin(ctx, "delete", key) {
 	case loseRequest:
 		return hang(ctx)
 	case loseReply:
@@ -241,7 +247,7 @@ func (s *testStore) Delete(ctx context.Context, key string, old lock.Revision) e
 }
 
 func (s *testStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	switch s.begin("wait", key) {
+	switch s.begin(ctx, "wait", key) {
 	case unavailable:
 		return lock.Record{}, lock.ErrUnavailable
 	case refuse:
@@ -263,7 +269,9 @@ const (
 	takeoverAfter = 9090 * time.Millisecond
 )
 
-func config(owner string) lock.Config { return lock.Config{Owner: owner, TTL: ttl} }
+func config(owner string) lock.Config {
+	return lock.Config{Owner: owner, TTL: ttl, RequestTimeout: ttl / 6}
+}
 
 // newClient returns a client that is closed at the end of the test.
 func newClient(t testing.TB, store lock.Store, cfg lock.Config) *lock.Client {
@@ -545,23 +553,31 @@ func wantIdle(t *testing.T, c *lock.Client) {
 type link struct {
 	*memory.Store
 	caps             lock.Capabilities
-	roundTrip        time.Duration
-	down             atomic.Bool
+	roundTrip        atomic.Int64
+	down, silent     atomic.Bool // messages fail at once, or are lost
 	requests, events atomic.Int64
 }
 
 func newLink(mem *memory.Store, caps lock.Capabilities, roundTrip time.Duration) *link {
-	return &link{Store: mem, caps: caps, roundTrip: roundTrip}
+	l := &link{Store: mem, caps: caps}
+	l.setRoundTrip(roundTrip)
+	return l
 }
+
+func (l *link) setRoundTrip(d time.Duration) { l.roundTrip.Store(int64(d)) }
 
 func (l *link) Capabilities() lock.Capabilities { return l.caps }
 
 func (l *link) hop(ctx context.Context) error {
-	if (fakeRuntime{}).Sleep(ctx, l.roundTrip*2/5+rand.N(l.roundTrip/5)) != nil {
+	roundTrip := time.Duration(l.roundTrip.Load())
+	if (fakeRuntime{}).Sleep(ctx, roundTrip*2/5+rand.N(roundTrip/5)) != nil {
 		return lock.CauseOf(ctx)
 	}
 	if l.down.Load() {
 		return errBroken
+	}
+	if l.silent.Load() {
+		return hang(ctx)
 	}
 	return nil
 }

@@ -127,6 +127,7 @@ func TestHooksThatBlockDoNotDelayLoss(t *testing.T) {
 		cfg.Hooks.RenewStart = func(*lock.Lease) { time.Sleep(ttl) }
 		<-mustAcquire(t, newClient(t, memory.New(), cfg), "k").Context().Done()
 		wantNear(t, "lost at", fakeNow(), validFor, 0)
+		time.Sleep(ttl) // Close does not wait for the hook
 	})
 }
 
@@ -144,4 +145,50 @@ func TestLogThatBlocksDoesNotDelayLoss(t *testing.T) {
 		}
 		wantNear(t, "the last was lost at", fakeNow(), validFor, 0)
 	})
+}
+
+func TestHooksReportWaitsAndConflicts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := memory.New(), config("a")
+		var got []string
+		cfg.Hooks.Conflict = func(name string) { got = append(got, "conflict on "+name) }
+		cfg.Hooks.Waited = func(name string, d time.Duration, err error) {
+			got = append(got, fmt.Sprint(name, " ", d, " ", errors.Is(err, lock.ErrWaitLimit)))
+		}
+		a := newClient(t, mem, cfg)
+		l := mustAcquire(t, newClient(t, mem, config("b")), "k")
+		time.AfterFunc(2500*time.Millisecond, func() { mustRelease(t, l) })
+		_, _ = a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second))
+		mustAcquire(t, a, "k")
+		if want := "[conflict on k k 1s true k 1.5s false]"; fmt.Sprint(got) != want {
+			t.Errorf("got %v, want %s", got, want)
+		}
+	})
+}
+
+func TestCloseFromCallback(t *testing.T) {
+	for _, from := range []string{"Lost", "RenewEnd", "warning"} {
+		run(t, from, func(t *testing.T) {
+			s, cfg, done := newStore(memory.New()), config("a"), make(chan struct{})
+			var c *lock.Client
+			closeFrom := func(callback string) {
+				if callback != from {
+					return
+				}
+				s.set(nil)
+				began := fakeNow()
+				if err := c.Close(t.Context()); err != nil {
+					t.Error(err)
+				}
+				wantNear(t, "closed after", fakeNow()-began, 0, ttl/100)
+				close(done)
+			}
+			cfg.Hooks.Lost = func(*lock.Lease, *lock.LostError) { closeFrom("Lost") }
+			cfg.Hooks.RenewEnd = func(*lock.Lease, error) { closeFrom("RenewEnd") }
+			c = newClient(t, s, cfg)
+			mustAcquire(t, c, "k", lock.WithWarning(time.Second, func(*lock.Lease) { closeFrom("warning") }))
+			s.always(unavailable)
+			<-done
+		})
+	}
 }

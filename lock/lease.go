@@ -1,9 +1,10 @@
 package lock
 
 import (
+	"cmp"
 	"context"
-	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -31,41 +32,42 @@ type Lease struct {
 	name, id  string
 	token     uint64
 	keepUntil time.Duration // the end of WithMinHold
+	turn      *mutex        // local.waiting if the lease holds that, or nil
 
-	ctx      context.Context // returned by Context
-	cancel   context.CancelCauseFunc
-	work     context.Context // of the background tasks; done unless the state is leaseHeld
-	stopWork context.CancelCauseFunc
-	finish   sync.Once
+	ctx         context.Context // returned by Context
+	cancel      context.CancelCauseFunc
+	work        context.Context // of the background tasks; done unless the state is leaseHeld
+	stopWork    context.CancelCauseFunc
+	finish      sync.Once
+	cancelStart atomic.Pointer[func()] // keeps maintain from starting, if it has not yet
 
 	// calls serializes the renewals and releases, and guards the next two fields.
 	calls   mutex
 	claim   *claim
 	release releaseState
 
-	mu           sync.Mutex // never held over a Store or Runtime call
-	state        leaseState
-	lost         *LostError    // set in leaseLost, and kept afterwards
-	sentAt, end  time.Duration // of the last confirmed write, and of the lease it gave
-	checkedAt    time.Duration // the latest time at which the holder asked for validity
-	renewErr     error
-	stored       content // as of the last confirmed write
-	edit         *edit   // to store with the next write, or nil
-	successor    string  // the owner given to NameSuccessor
-	transferred  bool    // the entry is not this lease's to remove: it was abandoned or downgraded
-	inLocalQueue bool    // it holds local.waiting
-	cancelStart  func()  // keeps maintain from starting, if it has not yet
+	mu          sync.Mutex // never held over a Store or Runtime call
+	state       leaseState
+	lost        *LostError    // set in leaseLost, and kept afterwards
+	sentAt, end time.Duration // of the last confirmed write, and of the lease it gave
+	checkedAt   time.Duration // the latest time at which the holder asked for validity
+	renewErr    error
+	stalledErr  error   // what the renewal in progress waits for, or nil
+	edited      bool    // SetData or SetAttributes was called
+	stored      content // as of the last confirmed write
+	edit        *edit   // to store with the next write, or nil
+	successor   string  // the owner given to NameSuccessor
+	transferred bool    // the entry is not this lease's to remove: it was abandoned or downgraded
 }
 
-// startLease returns the lease that v grants to a, and starts its background tasks.
-func startLease(a *attempt, v *view, sentAt, end time.Duration) *Lease {
-	c, o, now := a.c, &a.o, a.c.rt.Now()
+// startLease returns the lease that v grants to k, and starts its background tasks. The
+// lease's context derives from parent.
+func startLease(parent context.Context, k *claim, turn *mutex, v *view, sentAt, end time.Duration) *Lease {
+	c, o, now := k.c, &k.o, k.c.rt.Now()
 	l := &Lease{
-		c: c, o: o, name: a.local.name, id: v.entries[a.find(v.state)].id, token: v.token, keepUntil: now + o.minHold,
-		claim: &a.claim, sentAt: sentAt, end: end, checkedAt: now, stored: v.content,
-		inLocalQueue: a.inLocalQueue && o.mode == Exclusive,
+		c: c, o: o, name: k.local.name, id: v.entries[k.find(v.state)].id, token: v.token, keepUntil: now + o.minHold,
+		turn: turn, claim: k, sentAt: sentAt, end: end, checkedAt: now, stored: v.content,
 	}
-	parent := a.caller
 	if o.mode == Shared {
 		parent = context.WithValue(parent, readerKey{c.clientState, l.name}, l)
 	}
@@ -74,22 +76,12 @@ func startLease(a *attempt, v *view, sentAt, end time.Duration) *Lease {
 	if o.scoped {
 		l.ctx, l.cancel = context.WithCancelCause(parent)
 	}
-	if a.inLocalQueue && !l.inLocalQueue {
-		a.local.waiting.unlock()
-	}
 	if o.warn != nil {
 		c.spawn(l.warn)
 	}
-	if c.watcher != nil && o.mode == Exclusive && (a.waited && v.contended || len(v.queue()) > 0) {
-		c.spawn(func() { l.follow(v.rev) })
-	}
-	cancelStart := c.spawnWithin((sentAt+c.cfg.RenewEvery-now)/2, l.maintain)
-	l.mu.Lock()
-	l.cancelStart = cancelStart
-	l.mu.Unlock()
-	if c.log.Enabled(l.ctx, slog.LevelDebug) { // avoids allocating the arguments
-		c.log.Debug("lock granted", "lock", l.name, "token", l.token)
-	}
+	cancelStart := c.busy.spawnWithin(c.rt, (sentAt+c.cfg.RenewEvery-now)/2, l.maintain)
+	l.cancelStart.Store(&cancelStart)
+	c.log.Debug("lock granted", "lock", l.name, "token", l.token)
 	return l
 }
 
@@ -126,10 +118,12 @@ func (l *Lease) Remaining() time.Duration {
 }
 
 // ValidUntil returns the time on the Runtime's clock at which the lease expires if no
-// further renewal succeeds.
+// further renewal succeeds. Once it has returned a time in the past, it returns no other.
 func (l *Lease) ValidUntil() time.Duration {
+	now := l.c.rt.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.checkedAt = max(l.checkedAt, now)
 	return l.end
 }
 
@@ -161,14 +155,15 @@ func (l *Lease) lose(reason LostReason) error {
 		l.mu.Unlock()
 		return l.endCause()
 	}
-	if l.state, l.lost = leaseLost, lost; reason == LostExpired {
-		lost.Err = l.renewErr
+	l.state, l.lost = leaseLost, lost
+	if reason == LostExpired {
+		lost.Err = cmp.Or(l.renewErr, l.stalledErr, errNoRenewal)
 	}
 	l.mu.Unlock()
 	l.stopTasks(lost)
 	l.c.spawn(func() { // a slow hook or logger must not delay anything else
 		if hook := l.c.cfg.Hooks.Lost; hook != nil {
-			hook(l, lost)
+			l.c.callBack(func() { hook(l, lost) })
 		}
 		attrs := []any{"lock", l.name, "token", l.token, "reason", reason}
 		if lost.Err != nil {
@@ -196,11 +191,8 @@ func (l *Lease) stop() bool {
 func (l *Lease) stopTasks(cause error) {
 	l.cancel(cause)
 	l.stopWork(cause)
-	l.mu.Lock()
-	cancelStart := l.cancelStart
-	l.mu.Unlock()
-	if cancelStart != nil {
-		cancelStart()
+	if cancelStart := l.cancelStart.Load(); cancelStart != nil {
+		(*cancelStart)()
 	}
 }
 
@@ -208,8 +200,8 @@ func (l *Lease) stopTasks(cause error) {
 func (l *Lease) leaveClient() {
 	l.c.untrack(l)
 	l.finish.Do(func() {
-		if l.inLocalQueue {
-			l.claim.local.waiting.unlock()
+		if l.turn != nil {
+			l.turn.unlock()
 		}
 		l.c.locals.close(l.claim.local)
 	})
@@ -239,7 +231,7 @@ func (l *Lease) warn() {
 			pause = min(l.o.warnLeft, l.c.cfg.TTL) / 8 // a renewal may bring the next warning close
 		} else if pause <= 0 {
 			warned = end
-			l.o.warn(l)
+			l.c.callBack(func() { l.o.warn(l) })
 		}
 		if l.c.rt.Sleep(l.work, pause) != nil {
 			return

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -137,7 +139,7 @@ func TestLeaseExpiresBeforeTimersFire(t *testing.T) {
 		}
 		s.takeCalls()
 		var lost *lock.LostError
-		if err := l.Renew(t.Context()); !errors.As(err, &lost) || *lost != (lock.LostError{Name: "k", Token: 1, Reason: lock.LostExpired}) {
+		if err := l.Renew(t.Context()); !errors.As(err, &lost) || *lost != (lock.LostError{Name: "k", Token: 1, Reason: lock.LostExpired, Err: lost.Err}) {
 			t.Errorf("a renewal after the end: %v", err)
 		}
 		wantCalls(t, s, "a renewal after the end")
@@ -194,4 +196,97 @@ func TestLeaseIsLostAfterLostWrite(t *testing.T) {
 			}
 		})
 	}
+}
+
+// pausingRuntime pauses a renewal for a TTL just after it has read the clock to extend its lease.
+// The task that would end the lease does not run in time either.
+type pausingRuntime struct{ fakeRuntime }
+
+func (pausingRuntime) Now() time.Duration {
+	now := fakeNow()
+	if pc, _, _, _ := runtime.Caller(1); strings.HasSuffix(runtime.FuncForPC(pc).Name(), ".extend") {
+		time.Sleep(ttl - renewEvery)
+	}
+	return now
+}
+
+func (pausingRuntime) GoWithin(time.Duration, func()) (stop func() bool) {
+	return func() bool { return true }
+}
+
+func TestValidUntilInThePastIsFinal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := mustAcquire(t, newClientOn(t, memory.New(), pausingRuntime{}, config("a")), "k", lock.WithManualRenewal())
+		time.Sleep(renewEvery)
+		var end time.Duration
+		time.AfterFunc(validFor-renewEvery+time.Millisecond, func() { end = l.ValidUntil() })
+		err := l.Renew(t.Context())
+		if !errors.Is(err, lock.ErrLost) || l.ValidUntil() != end {
+			t.Errorf("valid until %s, and then until %s: %v", end, l.ValidUntil(), err)
+		}
+	})
+}
+
+// rival changes the record before each write.
+type rival struct{ *link }
+
+func (s rival) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if rec, err := s.Store.Get(ctx, key); err == nil && fakeNow() > time.Second && fakeNow() < ttl {
+		_, _ = s.Put(ctx, key, rec.Value)
+	}
+	return s.link.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestLostErrorHasCause(t *testing.T) {
+	block := func(ctx context.Context) error { <-ctx.Done(); return nil }
+	for want, c := range map[string]struct {
+		option       lock.Option
+		silent, race bool
+	}{
+		"did not call Renew":             {option: lock.WithManualRenewal()},
+		"too slow for the TTL":           {option: lock.WithOwner("a"), silent: true},
+		"keeps conflicting":              {option: lock.WithOwner("a"), race: true},
+		"health check has not returned":  {option: lock.WithHealthCheck(block)},
+		"health check: connection reset": {option: lock.WithHealthCheck(func(context.Context) error { return errBroken })},
+	} {
+		run(t, want, func(t *testing.T) {
+			s := newRemote()
+			var store lock.Store = s
+			if c.race {
+				store = rival{s}
+			}
+			l := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl, RequestTimeout: ttl}), "k", c.option)
+			s.silent.Store(c.silent)
+			time.Sleep(ttl)
+			if err := context.Cause(l.Context()); lostReason(err) != lock.LostExpired || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+func TestHealthCheckMayFailBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := mustAcquire(t, newClient(t, memory.New(), config("a")), "k", lock.WithHealthCheck(func(context.Context) error {
+			if fakeNow() < ttl*3/4 {
+				return errBroken
+			}
+			return nil
+		}))
+		time.Sleep(2 * ttl)
+		wantKept(t, l)
+	})
+}
+
+func TestFirstTokenRaisesButNeverLowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		for _, c := range []struct{ first, want uint64 }{{500, 500}, {500, 501}, {0, 502}, {7, 503}, {900, 900}} {
+			l := mustAcquire(t, newClient(t, mem, lock.Config{FirstToken: c.first}), "k")
+			if l.Token() != c.want {
+				t.Errorf("FirstToken %d: token %d, want %d", c.first, l.Token(), c.want)
+			}
+			mustRelease(t, l)
+		}
+	})
 }

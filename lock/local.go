@@ -15,6 +15,7 @@ type view struct {
 	rev        Revision
 	checksum   uint32        // of the value; a store that has lost writes may reuse a revision
 	tokenSince time.Duration // when the client first saw this token
+	excusedAt  time.Duration // see excusedFrom
 	// contended is set if the client observed this view within a TTL of foreignAt, when it
 	// last noticed another client's write.
 	contended bool
@@ -30,12 +31,19 @@ type local struct {
 	// waiting is the local queue. A blocking Acquire holds it until it returns, and an
 	// exclusive lease keeps it until it ends, so the store sees one waiter per client.
 	waiting mutex
-	// backoff is that of the last Acquire that gave up. It is guarded by waiting.
-	backoff backoff
+	readers atomic.Uint64 // counts the releases of shared leases
 	// writing is held during a write, so that a client does not conflict with itself. Safety
 	// does not depend on it.
 	writing mutex
 	users   int // guarded by the mutex of localTable
+}
+
+// view returns the latest view. If there is none, it guesses that there is no record.
+func (k *local) view() *view {
+	if v := k.latest.Load(); v != nil {
+		return v
+	}
+	return &view{}
 }
 
 // A client remembers this many locks that it is not using. Forgetting a free lock costs
@@ -98,15 +106,10 @@ func remember(m map[string]*local, k *local, limit int) {
 	m[k.name] = k
 }
 
-// read reads the record within RequestTimeout. A missing record is a free lock with
-// token 0.
+// read reads the record. A missing one is a free lock with token 0.
 func (c *Client) read(ctx context.Context, k *local) (*view, error) {
-	ctx, stop := withTimeout(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
-	rec, err := c.store.Get(ctx, k.name)
-	stop()
-	if errors.Is(err, ErrNotFound) {
-		rec = Record{}
-	} else if err != nil {
+	rec, err := c.get(ctx, k.name)
+	if err != nil {
 		return nil, err
 	}
 	return c.receive(k, rec, nil)
@@ -143,36 +146,29 @@ func (c *Client) receive(k *local, rec Record, keep func(state) bool) (*view, er
 	return v, nil
 }
 
-// write replaces the record base within RequestTimeout. With deleteEmpty it deletes the
-// record instead if next has no entries. It returns the new view, or the current one if
-// the store returns that with a conflict.
-func (c *Client) write(ctx context.Context, k *local, base *view, next state, deleteEmpty bool) (*view, error) {
-	ctx, stop := withTimeout(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
-	var rev Revision
-	var value []byte
-	var err error
+// write replaces the record base. With deleteEmpty it deletes the record instead if next
+// has no entries. It returns the new view, or the current one if the store returns that with
+// a conflict.
+func (c *Client) write(ctx context.Context, k *local, base *view, next state, deleteEmpty bool) (_ *view, resent bool, _ error) {
+	value := encodeWithHeadroom(base.state, next)
 	if deleteEmpty && len(next.entries) == 0 && len(base.entries) > 0 {
-		next, err = state{}, c.store.Delete(ctx, k.name, base.rev)
-	} else {
-		value = encodeWithHeadroom(base.state, next)
-		if c.rules.rewrite != nil {
-			value = c.rules.rewrite(c.cfg.Owner, base.encode(), value)
-			next, _ = decodeState(value)
-		}
-		rev, err = c.store.CompareAndSwap(ctx, k.name, base.rev, value)
+		next, value = state{}, nil
+	} else if c.rules.rewrite != nil {
+		value = c.rules.rewrite(c.cfg.Owner, base.encode(), value)
+		next, _ = decodeState(value)
 	}
-	stop()
+	rec, resent, err := c.put(ctx, k.name, base.rev, value)
 	if err == nil {
-		v := &view{state: next, rev: rev, checksum: crc32.ChecksumIEEE(value)}
+		v := &view{state: next, rev: rec.Revision, checksum: crc32.ChecksumIEEE(value)}
 		c.observe(k, v, false)
-		return v, nil
+		return v, resent, nil
 	}
 	conflict, ok := errors.AsType[*ConflictError](err)
 	if !ok || !conflict.Known {
-		return nil, err
+		return nil, resent, err
 	}
 	v, _ := c.receive(k, conflict.Current, nil) // if it is malformed, the next read says so
-	return v, err
+	return v, resent, err
 }
 
 // observe completes v, which has just arrived, and makes it the latest view. A heartbeat
@@ -184,13 +180,15 @@ func (c *Client) observe(k *local, v *view, foreign bool) {
 	}
 	now := c.rt.Now()
 	var known []entry
-	v.tokenSince, v.foreignAt = now, now
-	if before := k.latest.Load(); before != nil {
-		known = before.entries
+	v.tokenSince, v.foreignAt, v.excusedAt = now, now, -never
+	before := k.latest.Load()
+	if before != nil {
+		known, v.excusedAt = before.entries, before.excusedAt
 		if before.token == v.token {
 			v.tokenSince = before.tokenSince
 		}
-		if v.contended = foreign; !foreign {
+		v.contended = foreign
+		if !foreign {
 			v.contended, v.foreignAt = before.contended && now-before.foreignAt < c.cfg.TTL, before.foreignAt
 		}
 	}
@@ -202,14 +200,17 @@ func (c *Client) observe(k *local, v *view, foreign bool) {
 		}
 		e.observed = true
 		if j := c.rules.findHeartbeat(known, e, next); j >= 0 {
-			e.takeoverAt, next = known[j].takeoverAt, j+1
+			e.seenAt, e.takeoverAt, next = known[j].seenAt, known[j].takeoverAt, j+1
 			continue
 		}
 		left := e.ttl
 		if c.cfg.MaxClockSkew > 0 {
 			left = untilExpiry(e, wall, c.cfg.MaxClockSkew)
 		}
-		e.takeoverAt = c.rules.takeoverAt(now, left, c.cfg.MaxClockDriftPPM)
+		e.seenAt, e.takeoverAt = now, c.rules.takeoverAt(now, left, c.cfg.MaxClockDriftPPM)
+	}
+	for i := excusedFrom(before, v, now); i < len(v.entries); i++ { // a later takeover is always safe
+		v.entries[i].takeoverAt, v.excusedAt = max(v.entries[i].takeoverAt, now+v.entries[i].ttl), now
 	}
 	k.latest.Store(v)
 }

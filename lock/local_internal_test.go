@@ -43,7 +43,7 @@ func TestLocalTableEviction(t *testing.T) {
 
 // Each step is a record that arrives one second after the last.
 func TestObserveKeepsFirstSightingOfHeartbeat(t *testing.T) {
-	c, k := &Client{clientState: &clientState{rules: rulesFor(nil)}}, &local{}
+	c, k := &Client{clientState: &clientState{rules: rulesFor(&Config{})}}, &local{}
 	for i, step := range []struct {
 		record, renewed string
 		want            string // the seconds at which the entries expire

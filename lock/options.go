@@ -2,9 +2,11 @@ package lock
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math/bits"
+	"slices"
 	"time"
 )
 
@@ -21,6 +23,8 @@ type options struct {
 	deleteOnRelease bool
 	warnLeft        time.Duration
 	warn            func(*Lease)
+	healthCheck     func(context.Context) error
+	edit            *edit // to store with the grant, or nil
 	try             bool  // the call is TryAcquire or TryDo
 	scoped          bool  // the lease belongs to Do or a Locker
 	err             error // of an option with an invalid argument
@@ -55,7 +59,7 @@ func WithMode(m Mode) Option { return func(o *options) { o.mode = m } }
 
 // WithWaitLimit bounds the wait for the lock. If d is zero or negative, the call does not
 // wait at all. The error matches ErrWaitLimit, and is a *HeldError if the lock is known to
-// be held. To find that out the call may take up to RequestTimeout longer.
+// be held. To find that out the call may take up to TTL/6 longer, at most 5 s.
 func WithWaitLimit(d time.Duration) Option {
 	return func(o *options) { o.waitLimit = min(max(0, d), never/2) }
 }
@@ -102,6 +106,20 @@ func WithWarning(left time.Duration, f func(*Lease)) Option {
 	}
 }
 
+// WithData stores data with the grant, as Lease.SetData would afterwards. After a wait that
+// takes one more write, until which the record has the previous holder's data.
+func WithData(data []byte) Option {
+	e := &edit{content: content{data: slices.Clone(data)}, setData: true}
+	return func(o *options) { o.edit = e }
+}
+
+// WithHealthCheck calls check before each renewal in the background. While it fails or blocks
+// the lease is not renewed, so a holder whose work hangs loses the lock within a TTL, and the
+// LostError has the check's error. Its context ends with the lease.
+func WithHealthCheck(check func(context.Context) error) Option {
+	return func(o *options) { o.healthCheck = check }
+}
+
 func (o *options) validate() error {
 	switch {
 	case o.mode != Exclusive && o.mode != Shared:
@@ -110,6 +128,8 @@ func (o *options) validate() error {
 		return fmt.Errorf("WithMinHold: %s is not between 0 and %s", o.minHold, maxTTL)
 	case o.minHold > 0 && o.manualRenewal:
 		return errors.New("WithMinHold cannot be combined with WithManualRenewal: nothing would renew the lease while Release waits")
+	case o.healthCheck != nil && o.manualRenewal:
+		return errors.New("WithHealthCheck cannot be combined with WithManualRenewal: nothing would call it")
 	}
 	return o.err
 }

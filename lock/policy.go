@@ -15,6 +15,14 @@ const (
 	maxWaiterTTL = 30 * time.Second
 	// pollRange is the ratio of PollEvery to the shortest time between two polls.
 	pollRange = 128
+	// maxPassed is how many writes in a row a waiter loses to grants before it asks for a pause.
+	maxPassed = 16
+	// maxLateFailures is how often an Acquire retries a failed request once it may no
+	// longer wait, as in TryAcquire.
+	maxLateFailures = 3
+	// retriesPerLease is how often a failing renewal is tried in a TTL. The time between two
+	// tries adds to an outage; with its jitter it is that between two sends of a request.
+	retriesPerLease = 25
 )
 
 // never is later than any time that matters.
@@ -22,11 +30,12 @@ const never time.Duration = 1 << 62
 
 // position is where an Acquire stands in a record. Expired entries do not count.
 type position struct {
-	ahead   int           // the entries before it with which it conflicts
-	freeAt  time.Duration // when they have all expired, if none is renewed
-	queued  bool          // it has an entry
-	full    bool          // the queue has no room for another
-	overdue bool          // a holder's heartbeat is older than half of its TTL
+	ahead    int           // the entries before it with which it conflicts
+	freeAt   time.Duration // when they have all expired, if none is renewed
+	queued   bool          // it has an entry
+	full     bool          // the queue has no room for another
+	overdue  bool          // a holder's renewal is due, and may be losing to other writes
+	noCredit bool          // a holder can afford no further write before its renewal
 	// sawExpired is set if an entry before it has expired, and noExpiry if one of those ahead
 	// has no wall-clock expiry.
 	sawExpired, noExpiry bool
@@ -46,11 +55,13 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 		}
 		if j >= s.held {
 			waiters++
-		} else if e.takeoverAt-now < e.ttl/2 {
-			p.overdue = true
+		} else {
+			p.overdue = p.overdue || now-e.seenAt > (e.ttl-e.delay)/3
+			p.noCredit = p.noCredit || e.credit == 1
 		}
 		if !r.compatible(e.mode, mode) {
-			if p.ahead++; p.ahead == 1 || e.takeoverAt > p.freeAt {
+			p.ahead++
+			if p.ahead == 1 || e.takeoverAt > p.freeAt {
 				p.freeAt = e.takeoverAt
 			}
 			p.noExpiry = p.noExpiry || e.expiresMillis == 0
@@ -60,18 +71,83 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 	return p
 }
 
-// backoff is what a client has learned from its conflicts.
+// passesQueue reports whether an Acquire without an entry takes over s ahead of its waiters. They
+// may have died too, and each would be granted the lock in turn. So a peer in a crash loop would
+// keep it from every client whose wait limit is shorter than a dead entry lasts.
+func passesQueue(s state, waitLimit, now time.Duration) bool {
+	return s.abandoned(now) && waitLimit < s.entries[0].ttl
+}
+
+// credit returns the credit of a new heartbeat. Each write of another client can cost a
+// renewal one round trip, so others get as many as fit into a third of the lease. Two more
+// are for this write and the renewal, and one so that somebody can always join.
+// Before a round trip has been measured, it allows for a full queue.
+func credit(ttl, roundTrip time.Duration) uint64 {
+	if roundTrip == 0 {
+		return maxQueue + 3
+	}
+	return uint64(ttl/3/roundTrip) + 3
+}
+
+// excusedFrom returns the index from which the waiters in v need no heartbeat, because the
+// lock has just passed to a live holder and they were far back in the record before.
+// Heartbeats of a long queue would otherwise crowd out the grants.
+func excusedFrom(before, v *view, now time.Duration) int {
+	if before == nil || len(before.entries) <= maxWatchers+1 || v.token <= before.token || v.held == 0 ||
+		now-v.entries[0].seenAt > v.entries[0].ttl/2 {
+		return len(v.entries)
+	}
+	return maxWatchers + 1 - int(min(v.token-before.token, maxWatchers+1))
+}
+
+// backoff is what an Acquire has learned from its conflicts since its last write.
 type backoff struct {
-	conflicts    int           // since its last write, or since the lock changed hands
+	conflicts    int           // since the last grant to another client
 	backoffUntil time.Duration // it does not write before
+	passed       int           // conflicts with such grants
+	askedAt      int           // the value of passed when it last asked for a pause
+}
+
+// noteConflict records that a write in the given mode found v in place of base. Backing off
+// from grants and releases would favor those who make them.
+func (b *backoff) noteConflict(base, v *view, mode Mode) {
+	newReader := mode == Exclusive && v.held > 0 && !base.holds(v.entries[v.held-1].id)
+	if v.token != base.token || v.held == 0 || newReader {
+		b.conflicts, b.passed = 0, b.passed+1
+	} else {
+		b.conflicts++
+	}
+}
+
+// phase is how an Acquire came by its view of the record.
+type phase int
+
+const (
+	phaseOutdated phase = iota // it has slept or failed since, and must read
+	phaseGuessing              // from an earlier call; good enough for a write, which may conflict
+	phaseCurrent               // from a reply, and a watch since then
+)
+
+// firstPhase returns the phase in which an Acquire begins. latest may be nil.
+//
+// A write that guesses the revision saves a read if the guess is right. A free lock that
+// others use would not be free any more, and a client that reacquires it in a loop would leave
+// them no gap to write in.
+func firstPhase(latest *view, caps Capabilities) phase {
+	if latest == nil && caps.ConflictReturnsCurrent || latest != nil && (!latest.contended || latest.held > 0) {
+		return phaseGuessing
+	}
+	return phaseOutdated
 }
 
 // situation is all that the policy knows of an Acquire.
 type situation struct {
 	position
 	backoff
+	phase        phase
 	inRecord     bool          // it has an entry, or a write in doubt
-	heartbeatAt  time.Duration // when its entry is due for renewal
+	heartbeatAt  time.Duration // when its entry is due for renewal, unless it is excused
+	excusedAt    time.Duration // when the waiters far back were last excused from a heartbeat
 	deadline     time.Duration // the end of its wait limit
 	stalledSince time.Duration // when it last saw the lock change hands, or began
 	roundTrip    time.Duration
@@ -84,8 +160,10 @@ type situation struct {
 type action int
 
 const (
-	actionJoin     action = iota // write the entry, as a holder if nobody is ahead
+	actionRead     action = iota // read the record
+	actionJoin                   // write the entry, as a holder if nobody is ahead
 	actionWithdraw               // remove the entry, and the expired ones
+	actionAsk                    // ask the holders for a pause
 	actionGiveUp                 // return a HeldError
 	actionWatch                  // wait for a change, at most until the given time
 	actionPoll                   // sleep until the given time, and read
@@ -94,34 +172,67 @@ const (
 // next is the waiting policy. It only decides when an Acquire writes; the rules decide
 // what it writes. So a bug here can make the lock slow, but not unsafe.
 func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
-	write, at := actionJoin, now
-	switch {
-	case s.ahead == 0:
-	case now >= s.deadline && (s.inRecord || s.sawExpired): // those ahead may never see the expiry
-		write = actionWithdraw
-	case now >= s.deadline:
-		return actionGiveUp, now
-	case s.queued && s.overdue: // all waiters pause, because the renewal may be losing to their writes
-		at = min(s.heartbeatAt+s.renewEvery, s.freeAt, s.deadline)
-	case s.queued:
-		at = min(s.heartbeatAt, s.freeAt, s.deadline)
-	case s.full, s.overdue && s.conflicts > 1:
-		at = min(s.freeAt, s.deadline)
-	}
+	step, at := s.nextWrite(now)
 	at = max(at, s.backoffUntil)
 	switch {
+	case s.phase == phaseOutdated, s.phase == phaseGuessing && (step != actionJoin || now < at):
+		return actionRead, now
+	case step == actionGiveUp:
+		return step, now
+	case step == actionJoin && s.passed >= s.askedAt+maxPassed && now < s.deadline:
+		return actionAsk, now
 	case now >= at:
-		return write, now
+		return step, now
 	case s.canWatch && s.ahead <= maxWatchers:
 		return actionWatch, at
 	}
 	return actionPoll, min(at, now+s.pollDelay(now))
 }
 
+// nextWrite returns what an Acquire does next if the record does not change, and when.
+func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
+	starved := s.askedAt > 0 // a pause is for it, and it writes only once
+	heartbeatAt := s.heartbeatAt
+	if s.ahead > maxWatchers {
+		heartbeatAt = max(heartbeatAt, s.excusedAt+s.renewEvery)
+	}
+	switch {
+	case s.ahead == 0 && s.noCredit && !s.queued && !starved: // a reader, behind another's renewal
+		return actionJoin, now + s.pollEvery
+	case s.ahead == 0:
+		return actionJoin, now
+	case now >= s.deadline && (s.inRecord || s.sawExpired): // those ahead may never see the expiry
+		return actionWithdraw, now
+	case now >= s.deadline:
+		return actionGiveUp, now
+	case s.full, s.overdue && s.noCredit && !starved:
+		at = never
+	case s.queued && s.overdue:
+		at = heartbeatAt + s.renewEvery
+	case s.queued:
+		at = heartbeatAt
+	case (s.overdue || s.noCredit) && !starved:
+		at = never
+	default:
+		at = now
+	}
+	return actionJoin, min(at, s.freeAt, s.deadline)
+}
+
 // pollDelay returns how long to sleep between reads. Each entry ahead needs at least a
 // round trip to leave, and a lock that has been held for long is likely to stay held.
 func (s *situation) pollDelay(now time.Duration) time.Duration {
 	return min(s.pollEvery, max(s.pollEvery/pollRange, time.Duration(s.ahead)*s.roundTrip, (now-s.stalledSince)/2))
+}
+
+// retryDelay returns how long to sleep after n consecutive failed requests, which ends when a
+// takeover is possible. r is a random number.
+func (s *situation) retryDelay(n int, now time.Duration, r uint64) time.Duration {
+	d := errorBackoff(n, s.pollEvery, r)
+	if s.ahead > 0 {
+		return min(d, s.freeAt-now)
+	}
+	return d
 }
 
 // conflictBackoff returns how long a client does not write after n consecutive conflicts.

@@ -8,7 +8,7 @@ import (
 )
 
 func TestPolicyPosition(t *testing.T) {
-	r := rulesFor(nil)
+	r := rulesFor(&Config{})
 	var crowd strings.Builder
 	for i := range maxQueue - 1 {
 		fmt.Fprint(&crowd, " W", i)
@@ -43,7 +43,7 @@ func TestPolicyPosition(t *testing.T) {
 }
 
 func TestPolicyPositionIsFreeAtLastExpiry(t *testing.T) {
-	r := rulesFor(nil)
+	r := rulesFor(&Config{})
 	for _, expiries := range [][]time.Duration{{-9, -5, -7}, {-5, -9, -7}, {-7, -9, -5}} { // a clock may read less than zero
 		s := parse("a b | C")
 		for i, at := range expiries {
@@ -56,8 +56,8 @@ func TestPolicyPositionIsFreeAtLastExpiry(t *testing.T) {
 }
 
 func TestPolicyPositionShowsOverdueHolder(t *testing.T) {
-	r := rulesFor(nil)
-	for now, want := range map[time.Duration]bool{5: false, 6: true, 9: true, 10: false} {
+	r := rulesFor(&Config{})
+	for now, want := range map[time.Duration]bool{3: false, 4: true, 9: true, 10: false} {
 		if p := r.positionOf(parse("A |"), -1, Exclusive, now); p.overdue != want {
 			t.Errorf("at %d of 10: %+v", now, p)
 		}
@@ -87,8 +87,18 @@ func TestPolicyNext(t *testing.T) {
 		{"nobody is ahead at the limit", func(s *situation) { s.ahead, s.deadline = 0, now }, actionJoin, now},
 		{"a newcomer", func(s *situation) { s.queued, s.inRecord = false, false }, actionJoin, now},
 		{"a full queue", func(s *situation) { s.queued, s.full, s.ahead = false, true, maxQueue }, actionPoll, now + pollRange},
-		{"an overdue holder", func(s *situation) { s.queued, s.overdue, s.conflicts = false, true, 1 }, actionJoin, now},
-		{"an overdue holder after conflicts", func(s *situation) { s.queued, s.overdue, s.conflicts = false, true, 2 }, actionWatch, 1900},
+		{"an outdated view", func(s *situation) { s.phase, s.ahead = phaseOutdated, 0 }, actionRead, now},
+		{"a guess is enough to write", func(s *situation) { s.phase, s.ahead = phaseGuessing, 0 }, actionJoin, now},
+		{"but not to wait", func(s *situation) { s.phase = phaseGuessing }, actionRead, now},
+		{"far back in a moving queue", func(s *situation) { s.ahead, s.heartbeatAt, s.excusedAt = maxWatchers+1, now, now+2 }, actionPoll, now + 2},
+		{"near its head", func(s *situation) { s.heartbeatAt, s.excusedAt = now, now+2 }, actionJoin, now},
+		{"passed too often", func(s *situation) { s.queued, s.passed = false, maxPassed }, actionAsk, now},
+		{"a pause is for who has asked", func(s *situation) { s.queued, s.noCredit, s.askedAt = false, true, maxPassed }, actionJoin, now},
+		{"no credit", func(s *situation) { s.queued, s.noCredit = false, true }, actionWatch, 1900},
+		{"no credit for a reader", func(s *situation) { s.ahead, s.queued, s.noCredit = 0, false, true }, actionWatch, now + pollRange},
+		{"a heartbeat needs no credit", func(s *situation) { s.heartbeatAt, s.noCredit = now, true }, actionJoin, now},
+		{"unless a renewal is due", func(s *situation) { s.heartbeatAt, s.noCredit, s.overdue = 0, true, true }, actionWatch, 1900},
+		{"an overdue holder", func(s *situation) { s.queued, s.overdue = false, true }, actionWatch, 1900},
 		{"which delays a heartbeat", func(s *situation) { s.heartbeatAt, s.renewEvery, s.overdue = now, 3, true }, actionWatch, now + 3},
 		{"by one interval only", func(s *situation) { s.heartbeatAt, s.renewEvery, s.overdue = now-3, 3, true }, actionJoin, now},
 		{"a backoff delays a write", func(s *situation) { s.ahead, s.backoffUntil = 0, 1050 }, actionWatch, 1050},
@@ -100,7 +110,7 @@ func TestPolicyNext(t *testing.T) {
 	} {
 		s := situation{
 			position: position{ahead: 1, freeAt: 1900, queued: true}, inRecord: true, heartbeatAt: 1300, deadline: never,
-			stalledSince: now, roundTrip: 5, canWatch: true, pollEvery: pollRange,
+			phase: phaseCurrent, stalledSince: now, roundTrip: 5, canWatch: true, pollEvery: pollRange,
 		}
 		c.change(&s)
 		if got, until := s.next(now); got != c.want || until != c.until {

@@ -18,14 +18,17 @@ import (
 // not reply before the lease ended or ctx was done. In the latter case the client keeps
 // trying in the background.
 //
-// If ctx is done already, or is the lease's own Context, Release still tries for twice
-// RequestTimeout, so it can be deferred with any context. It may be called again, and
+// If ctx is done already, or is the lease's own Context, Release still tries for up to
+// half a TTL, so it can be deferred with any context. It may be called again, and
 // returns the same result once there is one.
 func (l *Lease) Release(ctx context.Context) error {
 	if l.o.minHold > 0 {
 		l.awaitMinHold(ctx)
 	}
-	l.stop() // cancels ctx too, if it derives from the lease's context
+	if l.stop() && l.calls.tryLock() { // stop cancels ctx too, if it derives from the lease's context
+		l.pauseIfAsked(ctx)
+		l.calls.unlock()
+	}
 	return l.freeNow(ctx)
 }
 
@@ -66,8 +69,8 @@ func (c *Client) cleanupContext(ctx context.Context) (_ context.Context, stop fu
 	return withTimeout(context.WithoutCancel(ctx), c.rt, c.cleanupTimeout(), errRequestTimeout)
 }
 
-// cleanupTimeout leaves time for a retry after one request has timed out.
-func (c *Client) cleanupTimeout() time.Duration { return 2 * c.cfg.RequestTimeout }
+// cleanupTimeout leaves time for a retry after one request has timed out, if that fits into half a TTL.
+func (c *Client) cleanupTimeout() time.Duration { return min(2*c.timeout(), c.cfg.TTL/2) }
 
 // releaseState is what the tries to release a lease have found out.
 type releaseState struct {

@@ -406,8 +406,13 @@ type inFlightStore struct {
 }
 
 func (s inFlightStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	s.most.Store(max(s.most.Load(), s.writing.Add(1)))
-	defer s.writing.Add(-1)
+	s.mu.Lock()
+	isCopy := s.pending[ctx]
+	s.mu.Unlock()
+	if !isCopy {
+		s.most.Store(max(s.most.Load(), s.writing.Add(1)))
+		defer s.writing.Add(-1)
+	}
 	return s.testStore.CompareAndSwap(ctx, key, old, value)
 }
 

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,11 +28,31 @@ func (l *Lease) Ensure(ctx context.Context, d time.Duration) error {
 }
 
 // RenewErr returns why the last renewal failed, or nil if it succeeded or there was none.
-// The error wraps the store's, and is never Definite.
+// Once half of the lease has passed, a renewal that has not returned counts as failed. The
+// error wraps that of the store or the health check, and is never Definite.
 func (l *Lease) RenewErr() error {
+	now := l.c.rt.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if now-l.sentAt > l.c.cfg.TTL/2 {
+		return cmp.Or(l.renewErr, l.stalledErr)
+	}
 	return l.renewErr
+}
+
+// Why a lease can expire although no renewal has failed.
+var (
+	errNoRenewal  = errors.New("no renewal was sent in time: the process was paused, or did not call Renew")
+	errUnanswered = errors.New("a renewal has no answer: the store is down or too slow for the TTL, or the process was paused")
+	errContended  = errors.New("the renewal keeps conflicting with the writes of other clients")
+	errCheckHangs = errors.New("the health check has not returned")
+)
+
+// note sets one of the lease's errors.
+func (l *Lease) note(field *error, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	*field = err
 }
 
 // untilRenewal returns the time until the next renewal is due.
@@ -49,10 +70,10 @@ func (l *Lease) heartbeat() {
 		pause := l.untilRenewal()
 		if pause > 0 {
 			failures = 0
-		} else if err := l.renewWithHooks(l.work, true); err != nil && l.work.Err() == nil {
+		} else if err := l.renewIfHealthy(); err != nil && l.work.Err() == nil {
 			failures++
 			c.logRetry(l.work, "renew", l.name, failures, err)
-			pause = errorBackoff(failures, c.cfg.RenewEvery/2, c.rt.Uint64())
+			pause = errorBackoff(failures, min(c.cfg.RenewEvery/2, c.cfg.TTL/retriesPerLease), c.rt.Uint64())
 		}
 		if c.rt.Sleep(l.work, pause) != nil {
 			return
@@ -60,10 +81,27 @@ func (l *Lease) heartbeat() {
 	}
 }
 
+// renewIfHealthy is one renewal in the background.
+func (l *Lease) renewIfHealthy() (err error) {
+	if l.o.healthCheck != nil {
+		l.note(&l.stalledErr, errCheckHangs)
+		l.c.callBack(func() { err = l.o.healthCheck(l.work) })
+	}
+	if err == nil {
+		return l.renewWithHooks(l.work, true)
+	}
+	err = indefinite(fmt.Errorf("health check: %w", err))
+	l.note(&l.renewErr, err)
+	return err
+}
+
 func (l *Lease) renewWithHooks(ctx context.Context, background bool) error {
-	hooks := &l.c.cfg.Hooks
+	hooks, call := &l.c.cfg.Hooks, func(f func()) { f() }
+	if background {
+		call = l.c.callBack
+	}
 	if hooks.RenewStart != nil {
-		hooks.RenewStart(l)
+		call(func() { hooks.RenewStart(l) })
 	}
 	err := l.renewWithEdit(ctx, background)
 	if ended := l.endCause(); ended != nil {
@@ -72,7 +110,7 @@ func (l *Lease) renewWithHooks(ctx context.Context, background bool) error {
 		err = fmt.Errorf("renew lock %q: %w", l.name, err)
 	}
 	if hooks.RenewEnd != nil {
-		hooks.RenewEnd(l, err)
+		call(func() { hooks.RenewEnd(l, err) })
 	}
 	return err
 }
@@ -91,6 +129,10 @@ func (l *Lease) renewWithEdit(ctx context.Context, background bool) error {
 	if e != nil && e.refused && background {
 		e = nil
 	}
+	if background && len(l.claim.local.view().queue()) > 0 {
+		l.note(&l.stalledErr, errUnanswered)
+		l.claim.read(ctx) // the waiters have sent heartbeats, and a read is cheaper than a conflict
+	}
 	err := l.renew(ctx, e)
 	if e != nil {
 		e.refused = errors.Is(err, ErrRefused)
@@ -100,6 +142,7 @@ func (l *Lease) renewWithEdit(ctx context.Context, background bool) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.stalledErr = nil
 	if err == nil || ctx.Err() == nil {
 		l.renewErr = indefinite(err)
 	}
@@ -109,13 +152,15 @@ func (l *Lease) renewWithEdit(ctx context.Context, background bool) error {
 // renew writes a new heartbeat, and tries again at once after each conflict.
 func (l *Lease) renew(ctx context.Context, e *edit) error {
 	k, first := l.claim, l.claim.nextSeq
-	for {
+	for stalled := errUnanswered; ; stalled = errContended {
 		if !l.Valid() {
 			return l.lose(LostExpired)
 		}
+		l.note(&l.stalledErr, stalled)
 		var replaced Revision
 		r := k.update(ctx, func(base *view, now time.Duration) (state, bool) {
-			if replaced = base.rev; !base.holds(l.id) || !l.Valid() {
+			replaced = base.rev
+			if !base.holds(l.id) || !l.Valid() {
 				return state{}, false
 			}
 			next := base.replace(base.index(l.id), k.heartbeat(l.id, l.c.cfg.recordTTL(), base, now))

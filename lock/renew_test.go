@@ -16,6 +16,7 @@ import (
 func TestRenewCountsFromSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
+		inspect(t, a.Client) // the first request of a distant client does not get a lease
 		a.store.always(slow)
 		sent := fakeNow()
 		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
@@ -246,6 +247,7 @@ func TestHeartbeatKeepsLease(t *testing.T) {
 		mem := memory.New()
 		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		l := mustAcquire(t, a.Client, "k")
+		time.Sleep(time.Second)
 		pending := startAcquire(t.Context(), b.Client, "k")
 		for range 100 {
 			time.Sleep(ttl)
@@ -257,7 +259,7 @@ func TestHeartbeatKeepsLease(t *testing.T) {
 			t.Fatal("b got the lock")
 		}
 		if n := len(a.store.takeCalls()); n < 300 || n > 602 {
-			t.Errorf("%d requests, want one each third of a lease, and at most a conflict with each heartbeat of b", n)
+			t.Errorf("%d requests, want one each third of a lease, and at most a read for each heartbeat of b", n)
 		}
 		mustRelease(t, l)
 		pending.wait(t)

@@ -17,11 +17,12 @@ type rules struct {
 	compatible func(held, want Mode) bool
 	lockOrder  func(names []string) []string
 	rewrite    func(owner string, before, after []byte) []byte // edits a record before it is written; or nil
+	firstToken uint64
 }
 
-// rulesFor returns the rules of a lock that runs on rt, which may replace them. That adds
+// rulesFor returns the rules of a client, whose Runtime may replace them. That adds
 // no risk: a Runtime can already break any lock with a wrong clock.
-func rulesFor(rt Runtime) rules {
+func rulesFor(cfg *Config) rules {
 	r := rules{
 		leaseEnd:   leaseEnd,
 		takeoverAt: takeoverAt,
@@ -29,8 +30,9 @@ func rulesFor(rt Runtime) rules {
 		sameWriter: func(holder, writer string) bool { return holder == writer },
 		compatible: func(held, want Mode) bool { return held == Shared && want == Shared },
 		lockOrder:  func(names []string) []string { return slices.Sorted(slices.Values(names)) },
+		firstToken: cfg.FirstToken,
 	}
-	if test, ok := rt.(interface{ ReplaceLockRules(rules ...any) }); ok {
+	if test, ok := cfg.Runtime.(interface{ ReplaceLockRules(rules ...any) }); ok {
 		test.ReplaceLockRules(&r.leaseEnd, &r.takeoverAt, &r.sameSeq, &r.sameWriter,
 			&r.compatible, &r.lockOrder, &r.rewrite)
 	}
@@ -87,6 +89,11 @@ func (r *rules) findHeartbeat(entries []entry, e *entry, from int) int {
 // expired reports whether this client may remove e.
 func (e *entry) expired(now time.Duration) bool { return e.observed && now >= e.takeoverAt }
 
+// abandoned reports whether s has holders, and this client may remove them all.
+func (s state) abandoned(now time.Duration) bool {
+	return s.held > 0 && !slices.ContainsFunc(s.holders(), func(e entry) bool { return !e.expired(now) })
+}
+
 // advance removes the expired entries, and then grants the lock to the first waiter for
 // as long as that one is compatible with the holders. A grant of a free lock has a new
 // token; readers that join others share theirs.
@@ -100,7 +107,7 @@ func (r *rules) advance(s state, now time.Duration) state {
 		}
 	}
 	if s.held == 0 && len(s.entries) > 0 {
-		s.token, s.held = s.token+1, 1
+		s.token, s.held = max(s.token+1, r.firstToken), 1
 	}
 	for s.held < len(s.entries) && r.compatible(s.entries[0].mode, s.entries[s.held].mode) {
 		s.held++

@@ -145,7 +145,7 @@ func format(s state) string {
 }
 
 func TestAdvance(t *testing.T) {
-	r := rulesFor(nil)
+	r := rulesFor(&Config{})
 	for _, c := range []struct {
 		name, before, after string
 		token               uint64
@@ -174,7 +174,7 @@ func TestAdvance(t *testing.T) {
 }
 
 func TestAdvanceRemovesOnlyExpiredEntries(t *testing.T) {
-	r, s := rulesFor(nil), parse("A | B")
+	r, s := rulesFor(&Config{}), parse("A | B")
 	s.entries[1].observed = false // it is being written
 	for now, want := range map[time.Duration]string{9: "A | B", 10: "B |", time.Hour: "B |"} {
 		if got := format(r.advance(s, now)); got != want {

@@ -49,8 +49,7 @@ func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// timerSlice returns the next timer duration of a sleep with the given time left, or
-// 0 if it is over.
+// timerSlice returns the next timer duration of a sleep with the given time left, or 0 at its end.
 func timerSlice(left time.Duration) time.Duration { return max(0, min(left, sleepSlice)) }
 
 // Go implements Runtime. The goroutine ends when f returns; the caller waits for

@@ -34,6 +34,7 @@ import (
 // Each command runs in its own task. The options are:
 //
 //	trace        also print when each write arrives at the store
+//	copies       deliver the copies of a slow request, which are otherwise lost
 //	hooks, log   print the calls of the hooks, or the clients' logs
 //	breaks=RULE  run that mutation of package subjects/reference
 func TestScripts(t *testing.T) {
@@ -56,9 +57,10 @@ type script struct {
 	until   time.Duration
 	lockers map[string]*locker // by node and incarnation
 	handles map[string]lock.Handle
+	sent    map[context.Context]bool // the requests so far
 
-	trace, hooks, log bool
-	breaks            string
+	trace, hooks, log, copies bool
+	breaks                    string
 }
 
 func (s *script) printf(format string, args ...any) {
@@ -72,7 +74,7 @@ func (s *script) parseArgs(t *testing.T, d *datadriven.TestData) sim.Config {
 	c.Latency = sim.LatencyConfig{Min: time.Millisecond, Max: time.Millisecond, Departure: 1}
 	switches := map[string]*bool{
 		"watch": &c.Store.Watch, "current": &c.Store.ConflictReturnsCurrent,
-		"trace": &s.trace, "hooks": &s.hooks, "log": &s.log,
+		"trace": &s.trace, "hooks": &s.hooks, "log": &s.log, "copies": &s.copies,
 	}
 	for _, a := range d.CmdArgs {
 		switch value := strings.Join(a.Vals, ""); {
@@ -94,7 +96,7 @@ func (s *script) parseArgs(t *testing.T, d *datadriven.TestData) sim.Config {
 }
 
 func newScript(t *testing.T, d *datadriven.TestData) *script {
-	s := &script{lockers: map[string]*locker{}, handles: map[string]lock.Handle{}}
+	s := &script{lockers: map[string]*locker{}, handles: map[string]lock.Handle{}, sent: map[context.Context]bool{}}
 	c := s.parseArgs(t, d)
 	var commands [][]string
 	for line := range strings.Lines(d.Input) {
@@ -284,7 +286,31 @@ type scriptStore struct {
 	n *sim.Node
 }
 
+// loses reports whether a request is a copy that the script loses, once ctx is done.
+func (s scriptStore) loses(ctx context.Context) bool {
+	isCopy := s.s.sent[ctx] && !s.s.copies
+	s.s.sent[ctx] = true
+	return isCopy && s.n.Runtime().Sleep(ctx, time.Hour) != nil
+}
+
+func (s scriptStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	if s.loses(ctx) {
+		return lock.Record{}, lock.CauseOf(ctx)
+	}
+	return s.ClientStore.Get(ctx, key)
+}
+
+func (s scriptStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	if s.loses(ctx) {
+		return lock.CauseOf(ctx)
+	}
+	return s.ClientStore.Delete(ctx, key, old)
+}
+
 func (s scriptStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if s.loses(ctx) {
+		return "", lock.CauseOf(ctx)
+	}
 	rev, err := s.ClientStore.CompareAndSwap(ctx, key, old, value)
 	switch {
 	case errors.Is(err, lock.ErrConflict):

@@ -46,11 +46,15 @@ type entry struct {
 	// expiresMillis is the Unix time by which the lease has certainly ended, or 0 if its
 	// client does not trust its wall clock.
 	expiresMillis int64
+	// Only the waiting policy reads the next two. delay is the part of ttl that is a LockDelay.
+	// credit of a holder is 1 if others should not write before its renewal; 0 is no limit.
+	delay  time.Duration
+	credit uint64
 
-	// The rest is not stored. Once this client has observed the heartbeat, takeoverAt is
-	// the time on its clock from which it may remove the entry.
-	observed   bool
-	takeoverAt time.Duration
+	// The rest is not stored. Once this client has observed the heartbeat, at seenAt on its
+	// clock, takeoverAt is the time from which it may remove the entry.
+	observed           bool
+	seenAt, takeoverAt time.Duration
 }
 
 func (s state) holders() []entry { return s.entries[:s.held] }
@@ -94,6 +98,19 @@ func (s state) remove(i int) state {
 	}
 	if i < s.held {
 		s.held--
+	}
+	return s
+}
+
+// charged returns s with one write deducted from each holder's credit, and all from that of spent.
+func (s state) charged(spent string) state {
+	s.entries = slices.Clone(s.entries)
+	for i, h := range s.holders() {
+		if h.id == spent {
+			s.entries[i].credit = 1
+		} else if h.credit > 1 {
+			s.entries[i].credit--
+		}
 	}
 	return s
 }

@@ -111,6 +111,30 @@ func (g *waitGroup) done() {
 	}
 }
 
+// spawn runs f in a task that g counts.
+func (g *waitGroup) spawn(rt Runtime, f func()) { g.spawnWithin(rt, 0, f) }
+
+// spawnWithin is like spawn, but may start f up to d later. cancel keeps f from starting,
+// if it has not yet.
+func (g *waitGroup) spawnWithin(rt Runtime, d time.Duration, f func()) (cancel func()) {
+	g.add()
+	task := func() {
+		defer g.done()
+		f()
+	}
+	s, ok := rt.(starter)
+	if !ok || d <= 0 {
+		rt.Go(task)
+		return func() {}
+	}
+	stop := s.GoWithin(d, task)
+	return func() {
+		if stop() {
+			g.done()
+		}
+	}
+}
+
 // wait waits until the count is zero, unless ctx is done or d passes first, and reports
 // whether it is.
 func (g *waitGroup) wait(ctx context.Context, rt Runtime, d time.Duration) bool {

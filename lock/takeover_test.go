@@ -300,16 +300,19 @@ func TestTakeoverByTryOverManyNames(t *testing.T) {
 }
 
 // The waiter has not been there for long enough to see the holder expire.
-func TestTakeoverByTryBenefitsWaiter(t *testing.T) {
+func TestTakeoverByTryPassesWaiterOnce(t *testing.T) {
 	eachStore(t, func(t *testing.T, a, b testClient) {
 		tamper(t, a.store, heldBy("dead", 1, 0))
 		inspect(t, a.Client)
 		time.Sleep(takeoverAfter)
 		waiter := startAcquire(t.Context(), b.Client, "k", lock.WithWaitLimit(2*time.Second))
 		synctest.Wait()
+		if err := a.TryDo(t.Context(), "k", hold(0)); err != nil {
+			t.Errorf("the try: %v", err)
+		}
 		var held *lock.HeldError
 		if _, err := a.TryAcquire(t.Context(), "k"); !errors.As(err, &held) || held.Owner != "b" {
-			t.Errorf("the try: %v", err)
+			t.Errorf("the next try: %v", err)
 		}
 		if waiter.wait(t); waiter.err != nil {
 			t.Errorf("the waiter: %v", waiter.err)
@@ -370,7 +373,7 @@ func TestWallClockAdviceAfterShortWait(t *testing.T) {
 	}{
 		"no wall clock": {0, heldBy("dead", 1, 0)},
 		"a dead waiter has no expiry": {time.Second, `{"v":1,"token":1,"mode":"exclusive",` +
-			`"holders":[{"id":"h","owner":"x","ttl_ms":9000,"beat":0,"expires_ms":1}],"queue":[{"id":"w","owner":"y","ttl_ms":9000,"beat":0}]}`},
+			`"holders":[{"id":"h","owner":"x","ttl_ms":9000,"beat":0,"expires_ms":253402300799999}],"queue":[{"id":"w","owner":"y","ttl_ms":9000,"beat":0}]}`},
 	} {
 		run(t, name, func(t *testing.T) {
 			s := newStore(memory.New())

@@ -111,7 +111,7 @@ func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
 		ctx = context.WithoutCancel(ctx)
 	}
 	h, o, edit := l.Handle(), *l.o, l.pendingEdit()
-	o.mode, o.minHold, o.try, o.waitLimit = Shared, h.MinHold, false, never
+	o.mode, o.minHold, o.try, o.waitLimit, o.edit = Shared, h.MinHold, false, never, nil
 	limited, stop := withTimeout(ctx, c.rt, c.cfg.TTL, errRequestTimeout)
 	defer stop()
 	var reader *Lease

@@ -83,6 +83,7 @@ class Lock:
         """Writes record if the revision is still that of view. Returns the current view in either case."""
         incarnation, count, _ = view.revision.split("-") if view.revision else (draw(13), 0, None)
         revision = f"{incarnation}-{int(count) + 1}-{draw(26)}"
+        record = {**record, "holders": [{**e, "credit": e["credit"] - 1} if e.get("credit", 0) > 1 else e for e in record["holders"]]}
         value = json.dumps({k: v for k, v in record.items() if v not in ([], None)}, separators=(",", ":"))
         arguments = view.revision, revision, value, self._channel, self._notice
         return self._receive(*self.client.eval(SWAP, 1, self._key, *arguments))
@@ -173,7 +174,8 @@ class Lease:
                 wins = self._own(record["holders"])
                 if not wins and not wait:
                     return None
-                if wins or (now() >= self._after(waiter, 1 / 3) if waiter else len(record["queue"]) <= MAX_QUEUE):
+                room = len(record["queue"]) <= MAX_QUEUE and all(e.get("credit") != 1 for e in record["holders"])
+                if wins or (now() >= self._after(waiter, 1 / 3) if waiter else room):
                     view, worked = self._send(view, record), now()
                     entry = self._own(view.record["holders"] + view.record["queue"])
                     conflicts = 0 if entry and entry["beat"] == self._beat else conflicts + 1
@@ -283,7 +285,7 @@ def parse(value):
             and integer(record["token"], 1 if holders else 0)
             and record["mode"] in {0: [None], 1: ["exclusive", "shared"]}.get(len(holders), ["shared"])
             and len({e["id"] for e in entries}) == len(entries)
-            and all(e.keys() <= {"id", "owner", "ttl_ms", "beat", "expires_ms", "mode"} for e in entries)
+            and all(e.keys() <= {"id", "owner", "ttl_ms", "beat", "expires_ms", "delay_ms", "credit", "mode"} for e in entries)
             and all(integer(e["ttl_ms"], 1, MAX_TTL_MS) and integer(e["beat"]) for e in entries)
             and all("mode" not in e for e in holders)
             and all(e.get("mode", "shared") == "shared" for e in record["queue"])

@@ -163,7 +163,7 @@ func (c *combined) newClient() (*client, error) {
 	k := &client{locker: map[string]*sharedLocker{}, sent: map[string]time.Duration{}, granted: map[string]*lock.Lease{}}
 	k.cfg = lock.Config{
 		Owner: fmt.Sprintf("%s/%08x", c.Owner, uint32(c.Runtime.Uint64())), TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
-		RequestTimeout: s.RequestTimeout, LockDelay: c.delay, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: c.Runtime, Hooks: c.hooks(k),
+		RequestTimeout: requestTimeout(s), LockDelay: c.delay, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: c.Runtime, Hooks: c.hooks(k),
 	}
 	if c.has(wallClock) {
 		skew := s.TTL / skewFraction

@@ -60,7 +60,7 @@ func (l *electionLocker) election(name string) (*election.Election, error) {
 	e, err := election.New(l.env.Store, name, election.Config{
 		Lock: lock.Config{
 			Owner: l.env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
-			RequestTimeout: s.RequestTimeout, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: l.env.Runtime,
+			RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: l.env.Runtime,
 			Hooks: lock.Hooks{
 				RenewStart: func(held *lock.Lease) {
 					if lease := l.find(held); lease != nil {

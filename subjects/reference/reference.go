@@ -52,6 +52,11 @@ func referencePromises(s subjects.Settings) history.Promises {
 	return p
 }
 
+// requestTimeout returns the lock's RequestTimeout. That of s is for locks that send one request
+// at a time. This one sends copies meanwhile, and waits three times as long, so that the default of
+// s gives its own.
+func requestTimeout(s subjects.Settings) time.Duration { return min(3*s.RequestTimeout, s.TTL) }
+
 // plain returns a lease unchanged.
 func plain(l refLease) subjects.Lease { return l }
 
@@ -62,7 +67,7 @@ func newLocker(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(re
 	r := &refLocker{wrap: wrap}
 	cfg := lock.Config{
 		Owner: env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
-		RequestTimeout: s.RequestTimeout, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: rt,
+		RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: rt,
 		Hooks: lock.Hooks{
 			RenewStart: func(l *lock.Lease) { env.Observe.RenewInvoked(wrap(refLease{l})) },
 			RenewEnd: func(l *lock.Lease, err error) {

@@ -1,0 +1,214 @@
+package lock_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+)
+
+// A peer uses the lock "k" from next to the store until ctx is done.
+type peer func(ctx context.Context, t *testing.T, connect func() (*lock.Client, *link))
+
+// looping returns a peer that holds the lock for d again and again.
+func looping(d time.Duration, opts ...lock.Option) peer {
+	return func(ctx context.Context, _ *testing.T, connect func() (*lock.Client, *link)) {
+		for c, _ := connect(); ctx.Err() == nil; {
+			_ = c.Do(ctx, "k", hold(d), opts...)
+		}
+	}
+}
+
+// restarting returns a peer that is a new process each time, which waits for life and then
+// exits or crashes.
+func restarting(life, every time.Duration, crash bool) peer {
+	return func(ctx context.Context, t *testing.T, connect func() (*lock.Client, *link)) {
+		for ; ctx.Err() == nil; time.Sleep(every - life) {
+			c, s := connect()
+			alive := within(t, life)
+			time.AfterFunc(life-1, func() { s.down.Store(crash) })
+			_, _ = c.Acquire(alive, "k")
+			<-alive.Done()
+			go c.Close(context.Background()) //nolint:errcheck // it has crashed
+		}
+	}
+}
+
+// startPeers runs the peers until the test ends.
+func startPeers(t *testing.T, mem *memory.Store, caps lock.Capabilities, peers ...peer) {
+	var all sync.WaitGroup
+	for _, p := range peers {
+		all.Go(func() {
+			var clients []*lock.Client
+			p(t.Context(), t, func() (*lock.Client, *link) {
+				s := newLink(mem, caps, 4*time.Millisecond)
+				c, _ := lock.New(s, lock.Config{TTL: ttl, Runtime: fakeRuntime{}})
+				clients = append(clients, c)
+				return c, s
+			})
+			for _, c := range clients {
+				_ = c.Close(context.Background())
+			}
+		})
+	}
+	t.Cleanup(all.Wait)
+}
+
+func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
+	const ms = time.Millisecond
+	impatient := looping(0, lock.WithWaitLimit(50*ms))
+	for name, c := range map[string]struct {
+		peer          peer
+		before, after time.Duration // the holder's round trip at its grant, and later
+		mode          lock.Mode
+		delay         time.Duration
+	}{
+		"impatient":               {impatient, 70 * ms, 70 * ms, lock.Exclusive, 0},
+		"impatient, very far":     {impatient, ttl / 10, ttl / 10, lock.Exclusive, 0},
+		"impatient, sudden delay": {impatient, 2 * ms, 300 * ms, lock.Exclusive, 0},
+		"impatient, LockDelay":    {impatient, 2 * ms, 300 * ms, lock.Exclusive, time.Minute},
+		"short ttl":               {looping(0, lock.WithTTL(90*ms)), 150 * ms, 150 * ms, lock.Exclusive, 0},
+		"readers":                 {looping(20*ms, shared()), 150 * ms, 150 * ms, lock.Shared, 0},
+		"new processes":           {restarting(50*ms, 60*ms, false), 150 * ms, 150 * ms, lock.Exclusive, 0},
+		"crash loop":              {restarting(50*ms, 300*ms, true), ttl / 10, ttl / 10, lock.Exclusive, 0},
+	} {
+		for _, kind := range []string{"watch and current", "neither"} {
+			run(t, name+", "+kind, func(t *testing.T) {
+				s := newLink(memory.New(), allCaps[kind], c.before)
+				l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl, LockDelay: c.delay}), "k", lock.WithMode(c.mode))
+				s.setRoundTrip(c.after)
+				startPeers(t, s.Store, s.caps, c.peer)
+				time.Sleep(2 * ttl)
+				wantKept(t, l)
+			})
+		}
+	}
+}
+
+func TestDistantWaiterIsServed(t *testing.T) {
+	const ms = time.Millisecond
+	for name, peers := range map[string][]peer{
+		"one":       {looping(10 * ms)},
+		"by turns":  {looping(10 * ms), looping(10 * ms)},
+		"impatient": {looping(30 * ms), looping(0, lock.WithWaitLimit(10*ms))},
+		"readers":   {looping(30*ms, shared()), looping(40*ms, shared())},
+	} {
+		for _, kind := range []string{"watch and current", "neither"} {
+			for _, roundTrip := range []time.Duration{70 * ms, ttl / 10} {
+				run(t, fmt.Sprint(name, ", ", kind, ", ", roundTrip), func(t *testing.T) {
+					s := newLink(memory.New(), allCaps[kind], roundTrip)
+					far := newClient(t, s, lock.Config{TTL: ttl})
+					startPeers(t, s.Store, s.caps, peers...)
+					time.Sleep(100 * ms)
+					mustRelease(t, mustAcquire(t, far, "k", lock.WithWaitLimit(50*roundTrip+ttl)))
+				})
+			}
+		}
+	}
+}
+
+func TestPauseKeyIsNotALock(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		if _, err := a.store.Put(t.Context(), "lockproof-pause/k", []byte("3600000")); err != nil {
+			t.Fatal(err)
+		}
+		if names, err := a.List(t.Context(), ""); len(names) > 0 || err != nil {
+			t.Errorf("listed %q, %v", names, err)
+		}
+		if _, err := a.TryAcquire(t.Context(), "lockproof-pause/k"); !lock.Definite(err) {
+			t.Errorf("acquired: %v", err)
+		}
+		for range 100 {
+			mustRelease(t, mustAcquire(t, a.Client, "k"))
+		}
+		wantNear(t, "one pause, of half a lease", fakeNow(), validFor/2, 0)
+	})
+}
+
+// Whenever one of its entries expires, the peer has left a newer one.
+func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
+	for _, every := range []time.Duration{2 * time.Second, 5 * time.Second} {
+		run(t, every.String(), func(t *testing.T) {
+			mem := memory.New()
+			startPeers(t, mem, mem.Capabilities(), restarting(time.Second, every, true))
+			c, granted := newClient(t, mem, config("a")), 0
+			for time.Sleep(100 * time.Millisecond); fakeNow() < 10*ttl; time.Sleep(700 * time.Millisecond) {
+				if c.TryDo(t.Context(), "k", hold(0)) == nil {
+					granted++
+				}
+			}
+			if granted < 8 {
+				t.Errorf("%d grants in 10 leases", granted)
+			}
+		})
+	}
+}
+
+// writeCounter counts the writes through a link.
+type writeCounter struct {
+	*link
+	writes atomic.Int64
+}
+
+func (s *writeCounter) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	s.writes.Add(1)
+	return s.link.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestRenewalDoesNotConflictWithIdleWaiter(t *testing.T) {
+	for kind, caps := range allCaps {
+		run(t, kind, func(t *testing.T) {
+			s := &writeCounter{link: newLink(memory.New(), caps, 2*time.Millisecond)}
+			mustAcquire(t, newClient(t, s, config("a")), "k")
+			time.Sleep(time.Second)
+			startPeers(t, s.Store, caps, looping(0))
+			time.Sleep(ttl)
+			s.writes.Store(0)
+			time.Sleep(10 * renewEvery)
+			if n := s.writes.Load(); n != 10 {
+				t.Errorf("%d writes for 10 renewals", n)
+			}
+		})
+	}
+}
+
+// The queue takes longer than a TTL to go round.
+func TestLongQueueNeedsFewHeartbeats(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := &writeCounter{link: newLink(memory.New(), allCaps["watch"], 10*time.Millisecond)}
+		var clients []*lock.Client
+		for range 32 {
+			clients = append(clients, newClient(t, s, lock.Config{TTL: time.Second}))
+		}
+		time.AfterFunc(time.Second, func() { s.writes.Store(0) })
+		times, total := grants(t, clients, time.Millisecond, 5*time.Second)
+		if writes := int(s.writes.Load()); writes > 12*total || slices.Min(times) == 0 {
+			t.Errorf("%d writes for these grants: %v", writes, times)
+		}
+	})
+}
+
+// Those far back in the queue are not excused from heartbeats by the takeovers.
+func TestDeadWaitersExpireTogether(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		dead, s := newLinkedClients(t, 40, allCaps["watch"], time.Millisecond, config("dead"))
+		l := mustAcquire(t, newClient(t, s.Store, config("a")), "k")
+		for _, c := range dead {
+			startAcquire(t.Context(), c, "k")
+			time.Sleep(50 * time.Millisecond)
+		}
+		last := startAcquire(t.Context(), newClient(t, s.Store, config("b")), "k")
+		time.Sleep(2 * time.Second)
+		s.down.Store(true)
+		mustRelease(t, l)
+		released := fakeNow()
+		wantNear(t, "granted after", last.wait(t)-released, 0, takeoverAfter+time.Second)
+	})
+}

@@ -1,0 +1,60 @@
+package lock
+
+import (
+	"context"
+	"strconv"
+	"time"
+)
+
+// Clients near the store can change a record so often that every write of a distant one
+// conflicts. That one asks for a pause under a second key, whose value is a number of
+// milliseconds. The key is advisory: no rule depends on it, and errors are ignored.
+const (
+	// pausePrefix and a lock's name make that key.
+	pausePrefix = "lockproof-pause/"
+	// pauseCheckEvery is how many releases share the cost of reading it.
+	pauseCheckEvery = 32
+	// pauseRoundTrips is the length of a pause: a read and a write that began too early, then
+	// another read and write, and as much again for jitter.
+	pauseRoundTrips = 8
+)
+
+// readPause returns the pause that was asked for on a lock, or 0, and the key's revision.
+func (c *Client) readPause(ctx context.Context, name string) (time.Duration, Revision) {
+	rec, _ := c.get(ctx, pausePrefix+name)
+	millis, _ := strconv.ParseUint(string(rec.Value), 10, 32)
+	return time.Duration(millis) * time.Millisecond, rec.Revision
+}
+
+// askForPause asks for a pause in which this client can write, unless somebody has.
+func (c *Client) askForPause(ctx context.Context, name string) {
+	want := (pauseRoundTrips * c.roundTrip()).Truncate(time.Millisecond) + time.Millisecond
+	if asked, rev := c.readPause(ctx, name); asked < want {
+		_, _, _ = c.put(ctx, pausePrefix+name, rev, strconv.AppendInt(nil, want.Milliseconds(), 10))
+	}
+}
+
+// pauseIfAsked delays the release of a stopped lease, by at most half of what was left of it.
+// Meanwhile its entry has no credit, so that only the clients that have asked join.
+func (l *Lease) pauseIfAsked(ctx context.Context) {
+	c, k, turn := l.c, l.claim, l.token
+	if l.o.mode == Shared { // overlapping readers keep one token
+		turn = k.local.readers.Add(1)
+	}
+	if turn%pauseCheckEvery != 0 {
+		return
+	}
+	ctx, stop := withTimeout(ctx, c.rt, (l.ValidUntil()-c.rt.Now())/2, errRequestTimeout)
+	defer stop()
+	pause, rev := c.readPause(ctx, l.name)
+	if pause == 0 {
+		return
+	}
+	_, _, _ = c.put(ctx, pausePrefix+l.name, rev, nil)
+	for r := (reply{outcome: conflicted}); r.outcome == conflicted; {
+		r = k.update(ctx, func(base *view, _ time.Duration) (state, bool) {
+			return base.charged(l.id), base.holds(l.id)
+		})
+	}
+	_ = c.rt.Sleep(ctx, pause)
+}

@@ -1,0 +1,121 @@
+package lock
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// firstTimeout bounds a request to a store that has been fast, however long the TTL.
+	firstTimeout = 15 * time.Second
+	// sendsPerTimeout is how often a request is sent at most before it times out.
+	sendsPerTimeout = 10
+)
+
+var errRequestTimeout = errors.New("the store did not answer in time")
+
+// latency is what a client has learned of its store's speed, in nanoseconds.
+type latency struct {
+	last     atomic.Int64 // the round trip of the last request with an answer; 0 if there was none
+	estimate atomic.Int64 // the smaller of the last two, since one may include a reconnect or a pause
+	timedOut atomic.Int64 // the timeout that has passed since then, or 0
+}
+
+func (l *latency) answered(roundTrip time.Duration) {
+	d := max(int64(roundTrip), 1) // a coarse clock may measure 0
+	l.estimate.Store(min(d, cmp.Or(l.last.Swap(d), d)))
+	l.timedOut.Store(0)
+}
+
+// roundTrip returns how long the store takes to answer, or 0 if that is unknown.
+func (c *Client) roundTrip() time.Duration { return time.Duration(c.latency.estimate.Load()) }
+
+// timeout returns the timeout of a request, which doubles each time that it has passed.
+func (c *Client) timeout() time.Duration {
+	timedOut := time.Duration(c.latency.timedOut.Load())
+	return min(c.cfg.RequestTimeout, max(firstTimeout, sendsPerTimeout*c.roundTrip(), 2*timedOut))
+}
+
+// answer is the store's answer to a request: err is nil, ErrConflict or ErrNotFound.
+type answer struct {
+	rec Record
+	err error
+}
+
+// request calls send and returns its result. While that takes long, it calls send again
+// concurrently, and returns the first answer (a hedged request). A client cannot tell a lost
+// request, which must be repeated soon, from a slow store or a reconnect, which must not be
+// interrupted. resent reports whether there were several calls; all have returned.
+func (c *Client) request(ctx context.Context, send func(context.Context) (Record, error)) (_ Record, resent bool, _ error) {
+	timeout := c.timeout()
+	limited, stop := withTimeout(ctx, c.rt, timeout, errRequestTimeout)
+	defer stop()
+	race, finish := context.WithCancel(limited)
+	defer finish()
+	var first atomic.Pointer[answer]
+	var sends atomic.Int32
+	sendOnce := func() error {
+		sends.Add(1)
+		sentAt := c.rt.Now()
+		rec, err := send(race)
+		took := c.rt.Now() - sentAt
+		if errors.Is(err, ErrConflict) && sends.Load() > 1 {
+			_ = c.rt.Sleep(race, took/2) // a copy may have overtaken it, and says more
+		}
+		if err == nil || errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound) {
+			if first.CompareAndSwap(nil, &answer{rec, err}) {
+				c.latency.answered(took)
+			}
+			finish()
+		}
+		return err
+	}
+	var copies waitGroup
+	began, every := c.rt.Now(), max(timeout/sendsPerTimeout, 2*c.roundTrip())
+	cancelStart := copies.spawnWithin(c.rt, every, func() {
+		for d := began + every - c.rt.Now(); c.rt.Sleep(race, d) == nil && c.rt.Now() < began+timeout; d = every {
+			copies.spawn(c.rt, func() { _ = sendOnce() })
+		}
+	})
+	err := sendOnce()
+	finish()
+	cancelStart()
+	copies.wait(context.Background(), c.rt, never)
+	resent = sends.Load() > 1
+	if a := first.Load(); a != nil {
+		return a.rec, resent, a.err
+	}
+	if limited.Err() != nil && ctx.Err() == nil {
+		c.latency.timedOut.Store(int64(timeout))
+		err = fmt.Errorf("%w (%s): it is down, or too slow for TTL %s and RequestTimeout %s: %w",
+			errRequestTimeout, timeout, c.cfg.TTL, c.cfg.RequestTimeout, err)
+	}
+	if resent {
+		err = indefinite(err) // it says nothing of the copies
+	}
+	return Record{}, resent, err
+}
+
+// get reads a key. The Record is empty if the key does not exist.
+func (c *Client) get(ctx context.Context, key string) (Record, error) {
+	rec, _, err := c.request(ctx, func(ctx context.Context) (Record, error) { return c.store.Get(ctx, key) })
+	if errors.Is(err, ErrNotFound) {
+		return Record{}, nil
+	}
+	return rec, err
+}
+
+// put replaces revision old of a key with value, or deletes it if value is nil.
+func (c *Client) put(ctx context.Context, key string, old Revision, value []byte) (_ Record, resent bool, _ error) {
+	return c.request(ctx, func(ctx context.Context) (Record, error) {
+		if value == nil {
+			return Record{}, c.store.Delete(ctx, key, old)
+		}
+		rev, err := c.store.CompareAndSwap(ctx, key, old, value)
+		return Record{value, rev}, err
+	})
+}
