@@ -18,9 +18,10 @@
 // # Limitations
 //
 // Run cannot stop a callback that does not return. If the store can be reached, Run
-// keeps the lease for as long as the callback runs, and no other process leads. If it
-// cannot, the lease ends, another process may lead at the same time, and Run returns
-// ErrOverrun. The same happens to a process that was paused or suspended for longer
+// keeps the lease for as long as the callback runs, and no other process leads, unless
+// Config.HealthCheck fails. Otherwise the lease ends, another process may lead at the same
+// time, and Run returns ErrOverrun.
+// The same happens to a process that was paused or suspended for longer
 // than its lease. Only the fencing token protects the resource then: pass Term.Token
 // to it (see package fence).
 //

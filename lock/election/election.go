@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,19 +14,40 @@ import (
 // Config holds the settings of an Election. The zero value works.
 type Config struct {
 	// Lock configures the lock behind the election. Its Owner is the identity under
-	// which this process leads, and need not be unique.
+	// which this process leads, and need not be unique. Its RenewEvery defaults to TTL/6.
 	Lock lock.Config
 	// Grace is how long before the end of its lease a leader's context ends, if no
 	// renewal was confirmed until then. It is the time in which the leader must stop its
 	// work. Grace and Lock.RenewEvery must together be less than the lease. Default: a
-	// third of Lock.TTL.
+	// fifth of Lock.TTL.
+	//
+	// A leader survives an outage of about 0.9 Lock.TTL less Grace and Lock.RenewEvery:
+	// with the defaults, half of Lock.TTL.
 	Grace time.Duration
+	// HealthCheck, if not nil, is called before each renewal, and should fail if the leader's
+	// work makes no progress. While it fails or blocks the lease is not renewed, so the term
+	// ends and another process leads within a Lock.TTL.
+	HealthCheck func(context.Context) error
 	// ReleaseOnCancel makes Run release the lock as soon as it stops leading and
 	// OnStartedLeading has returned. Set it unless OnStartedLeading leaves goroutines
 	// running that still act as the leader. Without it the lease is left to expire,
 	// which gives them at least Grace; all candidates, including this process, wait
 	// for the expiry.
 	ReleaseOnCancel bool
+}
+
+// WithDefaults returns cfg with its zero fields set to their defaults, as New does.
+func (cfg Config) WithDefaults() Config {
+	ttl := cfg.Lock.WithDefaults().TTL
+	cfg.Lock.RenewEvery = cmp.Or(cfg.Lock.RenewEvery, ttl/6)
+	cfg.Lock, cfg.Grace = cfg.Lock.WithDefaults(), cmp.Or(cfg.Grace, ttl/5)
+	return cfg
+}
+
+// lease returns how long a leader considers a new lease valid. TTL is in whole milliseconds, so
+// nothing is rounded.
+func (cfg *Config) lease() time.Duration {
+	return cfg.Lock.TTL - cfg.Lock.TTL/1_000_000*time.Duration(cfg.Lock.MaxClockDriftPPM)
 }
 
 // Election is one process's view of a leader election. It is safe for concurrent use.
@@ -47,19 +69,14 @@ func New(store lock.Store, name string, cfg Config) (*Election, error) {
 	if store == nil || name == "" {
 		return nil, errors.New("election: New needs a Store and a name")
 	}
-	cfg.Lock = cfg.Lock.WithDefaults()
+	cfg = cfg.WithDefaults()
 	client, err := lock.New(store, cfg.Lock)
 	if err != nil {
 		return nil, fmt.Errorf("election %q: %w", name, err)
 	}
-	if cfg.Grace == 0 {
-		cfg.Grace = cfg.Lock.TTL / 3
-	}
-	// TTL is in whole milliseconds, so nothing is rounded.
-	drift := cfg.Lock.TTL / 1_000_000 * time.Duration(cfg.Lock.MaxClockDriftPPM)
-	if cfg.Grace < 0 || cfg.Grace+cfg.Lock.RenewEvery >= cfg.Lock.TTL-drift {
+	if cfg.Grace < 0 || cfg.Grace+cfg.Lock.RenewEvery >= cfg.lease() {
 		return nil, fmt.Errorf("election %q: Grace %s and RenewEvery %s must together be less than TTL %s minus a clock drift of %s",
-			name, cfg.Grace, cfg.Lock.RenewEvery, cfg.Lock.TTL, drift)
+			name, cfg.Grace, cfg.Lock.RenewEvery, cfg.Lock.TTL, cfg.Lock.TTL-cfg.lease())
 	}
 	return &Election{name: name, rt: cfg.Lock.Runtime, store: store, cfg: cfg, client: client}, nil
 }
@@ -80,11 +97,11 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 // less than Grace remains after that, acquire releases the lease and campaigns again.
 func (e *Election) acquire(ctx context.Context) (*lock.Lease, error) {
 	for {
-		lease, err := e.client.Acquire(ctx, e.name)
+		lease, err := e.client.Acquire(ctx, e.name, lock.WithHealthCheck(e.cfg.HealthCheck))
 		if err != nil {
 			return nil, err
 		}
-		_ = lease.Ensure(ctx, e.cfg.Grace+e.cfg.Lock.RenewEvery/2) // on failure the heartbeat retries
+		_ = lease.Ensure(ctx, e.cfg.lease()-e.cfg.Lock.RenewEvery) // on failure the heartbeat retries
 		if lease.Remaining() > e.cfg.Grace {
 			return lease, nil
 		}

@@ -40,13 +40,13 @@ func TestNewValidation(t *testing.T) {
 		{memory.New(), "", election.Config{}, "a name"},
 		{memory.New(), "x", election.Config{Lock: lock.Config{TTL: time.Nanosecond}}, "whole milliseconds"},
 		{memory.New(), "x", election.Config{Grace: -1}, "Grace -1ns"},
-		{memory.New(), "x", election.Config{Grace: 6567 * time.Millisecond}, "Grace 6.567s and RenewEvery 3.333333333s"},
+		{memory.New(), "x", election.Config{Grace: 8234 * time.Millisecond}, "Grace 8.234s and RenewEvery 1.666666666s"},
 	} {
 		if _, err := election.New(c.store, c.name, c.cfg); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v does not say %q", err, c.want)
 		}
 	}
-	if _, err := election.New(memory.New(), "x", election.Config{Grace: 6566 * time.Millisecond}); err != nil {
+	if _, err := election.New(memory.New(), "x", election.Config{Grace: 8233 * time.Millisecond}); err != nil {
 		t.Error(err)
 	}
 }

@@ -42,10 +42,10 @@ func Example() {
 func ExampleNew() {
 	_, err := election.New(memory.New(), "scheduler", election.Config{
 		Lock:  lock.Config{TTL: 15 * time.Second},
-		Grace: 10 * time.Second,
+		Grace: 13 * time.Second,
 	})
 	fmt.Println(err)
-	// Output: election "scheduler": Grace 10s and RenewEvery 5s must together be less than TTL 15s minus a clock drift of 150ms
+	// Output: election "scheduler": Grace 13s and RenewEvery 2.5s must together be less than TTL 15s minus a clock drift of 150ms
 }
 
 func ExampleElection_Campaign() {

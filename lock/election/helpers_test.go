@@ -91,7 +91,7 @@ type pollingStore struct{ lock.Store }
 
 func open(t *testing.T, store lock.Store, identity string, change ...func(*election.Config)) *election.Election {
 	t.Helper()
-	cfg := election.Config{Lock: lock.Config{Owner: identity, TTL: ttl}, ReleaseOnCancel: true}
+	cfg := election.Config{Lock: lock.Config{Owner: identity, TTL: ttl, RenewEvery: ttl / 3}, Grace: grace, ReleaseOnCancel: true}
 	for _, f := range change {
 		f(&cfg)
 	}

@@ -207,3 +207,40 @@ func TestTransferToAbsentCandidateKeepsLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestTermSurvivesOutageOfHalfItsTTL(t *testing.T) {
+	for begin := time.Duration(0); begin < ttl/3; begin += ttl / 60 {
+		synctest.Test(t, func(t *testing.T) {
+			own := &partitionStore{Store: memory.New()}
+			first, _ := open(t, own.Store, "a").Campaign(t.Context())
+			time.AfterFunc(ttl/3-time.Millisecond, func() { _ = first.Resign(t.Context()) }) // the heartbeat of b is old
+			e, _ := election.New(own, "scheduler", election.Config{Lock: lock.Config{TTL: ttl, Runtime: fakeRuntime{}}})
+			defer e.Close(t.Context())
+			term, _ := e.Campaign(t.Context())
+			time.Sleep(begin)
+			own.cut.Store(true)
+			time.Sleep(ttl / 2)
+			own.cut.Store(false)
+			time.Sleep(ttl)
+			if err := context.Cause(term.Context()); err != nil {
+				t.Errorf("outage after %s: %v", begin, err)
+			}
+		})
+	}
+}
+
+func TestHungLeaderIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, hung := memory.New(), errors.New("no progress")
+		e, _ := election.New(store, "scheduler", election.Config{
+			Lock: lock.Config{TTL: ttl, Runtime: fakeRuntime{}}, HealthCheck: func(context.Context) error { return hung },
+		})
+		defer e.Close(t.Context())
+		term, _ := e.Campaign(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), 2*ttl)
+		defer cancel()
+		if _, err := open(t, store, "b").Campaign(ctx); err != nil || !errors.Is(context.Cause(term.Context()), hung) {
+			t.Errorf("the next leader: %v; the hung one: %v", err, context.Cause(term.Context()))
+		}
+	})
+}
