@@ -7,6 +7,8 @@
 //
 //	lock.grants            counter    locks that were granted
 //	lock.waits             counter    acquires that found the lock held
+//	lock.wait.duration     histogram  of an acquire, by lock.outcome: ok, held, failed
+//	lock.conflicts         counter    writes that lost to another client's
 //	lock.lost              counter    leases that ended without a release, by lock.reason
 //	lock.renewals          counter    renewals, by lock.outcome: ok, lost, unknown
 //	lock.renewal.duration  histogram  from the request of a renewal to its result
@@ -36,9 +38,9 @@ type Config struct {
 
 // instruments holds the metrics that the hooks record.
 type instruments struct {
-	cfg                          Config
-	grants, waits, lost, renewed metric.Int64Counter
-	renewal, hold                metric.Float64Histogram
+	cfg                                     Config
+	grants, waits, conflicts, lost, renewed metric.Int64Counter
+	wait, renewal, hold                     metric.Float64Histogram
 
 	mu       sync.Mutex
 	renewing map[*lock.Lease]time.Time // when the renewal in progress began
@@ -49,14 +51,20 @@ type instruments struct {
 func Hooks(provider metric.MeterProvider, cfg Config) (lock.Hooks, error) {
 	meter := provider.Meter("github.com/lockproof/lockproof/lockotel")
 	i := &instruments{cfg: cfg, renewing: map[*lock.Lease]time.Time{}}
-	var errs [6]error
+	var errs [8]error
 	i.grants, errs[0] = meter.Int64Counter("lock.grants", metric.WithDescription("Locks that were granted."))
 	i.waits, errs[1] = meter.Int64Counter("lock.waits", metric.WithDescription("Acquires that found the lock held."))
 	i.lost, errs[2] = meter.Int64Counter("lock.lost", metric.WithDescription("Leases that ended without a release."))
 	i.renewed, errs[3] = meter.Int64Counter("lock.renewals", metric.WithDescription("Renewals of leases."))
 	i.renewal, errs[4] = meter.Float64Histogram("lock.renewal.duration", metric.WithUnit("s"), metric.WithDescription("Time until the result of a renewal."))
 	i.hold, errs[5] = meter.Float64Histogram("lock.hold.duration", metric.WithUnit("s"), metric.WithDescription("Time from a grant to the end of its lease."))
-	return lock.Hooks{Waiting: i.waiting, Granted: i.granted, Lost: i.lose, RenewStart: i.renewStart, RenewEnd: i.renewEnd}, errors.Join(errs[:]...)
+	i.wait, errs[6] = meter.Float64Histogram("lock.wait.duration", metric.WithUnit("s"),
+		metric.WithDescription("Time until the result of an acquire."))
+	i.conflicts, errs[7] = meter.Int64Counter("lock.conflicts", metric.WithDescription("Writes that lost to another."))
+	return lock.Hooks{
+		Waiting: i.waiting, Waited: i.waited, Conflict: i.conflict, Granted: i.granted, Lost: i.lose,
+		RenewStart: i.renewStart, RenewEnd: i.renewEnd,
+	}, errors.Join(errs[:]...)
 }
 
 func (i *instruments) attributes(name string, more ...attribute.KeyValue) metric.MeasurementOption {
@@ -68,6 +76,21 @@ func (i *instruments) attributes(name string, more ...attribute.KeyValue) metric
 
 func (i *instruments) waiting(held *lock.HeldError) {
 	i.waits.Add(context.Background(), 1, i.attributes(held.Name))
+}
+
+func (i *instruments) waited(name string, d time.Duration, err error) {
+	outcome := "failed"
+	switch {
+	case err == nil:
+		outcome = "ok"
+	case errors.Is(err, lock.ErrHeld):
+		outcome = "held"
+	}
+	i.wait.Record(context.Background(), d.Seconds(), i.attributes(name, attribute.String("lock.outcome", outcome)))
+}
+
+func (i *instruments) conflict(name string) {
+	i.conflicts.Add(context.Background(), 1, i.attributes(name))
 }
 
 func (i *instruments) granted(l *lock.Lease) {

@@ -111,6 +111,7 @@ func TestHooksRecordMetrics(t *testing.T) {
 			want := map[string]int64{
 				"lock.grants" + suffix: 2, "lock.waits" + suffix: 1, "lock.lost expired" + suffix: 1,
 				"lock.renewals ok" + suffix: 3, "lock.renewal.duration ok" + suffix: 3, "lock.hold.duration" + suffix: 2,
+				"lock.wait.duration ok" + suffix: 2, "lock.wait.duration held" + suffix: 1, "lock.conflicts" + suffix: 3,
 			}
 			if got := recorded(t, reader); !maps.Equal(got, want) {
 				t.Errorf("recorded %v\nwant %v", got, want)
