@@ -160,6 +160,15 @@ Join(c) ==
     /\ Synchronous => ~Renewed(c)
     /\ Write(c, client[c], "heartbeat", IF HasEntry(c) THEN Replace(rec, e) ELSE Enqueue(rec, e))
 
+\* A client without an entry may pass the queue if it removes all holders. If Synchronous, a holder is
+\* never late, so they have crashed.
+PassQueue(c) ==
+    /\ client[c].state = "waiting" /\ ~HasEntry(c)
+    /\ rec.holders # {} /\ rec.holders \subseteq Expired /\ rec.queue # <<>>
+    /\ Synchronous => \A h \in rec.holders, d \in Client : h.attempt = Attempt(d) => client[d].state = "idle"
+    /\ Write(c, client[c], "pass",
+             Remove([rec EXCEPT !.queue = <<NewEntry(c, client[c])>> \o @], rec.holders, "token-not-raised"))
+
 \* A client receives a record in which it is a holder. A lost lease stays lost.
 Learn(c) ==
     LET k == client[c] IN
@@ -219,7 +228,7 @@ Next ==
     \/ \E w \in net : Apply(w)
     \/ \E c \in Client :
         \/ \E mode \in Modes : Acquire(c, mode)
-        \/ Join(c) \/ Learn(c) \/ Renew(c) \/ Downgrade(c) \/ Release(c) \/ Leave(c) \/ Stop(c)
+        \/ Join(c) \/ PassQueue(c) \/ Learn(c) \/ Renew(c) \/ Downgrade(c) \/ Release(c) \/ Leave(c) \/ Stop(c)
 
 Spec == Init /\ [][Next]_vars
 
@@ -239,13 +248,13 @@ TokensIncrease ==
               \/ rec.mode = "shared" /\ rec'.mode = "shared" /\ Attempts(rec.holders) \cap Attempts(rec'.holders) # {} ]_rec
 
 \* Nobody else removes a waiter whose entry has not expired, and nobody gets ahead of it, except a named
-\* successor and the reader that a holder downgrades to.
+\* successor, the reader that a holder downgrades to, and a client that takes over.
 Ahead(r, i) == Attempts(r.holders \cup Range(SubSeq(r.queue, 1, i - 1)))
 FIFO ==
     [][ \A i \in DOMAIN rec.queue : rec.queue[i] \notin Expired =>
         LET waiter == rec.queue[i].attempt
             exempt == CASE last'.op = "successor" -> Attempts(rec'.holders)
-                        [] last'.op = "downgrade" -> {last'.attempt}
+                        [] last'.op \in {"downgrade", "pass"} -> {last'.attempt}
                         [] OTHER                  -> {}
         IN  \/ waiter \in Attempts(rec'.holders)
             \/ waiter = last'.attempt /\ last'.op = "leave"

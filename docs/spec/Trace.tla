@@ -50,7 +50,7 @@ Send(c, w) ==
     ELSE IF Unaware(w) # {} THEN Learn(CHOOSE d \in Unaware(w) : TRUE)
     ELSE IF now < Decided(c, w) THEN Pass(Decided(c, w))
     ELSE IF Leaves(w) /\ client[c].state # "leaving" THEN Release(c)
-    ELSE (Join(c) \/ Renew(c) \/ Leave(c)) /\ \E m \in net' : Same(m.new, w)
+    ELSE (Join(c) \/ PassQueue(c) \/ Renew(c) \/ Leave(c)) /\ \E m \in net' : Same(m.new, w)
 
 Step(w) ==
     IF net = {} THEN Send(w.client, w) /\ UNCHANGED <<run, next>>
