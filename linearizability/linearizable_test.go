@@ -1,7 +1,9 @@
 package linearizability
 
 import (
+	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -111,8 +113,15 @@ func denseScript(r *rand.Rand) string {
 	return s
 }
 
+// newRand returns a generator whose seed is that of rapid, or else new.
+func newRand(t *testing.T) *rand.Rand {
+	seed := cmp.Or(flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64), rand.Uint64())
+	t.Logf("-rapid.seed=%d", seed)
+	return rand.New(rand.NewPCG(seed, 1))
+}
+
 func TestLinearizabilityMatchesOracleOnDenseHistories(t *testing.T) {
-	r, found := rand.New(rand.NewPCG(1, 1)), map[Status]int{}
+	r, found := newRand(t), map[Status]int{}
 	n := slow.Size(2_000, 20_000)
 	for range n {
 		p, h := historytest.Parse(denseScript(r))

@@ -222,7 +222,7 @@ func (s exhaustive) complete(sub *subhistory, all []hold) bool {
 }
 
 func TestSearchMatchesExhaustiveSearch(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 1))
+	r := newRand(t)
 	var l linearizer
 	for i := range slow.Size(8_000, 100_000) {
 		sub := denseSubhistory(r, i%5)

@@ -45,7 +45,7 @@ jobs:
       - run: echo "LOCKPROOF_SEED=$((GITHUB_RUN_NUMBER * 100000000))" >>"$GITHUB_ENV"
       - run: go run -tags lite ./cmd/locksim run --seed "$LOCKPROOF_SEED" --budget 30m --out runs/seeds
       - if: ${{ !cancelled() }}
-        run: RAPID_SEED=0 LOCKPROOF_FUZZ_TIME=200000x .ci/run unit fuzz
+        run: LOCKPROOF_FUZZ_TIME=200000x .ci/run unit fuzz
       - if: failure()
         uses: actions/upload-artifact@v6
         with:
