@@ -89,7 +89,9 @@ func (h *Hub[V]) Close() {
 // topic is a Session's state for one key.
 type topic[V any] struct {
 	waiters map[*waiter[V]]struct{}
-	seen    *V // the last version delivered; nil if the store must be read
+	seen    *V  // the last version delivered; nil if the store must be read
+	events  int // how often seen was set
+	read    *V  // the result of a read that began after the last event, or nil
 }
 
 // waiter is one call of Wait. Its Session never changes.
@@ -166,9 +168,25 @@ func (h *Hub[V]) seen(w *waiter[V]) *V {
 	return w.topic.seen
 }
 
+// lastRead returns the result of a read that began after the last event for the waiter's key, or
+// nil, and a function that records the result of a read that begins now.
+func (h *Hub[V]) lastRead(w *waiter[V]) (last *V, record func(*V)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t, events := w.topic, w.topic.events
+	return t.read, func(v *V) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if t.events == events {
+			t.read = v
+		}
+	}
+}
+
 // publish sets t.seen and wakes the waiters. The caller must hold h.mu.
 func (t *topic[V]) publish(seen *V) {
-	t.seen = seen
+	t.seen, t.read = seen, nil
+	t.events++
 	for w := range t.waiters {
 		select {
 		case w.changed <- struct{}{}:

@@ -115,10 +115,15 @@ func (p *waitState[V]) handleEvent(ctx context.Context) (v V, done bool, err err
 	case p.newer(p.lastRead, seen):
 		return v, false, nil // a stale event
 	}
+	last, record := p.hub.lastRead(p.waiter)
+	if last != nil && !p.Differs(*last) {
+		return v, false, nil // the event for any later change is still to come
+	}
 	current, err := p.readStore(ctx)
 	if err != nil {
 		return v, false, err
 	}
+	record(&current)
 	p.lastRead = &current
 	return current, p.Differs(current), nil
 }

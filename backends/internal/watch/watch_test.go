@@ -338,6 +338,38 @@ func TestWakeTriggersRead(t *testing.T) {
 	})
 }
 
+// A lock's waiter waits again for each version that it gets.
+func TestWakeCostsOneRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeStore(t, 0)
+		const writes = 5
+		for version := range writes {
+			done := r.wait(t.Context(), r.waitArgs("k", version))
+			r.write("k", version+1)
+			r.session().Wake("k")
+			expect(t, done, version+1, 0)
+		}
+		if n := r.reads.Load(); n != 1+writes {
+			t.Errorf("%d reads for %d writes", n, writes)
+		}
+	})
+}
+
+func TestWakeDuringReadIsNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeStore(t, 0)
+		r.write("k", 1)
+		w := r.waitArgs("k", 0)
+		w.Read = func(context.Context) (int, error) {
+			r.write("k", 2)
+			r.session().Wake("k")
+			return 1, nil
+		}
+		expect(t, r.wait(t.Context(), w), 1, 0)
+		expect(t, r.wait(t.Context(), r.waitArgs("k", 1)), 2, 0)
+	})
+}
+
 func TestDeliverAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeStore(t, 0)
