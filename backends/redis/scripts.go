@@ -26,13 +26,17 @@ local now = redis.call('HMGET', KEYS[1], 'revision', 'value')
 if not now[1] and redis.call('EXISTS', KEYS[1]) == 1 then return {'foreign', ''} end
 `
 
-const compareScript = readScript + `
+// compareScript reads the value only if the revision differs, because copying it into Lua is
+// expensive.
+const compareScript = `
+if redis.call('HGET', KEYS[1], 'revision') ~= ARGV[1] then` + readScript + `
 if (now[1] or '') ~= ARGV[1] then return {now[1] or '', now[2] or ''} end
+end
 `
 
 var (
 	// get calls PERSIST, a no-op here, so that a replica rejects the script as a
-	// write.
+	// write. A plain HMGET costs less, but a client or proxy may send it to a replica.
 	get    = newScript(`redis.call('PERSIST', KEYS[1])` + readScript + `return {now[1] or '', now[2] or ''}`)
 	swap   = newScript(compareScript + `redis.call('HSET', KEYS[1], 'revision', ARGV[4], 'value', ARGV[5]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)
 	remove = newScript(compareScript + `redis.call('DEL', KEYS[1]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)

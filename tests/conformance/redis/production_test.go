@@ -58,7 +58,7 @@ func TestOpenWarnsOfReplicas(t *testing.T) {
 func TestOpenWithMinimalPermissions(t *testing.T) {
 	srv := start(t)
 	admin := connectTo(t, srv, "")
-	const rules = "on >secret ~lockproof:* &lockproof:* +eval +evalsha +hmget +hset +exists +persist +del +publish +subscribe +ping +scan"
+	const rules = "on >secret ~lockproof:* &lockproof:* +eval +evalsha +hget +hmget +hset +exists +persist +del +publish +subscribe +ping +scan"
 	storetest.Must(t, admin.ACLSetUser(t.Context(), "locks", strings.Fields(rules)...).Err())
 	client := connectWith(t, srv, func(o *goredis.Options) { o.Username, o.Password = "locks", "secret" })
 	storetest.WantWarnings(t, opening(t, client), "allow INFO")
