@@ -205,7 +205,7 @@ func TestDeadWaitersExpireTogether(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		last := startAcquire(t.Context(), newClient(t, s.Store, config("b")), "k")
-		time.Sleep(2 * time.Second)
+		time.Sleep(renewEvery) // so that it sees them expire in order
 		s.down.Store(true)
 		mustRelease(t, l)
 		released := fakeNow()

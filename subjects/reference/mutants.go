@@ -61,7 +61,10 @@ func Mutants() []subjects.Subject {
 		inside("queue-ignored", "joins the queue at its head", "fairness"),
 		inside("reader-passes-writer", "lets readers in while a writer waits", "fairness"),
 		stored("unanswered-is-failure", "treats a lost reply as a failure", "lock-linearizability", assumeFailure),
-		stored("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion", assumeSuccess),
+		mutant("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion",
+			func(env subjects.Env) (subjects.Locker, error) {
+				return newLocker(env, withSwap(env.Store, assumeSuccess(env)), env.Runtime, plain)
+			}),
 		stored("heartbeat-not-joined", "sends one more heartbeat after its release", "lock-linearizability", renewAfterRelease),
 		clocked("wall-clock", "measures leases with the wall clock",
 			func(env subjects.Env) func() time.Duration { return env.Wall }),
@@ -245,9 +248,12 @@ func assumeFailure(store subjects.RawStore) swapFunc {
 }
 
 // assumeSuccess reports a write in doubt as applied.
-func assumeSuccess(store subjects.RawStore) swapFunc {
+// It does so before the lock would send a copy, whose answer would hide the bug.
+func assumeSuccess(env subjects.Env) swapFunc {
 	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-		rev, err := store.CompareAndSwap(ctx, key, old, value)
+		ctx, stop := subjects.WithTimeout(ctx, env.Runtime, env.Settings.RequestTimeout/4)
+		defer stop()
+		rev, err := env.Store.CompareAndSwap(ctx, key, old, value)
 		if err != nil && !lock.Definite(err) {
 			return old, nil
 		}
