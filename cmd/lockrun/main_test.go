@@ -57,6 +57,7 @@ func TestUsageErrors(t *testing.T) {
 		{"--backend nats --lock a --ttl 9s --grace 4s -- ./job", "--grace is 4s and must be at most a third of --ttl, which is 9s"},
 		{"--backend nats --lock a --grace -1s -- ./job", "--grace is -1s"},
 		{"--backend nats --lock a --at-least -1s -- ./job", "--at-least is -1s"},
+		{"--backend nats --lock a --first-token 4611686018427387905 -- ./job", "--first-token is 4611686018427387905"},
 		{"--backend nats --lock a -E 256 -- ./job", "--conflict-exit-code is 256"},
 		{"--backend nats --lock a --frob -- ./job", "lockrun takes --at-least, --backend"},
 	} {

@@ -164,3 +164,15 @@ func TestOperateForceReleaseKeepsOtherReaders(t *testing.T) {
 		t.Errorf("holders %v, then %v", before, after)
 	}
 }
+
+func TestOperateFirstTokenNeverLowersToken(t *testing.T) {
+	t.Parallel()
+	s := startNATS(t)
+	for _, c := range []struct{ first, want string }{{"42", "42\n"}, {"7", "43\n"}} {
+		p := start(t, s.flags("", "--first-token", c.first, "--", "sh", "-c", "echo $LOCKPROOF_TOKEN")...)
+		p.want(t, exitOK)
+		if got := p.stdout.String(); got != c.want {
+			t.Errorf("--first-token %s: token %q, want %q", c.first, got, c.want)
+		}
+	}
+}

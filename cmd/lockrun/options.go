@@ -25,6 +25,7 @@ type options struct {
 	grace        time.Duration
 	atLeast      time.Duration
 	maxClockSkew time.Duration // 0 if wall clocks are not used
+	firstToken   uint64
 	conflictCode int
 	noWarnings   bool
 	command      []string
@@ -38,6 +39,8 @@ const (
 	minTTL = time.Second
 	// maxTTL is the library's limit for a lease and for the clock skew.
 	maxTTL = 366 * 24 * time.Hour
+	// maxFirstToken is the library's limit.
+	maxFirstToken = 1 << 62
 	// noLimit is the wait without --wait and --try.
 	noLimit time.Duration = math.MaxInt64
 	// The defaults survive an outage of half the TTL that begins as a renewal is due, after
@@ -66,6 +69,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.DurationVar(&o.ttl, "ttl", defaultTTL, "lease duration: how long others wait if this host dies")
 	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/10)")
 	fl.DurationVar(&o.atLeast, "at-least", 0, "minimum time to hold the lock, even if the command exits sooner")
+	fl.Uint64Var(&o.firstToken, "first-token", 0, "least fencing token to grant, after a move from another store")
 	fl.StringVar(&o.owner, "owner", "", "holder name shown to other clients (default HOST/PID)")
 	fl.BoolVar(&o.noWarnings, "no-warnings", false, "do not warn about server settings that can lose locks")
 	_ = cmd.RegisterFlagCompletionFunc("owner", cobra.NoFileCompletions) // the flag exists
@@ -96,7 +100,7 @@ func (o *options) mode() lock.Option {
 
 func (o *options) config(hooks lock.Hooks) lock.Config {
 	return lock.Config{
-		Owner: o.owner, TTL: o.ttl, MaxClockSkew: o.maxClockSkew, Hooks: hooks,
+		Owner: o.owner, TTL: o.ttl, MaxClockSkew: o.maxClockSkew, FirstToken: o.firstToken, Hooks: hooks,
 		RenewEvery: min(o.ttl/renewalsPerTTL, maxRenewEvery), PollEvery: min(o.ttl/10, maxPollEvery),
 	}
 }
@@ -148,6 +152,8 @@ func (o *options) validate(given func(flag string) bool) error {
 		return fmt.Errorf("--grace is %s and must not be negative", o.grace)
 	case o.grace > o.ttl/maxGraceDivisor:
 		return fmt.Errorf("--grace is %s and must be at most a third of --ttl, which is %s, to leave time for renewals", o.grace, o.ttl)
+	case o.firstToken > maxFirstToken:
+		return fmt.Errorf("--first-token is %d and must be at most 2^62", o.firstToken)
 	case o.conflictCode < 0 || o.conflictCode > 255:
 		return fmt.Errorf("--conflict-exit-code is %d and must be between 0 and 255", o.conflictCode)
 	}
