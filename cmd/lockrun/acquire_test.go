@@ -292,7 +292,7 @@ func TestTakeover(t *testing.T) {
 			first := f.start(impatient)
 			time.Sleep(defaultTTL / 2)
 			waiter := f.start("")
-			f.refused(first)
+			f.release(f.granted(first)) // it has watched the holder for longest, and passes the queue
 			f.granted(waiter)
 		},
 	} {

@@ -245,7 +245,7 @@ func (h *holder) supervise(j *job, lease *lock.Lease) exitStatus {
 		end = exitStatus{code: exitLost}
 	case j.expired.Load():
 		end = exitStatus{code: exitLost}
-		h.logf("lockrun was stopped until the lease of lock %q ran out; the command was killed", lease.Name())
+		h.logf("lockrun was paused until the lease of lock %q ran out; the command was killed", lease.Name())
 	}
 	if j.unwatched.Load() {
 		h.logf("the watcher process was killed, so the command was killed too")
@@ -416,10 +416,11 @@ func (h *holder) enforceLease(ctx context.Context, j *job, lease *lock.Lease) bo
 // renewalFailure explains why the job is terminated.
 func renewalFailure(lease *lock.Lease) string {
 	return fmt.Sprintf("lock %q could not be renewed in time; terminating the command: %v",
-		lease.Name(), cmp.Or(lease.RenewErr(), errNoAnswer))
+		lease.Name(), cmp.Or(lease.RenewErr(), errPaused))
 }
 
-var errNoAnswer = errors.New("the store has not answered, or lockrun was stopped")
+// errPaused is the cause if no renewal has failed or is still unanswered.
+var errPaused = errors.New("lockrun was paused")
 
 // killIfLost kills the job and returns true, unless ctx ended because the job did.
 func (h *holder) killIfLost(ctx context.Context, j *job) bool {

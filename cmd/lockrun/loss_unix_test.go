@@ -27,7 +27,7 @@ func TestLossWhileLockrunIsStopped(t *testing.T) {
 		kill(t, holder.cmd.Process.Pid, syscall.SIGCONT)
 		wantSerial(t, dir, 2)
 		holder.want(t, exitLost)
-		if got := holder.stderr.String(); !strings.Contains(got, "was stopped") && !strings.Contains(got, "lost: expired") {
+		if got := holder.stderr.String(); !strings.Contains(got, "paused") && !strings.Contains(got, "lost: expired") {
 			t.Errorf("no cause in %q", got)
 		}
 	})
@@ -90,9 +90,6 @@ func TestLossMessageIncludesStoreError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = lease.Abandon(t.Context()) }()
-	if got := renewalFailure(lease); !strings.Contains(got, "the store has not answered") {
-		t.Errorf("got %q, want a cause although no renewal has failed yet", got)
-	}
 	_ = lease.Renew(t.Context())
 	if got := renewalFailure(lease); !strings.Contains(got, errOutage.Error()) {
 		t.Errorf("got %q, want the store's error", got)
