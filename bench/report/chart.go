@@ -310,36 +310,12 @@ func rowName(c result.Cell, keys []string) string {
 	return string(name)
 }
 
-// seriesOf returns the setting that is advised or nearest, if any, and the settings that are renewed like it: at
-// the same interval, or at the same fraction of the ttl.
-func seriesOf(all []result.Cell) (cells []result.Cell, marked *result.Cell) {
-	if len(all) == 0 {
-		return nil, nil
-	}
-	like := all[0]
-	if i := slices.IndexFunc(all, func(c result.Cell) bool { return c.Remark == result.Advised || c.Remark == result.Nearest }); i >= 0 {
-		like, marked = all[i], &all[i]
-	}
-	interval := func(c result.Cell) float64 { v, _, _ := number(c.Label(result.RenewLabel)); return v }
-	divisor := func(c result.Cell) float64 {
-		v, _, _ := number(c.Label(result.TTLLabel))
-		return math.Round(v / interval(c))
-	}
-	for _, renewal := range []func(result.Cell) float64{interval, divisor} {
-		if alike := slices.DeleteFunc(slices.Clone(all), func(c result.Cell) bool { return renewal(c) != renewal(like) }); len(alike) > len(cells) {
-			cells = alike
-		}
-	}
-	return cells, marked
-}
-
 // tune draws the failover and the outage that is survived against the ttl, with the needs and the advice.
 func (d *drawing) tune(r *result.Result) {
 	var right, top float64
-	cells, marked := seriesOf(r.Cells)
 	plotFigure := func(metric, bound string, ink color.Color, need time.Duration) {
 		var points plotter.XYs
-		for _, c := range cells {
+		for _, c := range r.Cells {
 			m, measured := c.Metric(metric)
 			ttl, _, isNumber := number(c.Label(result.TTLLabel))
 			if measured && isNumber && math.Abs(m.Value) < math.MaxInt64 {
@@ -350,28 +326,23 @@ func (d *drawing) tune(r *result.Result) {
 		if len(points) == 0 {
 			return
 		}
-		name := metric
 		if need > 0 {
-			name += " (dashed: " + bound + " " + need.String() + ")"
+			metric += " (dashed: " + bound + " " + need.String() + ")"
 			d.line(ink, true, plotter.XY{Y: float64(need)}, plotter.XY{X: 1.08 * right, Y: float64(need)})
 		}
-		d.explain(name, d.line(ink, false, points...), d.dots(ink, draw.CircleGlyph{}, points...))
-		d.caption = "The failover and the outage for each ttl that was measured, with the margin of the advice."
+		d.explain(metric, d.dots(ink, draw.CircleGlyph{}, points...))
+		d.caption = "The failover and the outage of each setting that was measured, with the margin."
 	}
 	plotFigure(result.FailsOverName, "at most", orange, r.Needs.MaxFailover)
 	plotFigure(result.SurvivesName, "at least", blue, r.Needs.Survive)
 	linearAxis(&d.X, 0, right, duration)
 	linearAxis(&d.Y, 0, top, duration)
 	d.X.Label.Text, d.height = "ttl", chartHeight+30
-	if marked != nil && marked.Remark == result.Advised && r.Needs.MaxFailover > 0 && d.caption != "" {
-		d.caption += " Of the measured settings that are fast enough, the advised one survives the longest outage."
-	}
-	if len(cells) < len(r.Cells) && d.caption != "" {
-		d.caption += " The table also has other renewal intervals."
-	}
-	if marked != nil {
-		ink := map[bool]color.Color{true: green, false: red}[marked.Remark == result.Advised]
-		x, _, _ := number(marked.Label(result.TTLLabel))
-		d.explain(marked.Remark+": ttl "+label(*marked, result.TTLLabel)+", renew "+label(*marked, result.RenewLabel), d.line(ink, false, plotter.XY{X: x}, plotter.XY{X: x, Y: d.Y.Max}))
+	for _, c := range r.Cells {
+		if c.Remark == result.Advised {
+			x, _, _ := number(c.Label(result.TTLLabel))
+			line := d.line(green, false, plotter.XY{X: x}, plotter.XY{X: x, Y: d.Y.Max})
+			d.explain("advised: ttl "+label(c, result.TTLLabel), line)
+		}
 	}
 }
