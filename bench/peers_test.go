@@ -52,7 +52,7 @@ func TestPeersVerdicts(t *testing.T) {
 func TestOverloadedFiguresAreNotTheAnswer(t *testing.T) {
 	b := newBenchmark(result.Acquire, Target{})
 	b.addCell(stalled(uniform(200, 90, 110)), result.AcquireName, false, burst)
-	if got, want := acquireAnswer(b.Cells), "Acquire in a burst: unknown, because the host was overloaded."; got != want {
+	if got, want := acquireAnswer(b.Cells), "Acquire in a burst: unknown (overloaded host)."; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if got := failoverAnswer(b.Cells); !strings.Contains(got, "overloaded") {

@@ -162,7 +162,7 @@ func summary(c result.Cell) string {
 	p50, ok := quantile(c, 0.5)
 	switch p99, enough := quantile(c, 0.99); {
 	case c.Overloaded:
-		return "unknown, because the host was overloaded"
+		return "unknown (overloaded host)"
 	case enough:
 		return fmt.Sprintf("p50 %s, p99 %s", duration(p50.Value), duration(p99.Value))
 	case ok:
