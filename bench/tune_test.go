@@ -37,7 +37,7 @@ func TestTuneAdvice(t *testing.T) {
 	}{
 		{result.Needs{}, nil, "Use ttl 9s, renew every 3s:"},
 		{result.Needs{MaxFailover: 15 * s, Survive: 5 * s}, nil, "Use ttl 13s, renew every 4.33s:"},
-		{result.Needs{Survive: 20 * s}, nil, "Use ttl 4"},
+		{result.Needs{Survive: 20 * s}, nil, "Use ttl 3"},
 		{result.Needs{Survive: 4 * s}, []time.Duration{30 * s, 5 * s, 10 * s}, "Use ttl 10s,"},
 		{result.Needs{}, []time.Duration{30 * s}, "With ttl 30s, renew every 10s:"},
 		{result.Needs{MaxFailover: 15 * s, Survive: 9 * s}, nil, "Use ttl 13s, renew every 1.3s:"},

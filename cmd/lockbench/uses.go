@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// The defaults of the reference lock, and of an election and lockrun, as divisors of the ttl. The last two stop
-// their work when the lease has only its grace period left.
-const lockRenewal, leaderRenewal, leaderGrace = 3, 6, 5
+// The default numbers of renewals in a ttl, of the lock and of an election.
+const lockRenewal, leaderRenewal = 3, 6
 
 // minLockrunTTL is the shortest ttl that lockrun accepts.
 const minLockrunTTL = time.Second
@@ -36,7 +37,9 @@ func setUses(c *bench.TuneConfig, subject string) {
 
 // defaultUses returns the ways to run the reference lock for which only the ttl is set.
 func defaultUses(ttl, renew time.Duration) []bench.Use {
-	reserve := ttl/leaderRenewal + ttl/leaderGrace - renew
+	// lockrun's tests check that it gives up no sooner than a leader.
+	leader := election.Config{Lock: lock.Config{TTL: ttl}}.WithDefaults()
+	reserve := leader.Lock.RenewEvery + leader.Grace - renew
 	uses := []bench.Use{
 		{Name: "the lock", Settings: lockConfig(ttl, 0)},
 		{Name: "an election", Settings: electionConfig(ttl, 0), Reserve: reserve},

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -109,6 +110,10 @@ func TestScheduleSurvivesOutageOfHalfTTL(t *testing.T) {
 		retryEvery := ttl / 20
 		if at, renewed := s.terminateAt(end), config.RenewEvery+ttl/2+retryEvery; at <= renewed {
 			t.Errorf("ttl %s: SIGTERM after %s, but the lease is renewed only after %s", ttl, at, renewed)
+		}
+		leader := election.Config{Lock: lock.Config{TTL: ttl}}.WithDefaults()
+		if config.RenewEvery+end-s.terminateAt(end) > leader.Lock.RenewEvery+leader.Grace {
+			t.Errorf("ttl %s: lockrun gives up sooner than a leader, so the advice of lockbench tune is false", ttl)
 		}
 		if !(s.killAt(end) < s.watcherAt(end) && s.watcherAt(end) < end) {
 			t.Errorf("ttl %s: %s, %s, %s are not in order", ttl, s.killAt(end), s.watcherAt(end), end)
