@@ -28,13 +28,13 @@ func Mutants() []subjects.Subject {
 			})
 		})
 	}
-	stored := func(name, summary, breaks string, swap func(subjects.RawStore) swapFunc) subjects.Subject {
+	stored := func(name, summary, breaks string, swap func(subjects.Env) swapFunc) subjects.Subject {
 		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
-			return newLocker(env, withSwap(env.Store, swap(env.Store)), env.Runtime, plain)
+			return newLocker(env, withSwap(env.Store, swap(env)), env.Runtime, plain)
 		})
 	}
 	blind := func(name, summary string, when func(next record) bool) subjects.Subject {
-		s := stored(name, summary, "mutual-exclusion", func(store subjects.RawStore) swapFunc { return blindSwap(store, when) })
+		s := stored(name, summary, "mutual-exclusion", func(env subjects.Env) swapFunc { return blindSwap(env.Store, when) })
 		s.Raw = true
 		return s
 	}
@@ -60,11 +60,8 @@ func Mutants() []subjects.Subject {
 		inside("successor-joins-readers", "hands the lock to a writer while others read", "mutual-exclusion"),
 		inside("queue-ignored", "joins the queue at its head", "fairness"),
 		inside("reader-passes-writer", "lets readers in while a writer waits", "fairness"),
-		stored("unanswered-is-failure", "treats a lost reply as a failure", "lock-linearizability", assumeFailure),
-		mutant("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion",
-			func(env subjects.Env) (subjects.Locker, error) {
-				return newLocker(env, withSwap(env.Store, assumeSuccess(env)), env.Runtime, plain)
-			}),
+		stored("unanswered-is-failure", "treats a lost reply as a failure", "lock-linearizability", guessOutcome(lock.ErrRefused)),
+		stored("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion", guessOutcome(nil)),
 		stored("heartbeat-not-joined", "sends one more heartbeat after its release", "lock-linearizability", renewAfterRelease),
 		clocked("wall-clock", "measures leases with the wall clock",
 			func(env subjects.Env) func() time.Duration { return env.Wall }),
@@ -236,33 +233,25 @@ func blindSwap(store subjects.RawStore, when func(next record) bool) swapFunc {
 	}
 }
 
-// assumeFailure reports a write in doubt as not applied.
-func assumeFailure(store subjects.RawStore) swapFunc {
-	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-		rev, err := store.CompareAndSwap(ctx, key, old, value)
-		if err != nil && !lock.Definite(err) {
-			err = lock.ErrRefused
+// guessOutcome gives up on a write before the lock sends a copy, whose answer would hide the bug.
+// It reports a write in doubt with the given error, which may be nil.
+func guessOutcome(guess error) func(subjects.Env) swapFunc {
+	return func(env subjects.Env) swapFunc {
+		return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+			ctx, stop := subjects.WithTimeout(ctx, env.Runtime, env.Settings.RequestTimeout/4)
+			defer stop()
+			rev, err := env.Store.CompareAndSwap(ctx, key, old, value)
+			if err != nil && !lock.Definite(err) {
+				return old, guess
+			}
+			return rev, err
 		}
-		return rev, err
-	}
-}
-
-// assumeSuccess reports a write in doubt as applied.
-// It does so before the lock would send a copy, whose answer would hide the bug.
-func assumeSuccess(env subjects.Env) swapFunc {
-	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-		ctx, stop := subjects.WithTimeout(ctx, env.Runtime, env.Settings.RequestTimeout/4)
-		defer stop()
-		rev, err := env.Store.CompareAndSwap(ctx, key, old, value)
-		if err != nil && !lock.Definite(err) {
-			return old, nil
-		}
-		return rev, err
 	}
 }
 
 // renewAfterRelease repeats the client's previous write after one that frees the lock.
-func renewAfterRelease(store subjects.RawStore) swapFunc {
+func renewAfterRelease(env subjects.Env) swapFunc {
+	store := env.Store
 	var last sync.Map // by key
 	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 		rev, err := store.CompareAndSwap(ctx, key, old, value)
