@@ -64,8 +64,8 @@ const (
 // Values of Cell.Remark in a Tune result.
 const (
 	Advised = "advised"
-	Nearest = "nearest"      // no setting meets the needs
-	Refuted = "failed trial" // it met the needs, but not in the final trial
+	Nearest = "nearest" // no setting meets the needs
+	Refuted = "refuted" // it met the needs, but not in the final trial
 )
 
 // Values of Cell.Remark in a Peers result: how a peer compares with the reference.
