@@ -18,7 +18,8 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 }
 
 // TryAcquire is like Acquire, but returns a *HeldError instead of waiting for other
-// holders, and gives up after four failed requests or one that times out.
+// holders, and gives up after four failed requests or one that times out. A reader
+// may wait for a few round trips, to let the renewal of another one through.
 //
 // The client remembers since when it has seen each heartbeat, for up to 65,536 locks, so
 // calling TryAcquire repeatedly on the same Client takes over from a dead holder.
@@ -73,6 +74,7 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 // abort ends an attempt that got no lease.
 func (a *attempt) abort() {
 	if a.turn != nil {
+		a.local.gaveUp.Store(a.local.view().token)
 		a.turn.unlock()
 	}
 	if len(a.sent) == 0 {

@@ -83,7 +83,6 @@ func (a *attempt) step(ctx context.Context) (*Lease, error) {
 			return nil, a.handle(ctx, a.read(ctx))
 		}
 		return nil, a.heldError(a.lastReply, !a.o.try)
-	case actionWatch, actionPoll:
 	}
 	if !a.inDoubt() && until > a.backoffUntil {
 		a.failures = 0 // it has nothing to write, so a read is progress
@@ -114,11 +113,13 @@ func (a *attempt) situation(v *view, now time.Duration) situation {
 	s := situation{
 		position: a.position(v, now), backoff: a.backoff, phase: a.phase,
 		inRecord: len(a.sent) > 0, heartbeatAt: now, excusedAt: v.excusedAt, deadline: a.deadline,
+		impatient: a.local.gaveUp.Load() == v.token, changedAt: v.since,
 		stalledSince: max(a.began, v.tokenSince), roundTrip: c.roundTrip(),
 		canWatch: c.watcher != nil, renewEvery: renewEvery, pollEvery: min(c.cfg.PollEvery, renewEvery),
 	}
 	if s.inRecord && !a.inDoubt() {
-		s.heartbeatAt = a.sent[len(a.sent)-1].at + renewEvery
+		// A lease that is handed over counts from this heartbeat, so RenewEvery applies, within limits.
+		s.heartbeatAt = a.sent[len(a.sent)-1].at + min(renewEvery, max(renewEvery/2, c.cfg.RenewEvery))
 	}
 	return s
 }
@@ -181,7 +182,10 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 	case err != nil && ctx.Err() == nil:
 		a.failures, a.storeErr, a.phase = a.failures+1, err, phaseOutdated
 		if a.failures > maxLateFailures && c.rt.Now() >= a.deadline || a.o.waitLimit == 0 && errors.Is(err, errRequestTimeout) {
-			return a.limitError()
+			if a.o.try {
+				return &unreachableError{err}
+			}
+			return ErrWaitLimit
 		}
 		c.logRetry(ctx, "acquire", a.local.name, a.failures, err)
 		now := c.rt.Now()
@@ -191,14 +195,6 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		a.failures, a.storeErr = 1, errRequestTimeout
 	}
 	return nil
-}
-
-// limitError returns the error of an attempt that may not wait for the store to recover.
-func (a *attempt) limitError() error {
-	if a.o.try {
-		return &unreachableError{a.storeErr}
-	}
-	return ErrWaitLimit
 }
 
 // watch waits for a change of the record for at most d. It returns false if the watch failed.
@@ -264,7 +260,8 @@ func (a *attempt) rollBack(ctx context.Context) error {
 	defer stop()
 	var retry retrier
 	for r := (reply{}); len(a.sent) > 0; {
-		if r.outcome == conflicted && r.view != nil && a.find(r.view.state) != 0 { // unless it holds the lock
+		p := a.position(a.local.view(), c.rt.Now())
+		if p.yields() || r.outcome == conflicted && r.view != nil && a.find(r.view.state) != 0 { // unless it holds the lock
 			r = retry.afterConflict(ctx, &a.claim)
 		} else {
 			r = a.update(ctx, a.withdraw)

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-	"strconv"
 	"time"
 )
 
@@ -80,7 +80,7 @@ func (k *claim) update(ctx context.Context, f change) reply {
 	if !ok {
 		return k.read(ctx)
 	}
-	v, resent, err := c.write(ctx, k.local, base, next.charged(""), k.o.deleteOnRelease)
+	v, resent, err := c.write(ctx, k.local, base, next.charged(), k.o.deleteOnRelease)
 	k.unanswered = k.unanswered || !Definite(err)
 	r := reply{outcome: inDoubt, base: base, view: v, writeErr: err}
 	switch {
@@ -92,7 +92,7 @@ func (k *claim) update(ctx context.Context, f change) reply {
 			r.outcome = conflicted
 		}
 		if hook := c.cfg.Hooks.Conflict; hook != nil {
-			hook(k.local.name)
+			c.spawn(func() { c.callBack(func() { hook(k.local.name) }) })
 		}
 	case errors.Is(err, ErrRefused):
 		k.sent = slices.DeleteFunc(k.sent, func(w sentWrite) bool { return w.seq >= seq })
@@ -168,7 +168,8 @@ func (k *claim) leaseOf(e *entry, now time.Duration) (sentAt, end time.Duration,
 // records that write. The caller must send it.
 func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Duration) entry {
 	cfg := &k.c.cfg
-	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: k.nextSeq, credit: credit(cfg.TTL, k.c.roundTrip())}
+	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: k.nextSeq, roundTrip: k.c.roundTrip()}
+	e.credit = credit(cfg.TTL, e.roundTrip)
 	if ttl == cfg.recordTTL() {
 		e.delay = cfg.LockDelay
 	}
@@ -182,7 +183,7 @@ func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Dur
 		k.sent[i].lastSeq = k.sent[i+1].lastSeq
 		k.sent = slices.Delete(k.sent, i+1, i+2)
 	}
-	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, lastSeq: e.seq, at: now, base: base.rev, first: k.c.roundTrip() == 0})
+	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, lastSeq: e.seq, at: now, base: base.rev, first: e.roundTrip == 0})
 	k.nextSeq++
 	return e
 }
@@ -194,9 +195,7 @@ func (k *claim) nextID() string {
 	if k.inDoubt() {
 		return k.sent[len(k.sent)-1].id
 	}
-	id := make([]byte, 0, 40) // on the stack, unlike a concatenation
-	id = strconv.AppendUint(id, k.c.rt.Uint64(), 16)
-	return string(strconv.AppendUint(append(id, '-'), k.serial, 10))
+	return fmt.Sprintf("%x-%d", k.c.rt.Uint64(), k.serial)
 }
 
 // join returns the record in which the claim has a new heartbeat, in its old position or

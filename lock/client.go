@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -31,6 +32,7 @@ type clientState struct {
 	rules   rules
 	locals  localTable
 	latency latency
+	copies  atomic.Int32 // of requests, in flight
 	// Close waits for the calls and tasks in busy, then for the cleanups that they have left, and
 	// briefly for the callbacks.
 	busy, cleaning, callbacks waitGroup
@@ -177,7 +179,7 @@ func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 			return fmt.Errorf("force release of lock %q: %w", info.Name, err)
 		}
 		switch _, present := evict(r.view, c.rt.Now()); {
-		case r.outcome == applied, r.view.held == 0:
+		case r.outcome == applied, r.view.held == 0, r.outcome == inDoubt && !present:
 			return nil
 		case !present:
 			return fmt.Errorf("force release of lock %q: it is now held by %q with token %d: %w",

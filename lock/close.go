@@ -201,4 +201,4 @@ func (c *Client) callBack(f func()) {
 }
 
 // spawn runs f in a task that Close waits for.
-func (c *Client) spawn(f func()) { c.busy.spawn(c.rt, f) }
+func (c *Client) spawn(f func()) { c.busy.spawnWithin(c.rt, 0, f) }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -28,6 +29,7 @@ type wireHolder struct {
 	Seq           uint64 `json:"beat"`
 	ExpiresMillis int64  `json:"expires_ms,omitempty"`
 	DelayMillis   int64  `json:"delay_ms,omitempty"`
+	RTTMicros     uint32 `json:"rtt_us,omitempty"`
 	Credit        uint64 `json:"credit,omitempty"`
 }
 
@@ -40,7 +42,8 @@ type wireWaiter struct {
 func (s state) encode() []byte {
 	w := wireRecord{V: new(formatVersion), Token: s.token, Data: s.data, Attributes: s.attributes}
 	for i, e := range s.entries {
-		h := wireHolder{e.id, e.owner, e.ttl.Milliseconds(), e.seq, e.expiresMillis, e.delay.Milliseconds(), e.credit}
+		rtt := uint32(min(e.roundTrip.Microseconds(), math.MaxUint32))
+		h := wireHolder{e.id, e.owner, e.ttl.Milliseconds(), e.seq, e.expiresMillis, e.delay.Milliseconds(), rtt, e.credit}
 		switch {
 		case i < s.held:
 			w.Mode, w.Holders = s.entries[0].mode, append(w.Holders, h)
@@ -107,5 +110,6 @@ func (w *wireHolder) entry(mode Mode) (entry, error) {
 	return entry{
 		id: w.ID, owner: w.Owner, mode: mode, seq: w.Seq, expiresMillis: w.ExpiresMillis, credit: w.Credit,
 		ttl: time.Duration(w.TTLMillis) * time.Millisecond, delay: time.Duration(w.DelayMillis) * time.Millisecond,
+		roundTrip: time.Duration(w.RTTMicros) * time.Microsecond,
 	}, nil
 }

@@ -57,7 +57,7 @@ type Config struct {
 // Hooks are called with no mutex held, and may be called concurrently. A hook that blocks
 // delays its own call or heartbeat, but never the notice of a loss. If a hook panics within
 // Acquire, the client releases the lock; on a background goroutine, the program crashes.
-// Only a hook on a background goroutine, such as Lost, may call Close.
+// Only Lost, Conflict and the hooks of a renewal in the background, may call Close.
 type Hooks struct {
 	// Waiting is called once in each Acquire that has to wait. The error names the holder.
 	// It may be skipped for a wait behind a call of this client that is not yet in the record.
@@ -66,7 +66,7 @@ type Hooks struct {
 	Granted func(*Lease)
 	// Waited is called before Acquire returns, with the time that it took and its error.
 	Waited func(name string, d time.Duration, err error)
-	// Conflict is called for each write that has lost to another.
+	// Conflict is called in the background for each write that has lost to another.
 	Conflict func(name string)
 	// Lost is called after a lease has ended without having been released.
 	Lost func(*Lease, *LostError)
@@ -83,9 +83,7 @@ func (cfg Config) WithDefaults() Config {
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, cfg.TTL/2)
 	cfg.PollEvery = cmp.Or(cfg.PollEvery, min(cfg.TTL, maxWaiterTTL)/10)
 	cfg.MaxClockDriftPPM = cmp.Or(cfg.MaxClockDriftPPM, 10_000)
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Runtime == nil {
 		cfg.Runtime = SystemRuntime{}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,7 +21,10 @@ type peer func(ctx context.Context, t *testing.T, connect func() (*lock.Client, 
 func looping(d time.Duration, opts ...lock.Option) peer {
 	return func(ctx context.Context, _ *testing.T, connect func() (*lock.Client, *link)) {
 		for c, _ := connect(); ctx.Err() == nil; {
-			_ = c.Do(ctx, "k", hold(d), opts...)
+			if l, err := c.Acquire(ctx, "k", opts...); err == nil {
+				time.Sleep(d)
+				_ = l.Release(l.Context())
+			}
 		}
 	}
 }
@@ -38,6 +42,18 @@ func restarting(life, every time.Duration, crash bool) peer {
 			go c.Close(context.Background()) //nolint:errcheck // it has crashed
 		}
 	}
+}
+
+// leavingInTurn is a crowd that queues slowly, and then gives up at short intervals.
+func leavingInTurn(ctx context.Context, t *testing.T, connect func() (*lock.Client, *link)) {
+	var all sync.WaitGroup
+	for i := range 18 {
+		c, _ := connect()
+		limit := 7*ttl + time.Duration(i)*ttl*6/100 - fakeNow()
+		all.Go(func() { _, _ = c.Acquire(ctx, "k", lock.WithWaitLimit(limit)) })
+		time.Sleep(ttl * 35 / 100)
+	}
+	all.Wait()
 }
 
 // startPeers runs the peers until the test ends.
@@ -89,6 +105,45 @@ func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestHolderKeepsLeaseWhileWaitersLeave(t *testing.T) {
+	for kind, caps := range allCaps {
+		run(t, kind, func(t *testing.T) {
+			s := newLink(memory.New(), caps, ttl/11)
+			l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k")
+			startPeers(t, s.Store, s.caps, leavingInTurn)
+			time.Sleep(9 * ttl)
+			wantKept(t, l)
+		})
+	}
+}
+
+func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["watch"], 200*time.Millisecond)
+		holder := newClient(t, s.Store, config("holder"))
+		mustAcquire(t, holder, "k")
+		startAcquire(t.Context(), newClient(t, s, config("far")), "k")
+		time.Sleep(time.Second)
+		startPeers(t, s.Store, s.caps, looping(0, lock.WithWaitLimit(50*time.Millisecond)))
+		for ; fakeNow() < 3*ttl; time.Sleep(ttl / 10) {
+			if got := waiters(t, holder); !strings.HasPrefix(got, "far") {
+				t.Fatalf("at %s the queue is %q", fakeNow(), got)
+			}
+		}
+	})
+}
+
+func TestDeadReaderDoesNotBlockReaders(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newStore(memory.New())
+		tamper(t, s, `{"v":1,"token":1,"mode":"shared","holders":[{"id":"a","ttl_ms":9000,"rtt_us":2000,"credit":1}]}`)
+		if err := newClient(t, s, config("b")).TryDo(t.Context(), "k", hold(0), shared()); err != nil {
+			t.Error(err)
+		}
+		wantNear(t, "granted after a gap", fakeNow(), 8*time.Millisecond, 0)
+	})
 }
 
 func TestDistantWaiterIsServed(t *testing.T) {
@@ -207,6 +262,7 @@ func TestDeadWaitersExpireTogether(t *testing.T) {
 		last := startAcquire(t.Context(), newClient(t, s.Store, config("b")), "k")
 		time.Sleep(renewEvery) // so that it sees them expire in order
 		s.down.Store(true)
+		time.Sleep(ttl / 2)
 		mustRelease(t, l)
 		released := fakeNow()
 		wantNear(t, "granted after", last.wait(t)-released, 0, takeoverAfter+time.Second)

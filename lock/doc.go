@@ -26,10 +26,11 @@
 // Concurrent shared holders have the same token.
 //
 // A running holder keeps its lease whatever waiters do, if its round trip to the store is at
-// most a tenth of the TTL. It survives an outage of half the TTL.
+// most a tenth of the TTL. Near the store it survives an outage of half the TTL.
 //
-// Clients in the queue are served in FIFO order, and so are the goroutines of one client.
-// A client within that distance gets into the queue after a bounded number of grants. Only
+// Clients in the queue are served in FIFO order while they can renew their entries, and so
+// are the goroutines of one client.
+// A client within that distance gets into the queue after a bounded number of releases. Only
 // a call that waits for less than a TTL can pass the queue, when it takes over a dead holder.
 //
 // # Limitations
@@ -44,17 +45,6 @@
 // A client takes over from a dead holder once it has observed no heartbeat for a TTL.
 // Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.
 //
-// # Implementation
-//
-// The package has three layers, each of which can be read without the next:
-//
-//  1. Safety: the record (state.go), the rules that change it (rules.go), writes in
-//     doubt (claim.go), and the life of a lease (lease.go, renew.go, release.go).
-//  2. Waiting: a pure policy that decides when to write (policy.go), and the loop that
-//     follows it (attempt.go, pause.go). It cannot affect who holds the lock.
-//  3. Conveniences built on the public API (do.go, multi.go, package election).
-//
-// docs/reference/lock-protocol.md specifies the protocol for other languages. The package reads
-// clocks, starts goroutines and blocks only through [Runtime] and [Store], so the same
-// code runs in a simulator.
+// docs/internals/design.md is a map of the implementation, and docs/reference/lock-protocol.md
+// specifies the protocol for other languages.
 package lock

@@ -583,3 +583,27 @@ func ExampleWithMinHold() {
 	// sent
 	// <nil>
 }
+
+func ExampleConfig_firstToken() {
+	ctx := context.Background()
+	client, _ := lock.New(memory.New(), lock.Config{FirstToken: 1000}) // the old store's last token was 999
+	defer client.Close(ctx)
+
+	lease, _ := client.Acquire(ctx, "report")
+	fmt.Println(lease.Token())
+	// Output: 1000
+}
+
+func ExampleWithHealthCheck() {
+	ctx := context.Background()
+	client, _ := lock.New(memory.New(), lock.Config{TTL: 300 * time.Millisecond})
+	defer client.Close(ctx)
+
+	errStuck := errors.New("no row was written for a minute")
+	err := client.Do(ctx, "import", func(ctx context.Context, _ *lock.Lease) error {
+		<-ctx.Done() // the work hangs
+		return nil
+	}, lock.WithHealthCheck(func(context.Context) error { return errStuck }))
+	fmt.Println(errors.Is(err, lock.ErrLost))
+	// Output: true
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -151,7 +152,8 @@ func TestHooksReportWaitsAndConflicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, cfg := memory.New(), config("a")
 		var got []string
-		cfg.Hooks.Conflict = func(name string) { got = append(got, "conflict on "+name) }
+		var conflicts atomic.Int64
+		cfg.Hooks.Conflict = func(string) { conflicts.Add(1) }
 		cfg.Hooks.Waited = func(name string, d time.Duration, err error) {
 			got = append(got, fmt.Sprint(name, " ", d, " ", errors.Is(err, lock.ErrWaitLimit)))
 		}
@@ -160,8 +162,8 @@ func TestHooksReportWaitsAndConflicts(t *testing.T) {
 		time.AfterFunc(2500*time.Millisecond, func() { mustRelease(t, l) })
 		_, _ = a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second))
 		mustAcquire(t, a, "k")
-		if want := "[conflict on k k 1s true k 1.5s false]"; fmt.Sprint(got) != want {
-			t.Errorf("got %v, want %s", got, want)
+		if want := "[k 1s true k 1.5s false]"; fmt.Sprint(got) != want || conflicts.Load() != 1 {
+			t.Errorf("got %v and %d conflicts, want %s and 1", got, conflicts.Load(), want)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/crc32"
@@ -14,6 +15,7 @@ type view struct {
 	state
 	rev        Revision
 	checksum   uint32        // of the value; a store that has lost writes may reuse a revision
+	since      time.Duration // when the client first saw it
 	tokenSince time.Duration // when the client first saw this token
 	excusedAt  time.Duration // see excusedFrom
 	// contended is set if the client observed this view within a TTL of foreignAt, when it
@@ -32,6 +34,7 @@ type local struct {
 	// exclusive lease keeps it until it ends, so the store sees one waiter per client.
 	waiting mutex
 	readers atomic.Uint64 // counts the releases of shared leases
+	gaveUp  atomic.Uint64 // the token at which a waiter last gave up
 	// writing is held during a write, so that a client does not conflict with itself. Safety
 	// does not depend on it.
 	writing mutex
@@ -63,17 +66,13 @@ type localTable struct {
 func (t *localTable) open(name string) *local {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	k := t.used[name]
+	k := cmp.Or(t.used[name], t.free[name], t.held[name])
 	if k == nil {
-		if k = t.free[name]; k != nil {
-			delete(t.free, name)
-		} else if k = t.held[name]; k != nil {
-			delete(t.held, name)
-		} else {
-			k = &local{name: name}
-		}
-		t.used[name] = k
+		k = &local{name: name}
 	}
+	delete(t.free, name)
+	delete(t.held, name)
+	t.used[name] = k
 	k.users++
 	return k
 }
@@ -180,7 +179,7 @@ func (c *Client) observe(k *local, v *view, foreign bool) {
 	}
 	now := c.rt.Now()
 	var known []entry
-	v.tokenSince, v.foreignAt, v.excusedAt = now, now, -never
+	v.since, v.tokenSince, v.foreignAt, v.excusedAt = now, now, now, -never
 	before := k.latest.Load()
 	if before != nil {
 		known, v.excusedAt = before.entries, before.excusedAt
@@ -209,7 +208,8 @@ func (c *Client) observe(k *local, v *view, foreign bool) {
 		}
 		e.seenAt, e.takeoverAt = now, c.rules.takeoverAt(now, left, c.cfg.MaxClockDriftPPM)
 	}
-	for i := excusedFrom(before, v, now); i < len(v.entries); i++ { // a later takeover is always safe
+	// A later takeover is always safe. But a stored expiry passes whether or not a waiter is excused.
+	for i := excusedFrom(before, v, now); i < len(v.entries) && c.cfg.MaxClockSkew == 0; i++ {
 		v.entries[i].takeoverAt, v.excusedAt = max(v.entries[i].takeoverAt, now+v.entries[i].ttl), now
 	}
 	k.latest.Store(v)

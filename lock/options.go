@@ -114,7 +114,7 @@ func WithData(data []byte) Option {
 }
 
 // WithHealthCheck calls check before each renewal in the background. While it fails or blocks
-// the lease is not renewed, so a holder whose work hangs loses the lock within a TTL, and the
+// the lease is not renewed, so a holder whose work hangs loses the lock after a TTL, and the
 // LostError has the check's error. Its context ends with the lease.
 func WithHealthCheck(check func(context.Context) error) Option {
 	return func(o *options) { o.healthCheck = check }

@@ -2,6 +2,7 @@ package lock
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 )
@@ -14,9 +15,8 @@ const (
 	pausePrefix = "lockproof-pause/"
 	// pauseCheckEvery is how many releases share the cost of reading it.
 	pauseCheckEvery = 32
-	// pauseRoundTrips is the length of a pause: a read and a write that began too early, then
-	// another read and write, and as much again for jitter.
-	pauseRoundTrips = 8
+	// pauseRoundTrips is the length of a pause. Half of it is for jitter.
+	pauseRoundTrips = 2 * gapRoundTrips
 )
 
 // readPause returns the pause that was asked for on a lock, or 0, and the key's revision.
@@ -38,11 +38,15 @@ func (c *Client) askForPause(ctx context.Context, name string) {
 // Meanwhile its entry has no credit, so that only the clients that have asked join.
 func (l *Lease) pauseIfAsked(ctx context.Context) {
 	c, k, turn := l.c, l.claim, l.token
-	if l.o.mode == Shared { // overlapping readers keep one token
+	if l.o.mode == Shared && turn%pauseCheckEvery != 0 { // overlapping readers keep one token
 		turn = k.local.readers.Add(1)
 	}
-	if turn%pauseCheckEvery != 0 {
+	if turn%pauseCheckEvery != 0 || !l.calls.tryLock() {
 		return
+	}
+	defer l.calls.unlock()
+	if errors.Is(context.Cause(ctx), ErrReleased) { // ctx derives from the lease's context
+		ctx = context.WithoutCancel(ctx)
 	}
 	ctx, stop := withTimeout(ctx, c.rt, (l.ValidUntil()-c.rt.Now())/2, errRequestTimeout)
 	defer stop()
@@ -51,10 +55,16 @@ func (l *Lease) pauseIfAsked(ctx context.Context) {
 		return
 	}
 	_, _, _ = c.put(ctx, pausePrefix+l.name, rev, nil)
-	for r := (reply{outcome: conflicted}); r.outcome == conflicted; {
-		r = k.update(ctx, func(base *view, _ time.Duration) (state, bool) {
-			return base.charged(l.id), base.holds(l.id)
-		})
+	spend := func(base *view, _ time.Duration) (state, bool) {
+		i := base.index(l.id)
+		if i < 0 {
+			return state{}, false
+		}
+		e := base.entries[i]
+		e.credit, e.roundTrip = 1, pause
+		return base.replace(i, e), true
+	}
+	for k.update(ctx, spend).outcome == conflicted {
 	}
 	_ = c.rt.Sleep(ctx, pause)
 }

@@ -17,6 +17,8 @@ const (
 	pollRange = 128
 	// maxPassed is how many writes in a row a waiter loses to grants before it asks for a pause.
 	maxPassed = 16
+	// gapRoundTrips is how long a read and a write take after a pair that began too early.
+	gapRoundTrips = 4
 	// maxLateFailures is how often an Acquire retries a failed request once it may no
 	// longer wait, as in TryAcquire.
 	maxLateFailures = 3
@@ -35,7 +37,9 @@ type position struct {
 	queued   bool          // it has an entry
 	full     bool          // the queue has no room for another
 	overdue  bool          // a holder's renewal is due, and may be losing to other writes
+	late     bool          // so is that of a holder or a waiter
 	noCredit bool          // a holder can afford no further write before its renewal
+	gap      time.Duration // the time without a write in which those holders can renew
 	// sawExpired is set if an entry before it has expired, and noExpiry if one of those ahead
 	// has no wall-clock expiry.
 	sawExpired, noExpiry bool
@@ -53,11 +57,12 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 			p.sawExpired = true
 			continue
 		}
+		late := now-e.seenAt > (e.ttl-e.delay)/3
+		p.late, p.overdue = p.late || late, p.overdue || late && j < s.held
 		if j >= s.held {
 			waiters++
-		} else {
-			p.overdue = p.overdue || now-e.seenAt > (e.ttl-e.delay)/3
-			p.noCredit = p.noCredit || e.credit == 1
+		} else if e.credit == 1 {
+			p.noCredit, p.gap = true, max(p.gap, gapRoundTrips*e.roundTrip)
 		}
 		if !r.compatible(e.mode, mode) {
 			p.ahead++
@@ -77,6 +82,9 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 func passesQueue(s state, waitLimit, now time.Duration) bool {
 	return s.abandoned(now) && waitLimit < s.entries[0].ttl
 }
+
+// yields reports whether even a waiter with an entry must leave the record to a renewal.
+func (p *position) yields() bool { return p.queued && p.ahead > 0 && p.overdue && p.noCredit }
 
 // credit returns the credit of a new heartbeat. Each write of another client can cost a
 // renewal one round trip, so others get as many as fit into a third of the lease. Two more
@@ -146,6 +154,8 @@ type situation struct {
 	backoff
 	phase        phase
 	inRecord     bool          // it has an entry, or a write in doubt
+	impatient    bool          // its client has given up waiting for these holders before
+	changedAt    time.Duration // when the client first saw this version of the record
 	heartbeatAt  time.Duration // when its entry is due for renewal, unless it is excused
 	excusedAt    time.Duration // when the waiters far back were last excused from a heartbeat
 	deadline     time.Duration // the end of its wait limit
@@ -197,21 +207,21 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		heartbeatAt = max(heartbeatAt, s.excusedAt+s.renewEvery)
 	}
 	switch {
-	case s.ahead == 0 && s.noCredit && !s.queued && !starved: // a reader, behind another's renewal
-		return actionJoin, now + s.pollEvery
+	case s.ahead == 0 && s.noCredit && !s.queued && !starved: // a reader, which a dead one must not block
+		return actionJoin, s.changedAt + s.gap
 	case s.ahead == 0:
 		return actionJoin, now
+	case s.yields() && !starved:
+		return actionJoin, s.freeAt
 	case now >= s.deadline && (s.inRecord || s.sawExpired): // those ahead may never see the expiry
 		return actionWithdraw, now
 	case now >= s.deadline:
 		return actionGiveUp, now
-	case s.full, s.overdue && s.noCredit && !starved:
-		at = never
 	case s.queued && s.overdue:
 		at = heartbeatAt + s.renewEvery
 	case s.queued:
 		at = heartbeatAt
-	case (s.overdue || s.noCredit) && !starved:
+	case s.full, (s.noCredit || s.late && s.impatient) && !starved:
 		at = never
 	default:
 		at = now

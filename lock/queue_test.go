@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -160,6 +161,21 @@ func TestQueueIsRejoinedAtEnd(t *testing.T) {
 			if time.Sleep(3 * ttl); waiters(t, a.Client) != c.want {
 				t.Errorf("the queue is %q, want %q", waiters(t, a.Client), c.want)
 			}
+		}
+	})
+}
+
+func TestHandOffFollowsRenewEvery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := memory.New(), config("b")
+		cfg.RenewEvery = ttl / 6
+		l := mustAcquire(t, newClient(t, mem, config("a")), "k")
+		next := startAcquire(t.Context(), newClient(t, mem, cfg), "k", lock.WithManualRenewal())
+		time.Sleep(renewEvery - time.Millisecond)
+		mustRelease(t, l)
+		next.wait(t)
+		if left := next.lease.Remaining(); left < validFor-cfg.RenewEvery {
+			t.Errorf("%s are left", left)
 		}
 	})
 }

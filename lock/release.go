@@ -25,9 +25,8 @@ func (l *Lease) Release(ctx context.Context) error {
 	if l.o.minHold > 0 {
 		l.awaitMinHold(ctx)
 	}
-	if l.stop() && l.calls.tryLock() { // stop cancels ctx too, if it derives from the lease's context
+	if l.stop() { // cancels ctx too, if it derives from the lease's context
 		l.pauseIfAsked(ctx)
-		l.calls.unlock()
 	}
 	return l.freeNow(ctx)
 }

@@ -86,6 +86,7 @@ func (l *Lease) renewIfHealthy() (err error) {
 	if l.o.healthCheck != nil {
 		l.note(&l.stalledErr, errCheckHangs)
 		l.c.callBack(func() { err = l.o.healthCheck(l.work) })
+		l.note(&l.stalledErr, nil)
 	}
 	if err == nil {
 		return l.renewWithHooks(l.work, true)

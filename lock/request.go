@@ -14,6 +14,8 @@ const (
 	firstTimeout = 15 * time.Second
 	// sendsPerTimeout is how often a request is sent at most before it times out.
 	sendsPerTimeout = 10
+	// maxCopies bounds a client's copies in flight, which a stalled store has to work off.
+	maxCopies = 32
 )
 
 var errRequestTimeout = errors.New("the store did not answer in time")
@@ -78,7 +80,12 @@ func (c *Client) request(ctx context.Context, send func(context.Context) (Record
 	began, every := c.rt.Now(), max(timeout/sendsPerTimeout, 2*c.roundTrip())
 	cancelStart := copies.spawnWithin(c.rt, every, func() {
 		for d := began + every - c.rt.Now(); c.rt.Sleep(race, d) == nil && c.rt.Now() < began+timeout; d = every {
-			copies.spawn(c.rt, func() { _ = sendOnce() })
+			copies.spawnWithin(c.rt, 0, func() {
+				defer c.copies.Add(-1)
+				if c.copies.Add(1) <= maxCopies {
+					_ = sendOnce()
+				}
+			})
 		}
 	})
 	err := sendOnce()

@@ -137,3 +137,39 @@ func TestReleaseIsNotRefutedByItsCopy(t *testing.T) {
 		}
 	})
 }
+
+func TestRequestCopiesAreBounded(t *testing.T) {
+	eachLink(t, "", ttl, func(t *testing.T, a *lock.Client, s *link) {
+		var leases []*lock.Lease
+		for i := range 100 {
+			leases = append(leases, mustAcquire(t, a, fmt.Sprint(i)))
+		}
+		s.requests.Store(0)
+		s.silent.Store(true)
+		time.Sleep(renewEvery + ttl*45/100)
+		s.silent.Store(false)
+		if n := s.requests.Load(); n > 150 {
+			t.Errorf("%d requests for 100 renewals", n)
+		}
+		time.Sleep(ttl)
+		for _, l := range leases {
+			wantKept(t, l)
+		}
+	})
+}
+
+func TestForceReleaseIsNotRefutedByItsCopy(t *testing.T) {
+	eachLink(t, "", ttl, func(t *testing.T, operator *lock.Client, s *link) {
+		mustAcquire(t, newClient(t, s.Store, config("a")), "k", lock.WithManualRenewal())
+		startAcquire(t.Context(), newClient(t, s.Store, config("b")), "k")
+		time.Sleep(time.Second)
+		info := inspect(t, operator)
+		s.setRoundTrip(100 * time.Millisecond)
+		time.AfterFunc(70*time.Millisecond, func() { s.silent.Store(true) })
+		time.AfterFunc(200*time.Millisecond, func() { s.silent.Store(false) })
+		if err := operator.ForceRelease(t.Context(), info); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(ttl) // so that a notices
+	})
+}

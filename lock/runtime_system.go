@@ -19,8 +19,6 @@ import (
 // returns at most that late after a suspend.
 type SystemRuntime struct{}
 
-var _ Runtime = SystemRuntime{}
-
 // sleepSlice bounds how late a Sleep is after a suspend.
 const sleepSlice = 250 * time.Millisecond
 

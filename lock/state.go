@@ -46,10 +46,10 @@ type entry struct {
 	// expiresMillis is the Unix time by which the lease has certainly ended, or 0 if its
 	// client does not trust its wall clock.
 	expiresMillis int64
-	// Only the waiting policy reads the next two. delay is the part of ttl that is a LockDelay.
+	// Only the waiting policy reads the next three. delay is the part of ttl that is a LockDelay.
 	// credit of a holder is 1 if others should not write before its renewal; 0 is no limit.
-	delay  time.Duration
-	credit uint64
+	delay, roundTrip time.Duration
+	credit           uint64
 
 	// The rest is not stored. Once this client has observed the heartbeat, at seenAt on its
 	// clock, takeoverAt is the time from which it may remove the entry.
@@ -62,12 +62,7 @@ func (s state) queue() []entry   { return s.entries[s.held:] }
 
 // index returns the index of the entry with the given id, or -1.
 func (s state) index(id string) int {
-	for i := range s.entries {
-		if s.entries[i].id == id {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(s.entries, func(e entry) bool { return e.id == id })
 }
 
 // holds reports whether the entry with the given id is a holder.
@@ -91,24 +86,18 @@ func (s state) insert(i int, e entry) state {
 
 // remove returns s without entry i.
 func (s state) remove(i int) state {
-	if i == 0 {
-		s.entries = s.entries[1:]
-	} else {
-		s.entries = slices.Concat(s.entries[:i], s.entries[i+1:])
-	}
+	s.entries = slices.Concat(s.entries[:i], s.entries[i+1:])
 	if i < s.held {
 		s.held--
 	}
 	return s
 }
 
-// charged returns s with one write deducted from each holder's credit, and all from that of spent.
-func (s state) charged(spent string) state {
+// charged returns s with one write deducted from each holder's credit.
+func (s state) charged() state {
 	s.entries = slices.Clone(s.entries)
 	for i, h := range s.holders() {
-		if h.id == spent {
-			s.entries[i].credit = 1
-		} else if h.credit > 1 {
+		if h.credit > 1 {
 			s.entries[i].credit--
 		}
 	}

@@ -111,11 +111,8 @@ func (g *waitGroup) done() {
 	}
 }
 
-// spawn runs f in a task that g counts.
-func (g *waitGroup) spawn(rt Runtime, f func()) { g.spawnWithin(rt, 0, f) }
-
-// spawnWithin is like spawn, but may start f up to d later. cancel keeps f from starting,
-// if it has not yet.
+// spawnWithin runs f in a task that g counts, up to d later. cancel keeps f from starting, if
+// it has not yet.
 func (g *waitGroup) spawnWithin(rt Runtime, d time.Duration, f func()) (cancel func()) {
 	g.add()
 	task := func() {

@@ -285,7 +285,7 @@ def parse(value):
             and integer(record["token"], 1 if holders else 0)
             and record["mode"] in {0: [None], 1: ["exclusive", "shared"]}.get(len(holders), ["shared"])
             and len({e["id"] for e in entries}) == len(entries)
-            and all(e.keys() <= {"id", "owner", "ttl_ms", "beat", "expires_ms", "delay_ms", "credit", "mode"} for e in entries)
+            and all(e.keys() <= {"id", "owner", "ttl_ms", "beat", "expires_ms", "delay_ms", "rtt_us", "credit", "mode"} for e in entries)
             and all(integer(e["ttl_ms"], 1, MAX_TTL_MS) and integer(e["beat"]) for e in entries)
             and all("mode" not in e for e in holders)
             and all(e.get("mode", "shared") == "shared" for e in record["queue"])

@@ -26,7 +26,7 @@ type Config struct {
 	Grace time.Duration
 	// HealthCheck, if not nil, is called before each renewal, and should fail if the leader's
 	// work makes no progress. While it fails or blocks the lease is not renewed, so the term
-	// ends and another process leads within a Lock.TTL.
+	// ends and another process leads after about a Lock.TTL.
 	HealthCheck func(context.Context) error
 	// ReleaseOnCancel makes Run release the lock as soon as it stops leading and
 	// OnStartedLeading has returned. Set it unless OnStartedLeading leaves goroutines
