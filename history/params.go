@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -42,6 +43,12 @@ type Params struct {
 	// from the store; Client may be AllClients. If empty, every client counts as disturbed until
 	// HealAt.
 	Disturbed []Interval
+	// RoundTrips has, for each client, its longest round trip to the store without faults. Outages
+	// then lists every interval in which a request may have failed or taken longer, including the
+	// time to reconnect; Client may be AllClients. Unlike Disturbed, both describe only the network
+	// and the store, and allow nothing for the lock's own timeouts.
+	RoundTrips []time.Duration
+	Outages    []Interval
 	// Stalls lists the intervals in which the host stalled, and with it every client and timer.
 	// Lateness is the longest scheduling delay of a timer or goroutine outside those intervals.
 	// Both extend every deadline.
@@ -111,9 +118,9 @@ func (p *Params) Validate() error {
 			return fmt.Errorf("invalid faulty interval of client %d: %v to %v", f.Client, f.From, f.To)
 		}
 	}
-	for _, f := range p.Disturbed {
+	for _, f := range slices.Concat(p.Disturbed, p.Outages) {
 		if f.Client < AllClients || f.Client >= MaxClients || f.From < 0 || f.To < f.From || int64(f.To) > maxTime {
-			return fmt.Errorf("invalid disturbed interval of client %d: %v to %v", f.Client, f.From, f.To)
+			return fmt.Errorf("invalid disturbed interval or outage of client %d: %v to %v", f.Client, f.From, f.To)
 		}
 	}
 	for _, s := range p.Stalls {
@@ -124,6 +131,11 @@ func (p *Params) Validate() error {
 	for _, at := range p.LostWrites {
 		if at < 0 || int64(at) > maxTime {
 			return fmt.Errorf("lost_writes %v is out of range", at)
+		}
+	}
+	for _, d := range p.RoundTrips {
+		if d < 0 || int64(d) > maxTime {
+			return fmt.Errorf("round_trips %v is out of range", d)
 		}
 	}
 	return p.Promises.Validate()
@@ -150,6 +162,27 @@ type intervalJSON struct {
 	To     duration `json:"to"`
 }
 
+func intervalsToJSON(all []Interval) (j []intervalJSON) {
+	for _, i := range all {
+		j = append(j, intervalJSON{i.Client, duration(i.From), duration(i.To)})
+	}
+	return j
+}
+
+func intervals(j []intervalJSON) (all []Interval) {
+	for _, i := range j {
+		all = append(all, Interval{i.Client, time.Duration(i.From), time.Duration(i.To)})
+	}
+	return all
+}
+
+func convert[To, From ~int64](from []From) (to []To) {
+	for _, d := range from {
+		to = append(to, To(d))
+	}
+	return to
+}
+
 type stallJSON struct {
 	From duration `json:"from"`
 	To   duration `json:"to"`
@@ -168,6 +201,8 @@ type paramsJSON struct {
 	Clients             int            `json:"clients,omitempty"`
 	Faulty              []intervalJSON `json:"faulty,omitempty"`
 	Disturbed           []intervalJSON `json:"disturbed,omitempty"`
+	RoundTrips          []duration     `json:"round_trips,omitempty"`
+	Outages             []intervalJSON `json:"outages,omitempty"`
 	Stalls              []stallJSON    `json:"stalls,omitempty"`
 	Lateness            duration       `json:"lateness,omitzero"`
 	StoreContractBroken bool           `json:"store_contract_broken,omitempty"`
@@ -184,18 +219,11 @@ func (p Params) toJSON() paramsJSON {
 		LivenessTTLs: p.LivenessTTLs, RoundTrip: duration(p.RoundTrip), PollEvery: duration(p.PollEvery),
 		NoticeSlack: duration(p.NoticeSlack), Lateness: duration(p.Lateness), Clients: p.Clients,
 		StoreContractBroken: p.StoreContractBroken, Promises: p.Promises.toJSON(),
-	}
-	for _, f := range p.Faulty {
-		j.Faulty = append(j.Faulty, intervalJSON{Client: f.Client, From: duration(f.From), To: duration(f.To)})
-	}
-	for _, f := range p.Disturbed {
-		j.Disturbed = append(j.Disturbed, intervalJSON{Client: f.Client, From: duration(f.From), To: duration(f.To)})
+		Faulty: intervalsToJSON(p.Faulty), Disturbed: intervalsToJSON(p.Disturbed), Outages: intervalsToJSON(p.Outages),
+		LostWrites: convert[duration](p.LostWrites), RoundTrips: convert[duration](p.RoundTrips),
 	}
 	for _, s := range p.Stalls {
 		j.Stalls = append(j.Stalls, stallJSON{duration(s.From), duration(s.To)})
-	}
-	for _, at := range p.LostWrites {
-		j.LostWrites = append(j.LostWrites, duration(at))
 	}
 	return j
 }
@@ -214,6 +242,8 @@ func (j paramsJSON) params() Params {
 		End: time.Duration(j.End), LivenessTTLs: j.LivenessTTLs, RoundTrip: time.Duration(j.RoundTrip),
 		PollEvery: time.Duration(j.PollEvery), NoticeSlack: time.Duration(j.NoticeSlack),
 		Lateness: time.Duration(j.Lateness), Clients: j.Clients, StoreContractBroken: j.StoreContractBroken,
+		Faulty: intervals(j.Faulty), Disturbed: intervals(j.Disturbed), Outages: intervals(j.Outages),
+		LostWrites: convert[time.Duration](j.LostWrites), RoundTrips: convert[time.Duration](j.RoundTrips),
 	}
 	if j.Promises != nil {
 		p.Promises = j.Promises.promises()
@@ -221,17 +251,8 @@ func (j paramsJSON) params() Params {
 		p.Promises = LeasePromises(p.TTL, p.MaxClockDriftPPM)
 		p.Promises.LossNotice, p.Promises.Tokens = j.PromisesNotice, j.Tokens
 	}
-	for _, f := range j.Faulty {
-		p.Faulty = append(p.Faulty, Interval{Client: f.Client, From: time.Duration(f.From), To: time.Duration(f.To)})
-	}
-	for _, f := range j.Disturbed {
-		p.Disturbed = append(p.Disturbed, Interval{Client: f.Client, From: time.Duration(f.From), To: time.Duration(f.To)})
-	}
 	for _, s := range j.Stalls {
 		p.Stalls = append(p.Stalls, Stall{time.Duration(s.From), time.Duration(s.To)})
-	}
-	for _, at := range j.LostWrites {
-		p.LostWrites = append(p.LostWrites, time.Duration(at))
 	}
 	return p
 }

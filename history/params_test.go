@@ -16,7 +16,8 @@ const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 Round
 	StoreContractBroken Holders=1 ShortestLease=11 ShortestBelief=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
 	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient RenewalOff FencedOnly Acquire=17 Renew=18 Requests.Release=19
 	Wait=20 Contention=21 HandOff=22 Exact TasksEnd=23 Recovery=24; lost-writes c-1 13-13; lost-writes c-1 14-14;
-	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12`
+	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12;
+	MaxRoundTrip=25 MaxQuietRoundTrip=26 MaxOutage=27 WaitRoundTrips=28; round-trip c0 15; outage c-1 16-17`
 
 func TestParamsJSON(t *testing.T) {
 	want, _ := historytest.Parse(fullParams)
@@ -135,14 +136,20 @@ func TestValidateParams(t *testing.T) {
 	checkRange(t, "LivenessTTLs=2 TTL=#", 0, 1<<59, check)
 	checkRange(t, "FencedOnly ShortestLease=#", 1, 1<<60, check)
 	checkRange(t, "FairPerClient FairAfter=#", 1, 1<<60, check)
+	checkRange(t, "FairPerClient WaitGrants=#", 1, 1<<20, check)
+	checkRange(t, "WaitRoundTrips=#", 0, 1<<20, check)
+	for _, field := range []string{"MaxQuietRoundTrip", "MaxOutage"} {
+		checkRange(t, field+"=1 MaxRoundTrip=#", 1, 1<<60, check)
+		checkRange(t, "MaxRoundTrip=1 "+field+"=#", 0, 1<<60, check)
+	}
 	checkRange(t, "FencedOnly Tokens Holders=#", 0, 1, check)
 	checkRange(t, "paused c0 0-0; paused c# 1-2", 0, 1<<20-1, check)
 	checkRange(t, "disturbed c0 0-0; disturbed c# 1-2", -1, 1<<20-1, check)
-	for _, kind := range []string{"paused", "disturbed", "stall"} {
+	for _, kind := range []string{"paused", "disturbed", "outage", "stall"} {
 		checkRange(t, kind+" c0 0-0;"+kind+" c0 5-#", 5, 1<<60, check)
 	}
 	for _, p := range []history.Params{{Faulty: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}},
-		{LostWrites: []time.Duration{-1}}} {
+		{LostWrites: []time.Duration{-1}}, {RoundTrips: []time.Duration{-1}}} {
 		if p.Validate() == nil {
 			t.Errorf("accepted %+v", p)
 		}
@@ -165,6 +172,7 @@ func TestPromisesString(t *testing.T) {
 		"CallLimit=1 RenewEvery=1":                     and + "calls that return within 1ns, a renewal every 1ns",
 		"WaitGrants=1 FairAfter=1":                     and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
 		"FairAfter=1 FairPerClient":                    and + "no waiter overtaken by one that arrived 1ns later, one place in that order per client",
+		"MaxRoundTrip=1 MaxOutage=2":                   and + "leases kept at a round trip of 1ns, or through an outage of 2ns",
 		"Recovery=1":                                   and + "recovery from a lost write within 1ns",
 		"HandOff=1 TasksEnd=1":                         and + "hand-off to a waiter within 1ns, no leaked task 1ns after a close",
 		"Acquire=1 Wait=2":                             and + "request budgets: acquire 1, renew 0, release 0, wait 2, contention 0",

@@ -65,16 +65,29 @@ type Promises struct {
 	// RenewEvery is the maximum interval between a running client's renewals of an automatically
 	// renewed lease. 0 means no limit.
 	RenewEvery time.Duration
+	// MaxRoundTrip promises that a running holder keeps an automatically renewed lease if its round
+	// trip to the store takes at most this long, whatever other clients do. The round trips of
+	// readers add up. 0 means that a lease may expire at any time.
+	MaxRoundTrip time.Duration
+	// MaxQuietRoundTrip, if greater, replaces MaxRoundTrip while nobody else wants the lock and
+	// there is no outage.
+	MaxQuietRoundTrip time.Duration
+	// MaxOutage extends MaxRoundTrip to a holder that is cut off from the store for at most this
+	// long. The two share one budget: half of MaxRoundTrip leaves half of MaxOutage.
+	MaxOutage time.Duration
 	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
 	// absence of faults. 0 means no limit.
 	WaitGrants int
+	// WaitRoundTrips weakens WaitGrants: grants count only once they have passed the waiter in this
+	// many of its own round trips.
+	WaitRoundTrips int
 	// FairAfter promises that an undisturbed waiter is not overtaken by an acquire that began at
 	// least this much later. 0 means no fairness.
 	FairAfter time.Duration
-	// FairPerClient weakens FairAfter, which it requires, for a lock that queues the blocking
-	// acquires of each client locally. An acquire takes its place among other clients only once
-	// the client's earlier blocking acquires of that lock have returned, and the exclusive leases
-	// granted to them have ended. It is still not overtaken by its own client.
+	// FairPerClient weakens FairAfter and WaitGrants, one of which it requires, for a lock that
+	// queues the blocking acquires of each client locally. An acquire takes its place among other
+	// clients only once the client's earlier blocking acquires of that lock have returned, and the
+	// exclusive leases granted to them have ended. It is still not overtaken by its own client.
 	FairPerClient bool
 	// RenewalOff promises that a lease can be acquired without automatic renewal, and then
 	// expires by its holder's clock. Without it, the workload lets no lease expire.
@@ -156,6 +169,7 @@ func (p *Promises) Validate() error {
 		{"call_limit", p.CallLimit}, {"renew_every", p.RenewEvery},
 		{"hand_off", p.HandOff}, {"fair_after", p.FairAfter},
 		{"tasks_end", p.TasksEnd}, {"recovery", p.Recovery},
+		{"max_round_trip", p.MaxRoundTrip}, {"max_quiet_round_trip", p.MaxQuietRoundTrip}, {"max_outage", p.MaxOutage},
 	} {
 		if d.d < 0 || int64(d.d) > maxTime {
 			return fmt.Errorf("promises: %s %v is out of range", d.name, d.d)
@@ -167,6 +181,7 @@ func (p *Promises) Validate() error {
 	}{
 		{"holders", p.Holders}, {"wait_grants", p.WaitGrants}, {"acquire", p.Requests.Acquire}, {"renew", p.Requests.Renew},
 		{"release", p.Requests.Release}, {"wait", p.Requests.Wait}, {"contention", p.Requests.Contention},
+		{"wait_round_trips", p.WaitRoundTrips},
 	} {
 		if n.n < 0 || n.n > MaxClients {
 			return fmt.Errorf("promises: %s %d is out of range", n.name, n.n)
@@ -178,8 +193,11 @@ func (p *Promises) Validate() error {
 	if p.FencedOnly && p.Holders > 1 {
 		return errors.New("promises: fenced_only needs a lock with one holder")
 	}
-	if p.FairPerClient && p.FairAfter == 0 {
-		return errors.New("promises: fair_per_client needs fair_after")
+	if p.FairPerClient && p.FairAfter == 0 && p.WaitGrants == 0 {
+		return errors.New("promises: fair_per_client needs fair_after or wait_grants")
+	}
+	if p.MaxRoundTrip == 0 && max(p.MaxQuietRoundTrip, p.MaxOutage) > 0 {
+		return errors.New("promises: max_quiet_round_trip and max_outage need max_round_trip")
 	}
 	if p.Release > ReleaseProvesHeld {
 		return fmt.Errorf("promises: unknown release proof %d", uint8(p.Release))
@@ -211,6 +229,11 @@ type promisesJSON struct {
 	Exact          bool         `json:"exact,omitempty"`
 	TasksEnd       duration     `json:"tasks_end,omitzero"`
 	Recovery       duration     `json:"recovery,omitzero"`
+
+	MaxRoundTrip      duration `json:"max_round_trip,omitzero"`
+	MaxQuietRoundTrip duration `json:"max_quiet_round_trip,omitzero"`
+	MaxOutage         duration `json:"max_outage,omitzero"`
+	WaitRoundTrips    int      `json:"wait_round_trips,omitempty"`
 }
 
 type budgetJSON struct {
@@ -229,7 +252,9 @@ func (p Promises) toJSON() *promisesJSON {
 		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: duration(p.CallLimit),
 		RenewEvery: duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
 		FairAfter: duration(p.FairAfter), HandOff: duration(p.HandOff), TasksEnd: duration(p.TasksEnd), Exact: p.Exact,
-		FairPerClient: p.FairPerClient, Recovery: duration(p.Recovery),
+		FairPerClient: p.FairPerClient, Recovery: duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
+		MaxRoundTrip: duration(p.MaxRoundTrip), MaxQuietRoundTrip: duration(p.MaxQuietRoundTrip),
+		MaxOutage: duration(p.MaxOutage),
 	}
 	if p.Requests != (RequestBudget{}) {
 		b := budgetJSON(p.Requests)
@@ -245,7 +270,9 @@ func (j *promisesJSON) promises() Promises {
 		KeepsTrying: j.KeepsTrying, GrantsFree: j.GrantsFree, CallLimit: time.Duration(j.CallLimit),
 		RenewEvery: time.Duration(j.RenewEvery), WaitGrants: j.WaitGrants, RenewalOff: j.RenewalOff, FencedOnly: j.FencedOnly,
 		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), TasksEnd: time.Duration(j.TasksEnd), Exact: j.Exact,
-		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery),
+		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery), WaitRoundTrips: j.WaitRoundTrips,
+		MaxRoundTrip: time.Duration(j.MaxRoundTrip), MaxQuietRoundTrip: time.Duration(j.MaxQuietRoundTrip),
+		MaxOutage: time.Duration(j.MaxOutage),
 	}
 	if j.Requests != nil {
 		p.Requests = RequestBudget(*j.Requests)
@@ -310,7 +337,11 @@ func (p Promises) String() string {
 	add(p.RenewalOff, "leases without renewal")
 	add(p.CallLimit > 0, "calls that return within %s", humanize.Time(int64(p.CallLimit)))
 	add(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
+	add(p.MaxRoundTrip > 0, "leases kept at a round trip of %s", humanize.Time(int64(p.MaxRoundTrip)))
+	add(p.MaxQuietRoundTrip > 0, "or of %s without contention", humanize.Time(int64(p.MaxQuietRoundTrip)))
+	add(p.MaxOutage > 0, "or through an outage of %s", humanize.Time(int64(p.MaxOutage)))
 	add(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
+	add(p.WaitRoundTrips > 0, "counted after %s", humanize.Counted(p.WaitRoundTrips, "round trip"))
 	add(p.FairAfter > 0, "no waiter overtaken by one that arrived %s later", humanize.Time(int64(p.FairAfter)))
 	add(p.FairPerClient, "one place in that order per client")
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))

@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -264,6 +265,8 @@ func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *hist
 		return "reported its wait limit before reaching it" + detailSuffix(ret.Detail)
 	case !limited || ret.Held || ret.Requests == 0 || ret.At-e.At < int64(p.TTL)/4 || !undisturbed(disturbances, int32(e.Client), e.At, ret.At):
 		return "" // it may not have seen the holder
+	case e.Client < len(p.RoundTrips) && p.RoundTrips[e.Client] > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
+		return "" // it may have had no time to withdraw, and so cannot report a definite failure
 	}
 	l := &x.locks[x.byName[e.Lock]]
 	if g := x.heldThroughout(l, x.grantsBefore(l, e.At), e.At-int64(p.TTL)/2, ret.At); g != nil {

@@ -128,7 +128,10 @@ func TestLocksAreIndependent(t *testing.T) {
 	eachCase(t, func(t *testing.T, property int, c tableCase) {
 		p, one := historytest.Parse(c.script)
 		_, other := historytest.Parse(c.previous)
-		p.End, p.Faulty, p.Disturbed = 900, nil, nil
+		p.End, p.Faulty, p.Disturbed, p.Outages = 900, nil, nil, nil
+		if len(p.RoundTrips) > 0 {
+			p.RoundTrips = slices.Repeat(p.RoundTrips[:1], 20) // also for the relabeled clients
+		}
 		a, b := Check(t.Context(), p, one).Properties[property], Check(t.Context(), p, other).Properties[property]
 		if a.Verdict == Unknown || b.Verdict == Unknown || a.Name == RenewalOff {
 			return // these depend on whether any lock in the history shows something

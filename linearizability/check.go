@@ -123,6 +123,8 @@ var properties = [...]struct {
 		"An undisturbed waiter is not overtaken by one that arrived much later."},
 	{RenewalInterval, Liveness, (*Checker).renewalInterval, "`renew_every`",
 		"A running holder sends renewals often enough."},
+	{LeaseRenewed, Liveness, (*Checker).leaseRenewed, "`max_round_trip`",
+		"A running holder whose store answers in time keeps its lease, whatever other clients do."},
 	{RequestBudget, Cost, (*Checker).requestBudget, "`requests`",
 		"An undisturbed call sends no more requests than promised."},
 }

@@ -144,6 +144,8 @@ var badHistories = map[string]struct {
 	"bad-mutual-exclusion-in-the-first-of-two-beliefs": {[]string{MutualExclusion},
 		"c0 held a 100ms-9.9s (grant 1); c1 acquired it at 9.8s (grant 2): overlap 100ms"},
 	"bad-mutual-exclusion-tampered-before": {[]string{MutualExclusion}, "c1 acquired it at 3.1s (grant 2): overlap 900ms"},
+	"bad-lease-renewed-every-renewal-fails": {[]string{LeaseRenewed},
+		"c0 lost a (grant 1) at 9.9s although it was running, with a round trip of 1s and no outage"},
 	"bad-renewal-interval-never": {[]string{RenewalInterval},
 		"for 9.8s without a renewal, limit 3s: granted or renewed at 100ms, held until 9.9s"},
 	"bad-renewal-interval-once-too-late": {[]string{RenewalInterval},

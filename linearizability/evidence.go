@@ -78,6 +78,7 @@ const (
 	exemptRecovering
 	exemptStalled
 	exemptDisturbed
+	exemptTooFar
 	exemptNotMeasured
 	exemptStoreRefused
 	exemptClientLeft
@@ -98,6 +99,7 @@ var exemptionNames = [numExemptions]string{
 	exemptRecovering:     "recovering",
 	exemptStalled:        "stalled",
 	exemptDisturbed:      "disturbed",
+	exemptTooFar:         "too-far",
 	exemptNotMeasured:    "not-measured",
 	exemptStoreRefused:   "store-refused",
 	exemptClientLeft:     "client-left",

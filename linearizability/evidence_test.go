@@ -148,6 +148,12 @@ var boundCases = []boundCase{
 	{"refusal of a tampered lock", strictHeader, NoSpuriousRefusal, "tampered", func(l *timeline) { l.tamper(1); l.refuse(0, 2) }},
 	{"refusal of a repaired lock", strictHeader, NoSpuriousRefusal, "", func(l *timeline) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
 	{"wrong answer before a tamper", strictHeader, HolderAnswers, "", func(l *timeline) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
+	{"expiry of a far holder", `"round_trips":["2s"],"promises":{"max_round_trip":"1s"}`, LeaseRenewed, "too-far",
+		func(l *timeline) {
+			g := l.grant(0, 1, 3, 0)
+			l.h[len(l.h)-1].Renews = true
+			l.add(11, g, history.OpExpire, history.Info)
+		}},
 	{"overlap until the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, Recovery, "recovering",
 		func(l *timeline) {
 			l.call(l.grant(0, 1, 1.1, 0), history.OpRelease, 12, history.OK)

@@ -9,15 +9,24 @@ import (
 )
 
 // starvation checks that no client waits while more than WaitGrants grants go to other clients,
-// once faults have healed.
+// once faults have healed and grants have passed it in WaitRoundTrips of its round trips. With
+// FairPerClient, a wait counts from when it is first in its client's local queue.
 func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	limit := p.Promises.WaitGrants
 	if limit == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: any number of grants may go to others first"}
 	}
+	if p.Promises.WaitRoundTrips > 0 && len(p.RoundTrips) == 0 {
+		return Property{Verdict: NotApplicable, Detail: "round_trips not given"}
+	}
+	var local map[int32]localWait
+	if p.Promises.FairPerClient {
+		local = x.localWaits(int64(p.TTL))
+	}
 	checked, count, worst := 0, 0, 0
 	var worstCall *call
+	var worstFrom int64
 	for k := range x.allCalls {
 		e := &x.h[k.at]
 		if e.Op != history.OpAcquire || e.Try {
@@ -27,7 +36,12 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 		if from > e.At {
 			x.tally.count(exemptDisturbed)
 		}
+		from = max(from, local[k.at].first)
 		if to <= from {
+			continue
+		}
+		if p.Promises.WaitRoundTrips > 0 && e.Client >= len(p.RoundTrips) {
+			x.tally.count(exemptNotMeasured)
 			continue
 		}
 		checked++
@@ -35,10 +49,14 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 		if n > 0 {
 			x.tally.count(notExempt)
 		}
+		if n > limit && p.Promises.WaitRoundTrips > 0 {
+			from = x.afterLostRaces(e.Lock, period{from, to}, p.Promises.WaitRoundTrips, int64(p.RoundTrips[e.Client]))
+			n = x.grantsToOthers(e, from, x.waitsBefore(k), limit)
+		}
 		if n > limit {
 			count++
 			if n > worst {
-				worst, worstCall = n, k
+				worst, worstCall, worstFrom = n, k, from
 			}
 		}
 	}
@@ -49,7 +67,7 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: fmt.Sprintf("nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))}
 	}
 	e := &x.h[worstCall.at]
-	from, to, end := max(e.At, int64(p.HealAt)), x.end, "to the end of the run"
+	from, to, end := worstFrom, x.end, "to the end of the run"
 	events := []int{int(worstCall.at)}
 	if worstCall.ret >= 0 {
 		to = x.h[worstCall.ret].At
@@ -62,6 +80,19 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 		detail += fmt.Sprintf(" (the worst of %d)", count)
 	}
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: from, Count: count, Size: to - from, Events: sortedUnique(events)}
+}
+
+// afterLostRaces returns the end of the first n round trips of a wait that each begin with a grant,
+// or the end of the wait if it has fewer.
+func (x *index) afterLostRaces(lock string, wait period, n int, roundTrip int64) int64 {
+	for range n {
+		lo, hi := x.grantsIn(lock, wait.from, wait.to)
+		if lo >= hi {
+			return wait.to
+		}
+		wait.from = x.grants[x.locks[x.byName[lock]].grants[lo]].ok + roundTrip
+	}
+	return wait.from
 }
 
 // grantsToOthers counts the grants of e's lock to other clients between two times. The count is

@@ -154,3 +154,119 @@ func (r *renewals) violation() Property {
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: r.due, Count: r.count,
 		Size: r.to - r.due, Events: sortedUnique(events)}
 }
+
+// leaseRenewed checks that an automatically renewed lease neither expires nor is lost if the store
+// could have answered its holder in time during the lease's last TTL. That is decided by
+// Params.RoundTrips and Params.Outages, so a lock cannot excuse itself by sending no requests, or by
+// not waiting for the replies.
+//
+//	  |<------------ TTL ------------>|
+//	==|=====[outage]==[outage]========| expire    wrong, unless the span is too long
+//	        |<---- span ---->|
+func (c *Checker) leaseRenewed(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	switch {
+	case p.Promises.MaxRoundTrip == 0:
+		return Property{Verdict: NotApplicable, Detail: "not promised: a holder may fail to renew its lease"}
+	case len(p.RoundTrips) == 0 || p.TTL == 0:
+		return Property{Verdict: NotApplicable, Detail: "ttl or round_trips not given"}
+	}
+	property, count := Property{}, 0
+	var readers intervalSet
+	for lock := range x.locks {
+		l := &x.locks[lock]
+		x.collectBusy(&c.busy, l, &p.Promises)
+		x.collectReaders(&readers, l)
+		for _, at := range l.grants {
+			g := &x.grants[at]
+			to := min(g.beliefEnd, x.end)
+			lost := g.endOp == history.OpExpire || g.endOp == history.OpLost
+			if !g.renews || !lost && to-g.ok <= int64(p.TTL) {
+				continue // it may never have needed a renewal
+			}
+			from := to - int64(p.TTL+p.MaxDrift())
+			sharers := 1
+			if g.mode == history.Shared {
+				sharers = readers.overlapping(from, to)
+			}
+			why := x.renewalExemption(p, g, period{from, to}, sharers, c.busy.overlapping(from, to) > 1)
+			if !x.tally.count(why) || !lost {
+				continue
+			}
+			count++
+			if count == 1 || to < property.At {
+				property = x.unrenewed(p, g, period{from, to})
+			}
+		}
+	}
+	if count == 0 {
+		return Property{Verdict: OK, Detail: "no holder that could reach the store lost its lease"}
+	}
+	property.Count = count
+	if count > 1 {
+		property.Detail += fmt.Sprintf(" (the first of %d)", count)
+	}
+	return property
+}
+
+// collectReaders sets w to the intervals in which a lock's shared grants may have written.
+func (x *index) collectReaders(w *intervalSet, l *lockIndex) {
+	w.reset()
+	for _, at := range l.grants {
+		if g := &x.grants[at]; g.mode == history.Shared {
+			w.add(g.invoke, max(g.beliefEnd, g.released))
+		}
+	}
+	w.sort()
+}
+
+// renewalExemption returns why the holder of g may have been unable to renew it during last.
+// sharers is the number of holders in that time.
+func (x *index) renewalExemption(p *history.Params, g *grant, last period, sharers int, contended bool) exemption {
+	switch {
+	case int(g.client) >= len(p.RoundTrips):
+		return exemptNotMeasured
+	case p.StoreContractBroken || x.damagedDuring(x.locks[g.lock].name, last.from, last.to):
+		return exemptTampered
+	case !undisturbed(x.pauses, g.client, last.from, last.to):
+		return exemptStalled
+	}
+	span, cut := outageSpan(p.Outages, g.client, last)
+	limit := p.Promises.MaxRoundTrip
+	if !contended && !cut {
+		limit = max(limit, p.Promises.MaxQuietRoundTrip)
+	}
+	used := float64(sharers) * float64(p.RoundTrips[g.client]) / float64(limit)
+	switch {
+	case used > 1:
+		return exemptTooFar
+	case cut && float64(span) >= (1-used)*float64(p.Promises.MaxOutage):
+		return exemptDisturbed
+	}
+	return notExempt
+}
+
+// outageSpan returns the time from the start of a client's first outage within a period to the end
+// of its last, and whether there was any.
+func outageSpan(outages []history.Interval, client int32, within period) (span int64, cut bool) {
+	first, last := within.to, within.from
+	for i, o := range outages {
+		if !undisturbed(outages[i:i+1], client, within.from, within.to) {
+			first, last, cut = min(first, int64(o.From)), max(last, int64(o.To)), true
+		}
+	}
+	return min(last, within.to) - max(first, within.from), cut
+}
+
+// unrenewed describes the loss of g at the end of last.
+func (x *index) unrenewed(p *history.Params, g *grant, last period) Property {
+	outage := "no outage"
+	if span, cut := outageSpan(p.Outages, g.client, last); cut {
+		outage = "an outage of only " + humanize.Time(span)
+	}
+	name := x.locks[g.lock].name
+	return Property{Verdict: Violation, Lock: name, At: last.to,
+		Events: sortedUnique([]int{int(g.okEvent), int(max(g.okEvent, g.renewedEvent)), int(g.endEvent)}),
+		Detail: fmt.Sprintf("c%d lost %s (grant %d) at %s although it was running, with a round trip of %s and %s",
+			g.client, name, g.id, humanize.Time(last.to), humanize.Time(int64(p.RoundTrips[g.client])), outage)}
+}

@@ -109,6 +109,7 @@ const (
 	Starvation              = "starvation"
 	Fairness                = "fairness"
 	RenewalInterval         = "renewal-interval"
+	LeaseRenewed            = "lease-renewed"
 	RequestBudget           = "request-budget"
 )
 

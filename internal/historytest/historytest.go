@@ -21,7 +21,8 @@ import (
 //	acquire c0 1-2                a call of client 0 that returns ok; "1-" never returns
 //	acquire c1 3-4 fail Holder=1  another phase, and fields of Event
 //	expire c0 9                   a single event
-//	paused c0 5-7                 also "disturbed c0 5-7" and "stall c-1 5-7"
+//	paused c0 5-7                 also "disturbed c0 5-7", "outage c0 5-7" and "stall c-1 5-7"
+//	round-trip c0 5               the next element of Params.RoundTrips
 //	lost-writes c-1 5-5           an element of Params.LostWrites
 //
 // By default the lock is "a", each item has its own process, grants and their tokens count from
@@ -59,6 +60,7 @@ func (s *scriptState) item(process int, words []string) {
 	from, to, isCall := strings.Cut(words[2], "-")
 	op, isOp := Named(words[0], history.OpStore)
 	if !isOp {
+		to = cmp.Or(to, from)
 		s.interval(words[0], history.Interval{Client: client, From: time.Duration(number(from)), To: time.Duration(number(to))})
 		return
 	}
@@ -124,6 +126,10 @@ func (s *scriptState) interval(kind string, i history.Interval) {
 		s.p.Faulty = append(s.p.Faulty, i)
 	case "disturbed":
 		s.p.Disturbed = append(s.p.Disturbed, i)
+	case "outage":
+		s.p.Outages = append(s.p.Outages, i)
+	case "round-trip":
+		s.p.RoundTrips = append(s.p.RoundTrips, i.From)
 	case "lost-writes":
 		s.p.LostWrites = append(s.p.LostWrites, i.From)
 	case "stall":
