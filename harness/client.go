@@ -199,7 +199,12 @@ func (c *client) reopen() {
 
 // inspect looks up the holder of lock i, and records the call.
 func (t *task) inspect(ctx context.Context, i int) {
-	inspector, ok := t.c.currentLocker().(subjects.Inspector)
+	t.c.mu.Lock()
+	inspector, ok := t.c.locker.(subjects.Inspector)
+	if ok {
+		defer t.c.lockTasks.called().returned() // it may have tasks, and a close does not end it
+	}
+	t.c.mu.Unlock()
 	if !ok {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // lockTasks counts the running tasks and the acquires in progress of one locker. It records a leak if
-// tasks are still running when the locker is closed and has no acquire left. Its fields are guarded by
+// tasks are still running when the locker is closed and has no call left. Its fields are guarded by
 // client.mu.
 type lockTasks struct {
 	c              *client
@@ -35,7 +35,7 @@ func (c *client) open() (subjects.Locker, error) {
 	return c.run.subject.New(env)
 }
 
-// called counts an acquire. c.mu must be held.
+// called counts an acquire or inspect. c.mu must be held.
 func (n *lockTasks) called() *lockTasks {
 	n.calls++
 	return n

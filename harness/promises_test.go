@@ -70,6 +70,9 @@ func TestPromisesDecideVerdict(t *testing.T) {
 		{"mutex, two holders promised", plain{},
 			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", linearizability.Progress},
 
+		{"round trip of a ttl promised", plain{},
+			lease(ttl, func(p *history.Promises) { p.MaxRoundTrip = ttl }), "none", linearizability.LeaseRenewed},
+
 		{"cannot stop renewing", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "none", ""},
 		{"cannot stop renewing, RenewalOff promised", plain{endless: true},

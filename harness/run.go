@@ -196,9 +196,9 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 			p.HandOff += 2 * r.service.WatchLag // as in allowForVariant
 		}
 	}
-	if p.FairAfter > 0 && late {
-		p.FairAfter, p.FairPerClient = 0, false
-		skip(linearizability.Fairness, "in this world a waiter may be passed because it learns late of a free lock")
+	if p.FairAfter > 0 && (late || r.scenario.World.MaxDistance() > 0) {
+		p.FairAfter, p.FairPerClient = 0, p.FairPerClient && p.WaitGrants > 0
+		skip(linearizability.Fairness, "in this world a waiter may be passed because it is far, or learns late of a free lock")
 	}
 	if p.Recovery > 0 && slices.ContainsFunc(r.scenario.Plan.Uncovered(r.scenario.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
@@ -235,26 +235,12 @@ func outsideRecovery(f fault.Fault) bool {
 func (r *run) setDisturbed(p *history.Params, plan fault.Plan, firings []sim.Firing) {
 	s := r.scenario
 	after := s.RequestTimeout.D() + 2*s.PollEvery.D()
-	add := func(f fault.Fault, from, to time.Duration) {
-		if f.Kind == fault.ClockOffset || f.Kind == fault.ClockJump || f.Kind == fault.ClockRate && max(f.Amount, -f.Amount) <= s.MaxClockDriftPPM {
-			return
-		}
-		i := history.Interval{Client: f.Target, From: from, To: max(from, min(to, p.HealAt)+after)}
-		if f.Target == fault.Store {
-			i.Client, i.To = -1, i.To+r.recovery()
-		}
-		if f.Kind == fault.Latency || f.Kind == fault.Jitter {
-			i.To += time.Duration(f.Amount)
+	for _, i := range faultIntervals(plan, firings, s.MaxClockDriftPPM, p.HealAt) {
+		i.To += after
+		if i.Client == history.AllClients {
+			i.To += r.recovery()
 		}
 		p.Disturbed = append(p.Disturbed, i)
-	}
-	for _, f := range plan {
-		if len(fault.Describe(f.Kind).Moments) == 0 {
-			add(f, f.Start, f.End())
-		}
-	}
-	for _, x := range firings {
-		add(x.Fault, x.At, x.Until)
 	}
 	if r.external() {
 		p.Disturbed = untilConnected(p, r.rec.history)
@@ -269,6 +255,35 @@ func (r *run) setDisturbed(p *history.Params, plan fault.Plan, firings []sim.Fir
 		p.Disturbed = []history.Interval{{Client: -1}}
 	}
 	slices.SortStableFunc(p.Disturbed, func(a, b history.Interval) int { return int(a.From - b.From) })
+}
+
+// faultIntervals returns when the faults of plan and firings affected requests. Faults of clocks do
+// not, unless a rate exceeds driftPPM.
+func faultIntervals(plan fault.Plan, firings []sim.Firing, driftPPM int64, healAt time.Duration) []history.Interval {
+	var all []history.Interval
+	add := func(f fault.Fault, from, to time.Duration) {
+		tolerated := f.Kind == fault.ClockRate && max(f.Amount, -f.Amount) <= driftPPM
+		if f.Kind == fault.ClockOffset || f.Kind == fault.ClockJump || tolerated {
+			return
+		}
+		i := history.Interval{Client: f.Target, From: from, To: max(from, min(to, healAt))}
+		if f.Target == fault.Store {
+			i.Client = history.AllClients
+		}
+		if f.Kind == fault.Latency || f.Kind == fault.Jitter {
+			i.To += time.Duration(f.Amount)
+		}
+		all = append(all, i)
+	}
+	for _, f := range plan {
+		if len(fault.Describe(f.Kind).Moments) == 0 {
+			add(f, f.Start, f.End())
+		}
+	}
+	for _, x := range firings {
+		add(x.Fault, x.At, x.Until)
+	}
+	return all
 }
 
 // untilConnected returns p.Disturbed for a library that makes its own connections. Such a library has

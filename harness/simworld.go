@@ -171,6 +171,7 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	result.Firings = w.Firings()
 	result.Params.LostWrites = append(result.Params.LostWrites, w.AmbiguousWrites()...)
 	allowForVariant(s.World, &result.Params, result.Firings)
+	setOutages(&result.Params, s, result.Firings)
 	r.setDisturbed(&result.Params, s.Plan, result.Firings)
 	counters := w.Counters()
 	if w.Now() < s.Length()+r.recovery() {
@@ -240,8 +241,12 @@ func variantConfig(v *scenario.Variant) sim.Config {
 	if v == nil { // a real server runs in the simulator
 		return sim.Config{}
 	}
+	latency := sim.LatencyConfig{Handshake: v.Handshake}
+	for _, p := range v.Clients {
+		latency.Distances = append(latency.Distances, p.Distance.D())
+	}
 	return sim.Config{
-		PreemptEvery: v.PreemptEvery,
+		PreemptEvery: v.PreemptEvery, Latency: latency,
 		Store: sim.StoreConfig{
 			Watch: v.Watch, ConflictReturnsCurrent: v.ConflictReturnsCurrent, RevisionsPerKey: v.RevisionsPerKey,
 			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(),
@@ -259,6 +264,22 @@ func allowForVariant(v *scenario.Variant, p *history.Params, firings []sim.Firin
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
 	allowForPauses(p, firings)
+}
+
+// setOutages states in p what the simulated network and store did to each client, if a promise
+// depends on it.
+func setOutages(p *history.Params, s scenario.Scenario, firings []sim.Firing) {
+	if s.World == nil || p.Promises.MaxRoundTrip == 0 && p.Promises.WaitRoundTrips == 0 {
+		return
+	}
+	for i := range s.Clients {
+		p.RoundTrips = append(p.RoundTrips, sim.MaxRoundTrip+s.World.Client(i).Distance.D())
+	}
+	reconnect := time.Duration(s.World.Handshake) * slices.Max(p.RoundTrips)
+	for _, i := range faultIntervals(s.Plan, firings, s.MaxClockDriftPPM, p.HealAt) {
+		i.To += reconnect
+		p.Outages = append(p.Outages, i)
+	}
 }
 
 // allowForPauses adds the targeted pauses that fired to p.

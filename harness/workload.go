@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -41,14 +42,54 @@ type machine interface {
 // loop takes turns until ctx or the runtime ends.
 func (t *task) loop(ctx context.Context) {
 	c := t.c
-	w := c.run.scenario.Workload
 	for ctx.Err() == nil {
-		if c.rt.Sleep(ctx, c.randomDuration("think", w.ThinkMax.D())) != nil {
+		think, turn := c.run.scenario.Workload.ThinkMax.D(), t.turn
+		switch c.habit() {
+		case scenario.Occasional:
+			think *= time.Duration(4 * c.run.scenario.Clients)
+		case scenario.Impatient, scenario.CrashLooping, scenario.Busy:
+			if c.run.rec.now() >= c.run.scenario.HasteAt() {
+				think, turn = c.pace()/2, t.hastyTurn
+			}
+		}
+		if c.rt.Sleep(ctx, c.randomDuration("think", think)) != nil {
 			return
 		}
-		if t.turn(ctx); c.role().OneTurn {
+		turn(ctx)
+		if c.role().OneTurn {
 			t.close(ctx)
 		}
+	}
+}
+
+func (c *client) habit() scenario.Habit { return c.run.scenario.World.Client(c.index).Habit }
+
+// pace returns the longest step of a hasty turn, such that the record changes during most round trips
+// of the farthest client.
+func (c *client) pace() time.Duration {
+	const shortest = 50 // of a ttl; shorter steps would take too long to simulate
+	s := &c.run.scenario
+	return max(s.World.MaxDistance()*3/2, s.TTL.D()/shortest)
+}
+
+// hastyTurn is the turn of a client that is impatient, crash-looping or busy.
+func (t *task) hastyTurn(ctx context.Context) {
+	c := t.c
+	i := int(c.m.choose("lock", uint64(len(c.run.locks))))
+	step := c.randomDuration("hasty", c.pace())
+	o := subjects.Options{Try: c.role().TryOnly}
+	switch {
+	case c.habit() == scenario.CrashLooping:
+		c.rt.Go(func() {
+			_ = c.rt.Sleep(ctx, step)
+			c.m.die(0)
+		})
+	case c.habit() == scenario.Impatient && !o.Try:
+		o.WaitLimit = step
+	}
+	if g := t.acquire(ctx, i, o); g != nil {
+		_ = c.rt.Sleep(g.lease.Lost(), step/4)
+		t.release(ctx, g)
 	}
 }
 
@@ -85,6 +126,9 @@ func (t *task) turn(ctx context.Context) {
 		return
 	}
 	hold := c.randomDuration("hold", w.HoldMax.D())
+	if c.habit() == scenario.Lingering && c.m.choose("linger", 2) == 0 {
+		hold += w.HoldMax.D()
+	}
 	if c.run.opening.isSuccessor(g) {
 		hold = c.run.scenario.TTL.D()
 	} else if !o.NoRenewal && c.chance("die", w.Die) {

@@ -162,7 +162,7 @@ func (e *noAnswerError) Unwrap() error {
 
 // ClientStore is one node's client of the store. Its methods must be called from tasks
 // of that node. Each call returns at the instant its context ends, with an error that
-// wraps the cause. If the context had already ended before the call, the error wraps
+// wraps the cause. If the context had ended before the request was sent, the error wraps
 // lock.ErrUnavailable too. Otherwise it is indefinite, and the request may still be
 // applied. There are no other timeouts.
 type ClientStore struct{ node *Node }
@@ -237,7 +237,7 @@ func (s *ClientStore) do(ctx context.Context, kind opKind, key string, old lock.
 		return lock.Record{}, fmt.Errorf("sim: %s: empty key: %w", kind, lock.ErrRefused)
 	}
 	w.counters.StoreOps++
-	if ctx.Err() != nil {
+	if n.connect(ctx) != nil || ctx.Err() != nil {
 		w.counters.Unsent++
 		return lock.Record{}, fmt.Errorf("sim: %s %s not sent: %w: %w", kind, key, lock.ErrUnavailable, lock.CauseOf(ctx))
 	}

@@ -21,7 +21,9 @@ import (
 // but not the store.
 type link struct {
 	w           *World
-	faulty      bool // any of the fault fields below is set
+	distance    time.Duration // added to each round trip to the store
+	broken      bool          // the connection has to be opened again
+	faulty      bool          // any of the fault fields below is set
 	byClass     [classes]classFaults
 	cutRequests int
 	cutReplies  int
@@ -43,23 +45,26 @@ func (l *link) requestLatency(c *call) time.Duration {
 		table = l.w.config.Latency.Writes
 	}
 	if len(table) == 0 {
-		return l.addFaultDelay(c, l.w.oneWay())
+		return l.addDelay(c, l.w.oneWay())
 	}
 	trip := l.w.roundTrip(table)
 	c.replyTransit, c.measured = trip-trip/2, true
-	return l.addFaultDelay(c, trip/2)
+	return l.addDelay(c, trip/2)
 }
 
 // replyLatency draws the transit time of c's reply.
 func (l *link) replyLatency(c *call) time.Duration {
 	if c.measured {
-		return l.addFaultDelay(c, c.replyTransit)
+		return l.addDelay(c, c.replyTransit)
 	}
-	return l.addFaultDelay(c, l.w.oneWay())
+	return l.addDelay(c, l.w.oneWay())
 }
 
-// addFaultDelay adds the delays caused by faults to the transit time d.
-func (l *link) addFaultDelay(c *call, d time.Duration) time.Duration {
+// addDelay adds the delays caused by distance and faults to the transit time d.
+func (l *link) addDelay(c *call, d time.Duration) time.Duration {
+	if c.kind != opTrip {
+		d += l.distance / 2
+	}
 	if l.faulty {
 		t := &l.byClass[c.kind.class()]
 		d += time.Duration(t.extra) + time.Duration(l.w.choose(l.w.jitter, uint64(t.jitter)+1))
@@ -204,6 +209,7 @@ func (w *World) lose(ev *event, count *uint64) {
 		w.tracef("%s lost %s", ev.node, ev.call)
 	}
 	c := ev.call
+	c.node.link.broken = true
 	w.freeEvent(ev)
 	w.retry(c)
 	w.release(c)
@@ -241,6 +247,19 @@ func (w *World) departureDelay() time.Duration {
 		return 0
 	}
 	return 1 + time.Duration(w.choose(w.departure, uint64(w.config.Latency.Departure)))
+}
+
+// connect opens the node's connection to the store if it is broken.
+func (n *Node) connect(ctx context.Context) error {
+	trips := n.w.config.Latency.Handshake
+	if !n.link.broken || trips <= 0 {
+		return nil
+	}
+	err := n.runtime.Sleep(ctx, time.Duration(trips)*(n.link.distance+2*n.w.oneWay()))
+	if err == nil {
+		n.link.broken = false
+	}
+	return err
 }
 
 // send sends the request of c and blocks t until the reply arrives or ctx ends. It

@@ -2,11 +2,15 @@ package sim_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // roundTrips makes n sequential reads and writes, and returns their sorted durations.
@@ -62,5 +66,32 @@ func TestLatencyRejectsInvalidTable(t *testing.T) {
 		if err == nil {
 			t.Errorf("%v was accepted", table)
 		}
+	}
+}
+
+func TestHandshakeStartsOverWhenCanceled(t *testing.T) {
+	const trip = time.Second
+	w := newWorld(t, sim.Config{
+		Chooser: sim.NewRandom(1), Clients: 1,
+		Plan:    fault.Plan{{Kind: fault.Partition, Start: 10 * trip, Duration: trip}},
+		Latency: sim.LatencyConfig{Distances: []time.Duration{trip}, Handshake: 3},
+	})
+	node := w.Node(0)
+	var got []string
+	node.Go(func() {
+		// The second request is lost, and with it the connection.
+		for _, limit := range []time.Duration{2, 2, 2, 2, 5, 2} {
+			_ = node.Runtime().Sleep(context.Background(), 10*trip*time.Duration(len(got))-w.Now())
+			ctx, stop := subjects.WithTimeout(context.Background(), node.Runtime(), limit*trip)
+			begun := w.Now()
+			_, err := node.Store().Put(ctx, "k", nil)
+			got = append(got, fmt.Sprint((w.Now()-begun).Round(trip), " ", err == nil, " ", lock.Definite(err)))
+			stop()
+		}
+	})
+	run(t, w, time.Hour)
+	want := []string{"1s true false", "2s false false", "2s false true", "2s false true", "4s true false", "1s true false"}
+	if !slices.Equal(got, want) {
+		t.Errorf("duration, success and definite failure: got %q, want %q", got, want)
 	}
 }

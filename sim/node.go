@@ -48,6 +48,9 @@ func newNode(w *World, index int) *Node {
 	n.clock = newClock(time.Second + time.Duration(boot))
 	n.ids = newStream(w.chooser, fmt.Sprint(streamIDs, index))
 	n.link = link{w: w}
+	if index < len(w.config.Latency.Distances) {
+		n.link.distance = w.config.Latency.Distances[index]
+	}
 	n.runtime = &Runtime{node: n}
 	n.client = &ClientStore{node: n}
 	return n

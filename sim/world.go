@@ -55,7 +55,24 @@ type LatencyConfig struct {
 	// spent in each direction; drawing the halves separately would shorten the tail.
 	// Writes applies to compare-and-swaps, deletes, puts and removes, Reads to the rest.
 	Reads, Writes []time.Duration
+	// Distances has, for each of the first clients, what is added to its round trips to the store.
+	Distances []time.Duration
+	// Handshake is the number of round trips that opening a connection to the store takes. A client
+	// has one at the start of the run, and loses it with any lost message or crash. Without one, each
+	// request opens its own, and achieves nothing if it is canceled meanwhile.
+	Handshake int
 }
+
+// The defaults of a LatencyConfig.
+const (
+	defaultMinLatency = 200 * time.Microsecond
+	defaultMaxLatency = 2 * time.Millisecond
+	defaultDeparture  = 5 * time.Microsecond
+)
+
+// MaxRoundTrip is the longest round trip of a client with the default latencies and no distance,
+// without faults.
+const MaxRoundTrip = 2*defaultMaxLatency + defaultDeparture
 
 // StoreConfig says how the store behaves.
 type StoreConfig struct {
@@ -90,10 +107,10 @@ func (c *Config) validate() error {
 		return fmt.Errorf("sim: Clients %d must be between 1 and 4096", c.Clients)
 	}
 	if c.Latency.Min == 0 && c.Latency.Max == 0 && c.Moves == nil {
-		c.Latency.Min, c.Latency.Max = 200*time.Microsecond, 2*time.Millisecond
+		c.Latency.Min, c.Latency.Max = defaultMinLatency, defaultMaxLatency
 	}
 	if c.Latency.Departure == 0 {
-		c.Latency.Departure = 5 * time.Microsecond
+		c.Latency.Departure = defaultDeparture
 	}
 	if c.StuckAfter == 0 {
 		c.StuckAfter = 10 * time.Second
@@ -116,6 +133,9 @@ func (c *Config) validate() error {
 		if len(table) > 0 && (table[0] < 0 || !slices.IsSorted(table)) {
 			return errors.New("sim: Latency.Reads and Latency.Writes must be sorted and not negative")
 		}
+	}
+	if slices.ContainsFunc(c.Latency.Distances, func(d time.Duration) bool { return d < 0 }) {
+		return errors.New("sim: Latency.Distances must not be negative")
 	}
 	if c.Servers < 0 || c.Clients+c.Servers > 4096 {
 		return fmt.Errorf("sim: Servers %d must be between 0 and 4096 minus Clients", c.Servers)

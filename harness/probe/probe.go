@@ -87,6 +87,7 @@ func baseScenario(subject subjects.Subject, s scenario.Scenario) scenario.Scenar
 	}.WithDefaults()
 	s.Clients = scenario.ProbeClients + max(1, s.Promises(subject).Holders) - 1
 	s.Processes = subject.Program != nil && s.Backend != scenario.BackendSim
+	s.Workload.Uneven = 0 // a probe's only faults are its own
 	return s.WithVariant(subject)
 }
 

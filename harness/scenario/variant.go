@@ -25,6 +25,10 @@ type Variant struct {
 	WatchLag Duration `json:"watch_lag"`
 	// PreemptEvery, if not zero, preempts a task at about one in that many clock reads.
 	PreemptEvery int `json:"preempt_every"`
+	// Clients describes the first clients. The others are near the store and have no habit.
+	Clients []Client `json:"clients,omitempty"`
+	// Handshake is the number of round trips that opening a connection takes.
+	Handshake int `json:"handshake,omitempty"`
 }
 
 // drawVariant draws the variant for the scenario's seed. Each choice has its own stream.
@@ -44,6 +48,7 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
 		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
 	}
+	v.Clients, v.Handshake = s.drawClients(s.Promises(subject))
 	return v
 }
 
@@ -70,8 +75,10 @@ func (s Scenario) validateVariant() error {
 		return fmt.Errorf("world: watch_lag %s needs watch", v.WatchLag)
 	case v.PreemptEvery < 0 || v.PreemptEvery > 1_000_000:
 		return fmt.Errorf("world: preempt_every %d must be between 0 and 1000000", v.PreemptEvery)
+	case v.Handshake < 0 || v.Handshake > maxHandshake:
+		return fmt.Errorf("world: handshake %d must be between 0 and %d", v.Handshake, maxHandshake)
 	}
-	return nil
+	return s.validateClients()
 }
 
 func (s Scenario) validatePreemption(subject subjects.Subject) error {

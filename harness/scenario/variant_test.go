@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +26,7 @@ func TestVariantDistribution(t *testing.T) {
 		if v == nil {
 			t.Fatalf("seed %d has no variant", seed)
 		}
-		if again := fixture.Draw(t, fixture.Default(t, reference.Name, "none"), seed); *again.World != *v {
+		if again := fixture.Draw(t, fixture.Default(t, reference.Name, "none"), seed); !reflect.DeepEqual(again.World, v) {
 			t.Fatalf("seed %d: %+v and %+v", seed, *v, *again.World)
 		}
 		if err := s.Validate(); err != nil {
@@ -38,10 +39,15 @@ func TestVariantDistribution(t *testing.T) {
 		note("lag", v.WatchLag > 0)
 		note("preempt", v.PreemptEvery > 0)
 		note("all of them", v.Watch && v.ConflictReturnsCurrent && v.RevisionsPerKey && v.Retry > 0 && v.WatchLag > 0 && v.PreemptEvery > 0)
-		note("none of them", *v == scenario.Variant{})
+		note("none of them", reflect.DeepEqual(*v, scenario.Variant{Clients: []scenario.Client{{Habit: scenario.Lingering}}}))
+		note("uneven", v.MaxDistance() > 0)
+		note("handshake", v.Handshake > 0)
+		note(string(v.Client(1).Habit), true)
 	}
 	for what, parts := range map[string][2]int{
 		"watch": {2, 3}, "current": {1, 2}, "revisions": {1, 2}, "retry": {1, 4}, "lag": {1, 6}, "preempt": {1, 3},
+		"uneven": {2, 5}, "handshake": {1, 15}, "occasional": {1, 15},
+		"impatient": {8, 75}, "busy": {8, 75}, "crash-looping": {4, 75},
 	} {
 		if want := seeds * parts[0] / parts[1]; counts[what] < want*8/10 || counts[what] > want*12/10 {
 			t.Errorf("%s: in %d of %d seeds, want about %d", what, counts[what], seeds, want)

@@ -40,6 +40,9 @@ type Workload struct {
 	Parallel uint64 `json:"parallel_permille,omitempty"`
 	// Spread is the probability that a run has per-client settings (Scenario.Leases).
 	Spread uint64 `json:"spread_permille,omitempty"`
+	// Uneven is the probability that a simulated run has far clients, a slow store or slow
+	// connections (Variant.Clients), if the subject promises to cope with them.
+	Uneven uint64 `json:"uneven_permille,omitempty"`
 	// Shared is the probability that a run has shared acquires (Scenario.Readers).
 	Shared uint64 `json:"shared_permille,omitempty"`
 	// Data is the probability that a run uses the lock's data (Scenario.Data).
@@ -103,6 +106,7 @@ func WorkloadSettings() []WorkloadSetting {
 		{"close", "share of turns that close the client and open another", nil, func(w *Workload) *uint64 { return &w.Close }},
 		{"parallel", "share of processes that use their client from several goroutines", nil, func(w *Workload) *uint64 { return &w.Parallel }},
 		{"spread", "share of runs whose clients have different lease settings", nil, func(w *Workload) *uint64 { return &w.Spread }},
+		{"uneven", "share of simulated runs with far clients or a slow store", nil, func(w *Workload) *uint64 { return &w.Uneven }},
 		{"shared", "share of runs in which half of the acquires are shared", nil, func(w *Workload) *uint64 { return &w.Shared }},
 		{"data", "share of runs whose holders use the data stored with the lock", nil, func(w *Workload) *uint64 { return &w.Data }},
 		{"transfer", "share of releases that name the next holder", nil, func(w *Workload) *uint64 { return &w.Transfer }},

@@ -3,6 +3,7 @@ package search
 import (
 	"cmp"
 	"context"
+	"reflect"
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
@@ -153,19 +154,28 @@ func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	if s.World == nil {
 		return
 	}
-	for _, simplify := range []func(*scenario.Variant){
+	steps := []func(*scenario.Variant){
+		func(v *scenario.Variant) { v.Handshake = 0 },
+		func(v *scenario.Variant) { v.Clients = v.Clients[:min(len(v.Clients), s.Clients)] },
 		func(v *scenario.Variant) { v.PreemptEvery = 0 },
 		func(v *scenario.Variant) { v.WatchLag = 0 },
 		func(v *scenario.Variant) { v.Retry = 0 },
 		func(v *scenario.Variant) { v.RevisionsPerKey = false },
 		func(v *scenario.Variant) { v.ConflictReturnsCurrent = false },
 		func(v *scenario.Variant) { v.Watch, v.WatchLag = false, 0 },
-	} {
+	}
+	for i := range min(len(s.World.Clients), s.Clients, fewClients) {
+		steps = append(steps,
+			func(v *scenario.Variant) { v.Clients[i].Habit = "" },
+			func(v *scenario.Variant) { v.Clients[i].Distance = 0 })
+	}
+	for _, simplify := range steps {
 		variant := *s.World
+		variant.Clients = slices.Clone(variant.Clients)
 		simplify(&variant)
 		simpler := s
 		simpler.World = &variant
-		if variant != *s.World && try(simpler) {
+		if !reflect.DeepEqual(&variant, s.World) && try(simpler) {
 			s = simpler
 		}
 	}

@@ -2,6 +2,8 @@ package search
 
 import (
 	"context"
+	"fmt"
+	"reflect"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -103,7 +105,8 @@ func TestShrinkInterrupted(t *testing.T) {
 func TestShrinkVariant(t *testing.T) {
 	s := fixture.Default(t, reference.Name, "none")
 	s.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
-	before := *s.World
+	s.World.Handshake, s.World.Clients = 4, []scenario.Client{{Distance: 5, Habit: scenario.Busy}}
+	before := fmt.Sprint(*s.World)
 	var best scenario.Variant
 	// The failure needs a store with watches, whatever their lag.
 	shrinkVariant(s, func(s scenario.Scenario) bool {
@@ -115,7 +118,8 @@ func TestShrinkVariant(t *testing.T) {
 		}
 		return s.World.Watch
 	})
-	if want := (scenario.Variant{Watch: true}); best != want || *s.World != before {
+	want := scenario.Variant{Watch: true, Clients: []scenario.Client{{}}}
+	if !reflect.DeepEqual(best, want) || fmt.Sprint(*s.World) != before {
 		t.Errorf("shrunk to %+v from %+v", best, *s.World)
 	}
 }

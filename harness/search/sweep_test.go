@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -363,7 +364,7 @@ func TestSweepVariant(t *testing.T) {
 	s.World = &scenario.Variant{Watch: true, WatchLag: scenario.Duration(time.Second)}
 	for _, f := range []bool{false, true} {
 		sw := sweep(t, Sweep{Base: s, First: 1, Seeds: 3, FixedPlan: f})
-		if kept := *sw.Base.World == *s.World; kept != f {
+		if kept := reflect.DeepEqual(sw.Base.World, s.World); kept != f {
 			t.Errorf("with a fixed plan %v: the world is %+v, given %+v", f, *sw.Base.World, *s.World)
 		}
 	}

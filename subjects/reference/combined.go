@@ -166,7 +166,18 @@ func (f features) promises(s subjects.Settings) history.Promises {
 		p = semaphorePromises(s)
 	}
 	lease, _ := f.leaseSettings(s)
-	p.ShortestBelief = referencePromises(lease).ShortestBelief
+	own := referencePromises(lease)
+	p.ShortestBelief = own.ShortestBelief
+	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = own.MaxRoundTrip, own.MaxQuietRoundTrip, own.MaxOutage
+	if f.has(electionRun | campaign) { // a leader needs Grace, and here renews only as often as a lock
+		p.MaxRoundTrip, p.MaxQuietRoundTrip = p.MaxRoundTrip/2, 0
+	}
+	if f.has(permits | acquireAll) {
+		p.MaxQuietRoundTrip = 0 // as for Semaphore and Several
+	}
+	if f.has(longerTTL) { // calls without WithTTL have the timeout of the short Config.TTL
+		p.MaxRoundTrip, p.MaxQuietRoundTrip = p.MaxRoundTrip/ttlFactor, p.MaxQuietRoundTrip/ttlFactor
+	}
 	// extend raises a limit if the run has one of the features.
 	extend := func(some features, limit *time.Duration, by time.Duration) {
 		if f.has(some) && *limit > 0 {
@@ -190,17 +201,16 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	}
 	// A waiter is passed on purpose, or queues twice, or its process has more than one local queue.
 	if f.has(successor | acquireAll | panics | electionRun | campaign | syncLocker) {
-		p.FairAfter, p.FairPerClient = 0, false
+		p.FairAfter, p.FairPerClient, p.WaitGrants, p.WaitRoundTrips = 0, false, 0, 0
 	}
 	extend(acquireAll, &p.HandOff, p.HandOff)
 	extend(acquireAll|adopt|forceRelease|electionRun, &p.CallLimit, 2*p.CallLimit) // several steps, each with its own limit
 	extend(minHold, &p.CallLimit, s.TTL/holdFraction)
-	if f.has(canceledContext | longerTTL) { // Close may stop waiting for a hook, or for a Release with a canceled context
+	if f.has(canceledContext | longerTTL) { // Close may stop waiting for a Release with a canceled context
 		p.TasksEnd += 2 * s.RequestTimeout
-		extend(blockingHooks, &p.TasksEnd, 3*s.TTL/blockFraction)
 	}
-	for _, limit := range []*time.Duration{&p.CallLimit, &p.RenewEvery, &p.HandOff, &p.FairAfter} {
-		extend(blockingHooks, limit, 3*s.TTL/blockFraction) // up to three hooks in a row
+	for _, limit := range []*time.Duration{&p.CallLimit, &p.RenewEvery, &p.HandOff, &p.FairAfter, &p.TasksEnd} {
+		extend(blockingHooks, limit, 3*s.TTL/blockFraction) // up to three hooks in a row; Close does not wait for them
 	}
 	return p
 }

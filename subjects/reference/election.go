@@ -32,6 +32,7 @@ func electionPromises(s subjects.Settings) history.Promises {
 	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
 	// A leader that cannot renew steps down before its lease expires.
 	p.ShortestBelief = 0
+	p.MaxRoundTrip, p.MaxOutage = s.TTL/10, s.TTL/2
 	return p
 }
 
@@ -57,9 +58,10 @@ func (l *electionLocker) election(name string) (*election.Election, error) {
 		return e, nil
 	}
 	s := l.env.Settings
+	// By default, an election renews twice as often as a lock.
 	e, err := election.New(l.env.Store, name, election.Config{
 		Lock: lock.Config{
-			Owner: l.env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
+			Owner: l.env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery / 2, PollEvery: s.PollEvery,
 			RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: l.env.Runtime,
 			Hooks: lock.Hooks{
 				RenewStart: func(held *lock.Lease) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,6 +64,7 @@ func Mutants() []subjects.Subject {
 		stored("unanswered-is-failure", "treats a lost reply as a failure", "lock-linearizability", guessOutcome(lock.ErrRefused)),
 		stored("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion", guessOutcome(nil)),
 		stored("heartbeat-not-joined", "sends one more heartbeat after its release", "lock-linearizability", renewAfterRelease),
+		mutant("renewals-fail", "sends its renewals, but none succeeds", "lease-renewed", newUnrenewable),
 		clocked("wall-clock", "measures leases with the wall clock",
 			func(env subjects.Env) func() time.Duration { return env.Wall }),
 		clocked("clock-stops-in-suspend", "measures leases with a clock that stops during suspend",
@@ -247,6 +249,24 @@ func guessOutcome(guess error) func(subjects.Env) swapFunc {
 			return rev, err
 		}
 	}
+}
+
+// newUnrenewable returns the reference lock on a store that rejects every write after which the
+// client would still hold the lock with the same token.
+func newUnrenewable(env subjects.Env) (subjects.Locker, error) {
+	holds := func(r record) bool {
+		return slices.ContainsFunc(r.Holders, func(e entry) bool { return e["owner"] == env.Owner })
+	}
+	swap := func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+		if next := parse(value); holds(next) {
+			stored, _ := env.Store.Get(ctx, key) // after an error, the write goes through
+			if was := parse(stored.Value); holds(was) && was.Token == next.Token {
+				return "", lock.ErrUnavailable
+			}
+		}
+		return env.Store.CompareAndSwap(ctx, key, old, value)
+	}
+	return newLocker(env, withSwap(env.Store, swap), env.Runtime, plain)
 }
 
 // renewAfterRelease repeats the client's previous write after one that frees the lock.

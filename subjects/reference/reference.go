@@ -29,8 +29,7 @@ func Subject() subjects.Subject {
 	}
 }
 
-// referencePromises returns every promise except a bound on the number of grants before a waiter's
-// turn, since any number of waiters may be ahead of it.
+// referencePromises returns every promise.
 func referencePromises(s subjects.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	margin := 2 * (p.ShortestLease - p.ShortestBelief) // for a slow clock
@@ -45,6 +44,11 @@ func referencePromises(s subjects.Settings) history.Promises {
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
 	// Time to write a queue entry, which may conflict many times.
 	p.FairAfter, p.FairPerClient = s.TTL, true
+	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = s.TTL/10, s.TTL*2/5, s.TTL/3
+	// A waiter that keeps losing its writes asks for a pause after 16 of them. Each takes a read as
+	// well, and so does asking. A pause can come at every 32nd grant, and the waiter may just miss one.
+	// It then queues behind at most 64 others.
+	p.WaitRoundTrips, p.WaitGrants = 2*(16+1), 2*32+64
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
 	p.TasksEnd = time.Millisecond
 	p.Exact = true

@@ -27,7 +27,9 @@ func semaphorePromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Holders, p.Tokens, p.Exact = semaphoreHolders, false, false
 	p.HandOff, p.FairAfter, p.FairPerClient, p.Requests = 0, 0, false, history.RequestBudget{}
-	p.Recovery = 0 // the history does not show external changes to all of its records
+	p.WaitGrants, p.WaitRoundTrips = 0, 0
+	p.MaxQuietRoundTrip = 0 // it withdraws from the other permits before it returns
+	p.Recovery = 0          // the history does not show external changes to all of its records
 	// A permit may be renewed while AcquireAny is still withdrawing from the others, and that
 	// renewal is not recorded.
 	p.RenewEvery *= 2

@@ -1,0 +1,132 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// Client is what sets one simulated client apart from the others.
+type Client struct {
+	// Distance is added to each of its round trips to the store.
+	Distance Duration `json:"distance,omitzero"`
+	Habit    Habit    `json:"habit,omitempty"`
+}
+
+// Habit is a way in which a client departs from the workload.
+type Habit string
+
+// The habits. The last three are hasty: from HasteAt on, they change the record faster than the
+// farthest client can read and write it.
+const (
+	// Lingering clients hold some of their leases for long enough to depend on renewals.
+	Lingering Habit = "lingering"
+	// Occasional clients think for so long that the lock is often uncontended.
+	Occasional Habit = "occasional"
+	// Impatient clients give up after a short wait, and ask again at once.
+	Impatient Habit = "impatient"
+	// CrashLooping clients crash after a short wait, and ask again in a new process.
+	CrashLooping Habit = "crash-looping"
+	// Busy clients hold the lock briefly, and ask again at once.
+	Busy Habit = "busy"
+)
+
+var habits = []Habit{Lingering, Occasional, Impatient, CrashLooping, Busy}
+
+const (
+	// maxHandshake is more round trips than TCP, TLS and a login take together.
+	maxHandshake = 12
+	// tripsPerConnect bounds the time to open a connection, as a multiple of the longest round trip that
+	// a subject promises to cope with: one each for TCP, TLS and a login.
+	tripsPerConnect = 3
+)
+
+// Client returns the description of a client. v may be nil.
+func (v *Variant) Client(client int) Client {
+	if v == nil || client >= len(v.Clients) {
+		return Client{}
+	}
+	return v.Clients[client]
+}
+
+// MaxDistance returns the distance of the farthest client. v may be nil.
+func (v *Variant) MaxDistance() (d time.Duration) {
+	if v != nil {
+		for _, p := range v.Clients {
+			d = max(d, p.Distance.D())
+		}
+	}
+	return d
+}
+
+// HasteAt returns when hasty habits begin: two leases before the faults end. Their many turns would
+// take too long to simulate for a whole run.
+func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
+
+// drawClients draws the clients and the handshake of a run, up to the limits of what the subject
+// promises to cope with. c0 is always the holder whose lease is at risk.
+func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
+	if s.Workload.Uneven == 0 || p.MaxRoundTrip <= 2*sim.MaxRoundTrip || s.Moves != nil || s.Probe != nil {
+		return nil, 0
+	}
+	r := sim.NewRandom(s.Seed)
+	choose := func(n int) int { return int(r.Choose("world/clients", uint64(n))) }
+	// upTo returns a distance for a round trip of between half and all of limit.
+	upTo := func(limit time.Duration) Duration {
+		return Duration(max(0, limit-sim.MaxRoundTrip-time.Duration(r.Choose("world/clients", uint64(limit/2)+1))))
+	}
+	clients = make([]Client, s.Clients)
+	clients[0].Habit = Lingering
+	if r.Choose("world/uneven", 1000) >= s.Workload.Uneven {
+		return clients[:1], 0
+	}
+	// A client with settings of its own may have a request timeout that is too short for a slow store.
+	switch kind := choose(3); {
+	case kind == 0 && s.Leases == nil:
+		// The others contend now and then, so a store that is slow for all stays below the quiet limit.
+		slowest := max(p.MaxRoundTrip, p.MaxQuietRoundTrip)
+		own, others := upTo(slowest), Duration(0)
+		if choose(3) > 0 {
+			own = upTo(slowest * 3 / 4)
+			others = own
+		}
+		for i := range clients {
+			clients[i] = Client{others, Occasional}
+		}
+		clients[0] = Client{own, Lingering}
+	case kind == 1 && s.Leases == nil:
+		handshake = maxHandshake/3 + choose(maxHandshake*2/3+1)
+		distance := upTo(p.MaxRoundTrip * tripsPerConnect / time.Duration(handshake))
+		for i := range clients {
+			clients[i].Distance = distance
+		}
+	default:
+		// Crash loops are rarer, because they leave long records that are slow to simulate.
+		near := []Habit{Impatient, Impatient, Busy, Busy, CrashLooping}[choose(5)]
+		clients[0].Distance = upTo(p.MaxRoundTrip)
+		for i := 1; i < len(clients); i++ {
+			switch {
+			case i == 1 || near != CrashLooping && choose(len(clients)) == 0:
+				clients[i].Habit = near
+			case choose(2) == 0:
+				clients[i].Distance = upTo(p.MaxRoundTrip >> choose(4))
+			}
+		}
+	}
+	return clients, handshake
+}
+
+func (s Scenario) validateClients() error {
+	for i, p := range s.World.Clients {
+		if p.Distance < 0 || p.Distance > s.TTL {
+			return fmt.Errorf("world: distance %s of c%d must be between 0 and the ttl %s", p.Distance, i, s.TTL)
+		}
+		if p.Habit != "" && !slices.Contains(habits, p.Habit) {
+			return fmt.Errorf("world: unknown habit %q of c%d; available: %v", p.Habit, i, habits)
+		}
+	}
+	return nil
+}
