@@ -52,6 +52,7 @@ type progressChecker struct {
 	x            *index
 	heal, bound  int64
 	holders      int
+	handOver     int64          // how long a permit may be in transit to a far client
 	locks        []lockProgress // by lock
 	demands      []demand
 	byPair       map[[2]int32]int32 // finds a demand by lock and client
@@ -68,6 +69,9 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
 		byPair: map[[2]int32]int32{}}
+	for _, d := range p.RoundTrips {
+		w.handOver = max(w.handOver, tripsPerHandOver*int64(d))
+	}
 	crashes := x.crashes
 	for i := range x.h {
 		e := &x.h[i]
@@ -93,6 +97,9 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 				}
 				if found := w.updatePermits(crashes[0].lock, i, e.At); found != nil {
 					return w.violation(found)
+				}
+				if !crashes[0].belief { // the acquire may have taken the idle permit
+					s.idle.since, s.idle.at = e.At, i
 				}
 			}
 			w.restart(e.Client)
@@ -343,6 +350,10 @@ type idlePermit struct {
 	idle  bool
 }
 
+// tripsPerHandOver are the round trips in which a permit has no holder: a release and the next
+// holder's write, each after a read.
+const tripsPerHandOver = 4
+
 // updatePermits records that event i changed a lock, and returns the stall of a permit that was
 // idle until then, if it exceeds the bound. i is -1 at the end of the history.
 func (w *progressChecker) updatePermits(lock int32, i int, now int64) *longStall {
@@ -353,6 +364,9 @@ func (w *progressChecker) updatePermits(lock int32, i int, now int64) *longStall
 	}
 	if from := max(p.since, w.heal); p.idle && now-from > w.bound && now > w.x.deadline(history.AllClients, from, w.bound) {
 		return &longStall{lock: lock, from: from, to: now, permit: true, events: sortedUnique([]int{p.at, max(i, p.at)})}
+	}
+	if i >= 0 && w.x.h[i].Op == history.OpAcquire && w.x.h[i].Phase == history.OK {
+		p.since = min(now, max(p.since, w.heal)+w.handOver)
 	}
 	idle := s.believers < w.holders && p.open > 0
 	if idle && !p.idle {
