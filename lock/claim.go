@@ -35,6 +35,7 @@ type sentWrite struct {
 	at      time.Duration // when it was sent
 	base    Revision      // that it replaces
 	applied bool
+	queued  bool // as a waiter
 	first   bool // the client had not measured a round trip yet
 }
 
@@ -169,7 +170,7 @@ func (k *claim) leaseOf(e *entry, now time.Duration) (sentAt, end time.Duration,
 func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Duration) entry {
 	cfg := &k.c.cfg
 	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: k.nextSeq, roundTrip: k.c.roundTrip()}
-	e.credit = credit(cfg.TTL, e.roundTrip)
+	e.credit = credit(cfg.TTL, k.c.conflictTime())
 	if ttl == cfg.recordTTL() {
 		e.delay = cfg.LockDelay
 	}
@@ -210,6 +211,7 @@ func (k *claim) join(base *view, now time.Duration, holder bool) state {
 		id += "+" // a clone drew the same id, and nobody could read a record with both
 	}
 	e := k.heartbeat(id, ttl, base, now)
+	k.sent[len(k.sent)-1].queued = !holder
 	switch {
 	case i >= 0:
 		s = s.replace(i, e)
@@ -228,10 +230,13 @@ func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok
 	if i < 0 || i >= s.held || s.entries[i].ttl != k.c.cfg.recordTTL() || !s.equal(k.o.edit.apply(s).content) {
 		return 0, 0, false
 	}
-	if k.sent[0].first && credit(k.c.cfg.TTL, k.c.roundTrip()) < credit(k.c.cfg.TTL, 0) {
+	if k.sent[0].first && credit(k.c.cfg.TTL, k.c.conflictTime()) < credit(k.c.cfg.TTL, 0) {
 		return 0, 0, false // it has granted more credit than it can afford
 	}
 	sentAt, end, ok = k.leaseOf(&s.entries[i], now)
+	if k.sent[0].queued && now-sentAt > k.c.cfg.TTL/3 {
+		return 0, 0, false // the rest of an overdue heartbeat may be too short for a renewal
+	}
 	return sentAt, end, ok && now < end
 }
 

@@ -146,6 +146,22 @@ func TestDeadReaderDoesNotBlockReaders(t *testing.T) {
 	})
 }
 
+func TestOverdueWaiterIsGrantedFullLease(t *testing.T) {
+	run(t, "handed off during an outage", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["neither"], time.Millisecond)
+		l := mustAcquire(t, newClient(t, s.Store, lock.Config{TTL: ttl}), "k")
+		time.AfterFunc(ttl/10, func() {
+			s.down.Store(true)
+			mustRelease(t, l)
+		})
+		time.AfterFunc(ttl*8/10, func() { s.down.Store(false) })
+		next := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k")
+		if left := next.Remaining(); left < ttl/2 {
+			t.Errorf("granted a lease with %s left", left)
+		}
+	})
+}
+
 func TestDistantWaiterIsServed(t *testing.T) {
 	const ms = time.Millisecond
 	for name, peers := range map[string][]peer{

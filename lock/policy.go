@@ -87,14 +87,14 @@ func passesQueue(s state, waitLimit, now time.Duration) bool {
 func (p *position) yields() bool { return p.queued && p.ahead > 0 && p.overdue && p.noCredit }
 
 // credit returns the credit of a new heartbeat. Each write of another client can cost a
-// renewal one round trip, so others get as many as fit into a third of the lease. Two more
+// renewal one conflict, so others get as many as fit into a third of the lease. Two more
 // are for this write and the renewal, and one so that somebody can always join.
 // Before a round trip has been measured, it allows for a full queue.
-func credit(ttl, roundTrip time.Duration) uint64 {
-	if roundTrip == 0 {
+func credit(ttl, conflictTime time.Duration) uint64 {
+	if conflictTime == 0 {
 		return maxQueue + 3
 	}
-	return uint64(ttl/3/roundTrip) + 3
+	return uint64(ttl/3/conflictTime) + 3
 }
 
 // excusedFrom returns the index from which the waiters in v need no heartbeat, because the
@@ -111,6 +111,7 @@ func excusedFrom(before, v *view, now time.Duration) int {
 // backoff is what an Acquire has learned from its conflicts since its last write.
 type backoff struct {
 	conflicts    int           // since the last grant to another client
+	backoffFrom  time.Duration // when it began to back off
 	backoffUntil time.Duration // it does not write before
 	passed       int           // conflicts with such grants
 	askedAt      int           // the value of passed when it last asked for a pause
@@ -183,7 +184,10 @@ const (
 // what it writes. So a bug here can make the lock slow, but not unsafe.
 func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
 	step, at := s.nextWrite(now)
-	at = max(at, s.backoffUntil)
+	// During a backoff, a holder's entry would expire, and any number of grants would pass a newcomer.
+	if s.queued && s.ahead > 0 || !s.queued && s.stalledSince <= s.backoffFrom {
+		at = max(at, s.backoffUntil)
+	}
 	switch {
 	case s.phase == phaseOutdated, s.phase == phaseGuessing && (step != actionJoin || now < at):
 		return actionRead, now
@@ -217,7 +221,7 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		return actionWithdraw, now
 	case now >= s.deadline:
 		return actionGiveUp, now
-	case s.queued && s.overdue:
+	case s.queued && (s.overdue || s.noCredit): // a newcomer sees late that a holder is overdue
 		at = heartbeatAt + s.renewEvery
 	case s.queued:
 		at = heartbeatAt

@@ -42,6 +42,14 @@ func (c *Client) timeout() time.Duration {
 	return min(c.cfg.RequestTimeout, max(firstTimeout, sendsPerTimeout*c.roundTrip(), 2*timedOut))
 }
 
+// conflictTime returns how long a conflict delays a write, or 0 if that is unknown.
+func (c *Client) conflictTime() time.Duration {
+	if c.caps.ConflictReturnsCurrent {
+		return c.roundTrip()
+	}
+	return 2 * c.roundTrip() // the record has to be read
+}
+
 // answer is the store's answer to a request: err is nil, ErrConflict or ErrNotFound.
 type answer struct {
 	rec Record
