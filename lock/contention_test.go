@@ -39,7 +39,7 @@ func restarting(life, every time.Duration, crash bool) peer {
 			time.AfterFunc(life-1, func() { s.down.Store(crash) })
 			_, _ = c.Acquire(alive, "k")
 			<-alive.Done()
-			go c.Close(context.Background()) //nolint:errcheck // it has crashed
+			go c.Close(context.Background())
 		}
 	}
 }
