@@ -83,10 +83,9 @@ func (a *acquireCall) startTimeout(ctx context.Context, o *subjects.Options, can
 	ctx, cancel := context.WithCancel(ctx)
 	a.ctx, a.cleanup = ctx, cancel
 	after, grace := o.WaitLimit, c.env.Settings.RequestTimeout
-	if c.habit() == scenario.Impatient && c.m.choose("cancel", 2) == 0 {
-		grace = 0 // as if the context had a deadline
-	}
-	if !a.limited {
+	if a.limited && cancellable && c.habit() == scenario.Impatient && c.m.choose("cancel", 2) == 0 {
+		o.WaitLimit, a.limited, grace = 0, false, 0 // as if the context had a deadline instead
+	} else if !a.limited {
 		if o.Try || !cancellable || !c.chance("give-up", c.run.scenario.Workload.GiveUp) {
 			return
 		}
