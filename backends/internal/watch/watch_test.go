@@ -302,16 +302,10 @@ func TestWaitRetriesFailedReads(t *testing.T) {
 
 		done = r.wait(t.Context(), r.waitArgs("k", 2))
 		expectBlocked(t, done)
-		args = r.waitArgs("k", 2)
-		args.Read = func(context.Context) (int, error) {
-			if down.Load() != nil {
-				return 0, errClosed
-			}
-			return 2, nil
-		}
-		forbidden := r.wait(t.Context(), args)
-		down.Store(&errClosed)
 		r.session().Wake("k")
+		args = r.waitArgs("k", 1) // a wait for version 2 could rely on the other one's read
+		args.Read = func(context.Context) (int, error) { return 0, errClosed }
+		forbidden := r.wait(t.Context(), args)
 		if got := await(t, forbidden); !errors.Is(got.err, lock.ErrRefused) {
 			t.Errorf("want ErrRefused, got %+v", got)
 		}
