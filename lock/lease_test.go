@@ -218,10 +218,10 @@ func TestValidUntilInThePastIsFinal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := mustAcquire(t, newClientOn(t, memory.New(), pausingRuntime{}, config("a")), "k", lock.WithManualRenewal())
 		time.Sleep(renewEvery)
-		var end time.Duration
-		time.AfterFunc(validFor-renewEvery+time.Millisecond, func() { end = l.ValidUntil() })
+		seen := make(chan time.Duration, 1)
+		time.AfterFunc(validFor-renewEvery+time.Millisecond, func() { seen <- l.ValidUntil() })
 		err := l.Renew(t.Context())
-		if !errors.Is(err, lock.ErrLost) || l.ValidUntil() != end {
+		if end := <-seen; !errors.Is(err, lock.ErrLost) || l.ValidUntil() != end {
 			t.Errorf("valid until %s, and then until %s: %v", end, l.ValidUntil(), err)
 		}
 	})
