@@ -30,7 +30,7 @@ type fakeRuntime struct{ lock.SystemRuntime }
 func (fakeRuntime) Now() time.Duration { return fakeNow() }
 
 func (fakeRuntime) Sleep(ctx context.Context, d time.Duration) error {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || d <= 0 { // timers that are due at once crash the race detector (go.dev/issue/78156)
 		return context.Cause(ctx)
 	}
 	timer := time.NewTimer(d)

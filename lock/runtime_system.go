@@ -27,7 +27,7 @@ func (SystemRuntime) Now() time.Duration { return bootTime() }
 
 // Sleep implements Runtime.
 func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || d <= 0 {
 		return context.Cause(ctx)
 	}
 	until := bootTime() + d

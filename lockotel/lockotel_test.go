@@ -27,6 +27,9 @@ var start = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 func (bubble) Now() time.Duration { return time.Since(start) }
 
 func (bubble) Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 { // timers that are due at once crash the race detector (go.dev/issue/78156)
+		return context.Cause(ctx)
+	}
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)

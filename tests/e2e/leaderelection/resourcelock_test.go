@@ -23,6 +23,9 @@ type bubbleRuntime struct{ lock.SystemRuntime }
 func (bubbleRuntime) Now() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
 func (bubbleRuntime) Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 { // timers that are due at once crash the race detector (go.dev/issue/78156)
+		return context.Cause(ctx)
+	}
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):
