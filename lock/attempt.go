@@ -113,9 +113,11 @@ func (a *attempt) situation(v *view, now time.Duration) situation {
 	s := situation{
 		position: a.position(v, now), backoff: a.backoff, phase: a.phase,
 		inRecord: len(a.sent) > 0, heartbeatAt: now, excusedAt: v.excusedAt, deadline: a.deadline,
-		impatient: a.local.gaveUp.Load() == v.token, changedAt: v.since,
-		stalledSince: max(a.began, v.tokenSince), roundTrip: c.roundTrip(),
+		changedAt: v.since, stalledSince: max(a.began, v.tokenSince), roundTrip: c.roundTrip(),
 		canWatch: c.watcher != nil, renewEvery: renewEvery, pollEvery: min(c.cfg.PollEvery, renewEvery),
+	}
+	if a.local.gaveUp.Load() == v.token {
+		s.patientAt = a.began + renewEvery
 	}
 	if s.inRecord && !a.inDoubt() {
 		// A lease that is handed over counts from this heartbeat, so RenewEvery applies, within limits.
@@ -172,7 +174,7 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		a.failures = 0
 		return err
 	case r.outcome == applied, r.outcome == inDoubt && r.view != nil && a.find(r.view.state) >= 0 && !a.inDoubt():
-		a.backoff, a.failures = backoff{}, 0
+		a.backoff, a.failures = backoff{joined: true}, 0
 		if a.find(r.view.state) == 0 && r.base.abandoned(c.rt.Now()) {
 			c.log.Info("lock taken over", "lock", a.local.name, "token", r.view.token)
 		}
@@ -262,7 +264,7 @@ func (a *attempt) rollBack(ctx context.Context) error {
 	var retry retrier
 	for r := (reply{}); len(a.sent) > 0; {
 		p := a.position(a.local.view(), c.rt.Now())
-		if p.yields() || r.outcome == conflicted && r.view != nil && a.find(r.view.state) != 0 { // unless it holds the lock
+		if p.yields(true) || r.outcome == conflicted && r.view != nil && a.find(r.view.state) != 0 { // unless it holds the lock
 			r = retry.afterConflict(ctx, &a.claim)
 		} else {
 			r = a.update(ctx, a.withdraw)

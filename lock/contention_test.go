@@ -119,6 +119,28 @@ func TestHolderKeepsLeaseWhileWaitersLeave(t *testing.T) {
 	}
 }
 
+// Each newcomer makes a renewal conflict twice, and cannot know that the renewal is due.
+func TestHolderKeepsLeaseWhileNewcomersLeave(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		const roundTrip = ttl / 10
+		s := newLink(memory.New(), allCaps["neither"], roundTrip)
+		far := newClient(t, s, lock.Config{TTL: ttl})
+		inspect(t, far)
+		l := mustAcquire(t, far, "k")
+		due := l.ValidUntil() - validFor + renewEvery
+		for _, at := range []time.Duration{due - roundTrip/10, due + roundTrip*19/10} {
+			time.Sleep(at - fakeNow())
+			life := due + 4*roundTrip - roundTrip/10 - at
+			if at < due {
+				life += 2 * roundTrip
+			}
+			startAcquire(within(t, life), newClient(t, s.Store, lock.Config{TTL: ttl}), "k")
+		}
+		time.Sleep(ttl)
+		wantKept(t, l)
+	})
+}
+
 func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["watch"], 200*time.Millisecond)
@@ -220,6 +242,35 @@ func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		mem := memory.New()
+		startPeers(t, mem, mem.Capabilities(), restarting(100*time.Millisecond, time.Second, true))
+		c := newClient(t, mem, config("a"))
+		time.Sleep(ttl / 10)
+		_, _ = c.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2))
+		mustRelease(t, mustAcquire(t, c, "k", lock.WithWaitLimit(2*ttl)))
+	})
+}
+
+// It had joined the queue, but its entry has been removed.
+func TestDistantWaiterAsksAtOnceForItsLostPlace(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		const roundTrip = ttl / 20
+		s := newLink(memory.New(), allCaps["neither"], roundTrip)
+		l := mustAcquire(t, newClient(t, s.Store, config("a")), "k")
+		far := startAcquire(t.Context(), newClient(t, s, lock.Config{TTL: ttl}), "k")
+		time.Sleep(ttl / 2)
+		s.down.Store(true)
+		time.Sleep(2 * ttl)
+		mustRelease(t, l)
+		startPeers(t, s.Store, s.caps, looping(10*time.Millisecond))
+		s.down.Store(false)
+		back := fakeNow()
+		wantNear(t, "granted after", far.wait(t)-back, 0, 24*roundTrip)
+	})
 }
 
 // writeCounter counts the writes through a link.

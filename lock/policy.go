@@ -83,8 +83,11 @@ func passesQueue(s state, waitLimit, now time.Duration) bool {
 	return s.abandoned(now) && waitLimit < s.entries[0].ttl
 }
 
-// yields reports whether even a waiter with an entry must leave the record to a renewal.
-func (p *position) yields() bool { return p.queued && p.ahead > 0 && p.overdue && p.noCredit }
+// yields reports whether even a waiter with an entry must leave the record to a renewal. One that
+// leaves does so as soon as the credit is spent: it may not have waited long enough to see it overdue.
+func (p *position) yields(leaving bool) bool {
+	return p.queued && p.ahead > 0 && p.noCredit && (p.overdue || leaving)
+}
 
 // credit returns the credit of a new heartbeat. Each write of another client can cost a
 // renewal one conflict, so others get as many as fit into a third of the lease. Two more
@@ -115,6 +118,7 @@ type backoff struct {
 	backoffUntil time.Duration // it does not write before
 	passed       int           // conflicts with such grants
 	askedAt      int           // the value of passed when it last asked for a pause
+	joined       bool          // there was such a write
 }
 
 // noteConflict records that a write in the given mode found v in place of base. Backing off
@@ -155,7 +159,7 @@ type situation struct {
 	backoff
 	phase        phase
 	inRecord     bool          // it has an entry, or a write in doubt
-	impatient    bool          // its client has given up waiting for these holders before
+	patientAt    time.Duration // until then it may give up soon, as its client has for these holders
 	changedAt    time.Duration // when the client first saw this version of the record
 	heartbeatAt  time.Duration // when its entry is due for renewal, unless it is excused
 	excusedAt    time.Duration // when the waiters far back were last excused from a heartbeat
@@ -193,7 +197,7 @@ func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
 		return actionRead, now
 	case step == actionGiveUp:
 		return step, now
-	case step == actionJoin && s.passed >= s.askedAt+maxPassed && now < s.deadline:
+	case step == actionJoin && s.needsPause() && now < s.deadline:
 		return actionAsk, now
 	case now >= at:
 		return step, now
@@ -201,6 +205,11 @@ func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
 		return actionWatch, at
 	}
 	return actionPoll, min(at, now+s.pollDelay(now))
+}
+
+// needsPause reports whether an Acquire has been passed too often, or has lost its place and been passed again.
+func (s *situation) needsPause() bool {
+	return s.passed >= s.askedAt+maxPassed || s.joined && !s.queued && s.passed > 0 && s.askedAt == 0
 }
 
 // nextWrite returns what an Acquire does next if the record does not change, and when.
@@ -215,7 +224,7 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		return actionJoin, s.changedAt + s.gap
 	case s.ahead == 0:
 		return actionJoin, now
-	case s.yields() && !starved:
+	case s.yields(now >= s.deadline) && !starved:
 		return actionJoin, s.freeAt
 	case now >= s.deadline && (s.inRecord || s.sawExpired): // those ahead may never see the expiry
 		return actionWithdraw, now
@@ -225,8 +234,10 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		at = heartbeatAt + s.renewEvery
 	case s.queued:
 		at = heartbeatAt
-	case s.full, (s.noCredit || s.late && s.impatient) && !starved:
+	case s.full, s.noCredit && !starved:
 		at = never
+	case s.late && !starved:
+		at = max(now, s.patientAt)
 	default:
 		at = now
 	}
