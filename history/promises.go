@@ -126,6 +126,8 @@ type RequestBudget struct {
 	// Contention is the number of additional requests of a renewal or release for each other
 	// grant or acquire of the lock within the preceding TTL, whose write may conflict with it.
 	Contention int
+	// Periodic is the number of additional requests of a release whose token is a multiple of Period.
+	Periodic, Period int
 }
 
 // Forever is the ShortestLease of a lock whose grants never expire.
@@ -181,6 +183,7 @@ func (p *Promises) Validate() error {
 	}{
 		{"holders", p.Holders}, {"wait_grants", p.WaitGrants}, {"acquire", p.Requests.Acquire}, {"renew", p.Requests.Renew},
 		{"release", p.Requests.Release}, {"wait", p.Requests.Wait}, {"contention", p.Requests.Contention},
+		{"periodic", p.Requests.Periodic}, {"period", p.Requests.Period},
 		{"wait_round_trips", p.WaitRoundTrips},
 	} {
 		if n.n < 0 || n.n > MaxClients {
@@ -243,6 +246,8 @@ type budgetJSON struct {
 	Wait    int `json:"wait,omitempty"`
 
 	Contention int `json:"contention,omitempty"`
+	Periodic   int `json:"periodic,omitempty"`
+	Period     int `json:"period,omitempty"`
 }
 
 func (p Promises) toJSON() *promisesJSON {
@@ -350,6 +355,7 @@ func (p Promises) String() string {
 	add(p.Recovery > 0, "recovery from a lost write within %s", humanize.Time(int64(p.Recovery)))
 	if b := p.Requests; b != (RequestBudget{}) {
 		add(true, "request budgets: acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
+		add(b.Period > 0, "%d more for one release in %d", b.Periodic, b.Period)
 	}
 	return strings.Join(all, ", ")
 }

@@ -44,6 +44,9 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		if budget == 0 {
 			continue
 		}
+		if e.Op == history.OpRelease {
+			budget += x.periodicRequests(e.Grant, p.Promises.Requests)
+		}
 		checked++
 		x.tally.count(notExempt)
 		over := int(ret.Requests) - budget
@@ -67,6 +70,15 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		property.Detail += fmt.Sprintf(" (the worst of %d)", count)
 	}
 	return property
+}
+
+// periodicRequests returns how many more requests the release of a grant may send.
+func (x *index) periodicRequests(grant int64, b history.RequestBudget) int {
+	at, _ := x.byGrant.get(grant)
+	if token := x.grants[at].token; b.Period > 0 && token > 0 && token%uint64(b.Period) == 0 {
+		return b.Periodic
+	}
+	return 0
 }
 
 // budgetExemption returns why a call may have sent any number of requests.

@@ -74,7 +74,7 @@ func (a *attempt) step(ctx context.Context) (*Lease, error) {
 	case actionJoin, actionWithdraw:
 		return nil, a.handle(ctx, a.update(ctx, a.change))
 	case actionAsk:
-		a.c.askForPause(ctx, a.local.name)
+		a.askForPause(ctx)
 		a.askedAt, a.phase = a.passed, phaseOutdated
 		return nil, nil
 	case actionGiveUp:
@@ -186,7 +186,7 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		a.failures, a.storeErr, a.phase = a.failures+1, err, phaseOutdated
 		if a.failures > maxLateFailures && c.rt.Now() >= a.deadline || a.o.waitLimit == 0 && errors.Is(err, errRequestTimeout) {
 			if a.o.try {
-				return &unreachableError{err}
+				return unreachable(err)
 			}
 			return ErrWaitLimit
 		}
@@ -250,7 +250,7 @@ func (a *attempt) finalError(op string, err error) error {
 		err = fmt.Errorf("not known to have failed: %w", &indefiniteError{err})
 	}
 	if a.failures > 0 && !errors.Is(err, ErrUnreachable) {
-		err = fmt.Errorf("%w: %w", err, indefinite(&unreachableError{a.storeErr}))
+		err = fmt.Errorf("%w: %w", err, indefinite(unreachable(a.storeErr)))
 	}
 	return fmt.Errorf("%s lock %q: %w", op, a.local.name, err)
 }
@@ -264,7 +264,7 @@ func (a *attempt) rollBack(ctx context.Context) error {
 	var retry retrier
 	for r := (reply{}); len(a.sent) > 0; {
 		p := a.position(a.local.view(), c.rt.Now())
-		if p.yields(true) || r.outcome == conflicted && r.view != nil && a.find(r.view.state) != 0 { // unless it holds the lock
+		if p.yields() || r.outcome == conflicted && r.view != nil && a.find(r.view.state) != 0 { // unless it holds the lock
 			r = retry.afterConflict(ctx, &a.claim)
 		} else {
 			r = a.update(ctx, a.withdraw)

@@ -130,11 +130,8 @@ func (e *FormatError) Error() string {
 // Is makes a FormatError match ErrRefused.
 func (e *FormatError) Is(target error) bool { return target == ErrRefused }
 
-// unreachableError marks the error of a failed request as ErrUnreachable.
-type unreachableError struct{ err error }
-
-func (e *unreachableError) Error() string   { return ErrUnreachable.Error() + ": " + e.err.Error() }
-func (e *unreachableError) Unwrap() []error { return []error{ErrUnreachable, e.err} }
+// unreachable marks the error of a failed request as ErrUnreachable.
+func unreachable(err error) error { return fmt.Errorf("%w: %w", ErrUnreachable, err) }
 
 // indefiniteError wraps an error that explains a failed call but does not prove its
 // outcome, because another request may still be applied. errors.Is and errors.As

@@ -165,11 +165,7 @@ func (l *Lease) lose(reason LostReason) error {
 		if hook := l.c.cfg.Hooks.Lost; hook != nil {
 			l.c.callBack(func() { hook(l, lost) })
 		}
-		attrs := []any{"lock", l.name, "token", l.token, "reason", reason}
-		if lost.Err != nil {
-			attrs = append(attrs, "error", lost.Err)
-		}
-		l.c.log.Warn("lease lost", attrs...)
+		l.c.log.Warn("lease lost", "lock", l.name, "token", l.token, "reason", reason, "error", lost)
 	})
 	l.leaveClient()
 	return lost

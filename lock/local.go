@@ -41,13 +41,11 @@ type local struct {
 	users   int // guarded by the mutex of localTable
 }
 
-// view returns the latest view. If there is none, it guesses that there is no record.
-func (k *local) view() *view {
-	if v := k.latest.Load(); v != nil {
-		return v
-	}
-	return &view{}
-}
+// noRecord is the guess of a client that has seen nothing yet.
+var noRecord = &view{}
+
+// view returns the latest view, or noRecord.
+func (k *local) view() *view { return cmp.Or(k.latest.Load(), noRecord) }
 
 // A client remembers this many locks that it is not using. Forgetting a free lock costs
 // a request. Forgetting a held one restarts the wait for its expiry.

@@ -31,7 +31,10 @@ type options struct {
 }
 
 func parseOptions(opts []Option) options {
-	o := options{mode: Exclusive, waitLimit: never}
+	return options{mode: Exclusive, waitLimit: never}.with(opts)
+}
+
+func (o options) with(opts []Option) options {
 	for _, opt := range opts {
 		opt(&o)
 	}

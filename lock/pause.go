@@ -26,11 +26,12 @@ func (c *Client) readPause(ctx context.Context, name string) (time.Duration, Rev
 	return time.Duration(millis) * time.Millisecond, rec.Revision
 }
 
-// askForPause asks for a pause in which this client can write, unless somebody has.
-func (c *Client) askForPause(ctx context.Context, name string) {
-	want := (pauseRoundTrips * c.roundTrip()).Truncate(time.Millisecond) + time.Millisecond
-	if asked, rev := c.readPause(ctx, name); asked < want {
-		_, _, _ = c.put(ctx, pausePrefix+name, rev, strconv.AppendInt(nil, want.Milliseconds(), 10))
+// askForPause asks for a pause in which the claim can write, unless somebody has.
+func (k *claim) askForPause(ctx context.Context) {
+	want := (pauseRoundTrips * k.c.roundTrip()).Truncate(time.Millisecond) + time.Millisecond
+	if asked, rev := k.c.readPause(ctx, k.local.name); asked < want {
+		_, _, err := k.c.put(ctx, pausePrefix+k.local.name, rev, strconv.AppendInt(nil, want.Milliseconds(), 10))
+		k.unanswered = k.unanswered || err != nil && !Definite(err)
 	}
 }
 
@@ -38,7 +39,7 @@ func (c *Client) askForPause(ctx context.Context, name string) {
 // Meanwhile its entry has no credit, so that only the clients that have asked join.
 func (l *Lease) pauseIfAsked(ctx context.Context) {
 	c, k, turn := l.c, l.claim, l.token
-	if l.o.mode == Shared && turn%pauseCheckEvery != 0 { // overlapping readers keep one token
+	if l.o.mode == Shared && turn%pauseCheckEvery != 0 && len(k.local.view().entries) > 1 { // overlapping readers keep one token
 		turn = k.local.readers.Add(1)
 	}
 	if turn%pauseCheckEvery != 0 || !l.calls.tryLock() {

@@ -17,6 +17,9 @@ const (
 	pollRange = 128
 	// maxPassed is how many writes in a row a waiter loses to grants before it asks for a pause.
 	maxPassed = 16
+	// entryCost is the credit that a new entry takes. It pays for its removal too, because
+	// its client may leave before it can know that a renewal is due.
+	entryCost = 2
 	// gapRoundTrips is how long a read and a write take after a pair that began too early.
 	gapRoundTrips = 4
 	// maxLateFailures is how often an Acquire retries a failed request once it may no
@@ -61,7 +64,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 		p.late, p.overdue = p.late || late, p.overdue || late && j < s.held
 		if j >= s.held {
 			waiters++
-		} else if e.credit == 1 {
+		} else if e.credit == 1 || e.credit == entryCost && !p.queued {
 			p.noCredit, p.gap = true, max(p.gap, gapRoundTrips*e.roundTrip)
 		}
 		if !r.compatible(e.mode, mode) {
@@ -83,21 +86,18 @@ func passesQueue(s state, waitLimit, now time.Duration) bool {
 	return s.abandoned(now) && waitLimit < s.entries[0].ttl
 }
 
-// yields reports whether even a waiter with an entry must leave the record to a renewal. One that
-// leaves does so as soon as the credit is spent: it may not have waited long enough to see it overdue.
-func (p *position) yields(leaving bool) bool {
-	return p.queued && p.ahead > 0 && p.noCredit && (p.overdue || leaving)
-}
+// yields reports whether even a waiter with an entry must leave the record to a renewal.
+func (p *position) yields() bool { return p.queued && p.ahead > 0 && p.overdue && p.noCredit }
 
 // credit returns the credit of a new heartbeat. Each write of another client can cost a
-// renewal one conflict, so others get as many as fit into a third of the lease. Two more
-// are for this write and the renewal, and one so that somebody can always join.
+// renewal one conflict, so others get as many as fit into a third of the lease, rounded up, and
+// at least enough for one new entry. Two more are for this write and the renewal.
 // Before a round trip has been measured, it allows for a full queue.
 func credit(ttl, conflictTime time.Duration) uint64 {
 	if conflictTime == 0 {
-		return maxQueue + 3
+		return maxQueue*entryCost + 2
 	}
-	return uint64(ttl/3/conflictTime) + 3
+	return max(uint64(ttl/3/conflictTime)+1, entryCost) + 2
 }
 
 // excusedFrom returns the index from which the waiters in v need no heartbeat, because the
@@ -224,7 +224,7 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		return actionJoin, s.changedAt + s.gap
 	case s.ahead == 0:
 		return actionJoin, now
-	case s.yields(now >= s.deadline) && !starved:
+	case s.yields() && !starved:
 		return actionJoin, s.freeAt
 	case now >= s.deadline && (s.inRecord || s.sawExpired): // those ahead may never see the expiry
 		return actionWithdraw, now

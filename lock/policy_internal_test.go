@@ -100,7 +100,7 @@ func TestPolicyNext(t *testing.T) {
 		{"a heartbeat needs no credit", func(s *situation) { s.heartbeatAt, s.noCredit = now, true }, actionJoin, now},
 		{"but is late", func(s *situation) { s.heartbeatAt, s.renewEvery, s.noCredit = now, 3, true }, actionWatch, now + 3},
 		{"and waits if a renewal is due", func(s *situation) { s.heartbeatAt, s.noCredit, s.overdue = 0, true, true }, actionWatch, 1900},
-		{"leaving needs credit", func(s *situation) { s.deadline, s.noCredit = now, true }, actionWatch, 1900},
+		{"nor does a waiter leave", func(s *situation) { s.deadline, s.noCredit, s.overdue = now, true, true }, actionWatch, 1900},
 		{"a late entry", func(s *situation) { s.queued, s.late = false, true }, actionJoin, now},
 		{"a late entry after giving up", func(s *situation) { s.queued, s.late, s.patientAt = false, true, 1500 }, actionWatch, 1500},
 		{"an overdue holder", func(s *situation) { s.queued, s.overdue = false, true }, actionJoin, now},

@@ -9,17 +9,6 @@ import (
 	"time"
 )
 
-// Timers stop while the host is suspended, so a long sleep checks the clock four
-// times a second.
-func TestTimerSlice(t *testing.T) {
-	const readFault = 250 * time.Millisecond
-	for left, want := range map[time.Duration]time.Duration{-1: 0, 0: 0, 1: 1, readFault - 1: readFault - 1, readFault: readFault, readFault + 1: readFault, time.Hour: readFault} {
-		if got := timerSlice(left); got != want {
-			t.Errorf("with %s left it checks after %s, want %s", left, got, want)
-		}
-	}
-}
-
 func TestSystemGoWithinRunsUnlessStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, stopAfter := range []time.Duration{0, sleepSlice + 1} {

@@ -27,28 +27,14 @@ func (SystemRuntime) Now() time.Duration { return bootTime() }
 
 // Sleep implements Runtime.
 func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
-	if ctx.Err() != nil || d <= 0 {
-		return context.Cause(ctx)
-	}
-	until := bootTime() + d
-	timer := time.NewTimer(timerSlice(d))
-	defer timer.Stop()
-	for {
+	for until := bootTime() + d; d > 0 && ctx.Err() == nil; d = until - bootTime() {
 		select {
 		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-timer.C:
+		case <-time.After(min(d, sleepSlice)):
 		}
-		left := timerSlice(until - bootTime())
-		if left == 0 {
-			return nil
-		}
-		timer.Reset(left)
 	}
+	return context.Cause(ctx)
 }
-
-// timerSlice returns the next timer duration of a sleep with the given time left, or 0 at its end.
-func timerSlice(left time.Duration) time.Duration { return max(0, min(left, sleepSlice)) }
 
 // Go implements Runtime. The goroutine ends when f returns; the caller waits for
 // it with join.
@@ -64,7 +50,7 @@ func (SystemRuntime) Go(f func()) (join func()) {
 // GoWithin starts f after d or 250 ms, whichever is less, unless stop is called before. So
 // a briefly held lock starts no goroutine.
 func (SystemRuntime) GoWithin(d time.Duration, f func()) (stop func() bool) {
-	return time.AfterFunc(timerSlice(d), f).Stop
+	return time.AfterFunc(min(d, sleepSlice), f).Stop
 }
 
 // Uint64 implements Runtime with the operating system's random source. Clones of a

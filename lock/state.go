@@ -111,21 +111,17 @@ func (s state) validate() error {
 	case s.held > 0 && s.token == 0:
 		return errors.New("held with token 0")
 	}
-	ids := make([]string, 0, 16) // on the stack
-	for i := range s.entries {
-		switch e := &s.entries[i]; {
+	seen := map[string]bool{}
+	for _, e := range s.entries {
+		switch {
 		case e.id == "":
 			return errors.New("an entry without an id")
+		case seen[e.id]:
+			return fmt.Errorf("id %q twice", e.id)
 		case e.mode != Exclusive && e.mode != Shared:
 			return fmt.Errorf("mode %q is neither %q nor %q", e.mode, Exclusive, Shared)
 		}
-		ids = append(ids, s.entries[i].id)
-	}
-	slices.Sort(ids)
-	for i := 1; i < len(ids); i++ {
-		if ids[i] == ids[i-1] {
-			return fmt.Errorf("id %q twice", ids[i])
-		}
+		seen[e.id] = true
 	}
 	return nil
 }

@@ -71,10 +71,7 @@ func (c *Client) Adopt(ctx context.Context, h Handle, opts ...Option) (*Lease, e
 	o := options{
 		mode: h.Mode, waitLimit: never, ttl: h.TTL, owner: h.Owner, minHold: h.MinHold,
 		manualRenewal: h.ManualRenewal, deleteOnRelease: h.DeleteOnRelease,
-	}
-	for _, opt := range opts {
-		opt(&o)
-	}
+	}.with(opts)
 	if o.waitLimit != never {
 		return nil, fmt.Errorf("adopt lock %q: Adopt does not wait, so WithWaitLimit does not apply: %w", h.Name, ErrRefused)
 	}

@@ -62,7 +62,7 @@ func Redis(e Endpoint) (*goredis.Client, error) {
 	options.DialTimeout, options.ContextTimeoutEnabled = e.connectTimeout(), true
 	if e.TTL > 0 {
 		options.ReadTimeout = cmp.Or(options.ReadTimeout, e.TTL) // each request has an earlier deadline
-		options.PoolSize = cmp.Or(options.PoolSize, redisPoolSize)
 	}
+	options.PoolSize = cmp.Or(options.PoolSize, redisPoolSize)
 	return goredis.NewClient(options), nil
 }

@@ -155,5 +155,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.Requests.Release = count(a.Requests.Release, b.Requests.Release)
 	a.Requests.Wait = count(a.Requests.Wait, b.Requests.Wait)
 	a.Requests.Contention = count(a.Requests.Contention, b.Requests.Contention)
+	a.Requests.Periodic = count(a.Requests.Periodic, b.Requests.Periodic)
+	a.Requests.Period = min(a.Requests.Period, b.Requests.Period)
 	return a
 }

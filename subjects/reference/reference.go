@@ -39,7 +39,8 @@ func referencePromises(s subjects.Settings) history.Promises {
 	// Of two concurrent renewals of one lease, the later request counts.
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
 	// The first write may use a stale revision; the client then reads the record and writes again.
-	p.Requests = history.RequestBudget{Acquire: 3, Renew: 1, Release: 1, Wait: 16, Contention: 2}
+	// Every 32nd release reads the key for pauses. If that exists, it deletes it and announces the pause.
+	p.Requests = history.RequestBudget{Acquire: 3, Renew: 1, Release: 1, Wait: 16, Contention: 2, Periodic: 3, Period: 32}
 	// Time for the entries of crashed waiters to expire, one poll, and one conflicting request.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
 	// Time to write a queue entry, which may conflict many times.
