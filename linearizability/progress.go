@@ -3,6 +3,7 @@ package linearizability
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -52,7 +53,7 @@ type progressChecker struct {
 	x            *index
 	heal, bound  int64
 	holders      int
-	handOver     int64          // how long a permit may be in transit to a far client
+	roundTrips   []time.Duration
 	locks        []lockProgress // by lock
 	demands      []demand
 	byPair       map[[2]int32]int32 // finds a demand by lock and client
@@ -68,10 +69,7 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 	}
 	x := &c.index
 	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
-		byPair: map[[2]int32]int32{}}
-	for _, d := range p.RoundTrips {
-		w.handOver = max(w.handOver, tripsPerHandOver*int64(d))
-	}
+		byPair: map[[2]int32]int32{}, roundTrips: p.RoundTrips}
 	crashes := x.crashes
 	for i := range x.h {
 		e := &x.h[i]
@@ -98,8 +96,9 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 				if found := w.updatePermits(crashes[0].lock, i, e.At); found != nil {
 					return w.violation(found)
 				}
-				if !crashes[0].belief { // the acquire may have taken the idle permit
-					s.idle.since, s.idle.at = e.At, i
+				if !crashes[0].belief && s.idle.idle {
+					x.tally.count(exemptClientLeft)
+					s.idle.since = min(e.At, max(s.idle.since, w.heal)+crashTTLs*int64(p.TTL))
 				}
 			}
 			w.restart(e.Client)
@@ -350,9 +349,23 @@ type idlePermit struct {
 	idle  bool
 }
 
-// tripsPerHandOver are the round trips in which a permit has no holder: a release and the next
-// holder's write, each after a read.
-const tripsPerHandOver = 4
+// crashTTLs is how long a permit is lost to an acquire that took it and crashed: a lease, and at
+// most another until the next poll.
+const crashTTLs = 2
+
+// transitTrips are the round trips in which a client releases or takes a permit, and does not
+// believe that it holds it: a read and a write.
+const transitTrips = 2
+
+// transit returns how long a permit may have no holder on account of e.
+func (w *progressChecker) transit(e *history.Event) int64 {
+	takes := e.Op == history.OpAcquire && e.Phase == history.OK
+	releases := e.Op == history.OpRelease && e.Phase != history.Invoke
+	if !takes && !releases || e.Client >= len(w.roundTrips) {
+		return 0
+	}
+	return transitTrips * int64(w.roundTrips[e.Client])
+}
 
 // updatePermits records that event i changed a lock, and returns the stall of a permit that was
 // idle until then, if it exceeds the bound. i is -1 at the end of the history.
@@ -365,8 +378,8 @@ func (w *progressChecker) updatePermits(lock int32, i int, now int64) *longStall
 	if from := max(p.since, w.heal); p.idle && now-from > w.bound && now > w.x.deadline(history.AllClients, from, w.bound) {
 		return &longStall{lock: lock, from: from, to: now, permit: true, events: sortedUnique([]int{p.at, max(i, p.at)})}
 	}
-	if i >= 0 && w.x.h[i].Op == history.OpAcquire && w.x.h[i].Phase == history.OK {
-		p.since = min(now, max(p.since, w.heal)+w.handOver)
+	if i >= 0 {
+		p.since = min(now, max(p.since, w.heal)+w.transit(&w.x.h[i]))
 	}
 	idle := s.believers < w.holders && p.open > 0
 	if idle && !p.idle {
