@@ -200,10 +200,6 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		p.FairAfter, p.FairPerClient = 0, p.FairPerClient && p.WaitGrants > 0
 		skip(linearizability.Fairness, "in this world a waiter may be far, or learn late of a free lock")
 	}
-	if p.HandOff > 0 && p.MaxRoundTrip > 0 && r.scenario.World.MaxDistance() > p.MaxRoundTrip {
-		p.HandOff = 0
-		skip(linearizability.HandOff, "a client is too far to keep a contended lock, and may block it without a grant")
-	}
 	if p.Recovery > 0 && slices.ContainsFunc(r.scenario.Plan.Uncovered(r.scenario.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
 		skip(linearizability.Recovery, "stale reads or faulty clocks may cause an overlap at any time")

@@ -12,7 +12,8 @@ import (
 
 // handOff checks that an undisturbed waiter is granted a free lock within HandOff. An unreleased
 // lease occupies the lock until the next grant, as may a disturbed acquire with an unknown
-// outcome. An undisturbed one has HandOff to release what it may have acquired:
+// outcome, and any acquire of a client that is too far to keep what it acquires. An undisturbed
+// one has HandOff to release what it may have acquired:
 //
 //	c0  |=======|-release-|
 //	c1       |-----waits----- - - - HandOff|                       due by here
@@ -88,6 +89,8 @@ func (f *handOffChecker) checkWait(k *call, e *history.Event) exemption {
 		why = exemptTampered
 	case !f.undisturbed(int32(e.Client), e.At, until):
 		why = exemptDisturbed
+	case tooFar(f.p, e.Client):
+		why = exemptTooFar
 	}
 	times := f.free[x.byName[e.Lock]]
 	first, _ := slices.BinarySearchFunc(times, e.At, func(f period, at int64) int { return cmp.Compare(f.to, at) })
@@ -123,6 +126,9 @@ func (f *handOffChecker) freeTimes(l *lockIndex) []period {
 	for i := range l.attempts {
 		if t := &l.attempts[i]; !t.inspect {
 			taken = append(taken, f.mayHold(l, t))
+			if tooFar(f.p, int(t.client)) {
+				taken = append(taken, period{t.call, t.finished})
+			}
 		}
 	}
 	taken = append(taken, period{x.end, x.end})
@@ -147,7 +153,7 @@ func (f *handOffChecker) freeTimes(l *lockIndex) []period {
 func (f *handOffChecker) held(l *lockIndex, k int) period {
 	g := &f.x.grants[l.grants[k]]
 	from := g.sent // it may have acquired and lost the lock before without knowing it
-	if f.responsive(g.client, g.sent, g.okEvent) {
+	if f.responsive(g.client, g.sent, g.okEvent) && !tooFar(f.p, int(g.client)) {
 		from = g.ok
 	}
 	// Even a release that proves nothing must free the lock if nothing kept it from the store.
@@ -209,4 +215,9 @@ func (f *handOffChecker) responsive(client int32, from int64, at int32) bool {
 
 func (f *handOffChecker) undisturbed(client int32, from, to int64) bool {
 	return undisturbed(f.faults, client, from, to)
+}
+
+// tooFar reports whether a client's round trip is longer than the lock copes with under contention.
+func tooFar(p *history.Params, client int) bool {
+	return client < len(p.RoundTrips) && p.RoundTrips[client] > cmp.Or(p.Promises.MaxRoundTrip, history.Forever)
 }
