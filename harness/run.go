@@ -196,9 +196,9 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 			p.HandOff += 2 * r.service.WatchLag // as in allowForVariant
 		}
 	}
-	if p.FairAfter > 0 && (late || r.scenario.World.MaxDistance() > 0) {
+	if p.FairAfter > 0 && late {
 		p.FairAfter, p.FairPerClient = 0, p.FairPerClient && p.WaitGrants > 0
-		skip(linearizability.Fairness, "in this world a waiter may be far, or learn late of a free lock")
+		skip(linearizability.Fairness, "in this world a waiter may learn late of a free lock")
 	}
 	if p.Recovery > 0 && slices.ContainsFunc(r.scenario.Plan.Uncovered(r.scenario.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0

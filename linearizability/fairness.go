@@ -3,6 +3,8 @@ package linearizability
 import (
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -143,6 +145,10 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		}
 		until := x.waitEnd(k)
 		long := until > w.first+after
+		if long && joinsLate(p, e.Client) {
+			x.tally.count(exemptTooFar)
+			long = false
+		}
 		followed := len(w.behind) > 0 && x.h[w.behind[0].at].At < until
 		if !long && !followed {
 			continue
@@ -184,6 +190,16 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		property.Detail += fmt.Sprintf(" (the longest of %d)", count)
 	}
 	return property
+}
+
+// joinsLate reports whether a client may need longer than FairAfter to join a queue: it can lose
+// every race to a nearer one, or the round trips that it may lose take that long.
+func joinsLate(p *history.Params, client int) bool {
+	if client >= len(p.RoundTrips) {
+		return false
+	}
+	own := p.RoundTrips[client]
+	return own > slices.Min(p.RoundTrips) || time.Duration(p.Promises.WaitRoundTrips)*own > p.Promises.FairAfter
 }
 
 // orderExemption returns why a wait may have lost its place in the order at or after from.
