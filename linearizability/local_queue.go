@@ -87,11 +87,14 @@ func (x *index) grantOf(k *call) *grant {
 }
 
 // overtakenLocally returns a grant to one of the acquires behind e that conflicts with e and
-// returned before until, or nil.
+// returned before until, or nil. The last try of one that has reached its wait limit may overtake.
 func (x *index) overtakenLocally(e *history.Event, behind []*call, until int64) *grant {
 	for _, k := range behind {
 		if x.h[k.at].At >= until {
 			break
+		}
+		if k.gaveUp >= 0 && x.h[k.gaveUp].Limit {
+			continue
 		}
 		if g := x.grantOf(k); g != nil && g.ok < until && (g.mode == history.Exclusive || e.Mode == history.Exclusive) {
 			return g
