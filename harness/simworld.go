@@ -61,9 +61,7 @@ func (m *simMachine) watch(g *grant) {
 			}
 		})
 	}
-	if until, bounded := g.lease.ValidUntil(); bounded {
-		arm(until)
-	}
+	arm(m.n.Local()) // this task could be preempted, and then paused, while it asks for the expiry
 	g.rearm, g.stop = arm, func() { alarm.Stop() }
 	rt, lost := m.n.Runtime(), g.lease.Lost()
 	rt.Go(func() {

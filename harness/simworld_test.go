@@ -119,6 +119,41 @@ func TestIndefiniteAcquireEndsProcess(t *testing.T) {
 	}
 }
 
+// clockedLease reads the clock in ValidUntil, where a task can be preempted and then paused.
+type clockedLease struct {
+	fakeLease
+	env subjects.Env
+}
+
+func (l *clockedLease) ValidUntil() (time.Duration, bool) {
+	l.env.Runtime.Now()
+	return l.until, true
+}
+
+func TestExpiryIsRecordedWhileHolderIsPreempted(t *testing.T) {
+	s := fixture.Short(t, reference.Name, "none")
+	s.Clients = 1
+	r, err := simulateUnchecked(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
+		return lockerFunc(func(context.Context) (subjects.Lease, error) {
+			return &clockedLease{fakeLease{until: e.Node.Local() + 1, lost: context.Background()}, e}, nil
+		}), nil
+	}}, sim.Config{Chooser: sim.NewRandom(1), PreemptEvery: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	granted := map[int64]int64{}
+	for _, e := range r.History {
+		if e.Op == history.OpAcquire {
+			granted[e.Grant] = e.At
+		} else if e.Op == history.OpExpire && e.At != granted[e.Grant]+1 {
+			t.Errorf("a lease of 1ns expired after %dns", e.At-granted[e.Grant])
+		}
+	}
+	if len(granted) < 3 {
+		t.Error("too few grants")
+	}
+}
+
 // This error used to be swallowed, and the run never ended.
 func TestSubjectRestartFailureEndsRun(t *testing.T) {
 	refused := errors.New("not twice")
