@@ -21,8 +21,9 @@ type attempt struct {
 	turn            *mutex // local.waiting, once it holds that
 
 	phase     phase
-	lastReply *view    // of a request of this attempt; set in phaseCurrent
-	watched   Revision // to pass to the next watch
+	steppedAt time.Duration // when its last action began
+	lastReply *view         // of a request of this attempt; set in phaseCurrent
+	watched   Revision      // to pass to the next watch
 	backoff
 	failures int   // consecutive
 	storeErr error // of the last failure, if failures > 0
@@ -68,6 +69,7 @@ func (a *attempt) step(ctx context.Context) (*Lease, error) {
 	}
 	s := a.situation(v, now)
 	action, until := s.next(now)
+	a.steppedAt = now
 	switch action {
 	case actionRead:
 		return nil, a.handle(ctx, a.read(ctx))
@@ -113,11 +115,9 @@ func (a *attempt) situation(v *view, now time.Duration) situation {
 	s := situation{
 		position: a.position(v, now), backoff: a.backoff, phase: a.phase,
 		inRecord: len(a.sent) > 0, heartbeatAt: now, excusedAt: v.excusedAt, deadline: a.deadline,
+		began: a.began, fresh: a.known == nil, impatient: a.local.gaveUp.Load() == v.token,
 		changedAt: v.since, stalledSince: max(a.began, v.tokenSince), roundTrip: c.roundTrip(),
 		canWatch: c.watcher != nil, renewEvery: renewEvery, pollEvery: min(c.cfg.PollEvery, renewEvery),
-	}
-	if a.local.gaveUp.Load() == v.token {
-		s.patientAt = a.began + renewEvery
 	}
 	if s.inRecord && !a.inDoubt() {
 		// A lease that is handed over counts from this heartbeat, so RenewEvery applies, within limits.
@@ -194,7 +194,8 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		now := c.rt.Now()
 		s := a.situation(a.local.view(), now)
 		return c.rt.Sleep(ctx, s.retryDelay(a.failures, now, c.rt.Uint64()))
-	case err != nil && a.failures == 0 && errors.Is(context.Cause(ctx), ErrWaitLimit) && a.caller.Err() == nil:
+	case err != nil && a.failures == 0 && errors.Is(context.Cause(ctx), ErrWaitLimit) && a.caller.Err() == nil &&
+		c.rt.Now()-a.steppedAt > gapRoundTrips*c.roundTrip():
 		a.failures, a.storeErr = 1, errRequestTimeout
 	}
 	return nil
@@ -236,6 +237,11 @@ func (a *attempt) heldError(v *view, waited bool) *HeldError {
 	return e
 }
 
+// contended reports whether the attempt is past its wait limit for a held lock, on a store that answers.
+func (a *attempt) contended() bool {
+	return a.o.waitLimit > 0 && a.c.rt.Now() >= a.deadline && a.failures == 0 && a.lastReply != nil && a.lastReply.held > 0
+}
+
 // finalError returns the error of an attempt that ended with err. As long as the record
 // may name the attempt, or any of its writes is unanswered, the error is not Definite.
 func (a *attempt) finalError(op string, err error) error {
@@ -243,6 +249,8 @@ func (a *attempt) finalError(op string, err error) error {
 		return held
 	}
 	switch {
+	case a.contended() && !provesFailure(err):
+		err = fmt.Errorf("%w: %w: %w", err, ErrContended, &indefiniteError{a.heldError(a.lastReply, false)})
 	case len(a.sent) == 0 && !a.unanswered:
 	case errors.Is(err, ErrWaitLimit) && a.caller.Err() == nil:
 		err = fmt.Errorf("not known to have failed: %w", ErrWaitLimit)

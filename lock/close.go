@@ -90,23 +90,17 @@ func (c *Client) freeAll(ctx context.Context, leases []*Lease) []error {
 	errs := make([]error, len(leases))
 	var next atomic.Int64
 	var failing atomic.Bool
-	var joins []func()
-	for range min(len(leases), maxParallelReleases) {
-		joins = append(joins, c.rt.Go(func() {
-			for i := int(next.Add(1)) - 1; i < len(leases); i = int(next.Add(1)) - 1 {
-				if l := leases[i]; failing.Load() && c.rt.Now() >= l.ValidUntil() {
-					errs[i] = l.giveUp(errRequestTimeout)
-					l.leaveClient()
-				} else {
-					errs[i] = l.free(ctx)
-					failing.Store(errors.Is(errs[i], errNoReply))
-				}
+	parallel(c.rt, min(len(leases), maxParallelReleases), func(int) {
+		for i := int(next.Add(1)) - 1; i < len(leases); i = int(next.Add(1)) - 1 {
+			if l := leases[i]; failing.Load() && c.rt.Now() >= l.ValidUntil() {
+				errs[i] = l.giveUp(errRequestTimeout)
+				l.leaveClient()
+			} else {
+				errs[i] = l.free(ctx)
+				failing.Store(errors.Is(errs[i], errNoReply))
 			}
-		}))
-	}
-	for _, join := range joins {
-		join()
-	}
+		}
+	})
 	return errs
 }
 
@@ -149,12 +143,6 @@ func (c *Client) keepForClose(l *Lease) {
 	if c.closed {
 		c.leases[l] = struct{}{}
 	}
-}
-
-func (c *Client) untrack(l *Lease) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.leases, l)
 }
 
 // cleanUp runs f in the background, with the values of ctx, to remove the entry of the

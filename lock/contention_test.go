@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -255,6 +256,31 @@ func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
 	})
 }
 
+func TestDistantWaiterIsGrantedDespiteCrashLoop(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["neither"], ttl/10)
+		startPeers(t, s.Store, s.caps, restarting(ttl/20, ttl/20, true))
+		time.Sleep(ttl / 10)
+		mustRelease(t, mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithWaitLimit(4*ttl)))
+	})
+}
+
+func TestWaitLimitOfDistantWaiterNamesHolder(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["neither"], ttl/10)
+		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
+		time.AfterFunc(ttl/2-ttl/50, func() { // its write comes between those of the waiter
+			startAcquire(t.Context(), newClient(t, s.Store, config("near")), "k")
+		})
+		time.Sleep(ttl / 10)
+		_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(t.Context(), "k", lock.WithWaitLimit(ttl*4/10))
+		if !errors.Is(err, lock.ErrWaitLimit) || !errors.Is(err, lock.ErrContended) || errors.Is(err, lock.ErrHeld) ||
+			errors.Is(err, lock.ErrUnreachable) || !strings.Contains(err.Error(), `held by "holder"`) {
+			t.Error(err)
+		}
+	})
+}
+
 // It had joined the queue, but its entry has been removed.
 func TestDistantWaiterAsksAtOnceForItsLostPlace(t *testing.T) {
 	run(t, "", func(t *testing.T) {
@@ -299,6 +325,21 @@ func TestRenewalDoesNotConflictWithIdleWaiter(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRenewalDoesNotReadForSilentWaiter(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		mustAcquire(t, a.Client, "k")
+		s := newLink(a.store.Store, allCaps["neither"], time.Millisecond)
+		startAcquire(t.Context(), newClient(t, s, config("dead")), "k")
+		time.Sleep(time.Second)
+		s.down.Store(true)
+		time.Sleep(ttl + time.Second)
+		a.store.takeCalls()
+		time.Sleep(renewEvery)
+		wantCalls(t, a.store, "a renewal", "cas")
+	})
 }
 
 // The queue takes longer than a TTL to go round.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 )
 
 // Do acquires the lock as Acquire does, calls f and releases the lock, even if f panics.
@@ -53,9 +54,7 @@ type locker struct {
 	c     *Client
 	name  string
 	owned mutex // held from Lock to Unlock, even if the lease is lost
-
-	mu    sync.Mutex
-	lease *Lease
+	lease atomic.Pointer[Lease]
 }
 
 func (l *locker) Lock() {
@@ -75,16 +74,11 @@ func (l *locker) Lock() {
 	if err != nil {
 		panic(err)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.lease = lease
+	l.lease.Store(lease)
 }
 
 func (l *locker) Unlock() {
-	l.mu.Lock()
-	lease := l.lease
-	l.lease = nil
-	l.mu.Unlock()
+	lease := l.lease.Swap(nil)
 	if lease == nil {
 		panic(fmt.Sprintf("lock: Unlock of lock %q, which is not held", l.name))
 	}

@@ -28,10 +28,10 @@
 // A running holder keeps its lease whatever waiters do, if its round trip to the store is at
 // most a tenth of the TTL. Near the store it survives an outage of half the TTL.
 //
-// Clients in the queue are served in FIFO order while they can renew their entries, and so
-// are the goroutines of one client.
-// A client within that distance gets into the queue after a bounded number of releases. Only
-// a call that waits for less than a TTL can pass the queue, when it takes over a dead holder.
+// A client within that distance gets into the queue after a bounded number of releases. The queue
+// is FIFO while its clients and the holder are within a hundredth of the TTL, and so is that of the
+// goroutines of one client. Only a call that waits for less than a TTL can pass the queue, when it
+// takes over from a dead holder.
 //
 // # Limitations
 //

@@ -21,6 +21,9 @@ var (
 	// ErrUnreachable means that the call ended while its requests to the store were
 	// failing or timing out. The error also wraps that of the last failed request.
 	ErrUnreachable = errors.New("store unreachable")
+	// ErrContended means that the lock was held at the wait limit, and that the writes of other
+	// clients kept the call from joining it or leaving its queue in time.
+	ErrContended = errors.New("too many writes to finish in time")
 	// ErrUnconfirmed means that the lock is no longer ours, but it is unknown whether
 	// the release freed it or the lease had already expired.
 	ErrUnconfirmed = errors.New("release not confirmed, somebody else holds the lock by now")

@@ -194,7 +194,9 @@ func (l *Lease) stopTasks(cause error) {
 
 // leaveClient lets the client forget an ended lease, and admits the next local waiter.
 func (l *Lease) leaveClient() {
-	l.c.untrack(l)
+	l.c.mu.Lock()
+	delete(l.c.leases, l)
+	l.c.mu.Unlock()
 	l.finish.Do(func() {
 		if l.turn != nil {
 			l.turn.unlock()
@@ -207,7 +209,7 @@ func (l *Lease) leaveClient() {
 // expires. The two are separate tasks because a renewal, or its hooks, may block.
 func (l *Lease) maintain() {
 	if !l.o.manualRenewal && l.c.rt.Sleep(l.work, l.untilRenewal()) == nil {
-		l.c.spawn(l.heartbeat)
+		l.c.spawn(func() { l.heartbeat(l.work) })
 	}
 	for left := l.Remaining(); left > 0; left = l.Remaining() {
 		if l.c.rt.Sleep(l.work, left) != nil {

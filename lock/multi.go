@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // AcquireAll acquires all the named locks or none: on error it releases those it had
 // acquired. It acquires them in name order, so that two calls cannot deadlock; the
 // caller must not already hold any of them. If a lease ends while the call waits for
-// the next lock, it starts over; with WithManualRenewal this happens after one TTL.
+// the next lock, it starts over. Until it returns it renews them, even with WithManualRenewal.
 //
 // The leases are returned in the order of names. A wait limit applies to each lock.
 // If the error is a *HeldError or Definite, none of the locks is held.
@@ -41,29 +41,29 @@ func (c *Client) acquireEach(ctx context.Context, names []string, opts []Option)
 			err = joinErrors(append(c.releaseAll(ctx, leases), err))
 		}
 	}()
-	defer c.observeWhileWaiting(ctx, names)()
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	c.spawn(func() { c.observeAll(waiting, names) })
 	for _, name := range c.rules.lockOrder(names) {
-		if leases[slices.Index(names, name)], err = c.Acquire(ctx, name, opts...); err != nil {
+		l, err := c.Acquire(ctx, name, opts...)
+		if err != nil {
 			return nil, err
+		}
+		leases[slices.Index(names, name)] = l
+		if l.o.manualRenewal {
+			c.spawn(func() { l.heartbeat(waiting) })
 		}
 	}
 	return leases, nil
 }
 
-// observeWhileWaiting reads the locks now and then until stop is called. A lease expires a TTL after
+// observeAll reads the locks now and then until ctx is done. A lease expires a TTL after
 // it was first seen, so otherwise each lock of a dead holder would take another TTL.
-func (c *Client) observeWhileWaiting(ctx context.Context, names []string) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	join := c.rt.Go(func() {
-		for d := c.cfg.PollEvery; c.rt.Sleep(ctx, d) == nil; d = c.cfg.RenewEvery {
-			for _, name := range names {
-				_, _ = c.Inspect(ctx, name) // Acquire reports a failure that lasts
-			}
+func (c *Client) observeAll(ctx context.Context, names []string) {
+	for d := c.cfg.PollEvery; c.rt.Sleep(ctx, d) == nil; d = c.cfg.RenewEvery {
+		for _, name := range names {
+			_, _ = c.Inspect(ctx, name) // Acquire reports a failure that lasts
 		}
-	})
-	return func() {
-		cancel()
-		join()
 	}
 }
 
@@ -129,35 +129,22 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 	}
 	race, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	var (
-		mu     sync.Mutex
-		winner *Lease
-	)
-	joins := make([]func(), 0, len(names))
-	for _, name := range names {
-		joins = append(joins, c.rt.Go(func() {
-			l, err := c.Acquire(race, name, opts...)
-			mu.Lock()
-			won := err == nil && winner == nil
-			if won {
-				winner = l
-				stop(errOtherGranted)
-			} else if err != nil {
-				errs = append(errs, err)
-			}
-			mu.Unlock()
-			if err == nil && !won {
-				_ = l.Release(race) // race is done, so this skips WithMinHold; on failure the lease expires
-			}
-		}))
+	var winner atomic.Pointer[Lease]
+	waits := make([]error, len(names))
+	parallel(c.rt, len(names), func(i int) {
+		switch l, err := c.Acquire(race, names[i], opts...); {
+		case err != nil:
+			waits[i] = err
+		case winner.CompareAndSwap(nil, l):
+			stop(errOtherGranted)
+		default:
+			_ = l.Release(race) // race is done, so this skips WithMinHold; on failure the lease expires
+		}
+	})
+	if l := winner.Load(); l != nil {
+		return l, nil
 	}
-	for _, join := range joins {
-		join()
-	}
-	if winner != nil {
-		return winner, nil
-	}
-	return nil, joinErrors(errs)
+	return nil, joinErrors(append(errs, waits...))
 }
 
 // tryEach tries the locks until one is granted or the store fails. It returns the lease, or

@@ -51,7 +51,7 @@ func TestAcquireAllReturnsValidLeases(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		held := mustAcquire(t, p[1].Client, "y")
 		time.AfterFunc(2*ttl, func() { _ = held.Release(context.Background()) })
-		leases, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WithManualRenewal())
+		leases, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, neverRenewed)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,6 +59,25 @@ func TestAcquireAllReturnsValidLeases(t *testing.T) {
 			if !l.Valid() {
 				t.Errorf("%s was lost before the call returned", l.Name())
 			}
+		}
+	})
+}
+
+var neverRenewed = lock.WithHealthCheck(func(context.Context) error { return errBroken })
+
+// If each wait takes a TTL, as behind a crash loop, a call that started over would never return.
+func TestAcquireAllRenewsManualLeasesUntilItReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
+		held := mustAcquire(t, p[1].Client, "y")
+		time.AfterFunc(2*ttl, func() { _ = held.Release(context.Background()) })
+		leases, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WithManualRenewal())
+		if err != nil || leases[0].Token() != 1 {
+			t.Fatalf("it started over, or failed: %v", err)
+		}
+		time.Sleep(ttl)
+		if leases[0].Valid() || leases[1].Valid() {
+			t.Error("a lease was renewed after the call")
 		}
 	})
 }
@@ -301,7 +320,7 @@ func TestAcquireAllErrorIsNotDefiniteAfterFailedRelease(t *testing.T) {
 				s.always(refuse)
 			}
 		}
-		_, err := newClient(t, s, cfg).AcquireAll(t.Context(), []string{"x", "y"}, lock.WithManualRenewal())
+		_, err := newClient(t, s, cfg).AcquireAll(t.Context(), []string{"x", "y"}, neverRenewed)
 		if err == nil || lock.Definite(err) {
 			t.Errorf("y is still held, and the error is %v", err)
 		}

@@ -62,7 +62,7 @@ func WithMode(m Mode) Option { return func(o *options) { o.mode = m } }
 
 // WithWaitLimit bounds the wait for the lock. If d is zero or negative, the call does not
 // wait at all. The error matches ErrWaitLimit, and is a *HeldError if the lock is known to
-// be held. To find that out the call may take up to TTL/6 longer, at most 5 s.
+// be held, or matches ErrContended. To find that out the call may take TTL/6 longer, at most 5 s.
 func WithWaitLimit(d time.Duration) Option {
 	return func(o *options) { o.waitLimit = min(max(0, d), never/2) }
 }

@@ -38,7 +38,7 @@ type position struct {
 	ahead    int           // the entries before it with which it conflicts
 	freeAt   time.Duration // when they have all expired, if none is renewed
 	queued   bool          // it has an entry
-	full     bool          // the queue has no room for another
+	waiters  int           // those before it
 	overdue  bool          // a holder's renewal is due, and may be losing to other writes
 	late     bool          // so is that of a holder or a waiter
 	noCredit bool          // a holder can afford no further write before its renewal
@@ -50,7 +50,7 @@ type position struct {
 
 // positionOf returns the position of entry i, or of a new one if i is negative.
 func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) position {
-	p, waiters := position{queued: i >= 0}, 0
+	p := position{queued: i >= 0}
 	for j := range s.entries {
 		e := &s.entries[j]
 		if j == i {
@@ -63,7 +63,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 		late := now-e.seenAt > (e.ttl-e.delay)/3
 		p.late, p.overdue = p.late || late, p.overdue || late && j < s.held
 		if j >= s.held {
-			waiters++
+			p.waiters++
 		} else if e.credit == 1 || e.credit == entryCost && !p.queued {
 			p.noCredit, p.gap = true, max(p.gap, gapRoundTrips*e.roundTrip)
 		}
@@ -75,7 +75,6 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 			p.noExpiry = p.noExpiry || e.expiresMillis == 0
 		}
 	}
-	p.full = !p.queued && waiters >= maxQueue
 	return p
 }
 
@@ -158,8 +157,10 @@ type situation struct {
 	position
 	backoff
 	phase        phase
-	inRecord     bool          // it has an entry, or a write in doubt
-	patientAt    time.Duration // until then it may give up soon, as its client has for these holders
+	inRecord     bool // it has an entry, or a write in doubt
+	fresh        bool // its client had not seen the lock before
+	impatient    bool // its client has given up waiting for these holders before
+	began        time.Duration
 	changedAt    time.Duration // when the client first saw this version of the record
 	heartbeatAt  time.Duration // when its entry is due for renewal, unless it is excused
 	excusedAt    time.Duration // when the waiters far back were last excused from a heartbeat
@@ -234,10 +235,12 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		at = heartbeatAt + s.renewEvery
 	case s.queued:
 		at = heartbeatAt
-	case s.full, s.noCredit && !starved:
+	case s.waiters >= maxQueue, s.noCredit && !starved:
 		at = never
-	case s.late && !starved:
-		at = max(now, s.patientAt)
+	case s.late && s.impatient && !starved:
+		at = s.began + s.renewEvery
+	case s.fresh && s.waiters > maxWatchers: // a peer in a crash loop would leave distant clients no gap
+		at = s.began + s.renewEvery*time.Duration(s.waiters-maxWatchers)/maxQueue
 	default:
 		at = now
 	}

@@ -1,36 +1,26 @@
 package lock
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 )
 
 func TestPolicyPosition(t *testing.T) {
 	r := rulesFor(&Config{})
-	var crowd strings.Builder
-	for i := range maxQueue - 1 {
-		fmt.Fprint(&crowd, " W", i)
-	}
 	for _, c := range []struct {
 		record string
 		me     string // an upper-case id is a writer
 		want   position
 	}{
 		{"|", "X", position{}},
-		{"A | B", "X", position{ahead: 2}},
+		{"A | B", "X", position{ahead: 2, waiters: 1}},
 		{"A | B C", "B", position{ahead: 1, queued: true}},
 		{"A | B", "A", position{queued: true}},
 		{"a b |", "x", position{}},
 		{"a b |", "X", position{ahead: 2}},
-		{"a | B c", "x", position{ahead: 1}},
-		{"A! | B! C", "X", position{ahead: 1, sawExpired: true}},
+		{"a | B c", "x", position{ahead: 1, waiters: 2}},
+		{"A! | B! C", "X", position{ahead: 1, waiters: 1, sawExpired: true}},
 		{"A | X B!", "X", position{ahead: 1, queued: true}},
-		{"A |" + crowd.String(), "X", position{ahead: maxQueue}},
-		{"A | B" + crowd.String(), "X", position{ahead: maxQueue + 1, full: true}},
-		{"A | B!" + crowd.String(), "X", position{ahead: maxQueue, sawExpired: true}},
-		{"A | B" + crowd.String() + " X", "X", position{ahead: maxQueue + 1, queued: true}},
 	} {
 		if c.want.ahead > 0 {
 			c.want.freeAt, c.want.noExpiry = 10, true
@@ -86,7 +76,8 @@ func TestPolicyNext(t *testing.T) {
 		{"nobody is ahead", func(s *situation) { s.ahead = 0 }, actionJoin, now},
 		{"nobody is ahead at the limit", func(s *situation) { s.ahead, s.deadline = 0, now }, actionJoin, now},
 		{"a newcomer", func(s *situation) { s.queued, s.inRecord = false, false }, actionJoin, now},
-		{"a full queue", func(s *situation) { s.queued, s.full, s.ahead = false, true, maxQueue }, actionPoll, now + pollRange},
+		{"a full queue", func(s *situation) { s.queued, s.waiters, s.ahead = false, maxQueue, maxQueue }, actionPoll, now + pollRange},
+		{"a new process and a long queue", func(s *situation) { s.queued, s.fresh, s.waiters, s.renewEvery = false, true, 40, 2400 }, actionWatch, 1200},
 		{"an outdated view", func(s *situation) { s.phase, s.ahead = phaseOutdated, 0 }, actionRead, now},
 		{"a guess is enough to write", func(s *situation) { s.phase, s.ahead = phaseGuessing, 0 }, actionJoin, now},
 		{"but not to wait", func(s *situation) { s.phase = phaseGuessing }, actionRead, now},
@@ -102,7 +93,7 @@ func TestPolicyNext(t *testing.T) {
 		{"and waits if a renewal is due", func(s *situation) { s.heartbeatAt, s.noCredit, s.overdue = 0, true, true }, actionWatch, 1900},
 		{"nor does a waiter leave", func(s *situation) { s.deadline, s.noCredit, s.overdue = now, true, true }, actionWatch, 1900},
 		{"a late entry", func(s *situation) { s.queued, s.late = false, true }, actionJoin, now},
-		{"a late entry after giving up", func(s *situation) { s.queued, s.late, s.patientAt = false, true, 1500 }, actionWatch, 1500},
+		{"a late entry after giving up", func(s *situation) { s.queued, s.late, s.impatient, s.renewEvery = false, true, true, 1500 }, actionWatch, 1500},
 		{"an overdue holder", func(s *situation) { s.queued, s.overdue = false, true }, actionJoin, now},
 		{"delays a heartbeat", func(s *situation) { s.heartbeatAt, s.renewEvery, s.overdue = now, 3, true }, actionWatch, now + 3},
 		{"by one interval only", func(s *situation) { s.heartbeatAt, s.renewEvery, s.overdue = now-3, 3, true }, actionJoin, now},

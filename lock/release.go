@@ -33,16 +33,13 @@ func (l *Lease) Release(ctx context.Context) error {
 
 // awaitMinHold waits until keepUntil, or until ctx or the lease's context is done.
 func (l *Lease) awaitMinHold(ctx context.Context) {
-	rt := l.c.rt
-	either, stop := context.WithCancel(ctx)
-	timer, stopTimer := context.WithCancel(l.ctx)
-	join := rt.Go(func() {
-		_ = rt.Sleep(timer, l.keepUntil-rt.Now())
-		stop()
+	caller, stopCaller := context.WithCancel(ctx)
+	own, stopOwn := context.WithCancel(l.ctx)
+	parallel(l.c.rt, 2, func(i int) {
+		_ = l.c.rt.Sleep([]context.Context{caller, own}[i], l.keepUntil-l.c.rt.Now())
+		stopCaller()
+		stopOwn()
 	})
-	_ = rt.Sleep(either, maxTTL)
-	stopTimer()
-	join()
 }
 
 // freeNow frees the lock of a stopped lease, in the background if ctx is too short for that.

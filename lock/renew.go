@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -63,10 +64,10 @@ func (l *Lease) untilRenewal() time.Duration {
 	return l.sentAt + l.c.cfg.RenewEvery - now
 }
 
-// heartbeat renews the lease until it ends.
-func (l *Lease) heartbeat() {
+// heartbeat renews the lease until ctx is done.
+func (l *Lease) heartbeat(ctx context.Context) {
 	c := l.c
-	for failures := 0; ; {
+	for failures := 0; ctx.Err() == nil && l.work.Err() == nil; {
 		pause := l.untilRenewal()
 		if pause > 0 {
 			failures = 0
@@ -75,7 +76,7 @@ func (l *Lease) heartbeat() {
 			c.logRetry(l.work, "renew", l.name, failures, err)
 			pause = errorBackoff(failures, min(c.cfg.RenewEvery/2, c.cfg.TTL/retriesPerLease), c.rt.Uint64())
 		}
-		if c.rt.Sleep(l.work, pause) != nil {
+		if c.rt.Sleep(ctx, pause) != nil {
 			return
 		}
 	}
@@ -130,7 +131,8 @@ func (l *Lease) renewWithEdit(ctx context.Context, background bool) error {
 	if e != nil && e.refused && background {
 		e = nil
 	}
-	if background && len(l.claim.local.view().queue()) > 0 {
+	alive := func(w entry) bool { return l.c.rt.Now()-w.seenAt < w.ttl*2/3 }
+	if background && slices.ContainsFunc(l.claim.local.view().queue(), alive) {
 		l.note(&l.stalledErr, errUnanswered)
 		l.claim.read(ctx) // the waiters have sent heartbeats, and a read is cheaper than a conflict
 	}

@@ -139,3 +139,10 @@ func (g *waitGroup) wait(ctx context.Context, rt Runtime, d time.Duration) bool 
 	defer g.mu.Unlock()
 	return g.n == 0 || g.waiters.await(ctx, rt, d, &g.mu)
 }
+
+// parallel calls f(0) to f(n-1) concurrently, and waits for them.
+func parallel(rt Runtime, n int, f func(i int)) {
+	for i := range n {
+		defer rt.Go(func() { f(i) })()
+	}
+}
