@@ -61,7 +61,8 @@ func (t *task) beginNamedAcquire(ctx context.Context, name string, o *subjects.O
 	}
 	a.closes, a.tasks = c.closes, c.lockTasks.called()
 	a.event = history.Event{
-		Client: c.index, Process: t.process, Lock: name, Op: history.OpAcquire, Phase: history.Invoke, Try: o.Try,
+		Client: c.index, Process: t.process, Lock: name, Op: history.OpAcquire, Phase: history.Invoke,
+		Try: o.Try, Limit: o.WaitLimit > 0,
 	}
 	if o.Shared {
 		a.event.Mode = history.Shared
@@ -70,7 +71,7 @@ func (t *task) beginNamedAcquire(ctx context.Context, name string, o *subjects.O
 		c.run.rec.add(a.event)
 	}
 	c.mu.Unlock()
-	a.event.Try = false
+	a.event.Try, a.event.Limit = false, false
 	a.deadline, a.waitLimit = c.rt.Now()+o.WaitLimit, o.WaitLimit
 	a.startTimeout(ctx, o, cancellable)
 	return a
@@ -168,6 +169,7 @@ func (a *acquireCall) returned(lease subjects.Lease, err error) *grant {
 	case lock.Definite(err):
 		e.Phase = history.Fail
 	}
+	e.Held = e.Held || errors.Is(err, lock.ErrContended)
 	e.Limit = errors.Is(err, lock.ErrWaitLimit)
 	e.Unsure = e.Phase == history.Fail && a.requests.inDoubt.Load()
 	now := c.run.rec.now()
@@ -264,7 +266,7 @@ func (t *task) releaseWith(ctx context.Context, g *grant, call func(context.Cont
 		return nil
 	}
 	callCtx, requests := t.c.run.countRequests(ctx)
-	err := call(callCtx)
+	err := g.tasks.during(func() error { return call(callCtx) })
 	switch {
 	case !released:
 	case err == nil:
@@ -325,7 +327,7 @@ func (g *grant) renew(ctx context.Context) error {
 		return errors.ErrUnsupported
 	}
 	g.manualRenewals.Add(1)
-	err := r.Renew(g.requests.attach(ctx))
+	err := g.tasks.during(func() error { return r.Renew(g.requests.attach(ctx)) })
 	g.manualRenewals.Add(-1)
 	if err == nil && g.dataWrites > 0 {
 		g.recordData(history.OpStore, history.OK, g.dataValue())

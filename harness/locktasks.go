@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// lockTasks counts the running tasks and the acquires in progress of one locker. It records a leak if
+// lockTasks counts the running tasks and the calls in progress of one locker. It records a leak if
 // tasks are still running when the locker is closed and has no call left. Its fields are guarded by
 // client.mu.
 type lockTasks struct {
@@ -39,6 +39,13 @@ func (c *client) open() (subjects.Locker, error) {
 func (n *lockTasks) called() *lockTasks {
 	n.calls++
 	return n
+}
+
+// during counts f, which is a call on a lease.
+func (n *lockTasks) during(f func() error) error {
+	n.change(func() { n.calls++ })
+	defer n.returned()
+	return f()
 }
 
 func (n *lockTasks) returned() { n.change(func() { n.calls-- }) }

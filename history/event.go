@@ -163,7 +163,7 @@ type Event struct {
 	Phase  Phase
 	Mode   Mode
 	Fenced bool
-	// Held, on the fail of an acquire, means that another client holds the lock.
+	// Held, on the fail or info of an acquire, means that another client holds the lock.
 	Held bool
 	// Refused, on the fail or info of a call, means that the store rejected a request with a
 	// non-retryable error, such as permission denied.
@@ -172,7 +172,7 @@ type Event struct {
 	// write nor any later request got a response.
 	Unsure bool
 	// Limit, on a give-up, means that the acquire reached its wait limit. On the fail or info of
-	// an acquire it means that the lock gave that as the reason.
+	// an acquire it means that the lock gave that as the reason, and on its invoke that it has one.
 	Limit bool
 	// Try, on the invoke of an acquire, means that it does not wait if the lock is held.
 	Try bool
@@ -409,14 +409,14 @@ func (e *Event) checkOptional() error {
 	switch {
 	case e.Requests < 0 || e.Requests != 0 && (!call || e.Phase == Invoke):
 		return fmt.Errorf("%v %v: requests %d must not be negative, and is only valid on the return of a call", e.Op, e.Phase, e.Requests)
-	case e.Held && (e.Op != OpAcquire || e.Phase != Fail):
-		return fmt.Errorf("%v %v: held is only valid on acquire fail", e.Op, e.Phase)
+	case e.Held && (e.Op != OpAcquire || e.Phase != Fail && e.Phase != Info):
+		return fmt.Errorf("%v %v: held is only valid on acquire fail and info", e.Op, e.Phase)
 	case e.Refused && (!call || e.Phase != Fail && e.Phase != Info):
 		return fmt.Errorf("%v %v: refused is only valid on the fail or info of a call", e.Op, e.Phase)
 	case e.Unsure && (e.Op != OpAcquire || e.Phase != Fail):
 		return fmt.Errorf("%v %v: unsure is only valid on acquire fail", e.Op, e.Phase)
-	case e.Limit && e.Op != OpGiveUp && (e.Op != OpAcquire || e.Phase != Fail && e.Phase != Info):
-		return fmt.Errorf("%v %v: limit is only valid on give-up and on the fail or info of acquire", e.Op, e.Phase)
+	case e.Limit && e.Op != OpGiveUp && (e.Op != OpAcquire || e.Phase == OK):
+		return fmt.Errorf("%v %v: limit is only valid on give-up and on an acquire other than ok", e.Op, e.Phase)
 	case e.Try && (e.Op != OpAcquire || e.Phase != Invoke):
 		return fmt.Errorf("%v %v: try is only valid on acquire invoke", e.Op, e.Phase)
 	case e.Renews && (e.Op != OpAcquire || e.Phase != OK) && (e.Op != OpRenew || e.Phase != Invoke):

@@ -61,9 +61,9 @@ func TestValidateOptionalFields(t *testing.T) {
 		"Value=1 Mode=1": "read,write,ask,load,store,acquire fail,acquire ok",
 		"Requests=1":     calls("ok") + calls("fail") + calls("info"),
 		"Refused":        calls("fail") + calls("info"),
-		"Held":           "acquire fail",
+		"Held":           "acquire fail,acquire info",
 		"Unsure":         "acquire fail",
-		"Limit":          "give-up,acquire fail,acquire info",
+		"Limit":          "give-up,acquire invoke,acquire fail,acquire info",
 		"Try":            "acquire invoke",
 		"Renews":         "acquire ok,renew invoke",
 	} {

@@ -126,7 +126,8 @@ type RequestBudget struct {
 	// Contention is the number of additional requests of a renewal or release for each other
 	// grant or acquire of the lock within the preceding TTL, whose write may conflict with it.
 	Contention int
-	// Periodic is the number of additional requests of a release whose token is a multiple of Period.
+	// Periodic is the number of additional requests of a release whose token is a multiple of Period,
+	// and of one in Period releases of readers, who share their tokens.
 	Periodic, Period int
 }
 

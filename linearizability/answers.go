@@ -1,10 +1,10 @@
 package linearizability
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -254,18 +254,24 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 	return property
 }
 
+// nearRoundTrips is how many round trips of a client near the store fit into a ttl. Among such clients,
+// a withdrawal gets through in time, so an acquire that reports the holder must also fail definitely.
+const nearRoundTrips = 100
+
 // checkWaitLimit describes what is wrong with the reason that an acquire gave for failing, or
 // returns "". It may report a wait limit that it did not reach, or reach its limit without
 // reporting that another client held the lock throughout.
 func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *history.Params) string {
 	e, ret := &x.h[k.at], &x.h[k.ret]
 	limited := k.gaveUp >= 0 && x.h[k.gaveUp].Limit
+	far := func(roundTrip time.Duration) bool { return roundTrip > p.TTL/nearRoundTrips }
+	reported := ret.Held && (ret.Phase == history.Fail || slices.ContainsFunc(p.RoundTrips, far))
 	switch {
 	case ret.Limit && !limited:
 		return "reported its wait limit before reaching it" + detailSuffix(ret.Detail)
-	case !limited || ret.Held || ret.Requests == 0 || ret.At-e.At < int64(p.TTL)/4 || !undisturbed(disturbances, int32(e.Client), e.At, ret.At):
+	case !limited || reported || ret.Requests == 0 || ret.At-e.At < int64(p.TTL)/4 || !undisturbed(disturbances, int32(e.Client), e.At, ret.At):
 		return "" // it may not have seen the holder
-	case e.Client < len(p.RoundTrips) && p.RoundTrips[e.Client] > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
+	case tooFar(p, e.Client):
 		return "" // it may have had no time to withdraw, and so cannot report a definite failure
 	}
 	l := &x.locks[x.byName[e.Lock]]

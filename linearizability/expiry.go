@@ -338,7 +338,7 @@ func (x *index) findDamage(l *lockIndex) {
 			l.damaged[k] = period{min(l.damaged[k].from, g.sent), g.ok}
 		}
 	}
-	repaired := x.writersAfter(l)
+	repaired := x.writersAfter(l, false)
 	for k := range l.damaged {
 		l.damaged[k].to = repaired(l.damaged[k].to)
 	}

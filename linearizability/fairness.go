@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -145,7 +144,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		}
 		until := x.waitEnd(k)
 		long := until > w.first+after
-		if long && joinsLate(p, e.Client) {
+		if long && (joinsLate(p, e.Client) || x.heldFromAfar(p, e, w.first, until)) {
 			x.tally.count(exemptTooFar)
 			long = false
 		}
@@ -193,13 +192,26 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 }
 
 // joinsLate reports whether a client may need longer than FairAfter to join a queue: it can lose
-// every race to a nearer one, or the round trips that it may lose take that long.
+// every race to a nearer one, or it is not near the store.
 func joinsLate(p *history.Params, client int) bool {
 	if client >= len(p.RoundTrips) {
 		return false
 	}
 	own := p.RoundTrips[client]
-	return own > slices.Min(p.RoundTrips) || time.Duration(p.Promises.WaitRoundTrips)*own > p.Promises.FairAfter
+	return own > slices.Min(p.RoundTrips) || own > p.Promises.FairAfter/nearRoundTrips
+}
+
+// heldFromAfar reports whether a client that joins late held the lock during the wait e, before that was
+// overtaken. Its renewals get through only if waiters hold back the writes that keep them in order.
+func (x *index) heldFromAfar(p *history.Params, e *history.Event, from, to int64) bool {
+	if g := x.overtakenBy(e, from+int64(p.Promises.FairAfter), to); g != nil {
+		to = g.ok
+	}
+	_, hi := x.grantsIn(e.Lock, from, to)
+	return slices.ContainsFunc(x.locks[x.byName[e.Lock]].grants[:hi], func(at int32) bool {
+		g := &x.grants[at]
+		return joinsLate(p, int(g.client)) && g.beliefEnd > from-int64(p.TTL)
+	})
 }
 
 // orderExemption returns why a wait may have lost its place in the order at or after from.

@@ -908,11 +908,13 @@ func (x *index) grantsIn(lock string, from, to int64) (lo, hi int) {
 }
 
 // writersAfter returns a function from a time to the earliest return of an exclusive grant
-// requested after it. By then, every earlier holder has lost the lock.
-func (x *index) writersAfter(l *lockIndex) func(int64) int64 {
+// requested after it. By then, every earlier holder has lost the lock. With patient, only grants of
+// calls that wait without a limit count. Those cannot pass a queue, so every earlier waiter is gone too.
+func (x *index) writersAfter(l *lockIndex, patient bool) func(int64) int64 {
 	var writers []*grant
 	for _, at := range l.grants {
-		if g := &x.grants[at]; g.mode == history.Exclusive {
+		g := &x.grants[at]
+		if call := &x.h[g.invokeEvent]; g.mode == history.Exclusive && (!patient || !call.Try && !call.Limit) {
 			writers = append(writers, g)
 		}
 	}

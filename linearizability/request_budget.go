@@ -8,12 +8,15 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
+// heartbeatsPerTTL is how often a waiter or reader changes the record.
+const heartbeatsPerTTL = 3
+
 // requestBudget checks that undisturbed calls send no more requests to the store than promised,
 // starting one TTL after HealAt. A blocking acquire may send Wait more for each overlapping grant
 // or acquire of another client, and for each poll interval. A renewal or release may send
 // Contention more for each. It may send that once more for a client that can have changed the
 // record both before and during the call: for each that ended during it, or else for one that
-// waits or reads, and so has heartbeats.
+// waits or reads, and so has heartbeats. So it may for each heartbeat interval that it lasts.
 func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.Requests == (history.RequestBudget{}) {
@@ -21,12 +24,16 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	}
 	checked, count, worst := 0, 0, 0
 	property, loaded := Property{}, int32(-1)
+	readers := map[string]int{} // per lock, the releases of readers that have not paid for a periodic cost
 	for i := range x.calls {
 		k := &x.calls[i]
 		if k.ret < 0 || x.h[k.at].Op == history.OpClose || x.h[k.at].Op == history.OpInspect {
 			continue
 		}
 		e, ret := &x.h[k.at], &x.h[k.ret]
+		if e.Op == history.OpRelease && e.Mode == history.Shared {
+			readers[e.Lock]++
+		}
 		if why := x.budgetExemption(e, ret, p); why != notExempt {
 			x.tally.count(why)
 			continue
@@ -39,13 +46,14 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		if e.Op != history.OpAcquire {
 			from -= int64(p.TTL) // since the lease's last write, which its next one replaces
 			twice = max(c.busy.endedIn(e.At, ret.At), min(1, c.busy.overlapping(e.At, e.At)-1))
+			twice += (c.busy.overlapping(e.At, ret.At) - 1) * int(heartbeatsPerTTL*(ret.At-e.At)/max(1, int64(p.TTL)))
 		}
 		budget := callBudget(p, e.Op, ret.At-e.At, c.busy.overlapping(from, ret.At)-1+twice)
 		if budget == 0 {
 			continue
 		}
-		if e.Op == history.OpRelease {
-			budget += x.periodicRequests(e.Grant, p.Promises.Requests)
+		if e.Op == history.OpRelease && int(ret.Requests) > budget {
+			budget += x.periodicRequests(e, p.Promises.Requests, readers)
 		}
 		checked++
 		x.tally.count(notExempt)
@@ -72,13 +80,17 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	return property
 }
 
-// periodicRequests returns how many more requests the release of a grant may send.
-func (x *index) periodicRequests(grant int64, b history.RequestBudget) int {
-	at, _ := x.byGrant.get(grant)
-	if token := x.grants[at].token; b.Period > 0 && token > 0 && token%uint64(b.Period) == 0 {
-		return b.Periodic
+// periodicRequests returns how many more requests a release may send, and charges that to readers.
+func (x *index) periodicRequests(e *history.Event, b history.RequestBudget, readers map[string]int) int {
+	at, _ := x.byGrant.get(e.Grant)
+	switch token := x.grants[at].token; {
+	case b.Period > 0 && token > 0 && token%uint64(b.Period) == 0:
+	case e.Mode == history.Shared && readers[e.Lock] >= b.Period:
+		readers[e.Lock] -= b.Period
+	default:
+		return 0
 	}
-	return 0
+	return b.Periodic
 }
 
 // budgetExemption returns why a call may have sent any number of requests.

@@ -94,14 +94,25 @@ func (x *index) refusalExemption(w *intervalSet, l *lockIndex, t *attempt) exemp
 		return exemptMayBeHeld
 	case x.damagedDuring(l.name, t.call, t.ret):
 		return exemptTampered
+	case t.holder >= 0 && x.mayBeQueued(l, t.holder, t.call):
+		return exemptMayBeHeld
 	}
 	return notExempt
+}
+
+// mayBeQueued reports whether an acquire of the client with an unknown outcome may still have been in
+// the lock's queue at the given time, and so have been granted the lock after others that passed it.
+func (x *index) mayBeQueued(l *lockIndex, client int32, at int64) bool {
+	gone := x.writersAfter(l, true)
+	return slices.ContainsFunc(l.attempts, func(t attempt) bool {
+		return t.client == client && !t.failed && !t.inspect && !x.h[t.callEvent].Try && t.call < at && at < gone(t.appliedBy())
+	})
 }
 
 // collectBusy fills w with the intervals in which a lock may have been held or was requested.
 func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises) {
 	w.reset()
-	gone := x.writersAfter(l)
+	gone := x.writersAfter(l, false)
 	for _, at := range l.grants {
 		g := &x.grants[at]
 		to := gone(g.ok)

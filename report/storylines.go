@@ -153,7 +153,7 @@ func (l *storyLine) describeResult(e *history.Event, short *abbreviator) {
 	case l.call.abandoned && e.Client != scenario.Victim:
 		l.text, l.landmark = "stops waiting", false
 		return
-	case e.Held:
+	case e.Held && e.Phase == history.Fail:
 		l.brief, l.landmark = "not acquired", false
 	case e.Phase == history.Fail && e.Op != history.OpAcquire && e.Detail == "":
 		l.brief = l.call.name + " fails: not the holder"
