@@ -150,7 +150,7 @@ var reverts = []struct {
 	{"takeovers-excuse-waiters", "TestDeadWaitersExpireTogether",
 		"policy.go", edits{`v.entries[0].ttl/2`: `$0 && !UNDONE`}},
 	{"renewal-conflicts", "TestRenewalDoesNotConflictWithIdleWaiter",
-		"renew.go", edits{`view().queue()) > 0`: `$0 && !UNDONE`}},
+		"renew.go", edits{`view().queue(), alive)`: `$0 && !UNDONE`}},
 	{"valid-until-comes-back", "TestValidUntilInThePastIsFinal",
 		"lease.go", edits{"l.checkedAt = max(l.checkedAt, now)\n\treturn l.end": `if UNDONE { return l.end }; $0`}},
 	{"data-of-last-holder", "TestDataOfNewHolderIsStoredAtOnce",
