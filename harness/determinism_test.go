@@ -188,12 +188,12 @@ func TestPinnedTraceHashes(t *testing.T) {
 		hash   uint64
 		events int
 	}{
-		{"none", 1, 0xec85582382893aa7, 1673},
-		{"clock", 2, 0x9aff66af5547b93f, 1913},
-		{"network", 3, 0x391832421653a066, 1335},
-		{"process", 4, 0xe60aceeff59bafba, 1391},
-		{"store", 5, 0x2915c02a96acae36, 1079},
-		{"all", 6, 0x2ec97cc5d8c5f270, 1420},
+		{"none", 1, 0xfde1915d9c6db3b0, 1673},
+		{"clock", 2, 0x621e13590e7587a2, 1913},
+		{"network", 3, 0x25aa44270a8421d3, 1335},
+		{"process", 4, 0xe2a0274bb14e0293, 1391},
+		{"store", 5, 0xe0bd5e6c00f19e6a, 1079},
+		{"all", 6, 0x8e28debe07f1c1df, 1420},
 	} {
 		kinds, err := fault.ParseKinds(c.faults)
 		if err != nil {

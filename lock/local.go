@@ -41,11 +41,8 @@ type local struct {
 	users   int // guarded by the mutex of localTable
 }
 
-// noRecord is the guess of a client that has seen nothing yet.
-var noRecord = &view{}
-
-// view returns the latest view, or noRecord.
-func (k *local) view() *view { return cmp.Or(k.latest.Load(), noRecord) }
+// view returns the latest view. If there is none, it guesses that there is no record.
+func (k *local) view() *view { return cmp.Or(k.latest.Load(), &view{}) }
 
 // A client remembers this many locks that it is not using. Forgetting a free lock costs
 // a request. Forgetting a held one restarts the wait for its expiry.

@@ -170,7 +170,7 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	p.ShortestBelief = own.ShortestBelief
 	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = own.MaxRoundTrip, own.MaxQuietRoundTrip, own.MaxOutage
 	p.MaxQuietRoundTrip = min(p.MaxQuietRoundTrip, lease.RenewEvery*3/4) // expose needs a gap between renewals
-	if f.has(electionRun | campaign) { // a leader needs Grace, and here renews only as often as a lock
+	if f.has(electionRun | campaign) {                                   // a leader needs Grace, and here renews only as often as a lock
 		p.MaxRoundTrip, p.MaxQuietRoundTrip = p.MaxRoundTrip/2, 0
 	}
 	if f.has(permits | acquireAll) {
