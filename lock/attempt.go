@@ -194,8 +194,7 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		now := c.rt.Now()
 		s := a.situation(a.local.view(), now)
 		return c.rt.Sleep(ctx, s.retryDelay(a.failures, now, c.rt.Uint64()))
-	case err != nil && a.failures == 0 && errors.Is(context.Cause(ctx), ErrWaitLimit) && a.caller.Err() == nil &&
-		c.rt.Now()-a.steppedAt > gapRoundTrips*c.roundTrip():
+	case err != nil && a.failures == 0 && c.rt.Now()-a.steppedAt > max(c.timeout()/sendsPerTimeout, gapRoundTrips*c.roundTrip()):
 		a.failures, a.storeErr = 1, errRequestTimeout
 	}
 	return nil

@@ -281,6 +281,19 @@ func TestWaitLimitOfDistantWaiterNamesHolder(t *testing.T) {
 	})
 }
 
+func TestCanceledAcquireBlamesSilentStore(t *testing.T) {
+	for wait, want := range map[time.Duration]bool{ttl / 100: false, ttl / 3: true} {
+		run(t, wait.String(), func(t *testing.T) {
+			s := newLink(memory.New(), allCaps["neither"], time.Millisecond)
+			s.silent.Store(true)
+			_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(within(t, wait), "k")
+			if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, lock.ErrUnreachable) != want {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // It had joined the queue, but its entry has been removed.
 func TestDistantWaiterAsksAtOnceForItsLostPlace(t *testing.T) {
 	run(t, "", func(t *testing.T) {

@@ -117,6 +117,8 @@ var reverts = []struct {
 		"multi.go", edits{`if l.o.manualRenewal`: `$0 && !UNDONE`}},
 	{"read-for-dead-waiter", "TestRenewalDoesNotReadForSilentWaiter",
 		"renew.go", edits{`< w.ttl*2/3`: `$0 || UNDONE`}},
+	{"silent-store-not-blamed", "TestCanceledAcquireBlamesSilentStore",
+		"attempt.go", edits{`case err != nil && a.failures == 0`: `$0 && !UNDONE`}},
 	{"holder-not-named", "TestWaitLimitOfDistantWaiterNamesHolder",
 		"attempt.go", edits{`case a.contended()`: `$0 && !UNDONE`}},
 	{"lost-place-forgotten", "TestDistantWaiterAsksAtOnceForItsLostPlace",
