@@ -5,6 +5,7 @@ package connect
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -54,7 +55,7 @@ func Redis(e Endpoint) (*goredis.Client, error) {
 	silenceRedis()
 	options, err := goredis.ParseURL(e.Server)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("the server is not a URL such as redis://HOST:PORT: %w", err)
 	}
 	if e.Via != "" {
 		options.Addr = e.Via

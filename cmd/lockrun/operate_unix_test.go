@@ -76,7 +76,7 @@ func (o operated) inspect(name string) (v lockView) {
 
 func TestOperateList(t *testing.T) {
 	o := newOperated(t)
-	o.want("list", exitOK, "There are no locks.")
+	o.want("list", exitOK, "No locks found.")
 	o.want("list --json", exitOK, "[]")
 	o.acquire("ann", "job.a")
 	o.acquire("bob", "job.b", lock.WithMode(lock.Shared))
@@ -127,7 +127,7 @@ func TestOperateCreatesNothing(t *testing.T) {
 	o := newOperated(t)
 	o.want("inspect --lock a", exitNotFound, `there is no lock "a"`)
 	o.want("force-release --lock a --holder x", exitNotFound, `there is no lock "a"`)
-	o.want("list", exitOK, "There are no locks.")
+	o.want("list", exitOK, "No locks found.")
 	o.want("list --namespace typo", exitInternal, "typo")
 
 	dir := t.TempDir()

@@ -99,7 +99,7 @@ func (v lockView) details() string {
 // table has one row for each lock.
 func table(locks []lockView) string {
 	if len(locks) == 0 {
-		return "There are no locks.\n"
+		return "No locks found.\n"
 	}
 	type row struct{ name, token, waiters, state string }
 	rows := []row{{"LOCK", "TOKEN", "WAITERS", "STATE"}}

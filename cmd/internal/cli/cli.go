@@ -164,7 +164,7 @@ func flagError(cmd *cobra.Command, err error) error {
 func emptyFlag(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if err == nil && f.Value.String() == "" {
-			err = fmt.Errorf("--%s is empty; omit it to use the default", f.Name)
+			err = fmt.Errorf("--%s is empty; give it a value, or omit it if it is optional", f.Name)
 		}
 	})
 	return err
