@@ -47,7 +47,7 @@ func (t *task) loop(ctx context.Context) {
 		switch c.habit() {
 		case scenario.Occasional:
 			think *= time.Duration(4 * c.run.scenario.Clients)
-		case scenario.Impatient, scenario.CrashLooping, scenario.Busy:
+		case scenario.Impatient, scenario.ShortLived, scenario.CrashLooping, scenario.Busy:
 			if c.run.rec.now() >= c.run.scenario.HasteAt() {
 				think, turn = c.pace()/2, t.hastyTurn
 			}
@@ -72,7 +72,7 @@ func (c *client) pace() time.Duration {
 	return max(s.World.MaxDistance()*3/2, s.TTL.D()/shortest)
 }
 
-// hastyTurn is the turn of a client that is impatient, crash-looping or busy.
+// hastyTurn is the turn of a client with a hasty habit.
 func (t *task) hastyTurn(ctx context.Context) {
 	c := t.c
 	i := int(c.m.choose("lock", uint64(len(c.run.locks))))
@@ -84,12 +84,15 @@ func (t *task) hastyTurn(ctx context.Context) {
 			_ = c.rt.Sleep(ctx, step)
 			c.m.die(0)
 		})
-	case c.habit() == scenario.Impatient && !o.Try:
+	case c.habit() != scenario.Busy && !o.Try:
 		o.WaitLimit = step
 	}
 	if g := t.acquire(ctx, i, o); g != nil {
 		_ = c.rt.Sleep(g.lease.Lost(), step/4)
 		t.release(ctx, g)
+	}
+	if c.habit() == scenario.ShortLived {
+		t.close(ctx)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -19,7 +20,7 @@ type Client struct {
 // Habit is a way in which a client departs from the workload.
 type Habit string
 
-// The habits. The last three are hasty: from HasteAt on, they change the record faster than the
+// The habits. The last four are hasty: from HasteAt on, they change the record faster than the
 // farthest client can read and write it.
 const (
 	// Lingering clients hold some of their leases for long enough to depend on renewals.
@@ -28,13 +29,15 @@ const (
 	Occasional Habit = "occasional"
 	// Impatient clients give up after a short wait, and ask again at once.
 	Impatient Habit = "impatient"
+	// ShortLived clients are impatient, and each time a new client, which knows nothing of the lock.
+	ShortLived Habit = "short-lived"
 	// CrashLooping clients crash after a short wait, and ask again in a new process.
 	CrashLooping Habit = "crash-looping"
 	// Busy clients hold the lock briefly, and ask again at once.
 	Busy Habit = "busy"
 )
 
-var habits = []Habit{Lingering, Occasional, Impatient, CrashLooping, Busy}
+var habits = []Habit{Lingering, Occasional, Impatient, ShortLived, CrashLooping, Busy}
 
 const (
 	// maxHandshake is more round trips than TCP, TLS and a login take together.
@@ -105,7 +108,7 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		}
 	default:
 		// Crash loops are rarer, because they leave long records that are slow to simulate.
-		near := []Habit{Impatient, Impatient, Busy, Busy, CrashLooping}[choose(5)]
+		near := []Habit{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
 		clients[0].Distance = upTo(p.MaxRoundTrip)
 		for i := 1; i < len(clients); i++ {
 			switch {
@@ -129,4 +132,32 @@ func (s Scenario) validateClients() error {
 		}
 	}
 	return nil
+}
+
+// outageSeeds is one in how many seeds tries the promise MaxOutage. Random faults rarely do: most are
+// longer, or overlap.
+const outageSeeds = 10
+
+// drawOutages returns a plan of outages that a holder must survive, more than a lease apart, or nil.
+func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
+	r := sim.NewRandom(s.Seed)
+	if p.MaxOutage == 0 || s.Backend != BackendSim || r.Choose("outages", outageSeeds) > 0 {
+		return nil
+	}
+	kinds := slices.DeleteFunc([]fault.Fault{
+		{Kind: fault.Throttle, Target: fault.Store, Amount: 1000}, // requests fail at once
+		{Kind: fault.StoreDown, Target: fault.Store},
+		{Kind: fault.Hold},
+	}, func(f fault.Fault) bool { return !slices.Contains(s.Kinds, f.Kind) })
+	// nearly returns between three quarters of d and d.
+	nearly := func(d time.Duration) time.Duration {
+		return (d - time.Duration(r.Choose("outages", uint64(d/4)+1))).Truncate(time.Microsecond)
+	}
+	gap := s.TTL.D() * 3 / 2
+	for at := nearly(gap); len(kinds) > 0 && at+p.MaxOutage <= s.Duration.D(); at += nearly(gap) {
+		f := kinds[r.Choose("outages", uint64(len(kinds)))]
+		f.Start, f.Duration = at, nearly(p.MaxOutage)
+		plan, at = append(plan, f), f.End()
+	}
+	return plan
 }

@@ -359,7 +359,10 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	if err := g.Validate(); err != nil {
 		return s, err
 	}
-	s.Plan = fault.Generate(sim.NewRandom(seed), g)
+	s.Plan = s.drawOutages(s.Promises(subject))
+	if s.Plan == nil {
+		s.Plan = fault.Generate(sim.NewRandom(seed), g)
+	}
 	return s.withOpening(), nil
 }
 

@@ -45,7 +45,7 @@ func referencePromises(s subjects.Settings) history.Promises {
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
 	// Time to write a queue entry, which may conflict many times.
 	p.FairAfter, p.FairPerClient = s.TTL, true
-	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = s.TTL/10, s.TTL*2/5, s.TTL/3
+	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = s.TTL/10, s.TTL*2/5, s.TTL/2
 	// A waiter that keeps losing its writes asks for a pause after 16 of them. Each takes a read as
 	// well, and so does asking. A pause can come at every 32nd grant, and the waiter may just miss one.
 	// It then queues behind at most 64 others.
@@ -58,9 +58,14 @@ func referencePromises(s subjects.Settings) history.Promises {
 }
 
 // requestTimeout returns the lock's RequestTimeout. That of s is for locks that send one request
-// at a time. This one sends copies meanwhile, and waits three times as long, so that the default of
-// s gives its own.
-func requestTimeout(s subjects.Settings) time.Duration { return min(3*s.RequestTimeout, s.TTL) }
+// at a time. This one sends copies meanwhile, and waits three times as long. The default of s
+// selects the lock's own default.
+func requestTimeout(s subjects.Settings) time.Duration {
+	if s.RequestTimeout == s.TTL/6 {
+		return lock.Config{TTL: s.TTL}.WithDefaults().RequestTimeout
+	}
+	return min(3*s.RequestTimeout, s.TTL)
+}
 
 // plain returns a lease unchanged.
 func plain(l refLease) subjects.Lease { return l }
