@@ -220,6 +220,10 @@ func (x *index) collectReaders(w *intervalSet, l *lockIndex) {
 	w.sort()
 }
 
+// tripsToNotice is how long a client needs to tell a lost message from a slow one, in round trips. An
+// outage lasts that much longer for it.
+const tripsToNotice = 2
+
 // renewalExemption returns why the holder of g may have been unable to renew it during last.
 // sharers is the number of holders in that time.
 func (x *index) renewalExemption(p *history.Params, g *grant, last period, sharers int, contended bool) exemption {
@@ -240,7 +244,7 @@ func (x *index) renewalExemption(p *history.Params, g *grant, last period, share
 	switch {
 	case used > 1:
 		return exemptTooFar
-	case cut && float64(span) >= (1-used)*float64(p.Promises.MaxOutage):
+	case cut && float64(span+tripsToNotice*int64(p.RoundTrips[g.client])) >= (1-used)*float64(p.Promises.MaxOutage):
 		return exemptDisturbed
 	}
 	return notExempt
