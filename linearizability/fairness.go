@@ -114,9 +114,10 @@ func (x *index) grantsToOthers(e *history.Event, from, to int64, limit int) int 
 
 // fairness checks that after a release, an undisturbed waiter is not overtaken by an acquire that
 // began FairAfter later. Readers do not overtake each other, because they hold the lock together.
-// Non-blocking acquires may overtake. After an expiry, the client that has watched the lease
-// longest may take over first. A wait is exempt if more than one other client was disturbed
-// during it: if every waiter ahead is silent, those behind may lose their order.
+// Non-blocking acquires may overtake, and so may those with a wait limit if nobody holds the lock.
+// After an expiry, the client that has watched the lease longest may take over first.
+// A wait is exempt if more than one other client was disturbed during it: if every waiter ahead
+// is silent, those behind may lose their order.
 //
 //	c0  |==== holds ====|
 //	c1     |------waits------------------ - -
@@ -233,7 +234,9 @@ func (x *index) overtakenBy(e *history.Event, from, until int64) *grant {
 	all := x.locks[x.byName[e.Lock]].grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := &x.grants[all[i]], &x.grants[all[i-1]]
-		if g.invoke >= from && !x.h[g.invokeEvent].Try && (g.mode == history.Exclusive || e.Mode == history.Exclusive) &&
+		call := &x.h[g.invokeEvent]
+		mayTakeOver := call.Limit && before.beliefEnd <= g.ok // from a holder that the history need not show
+		if g.invoke >= from && !call.Try && !mayTakeOver && (g.mode == history.Exclusive || e.Mode == history.Exclusive) &&
 			(before.mode == history.Shared && g.mode == history.Shared || before.mode == history.Exclusive && before.releasePhase == history.OK && before.released <= g.ok) {
 			return g
 		}

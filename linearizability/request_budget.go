@@ -8,15 +8,12 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// heartbeatsPerTTL is how often a waiter or reader changes the record.
-const heartbeatsPerTTL = 3
-
 // requestBudget checks that undisturbed calls send no more requests to the store than promised,
 // starting one TTL after HealAt. A blocking acquire may send Wait more for each overlapping grant
 // or acquire of another client, and for each poll interval. A renewal or release may send
 // Contention more for each. It may send that once more for a client that can have changed the
 // record both before and during the call: for each that ended during it, or else for one that
-// waits or reads, and so has heartbeats. So it may for each heartbeat interval that it lasts.
+// waits or reads, and so has heartbeats.
 func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.Requests == (history.RequestBudget{}) {
@@ -46,7 +43,10 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		if e.Op != history.OpAcquire {
 			from -= int64(p.TTL) // since the lease's last write, which its next one replaces
 			twice = max(c.busy.endedIn(e.At, ret.At), min(1, c.busy.overlapping(e.At, e.At)-1))
-			twice += (c.busy.overlapping(e.At, ret.At) - 1) * int(heartbeatsPerTTL*(ret.At-e.At)/max(1, int64(p.TTL)))
+			if e.Client < len(p.RoundTrips) && p.RoundTrips[e.Client] > p.TTL/nearRoundTrips && c.busy.overlapping(e.At, ret.At) > 1 {
+				x.tally.count(exemptTooFar) // another client can write during each of its tries
+				continue
+			}
 		}
 		budget := callBudget(p, e.Op, ret.At-e.At, c.busy.overlapping(from, ret.At)-1+twice)
 		if budget == 0 {

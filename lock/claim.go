@@ -81,7 +81,7 @@ func (k *claim) update(ctx context.Context, f change) reply {
 	if !ok {
 		return k.read(ctx)
 	}
-	v, resent, err := c.write(ctx, k.local, base, next.charged(), k.o.deleteOnRelease)
+	v, resent, err := c.write(ctx, k.local, base, next.charged(0), k.o.deleteOnRelease)
 	k.unanswered = k.unanswered || !Definite(err)
 	r := reply{outcome: inDoubt, base: base, view: v, writeErr: err}
 	switch {
@@ -218,7 +218,7 @@ func (k *claim) join(base *view, now time.Duration, holder bool) state {
 	case holder && s.abandoned(now):
 		s = s.insert(s.held, e)
 	default:
-		s = s.charged().insert(len(s.entries), e) // update charges the rest of entryCost
+		s = s.charged(0).insert(len(s.entries), e) // update charges the rest of entryCost
 	}
 	return c.rules.advance(s, now)
 }
@@ -246,7 +246,7 @@ func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok
 func (k *claim) withdraw(base *view, now time.Duration) (state, bool) {
 	s := base.state
 	if i := k.find(s); i >= 0 {
-		s = s.remove(i)
+		s = s.remove(i).charged(leavePercent)
 	}
 	s = k.c.rules.advance(s, now)
 	return s, len(s.entries) < len(base.entries) || slices.ContainsFunc(k.sent, func(w sentWrite) bool { return !w.applied && w.base == base.rev })

@@ -256,6 +256,30 @@ func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
 	})
 }
 
+// None of them lives long enough to take over.
+func TestDistantWaiterTakesOverDespiteShortLivedPeers(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["neither"], ttl/10)
+		tamper(t, newStore(s.Store), `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":9000,"credit":3000}]}`)
+		startPeers(t, s.Store, s.caps, restarting(ttl/40, ttl/20, false))
+		mustRelease(t, mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithWaitLimit(4*ttl)))
+	})
+}
+
+func TestWaiterKeepsPlaceBehindNearHolderWithoutCredit(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s, record := newStore(memory.New()), `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":90000,"rtt_us":1000,"credit":3}]}`
+		tamper(t, s, record)
+		startAcquire(t.Context(), newClient(t, s, config("b")), "k")
+		time.Sleep(5 * ttl)
+		before := inspect(t, newClient(t, s, config("c"))).Revision
+		time.Sleep(ttl)
+		if inspect(t, newClient(t, s, config("c"))).Revision == before {
+			t.Error("no heartbeat for a ttl")
+		}
+	})
+}
+
 func TestDistantWaiterIsGrantedDespiteCrashLoop(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["neither"], ttl/10)

@@ -20,6 +20,11 @@ const (
 	// entryCost is the credit that a new entry takes. It pays for its removal too, because
 	// its client may leave before it can know that a renewal is due.
 	entryCost = 2
+	// leavePercent of the credit is what giving up takes. Otherwise that of a dead holder would let
+	// short-lived clients keep a distant one from taking over for many leases.
+	leavePercent = 25
+	// nearRoundTrips is how many round trips fit into a lease whose renewals get past a full queue.
+	nearRoundTrips = 200
 	// gapRoundTrips is how long a read and a write take after a pair that began too early.
 	gapRoundTrips = 4
 	// maxLateFailures is how often an Acquire retries a failed request once it may no
@@ -42,6 +47,7 @@ type position struct {
 	overdue  bool          // a holder's renewal is due, and may be losing to other writes
 	late     bool          // so is that of a holder or a waiter
 	noCredit bool          // a holder can afford no further write before its renewal
+	distant  bool          // and is not near the store
 	gap      time.Duration // the time without a write in which those holders can renew
 	// sawExpired is set if an entry before it has expired, and noExpiry if one of those ahead
 	// has no wall-clock expiry.
@@ -66,6 +72,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 			p.waiters++
 		} else if e.credit == 1 || e.credit == entryCost && !p.queued {
 			p.noCredit, p.gap = true, max(p.gap, gapRoundTrips*e.roundTrip)
+			p.distant = p.distant || e.roundTrip > e.ttl/nearRoundTrips
 		}
 		if !r.compatible(e.mode, mode) {
 			p.ahead++
@@ -86,7 +93,7 @@ func passesQueue(s state, waitLimit, now time.Duration) bool {
 }
 
 // yields reports whether even a waiter with an entry must leave the record to a renewal.
-func (p *position) yields() bool { return p.queued && p.ahead > 0 && p.overdue && p.noCredit }
+func (p *position) yields() bool { return p.queued && p.ahead > 0 && p.overdue && p.distant }
 
 // credit returns the credit of a new heartbeat. Each write of another client can cost a
 // renewal one conflict, so others get as many as fit into a third of the lease, rounded up, and

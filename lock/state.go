@@ -93,12 +93,12 @@ func (s state) remove(i int) state {
 	return s
 }
 
-// charged returns s with one write deducted from each holder's credit.
-func (s state) charged() state {
+// charged returns s with a write deducted from each holder's credit: 1, or the given percentage.
+func (s state) charged(percent uint64) state {
 	s.entries = slices.Clone(s.entries)
 	for i, h := range s.holders() {
 		if h.credit > 1 {
-			s.entries[i].credit--
+			s.entries[i].credit -= max(1, h.credit*percent/100)
 		}
 	}
 	return s

@@ -85,6 +85,9 @@ func (s *scriptState) item(process int, words []string) {
 	case history.OpStore:
 		invoke.Value = e.Value
 	case history.OpAcquire:
+		if e.Phase == history.OK {
+			invoke.Limit, e.Limit = e.Limit, false
+		}
 		s.acquire[client] = e
 	}
 	if s.h = append(s.h, invoke); to == "" {
