@@ -420,3 +420,15 @@ func TestCloseReleasesAbandonedGrant(t *testing.T) {
 		t.Errorf("recorded %q", got)
 	}
 }
+
+// A slow renewal that began within the acquire must not look like none.
+func TestRenewalFromBeforeGrantIsRecorded(t *testing.T) {
+	p := newFakeRun(true)
+	c := p.client(0)
+	_, l := p.grantAt(c, 10, 50)
+	p.now = 20
+	renewalRecorder{c}.RenewReturned(l, nil, false)
+	if got := p.events(c); got != "20 renew, 20 renew" {
+		t.Error(got)
+	}
+}

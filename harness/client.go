@@ -254,7 +254,7 @@ func (o renewalRecorder) RenewReturned(l subjects.Lease, err error, lost bool) {
 }
 
 // renew records a renewal if its grant is known. A lock may begin one before Acquire has
-// returned. Missing renewals make the checks weaker, but never wrong.
+// returned.
 func (o renewalRecorder) renew(l subjects.Lease, phase history.Phase, detail string) {
 	if g := o.c.recordRenewal(l, phase, detail); g != nil {
 		g.poll()
@@ -292,8 +292,10 @@ func (g *grant) renewInvoked() {
 // renewReturned records the end of a renewal, with its request count if no other renewal overlapped
 // it. c.mu must be held.
 func (g *grant) renewReturned(phase history.Phase, detail string) {
-	if g.renewals == 0 {
-		return // it began before its grant was known
+	if g.renewals == 0 { // it proves no extension from now on, but shows that the lock renews
+		g.recordRenew(history.Invoke, "", 0)
+		g.recordRenew(history.Info, "it began before its grant was known", 0)
+		return
 	}
 	g.renewals--
 	switch {

@@ -37,16 +37,12 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		}
 		if lock := x.byName[e.Lock]; lock != loaded {
 			loaded = lock
-			x.collectBusy(&c.busy, &x.locks[lock], &p.Promises)
+			x.collectBusy(&c.busy, &x.locks[lock], &p.Promises, true)
 		}
 		from, twice := e.At, 0
 		if e.Op != history.OpAcquire {
 			from -= int64(p.TTL) // since the lease's last write, which its next one replaces
 			twice = max(c.busy.endedIn(e.At, ret.At), min(1, c.busy.overlapping(e.At, e.At)-1))
-			if e.Client < len(p.RoundTrips) && p.RoundTrips[e.Client] > p.TTL/nearRoundTrips && c.busy.overlapping(e.At, ret.At) > 1 {
-				x.tally.count(exemptTooFar) // another client can write during each of its tries
-				continue
-			}
 		}
 		budget := callBudget(p, e.Op, ret.At-e.At, c.busy.overlapping(from, ret.At)-1+twice)
 		if budget == 0 {
@@ -101,6 +97,8 @@ func (x *index) budgetExemption(e, ret *history.Event, p *history.Params) exempt
 		return exemptDisturbed
 	case ret.Requests == 0:
 		return exemptNotMeasured
+	case e.Client < len(p.RoundTrips) && p.RoundTrips[e.Client] > p.TTL/nearRoundTrips:
+		return exemptTooFar // others can write during each of its tries, and it may send copies
 	case !undisturbed(x.pauses, int32(e.Client), e.At, ret.At):
 		return exemptStalled
 	case x.damagedDuring(e.Lock, e.At, ret.At):

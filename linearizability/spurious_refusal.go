@@ -57,7 +57,7 @@ func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Proper
 	property := Property{}
 	for lock := range x.locks {
 		l := &x.locks[lock]
-		x.collectBusy(&c.busy, l, &p.Promises)
+		x.collectBusy(&c.busy, l, &p.Promises, false)
 		for _, at := range l.grants {
 			if g := &x.grants[at]; c.busy.overlapping(g.invoke, g.ok) == 1 {
 				x.tally.count(notExempt) // it was free, and was granted
@@ -109,10 +109,11 @@ func (x *index) mayBeQueued(l *lockIndex, client int32, at int64) bool {
 	})
 }
 
-// collectBusy fills w with the intervals in which a lock may have been held or was requested.
-func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises) {
+// collectBusy fills w with the intervals in which a lock may have been held or was requested. With
+// queue, an acquire with an unknown outcome outlasts the grants that may have passed it.
+func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises, queue bool) {
 	w.reset()
-	gone := x.writersAfter(l, false)
+	gone, left := x.writersAfter(l, false), x.writersAfter(l, queue)
 	for _, at := range l.grants {
 		g := &x.grants[at]
 		to := gone(g.ok)
@@ -128,7 +129,7 @@ func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises) {
 		case t.failed:
 			w.add(t.call, t.ret)
 		default:
-			w.add(t.call, max(gone(t.appliedBy()), t.finished))
+			w.add(t.call, max(left(t.appliedBy()), t.finished))
 		}
 	}
 	w.sort()
