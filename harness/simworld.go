@@ -273,9 +273,9 @@ func setOutages(p *history.Params, s scenario.Scenario, firings []sim.Firing) {
 	for i := range s.Clients {
 		p.RoundTrips = append(p.RoundTrips, sim.MaxRoundTrip+s.World.Client(i).Distance.D())
 	}
-	reconnect := time.Duration(s.World.Handshake) * slices.Max(p.RoundTrips)
+	p.Reconnect = time.Duration(s.World.Handshake) * slices.Max(p.RoundTrips)
 	for _, i := range faultIntervals(s.Plan, firings, s.MaxClockDriftPPM, p.HealAt) {
-		i.To += reconnect
+		i.To += p.Reconnect
 		p.Outages = append(p.Outages, i)
 	}
 }

@@ -49,6 +49,8 @@ type Params struct {
 	// and the store, and allow nothing for the lock's own timeouts.
 	RoundTrips []time.Duration
 	Outages    []Interval
+	// Reconnect is how much longer a request takes that has to open a connection.
+	Reconnect time.Duration
 	// Stalls lists the intervals in which the host stalled, and with it every client and timer.
 	// Lateness is the longest scheduling delay of a timer or goroutine outside those intervals.
 	// Both extend every deadline.
@@ -133,9 +135,9 @@ func (p *Params) Validate() error {
 			return fmt.Errorf("lost_writes %v is out of range", at)
 		}
 	}
-	for _, d := range p.RoundTrips {
+	for _, d := range append([]time.Duration{p.Reconnect}, p.RoundTrips...) {
 		if d < 0 || int64(d) > maxTime {
-			return fmt.Errorf("round_trips %v is out of range", d)
+			return fmt.Errorf("round_trips or reconnect %v is out of range", d)
 		}
 	}
 	return p.Promises.Validate()
@@ -203,6 +205,7 @@ type paramsJSON struct {
 	Disturbed           []intervalJSON `json:"disturbed,omitempty"`
 	RoundTrips          []duration     `json:"round_trips,omitempty"`
 	Outages             []intervalJSON `json:"outages,omitempty"`
+	Reconnect           duration       `json:"reconnect,omitzero"`
 	Stalls              []stallJSON    `json:"stalls,omitempty"`
 	Lateness            duration       `json:"lateness,omitzero"`
 	StoreContractBroken bool           `json:"store_contract_broken,omitempty"`
@@ -221,6 +224,7 @@ func (p Params) toJSON() paramsJSON {
 		StoreContractBroken: p.StoreContractBroken, Promises: p.Promises.toJSON(),
 		Faulty: intervalsToJSON(p.Faulty), Disturbed: intervalsToJSON(p.Disturbed), Outages: intervalsToJSON(p.Outages),
 		LostWrites: convert[duration](p.LostWrites), RoundTrips: convert[duration](p.RoundTrips),
+		Reconnect: duration(p.Reconnect),
 	}
 	for _, s := range p.Stalls {
 		j.Stalls = append(j.Stalls, stallJSON{duration(s.From), duration(s.To)})
@@ -244,6 +248,7 @@ func (j paramsJSON) params() Params {
 		Lateness: time.Duration(j.Lateness), Clients: j.Clients, StoreContractBroken: j.StoreContractBroken,
 		Faulty: intervals(j.Faulty), Disturbed: intervals(j.Disturbed), Outages: intervals(j.Outages),
 		LostWrites: convert[time.Duration](j.LostWrites), RoundTrips: convert[time.Duration](j.RoundTrips),
+		Reconnect: time.Duration(j.Reconnect),
 	}
 	if j.Promises != nil {
 		p.Promises = j.Promises.promises()

@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -271,7 +272,7 @@ func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *hist
 		return "reported its wait limit before reaching it" + detailSuffix(ret.Detail)
 	case !limited || reported || ret.Requests == 0 || ret.At-e.At < int64(p.TTL)/4 || !undisturbed(disturbances, int32(e.Client), e.At, ret.At):
 		return "" // it may not have seen the holder
-	case tooFar(p, e.Client):
+	case tooFar(p, e.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
 		return "" // it may have had no time to withdraw, and so cannot report a definite failure
 	}
 	l := &x.locks[x.byName[e.Lock]]

@@ -17,7 +17,7 @@ import (
 //
 // Each client's demand counts separately, because only a client that keeps watching can detect a
 // dead holder. A client that retries after a refusal counts as watching, unless its attempts are
-// more than half the bound apart.
+// more than half the bound apart, or more than a TTL after one that it canceled.
 type lockProgress struct {
 	believers int
 	// free is the time since which the lock has had no holder, freeAt the event that ended the
@@ -31,13 +31,14 @@ type lockProgress struct {
 }
 
 // demand is one client's demand for one lock: its number of open acquires, when the demand
-// started, and when its last acquire returned.
+// started, and when it lapses without another acquire.
 type demand struct {
-	open        int
-	from, idle  int64
-	fromAt      int
-	lock        int32
-	incarnation int32 // the client's incarnation when the demand started
+	open         int
+	from, lapses int64
+	fromAt       int
+	canceled     bool // its last acquire was
+	lock         int32
+	incarnation  int32 // the client's incarnation when the demand started
 }
 
 // longStall is a period without a grant that exceeds the bound.
@@ -50,14 +51,14 @@ type longStall struct {
 
 // progressChecker is the state of the progress check.
 type progressChecker struct {
-	x            *index
-	heal, bound  int64
-	holders      int
-	roundTrips   []time.Duration
-	locks        []lockProgress // by lock
-	demands      []demand
-	byPair       map[[2]int32]int32 // finds a demand by lock and client
-	incarnations []int32            // per client, the number of crashes and closes
+	x                *index
+	heal, bound, ttl int64
+	holders          int
+	roundTrips       []time.Duration
+	locks            []lockProgress // by lock
+	demands          []demand
+	byPair           map[[2]int32]int32 // finds a demand by lock and client
+	incarnations     []int32            // per client, the number of crashes and closes
 }
 
 // progress checks that after HealAt no lock stays requested and free for longer than the bound.
@@ -68,14 +69,17 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: NotApplicable, Detail: "ttl or liveness bound not given"}
 	}
 	x := &c.index
-	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
+	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, ttl: int64(p.TTL), holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
 		byPair: map[[2]int32]int32{}, roundTrips: p.RoundTrips}
 	crashes := x.crashes
 	for i := range x.h {
 		e := &x.h[i]
 		switch e.Op {
-		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk,
+		case history.OpRead, history.OpWrite, history.OpRenew, history.OpAsk,
 			history.OpInspect, history.OpTamper, history.OpTasks, history.OpLoad, history.OpStore:
+			continue
+		case history.OpGiveUp:
+			w.demand(x.byName[e.Lock], e.Client).canceled = !e.Limit
 			continue
 		case history.OpClose:
 			w.restart(e.Client)
@@ -90,7 +94,7 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 					if found := w.overdue(d, e.At); found != nil {
 						return w.violation(found)
 					}
-					d.stop(e.At)
+					d.stop(e.At) // the next incarnation starts over
 					s.idle.open--
 				}
 				if found := w.updatePermits(crashes[0].lock, i, e.At); found != nil {
@@ -132,7 +136,7 @@ func (w *progressChecker) advance(i int, e *history.Event) *longStall {
 	}
 	d := w.demand(lock, e.Client)
 	if e.Phase == history.Invoke {
-		d.start(i, e.At, w.bound, w.incarnationOf(e.Client))
+		d.start(i, e.At, w.incarnationOf(e.Client))
 		s.idle.open++
 		return nil
 	}
@@ -142,7 +146,11 @@ func (w *progressChecker) advance(i int, e *history.Event) *longStall {
 		return found
 	}
 	s.wanted = s.wanted || e.At >= w.heal
-	d.stop(e.At)
+	if d.canceled && e.Phase == history.Info {
+		d.stop(e.At + min(w.bound/2, w.ttl))
+	} else {
+		d.stop(e.At + w.bound/2)
+	}
 	s.idle.open--
 	switch {
 	case e.Phase != history.OK:
@@ -200,16 +208,18 @@ func (w *progressChecker) incarnationOf(client int) int32 {
 	return w.incarnations[client]
 }
 
-func (d *demand) start(i int, at, bound int64, incarnation int32) {
-	if d.open == 0 && (d.from == unset || d.incarnation != incarnation || at-d.idle > bound/2) {
+func (d *demand) start(i int, at int64, incarnation int32) {
+	if d.open == 0 && (d.from == unset || d.incarnation != incarnation || at > d.lapses) {
 		d.from, d.fromAt, d.incarnation = at, i, incarnation
 	}
 	d.open++
+	d.canceled = false
 }
 
-func (d *demand) stop(at int64) {
+// stop ends an acquire. The demand lasts if the next begins by the given time.
+func (d *demand) stop(lapses int64) {
 	d.open--
-	d.idle = at
+	d.lapses = lapses
 }
 
 // endBelief records the end of a belief.

@@ -40,7 +40,7 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 	if err != nil {
 		return nil, fmt.Errorf("%s lock %q: %w", op, name, err)
 	}
-	a := &attempt{claim: claim{c: c, local: c.locals.open(name), serial: serial, o: o}, caller: ctx, began: c.rt.Now()}
+	a := &attempt{claim: claim{c: c, local: c.locals.open(name), serial: serial, o: o}, caller: ctx, began: c.rt.Now(), patience: o.waitLimit}
 	var l *Lease
 	returned := false
 	defer func() {

@@ -17,8 +17,9 @@ type attempt struct {
 	claim
 	caller          context.Context // without the wait limit
 	began, deadline time.Duration
-	known           *view  // the client's view when the attempt began, or nil
-	turn            *mutex // local.waiting, once it holds that
+	patience        time.Duration // the wait limit, or the time until the deadline of caller
+	known           *view         // the client's view when the attempt began, or nil
+	turn            *mutex        // local.waiting, once it holds that
 
 	phase     phase
 	steppedAt time.Duration // when its last action began
@@ -34,6 +35,9 @@ type attempt struct {
 func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 	c, queue := a.c, &a.local.waiting
 	a.known, a.deadline = a.local.latest.Load(), a.began+a.o.waitLimit
+	if end, ok := ctx.Deadline(); ok {
+		a.patience = min(a.patience, end.Sub(systemWallClock()))
+	}
 	if 0 < a.o.waitLimit && a.o.waitLimit < never {
 		var stop func()
 		ctx, stop = c.withWaitLimit(ctx, a.o.waitLimit)
@@ -104,7 +108,7 @@ func (a *attempt) step(ctx context.Context) (*Lease, error) {
 
 func (a *attempt) position(v *view, now time.Duration) position {
 	i := a.find(v.state)
-	if i < 0 && passesQueue(v.state, a.o.waitLimit, now) {
+	if i < 0 && passesQueue(v.state, a.patience, now) {
 		return position{}
 	}
 	return a.c.rules.positionOf(v.state, i, a.o.mode, now)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 )
 
@@ -80,7 +79,6 @@ func decodeState(value []byte) (state, error) {
 		return state{}, fmt.Errorf("mode %q without holders", w.Mode)
 	}
 	s := state{token: w.Token, held: len(w.Holders), content: content{attributes: w.Attributes}}
-	s.entries = slices.Grow(s.entries, len(w.Holders)+len(w.Queue))
 	if len(w.Data) > 0 {
 		s.data = w.Data
 	}

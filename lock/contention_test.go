@@ -245,6 +245,19 @@ func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
 	}
 }
 
+func TestCallWithDeadlineIsGrantedDespiteCrashLoop(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		mem := memory.New()
+		startPeers(t, mem, mem.Capabilities(), restarting(time.Second, 2*time.Second, true))
+		c := newClient(t, mem, config("a"))
+		for time.Sleep(100 * time.Millisecond); c.Do(within(t, time.Second), "k", hold(0)) != nil; {
+			if fakeNow() > 5*ttl {
+				t.Fatal("no grant in 5 leases")
+			}
+		}
+	})
+}
+
 func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		mem := memory.New()

@@ -127,8 +127,8 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 	for i, err := range errs {
 		errs[i] = &indefiniteError{err} // only the wait can reach the limit
 	}
-	race, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
+	race, stop := context.WithCancel(ctx)
+	defer stop()
 	var winner atomic.Pointer[Lease]
 	waits := make([]error, len(names))
 	parallel(c.rt, len(names), func(i int) {
@@ -136,7 +136,7 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 		case err != nil:
 			waits[i] = err
 		case winner.CompareAndSwap(nil, l):
-			stop(errOtherGranted)
+			stop()
 		default:
 			_ = l.Release(race) // race is done, so this skips WithMinHold; on failure the lease expires
 		}
@@ -168,5 +168,3 @@ func (c *Client) tryEach(ctx context.Context, names []string, limit time.Duratio
 	}
 	return nil, errs
 }
-
-var errOtherGranted = errors.New("another of the locks was granted")

@@ -7,6 +7,7 @@ import (
 	"context"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -17,6 +18,10 @@ import (
 
 // PostgresVariable is the environment variable that holds a PostgreSQL connection string.
 const PostgresVariable = "LOCKPROOF_POSTGRES_URL"
+
+// postgresPoolSize is more than the copies of a request that hangs, each of which takes a connection.
+// The pool opens connections only when they are needed.
+const postgresPoolSize = 16
 
 var postgresKind = Kind{
 	Name: "postgres", Server: "a connection string; default PGHOST and the other variables of psql", Variable: PostgresVariable,
@@ -56,6 +61,9 @@ func Postgres(ctx context.Context, e Endpoint) (pool *pgxpool.Pool, closePool fu
 		config.ConnConfig.Host, config.ConnConfig.Port, config.ConnConfig.Fallbacks = host, uint16(number), nil
 	}
 	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, e.connectTimeout())
+	if !strings.Contains(e.Server, "pool_max_conns") {
+		config.MaxConns = max(config.MaxConns, postgresPoolSize)
+	}
 	var open sync.Map // set of *trackedConn; Pool.Close alone would wait for those in use
 	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := e.dialer().DialContext(ctx, network, address)

@@ -123,6 +123,8 @@ var reverts = []struct {
 		"state.go", edits{`for i, h := range s.holders()`: `if UNDONE { percent = 0 }; $0`}},
 	{"yields-to-near-holder", "TestWaiterKeepsPlaceBehindNearHolderWithoutCredit",
 		"policy.go", edits{`e.roundTrip > e.ttl/nearRoundTrips`: `$0 || UNDONE`}},
+	{"deadline-is-no-limit", "TestCallWithDeadlineIsGrantedDespiteCrashLoop",
+		"attempt.go", edits{`ctx.Deadline(); ok`: `$0 && !UNDONE`}},
 	{"holder-not-named", "TestWaitLimitOfDistantWaiterNamesHolder",
 		"attempt.go", edits{`case a.contended()`: `$0 && !UNDONE`}},
 	{"lost-place-forgotten", "TestDistantWaiterAsksAtOnceForItsLostPlace",
