@@ -283,7 +283,7 @@ func TestWaiterKeepsPlaceBehindNearHolderWithoutCredit(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s, record := newStore(memory.New()), `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":90000,"rtt_us":1000,"credit":3}]}`
 		tamper(t, s, record)
-		startAcquire(t.Context(), newClient(t, s, config("b")), "k")
+		startAcquire(t.Context(), newClient(t, newLink(s.Store, allCaps["watch"], time.Millisecond), config("b")), "k")
 		time.Sleep(5 * ttl)
 		before := inspect(t, newClient(t, s, config("c"))).Revision
 		time.Sleep(ttl)
