@@ -17,28 +17,30 @@ import (
 //
 // Each client's demand counts separately, because only a client that keeps watching can detect a
 // dead holder. A client that retries after a refusal counts as watching, unless its attempts are
-// more than half the bound apart, or more than a TTL after one that it canceled.
+// more than half the bound apart, or more than a TTL if it canceled one or a waiter has crashed: a queue
+// may grant the lock to that waiter, which then has to be watched for a TTL more.
 type lockProgress struct {
 	believers int
 	// free is the time since which the lock has had no holder, freeAt the event that ended the
 	// last belief.
-	free    int64
-	freeAt  int
-	granted bool // there was a grant after HealAt
-	wanted  bool
-	idle    idlePermit
-	demands []int32 // positions in progressChecker.demands
+	free        int64
+	freeAt      int
+	abandonedAt int64 // when a waiting client last crashed
+	granted     bool  // there was a grant after HealAt
+	wanted      bool
+	idle        idlePermit
+	demands     []int32 // positions in progressChecker.demands
 }
 
 // demand is one client's demand for one lock: its number of open acquires, when the demand
-// started, and when it lapses without another acquire.
+// started, and when its last acquire returned.
 type demand struct {
-	open         int
-	from, lapses int64
-	fromAt       int
-	canceled     bool // its last acquire was
-	lock         int32
-	incarnation  int32 // the client's incarnation when the demand started
+	open        int
+	from, idle  int64
+	fromAt      int
+	canceled    bool // its last acquire was
+	lock        int32
+	incarnation int32 // the client's incarnation when the demand started
 }
 
 // longStall is a period without a grant that exceeds the bound.
@@ -94,7 +96,8 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 					if found := w.overdue(d, e.At); found != nil {
 						return w.violation(found)
 					}
-					d.stop(e.At) // the next incarnation starts over
+					d.open-- // its next incarnation starts over
+					s.abandonedAt = e.At
 					s.idle.open--
 				}
 				if found := w.updatePermits(crashes[0].lock, i, e.At); found != nil {
@@ -136,7 +139,11 @@ func (w *progressChecker) advance(i int, e *history.Event) *longStall {
 	}
 	d := w.demand(lock, e.Client)
 	if e.Phase == history.Invoke {
-		d.start(i, e.At, w.incarnationOf(e.Client))
+		gap := w.bound / 2
+		if d.canceled || s.abandonedAt > max(d.from, 0) {
+			gap = min(gap, w.ttl)
+		}
+		d.start(i, e.At, gap, w.incarnationOf(e.Client))
 		s.idle.open++
 		return nil
 	}
@@ -146,11 +153,8 @@ func (w *progressChecker) advance(i int, e *history.Event) *longStall {
 		return found
 	}
 	s.wanted = s.wanted || e.At >= w.heal
-	if d.canceled && e.Phase == history.Info {
-		d.stop(e.At + min(w.bound/2, w.ttl))
-	} else {
-		d.stop(e.At + w.bound/2)
-	}
+	d.open--
+	d.idle = e.At
 	s.idle.open--
 	switch {
 	case e.Phase != history.OK:
@@ -208,18 +212,12 @@ func (w *progressChecker) incarnationOf(client int) int32 {
 	return w.incarnations[client]
 }
 
-func (d *demand) start(i int, at int64, incarnation int32) {
-	if d.open == 0 && (d.from == unset || d.incarnation != incarnation || at > d.lapses) {
+func (d *demand) start(i int, at, maxGap int64, incarnation int32) {
+	if d.open == 0 && (d.from == unset || d.incarnation != incarnation || at-d.idle > maxGap) {
 		d.from, d.fromAt, d.incarnation = at, i, incarnation
 	}
 	d.open++
 	d.canceled = false
-}
-
-// stop ends an acquire. The demand lasts if the next begins by the given time.
-func (d *demand) stop(lapses int64) {
-	d.open--
-	d.lapses = lapses
 }
 
 // endBelief records the end of a belief.

@@ -32,7 +32,8 @@ func electionPromises(s subjects.Settings) history.Promises {
 	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
 	// A leader that cannot renew steps down before its lease expires.
 	p.ShortestBelief = 0
-	p.MaxRoundTrip, p.MaxOutage = s.TTL/10, s.TTL/2
+	// Waiters leave room for a renewal by the end of the lease, and do not know of that grace.
+	p.MaxRoundTrip, p.MaxOutage = s.TTL/20, s.TTL/2
 	return p
 }
 
