@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -346,6 +347,9 @@ const (
 // schedule even if earlier ones have not returned. A closed loop would sample an outage only once.
 func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	interval := max(minInterval, 2*a.idleCycle, a.currentCycle/maxInFlight)
+	if slices.ContainsFunc(a.target.Backends, func(k backend.Kind) bool { return k.Name == a.target.Backend && k.OneRecord }) {
+		interval = max(interval, 2*a.currentCycle) // acquires that overlap would not be uncontended
+	}
 	n := len(turns)
 	if r.rate > 0 {
 		interval = time.Duration(float64(time.Second) / r.rate)

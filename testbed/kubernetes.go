@@ -36,7 +36,7 @@ var kubernetesKind = backend.Kind{
 
 var kubernetesAnnotationKind = backend.Kind{
 	Name: "kubernetes-annotation", Server: "kubernetes", Faults: serverFaults, Protocol: backend.TLS,
-	Summary: "the same server, locks in the annotations of one ConfigMap",
+	Summary: "the same server, locks in the annotations of one ConfigMap", OneRecord: true,
 	Open: func(ctx context.Context, o backend.Options) (backend.Instance, error) {
 		return openKubernetes(ctx, o, openAnnotations)
 	},

@@ -30,6 +30,8 @@ type Kind struct {
 	// NoStore means that a Connection has no Store. The backend is then only for subjects that use their
 	// own client library, or are programs.
 	NoStore bool
+	// OneRecord means that all locks share one record, so that writes to different locks conflict.
+	OneRecord bool
 	// Protocol is the server's wire protocol. If the proxy can parse it (HTTP or NATS, but not TLS),
 	// it can drop individual requests and responses of a client library.
 	Protocol live.Protocol
