@@ -266,7 +266,8 @@ func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *hist
 	e, ret := &x.h[k.at], &x.h[k.ret]
 	limited := k.gaveUp >= 0 && x.h[k.gaveUp].Limit
 	far := func(roundTrip time.Duration) bool { return roundTrip > p.TTL/nearRoundTrips }
-	reported := ret.Held && (ret.Phase == history.Fail || slices.ContainsFunc(p.RoundTrips, far))
+	slow := slices.ContainsFunc(p.RoundTrips, far) || countDisturbed(disturbances, e.At, ret.At) > 0
+	reported := ret.Held && (ret.Phase == history.Fail || slow)
 	switch {
 	case ret.Limit && !limited:
 		return "reported its wait limit before reaching it" + detailSuffix(ret.Detail)

@@ -96,6 +96,7 @@ func (c *Client) freeAll(ctx context.Context, leases []*Lease) []error {
 				errs[i] = l.giveUp(errRequestTimeout)
 				l.leaveClient()
 			} else {
+				l.pauseIfAsked(ctx)
 				errs[i] = l.free(ctx)
 				failing.Store(errors.Is(errs[i], errNoReply))
 			}

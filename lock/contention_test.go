@@ -191,6 +191,7 @@ func TestDistantWaiterIsServed(t *testing.T) {
 		"one":       {looping(10 * ms)},
 		"by turns":  {looping(10 * ms), looping(10 * ms)},
 		"impatient": {looping(30 * ms), looping(0, lock.WithWaitLimit(10*ms))},
+		"by Close":  {restarting(10*ms, 10*ms, false)},
 		"readers":   {looping(30*ms, shared()), looping(40*ms, shared())},
 	} {
 		for _, kind := range []string{"watch and current", "neither"} {

@@ -125,6 +125,8 @@ var reverts = []struct {
 		"policy.go", edits{`e.roundTrip > e.ttl/nearRoundTrips`: `$0 || UNDONE`}},
 	{"deadline-is-no-limit", "TestCallWithDeadlineIsGrantedDespiteCrashLoop",
 		"attempt.go", edits{`ctx.Deadline(); ok`: `$0 && !UNDONE`}},
+	{"no-pause-in-close", "TestDistantWaiterIsServed",
+		"close.go", edits{`l.pauseIfAsked(ctx)`: `if !UNDONE { $0 }`}},
 	{"holder-not-named", "TestWaitLimitOfDistantWaiterNamesHolder",
 		"attempt.go", edits{`case a.contended()`: `$0 && !UNDONE`}},
 	{"lost-place-forgotten", "TestDistantWaiterAsksAtOnceForItsLostPlace",
