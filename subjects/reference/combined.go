@@ -169,8 +169,9 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	own := referencePromises(lease)
 	p.ShortestBelief = own.ShortestBelief
 	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = own.MaxRoundTrip, own.MaxQuietRoundTrip, own.MaxOutage
-	p.MaxQuietRoundTrip = min(p.MaxQuietRoundTrip, lease.RenewEvery*3/4) // expose needs a gap between renewals
-	if f.has(electionRun | campaign) {                                   // a leader needs Grace, and here renews only as often as a lock
+	// expose needs a gap between renewals.
+	p.MaxQuietRoundTrip = min(p.MaxQuietRoundTrip, lease.RenewEvery*3/4)
+	if f.has(electionRun | campaign) { // a leader needs Grace, and here renews only as often as a lock
 		p.MaxRoundTrip, p.MaxQuietRoundTrip = p.MaxRoundTrip/2, 0
 	}
 	if f.has(permits | acquireAll) {
