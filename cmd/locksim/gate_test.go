@@ -196,7 +196,10 @@ func TestGateSavesProgressOnInterrupt(t *testing.T) {
 	subject := reference.Subject()
 	began, newLock := 0, subject.New
 	subject.New = func(e subjects.Env) (subjects.Locker, error) {
-		if began++; began == 60 {
+		if e.Client == 0 { // the others may be short-lived, and start many times in one seed
+			began++
+		}
+		if began == 12 {
 			cancel()
 		}
 		return newLock(e)
