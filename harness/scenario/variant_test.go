@@ -47,7 +47,7 @@ func TestVariantDistribution(t *testing.T) {
 	for what, parts := range map[string][2]int{
 		"watch": {2, 3}, "current": {1, 2}, "revisions": {1, 2}, "retry": {1, 4}, "lag": {1, 6}, "preempt": {1, 3},
 		"uneven": {2, 5}, "handshake": {1, 15}, "occasional": {1, 15},
-		"impatient": {8, 75}, "busy": {8, 75}, "crash-looping": {4, 75},
+		"impatient": {8, 105}, "short-lived": {8, 105}, "busy": {8, 105}, "crash-looping": {4, 105},
 	} {
 		if want := seeds * parts[0] / parts[1]; counts[what] < want*8/10 || counts[what] > want*12/10 {
 			t.Errorf("%s: in %d of %d seeds, want about %d", what, counts[what], seeds, want)
