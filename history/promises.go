@@ -89,6 +89,10 @@ type Promises struct {
 	// clients only once the client's earlier blocking acquires of that lock have returned, and the
 	// exclusive leases granted to them have ended. It is still not overtaken by its own client.
 	FairPerClient bool
+	// HandsOver weakens progress and FairAfter for a lock that passes to its first waiter in the
+	// store, even if that has crashed or given up. A client then counts as waiting only if its tries
+	// are at most a TTL apart, and an acquire with a wait limit may take over ahead of the queue.
+	HandsOver bool
 	// RenewalOff promises that a lease can be acquired without automatic renewal, and then
 	// expires by its holder's clock. Without it, the workload lets no lease expire.
 	RenewalOff bool
@@ -226,6 +230,7 @@ type promisesJSON struct {
 	WaitGrants     int          `json:"wait_grants,omitempty"`
 	FairAfter      duration     `json:"fair_after,omitzero"`
 	FairPerClient  bool         `json:"fair_per_client,omitempty"`
+	HandsOver      bool         `json:"hands_over,omitempty"`
 	RenewalOff     bool         `json:"renewal_off,omitempty"`
 	FencedOnly     bool         `json:"fenced_only,omitempty"`
 	Requests       *budgetJSON  `json:"requests,omitempty"`
@@ -260,7 +265,7 @@ func (p Promises) toJSON() *promisesJSON {
 		FairAfter: duration(p.FairAfter), HandOff: duration(p.HandOff), TasksEnd: duration(p.TasksEnd), Exact: p.Exact,
 		FairPerClient: p.FairPerClient, Recovery: duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
 		MaxRoundTrip: duration(p.MaxRoundTrip), MaxQuietRoundTrip: duration(p.MaxQuietRoundTrip),
-		MaxOutage: duration(p.MaxOutage),
+		MaxOutage: duration(p.MaxOutage), HandsOver: p.HandsOver,
 	}
 	if p.Requests != (RequestBudget{}) {
 		b := budgetJSON(p.Requests)
@@ -278,7 +283,7 @@ func (j *promisesJSON) promises() Promises {
 		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), TasksEnd: time.Duration(j.TasksEnd), Exact: j.Exact,
 		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery), WaitRoundTrips: j.WaitRoundTrips,
 		MaxRoundTrip: time.Duration(j.MaxRoundTrip), MaxQuietRoundTrip: time.Duration(j.MaxQuietRoundTrip),
-		MaxOutage: time.Duration(j.MaxOutage),
+		MaxOutage: time.Duration(j.MaxOutage), HandsOver: j.HandsOver,
 	}
 	if j.Requests != nil {
 		p.Requests = RequestBudget(*j.Requests)
@@ -350,6 +355,7 @@ func (p Promises) String() string {
 	add(p.WaitRoundTrips > 0, "counted after %s", humanize.Counted(p.WaitRoundTrips, "round trip"))
 	add(p.FairAfter > 0, "no waiter overtaken by one that arrived %s later", humanize.Time(int64(p.FairAfter)))
 	add(p.FairPerClient, "one place in that order per client")
+	add(p.HandsOver, "hand-over to waiters that may be dead")
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
 	add(p.Exact, "exact answers about leases")
 	add(p.TasksEnd > 0, "no leaked task %s after a close", humanize.Time(int64(p.TasksEnd)))

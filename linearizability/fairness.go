@@ -114,8 +114,8 @@ func (x *index) grantsToOthers(e *history.Event, from, to int64, limit int) int 
 
 // fairness checks that after a release, an undisturbed waiter is not overtaken by an acquire that
 // began FairAfter later. Readers do not overtake each other, because they hold the lock together.
-// Non-blocking acquires may overtake, and so may those with a wait limit if nobody holds the lock.
-// After an expiry, the client that has watched the lease longest may take over first.
+// Non-blocking acquires may overtake, and with HandsOver so may those with a wait limit if nobody
+// holds the lock. After an expiry, the client that has watched the lease longest may be first.
 // A wait is exempt if more than one other client was disturbed during it: if every waiter ahead
 // is silent, those behind may lose their order.
 //
@@ -164,7 +164,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		checked++
 		var g *grant
 		if long {
-			g = x.overtakenBy(e, w.first+after, x.waitsBefore(k))
+			g = x.overtakenBy(p, e, w.first+after, x.waitsBefore(k))
 		}
 		if g == nil && followed && x.orderExemption(disturbances, k, e.At) == notExempt {
 			g = x.overtakenLocally(e, w.behind, x.waitsBefore(k))
@@ -205,7 +205,7 @@ func joinsLate(p *history.Params, client int) bool {
 // heldFromAfar reports whether a client that joins late held the lock during the wait e, before that was
 // overtaken. Its renewals get through only if waiters hold back the writes that keep them in order.
 func (x *index) heldFromAfar(p *history.Params, e *history.Event, from, to int64) bool {
-	if g := x.overtakenBy(e, from+int64(p.Promises.FairAfter), to); g != nil {
+	if g := x.overtakenBy(p, e, from+int64(p.Promises.FairAfter), to); g != nil {
 		to = g.ok
 	}
 	_, hi := x.grantsIn(e.Lock, from, to)
@@ -229,13 +229,14 @@ func (x *index) orderExemption(disturbances []history.Interval, k *call, from in
 
 // overtakenBy returns a grant of e's lock whose blocking acquire was invoked at or after from and
 // returned before until, or nil.
-func (x *index) overtakenBy(e *history.Event, from, until int64) *grant {
+func (x *index) overtakenBy(p *history.Params, e *history.Event, from, until int64) *grant {
 	lo, hi := x.grantsIn(e.Lock, from, until)
 	all := x.locks[x.byName[e.Lock]].grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := &x.grants[all[i]], &x.grants[all[i-1]]
 		call := &x.h[g.invokeEvent]
-		mayTakeOver := call.Limit && before.beliefEnd <= g.ok // from a holder that the history need not show
+		// It may take over from a dead waiter, whose grant the history does not show.
+		mayTakeOver := p.Promises.HandsOver && call.Limit && before.beliefEnd <= g.ok
 		if g.invoke >= from && !call.Try && !mayTakeOver && (g.mode == history.Exclusive || e.Mode == history.Exclusive) &&
 			(before.mode == history.Shared && g.mode == history.Shared || before.mode == history.Exclusive && before.releasePhase == history.OK && before.released <= g.ok) {
 			return g

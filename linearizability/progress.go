@@ -17,8 +17,8 @@ import (
 //
 // Each client's demand counts separately, because only a client that keeps watching can detect a
 // dead holder. A client that retries after a refusal counts as watching, unless its attempts are
-// more than half the bound apart, or more than a TTL if it canceled one or a waiter has crashed: a queue
-// may grant the lock to that waiter, which then has to be watched for a TTL more.
+// more than half the bound apart. With HandsOver the limit is a TTL if it canceled one or a waiter has
+// crashed: the lock may have passed to that waiter, which then has to be watched for a TTL more.
 type lockProgress struct {
 	believers int
 	// free is the time since which the lock has had no holder, freeAt the event that ended the
@@ -56,6 +56,7 @@ type progressChecker struct {
 	x                *index
 	heal, bound, ttl int64
 	holders          int
+	handsOver        bool
 	roundTrips       []time.Duration
 	locks            []lockProgress // by lock
 	demands          []demand
@@ -72,7 +73,7 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 	}
 	x := &c.index
 	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, ttl: int64(p.TTL), holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
-		byPair: map[[2]int32]int32{}, roundTrips: p.RoundTrips}
+		byPair: map[[2]int32]int32{}, roundTrips: p.RoundTrips, handsOver: p.Promises.HandsOver}
 	crashes := x.crashes
 	for i := range x.h {
 		e := &x.h[i]
@@ -140,7 +141,7 @@ func (w *progressChecker) advance(i int, e *history.Event) *longStall {
 	d := w.demand(lock, e.Client)
 	if e.Phase == history.Invoke {
 		gap := w.bound / 2
-		if d.canceled || s.abandonedAt > max(d.from, 0) {
+		if w.handsOver && (d.canceled || s.abandonedAt > max(d.from, 0)) {
 			gap = min(gap, w.ttl)
 		}
 		d.start(i, e.At, gap, w.incarnationOf(e.Client))

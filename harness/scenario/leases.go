@@ -136,7 +136,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	} {
 		*both.a = *both.a && both.b
 	}
-	a.FencedOnly = a.FencedOnly || b.FencedOnly
+	a.FencedOnly, a.HandsOver = a.FencedOnly || b.FencedOnly, a.HandsOver || b.HandsOver
 	a.CallLimit = time.Duration(bound(int64(a.CallLimit), int64(b.CallLimit)))
 	a.RenewEvery = time.Duration(bound(int64(a.RenewEvery), int64(b.RenewEvery)))
 	a.HandOff = time.Duration(bound(int64(a.HandOff), int64(b.HandOff)))
