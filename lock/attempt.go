@@ -38,11 +38,8 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 	if end, ok := ctx.Deadline(); ok {
 		a.patience = min(a.patience, end.Sub(systemWallClock()))
 	}
-	if 0 < a.o.waitLimit && a.o.waitLimit < never {
-		var stop func()
-		ctx, stop = c.withWaitLimit(ctx, a.o.waitLimit)
-		defer stop()
-	}
+	ctx, stop := c.withWaitLimit(ctx, a.o.waitLimit)
+	defer stop()
 	if a.o.waitLimit > 0 && queue.tryLock() {
 		a.turn = queue
 	} else if a.o.waitLimit > 0 {
@@ -62,6 +59,9 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 
 // withWaitLimit returns a context that ends when a call with that limit must return.
 func (c *Client) withWaitLimit(ctx context.Context, limit time.Duration) (_ context.Context, stop func()) {
+	if limit == 0 || limit == never {
+		return ctx, func() {}
+	}
 	return withTimeout(ctx, c.rt, limit+min(c.cfg.RequestTimeout, c.cfg.TTL/6, maxOvertime), ErrWaitLimit)
 }
 

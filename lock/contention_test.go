@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -205,6 +206,58 @@ func TestDistantWaiterIsServed(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// rivalAsker asks for a pause of 1 ms just before every second write of the key for pauses.
+type rivalAsker struct {
+	*link
+	writes atomic.Int64
+}
+
+func (s *rivalAsker) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if key != "k" && s.writes.Add(1)%2 == 1 {
+		_, _ = s.Store.CompareAndSwap(ctx, key, old, []byte("1"))
+	}
+	return s.link.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestDistantWaiterRepeatsRequestForPauseAfterConflict(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		const roundTrip = ttl / 20
+		s := &rivalAsker{link: newLink(memory.New(), allCaps["neither"], roundTrip)}
+		far := newClient(t, s, lock.Config{TTL: ttl})
+		startPeers(t, s.Store, s.caps, looping(10*time.Millisecond))
+		time.Sleep(100 * time.Millisecond)
+		mustRelease(t, mustAcquire(t, far, "k", lock.WithWaitLimit(55*roundTrip)))
+	})
+}
+
+// A waiter that is handed the lock there must write again, and would lose that race to newcomers.
+func TestSlowStoreGrantsContendedLock(t *testing.T) {
+	for _, roundTrip := range []time.Duration{ttl / 4, ttl * 3 / 10} {
+		run(t, roundTrip.String(), func(t *testing.T) {
+			clients, _ := newLinkedClients(t, 5, allCaps["neither"], roundTrip, lock.Config{TTL: ttl})
+			ctx := within(t, 500*ttl)
+			var mu sync.Mutex
+			var last, longest time.Duration
+			var all sync.WaitGroup
+			for _, c := range clients {
+				all.Go(func() {
+					for ctx.Err() == nil {
+						time.Sleep(rand.N(2 * ttl))
+						_ = c.Do(ctx, "k", hold(rand.N(ttl)))
+						mu.Lock()
+						last, longest = fakeNow(), max(longest, fakeNow()-last)
+						mu.Unlock()
+					}
+				})
+			}
+			all.Wait()
+			if longest > 4*ttl {
+				t.Errorf("no call finished for %s", longest)
+			}
+		})
 	}
 }
 

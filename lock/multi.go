@@ -69,14 +69,13 @@ func (c *Client) observeAll(ctx context.Context, names []string) {
 
 // releaseAll releases the non-nil leases, and returns an error for each lock that may
 // still be held.
-func (c *Client) releaseAll(ctx context.Context, leases []*Lease) []error {
+func (c *Client) releaseAll(ctx context.Context, leases []*Lease) (errs []error) {
 	acquired := slices.DeleteFunc(slices.Clone(leases), func(l *Lease) bool { return l == nil })
 	for _, l := range acquired {
 		l.stop()
 	}
 	c.busy.add()
 	defer c.busy.done()
-	var errs []error
 	for _, err := range c.freeAll(context.WithoutCancel(ctx), acquired) {
 		if err != nil && !errors.Is(err, ErrLost) && !errors.Is(err, ErrUnconfirmed) {
 			errs = append(errs, &indefiniteError{err}) // a refused release must not look like a refused acquire
@@ -150,11 +149,8 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 // tryEach tries the locks until one is granted or the store fails. It returns the lease, or
 // the error of each try.
 func (c *Client) tryEach(ctx context.Context, names []string, limit time.Duration, opts []Option) (_ *Lease, errs []error) {
-	if 0 < limit && limit < never {
-		var stop func()
-		ctx, stop = c.withWaitLimit(ctx, limit)
-		defer stop()
-	}
+	ctx, stop := c.withWaitLimit(ctx, limit)
+	defer stop()
 	opts = append(slices.Clip(opts), WithWaitLimit(0))
 	first := int(c.rt.Uint64() % uint64(len(names))) // spread clients over the locks
 	for i := range names {

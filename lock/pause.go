@@ -29,8 +29,12 @@ func (c *Client) readPause(ctx context.Context, name string) (time.Duration, Rev
 // askForPause asks for a pause in which the claim can write, unless somebody has.
 func (k *claim) askForPause(ctx context.Context) {
 	want := (pauseRoundTrips * k.c.roundTrip()).Truncate(time.Millisecond) + time.Millisecond
-	if asked, rev := k.c.readPause(ctx, k.local.name); asked < want {
-		_, _, err := k.c.put(ctx, pausePrefix+k.local.name, rev, strconv.AppendInt(nil, want.Milliseconds(), 10))
+	for err := ErrConflict; errors.Is(err, ErrConflict); { // the other request may be for a shorter pause
+		asked, rev := k.c.readPause(ctx, k.local.name)
+		if asked >= want {
+			return
+		}
+		_, _, err = k.c.put(ctx, pausePrefix+k.local.name, rev, strconv.AppendInt(nil, want.Milliseconds(), 10))
 		k.unanswered = k.unanswered || err != nil && !Definite(err)
 	}
 }

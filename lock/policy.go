@@ -48,6 +48,7 @@ type position struct {
 	late     bool          // so is that of a holder or a waiter
 	noCredit bool          // a holder can afford no further write before its renewal
 	distant  bool          // and is not near the store
+	slow     bool          // a holder needs more for a renewal with one conflict than is left of its lease
 	gap      time.Duration // the time without a write in which those holders can renew
 	// sawExpired is set if an entry before it has expired, and noExpiry if one of those ahead
 	// has no wall-clock expiry.
@@ -56,7 +57,7 @@ type position struct {
 
 // positionOf returns the position of entry i, or of a new one if i is negative.
 func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) position {
-	p := position{queued: i >= 0}
+	p := position{queued: i >= 0, freeAt: -never}
 	for j := range s.entries {
 		e := &s.entries[j]
 		if j == i {
@@ -68,6 +69,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 		}
 		late := now-e.seenAt > (e.ttl-e.delay)/3
 		p.late, p.overdue = p.late || late, p.overdue || late && j < s.held
+		p.slow = p.slow || j < s.held && gapRoundTrips*e.roundTrip > e.ttl*2/3
 		if j >= s.held {
 			p.waiters++
 		} else if e.credit == 1 || e.credit == entryCost && !p.queued {
@@ -76,9 +78,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 		}
 		if !r.compatible(e.mode, mode) {
 			p.ahead++
-			if p.ahead == 1 || e.takeoverAt > p.freeAt {
-				p.freeAt = e.takeoverAt
-			}
+			p.freeAt = max(p.freeAt, e.takeoverAt)
 			p.noExpiry = p.noExpiry || e.expiresMillis == 0
 		}
 	}
@@ -242,7 +242,7 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		at = heartbeatAt + s.renewEvery
 	case s.queued:
 		at = heartbeatAt
-	case s.waiters >= maxQueue, s.noCredit && !starved:
+	case s.waiters >= maxQueue, (s.noCredit || s.slow) && !starved:
 		at = never
 	case s.late && s.impatient && !starved:
 		at = s.began + s.renewEvery

@@ -22,6 +22,7 @@ func TestPolicyPosition(t *testing.T) {
 		{"A! | B! C", "X", position{ahead: 1, waiters: 1, sawExpired: true}},
 		{"A | X B!", "X", position{ahead: 1, queued: true}},
 	} {
+		c.want.freeAt = -never
 		if c.want.ahead > 0 {
 			c.want.freeAt, c.want.noExpiry = 10, true
 		}
