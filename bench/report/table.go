@@ -39,13 +39,9 @@ const twoHolders = "two holders"
 
 // newTable returns the table of r.
 func newTable(r *result.Result) table {
-	cells := r.Cells
-	if r.Kind == result.Machines {
-		cells = slices.DeleteFunc(slices.Clone(cells), func(c result.Cell) bool { return len(c.Distributions) == 0 })
-	}
-	t := table{Rows: make([]row, 0, len(cells))}
+	t := table{Rows: make([]row, 0, len(r.Cells))}
 	var rows []result.Cell // with one distribution each
-	for _, c := range cells {
+	for _, c := range r.Cells {
 		for i := range max(1, len(c.Distributions)) {
 			one := c
 			one.Distributions = c.Distributions[min(i, len(c.Distributions)):]
@@ -64,18 +60,18 @@ func newTable(r *result.Result) table {
 		}
 		return true
 	}
-	for _, key := range labelKeys(cells) {
-		if varies(cells, key) || leads(r.Kind, key) {
+	for _, key := range labelKeys(r.Cells) {
+		if varies(r.Cells, key) || leads(r.Kind, key) {
 			add(column{Name: key}, func(c result.Cell) string { return label(c, key) })
 		}
 	}
-	if varies(cells, "latency") {
+	if varies(r.Cells, "latency") {
 		t.Legend = append(t.Legend, "latency: each way, so a request takes twice that longer.")
 	}
 	if r.Kind == result.Tune {
 		t.addTuneColumns(r, add)
 	} else {
-		t.addTimeColumns(r, len(rows) > len(cells), add)
+		t.addTimeColumns(r, len(rows) > len(r.Cells), add)
 	}
 	return t
 }
@@ -96,7 +92,7 @@ func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
 			return text(c.Distributions[0])
 		}
 	}
-	if named || r.Kind == result.Machines {
+	if named {
 		add(column{Name: "time"}, distribution(func(d result.Distribution) string { return d.Name }))
 	}
 	add(column{Name: "samples", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return humanize.Count(d.Count) }))

@@ -74,7 +74,7 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 func otherMetrics(r *result.Result) (lines []string) {
 	for _, c := range r.Cells {
 		for _, m := range c.Metrics {
-			if r.Kind == result.Machines || r.Kind != result.Tune && len(c.Distributions) == 0 {
+			if r.Kind != result.Tune && len(c.Distributions) == 0 {
 				lines = append(lines, humanize.Line(c.Name+": "+m.Name+" "+quantity(m.Value, m.Unit)))
 			}
 		}

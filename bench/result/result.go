@@ -23,7 +23,6 @@ const (
 	Failover Kind = "failover"
 	Tune     Kind = "sweep"
 	Peers    Kind = "compare"
-	Machines Kind = "machines"
 )
 
 // Result is one run of lockbench.
@@ -219,7 +218,7 @@ func Read(b []byte) (*Result, error) {
 // Validate checks that r is well-formed enough to display and compare.
 func (r *Result) Validate() error {
 	switch r.Kind {
-	case Acquire, Failover, Tune, Peers, Machines:
+	case Acquire, Failover, Tune, Peers:
 	default:
 		return fmt.Errorf("unknown result kind %q", r.Kind)
 	}

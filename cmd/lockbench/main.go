@@ -54,6 +54,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return code
 }
 
+const distantServer = "use acquire or failover, with --latency or --backend tcp://HOST:PORT"
+
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockbench",
@@ -69,6 +71,7 @@ Exit codes:
 		Example: `  lockbench acquire --latency 0,10ms,50ms
   lockbench failover --backend redis --subject 'exec:python3 adapter.py'
   lockbench tune --max-failover 15s --survive 5s`,
+		Annotations: map[string]string{"agent": distantServer, "machines": distantServer},
 	}
 	for _, g := range []struct {
 		id, title string
@@ -76,7 +79,6 @@ Exit codes:
 	}{
 		{"measure", "Measure a lock:", []*cobra.Command{acquireCommand(), failoverCommand(), peersCommand()}},
 		{"tune", "Choose lease settings:", []*cobra.Command{tuneCommand()}},
-		{"remote", "Measure across machines:", []*cobra.Command{machinesCommand(), agentCommand()}},
 		{"results", "Work with results:", []*cobra.Command{showCommand(), diffCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})

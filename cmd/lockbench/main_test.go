@@ -2,14 +2,11 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/rogpeppe/go-internal/testscript"
@@ -17,18 +14,13 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/lock"
 )
 
-// commandVariable makes the test binary act as lockbench, for tests that send it signals or
-// skew its clock.
+// commandVariable makes the test binary act as lockbench, for tests that send it signals.
 const commandVariable = "LOCKPROOF_TEST_COMMAND"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(commandVariable) != "" || len(os.Args) > 1 && os.Args[1] == clientcmd.Name {
-		if skew := os.Getenv(clockVariable); skew != "" {
-			agentClock = skewedClock(skew)
-		}
 		os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	testscript.Main(m, map[string]func(){"lockbench": main})
@@ -101,44 +93,13 @@ func TestNATSPassword(t *testing.T) {
 	t.Setenv("NATS_URL", "nats://"+guarded.Addr().String())
 	t.Setenv("NATS_USER", "ann")
 	t.Setenv("NATS_PASSWORD", "wrong")
-	for _, args := range [][]string{{"agent"}, {"machines", "--json", "-"}, {"acquire", "--json", "-"}} {
-		if code, _, stderr := lockbench(args...); code != exitCannotRun || !strings.Contains(stderr, "Authorization") || strings.Contains(stderr, "wrong") {
-			t.Errorf("%v with a wrong password: exit code %d: %s", args, code, stderr)
-		}
+	if code, _, stderr := lockbench("acquire", "--json", "-"); code != exitCannotRun || !strings.Contains(stderr, "Authorization") || strings.Contains(stderr, "wrong") {
+		t.Errorf("with a wrong password: exit code %d: %s", code, stderr)
 	}
 	t.Setenv("NATS_PASSWORD", "secret")
 	args := quick()
 	args[2] = "nats"
 	if code, stdout, stderr := lockbench(args...); code != exitOK {
 		t.Errorf("with the right password: exit code %d\n%s%s", code, stdout, stderr)
-	}
-}
-
-// clockVariable skews the clock of lockbench agent in the test binary. Its value is
-// "OFFSET JUMP N": the clock is ahead by OFFSET, and jumps by JUMP after N reads.
-const clockVariable = "LOCKPROOF_TEST_CLOCK"
-
-func skewedClock(text string) func() time.Duration {
-	var ahead, jump time.Duration
-	var after int64
-	var words [2]string
-	_, err := fmt.Sscan(text, &words[0], &words[1], &after)
-	if err == nil {
-		ahead, err = time.ParseDuration(words[0])
-	}
-	if err == nil {
-		jump, err = time.ParseDuration(words[1])
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, clockVariable, err)
-		os.Exit(exitCannotRun)
-	}
-	var reads atomic.Int64
-	return func() time.Duration {
-		now := lock.SystemRuntime{}.Now() + ahead
-		if reads.Add(1) > after {
-			now += jump
-		}
-		return now
 	}
 }

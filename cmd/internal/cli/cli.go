@@ -135,10 +135,14 @@ func helpCommand() *cobra.Command {
 	}
 }
 
-// knownCommand rejects an unknown subcommand and lists the valid ones.
+// knownCommand rejects an unknown subcommand and lists the valid ones. The annotations of parent
+// say what to use in place of each removed one.
 func knownCommand(parent *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
+	}
+	if successor, ok := parent.Annotations[args[0]]; ok {
+		return fmt.Errorf("%s was removed; %s", args[0], successor)
 	}
 	var names []string
 	for _, c := range parent.Commands() {
@@ -152,8 +156,11 @@ func knownCommand(parent *cobra.Command, args []string) error {
 	return fmt.Errorf("unknown command %q; available: %s", args[0], strings.Join(names, ", "))
 }
 
-// flagError adds the list of valid flags to err.
+// flagError adds the list of valid flags to err, unless the flag is that of an unknown command.
 func flagError(cmd *cobra.Command, err error) error {
+	if err := knownCommand(cmd, cmd.Flags().Args()); err != nil {
+		return err
+	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
 	return fmt.Errorf("%w; %s takes %s", err, cmd.CommandPath(), strings.Join(names, ", "))
