@@ -1,5 +1,5 @@
 #!/bin/sh
-# Measures results/headline, results/lockbench and scale.json again, and puts the figures into the
+# Measures results/headline and results/lockbench again, and puts the figures into the
 # documents. It takes about an hour on two cores that do nothing else:
 #
 #	results/make.sh                     all of it
@@ -14,14 +14,14 @@ cd "$(dirname "$0")/.."
 root=$PWD
 
 all="headline tune-client-go tune-redisson tune-dynamodb acquire-nats acquire-dynamodb acquire-kubernetes acquire-latency
-failover-nats failover-latency peers-nats peers-redis peers-etcd peers-postgres peers-kubernetes killed-job scale"
+failover-nats failover-latency peers-nats peers-redis peers-etcd peers-postgres peers-kubernetes killed-job"
 [ $# -gt 0 ] || set -- $all
 
 # What is built before anything changes is stamped with the commit alone.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 2' HUP INT TERM
-[ "$*" = scale ] || go build -o "$work/" ./cmd/lockbench ./cmd/locksim
+go build -o "$work/" ./cmd/lockbench ./cmd/locksim
 
 # reported COMMAND...: exit code 1 is a result too, such as a violation.
 reported() { "$@" || [ $? -eq 1 ]; }
@@ -82,7 +82,6 @@ make_one() {
 	failover-latency) measure failover --failures crash --latency 0,50ms,150ms --duration 2m ;;
 	peers-*) measure peers --backend "${name#peers-}" ;;
 	killed-job) killed_job ;;
-	scale) go run -tags lite ./tools/scale -out "$work/scale.json" ;;
 	*) echo "there is no $name; there are $(echo $all)" && return 3 ;;
 	esac
 }
@@ -104,7 +103,6 @@ for made in "$work"/new/headline "$work"/new/lockbench/*; do
 	rm -rf "$to"
 	cp -R "$made" "$to"
 done
-[ ! -f "$work/scale.json" ] || cp "$work/scale.json" results/
 go test ./tools/figures -run TestDocumentsMatchResults -update
 if [ -n "$missing" ]; then
 	echo "not made:$missing" >&2
