@@ -102,10 +102,11 @@ func load(root string, locks []lock) (*card, error) {
 	c := &card{Schema: schema}
 	for _, l := range locks {
 		r := &row{
-			ID: l.id, Title: l.title, Package: l.library.Name, Version: l.version.Number, Language: l.library.Registry.Language,
-			Backend: l.library.Backend, Adapter: l.adapterPath(), Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
+			ID: l.id, Title: l.title, Package: l.library.name, Version: l.version.number, Language: l.library.registry.language,
+			Backend: l.library.backend, Adapter: l.adapterPath(), Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
 		}
-		if r.Digest, err = l.digest(root); err != nil {
+		r.Digest, err = l.digest(root)
+		if err != nil {
 			return nil, err
 		}
 		if o := old.row(l.id); o != nil && o.Digest == r.Digest {
@@ -119,9 +120,9 @@ func load(root string, locks []lock) (*card, error) {
 func (l lock) digest(root string) (_ string, err error) {
 	var adapter []byte
 	if l.subject == "" {
-		adapter, err = os.ReadFile(filepath.Join(root, l.library.AdapterFile()))
+		adapter, err = os.ReadFile(filepath.Join(root, l.library.adapterFile()))
 	}
-	sum := sha256.Sum256(fmt.Appendln(adapter, l.subject, l.library.Name, l.library.Requires, l.library.Backend, l.version, l.version.Requires, l.ttl))
+	sum := sha256.Sum256(fmt.Appendln(adapter, l.subject, l.library.name, l.library.requires, l.library.backend, l.version, l.version.requires, l.ttl))
 	return hex.EncodeToString(sum[:8]), err
 }
 
@@ -129,7 +130,7 @@ func (l lock) digest(root string) (_ string, err error) {
 func (l lock) adapterPath() string {
 	switch l.subject {
 	case "":
-		return l.library.AdapterFile()
+		return l.library.adapterFile()
 	case "reference":
 		return "subjects/reference"
 	}

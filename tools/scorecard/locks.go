@@ -2,16 +2,36 @@ package main
 
 import (
 	"slices"
-
-	"github.com/lockproof/lockproof/tools/internal/thirdparty"
+	"strings"
 )
 
-// A lock defines a row of the scorecard.
+// A library is a published lock library.
+type library struct {
+	adapter  string // its directory in adapters/libraries
+	registry *registry
+	name     string   // in the registry
+	requires []string // pinned packages that every version is installed with
+	backend  string   // a value of --backend, or zooKeeper
+}
+
+// zooKeeper stands for the tcp:// backend of examples/zookeeper. locksim starts the other servers itself.
+const zooKeeper = "zookeeper"
+
+// A version is a release of a library, and a way to use it.
+type version struct {
+	number   string
+	option   string   // arguments of the adapter
+	requires []string // pinned packages that only this version needs
+}
+
+func (v version) String() string { return strings.TrimSpace(v.number + " " + v.option) }
+
+// A lock is a version of a library, or a subject of the commands, as it is tested.
 type lock struct {
 	id      string
 	title   string
-	library thirdparty.Library
-	version thirdparty.Version
+	library library
+	version version
 	// subject is the value of --subject for a lock that is linked into the commands. Its library is
 	// installed only for the scripts.
 	subject string
@@ -56,8 +76,8 @@ func referenceLocks() []lock {
 	for _, backend := range []string{"dynamodb", "nats", "kubernetes"} {
 		rows = append(rows, lock{
 			id: "lockproof-" + backend, title: "Lockproof", subject: "reference",
-			library: thirdparty.Library{Registry: thirdparty.GoModules, Backend: backend},
-			version: thirdparty.Version{Number: "unreleased"},
+			library: library{registry: goModules, backend: backend},
+			version: version{number: "unreleased"},
 			usage: "The reference lock with its defaults, and one process for each client. " +
 				"Unlike the other rows it declares promises, which add checks.",
 		})

@@ -1,7 +1,5 @@
 package main
 
-import "github.com/lockproof/lockproof/tools/internal/thirdparty"
-
 // The versions of the rows with a subject must be those in testbed/go.mod.
 var goLocks = []lock{clientGo, redsync, etcdMutex, redislock}
 
@@ -11,8 +9,8 @@ const clientGoDocs = "https://pkg.go.dev/k8s.io/client-go/tools/leaderelection"
 
 var clientGo = lock{
 	id: "client-go", title: "client-go leader election", subject: "lib:client-go",
-	library: thirdparty.Library{Adapter: "client-go", Registry: thirdparty.GoModules, Name: "k8s.io/client-go", Backend: "kubernetes"},
-	version: thirdparty.Version{Number: "v0.37.4"},
+	library: library{adapter: "client-go", registry: goModules, name: "k8s.io/client-go", backend: "kubernetes"},
+	version: version{number: "v0.37.4"},
 	// Candidates compare renewal times in whole seconds, which takes up to a second off the lease. With 3s,
 	// each renewal is in a second of its own.
 	ttl: "3s",
@@ -45,8 +43,8 @@ var clientGo = lock{
 
 var redsync = lock{
 	id: "redsync", title: "Redsync", subject: "lib:redsync",
-	library: thirdparty.Library{Adapter: "redsync", Registry: thirdparty.GoModules, Name: "github.com/go-redsync/redsync/v4", Requires: goRedis, Backend: "redis"},
-	version: thirdparty.Version{Number: "v4.18.1"},
+	library: library{adapter: "redsync", registry: goModules, name: "github.com/go-redsync/redsync/v4", requires: goRedis, backend: "redis"},
+	version: version{number: "v4.18.1"},
 	usage: "`LockContext` and `TryLockContext` on one server, through go-redis with `ContextTimeoutEnabled`. " +
 		"The holder calls `ExtendContext` every third of the lease, and stops at `Until`.",
 	docs: "https://pkg.go.dev/github.com/go-redsync/redsync/v4",
@@ -63,11 +61,11 @@ var redsync = lock{
 
 var etcdMutex = lock{
 	id: "etcd-mutex", title: "etcd concurrency.Mutex", subject: "lib:etcd-mutex",
-	library: thirdparty.Library{
-		Adapter: "etcd-mutex", Registry: thirdparty.GoModules, Name: "go.etcd.io/etcd/client/v3", Backend: "etcd",
-		Requires: []string{"google.golang.org/grpc@v1.83.2"},
+	library: library{
+		adapter: "etcd-mutex", registry: goModules, name: "go.etcd.io/etcd/client/v3", backend: "etcd",
+		requires: []string{"google.golang.org/grpc@v1.83.2"},
 	},
-	version: thirdparty.Version{Number: "v3.7.5"},
+	version: version{number: "v3.7.5"},
 	ttl:     "2s", // the server's minimum
 	usage: "A `Mutex` for each acquire, on a `Session` that the client keeps until it expires. " +
 		`A holder stops when its session ends; etcd warns that "the lease mechanism itself doesn't guarantee mutual exclusion".`,
@@ -92,8 +90,8 @@ var etcdMutex = lock{
 
 var redislock = lock{
 	id: "redislock", title: "bsm/redislock", subject: "lib:redislock",
-	library: thirdparty.Library{Adapter: "redislock", Registry: thirdparty.GoModules, Name: "github.com/bsm/redislock", Requires: goRedis, Backend: "redis"},
-	version: thirdparty.Version{Number: "v0.10.0"},
+	library: library{adapter: "redislock", registry: goModules, name: "github.com/bsm/redislock", requires: goRedis, backend: "redis"},
+	version: version{number: "v0.10.0"},
 	usage: "`Obtain` with a linear backoff, and `Refresh` every third of the lease, as in the README's watchdog. " +
 		"The library leaves the expiry to its caller, so the holder stops one ttl after it sent its last successful request.",
 	docs: "https://github.com/bsm/redislock#external-watchdog",

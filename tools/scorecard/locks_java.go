@@ -1,12 +1,11 @@
 package main
 
-import "github.com/lockproof/lockproof/tools/internal/thirdparty"
+var redisson = library{adapter: "redisson", registry: maven, name: "org.redisson:redisson", backend: "redis"}
 
 var javaLocks = []lock{
 	{
-		id: "redisson", title: "Redisson",
-		library: thirdparty.Library{Adapter: "redisson", Registry: thirdparty.Maven, Name: "org.redisson:redisson", Backend: "redis"},
-		version: thirdparty.Version{Number: "4.8.0"},
+		id: "redisson", title: "Redisson", library: redisson,
+		version: version{number: "4.8.0"},
 		usage: "`RLock` without a lease time, so the watchdog renews it. It waits in `lockInterruptibly`, " +
 			"and the holder asks `isHeldByCurrentThread`.",
 		docs: "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md",
@@ -22,21 +21,21 @@ var javaLocks = []lock{
 	},
 	{
 		id: "dynamodb-lock-client", title: "Amazon DynamoDB Lock Client",
-		library: thirdparty.Library{
-			Adapter: "dynamodb-lock-client", Registry: thirdparty.Maven, Name: "com.amazonaws:dynamodb-lock-client", Backend: "dynamodb",
+		library: library{
+			adapter: "dynamodb-lock-client", registry: maven, name: "com.amazonaws:dynamodb-lock-client", backend: "dynamodb",
 		},
-		version: thirdparty.Version{Number: "1.4.0"},
+		version: version{number: "1.4.0"},
 		usage: "Heartbeats in the background, a session monitor as the loss signal, and the deadline that `isExpired` uses. " +
 			"A try sets `shouldSkipBlockingWait`.",
 		docs: "https://github.com/awslabs/amazon-dynamodb-lock-client/blob/master/README.md",
 	},
 	{
 		id: "shedlock", title: "ShedLock",
-		library: thirdparty.Library{
-			Adapter: "shedlock-jdbc-7", Registry: thirdparty.Maven, Name: "net.javacrumbs.shedlock:shedlock-provider-jdbc-template", Backend: "postgres",
-			Requires: []string{"org.postgresql:postgresql:42.7.15", "com.zaxxer:HikariCP:7.1.0"},
+		library: library{
+			adapter: "shedlock-jdbc-7", registry: maven, name: "net.javacrumbs.shedlock:shedlock-provider-jdbc-template", backend: "postgres",
+			requires: []string{"org.postgresql:postgresql:42.7.15", "com.zaxxer:HikariCP:7.1.0"},
 		},
-		version: thirdparty.Version{Number: "7.10.1"},
+		version: version{number: "7.10.1"},
 		usage: "`JdbcTemplateLockProvider` with `usingDbTime`, on a connection pool. Each client has its own `lockedBy`, " +
 			"as on separate hosts, and a holder stops before `lockAtMostFor` has passed.",
 		docs: "https://github.com/lukas-krecan/ShedLock/blob/master/README.md#jdbctemplate",
@@ -54,11 +53,11 @@ var javaLocks = []lock{
 	},
 	{
 		id: "spring-integration", title: "Spring Integration",
-		library: thirdparty.Library{
-			Adapter: "spring-integration-7", Registry: thirdparty.Maven, Name: "org.springframework.integration:spring-integration-redis", Backend: "redis",
-			Requires: []string{"redis.clients:jedis:8.0.2"},
+		library: library{
+			adapter: "spring-integration-7", registry: maven, name: "org.springframework.integration:spring-integration-redis", backend: "redis",
+			requires: []string{"redis.clients:jedis:8.0.2"},
 		},
-		version: thirdparty.Version{Number: "7.2.1"},
+		version: version{number: "7.2.1"},
 		usage: "`RedisLockRegistry` on Jedis, in the preferred pub-sub mode, with the optional renewal (`setRenewalTaskScheduler`). " +
 			"It waits in `lockInterruptibly`.",
 		docs: "https://docs.spring.io/spring-integration/reference/redis.html#redis-lock-registry",
@@ -83,8 +82,8 @@ var javaLocks = []lock{
 	},
 	{
 		id: "curator", title: "Apache Curator",
-		library: thirdparty.Library{Adapter: "curator", Registry: thirdparty.Maven, Name: "org.apache.curator:curator-recipes", Backend: thirdparty.ZooKeeper},
-		version: thirdparty.Version{Number: "5.9.0"},
+		library: library{adapter: "curator", registry: maven, name: "org.apache.curator:curator-recipes", backend: zooKeeper},
+		version: version{number: "5.9.0"},
 		usage: "One `InterProcessMutex` for each lock, and three retries with exponential backoff. " +
 			"The holder stops when a `ConnectionStateListener` reports `SUSPENDED` or `LOST`.",
 		docs: "https://curator.apache.org/docs/recipes-shared-reentrant-lock",

@@ -1,7 +1,5 @@
 package main
 
-import "github.com/lockproof/lockproof/tools/internal/thirdparty"
-
 var ioredis = []string{
 	"ioredis@6.2.0", "@ioredis/commands@2.4.0", "debug@4.4.3", "denque@2.1.0", "ms@2.1.3", "redis-errors@1.2.0", "standard-as-callback@2.1.0",
 }
@@ -9,15 +7,15 @@ var ioredis = []string{
 var nodeLocks = []lock{
 	{
 		id: "redis-semaphore", title: "redis-semaphore",
-		library: thirdparty.Library{Adapter: "redis-semaphore", Registry: thirdparty.NPM, Name: "redis-semaphore", Requires: ioredis, Backend: "redis"},
-		version: thirdparty.Version{Number: "5.8.0", Option: "wait"},
+		library: library{adapter: "redis-semaphore", registry: npm, name: "redis-semaphore", requires: ioredis, backend: "redis"},
+		version: version{number: "5.8.0", option: "wait"},
 		usage:   "`Mutex` on ioredis, with automatic refresh and its own waiting. The holder stops when `onLockLost` is called.",
 		docs:    "https://github.com/swarthy/redis-semaphore#example-with-lost-lock-handling",
 	},
 	{
 		id: "redlock", title: "redlock",
-		library: thirdparty.Library{Adapter: "redlock-node", Registry: thirdparty.NPM, Name: "redlock", Requires: ioredis, Backend: "redis-quorum"},
-		version: thirdparty.Version{Number: "4.2.0", Requires: []string{"bluebird@3.7.2"}},
+		library: library{adapter: "redlock-node", registry: npm, name: "redlock", requires: ioredis, backend: "redis-quorum"},
+		version: version{number: "4.2.0", requires: []string{"bluebird@3.7.2"}},
 		usage: "`Redlock` on ioredis and three independent servers, with its default retries. Nothing extends the lock, so the holder stops at `lock.expiration`. " +
 			"Version 5 has only betas.",
 		docs: "https://www.npmjs.com/package/redlock/v/4.2.0",

@@ -1,20 +1,22 @@
 package main
 
-import "github.com/lockproof/lockproof/tools/internal/thirdparty"
+var (
+	redisPy  = library{adapter: "redis-py", registry: pyPI, name: "redis", backend: "redis"}
+	kazoo    = library{adapter: "kazoo", registry: pyPI, name: "kazoo", backend: zooKeeper}
+	filelock = library{adapter: "filelock", registry: pyPI, name: "filelock", backend: "none"}
+)
 
 var pythonLocks = []lock{
 	{
-		id: "redis-py", title: "redis-py",
-		library: thirdparty.Library{Adapter: "redis-py", Registry: thirdparty.PyPI, Name: "redis", Backend: "redis"},
-		version: thirdparty.Version{Number: "8.2.1"},
+		id: "redis-py", title: "redis-py", library: redisPy,
+		version: version{number: "8.2.1"},
 		usage: "`Lock` with a `timeout`. Nothing renews it, so the holder stops at that time, or when `owned()` is false. " +
 			"A waiter polls with `blocking=False`, since a blocking acquire does not say when its lease began.",
 		docs: "https://redis.readthedocs.io/en/stable/lock.html",
 	},
 	{
-		id: "kazoo", title: "kazoo",
-		library: thirdparty.Library{Adapter: "kazoo", Registry: thirdparty.PyPI, Name: "kazoo", Backend: thirdparty.ZooKeeper},
-		version: thirdparty.Version{Number: "2.11.0"},
+		id: "kazoo", title: "kazoo", library: kazoo,
+		version: version{number: "2.11.0"},
 		usage: "`WriteLock` and `ReadLock`, with the session timeout as the lease. " +
 			"The holder stops when its state listener reports `SUSPENDED` or `LOST`.",
 		docs: "https://kazoo.readthedocs.io/en/latest/api/recipe/lock.html",
@@ -30,10 +32,10 @@ var pythonLocks = []lock{
 	},
 	{
 		id: "nats-semaphore", title: "nats-semaphore",
-		library: thirdparty.Library{
-			Adapter: "nats-semaphore", Registry: thirdparty.PyPI, Name: "nats-semaphore", Requires: []string{"nats-py==2.17.0"}, Backend: "nats",
+		library: library{
+			adapter: "nats-semaphore", registry: pyPI, name: "nats-semaphore", requires: []string{"nats-py==2.17.0"}, backend: "nats",
 		},
-		version: thirdparty.Version{Number: "0.0.3"},
+		version: version{number: "0.0.3"},
 		usage: "An alpha release, used with one slot, automatic renewal and its own waiting; it has no deadline or loss signal. " +
 			"Each lock has its own bucket, since every acquire leaves a consumer behind and the probes would reach the server's limit for one bucket.",
 		docs: "https://pypi.org/project/nats-semaphore/",

@@ -23,7 +23,15 @@
 // The rows are defined in locks_*.go. A new one needs an adapter in adapters/libraries, and a bug with a
 // script for each cause of a violation.
 //
-// The exit status is 1 if a violation is not confirmed, and 3 if a step could not be run.
+// With -real-bugs it probes the cases of cases.go instead: bugs that people reported, each in a version
+// that has it and in one that does not. It prints a page like results/real-bugs.md. That takes an hour
+// too, and some cases need libfaketime.
+//
+//	go run ./tools/scorecard -real-bugs R1 R5
+//	go run ./tools/scorecard -real-bugs -out results/real-bugs.md
+//
+// The exit status is 1 if a violation is not confirmed, or if a reported bug is not found in its broken
+// version or is found in the fixed one. It is 3 if something could not be run.
 package main
 
 import (
@@ -36,82 +44,83 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"github.com/lockproof/lockproof/tools/internal/thirdparty"
 )
 
-var errUnconfirmed = errors.New("not confirmed by a script")
+// errUnexpected means that the findings are not those that a row or a case declares.
+var errUnexpected = errors.New("unexpected findings")
 
 func main() {
 	steps := flag.String("steps", "probe,confirm,bench", "the `steps` to run for each row")
+	realBugs := flag.Bool("real-bugs", false, "probe the reported bugs, and not the rows")
+	out := flag.String("out", "", "the `file` to which -real-bugs also writes its page")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, strings.FieldsFunc(*steps, func(r rune) bool { return r == ',' }), flag.Args())
+	w, err := openWorkspace(ctx)
+	if err == nil && *realBugs {
+		err = w.runCases(ctx, flag.Args(), *out)
+	} else if err == nil {
+		err = w.runRows(ctx, flag.Args(), strings.FieldsFunc(*steps, func(r rune) bool { return r == ',' }))
+	}
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "scorecard:", err)
-		if errors.Is(err, errUnconfirmed) {
+		if errors.Is(err, errUnexpected) {
 			os.Exit(1)
 		}
 		os.Exit(3)
 	}
 }
 
-func run(ctx context.Context, stepNames, ids []string) error {
+func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error {
 	for _, name := range stepNames {
 		if steps[name] == nil {
 			return fmt.Errorf("unknown step %q; the steps are probe, confirm and bench", name)
 		}
 	}
-	selected, err := selectLocks(ids)
+	selected, err := choose(locks, ids, func(l lock) string { return l.id })
 	if err != nil {
 		return err
 	}
-	w, err := thirdparty.Open("scorecard")
+	card, err := load(w.root, locks)
 	if err != nil {
 		return err
 	}
-	card, err := load(w.Root, locks)
-	if err != nil {
-		return err
-	}
-	m := &measurer{Workspace: w, programs: map[string]string{}, commit: w.Commit(ctx)}
 	var problems []error
 	for _, l := range selected {
 		r := card.row(l.id)
 		for _, name := range stepNames {
 			fmt.Fprintf(os.Stderr, "%s: %s\n", l.id, name)
-			if err := steps[name](m, ctx, l, r); err != nil {
+			if err := steps[name](w, ctx, l, r); err != nil {
 				problems = append(problems, fmt.Errorf("%s: %s: %w", l.id, name, err))
 			}
 			if ctx.Err() != nil {
 				return errors.New("interrupted; the finished steps are saved")
 			}
-			if err := card.save(w.Root); err != nil {
+			if err := card.save(w.root); err != nil {
 				return err
 			}
 		}
 		fmt.Printf("%s: %s\n", l.id, r.Verdict())
 		for _, f := range r.Unconfirmed() {
-			problems = append(problems, fmt.Errorf("%s: %s: %w", l.id, f.ID, errUnconfirmed))
+			problems = append(problems, fmt.Errorf("%s: %w: no script confirms %s", l.id, errUnexpected, f.ID))
 		}
 	}
-	return errors.Join(append(problems, card.save(w.Root))...)
+	return errors.Join(append(problems, card.save(w.root))...)
 }
 
-// selectLocks returns the locks with the given IDs, or all if there are none.
-func selectLocks(ids []string) ([]lock, error) {
-	var selected []lock
+// choose returns the elements of all that have the given IDs, or all if there are none.
+func choose[T any](all []T, ids []string, idOf func(T) string) ([]T, error) {
+	var selected []T
 	var known []string
-	for _, l := range locks {
-		known = append(known, l.id)
-		if len(ids) == 0 || slices.Contains(ids, l.id) {
-			selected = append(selected, l)
+	for _, one := range all {
+		known = append(known, idOf(one))
+		if len(ids) == 0 || slices.Contains(ids, idOf(one)) {
+			selected = append(selected, one)
 		}
 	}
 	for _, id := range ids {
 		if !slices.Contains(known, id) {
-			return nil, fmt.Errorf("unknown row %q; flags come first, and the rows are %s", id, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown name %q; flags come first, and the names are %s", id, strings.Join(known, ", "))
 		}
 	}
 	return selected, nil

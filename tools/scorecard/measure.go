@@ -15,19 +15,11 @@ import (
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/testbed"
-	"github.com/lockproof/lockproof/tools/internal/thirdparty"
 )
 
-// A measurer runs the steps.
-type measurer struct {
-	thirdparty.Workspace
-	programs map[string]string // the paths of the commands that have been built
-	commit   string
-}
-
 // steps update a row. One that fails removes its earlier result.
-var steps = map[string]func(*measurer, context.Context, lock, *row) error{
-	"probe": (*measurer).probe, "confirm": (*measurer).confirm, "bench": (*measurer).bench,
+var steps = map[string]func(*workspace, context.Context, lock, *row) error{
+	"probe": (*workspace).probeRow, "confirm": (*workspace).confirm, "bench": (*workspace).bench,
 }
 
 // The benchmarks, which are the same for every row.
@@ -39,30 +31,28 @@ var (
 // scriptTimeout includes the time to compile a script.
 const scriptTimeout = 10 * time.Minute
 
-func (m *measurer) stamp() stamp { return stamp{time.Now().UTC().Format(time.DateOnly), m.commit} }
+func (w *workspace) stamp() stamp { return stamp{time.Now().UTC().Format(time.DateOnly), w.commit} }
 
 // command runs locksim or lockbench on a lock, and returns its JSON result. The error of the exit status
 // is returned with it, since a violation is a result too.
-func (m *measurer) command(ctx context.Context, l lock, name string, arguments ...string) ([]byte, error) {
-	program, subject := m.programs[name], l.subject
-	var err error
-	if program == "" {
-		if program, err = m.Build(ctx, name); err != nil {
-			return nil, err
-		}
-		m.programs[name] = program
+func (w *workspace) command(ctx context.Context, l lock, name string, arguments ...string) ([]byte, error) {
+	program, err := w.program(ctx, name)
+	if err != nil {
+		return nil, err
 	}
+	subject := l.subject
 	if subject == "" {
-		if subject, err = m.Install(ctx, l.library, l.version); err != nil {
+		subject, err = w.install(ctx, l.library, l.version)
+		if err != nil {
 			return nil, err
 		}
 	}
-	server, stop, err := m.Backend(ctx, l.library.Backend)
+	server, stop, err := w.backend(ctx, l.library.backend)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
-	folder := filepath.Join(m.Cache, "runs", l.id+"-"+arguments[0])
+	folder := filepath.Join(w.cache, "runs", l.id+"-"+arguments[0])
 	if err := os.RemoveAll(folder); err != nil {
 		return nil, err
 	}
@@ -71,26 +61,31 @@ func (m *measurer) command(ctx context.Context, l lock, name string, arguments .
 		words = append(words, "--processes")
 	}
 	fmt.Fprintf(os.Stderr, "%q\n", words)
-	text, err := thirdparty.Output(ctx, "", words...)
+	text, err := output(ctx, "", words...)
 	return []byte(text), err
 }
 
-func (m *measurer) probe(ctx context.Context, l lock, r *row) error {
+func (w *workspace) probeRow(ctx context.Context, l lock, r *row) (err error) {
+	r.Probe, err = w.probe(ctx, l)
+	return err
+}
+
+// probe runs locksim probe on a lock.
+func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 	arguments := []string{"probe"}
 	if l.ttl != "" {
 		arguments = append(arguments, "--ttl", l.ttl)
 	}
-	text, failure := m.command(ctx, l, "locksim", arguments...)
-	var err error
-	if r.Probe, err = parseProbe(text); err != nil {
-		return errors.Join(err, failure)
+	text, failure := w.command(ctx, l, "locksim", arguments...)
+	p, err := parseProbe(text)
+	if err != nil {
+		return nil, errors.Join(err, failure)
 	}
-	if linked := r.Probe.Library; strings.HasPrefix(l.subject, "lib:") && !strings.HasSuffix(linked, " "+r.Version) {
-		r.Probe = nil
-		return fmt.Errorf("the row is for %s, but the commands have %s", r.Version, linked)
+	if strings.HasPrefix(l.subject, "lib:") && !strings.HasSuffix(p.Library, " "+l.version.number) {
+		return nil, fmt.Errorf("the row is for %s, but the commands have %s", l.version.number, p.Library)
 	}
-	r.Probe.stamp = m.stamp()
-	return nil
+	p.stamp = w.stamp()
+	return p, nil
 }
 
 // parseProbe reads the result of locksim probe. A run that was not completed is an error.
@@ -118,15 +113,15 @@ func parseProbe(text []byte) (*probeResult, error) {
 	return &run.probeResult, nil
 }
 
-func (m *measurer) bench(ctx context.Context, l lock, r *row) error {
+func (w *workspace) bench(ctx context.Context, l lock, r *row) error {
 	var err1, err2 error
-	r.Acquire, err1 = m.benchmark(ctx, l, acquireArguments, result.AcquireName)
-	r.Failover, err2 = m.benchmark(ctx, l, failoverArguments, result.FailoverName)
+	r.Acquire, err1 = w.benchmark(ctx, l, acquireArguments, result.AcquireName)
+	r.Failover, err2 = w.benchmark(ctx, l, failoverArguments, result.FailoverName)
 	return errors.Join(err1, err2)
 }
 
-func (m *measurer) benchmark(ctx context.Context, l lock, arguments []string, distribution string) (*timing, error) {
-	text, failure := m.command(ctx, l, "lockbench", arguments...)
+func (w *workspace) benchmark(ctx context.Context, l lock, arguments []string, distribution string) (*timing, error) {
+	text, failure := w.command(ctx, l, "lockbench", arguments...)
 	res, err := result.Read(text)
 	if err != nil || len(res.Cells) != 1 {
 		return nil, errors.Join(errors.New(arguments[0]+" has no result"), failure)
@@ -138,20 +133,20 @@ func (m *measurer) benchmark(ctx context.Context, l lock, arguments []string, di
 		return nil, fmt.Errorf("%s has no median: %s", arguments[0], res.Answer)
 	}
 	return &timing{
-		stamp: m.stamp(), Samples: d.Count, Median: time.Duration(median.Value), Max: time.Duration(d.Max),
+		stamp: w.stamp(), Samples: d.Count, Median: time.Duration(median.Value), Max: time.Duration(d.Max),
 		Overlaps: cell.Overlaps, Notes: slices.Concat(res.Notes, cell.Notes),
 	}, nil
 }
 
-func (m *measurer) confirm(ctx context.Context, l lock, r *row) error {
+func (w *workspace) confirm(ctx context.Context, l lock, r *row) error {
 	r.Reproduced = map[string]string{}
 	var problems []error
 	for _, b := range l.bugs {
-		output, err := m.script(ctx, l, filepath.Join(m.Root, scriptPath(l.id, b)))
-		if seen, ok := reproduced(output); ok && err == nil {
+		text, err := w.script(ctx, l, filepath.Join(w.root, scriptPath(l.id, b)))
+		if seen, ok := reproduced(text); ok && err == nil {
 			r.Reproduced[b.Script] = seen
 		} else {
-			problems = append(problems, errors.Join(fmt.Errorf("%s did not show its bug:\n%s", b.Script, output), err))
+			problems = append(problems, errors.Join(fmt.Errorf("%s did not show its bug:\n%s", b.Script, text), err))
 		}
 	}
 	return errors.Join(problems...)
@@ -160,18 +155,18 @@ func (m *measurer) confirm(ctx context.Context, l lock, r *row) error {
 func scriptPath(id string, b bug) string { return "tools/scorecard/confirm/" + id + "/" + b.Script }
 
 // reproduced returns what a script saw, if its output says that the bug showed.
-func reproduced(output string) (seen string, ok bool) {
-	output = strings.TrimSpace(output)
-	seen, ok = strings.CutPrefix(output[strings.LastIndexByte(output, '\n')+1:], "reproduced:")
+func reproduced(text string) (seen string, ok bool) {
+	text = strings.TrimSpace(text)
+	seen, ok = strings.CutPrefix(text[strings.LastIndexByte(text, '\n')+1:], "reproduced:")
 	seen = strings.TrimSpace(seen)
 	return seen, ok && seen != ""
 }
 
 // script runs a script on a new server.
-func (m *measurer) script(ctx context.Context, l lock, file string) (string, error) {
+func (w *workspace) script(ctx context.Context, l lock, file string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
 	defer cancel()
-	name, stop, err := m.Backend(ctx, l.library.Backend)
+	name, stop, err := w.backend(ctx, l.library.backend)
 	if err != nil {
 		return "", err
 	}
@@ -192,5 +187,5 @@ func (m *measurer) script(ctx context.Context, l lock, file string) (string, err
 	defer connection.Close()
 	a := connection.Access
 	env := []string{"SERVER=" + server.Address(0), "SERVER_USER=" + a.User, "SERVER_PASSWORD=" + a.Password, "SERVER_TOKEN=" + a.Token}
-	return m.RunScript(ctx, l.library, l.version, file, env)
+	return w.runScript(ctx, l.library, l.version, file, env)
 }

@@ -74,7 +74,7 @@ func TestVerdict(t *testing.T) {
 
 func TestLoadDropsResultsOfAnotherVersion(t *testing.T) {
 	newer := locks[0]
-	newer.version.Number += ".1"
+	newer.version.number += ".1"
 	c, err := load(root, []lock{newer, locks[1]})
 	if err != nil || c.Rows[0].Probe != nil || c.Rows[0].Acquire != nil || c.Rows[1].Probe == nil {
 		t.Errorf("got %+v, %v", c, err)

@@ -1,14 +1,7 @@
 package main
 
-import "github.com/lockproof/lockproof/tools/internal/thirdparty"
-
-type (
-	library = thirdparty.Library
-	version = thirdparty.Version
-)
-
-// A bug is a case of the corpus: a reported bug, with a version that has it and one that does not.
-type bug struct {
+// A realBug is a bug that somebody reported, with a version that has it and one that does not.
+type realBug struct {
 	id            string
 	library       library
 	broken, fixed version
@@ -23,14 +16,12 @@ type bug struct {
 }
 
 var (
-	ioredis = []string{
+	ioredis5 = []string{
 		"ioredis@5.4.1", "@ioredis/commands@1.11.0", "cluster-key-slot@1.1.2", "debug@4.4.3", "denque@2.1.0", "lodash.defaults@4.2.0",
 		"lodash.isarguments@3.1.0", "ms@2.1.3", "redis-errors@1.2.0", "redis-parser@3.0.0", "standard-as-callback@2.1.0",
 	}
 	redisClient = []string{"redis==3.5.3"}
-
-	filelock = library{Adapter: "filelock", Registry: thirdparty.PyPI, Name: "filelock", Backend: "none"}
-	redisson = library{Adapter: "redisson", Registry: thirdparty.Maven, Name: "org.redisson:redisson", Backend: "redis"}
+	six         = []string{"six==1.16.0"}
 )
 
 // Explanations that apply to several findings.
@@ -47,21 +38,21 @@ const (
 	pglockRowLock       = "Real. Even an acquire that fails locks the row. If its client stalls, the holder's heartbeat waits for that transaction and times out."
 )
 
-var cases = []bug{
+var cases = []realBug{
 	{
 		id:      "R1",
-		library: library{Adapter: "redis-py", Registry: thirdparty.PyPI, Name: "redis", Backend: "redis"},
-		broken:  version{Number: "2.10.6"},
-		fixed:   version{Number: "3.0.1"},
+		library: redisPy,
+		broken:  version{number: "2.10.6"},
+		fixed:   version{number: "3.0.1"},
 		summary: "Release reads the key and then deletes it, so a late release removes the next holder's lock. Acquire sets the key and then its expiry, so a crash between them leaves it for ever.",
 		reports: []string{"https://github.com/redis/redis-py/pull/1031", "https://github.com/redis/redis-py/issues/554"},
 		want:    []string{"release/late/two-holders", "acquire/interrupted/stuck"},
 	},
 	{
 		id:      "R2",
-		library: library{Adapter: "spring-integration", Registry: thirdparty.Maven, Name: "org.springframework.integration:spring-integration-redis", Requires: []string{"redis.clients:jedis:4.3.2"}, Backend: "redis"},
-		broken:  version{Number: "6.1.2"},
-		fixed:   version{Number: "6.1.3"},
+		library: library{adapter: "spring-integration", registry: maven, name: "org.springframework.integration:spring-integration-redis", requires: []string{"redis.clients:jedis:4.3.2"}, backend: "redis"},
+		broken:  version{number: "6.1.2"},
+		fixed:   version{number: "6.1.3"},
 		summary: "Unlock reads the key and then deletes it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/spring-projects/spring-integration/issues/8699"},
 		want:    []string{"release/late/two-holders"},
@@ -69,9 +60,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R3",
-		library: library{Adapter: "shedlock-redis", Registry: thirdparty.Maven, Name: "net.javacrumbs.shedlock:shedlock-provider-redis-spring", Backend: "redis"},
-		broken:  version{Number: "6.6.0", Requires: []string{"redis.clients:jedis:5.2.0"}},
-		fixed:   version{Number: "6.7.0", Option: "safeUpdate", Requires: []string{"redis.clients:jedis:6.0.0"}},
+		library: library{adapter: "shedlock-redis", registry: maven, name: "net.javacrumbs.shedlock:shedlock-provider-redis-spring", backend: "redis"},
+		broken:  version{number: "6.6.0", requires: []string{"redis.clients:jedis:5.2.0"}},
+		fixed:   version{number: "6.7.0", option: "safeUpdate", requires: []string{"redis.clients:jedis:6.0.0"}},
 		summary: "Unlock deletes the key whoever holds it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/pull/2584"},
 		want:    []string{"release/late/two-holders"},
@@ -79,9 +70,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R4",
-		library: library{Adapter: "shedlock-jdbc", Registry: thirdparty.Maven, Name: "net.javacrumbs.shedlock:shedlock-provider-jdbc-template", Requires: []string{"org.postgresql:postgresql:42.7.4"}, Backend: "postgres"},
-		broken:  version{Number: "4.9.3"},
-		fixed:   version{Number: "4.9.3", Option: "usingDbTime"},
+		library: library{adapter: "shedlock-jdbc", registry: maven, name: "net.javacrumbs.shedlock:shedlock-provider-jdbc-template", requires: []string{"org.postgresql:postgresql:42.7.4"}, backend: "postgres"},
+		broken:  version{number: "4.9.3"},
+		fixed:   version{number: "4.9.3", option: "usingDbTime"},
 		summary: "Expiry is by the clients' wall clocks, so a client whose clock is ahead takes a lock that is held. ShedLock documents that it assumes synchronized clocks.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/issues/231"},
 		want:    []string{"lock/clock/two-holders"},
@@ -95,9 +86,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R5",
-		library: library{Adapter: "redis-semaphore", Registry: thirdparty.NPM, Name: "redis-semaphore", Requires: ioredis, Backend: "redis"},
-		broken:  version{Number: "5.3.0"},
-		fixed:   version{Number: "5.3.1"},
+		library: library{adapter: "redis-semaphore", registry: npm, name: "redis-semaphore", requires: ioredis5, backend: "redis"},
+		broken:  version{number: "5.3.0"},
+		fixed:   version{number: "5.3.1"},
 		summary: "A renewal recreates a key that has expired, so the holder never learns that another client had the lock meanwhile.",
 		reports: []string{"https://github.com/swarthy/redis-semaphore/issues/175"},
 		want:    []string{"renewal/any/never-told"},
@@ -108,8 +99,8 @@ var cases = []bug{
 	{
 		id:      "R6",
 		library: redisson,
-		broken:  version{Number: "3.16.2"},
-		fixed:   version{Number: "3.16.3"},
+		broken:  version{number: "3.16.2"},
+		fixed:   version{number: "3.16.3"},
 		summary: "If a thread is interrupted while its acquire is in flight, the call fails, but the watchdog renews the lock for ever.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2714"},
 		want:    []string{"acquire/canceled/stuck"},
@@ -117,9 +108,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R7",
-		library: library{Adapter: "pglock", Registry: thirdparty.GoModules, Name: "cirello.io/pglock", Requires: []string{"github.com/lib/pq@v1.10.5"}, Backend: "postgres"},
-		broken:  version{Number: "v1.8.0"},
-		fixed:   version{Number: "v1.9.0"},
+		library: library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock", requires: []string{"github.com/lib/pq@v1.10.5"}, backend: "postgres"},
+		broken:  version{number: "v1.8.0"},
+		fixed:   version{number: "v1.9.0"},
 		summary: "A failed heartbeat ends the heartbeats, but IsReleased stays false, so the holder never learns of the loss.",
 		reports: []string{"https://github.com/cirello-io/pglock/issues/18"},
 		others: map[string]string{
@@ -131,9 +122,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R8",
-		library: library{Adapter: "redlock-node", Registry: thirdparty.NPM, Name: "redlock", Requires: ioredis, Backend: "redis"},
-		broken:  version{Number: "5.0.0-beta.2", Requires: []string{"node-abort-controller@3.1.1"}},
-		fixed:   version{Number: "4.2.0", Requires: []string{"bluebird@3.7.2"}},
+		library: library{adapter: "redlock-node", registry: npm, name: "redlock", requires: ioredis5, backend: "redis"},
+		broken:  version{number: "5.0.0-beta.2", requires: []string{"node-abort-controller@3.1.1"}},
+		fixed:   version{number: "4.2.0", requires: []string{"bluebird@3.7.2"}},
 		summary: "A lock's expiry counts from the first attempt, so after a wait it is granted already expired. The fix was never released; version 4 is right.",
 		reports: []string{"https://github.com/mike-marcacci/node-redlock/issues/296"},
 		want:    []string{"lock/any/expired-grant"},
@@ -143,9 +134,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R9",
-		library: library{Adapter: "kazoo", Registry: thirdparty.PyPI, Name: "kazoo", Requires: []string{"six==1.16.0"}, Backend: thirdparty.ZooKeeper},
-		broken:  version{Number: "2.8.0"},
-		fixed:   version{Number: "2.9.0"},
+		library: kazoo,
+		broken:  version{number: "2.8.0", requires: six},
+		fixed:   version{number: "2.9.0", requires: six},
 		summary: "A reader waits for a writer that came later and that waits for the reader.",
 		reports: []string{"https://github.com/python-zk/kazoo/issues/649"},
 		want:    []string{"queue/no-fault/stuck"},
@@ -154,17 +145,17 @@ var cases = []bug{
 	{
 		id:      "R10",
 		library: filelock,
-		broken:  version{Number: "3.0.0"},
-		fixed:   version{Number: "3.0.4"},
+		broken:  version{number: "3.0.0"},
+		fixed:   version{number: "3.0.4"},
 		summary: "Release unlinks the file, so two clients can lock two files of the same name.",
 		reports: []string{"https://github.com/tox-dev/filelock/issues/27"},
 		want:    []string{"burst/no-fault/two-holders"},
 	},
 	{
 		id:      "R11",
-		library: library{Adapter: "walrus", Registry: thirdparty.PyPI, Name: "walrus", Requires: redisClient, Backend: "redis"},
-		broken:  version{Number: "0.8.0"},
-		fixed:   version{Number: "0.8.1"},
+		library: library{adapter: "walrus", registry: pyPI, name: "walrus", requires: redisClient, backend: "redis"},
+		broken:  version{number: "0.8.0"},
+		fixed:   version{number: "0.8.1"},
 		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
 		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
 		want:    []string{"expiry/no-fault/stuck"},
@@ -173,9 +164,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R12",
-		library: library{Adapter: "python-redis-lock", Registry: thirdparty.PyPI, Name: "python-redis-lock", Requires: redisClient, Backend: "redis"},
-		broken:  version{Number: "2.3.0"},
-		fixed:   version{Number: "3.0.0"},
+		library: library{adapter: "python-redis-lock", registry: pyPI, name: "python-redis-lock", requires: redisClient, backend: "redis"},
+		broken:  version{number: "2.3.0"},
+		fixed:   version{number: "3.0.0"},
 		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
 		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
 		want:    []string{"long-wait/no-fault/call-fails"},
@@ -187,8 +178,8 @@ var cases = []bug{
 	{
 		id:      "R13",
 		library: filelock,
-		broken:  version{Number: "3.10.7", Option: "one-object"},
-		fixed:   version{Number: "3.11.0", Option: "one-object"},
+		broken:  version{number: "3.10.7", option: "one-object"},
+		fixed:   version{number: "3.11.0", option: "one-object"},
 		summary: "The reentrancy count is shared by all threads, so a second thread enters a lock that the first one holds.",
 		reports: []string{"https://github.com/tox-dev/filelock/pull/219"},
 		want:    []string{"lock/any/shared-by-threads"},
@@ -197,8 +188,8 @@ var cases = []bug{
 	{
 		id:      "R14",
 		library: redisson,
-		broken:  version{Number: "3.17.0", Option: "read-write"},
-		fixed:   version{Number: "3.17.1", Option: "read-write"},
+		broken:  version{number: "3.17.0", option: "read-write"},
+		fixed:   version{number: "3.17.1", option: "read-write"},
 		summary: "Releasing the write lock in a downgrade also stops the renewal of the read lock.",
 		reports: []string{"https://github.com/redisson/redisson/issues/4217"},
 		want:    []string{"downgrade/no-fault/lease-lost"},
@@ -213,8 +204,8 @@ var cases = []bug{
 	{
 		id:      "R15",
 		library: redisson,
-		broken:  version{Number: "3.12.0"},
-		fixed:   version{Number: "3.12.1"},
+		broken:  version{number: "3.12.0"},
+		fixed:   version{number: "3.12.1"},
 		summary: "After one renewal has failed, the client never again renews a lock of that name.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2515"},
 		want:    []string{"reuse/any/lease-lost"},

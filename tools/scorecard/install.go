@@ -1,4 +1,4 @@
-package thirdparty
+package main
 
 import (
 	"context"
@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// A Registry is a source of libraries, with the adapter kit of its language.
-type Registry struct {
-	Name, Language string
+// A registry is a source of libraries, with the adapter kit of its language.
+type registry struct {
+	name, language string
 	// kit is a path below adapters/, whose first element is dropped in an installation. adapter is a file
 	// name in the library's directory.
 	kit, adapter string
@@ -30,35 +30,35 @@ type Registry struct {
 	script []string
 }
 
-// The registries. pip and npm resolve ranges, so a Library lists every package. Maven and Go select the same versions of
+// The registries. pip and npm resolve ranges, so a library lists every package. Maven and Go select the same versions of
 // the indirect dependencies every time.
 var (
-	PyPI = &Registry{
-		Name: "PyPI", Language: "Python", kit: "python/lockproof.py", adapter: "adapter.py", pin: "==",
+	pyPI = &registry{
+		name: "PyPI", language: "Python", kit: "python/lockproof.py", adapter: "adapter.py", pin: "==",
 		script: []string{"python3"},
 		fetch: func(ctx context.Context, dir string, packages []string) error {
-			_, err := Output(ctx, dir, append([]string{"python3", "-m", "pip", "install", "--no-deps", "--target", "."}, packages...)...)
+			_, err := output(ctx, dir, append([]string{"python3", "-m", "pip", "install", "--no-deps", "--target", "."}, packages...)...)
 			return err
 		},
 		command: func(ctx context.Context, dir string) ([]string, error) {
 			// python3 may be a shell script that takes longer to start than Python does.
-			python, err := Output(ctx, dir, "python3", "-c", "import sys; print(sys.executable)")
+			python, err := output(ctx, dir, "python3", "-c", "import sys; print(sys.executable)")
 			return []string{strings.TrimSpace(python), filepath.Join(dir, "adapter.py")}, err
 		},
 	}
-	NPM = &Registry{
-		Name: "npm", Language: "JavaScript", kit: "node/lockproof.cjs", adapter: "adapter.mjs", pin: "@",
+	npm = &registry{
+		name: "npm", language: "JavaScript", kit: "node/lockproof.cjs", adapter: "adapter.mjs", pin: "@",
 		script: []string{"node"},
 		fetch: func(ctx context.Context, dir string, packages []string) error {
-			_, err := Output(ctx, dir, append([]string{"npm", "install", "--prefix", ".", "--save-exact", "--ignore-scripts"}, packages...)...)
+			_, err := output(ctx, dir, append([]string{"npm", "install", "--prefix", ".", "--save-exact", "--ignore-scripts"}, packages...)...)
 			return err
 		},
 		command: func(_ context.Context, dir string) ([]string, error) {
 			return []string{"node", filepath.Join(dir, "adapter.mjs")}, nil
 		},
 	}
-	Maven = &Registry{
-		Name: "Maven Central", Language: "Java", kit: "java/Lockproof.java", adapter: "Adapter.java", pin: ":",
+	maven = &registry{
+		name: "Maven Central", language: "Java", kit: "java/Lockproof.java", adapter: "Adapter.java", pin: ":",
 		script: []string{"java", "-XX:TieredStopAtLevel=1", "-cp", "lib/*"},
 		fetch:  fetchJars,
 		build:  []string{"javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", "lib/*", "-d", "classes", "Adapter.java", "Lockproof.java"},
@@ -70,14 +70,14 @@ var (
 			}, nil
 		},
 	}
-	GoModules = &Registry{
-		Name: "Go", Language: "Go", kit: "go/lockproof/lockproof.go", adapter: "main.go", pin: "@",
+	goModules = &registry{
+		name: "Go", language: "Go", kit: "go/lockproof/lockproof.go", adapter: "main.go", pin: "@",
 		script: []string{"env", "GOWORK=off", "go", "run", "-mod=mod"},
 		fetch: func(ctx context.Context, dir string, packages []string) error {
-			if _, err := Output(ctx, dir, "env", "GOWORK=off", "go", "mod", "init", "adapter"); err != nil {
+			if _, err := output(ctx, dir, "env", "GOWORK=off", "go", "mod", "init", "adapter"); err != nil {
 				return err
 			}
-			_, err := Output(ctx, dir, append([]string{"env", "GOWORK=off", "go", "get"}, packages...)...)
+			_, err := output(ctx, dir, append([]string{"env", "GOWORK=off", "go", "get"}, packages...)...)
 			return err
 		},
 		build: []string{"env", "GOWORK=off", "go", "build", "-mod=mod", "-o", "adapter", "main.go"},
@@ -99,17 +99,17 @@ func fetchJars(ctx context.Context, dir string, artifacts []string) error {
 	if err := os.WriteFile(filepath.Join(dir, "pom.xml"), []byte(pom.String()), 0o644); err != nil {
 		return err
 	}
-	_, err := Output(ctx, dir, "mvn", "--batch-mode", "--quiet", "--strict-checksums", "-DoutputDirectory=lib", "-DincludeScope=runtime",
+	_, err := output(ctx, dir, "mvn", "--batch-mode", "--quiet", "--strict-checksums", "-DoutputDirectory=lib", "-DincludeScope=runtime",
 		"org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies")
 	return err
 }
 
 // fetch installs a version of a library, unless that has been done, and returns its directory.
-func (w Workspace) fetch(ctx context.Context, l Library, v Version) (string, error) {
-	r, dir := l.Registry, filepath.Join(w.Cache, l.Adapter+"-"+v.Number)
-	packages := slices.Concat([]string{l.Name + r.pin + v.Number}, l.Requires, v.Requires)
+func (w *workspace) fetch(ctx context.Context, l library, v version) (string, error) {
+	r, dir := l.registry, filepath.Join(w.cache, l.adapter+"-"+v.number)
+	packages := slices.Concat([]string{l.name + r.pin + v.number}, l.requires, v.requires)
 	return dir, unlessDone(filepath.Join(dir, ".fetched"), fmt.Sprintln(packages), func() error {
-		fmt.Fprintf(os.Stderr, "installing %s from %s\n", packages[0], r.Name)
+		fmt.Fprintf(os.Stderr, "installing %s from %s\n", packages[0], r.name)
 		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
 			return err
 		}
@@ -117,9 +117,9 @@ func (w Workspace) fetch(ctx context.Context, l Library, v Version) (string, err
 	})
 }
 
-// Install installs a version of a library with its adapter, and returns the value of --subject. It
+// install installs a version of a library with its adapter, and returns the value of --subject. It
 // repeats only the steps whose input has changed.
-func (w Workspace) Install(ctx context.Context, l Library, v Version) (string, error) {
+func (w *workspace) install(ctx context.Context, l library, v version) (string, error) {
 	dir, err := w.fetch(ctx, l, v)
 	if err != nil {
 		return "", err
@@ -127,13 +127,13 @@ func (w Workspace) Install(ctx context.Context, l Library, v Version) (string, e
 	if err := w.build(ctx, l, dir); err != nil {
 		return "", err
 	}
-	words, err := l.Registry.command(ctx, dir)
-	return subject(append(words, strings.Fields(v.Option)...)), err
+	words, err := l.registry.command(ctx, dir)
+	return execSubject(append(words, strings.Fields(v.option)...)), err
 }
 
-// RunScript runs a program of one source file with a version of a library, and returns its standard
+// runScript runs a program of one source file with a version of a library, and returns its standard
 // output. env has additional environment variables, as NAME=VALUE.
-func (w Workspace) RunScript(ctx context.Context, l Library, v Version, file string, env []string) (string, error) {
+func (w *workspace) runScript(ctx context.Context, l library, v version, file string, env []string) (string, error) {
 	dir, err := w.fetch(ctx, l, v)
 	if err != nil {
 		return "", err
@@ -146,19 +146,19 @@ func (w Workspace) RunScript(ctx context.Context, l Library, v Version, file str
 	if err := os.WriteFile(filepath.Join(dir, name), source, 0o644); err != nil {
 		return "", err
 	}
-	return Output(ctx, dir, slices.Concat([]string{"env"}, env, l.Registry.script, []string{name})...)
+	return output(ctx, dir, slices.Concat([]string{"env"}, env, l.registry.script, []string{name})...)
 }
 
-// AdapterFile returns the path of a library's adapter, relative to the repository.
-func (l Library) AdapterFile() string {
-	return path.Join("adapters", "libraries", l.Adapter, l.Registry.adapter)
+// adapterFile returns the path of a library's adapter, relative to the repository.
+func (l library) adapterFile() string {
+	return path.Join("adapters", "libraries", l.adapter, l.registry.adapter)
 }
 
 // build copies the kit and the adapter to dir, and compiles them.
-func (w Workspace) build(ctx context.Context, l Library, dir string) error {
-	r := l.Registry
-	kit, err1 := os.ReadFile(filepath.Join(w.Root, "adapters", r.kit))
-	adapter, err2 := os.ReadFile(filepath.Join(w.Root, l.AdapterFile()))
+func (w *workspace) build(ctx context.Context, l library, dir string) error {
+	r := l.registry
+	kit, err1 := os.ReadFile(filepath.Join(w.root, "adapters", r.kit))
+	adapter, err2 := os.ReadFile(filepath.Join(w.root, l.adapterFile()))
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (w Workspace) build(ctx context.Context, l Library, dir string) error {
 		file := filepath.Join(dir, name)
 		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, kit, 0o644), os.WriteFile(filepath.Join(dir, r.adapter), adapter, 0o644))
 		if err == nil && r.build != nil {
-			_, err = Output(ctx, dir, r.build...)
+			_, err = output(ctx, dir, r.build...)
 		}
 		return err
 	})
@@ -187,8 +187,8 @@ func unlessDone(stamp, input string, step func() error) error {
 	return os.WriteFile(stamp, []byte(input), 0o644)
 }
 
-// subject returns the --subject that runs a command.
-func subject(words []string) string {
+// execSubject returns the --subject that runs a command.
+func execSubject(words []string) string {
 	quoted := slices.Clone(words)
 	for i, word := range words {
 		if strings.ContainsAny(word, " \t'\"") {

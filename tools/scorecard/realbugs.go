@@ -1,0 +1,169 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// A caseResult has the probes of both versions of a real bug. They are nil if err is not.
+type caseResult struct {
+	realBug
+	inBroken, inFixed *probeResult
+	err               error
+}
+
+// runCases probes the cases with the given IDs, and prints their page. It also writes it to out, unless
+// that is empty.
+func (w *workspace) runCases(ctx context.Context, ids []string, out string) error {
+	selected, err := choose(cases, ids, func(b realBug) string { return b.id })
+	if err != nil {
+		return err
+	}
+	var results []caseResult
+	var problems []error
+	for _, b := range selected {
+		r := w.runCase(ctx, b)
+		if ctx.Err() != nil {
+			return errors.New("interrupted")
+		}
+		results = append(results, r)
+		problems = append(problems, r.check())
+	}
+	page := casesPage(results, w.stamp())
+	fmt.Print(page)
+	if out != "" {
+		problems = append(problems, os.WriteFile(out, []byte(page), 0o644))
+	}
+	return errors.Join(problems...)
+}
+
+// runCase probes both versions. A run without a verdict is an error, since the absence of a finding
+// would mean nothing.
+func (w *workspace) runCase(ctx context.Context, b realBug) caseResult {
+	var runs []*probeResult
+	for _, l := range []lock{
+		{id: b.id + "-broken", library: b.library, version: b.broken},
+		{id: b.id + "-fixed", library: b.library, version: b.fixed},
+	} {
+		p, err := w.probe(ctx, l)
+		if err == nil {
+			err = p.undecided()
+		}
+		if err != nil {
+			return caseResult{realBug: b, err: fmt.Errorf("%s: %w", l.id, err)}
+		}
+		runs = append(runs, p)
+	}
+	return caseResult{realBug: b, inBroken: runs[0], inFixed: runs[1]}
+}
+
+// undecided returns an error if the run has no verdict.
+func (p *probeResult) undecided() error {
+	if p.Verdict == "ok" || p.Verdict == "violation" {
+		return nil
+	}
+	return errors.New("no verdict: " + p.Message)
+}
+
+// find returns the finding with the given ID, or nil.
+func (p *probeResult) find(id string) *finding {
+	if i := slices.IndexFunc(p.Findings, func(f finding) bool { return f.ID == id }); i >= 0 {
+		return &p.Findings[i]
+	}
+	return nil
+}
+
+// check returns an error unless the broken version has every expected finding, and the fixed one none.
+func (r caseResult) check() error {
+	if r.err != nil {
+		return r.err
+	}
+	var problems []error
+	for _, id := range r.want {
+		if r.inBroken.find(id) == nil {
+			problems = append(problems, fmt.Errorf("%s: %w: %s is not in the broken version", r.id, errUnexpected, id))
+		}
+		if r.inFixed.find(id) != nil {
+			problems = append(problems, fmt.Errorf("%s: %w: %s is in the fixed version", r.id, errUnexpected, id))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+const casesHeader = `# Reported bugs in real lock libraries
+
+%s wrote this on %s at commit %s, on %d cores. Each version is installed from its registry and
+probed once through an [adapter](../adapters/libraries) that declares no promises, with no flag but the backend and the subject.
+R1 to R10 were known when the probes were designed. The later cases were chosen to test them, and each has the result of its first run.
+
+| case | library | broken | fixed | seconds | result |
+| --- | --- | --- | --- | --- | --- |
+`
+
+// casesPage returns results/real-bugs.md.
+func casesPage(results []caseResult, s stamp) string {
+	var table, sections strings.Builder
+	fmt.Fprintf(&table, casesHeader, "`go run ./tools/scorecard -real-bugs`", s.Date, s.Commit, runtime.NumCPU())
+	for _, r := range results {
+		fmt.Fprintf(&table, "| %s | %s | %s | %s | ", r.id, r.library.adapter, r.broken, r.fixed)
+		if r.err != nil {
+			table.WriteString("| **not run** |\n")
+			continue
+		}
+		verdict := "found in the broken version alone"
+		if len(r.want) == 0 {
+			verdict = "**missed**"
+		} else if r.check() != nil {
+			verdict = "**not as expected**"
+		}
+		fmt.Fprintf(&table, "%.0f | %s |\n", r.inBroken.Seconds, verdict)
+		r.writeSection(&sections)
+	}
+	return table.String() + sections.String()
+}
+
+// writeSection describes a case, with all findings of both versions and what was not tested.
+func (r caseResult) writeSection(b *strings.Builder) {
+	fmt.Fprintf(b, "\n## %s: %s (%s), backend %s\n\n", r.id, r.library.name, r.library.registry.name, r.library.backend)
+	fmt.Fprintf(b, "%s\n\nReported in <%s>.\n", r.summary, strings.Join(r.reports, "> and <"))
+	if r.first != "" {
+		fmt.Fprintf(b, "\nBefore any change: %s\n", r.first)
+	}
+	fmt.Fprintf(b, "\n| finding | probe in %s | probe in %s | cause |\n| --- | --- | --- | --- |\n", r.broken, r.fixed)
+	onlyFixed := slices.DeleteFunc(slices.Clone(r.inFixed.Findings), func(f finding) bool { return r.inBroken.find(f.ID) != nil })
+	for _, f := range slices.Concat(r.inBroken.Findings, onlyFixed) {
+		cause := cmp.Or(r.others[f.ID], "not examined")
+		if slices.Contains(r.want, f.ID) {
+			cause = "**the reported bug**"
+		} else if f.Limitation && r.others[f.ID] == "" {
+			cause = "[by design](../docs/guides/probe.md#results)"
+		}
+		fmt.Fprintf(b, "| `%s`: %s | %s | %s | %s |\n", f.ID, f.Title, r.inBroken.foundBy(f.ID), r.inFixed.foundBy(f.ID), cause)
+	}
+	var untested []string
+	for _, n := range slices.Concat(r.inBroken.NotTested, r.inFixed.NotTested) {
+		untested = append(untested, n.What)
+	}
+	slices.Sort(untested)
+	if len(untested) > 0 {
+		fmt.Fprintf(b, "\nNot tested: %s.\n", strings.Join(slices.Compact(untested), "; "))
+	}
+}
+
+// foundBy names the probe that showed a finding, for a table.
+func (p *probeResult) foundBy(id string) string {
+	f := p.find(id)
+	switch {
+	case f == nil:
+		return "not found"
+	case f.Limitation:
+		return "`" + f.Probe + "` (limitation)"
+	}
+	return "`" + f.Probe + "`"
+}

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func runWith(ids ...string) *probeResult {
+	p := &probeResult{Seconds: 12}
+	for _, id := range ids {
+		p.Findings = append(p.Findings, finding{ID: id, Title: "title of " + id, Probe: "probe-of-" + id})
+	}
+	return p
+}
+
+func TestCaseCheck(t *testing.T) {
+	for want, runs := range map[string][2]*probeResult{
+		"":                               {runWith("a", "b"), runWith("c")},
+		"b is not in the broken version": {runWith("a"), runWith("c")},
+		"a is not in the broken version": {runWith("c"), runWith("c")},
+		"a is in the fixed version":      {runWith("a", "b"), runWith("a")},
+	} {
+		err := caseResult{realBug: realBug{want: []string{"a", "b"}}, inBroken: runs[0], inFixed: runs[1]}.check()
+		if errors.Is(err, errUnexpected) != (want != "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
+	found := caseResult{realBug: cases[0], inBroken: runWith("a", "b"), inFixed: runWith("b", "c")}
+	found.want, found.others = []string{"a"}, map[string]string{"b": "it is real"}
+	missed := caseResult{realBug: cases[1], inBroken: runWith(), inFixed: runWith()}
+	missed.want = nil
+	notRun := caseResult{realBug: cases[2], err: errors.New("no Java")}
+	lost := caseResult{realBug: cases[4], inBroken: runWith(), inFixed: runWith()}
+	page := casesPage([]caseResult{found, missed, notRun, lost}, stamp{})
+	for _, want := range []string{
+		"| R1 | redis-py | 2.10.6 | 3.0.1 | 12 | found in the broken version alone |",
+		"| `a`: title of a | `probe-of-a` | not found | **the reported bug** |",
+		"| `b`: title of b | `probe-of-b` | `probe-of-b` | it is real |",
+		"| `c`: title of c | not found | `probe-of-c` | not examined |",
+		"| 6.1.3 | 12 | **missed** |", "| 6.7.0 safeUpdate | | **not run** |", "| 5.3.1 | 12 | **not as expected** |",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %q in:\n%s", want, page)
+		}
+	}
+}
+
+func TestCaseNeedsVerdict(t *testing.T) {
+	for verdict, ok := range map[string]bool{"ok": true, "violation": true, "unknown": false, "": false} {
+		if err := (&probeResult{Verdict: verdict}).undecided(); (err == nil) != ok {
+			t.Errorf("%q: got error %v", verdict, err)
+		}
+	}
+}
+
+func TestCasesAreComplete(t *testing.T) {
+	for i, b := range cases {
+		if b.id != fmt.Sprint("R", i+1) || len(b.reports) == 0 || b.broken.String() == b.fixed.String() {
+			t.Errorf("case %d is out of order, or lacks a report or a fixed version: %+v", i+1, b)
+		}
+		if _, err := os.Stat(filepath.Join(root, b.library.adapterFile())); err != nil {
+			t.Errorf("%s: %v", b.id, err)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/checkout"
+	"github.com/lockproof/lockproof/internal/child"
+)
+
+// A workspace is a checkout of the repository, and the directory where libraries are installed.
+type workspace struct {
+	root, cache string
+	commit      string
+	programs    map[string]string // the paths of the commands that have been built
+}
+
+// openWorkspace returns the workspace of the checkout that contains the working directory.
+func openWorkspace(ctx context.Context) (*workspace, error) {
+	root, found := checkout.Find("adapters/libraries/README.md")
+	if !found {
+		return nil, errors.New("run it in a checkout of the repository")
+	}
+	commit, err := output(ctx, root, "git", "describe", "--always", "--dirty", "--exclude=*")
+	if err != nil {
+		commit = "unknown"
+	}
+	cache, err := os.UserCacheDir()
+	cache = filepath.Join(cache, "lockproof", "scorecard")
+	return &workspace{root, cache, strings.TrimSpace(commit), map[string]string{}}, err
+}
+
+// program returns the path of the command cmd/NAME, which it builds the first time.
+func (w *workspace) program(ctx context.Context, name string) (string, error) {
+	if w.programs[name] == "" {
+		file := filepath.Join(w.cache, name)
+		if _, err := output(ctx, w.root, "go", "build", "-o", file, "./cmd/"+name); err != nil {
+			return "", err
+		}
+		w.programs[name] = file
+	}
+	return w.programs[name], nil
+}
+
+// backend returns the value of --backend for a library's backend. If locksim cannot start that server,
+// backend does, and stop stops it.
+func (w *workspace) backend(ctx context.Context, name string) (backend string, stop func(), err error) {
+	if name != zooKeeper {
+		return name, func() {}, nil
+	}
+	read, write, err := os.Pipe()
+	if err != nil {
+		return "", nil, err
+	}
+	defer read.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	cmd := command(ctx, w.root, "bash", "examples/zookeeper/server.sh")
+	cmd.Stdout, cmd.Stderr = write, os.Stderr
+	child.SetParentDeathSignal(cmd, syscall.SIGTERM)
+	ended := make(chan struct{})
+	if err := errors.Join(child.Start(cmd, func(error) { close(ended) }), write.Close()); err != nil {
+		cancel()
+		return "", nil, err
+	}
+	stop = func() { cancel(); <-ended }
+	line, err := bufio.NewReader(read).ReadString('\n')
+	if err != nil {
+		stop()
+		return "", nil, errors.New("ZooKeeper did not start")
+	}
+	return strings.TrimSpace(line), stop, nil
+}
+
+// stopTimeout is how long a command may take to stop its servers and clients.
+const stopTimeout = 30 * time.Second
+
+func command(ctx context.Context, dir string, words ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Dir, cmd.WaitDelay = dir, stopTimeout
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	return cmd
+}
+
+// output runs a command in dir and returns its standard output. An error has the end of all output.
+func output(ctx context.Context, dir string, words ...string) (string, error) {
+	var stdout strings.Builder
+	var tail child.Tail
+	cmd := command(ctx, dir, words...)
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(&stdout, &tail), &tail
+	if err := cmd.Run(); err != nil {
+		return stdout.String(), fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, tail.String())
+	}
+	return stdout.String(), nil
+}
