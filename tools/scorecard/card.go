@@ -128,11 +128,13 @@ func (l lock) digest(root string) (_ string, err error) {
 
 // adapterPath returns the place of the lock's adapter in the repository.
 func (l lock) adapterPath() string {
-	switch l.subject {
-	case "":
+	switch {
+	case l.subject == "":
 		return l.library.adapterFile()
-	case "reference":
+	case l.subject == "reference":
 		return "subjects/reference"
+	case l.library.backend == simulator:
+		return "subjects/models/" + l.subject + ".go"
 	}
 	return "testbed/libraries"
 }
@@ -171,8 +173,19 @@ func (r *row) Missed() []bug {
 	return slices.DeleteFunc(slices.Clone(r.Bugs), func(b bug) bool { return r.Reproduced[b.Script] == "" || len(r.Violations(b)) > 0 })
 }
 
-// Unconfirmed returns the violations that no confirmed bug explains.
+// Model reports whether the row is for a model of a library, and not for code that anybody uses.
+func (r *row) Model() bool { return r.Backend == simulator }
+
+// InModel returns the violations of a model.
+func (r *row) InModel() []finding {
+	return r.findings(func(f finding) bool { return r.Model() && !f.Limitation })
+}
+
+// Unconfirmed returns the violations of a library that no confirmed bug explains.
 func (r *row) Unconfirmed() []finding {
+	if r.Model() {
+		return nil
+	}
 	confirmed := r.Confirmed()
 	return r.findings(func(f finding) bool {
 		return !f.Limitation && !slices.ContainsFunc(confirmed, func(b bug) bool { return slices.Contains(b.Findings, f.ID) })

@@ -68,7 +68,7 @@ const (
 	undocumented status = "undocumented" // we found it in neither
 )
 
-var locks = slices.Concat(javaLocks, pythonLocks, nodeLocks, goLocks, referenceLocks())
+var locks = slices.Concat(javaLocks, pythonLocks, nodeLocks, goLocks, referenceLocks(), modelLocks)
 
 // referenceLocks returns the rows of package lock.
 func referenceLocks() []lock {

@@ -1,5 +1,5 @@
-// Command scorecard tests published lock libraries, and the reference lock, and writes
-// results/scorecard.{json,md,html} and the summary in the README. Run it in the repository:
+// Command scorecard tests published lock libraries, the reference lock and the models of four protocols.
+// It writes results/scorecard.{json,md,html} and the summary in the README. Run it in the repository:
 //
 //	go run ./tools/scorecard                  every row; about an hour on two idle cores
 //	go run ./tools/scorecard redis-py kazoo   these rows; the others are kept

@@ -114,6 +114,9 @@ func parseProbe(text []byte) (*probeResult, error) {
 }
 
 func (w *workspace) bench(ctx context.Context, l lock, r *row) error {
+	if r.Model() {
+		return nil // its times would be those of the simulator
+	}
 	var err1, err2 error
 	r.Acquire, err1 = w.benchmark(ctx, l, acquireArguments, result.AcquireName)
 	r.Failover, err2 = w.benchmark(ctx, l, failoverArguments, result.FailoverName)

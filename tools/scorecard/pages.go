@@ -99,7 +99,8 @@ func (c *card) ByStore() []*group {
 		if groups[r.Store()] == nil {
 			groups[r.Store()] = &group{Store: r.Store()}
 		}
-		if g := groups[r.Store()]; r.Passed() {
+		g := groups[r.Store()]
+		if r.Passed() {
 			g.Passed = append(g.Passed, r.Title)
 		} else if bugs := r.Shown(); len(bugs) > 0 {
 			remark := ", documented"
@@ -125,6 +126,8 @@ func (*card) Method() []string {
 			"Violations are counted by cause, and only if a script shows the same harm with the library alone. " +
 			"Documented means that the library's documentation warns of it, reported that its issue tracker has it, and undocumented that we found it in neither. " +
 			"A bug that is missed by probes was found in the library's source or issues; the libraries were not searched equally for those.",
+		"A model is our own implementation of a published protocol, probed in the simulator. It is not counted among the libraries. " +
+			"Its violations are counted by finding, so several may have one cause, and no script confirms them with the library.",
 		"A limitation is harm that the library offers nothing against, such as a paused holder that outlives its lease, or a server whose clock jumps. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
 		"Acquire is the median time to acquire a free lock (`lockbench " + strings.Join(acquireArguments, " ") + "`). " +
@@ -138,7 +141,7 @@ func (*card) Method() []string {
 func (r *row) Store() string {
 	names := map[string]string{
 		"dynamodb": "DynamoDB Local", "kubernetes": "Kubernetes", "nats": "NATS", "postgres": "PostgreSQL",
-		"redis": "Redis", "redis-quorum": "Redis", "zookeeper": "ZooKeeper",
+		"redis": "Redis", "redis-quorum": "Redis", zooKeeper: "ZooKeeper", simulator: "simulator (models, not the libraries)",
 	}
 	if name, ok := names[r.Backend]; ok {
 		return name
@@ -176,6 +179,9 @@ func (r *row) Verdict() string {
 	}
 	if n := len(r.Unconfirmed()); n > 0 {
 		parts = append(parts, fmt.Sprint(n, " not confirmed"))
+	}
+	if n := len(r.InModel()); n > 0 {
+		parts = append(parts, humanize.Counted(n, "finding"))
 	}
 	if n := len(r.Missed()); n > 0 {
 		parts = append(parts, fmt.Sprint(n, " missed by probes"))

@@ -62,6 +62,7 @@ func TestVerdict(t *testing.T) {
 		"1 missed by probes":          {Probe: &probeResult{Verdict: "ok"}, Bugs: both, Reproduced: seen},
 		"unknown":                     {Probe: &probeResult{Verdict: "unknown"}},
 		"two holders in a benchmark":  {Probe: &probeResult{Verdict: "ok"}, Failover: &timing{Overlaps: 1}},
+		"2 findings":                  {Probe: violation, Backend: simulator},
 		"2 not confirmed":             {Probe: violation, Bugs: both},
 		"1 reported":                  {Probe: violation, Bugs: both, Reproduced: seen},
 		"1 reported, 1 not confirmed": {Probe: violation, Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, Reproduced: seen},
@@ -69,6 +70,16 @@ func TestVerdict(t *testing.T) {
 		if got := r.Verdict(); got != want || r.Passed() != (want == "none") {
 			t.Errorf("got %q, passed %v; want %q", got, r.Passed(), want)
 		}
+	}
+}
+
+func TestHeadlineLeavesOutModels(t *testing.T) {
+	c, err := load(root, modelLocks)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Headline(); !strings.HasPrefix(got, "Of 0 published") {
+		t.Error(got)
 	}
 }
 
