@@ -1,6 +1,5 @@
 // Package report renders results as terminal text ([Terminal]), JSON ([JSON]), JUnit XML
-// ([JUnit]), an HTML page with a timeline ([HTML]) and a run folder ([WriteFolder]). A
-// [Matrix] compares many locks under many kinds of faults.
+// ([JUnit]), an HTML page with a timeline ([HTML]) and a run folder ([WriteFolder]).
 //
 // # Guarantees
 //

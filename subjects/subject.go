@@ -89,8 +89,6 @@ type Subject struct {
 	Digest string
 	// File is the absolute path of the subject's WebAssembly file, if it has one.
 	File string
-	// Documented gives the version of a third-party library and what its documentation promises.
-	Documented string
 	// Mutant marks the reference lock with one injected bug. Breaks names the property that the
 	// subject is expected to violate.
 	Mutant bool

@@ -83,7 +83,7 @@ Exit codes:
 	}{
 		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), exploreCommand(), checkCommand(), buildCommand()}},
 		{"debug", "Debug a failure:", []*cobra.Command{replayCommand(), shrinkCommand(), reproCommand()}},
-		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand(), matrixCommand()}},
+		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand()}},
 		{"setup", "Set up:", []*cobra.Command{initCommand(), listCommand(), doctorCommand(), serversCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})

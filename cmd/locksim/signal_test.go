@@ -309,33 +309,3 @@ func TestSignalDuringDoctor(t *testing.T) {
 	}
 	p.wantNothingLeft(t)
 }
-
-func TestSignalLeavesOldMatrix(t *testing.T) {
-	slow.Test(t)
-	p := prepare(t, "matrix", "--seeds", "1000000", "--out", "old")
-	old := filepath.Join(p.work, "old", "safety-matrix.md")
-	if err := os.Mkdir(filepath.Dir(old), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	write(t, old, "an older matrix")
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	created := filepath.Join(p.work, "old", "safety-matrix.json")
-	for _, err := os.Stat(created); err != nil; _, err = os.Stat(created) {
-		pollPause()
-	}
-	p.send(t, os.Interrupt)
-	if code := p.code(t); code != exitUnknown || !strings.Contains(p.stderr.String(), "interrupted") {
-		t.Errorf("exit code %d\n%s", code, &p.stderr)
-	}
-	if got := read(t, old); got != "an older matrix" {
-		t.Errorf("the old matrix is now %q", got)
-	}
-	if _, err := os.Stat(created); err == nil {
-		t.Error("an empty file was left behind")
-	}
-	if _, err := os.Stat(filepath.Join(p.work, "old", "safety-matrix")); err == nil {
-		t.Error("an empty folder was left behind")
-	}
-}

@@ -116,16 +116,3 @@ func TestWasmRecordedPath(t *testing.T) {
 		t.Error(out)
 	}
 }
-
-func TestWasmMatrix(t *testing.T) {
-	buildMyLock(t)
-	if out := mustExit(t, 3, "matrix --subject wasm:mylock.wasm"); !strings.Contains(out, "--backend") {
-		t.Error(out)
-	}
-	mustExit(t, exitViolation, "matrix --subject wasm:mylock.wasm --backend sim:dynamodb --seeds 1 --out m")
-	scenarios, err := filepath.Glob("m/safety-matrix/wasm-mylock.wasm-none-*.json")
-	if err != nil || len(scenarios) == 0 {
-		t.Fatalf("no shrunk scenario: %v", err)
-	}
-	mustExit(t, exitViolation, "replay "+scenarios[0])
-}

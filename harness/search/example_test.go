@@ -10,8 +10,6 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/models"
-	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // noLock grants every request.
@@ -42,19 +40,4 @@ func ExampleSweep() {
 	p, _ := s.Failures[0].Verdict.Property(linearizability.MutualExclusion)
 	fmt.Println(s.Verdict, p.Name, p.Verdict)
 	// Output: violation mutual-exclusion violation
-}
-
-func ExampleMatrix() {
-	sweeps, err := search.Matrix{
-		Subjects: []subjects.Subject{reference.Subject(), models.DocLock()}, Faults: []string{"none"}, First: 1, Seeds: 10,
-	}.Run(context.Background())
-	if err != nil {
-		log.Fatal(err)
-	}
-	for _, s := range sweeps {
-		for _, b := range s.Broken {
-			fmt.Printf("%s breaks %s\n", s.Subject.Name, b.Name)
-		}
-	}
-	// Output: doclock breaks mutual-exclusion
 }

@@ -32,10 +32,8 @@ func Shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, ba
 }
 
 type shrinkOptions struct {
-	// planRuns limits the runs spent on the plan. maxRuns, if not 0, limits all runs.
-	planRuns, maxRuns int
-	// property must still be violated. The default is the first one that the run violates.
-	property string
+	// planRuns limits the runs spent on the plan.
+	planRuns int
 	// keepFault keeps at least one fault, because a failure without any would be a different bug.
 	keepFault bool
 	backends  []backend.Kind
@@ -45,16 +43,12 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 	if r.Stuck != "" {
 		return r, nil // every failing run would leak a goroutine
 	}
-	broken := opts.property
-	if broken == "" {
-		broken = mechanismOf(r).Property
-	}
-	best, tried := r, 0
+	broken := mechanismOf(r).Property
+	best := r
 	try := func(s scenario.Scenario) bool {
-		if ctx.Err() != nil || opts.maxRuns > 0 && tried >= opts.maxRuns || opts.keepFault && len(s.Plan) == 0 || s.ValidateFor(subject) != nil {
+		if ctx.Err() != nil || opts.keepFault && len(s.Plan) == 0 || s.ValidateFor(subject) != nil {
 			return false
 		}
-		tried++
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
 		again, err := harness.Simulate(ctx, subject, s, nil, opts.backends...)
 		if err != nil || again.Interrupted || again.Stuck != "" {

@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -121,29 +120,5 @@ func TestShrinkVariant(t *testing.T) {
 	want := scenario.Variant{Watch: true, Clients: []scenario.Client{{}}}
 	if !reflect.DeepEqual(best, want) || fmt.Sprint(*s.World) != before {
 		t.Errorf("shrunk to %+v from %+v", best, *s.World)
-	}
-}
-
-func TestShrinkRunLimit(t *testing.T) {
-	base := fixture.Default(t, "natslock", "none")
-	base.Workload.Die, base.Workload.Close = 0, 0 // a client is then opened once in each run
-	swept := sweep(t, Sweep{Base: base, First: 1, Seeds: 100, StopAfter: 1})
-	runs := 0
-	counted := fixture.Subject(t, base)
-	open := counted.New
-	counted.New = func(env subjects.Env) (subjects.Locker, error) {
-		if env.Client == 0 {
-			runs++
-		}
-		return open(env)
-	}
-	for _, most := range []int{1, 5} {
-		runs = 0
-		if _, err := shrink(t.Context(), counted, swept.Failures[0], shrinkOptions{planRuns: most, maxRuns: most}); err != nil {
-			t.Fatal(err)
-		}
-		if runs != most+1 { // the last one explains the result
-			t.Errorf("%d runs, want %d and one more", runs, most)
-		}
 	}
 }

@@ -20,8 +20,7 @@ func DocLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
 		Source: docLockSource, Breaks: "mutual-exclusion", Raw: true, LossSignal: true, Promises: docLockPromises,
-		Documented: "commit e207442: a mutex with a TTL, and a channel that closes on a loss; silent on clocks and pauses",
-		New:        func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
+		New: func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
 	}
 }
 
@@ -29,7 +28,6 @@ func DocLock() subjects.Subject {
 func DocLockReused() subjects.Subject {
 	s := DocLock()
 	s.Name, s.Summary = "doclock-reused", "doclock e207442: one Lock object, locked again after Unlock"
-	s.Documented = "commit e207442: does not say whether a Lock may be used again after Unlock"
 	s.New = func(env subjects.Env) (subjects.Locker, error) {
 		return &docLocker{env: env, cache: map[string]*docLock{}}, nil
 	}

@@ -19,7 +19,6 @@ func DynamoLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
 		Source:          "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
-		Documented:      "v5 at 6e19a15: one holder, even if wall clocks disagree; silent on suspends and clock rates",
 		Breaks:          "mutual-exclusion", // if a holder is suspended
 		ValueConditions: true, Promises: dynamoLockPromises,
 		New: func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },

@@ -20,7 +20,6 @@ func EtcdMutex() subjects.Subject {
 	return subjects.Subject{
 		Name: "etcd-mutex", Summary: "etcd v3.7.3's concurrency.Mutex: keys with a lease, of which the oldest holds the lock",
 		Source:          "a model of go.etcd.io/etcd/client/v3/concurrency v3.7.3, made from its source; not the library itself",
-		Documented:      `etcd v3.7.3: "the lease mechanism itself doesn't guarantee mutual exclusion"; compare revisions`,
 		ValueConditions: true, LossSignal: true, Expire: etcdExpire, Promises: etcdMutexPromises,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &etcdClient{env: env, rt: monotonicRuntime{env.Runtime, env.Monotonic}, sessions: map[string]*etcdSession{}}, nil

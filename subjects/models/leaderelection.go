@@ -17,7 +17,6 @@ func LeaderElection() subjects.Subject {
 	return subjects.Subject{
 		Name: "leaderelection", Summary: "client-go v0.36.3's leader election: a Lease, taken over once it has not changed for LeaseDuration",
 		Source:     "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
-		Documented: `client-go v0.36.3, with ReleaseOnCancel: "does not guarantee that only one client is acting as a leader"`,
 		Breaks:     "lock-linearizability", // if a leader was paused or partitioned
 		LossSignal: true,
 		Promises:   leaderElectionPromises,

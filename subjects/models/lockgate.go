@@ -17,22 +17,21 @@ import (
 // LockGate2020 returns a model of lockgate as first published.
 func LockGate2020() subjects.Subject {
 	return lockGate("lockgate-2020", "lockgate 32bcf5a, of 2020: an annotation with an expiry time by the wall clock",
-		"32bcf5a", "silent on clocks and pauses", gateVersion{poll: 1})
+		"32bcf5a", gateVersion{poll: 1})
 }
 
 // LockGate returns a model of lockgate at an untagged commit, for callers that set AcquirerId and
 // therefore queue.
 func LockGate() subjects.Subject {
 	return lockGate("lockgate", "lockgate a030172: an annotation with a queue, for callers that set the optional AcquirerId",
-		"a030172", "modelled with the optional AcquirerId, which the last tag, v0.1.1, does not have", gateVersion{poll: 2, retry: 1, queue: true})
+		"a030172", gateVersion{poll: 2, retry: 1, queue: true})
 }
 
-func lockGate(name, summary, revision, remark string, times gateVersion) subjects.Subject {
+func lockGate(name, summary, revision string, times gateVersion) subjects.Subject {
 	return subjects.Subject{
 		Name: name, Summary: summary,
-		Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
-		Documented: "commit " + revision + ": shared and exclusive locks, and a callback for a lost lease; " + remark,
-		Breaks:     "mutual-exclusion", SharedMode: true, LossSignal: true, Promises: lockGatePromises,
+		Source: "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
+		Breaks: "mutual-exclusion", SharedMode: true, LossSignal: true, Promises: lockGatePromises,
 		New: func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
 	}
 }

@@ -16,7 +16,6 @@ func NATSLock() subjects.Subject {
 		Name:       "natslock",
 		Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
 		Source:     "a model of the protocol of natslock v0.1.1, from its description; not the library itself",
-		Documented: "v0.1.1: one leader, but its README warns of the race between Get and Put",
 		Breaks:     "mutual-exclusion",
 		BucketTTL:  true,
 		LossSignal: true,
