@@ -18,10 +18,34 @@ lint:
 fuzz-short:
 	.ci/run fuzz
 
-# PKG=lock for a part: lock, linearizability, history, harness or sim. Goes on where it was
-# interrupted; the whole takes some twenty minutes on two cores.
-mutants:
-	go run ./tools/mutate $(if $(PKG),-pkg $(PKG))
+# Mutation tests; see CONTRIBUTING.md. PKG is a package of the root module, and FILES are
+# those of its files to mutate.
+ifdef PKG
+mutated = $(PKG)
+FILES = $(notdir $(wildcard $(PKG)/*.go))
+# Golden tests fail for any change, right or wrong.
+judges = -skip=^(TestScripts|TestPinnedTraceHashes|TestVerdictsGolden|TestHashIsStable)$$
+else
+mutated = lock
+FILES = rules.go state.go claim.go local.go lease.go renew.go release.go
+judges = -tags=mutants -run=^TestSweep$$
+endif
+spared = $(filter-out $(FILES) %_test.go,$(notdir $(wildcard $(mutated)/*.go)))
+gremlins_version = v0.6.0
+gremlins = bin/gremlins-$(gremlins_version)/gremlins
+
+$(gremlins):
+	GOBIN='$(CURDIR)/$(@D)' go install github.com/go-gremlins/gremlins/cmd/gremlins@$(gremlins_version)
+
+# A mutant may allocate without end, hence ulimit. Its timeout is a multiple of the time of the
+# original's tests, which therefore must not be cached, and includes the time to compile it.
+mutants: $(gremlins)
+	rm -f violations.out
+	ulimit -v 4000000; \
+	GOWORK=off GOFLAGS='$(shell go env GOFLAGS) -count=1 -vet=off $(judges)' LOCKPROOF_VIOLATIONS='$(CURDIR)/violations.out' \
+		$(gremlins) unleash ./$(mutated) --timeout-coefficient 10 -E / $(spared:%=-E ^%) \
+		--invert-logical --invert-assignments --invert-loopctrl --remove-self-assignments
+	@[ ! -f violations.out ] || { echo "Killed by a property: $$(wc -l <violations.out)"; sort violations.out | uniq -c; }
 
 # The protocol in docs/spec, checked by TLC with more clients than in CI. Needs Java.
 spec:
@@ -44,5 +68,5 @@ results:
 	results/make.sh
 
 clean:
-	rm -rf bin runs .mutants
+	rm -rf bin runs violations.out
 	go clean -testcache

@@ -55,6 +55,7 @@ jobs:
             **/testdata/fuzz
             **/testdata/rapid
 
+  # It reports in its log, and does not fail for a survivor.
   mutants:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
@@ -67,11 +68,6 @@ jobs:
           go-version: "1.26"
           cache-dependency-path: tools/go.sum
       - run: make mutants
-      - if: ${{ !cancelled() }}
-        uses: actions/upload-artifact@v6
-        with:
-          name: mutants
-          path: results/mutation.*
 
   # The published images of the servers, and a Kubernetes cluster with controllers.
   docker:
