@@ -13,10 +13,7 @@
 // FORMAT is one of:
 //
 //	number    three significant digits: 1.23, 12,346
-//	count     a whole number: 12,346
-//	percent   a share of 1: 97 %
 //	time      nanoseconds: 858 µs
-//	text      unchanged text
 //
 // For an object with value, low and high, number and time print the value and its
 // interval. Append ".value" to PATH for the value alone.
@@ -29,9 +26,8 @@
 //	<!-- measured -->...<!-- /measured -->
 //
 // every figure needs such a comment: any other number with a decimal point or a unit
-// is an error. Write chosen values, such as settings, as `code`, and figures from the
-// output of a command that leaves no file between
-// <!-- by-command -->...<!-- /by-command -->. Code blocks are examples and are ignored.
+// is an error. Write chosen values, such as settings, as `code`. Code blocks are
+// examples and are ignored.
 //
 // Update inserts the current values and reports what it cannot find. It reads only
 // files below one directory.
@@ -50,7 +46,7 @@ var (
 	fence  = regexp.MustCompile("(?ms)^```.*?\n```")
 	figure = regexp.MustCompile(`(?s)<!-- figure (.*?) -->(.*?)<!-- /figure -->`)
 	table  = regexp.MustCompile(`(?s)<!-- table (.*?) -->(.*?)<!-- /table -->`)
-	marks  = regexp.MustCompile(`<!-- /?(figure|table|measured|by-command)\b`)
+	marks  = regexp.MustCompile(`<!-- /?(figure|table|measured)\b`)
 )
 
 // Update returns text with the current values of all figures. The error lists every
@@ -131,7 +127,8 @@ func (d *document) figure(directive string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if v, err = pick(v, path); err != nil {
+	v, err = pick(v, path)
+	if err != nil {
 		return "", err
 	}
 	return formatValue(v, format)
@@ -158,7 +155,7 @@ var bare = regexp.MustCompile(`(?:^|[^\w.\-])(\d[\d,]*\.\d+|\d{1,3}(?:,\d{3})+|\
 
 // exempt matches text that may have figures without a comment.
 var exempt = []*regexp.Regexp{
-	figure, table, regexp.MustCompile(`(?s)<!-- by-command -->.*?<!-- /by-command -->`), regexp.MustCompile("`[^`\n]*`"),
+	figure, table, regexp.MustCompile("`[^`\n]*`"),
 	regexp.MustCompile(`\]\([^)\n]*\)`), regexp.MustCompile(`(?s)<!--.*?-->`),
 }
 

@@ -48,7 +48,7 @@ func TestDocumentsMatchResults(t *testing.T) {
 	}
 }
 
-const sample = `{"advice":"ttl <20 s>","cells":[{"name":"nats/again","metrics":[
+const sample = `{"cells":[{"name":"nats/again","metrics":[
 	{"name":"acquire/CAS","value":1.2345,"low":1.21,"high":1.256},{"name":"grants","value":12345.4}],
 	"distributions":[{"name":"hand-off","count":7,"quantiles":[{"share":0.5,"value":858123},{"share":0.99,"value":2000000,"low":1000000,"high":3000000}]}]},
 	{"name":"twin"},{"name":"twin"}],"share":0.973}`
@@ -59,12 +59,10 @@ func TestUpdateFigure(t *testing.T) {
 	for directive, want := range map[string]string{
 		"cells[nats/again].metrics[acquire/CAS] number":                      "1.23 [1.21, 1.26]",
 		"cells[nats/again].metrics[acquire/CAS].value number":                "1.23",
-		"cells[0].metrics[grants] count":                                     "12,345",
+		"cells[0].metrics[grants] number":                                    "12,345",
 		"cells[nats/again].distributions[hand-off].quantiles[0.5] time":      "858 µs",
 		"cells[nats/again].distributions[hand-off].quantiles[0.99] time":     "2 ms [1 ms, 3 ms]",
 		"cells[nats/again].distributions[hand-off].quantiles[0.99].low time": "1 ms",
-		"share percent": "97.3 %",
-		"advice text":   "ttl &lt;20 s&gt;",
 	} {
 		open := "<!-- figure results/a.json " + directive + " -->"
 		got, err := figures.Update(files(), "An acquire is "+open+"9.99<!-- /figure --> of it.")
@@ -76,16 +74,16 @@ func TestUpdateFigure(t *testing.T) {
 
 func TestUpdateErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"<!-- figure results/b.json share number -->1<!-- /figure -->":                "file does not exist",
-		"<!-- figure results/a.json shares number -->1<!-- /figure -->":               `no field "shares"`,
-		"<!-- figure results/a.json cells[nats/other].name text -->1<!-- /figure -->": "0 elements are [nats/other]",
-		"<!-- figure results/a.json cells[twin].name text -->1<!-- /figure -->":       "2 elements are [twin]",
-		"<!-- figure results/a.json cells[9].name text -->1<!-- /figure -->":          "0 elements are [9]",
-		"<!-- figure results/a.json share.value number -->1<!-- /figure -->":          `no field "value"`,
-		"<!-- figure results/a.json cells number -->1<!-- /figure -->":                "neither a number",
-		"<!-- figure results/a.json share hours -->1<!-- /figure -->":                 `no format "hours"`,
-		"<!-- figure results/a.json -->1<!-- /figure -->":                             "FILE PATH FORMAT",
-		"<!-- figure results/a.json share number -->1":                                "not closed",
+		"<!-- figure results/b.json share number -->1<!-- /figure -->":                  "file does not exist",
+		"<!-- figure results/a.json shares number -->1<!-- /figure -->":                 `no field "shares"`,
+		"<!-- figure results/a.json cells[nats/other].name number -->1<!-- /figure -->": "0 elements are [nats/other]",
+		"<!-- figure results/a.json cells[twin].name number -->1<!-- /figure -->":       "2 elements are [twin]",
+		"<!-- figure results/a.json cells[9].name number -->1<!-- /figure -->":          "0 elements are [9]",
+		"<!-- figure results/a.json share.value number -->1<!-- /figure -->":            `no field "value"`,
+		"<!-- figure results/a.json cells number -->1<!-- /figure -->":                  "neither a number",
+		"<!-- figure results/a.json share hours -->1<!-- /figure -->":                   `no format "hours"`,
+		"<!-- figure results/a.json -->1<!-- /figure -->":                               "FILE PATH FORMAT",
+		"<!-- figure results/a.json share number -->1":                                  "not closed",
 		"1<!-- /figure -->": "closed without being opened",
 		"<!-- table results/a.json pears -->\n<!-- /table -->":                  "DIR peers",
 		"<!-- measured -->\nan acquire takes 1.23 requests\n<!-- /measured -->": `"1.23" has no comment`,
@@ -99,7 +97,7 @@ func TestUpdateErrors(t *testing.T) {
 }
 
 func TestUpdateIgnoresUnmeasuredText(t *testing.T) {
-	const text = "3.5 ms here\n<!-- measured -->\nwith `--ttl 2.5s` and 8 clients, <!-- by-command -->1.5 s<!-- /by-command -->, " +
+	const text = "3.5 ms here\n<!-- measured -->\nwith `--ttl 2.5s` and 8 clients, " +
 		"[there](a/1.25/b):\n```\n<!-- figure FILE PATH FORMAT --> 2.5 ms\n```\n<!-- figure results/a.json share number -->0.973<!-- /figure --> x\n<!-- /measured -->\n"
 	if got, err := figures.Update(files(), text); err != nil || got != text {
 		t.Errorf("%q, %v", got, err)

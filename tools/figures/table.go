@@ -106,9 +106,11 @@ func (d *document) peers(dir string) ([][]string, error) {
 			}
 			i := slices.IndexFunc(rows, func(row []string) bool { return row[0] == store && row[1] == subject })
 			if i < 0 {
-				i, rows = len(rows), append(rows, []string{store, subject, "-", "-", "-", "-"})
+				i = len(rows)
+				rows = append(rows, []string{store, subject, "-", "-", "-", "-"})
 			}
-			switch rows[i][column] = quantile(c, 0.5); {
+			rows[i][column] = quantile(c, 0.5)
+			switch {
 			case c.Overlaps > 0:
 				rows[i][column] += ", two holders"
 			case c.Remark == result.Faster:

@@ -72,12 +72,6 @@ func element(v any, step string) (any, error) {
 
 // formatValue formats v in the named format.
 func formatValue(v any, format string) (string, error) {
-	if format == "text" {
-		if s, ok := v.(string); ok {
-			return strings.NewReplacer("<", "&lt;", ">", "&gt;", "\n", " ").Replace(s), nil
-		}
-		return "", errors.New("not a text")
-	}
 	write, err := formatter(format)
 	if err != nil {
 		return "", err
@@ -103,10 +97,6 @@ func formatter(format string) (func(float64) string, error) {
 	switch format {
 	case "number":
 		return humanize.Number, nil
-	case "count":
-		return func(n float64) string { return humanize.Count(int64(math.Round(n))) }, nil
-	case "percent":
-		return func(n float64) string { return humanize.Number(math.Round(1000*n)/10) + " %" }, nil
 	case "time":
 		return func(n float64) string {
 			text := humanize.Duration(time.Duration(math.Round(n)))
@@ -114,5 +104,5 @@ func formatter(format string) (func(float64) string, error) {
 			return text[:unit] + " " + text[unit:]
 		}, nil
 	}
-	return nil, fmt.Errorf("there is no format %q; there are number, count, percent, time and text", format)
+	return nil, fmt.Errorf("there is no format %q; there are number and time", format)
 }

@@ -70,7 +70,8 @@ func tidy(ctx context.Context, root string, m module, all []module, diff bool) (
 	if _, err := runGo(ctx, dir, []string{"GOWORK=off", "GOFLAGS=-mod=mod"}, "mod", "tidy", "-modfile="+mod.Syntax.Name); err != nil {
 		return nil, err
 	}
-	if mod, err = readMod(temp); err != nil {
+	mod, err = readMod(temp)
+	if err != nil {
 		return nil, err
 	}
 	if err := dropReplacements(mod, kept, m); err != nil {

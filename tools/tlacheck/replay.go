@@ -98,7 +98,8 @@ func (r *replay) start(m move) {
 	}
 	node.Go(func() {
 		c, err := lock.New(a, lock.Config{Runtime: rt, Owner: owner, TTL: replayTTL, RenewEvery: settleTime / 2, PollEvery: settleTime / 2})
-		if r.err = cmp.Or(r.err, err); err == nil {
+		r.err = cmp.Or(r.err, err)
+		if err == nil {
 			a.lease, _ = c.Acquire(context.Background(), runLock, lock.WithMode(lock.Mode(m.What)))
 		}
 	})
