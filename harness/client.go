@@ -77,10 +77,6 @@ func (c *client) loop(ctx context.Context) {
 		return
 	}
 	first := c.tasks[0]
-	if c.run.scenario.Moves != nil {
-		first.runSchedule(ctx)
-		return
-	}
 	if !first.playOpening(ctx) {
 		return
 	}

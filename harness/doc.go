@@ -10,5 +10,5 @@
 // Simulating a scenario again gives exactly the same run, with the same trace hash. Live runs are
 // not deterministic: a replay is a new run of the same scenario.
 //
-// Start with [Run]. Package search builds sweeps, shrinking and exploration on this package.
+// Start with [Run]. Package search builds sweeps and shrinking on this package.
 package harness

@@ -126,8 +126,7 @@ func suspendsProcess(f fault.Fault) bool {
 
 func isTargeted(f fault.Fault) bool { return len(fault.Describe(f.Kind).Moments) > 0 }
 
-// injected is like Faults, but omits targeted faults that never fired, and includes the faults that an
-// exploration chose.
+// injected is like Faults, but omits targeted faults that never fired.
 func (r *Result) injected() fault.Plan {
 	plan := slices.DeleteFunc(slices.Clone(r.Scenario.Plan), isTargeted)
 	for _, s := range r.Firings {

@@ -15,7 +15,7 @@ import (
 type Result struct {
 	Scenario scenario.Scenario
 	// Seeded reports that the seed and the flags of "locksim run" reproduce the scenario. It is false
-	// if the scenario was shrunk, explored or edited. A simulated sweep sets it only for runs that did
+	// if the scenario was shrunk or edited. A simulated sweep sets it only for runs that did
 	// not pass.
 	Seeded bool
 	// SubjectDigest is the Digest of the subject that was run.

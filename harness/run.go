@@ -114,8 +114,6 @@ type run struct {
 	opening  openingState
 	contract contractCheck
 	control  *control // nil unless this is a control run
-	calls    []int    // per client, with Scenario.Moves
-	tries    int      // acquires that did not wait, with Scenario.Moves
 	// dispatcher is set if the run plays probes. sendsRequests is false if its lock has no server.
 	dispatcher    *dispatcher
 	sendsRequests bool
@@ -127,7 +125,7 @@ type run struct {
 
 func newRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration) *run {
 	subject, _ = s.WithFeatures(subject) // ValidateFor reports the error
-	r := &run{scenario: s, subject: subject, promises: s.Promises(subject), rec: &recorder{now: now}, calls: make([]int, s.Clients)}
+	r := &run{scenario: s, subject: subject, promises: s.Promises(subject), rec: &recorder{now: now}}
 	r.resource = newResource(s.Locks, r.rec)
 	for i := range s.Locks {
 		r.locks = append(r.locks, "lock-"+strconv.Itoa(i))

@@ -29,7 +29,7 @@ const maxFixedLease = 70 * time.Second
 // results of r or of its sweep; they ensure that a set-up error never hides two concurrent holders.
 func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, backends []backend.Kind) error {
 	s := r.Scenario
-	if r.Interrupted || r.Stuck != "" || s.Moves != nil {
+	if r.Interrupted || r.Stuck != "" {
 		return nil
 	}
 	if _, err := registry.Find(s.Subject); err == nil {

@@ -95,15 +95,10 @@ func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
 // newWorld creates the world of a scenario. chooser may be nil. service is the server that runs in the
 // world, if any.
 func (rn *Runner) newWorld(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
-	switch {
-	case chooser != nil:
-	case s.Moves != nil:
-		chooser = newScheduleChooser(s.Moves.Schedule)
-	default:
+	if chooser == nil {
 		chooser = sim.NewRandom(s.Seed)
 	}
 	cfg := variantConfig(s.World)
-	cfg.Moves = movesConfig(s.Moves, s.TTL.D())
 	cfg.Chooser, cfg.Plan, cfg.Clients = chooser, s.Plan, s.Clients
 	cfg.StuckAfter = rn.StuckAfter
 	if subject.BucketTTL {

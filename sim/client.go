@@ -69,8 +69,6 @@ func (c opClass) ops() fault.Ops {
 // in flight; refs counts both.
 type call struct {
 	id           uint64
-	number       uint64 // among those of its process, with Config.Moves
-	fate         MoveKind
 	kind         opKind
 	answered     bool // the reply is set; a duplicate's is ignored
 	node         *Node

@@ -69,8 +69,6 @@ func (w *World) Inject(f fault.Fault, fired func()) (end func() error, err error
 func (w *World) whyNotInjectable(f fault.Fault) string {
 	servers, moment := w.config.Servers, f.Selector.Moment
 	switch {
-	case w.mover != nil:
-		return "the world's Moves choose the faults"
 	case f.Kind == fault.StaleRead || f.Kind == fault.RestoreRecord || f.Kind == fault.LostWrite && servers == 0:
 		return "the store keeps old versions only for the faults of the plan"
 	case f.Kind == fault.StoreFailover && servers == 1:

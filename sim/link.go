@@ -123,9 +123,6 @@ func (l *link) request(ev *event) {
 // arrive passes a request from its link to the store or the resource.
 func (w *World) arrive(ev *event) {
 	l, c := &ev.node.link, ev.call
-	if w.mover.depart(ev) {
-		return
-	}
 	if l.holds > 0 {
 		l.hold(ev)
 		return
@@ -243,9 +240,6 @@ func (w *World) retry(c *call) {
 }
 
 func (w *World) departureDelay() time.Duration {
-	if w.mover != nil {
-		return 0
-	}
 	return 1 + time.Duration(w.choose(w.departure, uint64(w.config.Latency.Departure)))
 }
 

@@ -181,7 +181,6 @@ func (n *Node) crash() {
 	w := n.w
 	n.incarnation++
 	n.link.broken = true
-	w.mover.crashed(n)
 	w.counters.Crashes++
 	for ev := n.firstTimer; ev != nil; {
 		next := ev.next

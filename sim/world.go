@@ -34,8 +34,6 @@ type Config struct {
 	// can run. The process must not hold a mutex while it calls Now. If it is 0, a task runs until
 	// it blocks.
 	PreemptEvery int
-	// Moves, if set, makes the world discrete so that it can be explored exhaustively.
-	Moves *Moves
 	// StuckAfter is how long, in real time, one step of a task may take before
 	// Run gives up with ErrStuck. Default 10 s.
 	StuckAfter time.Duration
@@ -106,7 +104,7 @@ func (c *Config) validate() error {
 	if c.Clients < 1 || c.Clients > 4096 {
 		return fmt.Errorf("sim: Clients %d must be between 1 and 4096", c.Clients)
 	}
-	if c.Latency.Min == 0 && c.Latency.Max == 0 && c.Moves == nil {
+	if c.Latency.Min == 0 && c.Latency.Max == 0 {
 		c.Latency.Min, c.Latency.Max = defaultMinLatency, defaultMaxLatency
 	}
 	if c.Latency.Departure == 0 {
@@ -140,9 +138,6 @@ func (c *Config) validate() error {
 	if c.Servers < 0 || c.Clients+c.Servers > 4096 {
 		return fmt.Errorf("sim: Servers %d must be between 0 and 4096 minus Clients", c.Servers)
 	}
-	if err := c.Moves.validate(c); err != nil {
-		return err
-	}
 	if err := validatePlan(c.Plan, c.Clients); err != nil || c.Servers == 0 {
 		return err
 	}
@@ -166,7 +161,6 @@ type World struct {
 	current *task
 	nodes   []*Node
 	store   *server
-	mover   *mover        // nil without Config.Moves
 	plan    []activeFault // Config.Plan, then the injected faults
 
 	log     *wire.Log // nil unless requests are logged
@@ -227,7 +221,7 @@ func New(c Config) (*World, error) {
 	var end context.CancelFunc
 	w.ended, end = context.WithCancel(context.Background())
 	end()
-	w.store, w.mover = newServer(w), newMover(w)
+	w.store = newServer(w)
 	w.drawPreemption()
 	for i := range c.Clients + c.Servers {
 		w.nodes = append(w.nodes, newNode(w, i))
@@ -298,9 +292,6 @@ const maxAtInstant = 1_000_000
 // loop handles all events and tasks up to and including until.
 func (w *World) loop(until time.Duration) {
 	for w.err == nil && !w.stopped && w.phase.Load() == phaseRunning {
-		if w.mover.move(w) {
-			continue
-		}
 		if len(w.queue.slots) > 0 {
 			if at := w.queue.slots[0].at; at == w.now || len(w.ready) == 0 && at <= until {
 				if at > w.now {
@@ -332,7 +323,7 @@ func (w *World) loop(until time.Duration) {
 // pick removes and returns one of the ready tasks.
 func (w *World) pick() *task {
 	i := 0
-	if k := len(w.ready); k > 1 && w.mover == nil {
+	if k := len(w.ready); k > 1 {
 		i = int(w.choose(w.schedule, uint64(k)))
 	}
 	t := w.ready[i]
@@ -344,7 +335,6 @@ func (w *World) pick() *task {
 func (w *World) deliver(ev *event) {
 	w.counters.Events++
 	w.mixEvent(ev)
-	w.mover.observe(w, ev)
 	switch ev.kind {
 	case evWake, evTick:
 		ev.node.wakeSleeper(ev)

@@ -81,7 +81,7 @@ Exit codes:
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), exploreCommand(), checkCommand(), buildCommand()}},
+		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), checkCommand(), buildCommand()}},
 		{"debug", "Debug a failure:", []*cobra.Command{replayCommand(), shrinkCommand(), reproCommand()}},
 		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand()}},
 		{"setup", "Set up:", []*cobra.Command{initCommand(), listCommand(), doctorCommand(), serversCommand()}},

@@ -160,7 +160,7 @@ func TestHelpExamplesParse(t *testing.T) {
 
 func TestOutputFits80Columns(t *testing.T) {
 	hideServers(t)
-	all := [][]string{{"list"}, {"doctor"}, {"explore", "--faults", "0"}}
+	all := [][]string{{"list"}, {"doctor"}}
 	for _, cmd := range publicCommands(rootCommand(io.Discard, io.Discard)) {
 		all = append(all, append(strings.Fields(cmd.CommandPath())[1:], "--help"))
 	}

@@ -72,7 +72,7 @@ func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 // drawClients draws the clients and the handshake of a run, up to the limits of what the subject
 // promises to cope with. c0 is always the holder whose lease is at risk.
 func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
-	if s.Workload.Uneven == 0 || p.MaxRoundTrip <= 2*sim.MaxRoundTrip || s.Moves != nil || s.Probe != nil {
+	if s.Workload.Uneven == 0 || p.MaxRoundTrip <= 2*sim.MaxRoundTrip || s.Probe != nil {
 		return nil, 0
 	}
 	r := sim.NewRandom(s.Seed)

@@ -101,15 +101,11 @@ func (s Scenario) validateLeases() error {
 	return nil
 }
 
-// Promises returns the promises that subject makes to every client. In an exploration, these are only
-// the safety promises.
+// Promises returns the promises that subject makes to every client.
 func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 	p := subject.PromisesFor(s.Settings(0))
 	for i := 1; i < len(s.Leases); i++ {
 		p = commonPromises(p, subject.PromisesFor(s.Settings(i)))
-	}
-	if s.Moves != nil {
-		p = onlySafety(p)
 	}
 	return p
 }

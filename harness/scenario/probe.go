@@ -310,8 +310,8 @@ func (s Scenario) validateProbe() error {
 	switch {
 	case s.Clients < ProbeClients || s.Locks != 2:
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", ProbeClients)
-	case len(s.Plan) > 0 || s.Opening != nil || s.Moves != nil:
-		return errors.New("probe: cannot be combined with a plan, an opening or moves")
+	case len(s.Plan) > 0 || s.Opening != nil:
+		return errors.New("probe: cannot be combined with a plan or an opening")
 	case !injected && !between:
 		return fmt.Errorf("probe: there is no fault %q at request %d", p.Fault, p.Point.Index)
 	case p.Point.Index < 0 || p.Point.Index > 0 && p.Point.Nth < 1:

@@ -97,8 +97,6 @@ type Scenario struct {
 	// World is the variant of the simulated store. If nil, it is drawn from the seed. Other backends
 	// have none.
 	World *Variant `json:"world,omitempty"`
-	// Moves, if set, makes the run one schedule of an exploration.
-	Moves *Moves `json:"moves,omitempty"`
 	// Probe, if set, makes the run one probe. The workload, the opening and the plan are not used.
 	Probe *Probe `json:"probe,omitempty"`
 
@@ -216,9 +214,6 @@ func (s Scenario) Validate() error {
 		return err
 	}
 	if err := s.validateOpening(); err != nil {
-		return err
-	}
-	if err := s.validateMoves(); err != nil {
 		return err
 	}
 	if err := s.validateProbe(); err != nil {

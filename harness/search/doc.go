@@ -2,7 +2,6 @@
 //
 //   - A [Sweep] runs one scenario with many seeds and returns a [Summary]. It can be split into
 //     shards that run in different processes ([Sweep.RunShard], [Sweep.Merge]).
-//   - An [Exploration] runs every schedule of a small scenario.
 //   - [Shrink] reduces a failing run to a small counterexample.
 //   - [Repros] lists known races in published locks, and reproduces them.
 package search

@@ -194,3 +194,14 @@ func (r Repro) withFirstSeed(seed uint64) Repro {
 	r.Sim.Seed = seed
 	return r
 }
+
+// safetyVerdict returns the worst verdict of the safety properties.
+func safetyVerdict(v linearizability.Verdict) linearizability.Status {
+	worst := linearizability.NotApplicable
+	for _, p := range v.Properties {
+		if p.Class == linearizability.Safety && !p.Informational {
+			worst = linearizability.Worst(worst, p.Verdict)
+		}
+	}
+	return worst
+}

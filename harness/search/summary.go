@@ -112,7 +112,7 @@ func vacuous(s *Summary) string {
 	if simulated && s.Seeds == 1 {
 		return "" // a replay claims nothing about other runs
 	}
-	if c.Accesses == 0 && s.Base.Moves == nil {
+	if c.Accesses == 0 {
 		return "every lease was over before its holder could use it; check the unit and clock of its validity"
 	}
 	if s.Base.Clients > 1 && c.Contended == 0 {
