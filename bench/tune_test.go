@@ -214,7 +214,7 @@ func TestTuneWarnsOfTwoHolders(t *testing.T) {
 	if r := must(t)(bench.Tune(t.Context(), c)); !r.Failed || !strings.Contains(r.Answer, "without any fault") {
 		t.Errorf("a lock that races: %s", r.Answer)
 	}
-	c.Subject = builtIn(t, "etcd-mutex-alone")
+	c.Subject = builtIn(t, "lockgate-2020")
 	wantText(t, must(t)(bench.Tune(t.Context(), c)).Answer, "A longer outage can lead to two holders.")
 }
 

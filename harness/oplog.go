@@ -155,13 +155,6 @@ func (s loggedStore) PutIf(ctx context.Context, key string, value []byte, holds 
 	return rev, err
 }
 
-func (s loggedStore) Change(ctx context.Context, key string, change func(now time.Duration, current []byte) ([]byte, bool)) (lock.Record, error) {
-	from := s.log.now()
-	rec, err := subjects.Change(ctx, s.RawStore, key, change)
-	s.record(from, "Change", key, fmt.Sprintf("revision %s: %s", rec.Revision, rec.Value), err)
-	return rec, err
-}
-
 func (s loggedStore) Remove(ctx context.Context, key string) error {
 	from := s.log.now()
 	err := s.RawStore.Remove(ctx, key)

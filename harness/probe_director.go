@@ -440,9 +440,6 @@ func (d *director) expectFree(k *claim) {
 
 // usesLock reports whether the victim has sent a request that names the first lock since a true time.
 func (d *director) usesLock(since time.Duration) bool {
-	if d.run.subject.Expire != nil {
-		return false // the lock's record also holds its clients' sessions
-	}
 	return slices.ContainsFunc(d.requests(scenario.Victim, since), func(r wire.Request) bool { return strings.Contains(r.Text, d.run.locks[0]) })
 }
 

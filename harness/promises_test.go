@@ -110,7 +110,10 @@ func TestPromisesDecideVerdict(t *testing.T) {
 
 // A lock that promises only fencing may have overlapping holders, as long as its tokens increase.
 func TestPromisesFencedOnlyAllowsOverlap(t *testing.T) {
-	s := sweep(t, search.Sweep{Base: fixture.Default(t, "etcd-mutex", "pause"), First: 1, Seeds: 20, Workers: 2})
+	base := fixture.Default(t, "early-takeover", "pause")
+	subject := fixture.Subject(t, base)
+	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
+	s := sweep(t, search.Sweep{Subject: subject, Base: base, First: 1, Seeds: 20, Workers: 2})
 	overlap := property(t, s, linearizability.MutualExclusion)
 	if s.Failed > 0 || overlap.Verdict != linearizability.Violation || !overlap.Informational {
 		t.Errorf("%d of %d runs failed; mutual exclusion is %s", s.Failed, s.Seeds, overlap.Verdict)

@@ -184,15 +184,6 @@ func (s countingStore) PutIf(ctx context.Context, key string, value []byte, hold
 	return rev, err
 }
 
-// Change implements subjects.ConditionalStore if the wrapped store does.
-func (s countingStore) Change(ctx context.Context, key string, change func(now time.Duration, current []byte) ([]byte, bool)) (lock.Record, error) {
-	n := s.count(ctx)
-	rec, err := subjects.Change(ctx, s.RawStore, key, change)
-	s.observe(n, err)
-	n.observeWrite(err)
-	return rec, err
-}
-
 // Remove implements subjects.RawStore.
 func (s countingStore) Remove(ctx context.Context, key string) error {
 	n := s.count(ctx)

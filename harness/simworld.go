@@ -104,9 +104,6 @@ func (rn *Runner) newWorld(ctx context.Context, subject subjects.Subject, s scen
 	if subject.BucketTTL {
 		cfg.Store.BucketTTL = s.TTL.D()
 	}
-	if subject.Expire != nil {
-		cfg.Store.Expire, cfg.Store.Watch = subject.Expire, true
-	}
 	if service, err = loadService(ctx, s, rn.Backends); err != nil {
 		return nil, nil, err
 	}

@@ -22,10 +22,9 @@ const (
 	opWait
 	opTrip
 	opPutIf
-	opChange
 )
 
-var opNames = [...]string{"", "get", "cas", "delete", "put", "remove", "wait", "trip", "put-if", "change"}
+var opNames = [...]string{"", "get", "cas", "delete", "put", "remove", "wait", "trip", "put-if"}
 
 func (k opKind) String() string { return opNames[k] }
 
@@ -93,10 +92,10 @@ type call struct {
 
 	key   string
 	old   lock.Revision
-	value []byte // the world's own copy
-	procedure
-	f    func()
-	wait *entry // where it is registered, for a Wait
+	value []byte                    // the world's own copy
+	cond  func(current []byte) bool // of a PutIf
+	f     func()
+	wait  *entry // where it is registered, for a Wait
 
 	record lock.Record // Value belongs to the store and is copied for the client
 	err    error
@@ -180,12 +179,12 @@ func (s *ClientStore) Capabilities() lock.Capabilities {
 
 // Get implements lock.Store.
 func (s *ClientStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	return s.do(ctx, opGet, key, "", nil, procedure{})
+	return s.do(ctx, opGet, key, "", nil, nil)
 }
 
 // CompareAndSwap implements lock.Store.
 func (s *ClientStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	r, err := s.do(ctx, opCAS, key, old, value, procedure{})
+	r, err := s.do(ctx, opCAS, key, old, value, nil)
 	return r.Revision, err
 }
 
@@ -194,13 +193,13 @@ func (s *ClientStore) Delete(ctx context.Context, key string, old lock.Revision)
 	if old == "" {
 		return fmt.Errorf("sim: delete %s: empty revision: %w", key, lock.ErrRefused)
 	}
-	_, err := s.do(ctx, opDelete, key, old, nil, procedure{})
+	_, err := s.do(ctx, opDelete, key, old, nil, nil)
 	return err
 }
 
 // Put writes value unconditionally.
 func (s *ClientStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
-	r, err := s.do(ctx, opPut, key, "", value, procedure{})
+	r, err := s.do(ctx, opPut, key, "", value, nil)
 	return r.Revision, err
 }
 
@@ -208,13 +207,13 @@ func (s *ClientStore) Put(ctx context.Context, key string, value []byte) (lock.R
 // Otherwise the error wraps lock.ErrConflict. The store may call cond late or twice, so it must be
 // a pure function.
 func (s *ClientStore) PutIf(ctx context.Context, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error) {
-	r, err := s.do(ctx, opPutIf, key, "", value, procedure{cond: cond})
+	r, err := s.do(ctx, opPutIf, key, "", value, cond)
 	return r.Revision, err
 }
 
 // Remove deletes key unconditionally. A missing key is not an error.
 func (s *ClientStore) Remove(ctx context.Context, key string) error {
-	_, err := s.do(ctx, opRemove, key, "", nil, procedure{})
+	_, err := s.do(ctx, opRemove, key, "", nil, nil)
 	return err
 }
 
@@ -224,10 +223,10 @@ func (s *ClientStore) Wait(ctx context.Context, key string, after lock.Revision)
 	if !s.node.w.config.Store.Watch {
 		return lock.Record{}, fmt.Errorf("sim: this store cannot watch: %w", lock.ErrRefused)
 	}
-	return s.do(ctx, opWait, key, after, nil, procedure{})
+	return s.do(ctx, opWait, key, after, nil, nil)
 }
 
-func (s *ClientStore) do(ctx context.Context, kind opKind, key string, old lock.Revision, value []byte, p procedure) (lock.Record, error) {
+func (s *ClientStore) do(ctx context.Context, kind opKind, key string, old lock.Revision, value []byte, cond func([]byte) bool) (lock.Record, error) {
 	n := s.node
 	t := n.running(ctx, "a store call")
 	w := n.w
@@ -240,7 +239,7 @@ func (s *ClientStore) do(ctx context.Context, kind opKind, key string, old lock.
 		return lock.Record{}, fmt.Errorf("sim: %s %s not sent: %w: %w", kind, key, lock.ErrUnavailable, lock.CauseOf(ctx))
 	}
 	c := w.newCall(kind, key)
-	c.old, c.procedure = old, p
+	c.old, c.cond = old, cond
 	if kind == opCAS || kind == opPut || kind == opPutIf {
 		c.value = w.clone(value)
 	}

@@ -41,7 +41,7 @@ type classFaults struct {
 func (l *link) requestLatency(c *call) time.Duration {
 	table := l.w.config.Latency.Reads
 	switch c.kind {
-	case opCAS, opDelete, opPut, opRemove, opPutIf, opChange:
+	case opCAS, opDelete, opPut, opRemove, opPutIf:
 		table = l.w.config.Latency.Writes
 	}
 	if len(table) == 0 {
@@ -230,7 +230,7 @@ func (w *World) retry(c *call) {
 	next := w.newCall(c.kind, c.key)
 	w.lastCall++
 	next.id, next.node, next.incarnation, next.tries = w.lastCall, c.node, c.incarnation, c.tries+1
-	next.old, next.value, next.procedure = c.old, c.value, c.procedure
+	next.old, next.value, next.cond = c.old, c.value, c.cond
 	next.task, next.refs, next.calledAt = t, 2, c.calledAt
 	t.call, c.task = next, nil
 	w.release(c) // the caller's

@@ -24,7 +24,7 @@ func (w *World) targetRequests() {
 func (c *call) request() wire.Request {
 	methods := [...]string{
 		opGet: "Get", opCAS: "CompareAndSwap", opDelete: "Delete", opPut: "Put", opRemove: "Remove", opWait: "Wait",
-		opPutIf: "PutIf", opChange: "Change",
+		opPutIf: "PutIf",
 	}
 	return wire.StoreCall(c.node.index, methods[c.kind], c.key, string(c.old), c.value)
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"strconv"
 	"time"
 
@@ -124,8 +123,6 @@ func (s *server) apply(c *call, e *entry) (lock.Record, error) {
 			return lock.Record{}, s.conflict(e)
 		}
 		return s.serve(c, e), nil
-	case opChange:
-		return s.change(c, e)
 	case opRemove:
 		if e.exists {
 			s.remove(e)
@@ -319,91 +316,31 @@ func (w *World) Peek(key string) (lock.Record, bool) {
 	return e.record, true
 }
 
-// Change atomically applies change to the value of key and returns the resulting record. change
-// receives the store's time and the current value (nil if there is none), and returns the next
-// value, or nil to leave the record unchanged. If notify is false, the new value is the store's own
-// bookkeeping, such as a lease renewal: the record keeps its revision and watchers are not woken.
-//
-// The store may call change late or twice, so it must be a pure function.
-func (s *ClientStore) Change(ctx context.Context, key string, change func(now time.Duration, current []byte) (next []byte, notify bool)) (lock.Record, error) {
-	return s.do(ctx, opChange, key, "", nil, procedure{change: change})
-}
-
-// procedure is the callback of a PutIf or Change request.
-type procedure struct {
-	cond   func(current []byte) bool
-	change func(now time.Duration, current []byte) (next []byte, notify bool)
-}
-
-// change executes the request of a Change.
-func (s *server) change(c *call, e *entry) (lock.Record, error) {
-	next, notify := c.change(s.w.now, e.record.Value)
-	switch {
-	case next == nil:
-	case notify || !e.exists:
-		s.write(e, next)
-		s.wrote(c)
-	default:
-		e.record.Value = next
-		s.setExpiry(e)
-		s.wrote(c)
-	}
-	return e.read()
-}
-
-// due returns when an existing key, or a part of it, next expires. 0 means never.
-func (s *server) due(e *entry) time.Duration {
-	cfg := &s.w.config.Store
-	switch {
-	case cfg.Expire != nil:
-		_, due := cfg.Expire(s.w.now, e.record.Value)
-		return due
-	case cfg.BucketTTL > 0:
-		return e.writtenAt + cfg.BucketTTL
-	}
-	return 0
-}
+// due returns when an existing key expires, if the bucket has a TTL.
+func (s *server) due(e *entry) time.Duration { return e.writtenAt + s.w.config.Store.BucketTTL }
 
 // setExpiry is called after a write. There is only one event per key, which reschedules
 // itself if the key has been written since.
 func (s *server) setExpiry(e *entry) {
-	due := s.due(e)
-	if due == 0 {
-		return
-	}
-	due = max(due, s.w.now)
-	switch {
-	case e.expiry == nil:
+	if s.w.config.Store.BucketTTL > 0 && e.expiry == nil {
 		e.expiry = s.w.newEvent(evExpire, nil)
 		e.expiry.entry = e
-		s.w.queue.push(due, e.expiry)
-	case s.w.config.Store.Expire != nil:
-		s.w.queue.move(e.expiry, due)
+		s.w.queue.push(max(s.due(e), s.w.now), e.expiry)
 	}
 }
 
-// expire removes e if its last write is as old as the bucket's TTL, or the parts of it that have
-// expired.
+// expire removes e if its last write is as old as the bucket's TTL.
 func (s *server) expire(e *entry) {
-	ev := e.expiry
-	if e.exists {
-		if due := s.due(e); due > s.w.now {
-			s.w.queue.push(due, ev)
-			return
-		}
+	if e.exists && s.due(e) > s.w.now {
+		s.w.queue.push(s.due(e), e.expiry)
+		return
 	}
+	s.w.freeEvent(e.expiry)
 	e.expiry = nil
-	s.w.freeEvent(ev)
 	if !e.exists {
 		return
 	}
-	if s.w.config.Store.Expire == nil {
-		s.remove(e)
-	} else if next, _ := s.w.config.Store.Expire(s.w.now, e.record.Value); next != nil {
-		s.write(e, next)
-	} else {
-		return
-	}
+	s.remove(e)
 	s.w.counters.Expired++
 	if s.w.onWrite != nil {
 		s.w.onWrite(Write{At: s.w.now, Client: -1, Key: e.key, Kind: Removal})

@@ -76,10 +76,6 @@ const MaxRoundTrip = 2*defaultMaxLatency + defaultDeparture
 type StoreConfig struct {
 	// BucketTTL, if positive, is how long after its last write a key is removed.
 	BucketTTL time.Duration
-	// Expire, if set, replaces BucketTTL and expires parts of a value. due is the time of the next
-	// expiry, or 0 if there is none. next is the value without the expired parts, or nil if none
-	// has expired.
-	Expire func(now time.Duration, value []byte) (next []byte, due time.Duration)
 	// Watch enables ClientStore.Wait.
 	Watch bool
 	// ConflictReturnsCurrent makes a failed CompareAndSwap return the current record.

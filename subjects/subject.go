@@ -103,16 +103,12 @@ type Subject struct {
 	DescribeSettings func(Settings) string
 	// BucketTTL requires the store to remove keys that have not been written for TTL.
 	BucketTTL bool
-	// Expire, if set, expires parts of a record, as etcd does with the keys of a lease. It returns
-	// the record without the parts that have expired at now (nil if none has), and the time of the
-	// next expiry (0 if there is none). The store must be a ConditionalStore that can watch.
-	Expire func(now time.Duration, record []byte) (next []byte, due time.Duration)
 	// Preemptible means that the lock never holds a mutex while it reads the clock, so the
 	// simulator can preempt it there without deadlock.
 	Preemptible bool
 	// Raw means that the lock uses Put or Remove.
 	Raw bool
-	// ValueConditions means that the lock uses PutIf or Change, and so needs a ConditionalStore.
+	// ValueConditions means that the lock uses PutIf, and so needs a ConditionalStore.
 	ValueConditions bool
 	// SharedMode means that the lock supports Options.Shared.
 	SharedMode bool

@@ -136,7 +136,7 @@ func modelRaces() []Repro {
 
 // sourceRaces returns the races in models that were written from a library's source.
 func sourceRaces() []Repro {
-	election, etcd := models.LeaderElectionAlone(), models.EtcdMutexAlone()
+	election := models.LeaderElectionAlone()
 	cutOff := newRace("leaderelection-late-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was cut off gives up the lease of the next one",
 		"It stops renewing in time and begins to release. The network delays its read until another client leads, and it releases the Lease that it then reads.", fault.Hold)
 	cutOff.Sim = cutOff.Sim.WithLongHolds()
@@ -148,8 +148,6 @@ func sourceRaces() []Repro {
 			"It stops renewing in time, but its work's context is cancelled only after the release, which gets no response either.", fault.Partition).withFirstSeed(264),
 		newRace("leaderelection-paused", election, harness.CausePaused, "client-go v0.36.3: a leader that was paused believes in an expired lease",
 			"It learns that the lease has expired only when renewals have failed for RenewDeadline.", fault.Pause),
-		newRace("etcd-session-expired", etcd, harness.CauseStoreExpired, "etcd v3.7.3: the server ends the session of a holder that is paused",
-			"The holder learns of it through the Done channel, only after its process resumes and checks.", fault.Pause),
 	}
 }
 

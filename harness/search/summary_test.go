@@ -124,7 +124,7 @@ func TestMechanismCauses(t *testing.T) {
 		{"natslock", "lose-request", "a client was granted the lock without a write to its record", 5, 25},
 		{"dynamolock", "suspend", harness.CauseSuspended, 5, 25},
 		{"leaderelection-alone", "pause", harness.CausePaused, 5, 5},
-		{"etcd-mutex-alone", "pause", "the store expired the record of the holder", 5, 5},
+		{"natslock", "pause", "the store expired the record of the holder", 5, 25},
 		{"early-takeover", "none", harness.CauseEarlyGrant, 2, 10}, // more waiters would write in between
 	} {
 		if got := causes(t, c.subject, c.faults, c.clients, c.seeds); !slices.Contains(got, c.cause) {

@@ -60,16 +60,6 @@ func (s *recordingStore) PutIf(ctx context.Context, key string, value []byte, co
 	return subjects.PutIf(ctx, s.RawStore, key, value, cond)
 }
 
-func (s *recordingStore) Change(ctx context.Context, key string, change func(time.Duration, []byte) ([]byte, bool)) (lock.Record, error) {
-	s.requests = append(s.requests, "change")
-	return subjects.Change(ctx, s.RawStore, key, change)
-}
-
-func (s *recordingStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	s.requests = append(s.requests, "wait")
-	return s.RawStore.(lock.Watcher).Wait(ctx, key, after)
-}
-
 // take returns the requests since the last call.
 func (s *recordingStore) take() string {
 	requests := strings.Join(s.requests, ", ")
@@ -105,9 +95,6 @@ func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {
 	cfg := sim.Config{Chooser: sim.NewRandom(1), Clients: 2}
 	if subject.BucketTTL {
 		cfg.Store.BucketTTL = 10 * time.Second
-	}
-	if subject.Expire != nil {
-		cfg.Store.Expire, cfg.Store.Watch = subject.Expire, true
 	}
 	w, err := sim.New(cfg)
 	if err != nil {
@@ -163,12 +150,6 @@ func TestRequestSequences(t *testing.T) {
 		{models.LockGate2020(), sequence{"get, create", "get, cas", "get, cas", "", "get", polls(9, "get") + "cas"}},
 		{models.LockGate(), sequence{"get, create", "get, cas", "get, cas", "", "get, get, cas", polls(5, "get, get, cas") + "get, get, cas"}},
 		{models.LeaderElection(), sequence{"get, create", "cas, cas, cas", "get, cas", "", "get", polls(6, "get") + "cas"}},
-		// A session grants a lease and sends a keep-alive at once. A waiter repeats the watch that
-		// a real connection would keep open.
-		{models.EtcdMutex(), sequence{
-			"change, change, change", "change", "change", "change", "change, change, change, change",
-			"change, get, " + polls(4, "wait") + "change, " + polls(3, "wait") + "change, get, get",
-		}},
 	} {
 		t.Run(want.subject.Name, func(t *testing.T) {
 			if diff := cmp.Diff(want.sequence, sequenceOf(t, want.subject)); diff != "" {
@@ -181,7 +162,7 @@ func TestRequestSequences(t *testing.T) {
 func TestConcurrentRelease(t *testing.T) {
 	for _, subject := range []subjects.Subject{
 		models.NATSLock(), models.DocLock(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
-		models.LeaderElection(), models.EtcdMutex(),
+		models.LeaderElection(),
 	} {
 		w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 		if err != nil {

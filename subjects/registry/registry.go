@@ -17,7 +17,7 @@ func All() []subjects.Subject {
 		reference.Subject(), reference.Semaphore(), reference.Several(), reference.Downgrade(), reference.Election(),
 		reference.Combined(), reference.WallClock(),
 		models.NATSLock(), models.DocLock(), models.DocLockReused(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
-		models.LeaderElection(), models.LeaderElectionAlone(), models.EtcdMutex(), models.EtcdMutexAlone(),
+		models.LeaderElection(), models.LeaderElectionAlone(),
 	}
 	return append(all, reference.Mutants()...)
 }
