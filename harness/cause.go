@@ -105,12 +105,12 @@ func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 // overstayed returns the cause for a holder whose lease ran out at end.
 func overstayed(r *Result, holder int, end time.Duration) string {
 	found := CauseOverstayed
-	for _, f := range r.injected() {
+	for _, f := range r.Injected() {
 		switch {
 		case f.Target != holder || f.Start > end || f.End() < end:
 		case f.Kind == fault.Suspend:
 			return CauseSuspended
-		case suspendsProcess(f):
+		case f.Kind == fault.Pause, f.Kind == fault.TargetedPause, f.Kind == fault.Suspend:
 			found = CausePaused
 		}
 	}

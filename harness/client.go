@@ -50,9 +50,6 @@ func (r *run) start(index int, m machine) (*client, error) {
 	if sm, ok := m.(*simMachine); ok && r.subject.UsesOracle {
 		c.env.Oracle = oracle{c, sm.w}
 	}
-	if r.ops != nil {
-		c.env.Store = r.ops.logged(index, c.env.Store)
-	}
 	c.env.Store = r.withCounting(c.env.Store)
 	c.rt = c.env.Runtime
 	c.newTask()

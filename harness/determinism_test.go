@@ -282,3 +282,20 @@ func (l *frozenLease) Release(ctx context.Context) error {
 	defer stop()
 	return l.lock.env.Store.Delete(ctx, l.name, l.revision)
 }
+
+// Explain discards a run whose hash differs, so the story would lack its requests.
+func TestLoggingRequestsKeepsTraceHash(t *testing.T) {
+	for i := range uint64(fixture.Count(8, 20)) {
+		s := fixture.Varied(t, fixture.FirstSeed(t)+i)
+		hash := func(log harness.LogLevel) uint64 {
+			r, err := new(harness.Runner).Run(t.Context(), fixture.Subject(t, s), s, log)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r.TraceHash
+		}
+		if plain, logged := hash(harness.LogNothing), hash(harness.LogRequests); plain != logged {
+			t.Errorf("trace hash %016x, with requests %016x; %s", plain, logged, fixture.ReplayHint(s))
+		}
+	}
+}

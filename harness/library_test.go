@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -293,8 +294,8 @@ func TestLibraryViolationShowsRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if steps := fmt.Sprint(harness.Steps(r)); !regexp.MustCompile(`write \d+ bytes -> \d+ bytes`).MatchString(steps) {
-		t.Errorf("the steps show no request: %s", steps)
+	if story := report.Story(r); !regexp.MustCompile(`write \d+ bytes -> \d+ bytes`).MatchString(story) {
+		t.Errorf("the story shows no request:\n%s", story)
 	}
 }
 

@@ -75,11 +75,8 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	l.run = newRun(s, subject, l.now)
 	l.control = rn.control
 	l.health.now, l.health.lease = l.now, s.TTL.D()
-	if l.external() || slices.ContainsFunc(s.Plan, isTargeted) {
+	if log == LogRequests || l.external() || slices.ContainsFunc(s.Plan, isTargeted) {
 		l.requests = wire.NewLog(l.requestTime, nil)
-	}
-	if !l.external() && log == LogOperations {
-		l.run.ops = &opLog{now: l.now}
 	}
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	result, err := l.execute(ctx)
@@ -89,7 +86,7 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	if err != nil {
 		return nil, err
 	}
-	result.StoreOps = l.leadingOps(result, secrets.String)
+	result.Requests = requestsLeadingTo(result, l.requests, secrets.String)
 	return result, nil
 }
 

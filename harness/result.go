@@ -35,10 +35,9 @@ type Result struct {
 	// Cause says in one clause why a simulated run violated mutual exclusion. It is empty for other
 	// runs, and if the store's writes do not establish a cause.
 	Cause string
-	// StoreOps are the store operations that led to the violation, ordered by their end. It is nil if
-	// they were not logged. The requests of a library or a program always are.
-	StoreOps []StoreOp
-	// Requests are the requests of all clients of a probe, in the order of sending.
+	// Requests are the requests of all clients. For a probe they are complete, and in the order of sending.
+	// For another run they are the last ones before its violation, in the order of arrival, if they were
+	// logged. Those of a library or a program always are.
 	Requests []wire.Request
 	// Outcome is set for a probe.
 	Outcome *Outcome

@@ -82,9 +82,9 @@ type LogLevel int
 
 // Log levels. Each includes the one before it.
 const (
-	LogNothing    LogLevel = iota
-	LogWrites              // applied writes, for Result.Cause; only in the simulator
-	LogOperations          // also the clients' operations, for Result.StoreOps
+	LogNothing  LogLevel = iota
+	LogWrites            // applied writes, for Result.Cause; only in the simulator
+	LogRequests          // also the clients' requests, for Result.Requests
 )
 
 // Run runs a scenario in the world of its backend, and checks its history. s must be valid for
@@ -107,7 +107,6 @@ type run struct {
 	rec      *recorder
 	resource *resource
 	locks    []string
-	ops      *opLog           // nil unless store operations are logged
 	requests *wire.Log        // nil unless requests are logged
 	service  *backend.Service // nil unless the server is a program in the simulator
 	health   serverHealth

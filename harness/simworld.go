@@ -131,11 +131,9 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	if log >= LogWrites {
 		w.OnWrite(func(x sim.Write) { writes = append(writes, x) })
 	}
-	if service != nil { // too slow to run again for an explanation
+	if log == LogRequests || service != nil { // a server is too slow to run again for an explanation
 		r.requests = wire.NewLog(w.Now, nil)
 		w.LogRequests(r.requests)
-	} else if log == LogOperations {
-		r.ops = &opLog{now: w.Now}
 	}
 	r.rec.history = rn.history[:0]
 	if err := r.startService(w); err != nil {
@@ -175,10 +173,7 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	}
 	result.Counters.Wall, _ = watch.Read(1)
 	result.Cause = cause(result, writes)
-	if r.ops != nil {
-		resolveInDoubt(r.ops.ops, writes)
-	}
-	result.StoreOps = r.leadingOps(result, redact.String)
+	result.Requests = requestsLeadingTo(result, r.requests, redact.String)
 	return result, nil
 }
 

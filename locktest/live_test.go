@@ -78,7 +78,7 @@ func TestLiveFailureReport(t *testing.T) {
 	out := child(t, "live-broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/all", "mutual-exclusion: c", "on in-process memory store, with 0 faults:",
-		"clock-", "acquired lock-0 (grant ", "rerun:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^all$' -locktest.seed=1", "the timing will differ", "report.html",
+		"clock-", "acquired (grant ", "rerun:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^all$' -locktest.seed=1", "the timing will differ", "report.html",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)

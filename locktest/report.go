@@ -39,7 +39,7 @@ func reportShrunk(t *testing.T, subject subjects.Subject, r *harness.Result) {
 		fmt.Fprintf(&b, "  %s\n", f)
 	}
 	fmt.Fprintf(&b, "  %s\n", violation(shrunk))
-	writeSteps(&b, "its store operations", shrunk)
+	writeStory(&b, shrunk)
 	fmt.Fprintf(&b, "\nrerun:  %s\n", rerunCommand(t, seed))
 	writeFolder(t, &b, shrunk, seed)
 	t.Errorf("seed %d: %s", seed, b.String())
@@ -57,7 +57,7 @@ func reportRun(t *testing.T, r *harness.Result) {
 		}
 		fmt.Fprintf(&b, "  %s\n", f)
 	}
-	writeSteps(&b, "what happened", r)
+	writeStory(&b, r)
 	fmt.Fprintf(&b, "\nrerun:  %s\n", rerunCommand(t, r.Scenario.Seed))
 	if !scenario.Simulated(r.Scenario.Backend) {
 		b.WriteString("        (with the same faults; the timing will differ)\n")
@@ -109,12 +109,9 @@ func caveats(properties []linearizability.Property) string {
 	return b.String()
 }
 
-func writeSteps(b *strings.Builder, heading string, r *harness.Result) {
-	if steps := harness.Steps(r); len(steps) > 0 {
-		fmt.Fprintf(b, "\n%s:\n", heading)
-		for _, step := range steps {
-			fmt.Fprintf(b, "  %s\n", step)
-		}
+func writeStory(b *strings.Builder, r *harness.Result) {
+	if story := report.Story(r); story != "" {
+		b.WriteString("\nwhat happened:\n" + story)
 	}
 }
 

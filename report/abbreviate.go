@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/wire"
 )
 
-// An abbreviator rewrites the texts of one probe so that they are short, and the same in every run. The
+// An abbreviator rewrites the texts of one story so that they are short, and the same in every run. In a probe, the
 // lock's name becomes "lock", and a second one "lock2". A random id is named after the client that first sent it, such as "vic1".
 // A timestamp is shown relative to the first one, such as "T+1.002s".
 type abbreviator struct {
@@ -39,15 +39,15 @@ var (
 	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
 	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
 	shortID   = regexp.MustCompile(`\b(vic|con|obs)\d`)
-	// probeLock matches the name of any probe's lock.
-	probeLock = regexp.MustCompile(`lock-\d{5}`)
 	jsonKey   = regexp.MustCompile(`,?"\w+":`)
 )
 
-func newAbbreviator(r *harness.Result) *abbreviator {
+// newAbbreviator returns an abbreviator for the requests of r that a story shows.
+func newAbbreviator(r *harness.Result, requests []wire.Request) *abbreviator {
 	a := &abbreviator{secrets: redact.FromProcess(), ids: map[string]string{}, values: map[string][]string{}}
 	for i := range r.History {
-		if name := r.History[i].Lock; name != "" {
+		// The locks of a random run keep their names, which its verdict uses.
+		if name := r.History[i].Lock; name != "" && r.Scenario.Probe != nil {
 			a.locks = appendNew(a.locks, name)
 		}
 	}
@@ -55,13 +55,15 @@ func newAbbreviator(r *harness.Result) *abbreviator {
 	for _, name := range a.locks {
 		a.patterns = append(a.patterns, regexp.MustCompile(`(?:`+namespacePattern+`[-_:/.]?)?`+regexp.QuoteMeta(strings.ToValidUTF8(name, ""))))
 	}
-	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !a.concerns(&q) })
 	issued := map[string]int{} // by prefix
 	for _, q := range requests {
 		text := a.names(q.Text + " " + q.Reply)
 		for _, id := range randomID.FindAllString(text, -1) {
 			if a.ids[id] == "" {
-				prefix := idPrefix(requests, id)
+				prefix := "id"
+				if r.Scenario.Probe != nil {
+					prefix = idPrefix(requests, id)
+				}
 				issued[prefix]++
 				a.ids[id] = prefix + strconv.Itoa(issued[prefix])
 			}
@@ -73,13 +75,6 @@ func newAbbreviator(r *harness.Result) *abbreviator {
 		}
 	}
 	return a
-}
-
-// concerns reports whether a request belongs in the story. A client that served earlier probes may still
-// keep a session for one of their locks.
-func (a *abbreviator) concerns(q *wire.Request) bool {
-	names := probeLock.FindAllString(q.Text, -1)
-	return !q.Background && (len(names) == 0 || q.Fault != "" || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(a.locks, name) }))
 }
 
 // idPrefix names the client that made up an id: the only one that sent it without having been told it.
@@ -128,12 +123,12 @@ func (a *abbreviator) text(text string) string {
 const longRecord = 50
 
 // request abbreviates a request or reply. Of a long JSON record it keeps the fields that change during the
-// probe, or name a client.
+// story, name a client, or are flags that are set.
 func (a *abbreviator) request(text string) string {
 	text = inlineParameters(a.text(text))
 	if len(text) > longRecord {
 		changing := jsonField.ReplaceAllStringFunc(text, func(field string) string {
-			if name := jsonField.FindStringSubmatch(field)[1]; len(a.values[name]) == 1 && !shortID.MatchString(field) {
+			if m := jsonField.FindStringSubmatch(field); len(a.values[m[1]]) == 1 && m[2] != "true" && !shortID.MatchString(field) {
 				return ""
 			}
 			return field

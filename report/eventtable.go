@@ -120,7 +120,6 @@ func rowsOf(r *harness.Result, t *track, events, chosen []int, f *focus) []event
 	}
 	first, last := r.History[events[chosen[0]]].At, r.History[events[chosen[len(chosen)-1]]].At
 	rows = append(rows, faultRows(r, first, last, f, micro)...)
-	rows = append(rows, storeRows(r.StoreOps, f, micro)...)
 	slices.SortStableFunc(rows, func(a, b eventRow) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.order, b.order))
 	})
@@ -176,23 +175,8 @@ func holdersAfter(t *track, at int) (names string, conflict bool) {
 	return strings.Join(client, ", "), exclusive && len(client) > 1
 }
 
-// storeRows lists the store operations that led to a violation, each at its completion time.
-func storeRows(ops []harness.StoreOp, f *focus, micro bool) []eventRow {
-	if f == nil {
-		return nil
-	}
-	rows := make([]eventRow, len(ops))
-	for i, o := range ops {
-		at := int64(o.To)
-		rows[i] = eventRow{
-			At: at, order: -1, Time: formatTime(at, micro), Delta: delta(at-f.from, micro), Client: clientName(o.Client), Text: o.String(), Class: "store",
-		}
-	}
-	return rows
-}
-
 // faultRows lists the faults on the store and on the clients involved that are active
-// between first and last. Faults that may have caused the violation are always listed.
+// between first and last.
 func faultRows(r *harness.Result, first, last int64, f *focus, micro bool) []eventRow {
 	var rows []eventRow
 	add := func(at int64, client, words string) {
@@ -202,21 +186,14 @@ func faultRows(r *harness.Result, first, last int64, f *focus, micro bool) []eve
 		}
 		rows = append(rows, row)
 	}
-	leading := r.LeadingFaults()
-	rest := slices.DeleteFunc(r.Faults(), func(one fault.Fault) bool { return slices.Contains(leading, one) })
-	for i, one := range slices.Concat(leading, rest) {
-		leads := i < len(leading)
-		if !leads && f != nil && len(f.clients) > 0 && one.Target != fault.Store && !slices.Contains(f.clients, one.Target) {
+	for _, one := range r.Faults() {
+		if f != nil && len(f.clients) > 0 && one.Target != fault.Store && !slices.Contains(f.clients, one.Target) {
 			continue
 		}
 		from, to, client := int64(one.Start), int64(one.End()), targetName(one.Target)
 		switch {
-		case leads || from >= first && from <= last:
-			length := ""
-			if one.Duration > 0 {
-				length = " for " + humanize.Duration(one.Duration)
-			}
-			add(from, client, "fault begins: "+faultLabel(one)+length)
+		case from >= first && from <= last:
+			add(from, client, "fault begins: "+faultWithLength(one))
 		case from < first && to > first:
 			add(first, client, "fault active: "+faultLabel(one)+" since "+formatTime(from, false)+" s")
 		}

@@ -54,6 +54,7 @@ type page struct {
 	Notes                   []string
 	Timelines               []*timeline
 	Legend                  []legendItem
+	Story                   []diagramLine
 	RowsTitle, RowsNote     string
 	Rows                    []eventRow
 	Coverage                []fact
@@ -163,6 +164,7 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	if p.Backend == "" {
 		return p // a bare history has no scenario
 	}
+	p.Story = runStory(r, failedDiagramLines).diagram()
 	if text, err := r.Scenario.Encode(); err == nil {
 		p.Scenario = string(text)
 	} else {

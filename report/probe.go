@@ -313,7 +313,7 @@ func (f *findingView) evidence() string {
 
 // symptomText returns the description of a symptom.
 func symptomText(r *harness.Result, s *harness.Symptom) string {
-	return newAbbreviator(r).text(s.Detail)
+	return newAbbreviator(r, probeRequests(r)).text(s.Detail)
 }
 
 // statusText returns the status of a probe with its reason or its first symptom.

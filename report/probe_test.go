@@ -224,7 +224,7 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 		at := millis(int64(500 + i))
 		r.Requests = append(r.Requests, wire.Request{Client: i % 3, Text: "OP" + strings.Repeat("x y", 5*i), Reply: "ok", Sent: at, Delivered: at, Answered: at})
 	}
-	if s := tell(r, firstSymptom(r), storyLimit); len(s.lines) != storyLimit || s.omitted != 38 {
+	if s := probeStory(r, firstSymptom(r), storyLimit); len(s.lines) != storyLimit || s.omitted != 38 {
 		t.Errorf("%d lines, %d omitted", len(s.lines), s.omitted)
 	}
 	rows := storyText(r, firstSymptom(r))
@@ -247,7 +247,7 @@ func TestStoryKeepsGrantOfLostLease(t *testing.T) {
 		p.take(ms, ms, scenario.Contender)
 	}
 	r := p.end(300, scenario.Victim, "lost, though undisturbed", "")
-	if lines := tell(r, firstSymptom(r), storyLimit).lines; !slices.ContainsFunc(lines, func(l storyLine) bool { return l.client == scenario.Victim && l.isGrant() }) {
+	if lines := probeStory(r, firstSymptom(r), storyLimit).lines; !slices.ContainsFunc(lines, func(l storyLine) bool { return l.client == scenario.Victim && l.isGrant() }) {
 		t.Errorf("got %+v", lines)
 	}
 }
@@ -275,7 +275,7 @@ func TestStoryLabelsReentrantCalls(t *testing.T) {
 	p.Outcome.Steps = []harness.StepSpan{{Step: scenario.StepReenter, From: millis(10), To: millis(20)}}
 	p.request(10, scenario.Victim, "HINCRBY KEY", "2")
 	p.request(30, scenario.Victim, "PEXPIRE KEY", "1")
-	if lines := tell(p.done(), nil, 0).lines; len(lines) != 2 || lines[0].note() != "reentrant acquire" || lines[1].note() != "in background" {
+	if lines := probeStory(p.done(), nil, 0).lines; len(lines) != 2 || lines[0].note() != "reentrant acquire" || lines[1].note() != "in background" {
 		t.Errorf("got %+v", lines)
 	}
 }
@@ -294,7 +294,7 @@ func TestStoryDoesNotLabelRequestsOfConcurrentCalls(t *testing.T) {
 		}
 		p.event(25, scenario.Victim, history.OpRelease, history.OK, 1, 0)
 
-		lines := tell(p.done(), nil, 0).lines
+		lines := probeStory(p.done(), nil, 0).lines
 		for _, l := range lines {
 			if strings.HasPrefix(l.text, "SETNX") && strings.Contains(l.note(), "release") {
 				t.Errorf("%s: %q has the note %q", name, l.text, l.note())
@@ -313,11 +313,11 @@ func TestStoryShowsStatementsInsteadOfTransactions(t *testing.T) {
 		p.request(int64(i), scenario.Victim, q[0], q[1])
 	}
 	p.grant(5, scenario.Victim, 1, 0)
-	lines := tell(p.done(), nil, storyLimit).lines
+	lines := probeStory(p.done(), nil, storyLimit).lines
 	if len(lines) != 2 || lines[0].reply != "error 40001" || lines[1].text != "UPDATE t" || lines[1].note() != "acquired" {
 		t.Errorf("got %+v", lines)
 	}
-	if n := len(tell(p.Result, nil, 0).lines); n != len(p.Requests) {
+	if n := len(probeStory(p.Result, nil, 0).lines); n != len(p.Requests) {
 		t.Errorf("the full story has %d lines", n)
 	}
 }
@@ -341,7 +341,7 @@ func TestStoryAbbreviations(t *testing.T) {
 	for i, c := range cases {
 		p.request(int64(i), c.client, c.text, "")
 	}
-	short := newAbbreviator(p.done())
+	short := newAbbreviator(p.done(), p.Requests)
 	for i, c := range cases {
 		if got := short.request(p.Requests[i].Text); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.text, got, c.want)

@@ -117,7 +117,7 @@ func redactOutcome(secrets *redact.Redactor, outcome *harness.Outcome) *harness.
 // storyText returns the rows of a story as a terminal shows them.
 func storyText(r *harness.Result, symptom *harness.Symptom) []string {
 	t := &terminal{TerminalOptions: TerminalOptions{Width: defaultWidth}}
-	t.story(r, symptom)
+	t.probeStory(r, symptom)
 	return strings.Split(strings.TrimSuffix(t.b.String(), "\n"), "\n")
 }
 

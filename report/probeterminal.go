@@ -63,7 +63,7 @@ func (t *terminal) probeRun(p *probeView) {
 		t.wrapped(indent, "This is a limitation, not a violation: the lock offers nothing against it, or the server broke its contract.")
 	}
 	t.line("")
-	t.story(r, firstSymptom(r))
+	t.probeStory(r, firstSymptom(r))
 	for i := range r.Outcome.Symptoms {
 		t.wrapped(findingIndent, symptomText(r, &r.Outcome.Symptoms[i]))
 	}
@@ -95,7 +95,7 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 	}
 	t.spread(title, f.name(), t.bold)
 	if withStory {
-		t.story(f.Probes[0], &f.Symptom)
+		t.probeStory(f.Probes[0], &f.Symptom)
 	}
 	if f.unsent != "" && withStory {
 		t.wrapped(findingIndent, f.unsent)
@@ -198,23 +198,27 @@ func (t *terminal) remarks(p *probeView) {
 // noteColumn is where the notes of a story begin, counted from the start of its texts.
 const noteColumn = 34
 
-// story writes the story of a probe, with a note that it is abridged if it is.
-func (t *terminal) story(r *harness.Result, symptom *harness.Symptom) {
+// probeStory writes the story of a probe, in full if the output is verbose.
+func (t *terminal) probeStory(r *harness.Result, symptom *harness.Symptom) {
 	limit := storyLimit
 	if t.Verbose {
 		limit = 0
 	}
-	s := tell(r, symptom, limit)
+	t.story(probeStory(r, symptom, limit))
+}
+
+// story writes a story, with a note that it is abridged if it is.
+func (t *terminal) story(s story) {
 	for i := range s.lines {
-		t.storyLine(&s.lines[i])
+		l := &s.lines[i]
+		t.storyLine(fmt.Sprintf("%s%7ss  %-*s  ", findingIndent, formatTime(int64(l.at), false), s.nameWidth, s.name(l.client)), l)
 	}
 	if s.omitted > 0 {
 		t.line(fmt.Sprintf("%s(%s omitted; see the report)", findingIndent, humanize.Counted(s.omitted, "line")))
 	}
 }
 
-func (t *terminal) storyLine(l *storyLine) {
-	head := fmt.Sprintf("%s%7ss  %-9s  ", findingIndent, formatTime(int64(l.at), false), l.who())
+func (t *terminal) storyLine(head string, l *storyLine) {
 	width := t.Width - len(head)
 	rows := maxRows
 	if l.faulted || l.symptom || t.Verbose {
@@ -248,11 +252,11 @@ func (t *terminal) storyLine(l *storyLine) {
 // fitted returns the request and its reply, cut so that they wrap to at most the given number of rows.
 func (l *storyLine) fitted(width, rows int) string {
 	for room := width * rows; ; room -= len(ellipsis) {
-		text := cutMiddle(l.text, room)
+		text := shorten(l.text, room)
 		if l.reply != "" {
 			const arrow = " -> "
-			reply := cutMiddle(l.reply, max(room/2, room-len(arrow)-len(l.text)))
-			text = cutMiddle(l.text, room-len(arrow)-len(reply)) + arrow + reply
+			reply := shorten(l.reply, max(room/2, room-len(arrow)-len(l.text)))
+			text = shorten(l.text, room-len(arrow)-len(reply)) + arrow + reply
 		}
 		if room <= width || strings.Count(humanize.Wrap(text, width), "\n") < rows {
 			return text
@@ -262,14 +266,18 @@ func (l *storyLine) fitted(width, rows int) string {
 
 const ellipsis = "..."
 
-// cutMiddle cuts text to n characters. It keeps both ends: a request begins with its operation, and ends
-// with its condition or arguments.
-func cutMiddle(text string, n int) string {
+// shorten cuts text to n characters. It keeps both ends: a request begins with its operation, and ends
+// with its condition or arguments. A record of a store loses its end instead, since the holder comes first.
+func shorten(text string, n int) string {
 	runes := []rune(text)
 	if len(runes) <= n {
 		return text
 	}
 	keep := max(n-len(ellipsis), 2)
+	if strings.Contains(text, ": {") && strings.HasSuffix(text, "}") {
+		head, _, _ := strings.Cut(humanize.Wrap(text, keep-1), "\n")
+		return head + " " + ellipsis
+	}
 	head, tail := string(runes[:keep-keep/2]), string(runes[len(runes)-keep/2:])
 	// Drop the remains of a word, unless that takes most of its side.
 	if i := strings.LastIndexByte(head, ' '); i > len(head)/2 {

@@ -13,14 +13,18 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/wire"
 )
 
-// A story tells what happened in one probe: its requests, the results of its calls and its fault, in
-// the order in which they took effect.
+// A story tells what happened in a probe, or before the violation of a run: the requests, the results of
+// the calls and the faults, in the order in which they took effect.
 type story struct {
 	lines []storyLine
 	// omitted counts the lines that were dropped to meet the limit.
 	omitted int
+	// name names a client, or fault.Store, in nameWidth columns.
+	name      func(client int) string
+	nameWidth int
 }
 
 // storyLine is a request, a late reply, an event of the history, or the start or end of a fault.
@@ -47,8 +51,12 @@ type storyLine struct {
 	call *storyCall
 	// guessed reports that the request may belong to another call, so no event is merged into it.
 	guessed bool
-	// landmark reports that the line changes who holds or wants the lock.
-	landmark, faulted, symptom bool
+	// transition reports that the line changes who holds or wants the lock.
+	transition, faulted bool
+	// symptom reports that the line is the symptom of a probe, or an event of the violation of a run.
+	symptom bool
+	// pinned reports that the line is never counted as a repeat of an earlier one.
+	pinned bool
 	// holders has a bit for each client that believes that it holds the lock after this line.
 	holders uint
 }
@@ -65,11 +73,11 @@ const (
 
 func (l *storyLine) isMessage() bool { return l.kind == lineRequest || l.kind == lineReply }
 
-func (l *storyLine) who() string {
-	if l.client == fault.Store {
+func roleName(client int) string {
+	if client == fault.Store {
 		return "server"
 	}
-	return scenario.RoleName(l.client)
+	return scenario.RoleName(client)
 }
 
 // note returns the remarks beside the line.
@@ -81,29 +89,52 @@ func (l *storyLine) note() string {
 	return strings.Join(notes, ", ")
 }
 
-// tell returns the story of a probe in at most limit lines, or in full if limit is 0. If symptom is not
-// nil, the story ends with it.
-func tell(r *harness.Result, symptom *harness.Symptom, limit int) story {
-	short := newAbbreviator(r)
-	calls := callsOf(r.History)
-	lines := slices.Concat(eventLines(r, calls, short), faultLines(r), requestLines(r, calls, short))
+// probeStory returns the story of a probe in at most limit lines, or in full if limit is 0. If symptom is
+// not nil, the story ends with it.
+func probeStory(r *harness.Result, symptom *harness.Symptom, limit int) story {
+	requests := probeRequests(r)
+	b := &storyBuilder{Result: r, short: newAbbreviator(r, requests), calls: callsOf(r.History), faults: r.Firings, victim: scenario.Victim}
+	var lines []storyLine
+	for i := range r.History {
+		if l := b.eventLine(i, isSymptom(r, &r.History[i])); l.text != "" {
+			lines = append(lines, l)
+		}
+	}
+	lines = slices.Concat(lines, faultLines(r), b.requestLines(requests))
 	if limit > 0 {
 		lines = slices.DeleteFunc(lines, func(l storyLine) bool { return l.framing })
 	}
-	slices.SortStableFunc(lines, func(a, b storyLine) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.kind, b.kind)) })
+	sortLines(lines)
 	if symptom != nil {
 		lines = endWith(lines, symptom)
 	}
-	markHolders(lines, r.History, short.locks)
-	lines = collapse(mergeEvents(lines, r.Scenario.TTL.D()/4, r.Scenario.Probe.Fault == ""))
-	if limit > 0 && len(lines) > limit {
-		return story{lines: prune(lines, limit), omitted: len(lines) - limit}
+	markHolders(lines, r.History, b.short.locks)
+	lines = b.mergeEvents(lines)
+	// A result that was merged leaves later lines behind the symptom.
+	if i := slices.IndexFunc(lines, func(l storyLine) bool { return l.symptom }); i >= 0 {
+		lines = lines[:i+1]
 	}
-	return story{lines: lines}
+	s := story{name: roleName, nameWidth: len("contender")}
+	s.lines, s.omitted = b.prune(b.collapse(lines), limit)
+	return s
 }
 
-// promptly returns the time within which one thing is taken to follow directly from another.
-func promptly(r *harness.Result) time.Duration { return r.Scenario.TTL.D() / 10 }
+// probeRequests returns the requests that belong in the story of a probe. A client that served earlier
+// probes may still keep a session for one of their locks.
+func probeRequests(r *harness.Result) []wire.Request {
+	return slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool {
+		names := probeLock.FindAllString(q.Text, -1)
+		ours := func(e history.Event) bool { return slices.Contains(names, e.Lock) }
+		return q.Background || len(names) > 0 && q.Fault == "" && !slices.ContainsFunc(r.History, ours)
+	})
+}
+
+// probeLock matches the name of any probe's lock.
+var probeLock = regexp.MustCompile(`lock-\d{5}`)
+
+func sortLines(lines []storyLine) {
+	slices.SortStableFunc(lines, func(a, b storyLine) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.kind, b.kind)) })
+}
 
 // endWith drops what follows a symptom, and notes the symptom on its line.
 func endWith(lines []storyLine, s *harness.Symptom) []storyLine {
@@ -142,15 +173,16 @@ func markHolders(lines []storyLine, events history.Events, locks []string) {
 }
 
 // mergeEvents turns the start of a call into a note on its first request, and its result into a note on
-// its last one, if little time and nothing of importance lies between them. The start of a
-// plain acquire is noted only for the victim, unless all is set.
-func mergeEvents(lines []storyLine, gap time.Duration, all bool) []storyLine {
+// its last one, if little time and nothing of importance lies between them. If a probe has a fault, the
+// start of a plain acquire is noted only for the victim.
+func (b *storyBuilder) mergeEvents(lines []storyLine) []storyLine {
+	gap, all := b.Scenario.TTL.D()/4, b.Scenario.Probe == nil || b.Scenario.Probe.Fault == ""
 	var merged []storyLine
 	for i, l := range lines {
 		switch {
 		case l.kind != lineEvent || l.brief == "":
 		case l.begins():
-			if l.introduce(lines[i+1:], gap, all || l.client == scenario.Victim || strings.HasPrefix(l.call.name, "shared")) {
+			if l.introduce(lines[i+1:], gap, l.client == b.victim, all || strings.HasPrefix(l.call.name, "shared")) {
 				continue
 			}
 		default:
@@ -162,23 +194,19 @@ func mergeEvents(lines []storyLine, gap time.Duration, all bool) []storyLine {
 		}
 		merged = append(merged, l)
 	}
-	// A result that was merged leaves later lines behind the symptom.
-	if i := slices.IndexFunc(merged, func(l storyLine) bool { return l.symptom }); i >= 0 {
-		return merged[:i+1]
-	}
 	return merged
 }
 
 // introduce notes the start of a call on the first of the later lines that belongs to it. It reports whether
 // that makes the line of the start redundant.
-func (l *storyLine) introduce(later []storyLine, gap time.Duration, noted bool) bool {
+func (l *storyLine) introduce(later []storyLine, gap time.Duration, victim, noted bool) bool {
 	i := slices.IndexFunc(later, func(next storyLine) bool { return next.call == l.call })
 	switch {
 	case i < 0:
-		return l.call.name == "try" && l.client != scenario.Victim // it had no effect yet
+		return l.call.name == "try" && !victim // it had no effect yet
 	case !later[i].isMessage():
-		return later[i].at-l.at <= gap && !slices.ContainsFunc(later[:i], func(l storyLine) bool { return l.landmark || l.faulted })
-	case !noted:
+		return later[i].at-l.at <= gap && !slices.ContainsFunc(later[:i], func(l storyLine) bool { return l.transition || l.faulted })
+	case !victim && !noted:
 		return true
 	case later[i].guessed || later[i].sent-l.at > gap:
 		return false
@@ -187,13 +215,13 @@ func (l *storyLine) introduce(later []storyLine, gap time.Duration, noted bool) 
 	return true
 }
 
-// lastLine returns the last line of a client, or nil if a fault or another client's landmark follows it.
+// lastLine returns the last line of a client, or nil if a fault or another client's transition follows it.
 func lastLine(lines []storyLine, client int) *storyLine {
 	for i, l := range slices.Backward(lines) {
 		if l.client == client {
 			return &lines[i]
 		}
-		if l.landmark || l.faulted {
+		if l.transition || l.faulted {
 			break
 		}
 	}
@@ -204,24 +232,27 @@ func lastLine(lines []storyLine, client int) *storyLine {
 func (l *storyLine) absorb(result *storyLine) {
 	l.notes = slices.DeleteFunc(l.notes, func(note string) bool { return note == result.call.starts() })
 	l.notes = append(l.notes, strings.Join(append([]string{result.brief}, result.notes...), ": "))
-	l.landmark, l.symptom, l.holders = l.landmark || result.landmark, result.symptom, result.holders
+	l.transition, l.symptom, l.holders = l.transition || result.transition, result.symptom, result.holders
 }
 
 // collapse counts repeated polls and renewals instead of listing them. A run of repeats ends at the
-// client's next landmark or fault. The victim's also ends at those of others: its requests before and
-// after them may look alike, but mean different things.
-func collapse(lines []storyLine) []storyLine {
+// client's next transition or fault. The victim's also ends at those of others: its requests before and
+// after them may look alike, but mean different things. An event of a violation ends all runs.
+func (b *storyBuilder) collapse(lines []storyLine) []storyLine {
 	var kept []storyLine
 	runs := map[int]map[string]int{} // by client and shape, the index in kept
 	for _, l := range lines {
-		if l.landmark || l.faulted || l.symptom {
+		if l.symptom {
+			clear(runs)
+		}
+		if l.transition || l.faulted || l.symptom {
 			delete(runs, l.client)
-			delete(runs, scenario.Victim)
+			delete(runs, b.victim)
 			kept = append(kept, l)
 			continue
 		}
 		key := l.shape()
-		if i, ok := runs[l.client][key]; ok {
+		if i, ok := runs[l.client][key]; ok && !l.pinned {
 			kept[i].count, kept[i].until = max(kept[i].count, 1)+1, l.at
 			continue
 		}
@@ -251,18 +282,22 @@ var varying = regexp.MustCompile(`\b(vic|con|obs|id)\d+|\bT(?:[+-][\dhms.]+)?\b|
 
 // The ranks of lines. Those of the lowest rank are dropped first.
 const (
-	rankOther     = iota
-	rankContext   // leads up to a grant or to the symptom, or shows what the victim did after the fault
-	rankLandmark  // also the victim's requests in the call that the fault hit
-	rankEssential // the fault, the symptom, and the grant of a lease that the symptom is about
+	rankOther      = iota
+	rankContext    // leads up to a grant or to the symptom, or shows what the victim did after the fault
+	rankTransition // also the victim's requests in the call that the fault hit
+	rankEssential  // the fault, the symptom, and the grant of a lease that the symptom is about
 )
 
 // leadUp is how many requests before a grant or a symptom belong to it, such as a read before a write.
 const leadUp = 2
 
-// prune keeps the limit most important lines. Within a rank it prefers those near a fault or the symptom.
-func prune(lines []storyLine, limit int) []storyLine {
-	ranks := rankLines(lines)
+// prune keeps the limit most important lines, or all if limit is 0. Within a rank it prefers those near a
+// fault or the symptom.
+func (b *storyBuilder) prune(lines []storyLine, limit int) (kept []storyLine, omitted int) {
+	if limit == 0 || len(lines) <= limit {
+		return lines, 0
+	}
+	ranks := b.rankLines(lines)
 	distance := func(i int) int {
 		nearest := len(lines)
 		for j, rank := range ranks {
@@ -279,29 +314,29 @@ func prune(lines []storyLine, limit int) []storyLine {
 	slices.SortStableFunc(order, func(a, b int) int {
 		return cmp.Or(cmp.Compare(ranks[b], ranks[a]), cmp.Compare(distances[a], distances[b]))
 	})
-	kept := make([]storyLine, limit)
+	kept = make([]storyLine, limit)
 	for i, at := range slices.Sorted(slices.Values(order[:limit])) {
 		kept[i] = lines[at]
 	}
-	return kept
+	return kept, len(lines) - limit
 }
 
-func rankLines(lines []storyLine) []int {
+func (b *storyBuilder) rankLines(lines []storyLine) []int {
 	hit := slices.IndexFunc(lines, func(l storyLine) bool { return l.faulted })
 	ranks, end := make([]int, len(lines)), lines[len(lines)-1]
 	beforeEnd := leadUp     // how many more lines lead up to the last one
 	wanted := map[int]int{} // by client, how many earlier lines lead up to a later one
 	for i, l := range slices.Backward(lines) {
-		victim := l.client == scenario.Victim && hit >= 0
+		victim := l.client == b.victim && hit >= 0
 		switch {
 		case l.faulted || l.symptom:
 			ranks[i] = rankEssential
-		case l.landmark, victim && l.call != nil && l.call == lines[hit].call && max(i-hit, hit-i) <= 2*leadUp:
-			ranks[i] = rankLandmark
+		case l.transition, l.pinned, victim && l.call != nil && l.call == lines[hit].call && max(i-hit, hit-i) <= 2*leadUp:
+			ranks[i] = rankTransition
 		case l.call != nil && l.call.to > end.at && (l.begins() || slices.Contains(l.notes, l.call.starts())):
-			ranks[i] = rankLandmark // a wait that lasts to the end
+			ranks[i] = rankTransition // a wait that lasts to the end
 		case l.client == end.client && beforeEnd > 0:
-			ranks[i] = rankLandmark
+			ranks[i] = rankTransition
 		case wanted[l.client] > 0, victim && i > hit:
 			ranks[i] = rankContext
 		}
@@ -315,7 +350,7 @@ func rankLines(lines []storyLine) []int {
 	}
 	if end.symptom && end.call == nil {
 		for i, l := range slices.Backward(lines[:len(lines)-1]) {
-			if l.client == end.client && l.landmark {
+			if l.client == end.client && l.transition {
 				if l.isGrant() {
 					ranks[i] = rankEssential
 				}
@@ -327,5 +362,5 @@ func rankLines(lines []storyLine) []int {
 }
 
 func (l *storyLine) isGrant() bool {
-	return l.landmark && l.call != nil && l.call.op == history.OpAcquire
+	return l.transition && l.call != nil && l.call.op == history.OpAcquire
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -11,8 +12,26 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/wire"
 )
+
+// A storyBuilder turns the events and requests of a result into the lines of a story.
+type storyBuilder struct {
+	*harness.Result
+	short *abbreviator
+	calls []*storyCall // by event
+	// faults are those that may have delayed or lost a message.
+	faults []sim.Firing
+	// victim is the client that a probe tests, or noVictim.
+	victim int
+}
+
+// noVictim is neither a client nor fault.Store.
+const noVictim = math.MinInt
+
+// slowMessage returns the time from which a message counts as delayed.
+func slowMessage(r *harness.Result) time.Duration { return r.Scenario.TTL.D() / 10 }
 
 // storyCall is a call of the lock's API.
 type storyCall struct {
@@ -73,7 +92,7 @@ func callName(e *history.Event) string {
 // yet, or else to the latest. It returns nil if there is none, and reports whether there were several.
 func callAt(calls []*storyCall, client int, at time.Duration) (found *storyCall, guessed bool) {
 	for _, c := range calls {
-		if c == nil || c.client != client || at < c.from || at >= c.to {
+		if c.client != client || at < c.from || at >= c.to {
 			continue
 		}
 		guessed = guessed || found != nil && c != found
@@ -87,46 +106,43 @@ func callAt(calls []*storyCall, client int, at time.Duration) (found *storyCall,
 	return found, guessed
 }
 
-// eventLines returns the lines for the events that a caller of the lock would see.
-func eventLines(r *harness.Result, calls []*storyCall, short *abbreviator) []storyLine {
-	var lines []storyLine
-	for i := range r.History {
-		e := &r.History[i]
-		l := storyLine{kind: lineEvent, at: time.Duration(e.At), client: e.Client, call: calls[i], landmark: true}
-		switch {
-		case l.call != nil && e.Phase == history.Invoke:
-			l.text, l.brief, l.landmark = l.call.starts(), l.call.starts(), false
-		case l.call != nil:
-			l.describeResult(e, short)
-		case e.Op == history.OpLost:
-			l.text = withDetail("is told that the lock is lost", short.text(e.Detail))
-		case e.Op == history.OpExpire:
-			l.text = "sees that its lease is over"
-		case e.Op == history.OpResume:
-			l.text = "sees that its lease is valid again"
-		case e.Op == history.OpCrash:
-			l.text, l.faulted = "crashes", true
-		case e.Op == history.OpGiveUp && e.Client != scenario.Victim:
-			continue // the result of the call says so
-		case e.Op == history.OpGiveUp && e.Limit:
-			l.text = "reaches its wait limit"
-		case e.Op == history.OpGiveUp:
-			l.text = "cancels its acquire"
-		case e.Op == history.OpAsk && e.Value <= 0:
-			continue // an expiry follows
-		case e.Op == history.OpAsk && isSymptom(r, e) && !asksAtOnce(r.History, i):
-			l.text = "is told that its lease is valid for " + humanize.Duration(time.Duration(e.Value))
-		case e.Op != history.OpAsk && isSymptom(r, e):
-			l.text = short.text(e.Text())
-		default:
-			continue
-		}
-		if len(short.locks) > 0 && e.Lock != "" && e.Lock != short.locks[0] {
-			l.text, l.brief = l.text+" ("+short.text(e.Lock)+")", ""
-		}
-		lines = append(lines, l)
+// eventLine returns the line for event i. It has no text if a caller of the lock would not see the event,
+// and it is no symptom.
+func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
+	e := &b.History[i]
+	l := storyLine{kind: lineEvent, at: time.Duration(e.At), client: e.Client, call: b.calls[i], transition: true}
+	switch {
+	case l.call != nil && e.Phase == history.Invoke:
+		l.text, l.brief, l.transition = l.call.starts(), l.call.starts(), false
+	case l.call != nil:
+		b.describeResult(&l, e)
+	case e.Op == history.OpLost:
+		l.text = withDetail("is told that the lock is lost", b.short.text(e.Detail))
+	case e.Op == history.OpExpire:
+		l.text = "sees that its lease is over"
+	case e.Op == history.OpResume:
+		l.text = "sees that its lease is valid again"
+	case e.Op == history.OpCrash:
+		l.text, l.faulted = "crashes", true
+	case e.Op == history.OpGiveUp && e.Client != b.victim:
+		return storyLine{} // the result of the call says so
+	case e.Op == history.OpGiveUp && e.Limit:
+		l.text = "reaches its wait limit"
+	case e.Op == history.OpGiveUp:
+		l.text = "cancels its acquire"
+	case e.Op == history.OpAsk && e.Value <= 0:
+		return storyLine{} // an expiry follows
+	case e.Op == history.OpAsk && symptom && !asksAtOnce(b.History, i):
+		l.text = "is told that its lease is valid for " + humanize.Duration(time.Duration(e.Value))
+	case e.Op != history.OpAsk && symptom:
+		l.text = b.short.text(e.Text())
+	default:
+		return storyLine{}
 	}
-	return lines
+	if len(b.short.locks) > 0 && e.Lock != "" && e.Lock != b.short.locks[0] {
+		l.text, l.brief = l.text+" ("+b.short.text(e.Lock)+")", ""
+	}
+	return l
 }
 
 // asksAtOnce reports whether event i has the time of its predecessor, which is then the one to be shown.
@@ -137,28 +153,35 @@ func isSymptom(r *harness.Result, e *history.Event) bool {
 }
 
 // describeResult describes the return of a call. Only a result without an error message has a brief form.
-func (l *storyLine) describeResult(e *history.Event, short *abbreviator) {
+func (b *storyBuilder) describeResult(l *storyLine, e *history.Event) {
 	switch {
 	case e.Phase == history.OK && e.Op == history.OpAcquire:
 		l.brief = "acquired"
 		if e.Mode == history.Shared {
 			l.brief += " shared"
 		}
+		var numbers []string
+		if b.Scenario.Probe == nil { // the verdict of a run refers to grants
+			numbers = append(numbers, "grant "+strconv.FormatInt(e.Grant, 10))
+		}
 		if e.Token != 0 {
-			l.brief += " (token " + strconv.FormatUint(e.Token, 10) + ")"
+			numbers = append(numbers, "token "+strconv.FormatUint(e.Token, 10))
+		}
+		if len(numbers) > 0 {
+			l.brief += " (" + strings.Join(numbers, ", ") + ")"
 		}
 	case e.Phase == history.OK:
 		l.brief = map[history.Op]string{history.OpRenew: "renewed", history.OpRelease: "released", history.OpClose: "closed"}[e.Op]
-		l.landmark = e.Op != history.OpRenew
-	case l.call.abandoned && e.Client != scenario.Victim:
-		l.text, l.landmark = "stops waiting", false
+		l.transition = e.Op != history.OpRenew
+	case l.call.abandoned && e.Client != b.victim:
+		l.text, l.transition = "stops waiting", false
 		return
 	case e.Held && e.Phase == history.Fail:
-		l.brief, l.landmark = "not acquired", false
+		l.brief, l.transition = "not acquired", false
 	case e.Phase == history.Fail && e.Op != history.OpAcquire && e.Detail == "":
 		l.brief = l.call.name + " fails: not the holder"
 	default:
-		l.text, l.landmark = withDetail(l.call.name+" fails", short.text(e.Detail)), e.Op != history.OpRenew
+		l.text, l.transition = withDetail(l.call.name+" fails", b.short.text(e.Detail)), e.Op != history.OpRenew
 		return
 	}
 	l.text = l.brief
@@ -171,7 +194,7 @@ func withDetail(text, detail string) string {
 	return text + ": " + detail
 }
 
-// faultLines returns the start and end of faults, except what the line of a request or an event shows.
+// faultLines returns the start and end of a probe's faults, except what the line of a request or an event shows.
 func faultLines(r *harness.Result) []storyLine {
 	var lines []storyLine
 	add := func(at time.Duration, target int, text string) {
@@ -205,7 +228,7 @@ func faultLines(r *harness.Result) []storyLine {
 func faultEnd(r *harness.Result, target int, from, noted time.Duration) time.Duration {
 	end := noted
 	seen := func(client int, at time.Duration) {
-		if client == target && at > max((from+noted)/2, noted-promptly(r)) {
+		if client == target && at > max((from+noted)/2, noted-slowMessage(r)) {
 			end = min(end, at)
 		}
 	}
@@ -253,18 +276,20 @@ func faultTexts(f fault.Fault) (begins, ends string) {
 }
 
 // requestLines returns a line for each request, at the time at which the server got it. A request or reply
-// that a fault held has two lines.
-func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []storyLine {
+// that the fault of a probe held has two lines.
+func (b *storyBuilder) requestLines(requests []wire.Request) []storyLine {
 	var lines []storyLine
-	several := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Server > 0 })
-	for i := range r.Requests {
-		q := &r.Requests[i]
-		// Of unreadable requests, only the victim's say something: where the fault lies among them.
-		if !short.concerns(q) || q.Opaque && (q.Client != scenario.Victim || r.Scenario.Probe.Fault == "") {
+	probe := b.Scenario.Probe
+	calls := slices.DeleteFunc(slices.Clone(b.calls), func(c *storyCall) bool { return c == nil })
+	several := slices.ContainsFunc(b.Requests, func(q wire.Request) bool { return q.Server > 0 })
+	for i := range requests {
+		q := &requests[i]
+		// Of a probe's unreadable requests, only the victim's say something: where the fault lies among them.
+		if q.Opaque && probe != nil && (q.Client != b.victim || probe.Fault == "") {
 			continue
 		}
 		l := storyLine{
-			kind: lineRequest, at: max(q.Sent, q.Delivered), client: q.Client, text: short.request(q.Text), reply: short.request(q.Reply),
+			kind: lineRequest, at: max(q.Sent, q.Delivered), client: q.Client, text: b.short.request(q.Text), reply: b.short.request(q.Reply),
 			sent: q.Sent, answered: q.Answered, undelivered: q.Delivered == 0, unanswered: q.Answered == 0,
 		}
 		l.call, l.guessed = callAt(calls, q.Client, q.Sent)
@@ -272,33 +297,36 @@ func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []s
 			l.text = "@" + strconv.Itoa(q.Server+1) + " " + l.text
 		}
 		if l.call == nil {
-			l.notes = []string{outsideCalls(r, q)}
+			l.notes = []string{b.outsideCalls(q)}
 		}
-		if q.Fault != "" {
-			lines = append(lines, l.hit(q, r.Scenario)...)
+		if q.Fault != "" && probe != nil {
+			lines = append(lines, l.hit(q, b.Scenario)...)
 			continue
 		}
-		lines = append(lines, l.plain(r, q))
+		lines = append(lines, b.plain(l, q))
 	}
 	return lines
 }
 
 // outsideCalls labels a request that belongs to no call of the history, which has no reentrant calls.
-func outsideCalls(r *harness.Result, q *wire.Request) string {
+func (b *storyBuilder) outsideCalls(q *wire.Request) string {
+	if q.Client != b.victim {
+		return "in background"
+	}
 	labels := map[scenario.Step]string{scenario.StepReenter: "reentrant acquire", scenario.StepReleaseInner: "inner release"}
-	for _, s := range r.Outcome.Steps {
-		if label, ok := labels[s.Step]; ok && q.Client == scenario.Victim && s.From <= q.Sent && q.Sent <= s.To {
+	for _, s := range b.Outcome.Steps {
+		if label, ok := labels[s.Step]; ok && s.From <= q.Sent && q.Sent <= s.To {
 			return label
 		}
 	}
 	return "in background"
 }
 
-// plain completes the line of a request that no fault was aimed at.
-func (l storyLine) plain(r *harness.Result, q *wire.Request) storyLine {
-	late := promptly(r)
+// plain completes the line of a request that no probe's fault was aimed at.
+func (b *storyBuilder) plain(l storyLine, q *wire.Request) storyLine {
+	late := slowMessage(b.Result)
 	disturbed := false
-	for _, f := range r.Firings {
+	for _, f := range b.faults {
 		disturbed = disturbed || f.Fault.Target == q.Client && f.At <= max(q.Delivered, q.Answered) && q.Sent <= f.Until
 	}
 	l.framing = !disturbed && q.Reply == q.Op && slices.Contains([]string{"BEGIN", "COMMIT", "ROLLBACK"}, q.Op)
@@ -307,11 +335,14 @@ func (l storyLine) plain(r *harness.Result, q *wire.Request) storyLine {
 		l.notes = append(l.notes, "not delivered")
 	case q.Delivered-q.Sent > late:
 		l.notes = append(l.notes, "sent at "+formatTime(int64(q.Sent), false)+"s")
+		l.pinned = b.Scenario.Probe == nil && mayChange(q)
 	case q.Answered == 0 && q.Reply != "" && disturbed:
 		l.notes = append(l.notes, "reply lost")
 	case q.Answered-q.Delivered > late && !disturbed:
 		l.at = q.Answered // the server let it wait
 		l.kind = lineReply
+	case q.Answered-q.Delivered > late && b.Scenario.Probe == nil:
+		l.notes = append(l.notes, "reply at "+formatTime(int64(q.Answered), false)+"s")
 	}
 	return l
 }

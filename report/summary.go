@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -25,7 +24,11 @@ func (t *terminal) summary(v *view) {
 		t.unchecked(v.properties)
 	}
 	t.mechanisms(v.mechanisms)
-	t.steps(v.sample)
+	if r := v.sample; r != nil && r.Scenario.Subject != "" && r.Violated() != nil {
+		t.line("")
+		t.line(indent + "what happened with " + r.Scenario.Label())
+		t.story(runStory(r, storyLimit))
+	}
 	if v.coverage != nil && v.coverage.Acquires > 0 {
 		t.line("")
 		t.list("covered", covered(v))
@@ -195,22 +198,5 @@ func (t *terminal) mechanisms(all []mechanism) {
 	for _, m := range all {
 		head := fmt.Sprintf("%s%*d x  ", indent, width, m.Seeds)
 		t.hanging(head, len(head), m.String())
-	}
-}
-
-// steps writes the store operations and events that led to a violation.
-func (t *terminal) steps(r *harness.Result) {
-	if r == nil || r.Scenario.Subject == "" {
-		return
-	}
-	steps := harness.Steps(r)
-	if len(steps) == 0 {
-		return
-	}
-	t.line("")
-	t.line(indent + "what happened with " + r.Scenario.Label())
-	for _, s := range steps {
-		head := fmt.Sprintf("%s%11.6fs  %-6s", indent, s.At.Seconds(), s.Who())
-		t.hanging(head, len(head), s.Text)
 	}
 }

@@ -74,7 +74,6 @@ type call struct {
 	incarnation  uint64
 	task         *task // nil once the caller has given up or crashed
 	refs         int
-	calledAt     time.Duration
 	departedAt   time.Duration
 	tries        int           // earlier attempts by the SDK
 	sawBefore    bool          // targeted faults have seen its Before moment

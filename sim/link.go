@@ -231,7 +231,7 @@ func (w *World) retry(c *call) {
 	w.lastCall++
 	next.id, next.node, next.incarnation, next.tries = w.lastCall, c.node, c.incarnation, c.tries+1
 	next.old, next.value, next.cond = c.old, c.value, c.cond
-	next.task, next.refs, next.calledAt = t, 2, c.calledAt
+	next.task, next.refs = t, 2
 	t.call, c.task = next, nil
 	w.release(c) // the caller's
 	ev := w.newEvent(evDepart, c.node)
@@ -263,7 +263,6 @@ func (n *Node) send(ctx context.Context, t *task, c *call) *call {
 	w := n.w
 	w.lastCall++
 	c.id, c.node, c.incarnation, c.task = w.lastCall, n, n.incarnation, t
-	c.calledAt = w.now
 	c.refs = 2 // the caller's and the message's
 	ev := w.newEvent(evDepart, n)
 	ev.call = c

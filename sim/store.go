@@ -203,8 +203,7 @@ func (s *server) wrote(c *call) {
 		s.w.counters.LateWrites++
 	}
 	if s.w.onWrite != nil {
-		s.w.onWrite(Write{At: s.w.now, Client: c.node.index, Key: c.key, Kind: c.kind.writeKind(),
-			Called: c.calledAt, Sent: c.departedAt, Late: late})
+		s.w.onWrite(Write{At: s.w.now, Client: c.node.index, Key: c.key, Kind: c.kind.writeKind(), Sent: c.departedAt, Late: late})
 	}
 }
 

@@ -105,9 +105,8 @@ type Write struct {
 	Client int           // -1: the store expired the key
 	Key    string
 	Kind   WriteKind
-	// Called is when the client made the request, and Sent when it left. After a pause, the call
-	// may have timed out by then.
-	Called, Sent time.Duration
+	// Sent is when the request left its client.
+	Sent time.Duration
 	// Late reports whether the caller had given up or crashed.
 	Late bool
 }

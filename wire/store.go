@@ -33,9 +33,9 @@ func StoreReply(revision string, value []byte) string {
 // recordID matches a random id in a record. Its first eight digits are enough to print.
 var recordID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
 
-// maxRecordText is the number of characters of a record that are logged. It leaves a report, which
-// omits the fields that never change, enough to fill two lines.
-const maxRecordText = 180
+// maxRecordText is the number of characters of a record that are logged. That is enough for a holder
+// and a few waiters.
+const maxRecordText = 600
 
 // recordText returns ": " and the start of a record on one line, or "" if it is empty.
 func recordText(value []byte) string {

@@ -131,11 +131,7 @@ func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 func printRace(w io.Writer, r *harness.Result, dir string) error {
 	sentence := humanize.Wrap(failureReason(r), textWidth-2)
 	fmt.Fprintf(w, "  %s\n\n", strings.ReplaceAll(sentence, "\n", "\n  "))
-	for _, step := range harness.Steps(r) {
-		head := "  " + harness.Step{At: step.At, Client: step.Client}.String()
-		text := humanize.Wrap(humanize.Line(step.Text), textWidth-len(head))
-		fmt.Fprintln(w, head+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(head))))
-	}
+	fmt.Fprint(w, report.Story(r))
 	folder, err := (&output{flags: outputFlags{dir: dir}}).runFolder(r)
 	if err != nil {
 		return fmt.Errorf("run folder: %w", err)

@@ -1,7 +1,7 @@
 # Tests a lock for five minutes on every push. See docs/guides/go-locks.md.
 #
 # On a violation, go test prints the property,
-# the smallest run that breaks it, its store operations, and the line
+# the smallest run that breaks it, its requests, and the line
 # that reruns it. The HTML report is kept as an artifact.
 name: lock
 on: [push, pull_request]

@@ -81,7 +81,7 @@ func natsGetPut() Repro {
 }
 
 // Simulate searches for the race in the simulator, shrinks the failing scenario, and returns
-// the run with its StoreOps.
+// the run with its Requests.
 func (r Repro) Simulate(ctx context.Context) (*harness.Result, error) {
 	found, err := r.Find(ctx)
 	if err != nil {
@@ -118,7 +118,7 @@ func (r Repro) RunLive(ctx context.Context, backends ...backend.Kind) (*harness.
 	for seed := uint64(1); seed <= 3 && ctx.Err() == nil; seed++ {
 		s := r.Live
 		s.Seed = seed
-		result, err := (&harness.Runner{Backends: backends}).Run(ctx, r.Subject, s, harness.LogOperations)
+		result, err := (&harness.Runner{Backends: backends}).Run(ctx, r.Subject, s, harness.LogRequests)
 		if err != nil {
 			return nil, err
 		}

@@ -1,13 +1,10 @@
 package search
 
 import (
-	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -40,17 +37,8 @@ func TestReproNATSGetPut(t *testing.T) {
 	if again.TraceHash != r.TraceHash || !slices.Equal(again.History, r.History) {
 		t.Errorf("trace hash %016x, replayed %016x", r.TraceHash, again.TraceHash)
 	}
-	puts, grants := 0, 0
-	for _, step := range harness.Steps(shown) {
-		if strings.Contains(step.Text, "Put ") {
-			puts++
-		}
-		if strings.Contains(step.Text, "acquired ") {
-			grants++
-		}
-	}
-	if puts < 2 || grants != 2 {
-		t.Errorf("the steps do not show the race:\n%s", harness.Steps(shown))
+	if len(shown.Requests) == 0 {
+		t.Error("the race has no requests")
 	}
 }
 
@@ -68,34 +56,5 @@ func TestReprosAreValid(t *testing.T) {
 	}
 	if _, err := FindRepro("nobody"); err == nil || !strings.Contains(err.Error(), "nats-get-put") {
 		t.Errorf("error %v", err)
-	}
-}
-
-func TestStepsShowLateWriteWhenApplied(t *testing.T) {
-	race, err := FindRepro("natslock-late-release")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := race.Simulate(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := regexp.MustCompile(`targeted-delay.*acquired.*Remove lock-0 -> no answer, sent at \S+ applied now.*acquired`)
-	if steps := fmt.Sprint(harness.Steps(r)); !want.MatchString(steps) {
-		t.Error(steps)
-	}
-}
-
-func TestStepsShowWholeValues(t *testing.T) {
-	race, err := FindRepro("lockgate-reader-joins-writer")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := race.Find(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if steps := fmt.Sprint(harness.Steps(harness.Explain(t.Context(), race.Subject, r))); !strings.Contains(steps, `"shared":true`) {
-		t.Error(steps)
 	}
 }

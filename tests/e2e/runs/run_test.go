@@ -71,7 +71,7 @@ func TestNATSGetPutRace(t *testing.T) {
 	if shown == nil {
 		t.Skip("the race did not show this time; run the test again")
 	}
-	if len(harness.Steps(shown)) == 0 {
+	if len(shown.Requests) == 0 {
 		t.Error("nothing tells how it went")
 	}
 }
