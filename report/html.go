@@ -54,8 +54,8 @@ type page struct {
 	Notes                   []string
 	Timelines               []*timeline
 	Legend                  []legendItem
-	Story                   []diagramLine
-	RowsTitle, RowsNote     string
+	RowsTitle               string
+	RowsOmitted             int
 	Rows                    []eventRow
 	Coverage                []fact
 	Latency                 []quantileRow
@@ -146,6 +146,7 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	}
 	if len(foci) > 0 {
 		p.HasViolation, p.Focus = !foci[0].informational, foci[0].name()
+		p.addEventTable(r, tracks, &foci[0])
 	}
 	if p.Replay == "" && r.Seeded {
 		p.Replay = ReplayLine(r.Scenario)
@@ -160,11 +161,9 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	for _, f := range r.Scenario.Plan {
 		p.Faults = append(p.Faults, describeFault(f))
 	}
-	p.addEventTable(r, tracks, foci)
 	if p.Backend == "" {
 		return p // a bare history has no scenario
 	}
-	p.Story = runStory(r, failedDiagramLines).diagram()
 	if text, err := r.Scenario.Encode(); err == nil {
 		p.Scenario = string(text)
 	} else {

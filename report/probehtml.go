@@ -192,25 +192,20 @@ func statusStyle(status harness.ProbeStatus) (class, symbol string) {
 
 func newPageProbe(r *harness.Result, symptom *harness.Symptom, limit int) *pageProbe {
 	s := probeStory(r, symptom, limit)
-	p := &pageProbe{Name: probeName(r), Status: string(r.Outcome.Status), Detail: redact.String(r.Outcome.Reason), Lines: s.diagram(), Omitted: s.omitted}
+	p := &pageProbe{Name: probeName(r), Status: string(r.Outcome.Status), Detail: redact.String(r.Outcome.Reason), Omitted: s.omitted}
 	p.Class, p.Symbol = statusStyle(r.Outcome.Status)
 	if symptom != nil {
 		p.Detail = symptomText(r, symptom)
 	}
-	return p
-}
-
-// diagram returns the lines of a story for a page.
-func (s story) diagram() (lines []diagramLine) {
 	for i := range s.lines {
 		l := &s.lines[i]
 		starts := "" // goes above the arrow
 		if l.call != nil && len(l.notes) > 0 && l.notes[0] == l.call.starts() {
 			starts, l.notes = l.notes[0], l.notes[1:]
 		}
-		lines = append(lines, diagramLine{l.classes(), formatTime(int64(l.at), false), s.name(l.client), starts, l.text, l.reply, l.note()})
+		p.Lines = append(p.Lines, diagramLine{l.classes(), formatTime(int64(l.at), false), s.name(l.client), starts, l.text, l.reply, l.note()})
 	}
-	return lines
+	return p
 }
 
 // classes returns the CSS classes that draw a line; probe.css explains them. They are short because a page

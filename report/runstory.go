@@ -18,7 +18,7 @@ import (
 // lines of at most 80 columns. It returns "" if r has no violation with events.
 func Story(r *harness.Result) string {
 	t := &terminal{TerminalOptions: TerminalOptions{Width: defaultWidth}}
-	t.story(runStory(r, storyLimit))
+	t.story(runStory(r, r.Violated(), storyLimit))
 	return t.b.String()
 }
 
@@ -26,10 +26,9 @@ func Story(r *harness.Result) string {
 // those that are pinned.
 const linesBefore = 4
 
-// runStory returns the story of r's violation: its events, the faults that may have led to it, and at most
+// runStory returns the story of the violation p, if any: its events, the faults that may have led to it, and at most
 // limit other lines.
-func runStory(r *harness.Result, limit int) story {
-	p := r.Violated()
+func runStory(r *harness.Result, p *lin.Property, limit int) story {
 	if p == nil {
 		return story{}
 	}
@@ -64,7 +63,8 @@ type excerpt struct {
 	from, to time.Duration
 }
 
-// excerptOf returns the excerpt from the start of the first call in a violation to the violation.
+// excerptOf returns the excerpt from the start of the first call in a violation to the violation. For
+// one without events, it is the last ttl of all clients.
 func (b *storyBuilder) excerptOf(p *lin.Property) *excerpt {
 	x := &excerpt{lock: p.Lock, events: leadingEvents(b.History, p), clients: map[int]bool{}, from: time.Duration(p.At), to: time.Duration(p.At)}
 	for _, i := range x.events {
@@ -74,8 +74,11 @@ func (b *storyBuilder) excerptOf(p *lin.Property) *excerpt {
 			x.from = min(x.from, c.from)
 		}
 	}
+	if len(x.events) == 0 {
+		x.from -= b.Params.TTL
+	}
 	for i, c := range b.calls {
-		if c != nil && !x.hasLock(b.History[i].Lock) {
+		if c != nil && (c.to < x.from || c.from > x.to || !x.hasLock(b.History[i].Lock)) {
 			b.calls[i] = nil
 		}
 	}
@@ -101,6 +104,8 @@ func leadingEvents(h history.Events, p *lin.Property) []int {
 // runLock matches the name of any lock of a random run.
 var runLock = regexp.MustCompile(`lock-\d+`)
 
+func (x *excerpt) hasClient(client int) bool { return len(x.clients) == 0 || x.clients[client] }
+
 func (x *excerpt) hasLock(name string) bool { return name == "" || x.lock == "" || name == x.lock }
 
 // hasRequest reports whether a request belongs to the excerpt. Those of other clients do unless they
@@ -111,9 +116,9 @@ func (x *excerpt) hasRequest(q *wire.Request) bool {
 	case max(q.Sent, q.Delivered, q.Answered) < x.from, len(names) > 0 && !slices.ContainsFunc(names, x.hasLock):
 		return false
 	case q.Op == "Wait":
-		return x.clients[q.Client] && 0 < q.Answered && q.Answered <= x.to
+		return x.hasClient(q.Client) && 0 < q.Answered && q.Answered <= x.to
 	}
-	return x.clients[q.Client] || mayChange(q) && q.Delivered <= x.to
+	return x.hasClient(q.Client) || mayChange(q) && q.Delivered <= x.to
 }
 
 // mayChange reports whether a request may have changed the lock. Only for calls of a store is more known
@@ -128,7 +133,7 @@ func (b *storyBuilder) excerptEvents(x *excerpt) []storyLine {
 	for i := range b.History {
 		e := &b.History[i]
 		at, symptom := time.Duration(e.At), slices.Contains(x.events, i)
-		if !symptom && (!x.clients[e.Client] || !x.hasLock(e.Lock) || at < x.from || at > x.to) {
+		if !symptom && (!x.hasClient(e.Client) || !x.hasLock(e.Lock) || at < x.from || at > x.to) {
 			continue
 		}
 		l := b.eventLine(i, symptom)
@@ -136,7 +141,7 @@ func (b *storyBuilder) excerptEvents(x *excerpt) []storyLine {
 			// The history's own words have the grant and the values, to which the verdict refers.
 			l = storyLine{kind: lineEvent, at: at, client: e.Client, call: l.call, text: b.short.text(e.Text())}
 		}
-		l.symptom = symptom
+		l.symptom, l.event = symptom, i+1
 		if l.text != "" {
 			lines = append(lines, l)
 		}
@@ -188,15 +193,12 @@ func (b *storyBuilder) leadingFaults(lines []storyLine, end time.Duration) []sto
 			f.Until = end
 		}
 		if involved[f.Fault.Target] && f.At <= end && f.Until >= from {
-			faults = append(faults, storyLine{kind: lineFault, at: f.At, client: f.Fault.Target, text: "fault: " + faultWithLength(f.Fault), faulted: true})
+			l := storyLine{kind: lineFault, at: f.At, client: f.Fault.Target, text: "fault: " + faultLabel(f.Fault), faulted: true}
+			if f.Fault.Duration > 0 {
+				l.text += " for " + humanize.Duration(f.Fault.Duration)
+			}
+			faults = append(faults, l)
 		}
 	}
 	return faults
-}
-
-func faultWithLength(f fault.Fault) string {
-	if f.Duration == 0 {
-		return faultLabel(f)
-	}
-	return faultLabel(f) + " for " + humanize.Duration(f.Duration)
 }

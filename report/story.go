@@ -49,6 +49,8 @@ type storyLine struct {
 	held bool
 	// call is the call that a request was sent in, or that an event begins or ends; nil if none.
 	call *storyCall
+	// event is 1 + the index in the history of the event that the line shows, or 0.
+	event int
 	// guessed reports that the request may belong to another call, so no event is merged into it.
 	guessed bool
 	// transition reports that the line changes who holds or wants the lock.
@@ -233,6 +235,7 @@ func (l *storyLine) absorb(result *storyLine) {
 	l.notes = slices.DeleteFunc(l.notes, func(note string) bool { return note == result.call.starts() })
 	l.notes = append(l.notes, strings.Join(append([]string{result.brief}, result.notes...), ": "))
 	l.transition, l.symptom, l.holders = l.transition || result.transition, result.symptom, result.holders
+	l.event = result.event
 }
 
 // collapse counts repeated polls and renewals instead of listing them. A run of repeats ends at the
@@ -298,18 +301,18 @@ func (b *storyBuilder) prune(lines []storyLine, limit int) (kept []storyLine, om
 		return lines, 0
 	}
 	ranks := b.rankLines(lines)
-	distance := func(i int) int {
-		nearest := len(lines)
-		for j, rank := range ranks {
-			if rank == rankEssential {
-				nearest = min(nearest, max(i-j, j-i))
-			}
+	var essential []int
+	for i, rank := range ranks {
+		if rank == rankEssential {
+			essential = append(essential, i)
 		}
-		return nearest
 	}
 	order, distances := make([]int, len(lines)), make([]int, len(lines))
 	for i := range order {
-		order[i], distances[i] = i, distance(i)
+		order[i], distances[i] = i, len(lines)
+		for _, j := range essential {
+			distances[i] = min(distances[i], max(i-j, j-i))
+		}
 	}
 	slices.SortStableFunc(order, func(a, b int) int {
 		return cmp.Or(cmp.Compare(ranks[b], ranks[a]), cmp.Compare(distances[a], distances[b]))

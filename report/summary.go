@@ -27,7 +27,7 @@ func (t *terminal) summary(v *view) {
 	if r := v.sample; r != nil && r.Scenario.Subject != "" && r.Violated() != nil {
 		t.line("")
 		t.line(indent + "what happened with " + r.Scenario.Label())
-		t.story(runStory(r, storyLimit))
+		t.story(runStory(r, r.Violated(), storyLimit))
 	}
 	if v.coverage != nil && v.coverage.Acquires > 0 {
 		t.line("")
