@@ -67,20 +67,18 @@ func (c opClass) ops() fault.Ops {
 // call is one request and its reply. It lives as long as its caller waits or one of its messages is
 // in flight; refs counts both.
 type call struct {
-	id           uint64
-	kind         opKind
-	answered     bool // the reply is set; a duplicate's is ignored
-	node         *Node
-	incarnation  uint64
-	task         *task // nil once the caller has given up or crashed
-	refs         int
-	departedAt   time.Duration
-	tries        int           // earlier attempts by the SDK
-	sawBefore    bool          // targeted faults have seen its Before moment
-	lost         bool          // a targeted fault drops its next message
-	extraDelay   time.Duration // a targeted fault delays its next message by this
-	replyTransit time.Duration // transit time of the reply, if measured
-	measured     bool          // the round trip was drawn from a table
+	id          uint64
+	kind        opKind
+	answered    bool // the reply is set; a duplicate's is ignored
+	node        *Node
+	incarnation uint64
+	task        *task // nil once the caller has given up or crashed
+	refs        int
+	departedAt  time.Duration
+	tries       int           // earlier attempts by the SDK
+	sawBefore   bool          // targeted faults have seen its Before moment
+	lost        bool          // a targeted fault drops its next message
+	extraDelay  time.Duration // a targeted fault delays its next message by this
 
 	logged    wire.ID    // its request in World.log
 	conn      *Conn      // the end that sends it, if it is a frame

@@ -343,17 +343,17 @@ func (c *Conn) transmit(m *message) {
 	}
 	w, l := c.node.w, c.link
 	lose := l.byClass[m.call.kind.class()].loseReply
-	count, transit := &w.counters.LostReplies, l.replyLatency
+	count := &w.counters.LostReplies
 	if c.isClient {
 		lose = l.byClass[m.call.kind.class()].loseRequest
-		count, transit = &w.counters.LostRequests, l.requestLatency
+		count = &w.counters.LostRequests
 	}
 	if m.kind == messageData && (m.call.lost || w.perMille(w.loss, lose)) {
 		*count++
 		c.resetBoth()
 		return
 	}
-	c.arriving = max(c.arriving, w.now+transit(&m.call))
+	c.arriving = max(c.arriving, w.now+l.transit(&m.call))
 	m.at = c.arriving
 	c.inFlight = append(c.inFlight, m)
 	c.node.after(m.at-w.now, c.arrive)

@@ -37,31 +37,14 @@ type classFaults struct {
 	loseRequest, loseReply, duplicate int64
 }
 
-// requestLatency draws the transit time of c's request.
-func (l *link) requestLatency(c *call) time.Duration {
-	table := l.w.config.Latency.Reads
-	switch c.kind {
-	case opCAS, opDelete, opPut, opRemove, opPutIf:
-		table = l.w.config.Latency.Writes
-	}
-	if len(table) == 0 {
-		return l.addDelay(c, l.w.oneWay())
-	}
-	trip := l.w.roundTrip(table)
-	c.replyTransit, c.measured = trip-trip/2, true
-	return l.addDelay(c, trip/2)
+func (w *World) oneWay() time.Duration {
+	c := &w.config.Latency
+	return c.Min + time.Duration(w.choose(w.latency, uint64(c.Max-c.Min)+1))
 }
 
-// replyLatency draws the transit time of c's reply.
-func (l *link) replyLatency(c *call) time.Duration {
-	if c.measured {
-		return l.addDelay(c, c.replyTransit)
-	}
-	return l.addDelay(c, l.w.oneWay())
-}
-
-// addDelay adds the delays caused by distance and faults to the transit time d.
-func (l *link) addDelay(c *call, d time.Duration) time.Duration {
+// transit draws the transit time of c's request or reply, with the delays caused by distance and faults.
+func (l *link) transit(c *call) time.Duration {
+	d := l.w.oneWay()
 	if c.kind != opTrip {
 		d += l.distance / 2
 	}
@@ -72,18 +55,6 @@ func (l *link) addDelay(c *call, d time.Duration) time.Duration {
 	d += c.extraDelay
 	c.extraDelay = 0
 	return d
-}
-
-func (w *World) oneWay() time.Duration {
-	c := &w.config.Latency
-	return c.Min + time.Duration(w.choose(w.latency, uint64(c.Max-c.Min)+1))
-}
-
-// roundTrip draws from a table of quantiles.
-func (w *World) roundTrip(table []time.Duration) time.Duration {
-	i := w.choose(w.latency, uint64(max(1, len(table)-1)))
-	low, high := table[i], table[min(int(i)+1, len(table)-1)]
-	return low + time.Duration(w.choose(w.latency, uint64(high-low)+1))
 }
 
 // perMille returns true with a probability of p per mille.
@@ -113,11 +84,11 @@ func (l *link) request(ev *event) {
 			dup := w.newEvent(evArrive, ev.node)
 			dup.call = c
 			c.refs++
-			w.queue.push(w.now+l.requestLatency(c), dup)
+			w.queue.push(w.now+l.transit(c), dup)
 		}
 	}
 	ev.kind = evArrive
-	w.queue.push(w.now+l.requestLatency(c), ev)
+	w.queue.push(w.now+l.transit(c), ev)
 }
 
 // arrive passes a request from its link to the store or the resource.
@@ -154,7 +125,7 @@ func (l *link) reply(ev *event) {
 		return
 	}
 	ev.kind = evReply
-	w.queue.push(w.now+l.replyLatency(ev.call), ev)
+	w.queue.push(w.now+l.transit(ev.call), ev)
 }
 
 // deliver passes an arriving reply to the task that waits for it. If the node is

@@ -47,12 +47,6 @@ type LatencyConfig struct {
 	// Departure bounds the time between a call and the moment its request
 	// leaves the process, at least 1 ns. Default 5 µs.
 	Departure time.Duration
-	// Reads and Writes are round-trip times as measured on a real store: evenly spaced
-	// quantiles in increasing order. If set, they replace Min and Max. A round trip is
-	// drawn as a whole, uniformly between two neighbouring quantiles, and half of it is
-	// spent in each direction; drawing the halves separately would shorten the tail.
-	// Writes applies to compare-and-swaps, deletes, puts and removes, Reads to the rest.
-	Reads, Writes []time.Duration
 	// Distances has, for each of the first clients, what is added to its round trips to the store.
 	Distances []time.Duration
 	// Handshake is the number of round trips that opening a connection to the store takes. A client
@@ -121,11 +115,6 @@ func (c *Config) validate() error {
 	} {
 		if d.value < 0 {
 			return fmt.Errorf("sim: %s %v must not be negative", d.name, d.value)
-		}
-	}
-	for _, table := range [][]time.Duration{c.Latency.Reads, c.Latency.Writes} {
-		if len(table) > 0 && (table[0] < 0 || !slices.IsSorted(table)) {
-			return errors.New("sim: Latency.Reads and Latency.Writes must be sorted and not negative")
 		}
 	}
 	if slices.ContainsFunc(c.Latency.Distances, func(d time.Duration) bool { return d < 0 }) {
