@@ -126,43 +126,6 @@ func TestDeterminismOfFullRuns(t *testing.T) {
 	}
 }
 
-func TestChoicesReplay(t *testing.T) {
-	first := fixture.FirstSeed(t)
-	for seed := first; seed < first+uint64(fixture.Count(40, 10)); seed++ {
-		s := fixture.Varied(t, seed)
-		recorder := sim.NewRecorder(sim.NewRandom(s.Seed))
-		a, err := harness.Simulate(t.Context(), fixture.Subject(t, s), s, recorder)
-		if err != nil {
-			t.Fatal(err)
-		}
-		replayer := sim.NewReplayer(recorder.Choices())
-		b, err := harness.Simulate(t.Context(), fixture.Subject(t, s), s, replayer)
-		if err != nil || replayer.Err() != nil || replayer.Remaining() != 0 {
-			t.Fatalf("seed %d: %v, %v, %d choices left\n%s", seed, err, replayer.Err(), replayer.Remaining(), fixture.ReplayHint(s))
-		}
-		if a.TraceHash != b.TraceHash || !slices.Equal(a.History, b.History) {
-			t.Fatalf("seed %d: %016x recorded, %016x replayed\n%s", seed, a.TraceHash, b.TraceHash, fixture.ReplayHint(s))
-		}
-		if plain := simulated(t, s); plain.TraceHash != a.TraceHash {
-			t.Fatalf("seed %d: recording changed the run", seed)
-		}
-	}
-}
-
-func TestChoicesOfOtherRunAreRejected(t *testing.T) {
-	s := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 1)
-	recorder := sim.NewRecorder(sim.NewRandom(s.Seed))
-	if _, err := harness.Simulate(t.Context(), fixture.Subject(t, s), s, recorder); err != nil {
-		t.Fatal(err)
-	}
-	other := s
-	other.Clients--
-	other.Plan = nil
-	if _, err := harness.Simulate(t.Context(), fixture.Subject(t, other), other, sim.NewReplayer(recorder.Choices())); err == nil {
-		t.Error("replaying the choices of a different scenario succeeded")
-	}
-}
-
 func TestSeedsDiffer(t *testing.T) {
 	hashes := map[uint64]uint64{}
 	for seed := range uint64(50) {
@@ -208,7 +171,7 @@ func TestPinnedTraceHashes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := harness.Simulate(t.Context(), subject, s, nil)
+		r, err := harness.Simulate(t.Context(), subject, s)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func Explain(ctx context.Context, subject subjects.Subject, r *Result) *Result {
 	if r.Scenario.Backend != scenario.BackendSim || r.Stuck != "" || r.Interrupted || r.Violated() == nil {
 		return r
 	}
-	again, err := new(Runner).simulate(ctx, subject, r.Scenario, nil, LogRequests)
+	again, err := new(Runner).simulate(ctx, subject, r.Scenario, LogRequests)
 	if err != nil || again.TraceHash != r.TraceHash {
 		return r
 	}

@@ -130,7 +130,7 @@ func (lab *Lab) simulate(ctx context.Context, s Script) error {
 	if settings.Clients++; settings.Backend == scenario.BackendSim && settings.World == nil {
 		settings.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true}
 	}
-	w, service, err := (&Runner{Backends: lab.Backends}).newWorld(ctx, s.Subject, settings, nil)
+	w, service, err := (&Runner{Backends: lab.Backends}).newWorld(ctx, s.Subject, settings)
 	if err != nil {
 		return err
 	}

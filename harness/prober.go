@@ -187,7 +187,7 @@ func (p *Prober) simulate(ctx context.Context, s scenario.Scenario, script func(
 	s = s.WithVariant(p.subject)
 	settings := p.scenario
 	settings.World = s.World
-	w, service, err := (&Runner{Backends: p.backends}).newWorld(ctx, p.subject, settings, nil)
+	w, service, err := (&Runner{Backends: p.backends}).newWorld(ctx, p.subject, settings)
 	if err != nil {
 		return nil, err
 	}

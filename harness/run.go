@@ -32,7 +32,7 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	var r *Result
 	var err error
 	if scenario.Simulated(s.Backend) {
-		r, err = Simulate(ctx, subject, s, nil, backends...)
+		r, err = Simulate(ctx, subject, s, backends...)
 	} else {
 		r, err = (&Runner{Backends: backends}).runLive(ctx, subject, s, LogNothing)
 	}
@@ -50,14 +50,13 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 }
 
 // Simulate runs a scenario in the simulator and checks its history. Unlike Run, it neither looks for
-// set-up errors nor explains a violation. chooser makes every choice; if it is nil, the scenario's
-// seed does.
-func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, backends ...backend.Kind) (*Result, error) {
+// set-up errors nor explains a violation.
+func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
 	watch := stopwatch.Start()
-	r, err := (&Runner{Backends: backends}).simulate(ctx, subject, s, chooser, LogWrites)
+	r, err := (&Runner{Backends: backends}).simulate(ctx, subject, s, LogWrites)
 	if err == nil {
 		_, r.Counters.CPUTime = watch.Read(1)
 	}
@@ -94,7 +93,7 @@ func (rn *Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.
 		return runOneProbe(ctx, subject, s, rn.Backends)
 	}
 	if scenario.Simulated(s.Backend) {
-		return rn.simulate(ctx, subject, s, nil, log)
+		return rn.simulate(ctx, subject, s, log)
 	}
 	return rn.runLive(ctx, subject, s, log)
 }

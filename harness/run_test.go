@@ -15,7 +15,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -61,7 +60,7 @@ func TestRunInterrupted(t *testing.T) {
 	s.Duration = scenario.Duration(720 * time.Hour)
 	ctx, cancel := fixture.CancelAfterChecks(t, 20)
 	defer cancel()
-	r, err := harness.Simulate(ctx, fixture.Subject(t, s), s, sim.NewRandom(1))
+	r, err := harness.Simulate(ctx, fixture.Subject(t, s), s)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -92,14 +92,11 @@ func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
 	return nil, errors.New("a native program cannot run in the simulator")
 }
 
-// newWorld creates the world of a scenario. chooser may be nil. service is the server that runs in the
+// newWorld creates the world of a scenario. service is the server that runs in the
 // world, if any.
-func (rn *Runner) newWorld(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
-	if chooser == nil {
-		chooser = sim.NewRandom(s.Seed)
-	}
+func (rn *Runner) newWorld(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (w *sim.World, service *backend.Service, err error) {
 	cfg := variantConfig(s.World)
-	cfg.Chooser, cfg.Plan, cfg.Clients = chooser, s.Plan, s.Clients
+	cfg.Chooser, cfg.Plan, cfg.Clients = sim.NewRandom(s.Seed), s.Plan, s.Clients
 	cfg.StuckAfter = rn.StuckAfter
 	if subject.BucketTTL {
 		cfg.Store.BucketTTL = s.TTL.D()
@@ -116,10 +113,10 @@ func (rn *Runner) newWorld(ctx context.Context, subject subjects.Subject, s scen
 	return w, service, nil
 }
 
-func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, log LogLevel) (*Result, error) {
+func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (*Result, error) {
 	watch := stopwatch.Start()
 	s = s.WithVariant(subject)
-	w, service, err := rn.newWorld(ctx, subject, s, chooser)
+	w, service, err := rn.newWorld(ctx, subject, s)
 	if err != nil {
 		return nil, err
 	}

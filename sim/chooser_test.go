@@ -1,7 +1,6 @@
 package sim_test
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -12,8 +11,6 @@ import (
 
 var (
 	_ fault.Chooser = (*sim.Random)(nil)
-	_ fault.Chooser = (*sim.Recorder)(nil)
-	_ fault.Chooser = (*sim.Replayer)(nil)
 )
 
 func draws(c sim.Chooser, stream string, n uint64, times int) []uint64 {
@@ -64,26 +61,5 @@ func TestRandomIsUniform(t *testing.T) {
 	}
 	if v := r.Choose("x", 0); v != 0 {
 		t.Errorf("Choose of 0 = %d", v)
-	}
-}
-
-func TestReplayerReportsDivergence(t *testing.T) {
-	rec := sim.NewRecorder(sim.NewRandom(1))
-	rec.Choose("a", 10)
-	rec.Choose("b", 20)
-	for name, ask := range map[string]func(*sim.Replayer){
-		"stream":    func(r *sim.Replayer) { r.Choose("b", 10) },
-		"range":     func(r *sim.Replayer) { r.Choose("a", 11) },
-		"exhausted": func(r *sim.Replayer) { r.Choose("a", 10); r.Choose("b", 20); r.Choose("a", 10) },
-	} {
-		r := sim.NewReplayer(rec.Choices())
-		ask(r)
-		if !errors.Is(r.Err(), sim.ErrDiverged) {
-			t.Errorf("%s: error %v", name, r.Err())
-		}
-	}
-	r := sim.NewReplayer(rec.Choices())
-	if r.Choose("a", 10); r.Remaining() != 1 || r.Err() != nil {
-		t.Errorf("Rest %d, Err %v", r.Remaining(), r.Err())
 	}
 }

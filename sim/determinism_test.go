@@ -138,30 +138,6 @@ func TestHashIsStable(t *testing.T) {
 	}
 }
 
-func TestReplayGivesSameHash(t *testing.T) {
-	for seed := range uint64(50) {
-		plain := storm(t, sim.NewRandom(seed), seed)
-		rec := sim.NewRecorder(sim.NewRandom(seed))
-		recorded := storm(t, rec, seed)
-		rep := sim.NewReplayer(rec.Choices())
-		replayed := storm(t, rep, seed)
-		if plain.Hash() != recorded.Hash() || plain.Hash() != replayed.Hash() || rep.Remaining() != 0 {
-			t.Fatalf("seed %d: hashes %x, recorded %x, replayed %x, %d choices left",
-				seed, plain.Hash(), recorded.Hash(), replayed.Hash(), rep.Remaining())
-		}
-	}
-}
-
-func TestReplayOfOtherRunFails(t *testing.T) {
-	rec := sim.NewRecorder(sim.NewRandom(1))
-	storm(t, rec, 1)
-	w := newWorld(t, sim.Config{Chooser: sim.NewReplayer(rec.Choices()), Clients: 1})
-	w.Node(0).Go(func() { w.Choose("never recorded", 5) })
-	if err := w.Run(1); !errors.Is(err, sim.ErrDiverged) {
-		t.Errorf("error %v", err)
-	}
-}
-
 // Together, the seeds increment every counter.
 func TestStormReachesEveryCounter(t *testing.T) {
 	var all sim.Counters

@@ -83,7 +83,7 @@ func (w *World) watch(done <-chan struct{}) error {
 	for {
 		select {
 		case <-done:
-			return w.result()
+			return w.err
 		case <-ticker.C:
 		}
 		if p := w.pulse.Load(); p != last {
@@ -96,19 +96,12 @@ func (w *World) watch(done <-chan struct{}) error {
 		stacks := stuckStacks()
 		if !w.phase.CompareAndSwap(phaseRunning, phaseAbandoned) {
 			<-done // the step finished just now
-			return w.result()
+			return w.err
 		}
 		w.stuck = fmt.Errorf("%w: %s made no progress for %v: it is blocked outside Store and Runtime\n%s",
 			ErrStuck, pulseName(last), w.config.StuckAfter, stacks)
 		return w.stuck
 	}
-}
-
-func (w *World) result() error {
-	if e, ok := w.chooser.(interface{ Err() error }); ok && w.err == nil {
-		w.fail(e.Err())
-	}
-	return w.err
 }
 
 // fail stops the world. The first error wins.

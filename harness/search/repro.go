@@ -101,7 +101,7 @@ func (r Repro) Find(ctx context.Context) (*harness.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		result, err := harness.Simulate(ctx, r.Subject, s, nil)
+		result, err := harness.Simulate(ctx, r.Subject, s)
 		if err != nil {
 			return nil, err
 		}

@@ -50,7 +50,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 			return false
 		}
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
-		again, err := harness.Simulate(ctx, subject, s, nil, opts.backends...)
+		again, err := harness.Simulate(ctx, subject, s, opts.backends...)
 		if err != nil || again.Interrupted || again.Stuck != "" {
 			return false
 		}
