@@ -96,7 +96,7 @@ func (l *linearizer) decide(x *index, lock int32, p *history.Params, limit *budg
 			continue
 		}
 		l.porcupineCalls++
-		result, c := x.runPorcupine(segment, lock, found, p, limit)
+		result, c := x.runPorcupine(segment, found, p, limit)
 		switch result {
 		case Violation:
 			return x.violation(segment, lock, found, c, p)

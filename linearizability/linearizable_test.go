@@ -62,7 +62,7 @@ func compareWithOracle(t rapid.TB, p history.Params, h history.Events) Status {
 	}
 	limit := newBudget(context.Background())
 	all := sub.selectAll()
-	result := limit.check(sub, x.steps(sub, 0, all, &p))
+	result := limit.check(sub, x.steps(sub, all, &p))
 	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == OK) {
 		t.Fatalf("oracle %v, porcupine %v\n%s", want, result, historytest.Encode(p, h))
 	}
@@ -190,7 +190,7 @@ func TestSearchAndPorcupineAgreeOnTestdata(t *testing.T) {
 			if strings.HasPrefix(name, "good-indeterminate") {
 				continue // too large for porcupine, by design
 			}
-			result := newBudget(context.Background()).check(sub, x.steps(sub, int32(lock), sub.selectAll(), &p))
+			result := newBudget(context.Background()).check(sub, x.steps(sub, sub.selectAll(), &p))
 			if result == porcupine.Unknown {
 				t.Errorf("%s: porcupine gave up", name)
 			}

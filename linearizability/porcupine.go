@@ -44,8 +44,7 @@ type step struct {
 	holder     holderID
 	token      uint64
 	call, ret  int64
-	reacquired bool  // of a take: the client may have held this lease already
-	event      int32 // its return, or its invoke if it did not return; -1 for the end of a lease
+	reacquired bool // of a take: the client may have held this lease already
 }
 
 // holderID identifies a grant or an indeterminate acquire within one subhistory.
@@ -287,7 +286,7 @@ func (h *hold) latestEnd() int64 { return max(h.endHi, h.endLo) }
 
 // steps converts a selection to operations of the model. It uses the recorded times, not the
 // derived intervals of holds, so that porcupine's result does not depend on that derivation.
-func (x *index) steps(sub *subhistory, lock int32, c selection, p *history.Params) []step {
+func (x *index) steps(sub *subhistory, c selection, p *history.Params) []step {
 	steps := make([]step, 0, 3*len(c.holds)+2*len(c.indeterminate)+len(c.observed))
 	for _, i := range c.holds {
 		steps = x.grantSteps(steps, &x.grants[sub.holds[i].grant], holderID(i), p)
@@ -295,67 +294,65 @@ func (x *index) steps(sub *subhistory, lock int32, c selection, p *history.Param
 	for _, i := range c.indeterminate {
 		m := &sub.indeterminate[i]
 		id := holderID(len(sub.holds) + i)
-		event := x.locks[lock].attempts[m.attempt].callEvent
-		steps = append(steps, step{kind: stepMaybeTake, mode: m.mode, client: m.client, holder: id, call: m.takeLo, ret: m.takeHi, event: event})
+		steps = append(steps, step{kind: stepMaybeTake, mode: m.mode, client: m.client, holder: id, call: m.takeLo, ret: m.takeHi})
 		if m.endLo < never {
-			steps = append(steps, step{kind: stepEnd, mode: m.mode, client: m.client, holder: id, call: m.endLo, ret: never, event: -1})
+			steps = append(steps, step{kind: stepEnd, mode: m.mode, client: m.client, holder: id, call: m.endLo, ret: never})
 		}
 	}
 	for _, i := range c.observed {
 		n := &sub.observed[i]
-		t := &x.locks[lock].attempts[n.attempt]
-		steps = append(steps, step{kind: stepObserved, client: n.client, call: n.lo, ret: n.hi, event: t.retEvent})
+		steps = append(steps, step{kind: stepObserved, client: n.client, call: n.lo, ret: n.hi})
 	}
 	return boundEnds(steps)
 }
 
 func (x *index) grantSteps(steps []step, g *grant, id holderID, p *history.Params) []step {
 	base := step{mode: g.mode, client: g.client, holder: id, token: g.token}
-	add := func(kind stepKind, call, ret int64, event int32) {
+	add := func(kind stepKind, call, ret int64) {
 		s := base
-		s.kind, s.call, s.ret, s.event = kind, call, ret, event
+		s.kind, s.call, s.ret = kind, call, ret
 		steps = append(steps, s)
 	}
 	base.reacquired = g.reacquired
-	add(stepTake, g.sent, g.ok, g.okEvent)
+	add(stepTake, g.sent, g.ok)
 	if g.merged {
-		add(stepEnd, max(g.sent, min(g.expiry, g.retaken, orNever(g.release))), never, -1)
+		add(stepEnd, max(g.sent, min(g.expiry, g.retaken, orNever(g.release))), never)
 		return steps
 	}
 	if g.renewedEvent >= 0 {
-		add(stepHeld, g.extended, x.h[g.renewedEvent].At, g.renewedEvent)
+		add(stepHeld, g.extended, x.h[g.renewedEvent].At)
 	}
 	if g.renewFail != unset {
-		add(stepGone, g.renewFailCall, g.renewFail, g.renewFailEvent)
+		add(stepGone, g.renewFailCall, g.renewFail)
 	}
 	expiry := g.expiry
 	switch g.releasePhase {
 	case history.OK:
 		switch g.proof(&p.Promises) {
 		case history.ReleaseProvesHeld:
-			add(stepRelease, g.release, g.released, g.releaseEvent)
+			add(stepRelease, g.release, g.released)
 			return steps
 		case history.ReleaseProvesGone:
-			add(stepEnd, min(expiry, g.release), g.released, g.releaseEvent)
+			add(stepEnd, min(expiry, g.release), g.released)
 			return steps
 		}
 		expiry = min(expiry, g.release)
 	case history.Fail:
 		if g.releaseFailedInStore(&p.Promises) {
-			add(stepEnd, g.release, g.released, g.releaseEvent)
+			add(stepEnd, g.release, g.released)
 		} else {
 			expiry = min(expiry, g.release)
 		}
 	case history.Info, history.Invoke:
 		switch {
 		case g.releaseUntil > 0:
-			add(stepMaybeEnd, g.release, g.releaseUntil, g.releaseEvent)
+			add(stepMaybeEnd, g.release, g.releaseUntil)
 		case g.releaseUntil == 0:
 			expiry = min(expiry, g.release)
 		}
 	}
 	if expiry < never {
-		add(stepEnd, expiry, never, -1)
+		add(stepEnd, expiry, never)
 	}
 	return steps
 }
@@ -523,7 +520,7 @@ func statesIn(state any) int {
 
 // runPorcupine runs porcupine on a growing window around the conflict. A window that is not
 // linearizable proves that the subhistory is not. Only the whole subhistory can prove that it is.
-func (x *index) runPorcupine(sub *subhistory, lock int32, found conflict, p *history.Params, limit *budget) (Status, selection) {
+func (x *index) runPorcupine(sub *subhistory, found conflict, p *history.Params, limit *budget) (Status, selection) {
 	for width := 4; ; width *= 4 {
 		lo, hi := found.at-width, found.at+width/2+1
 		whole := lo <= 0 && hi >= len(sub.holds)
@@ -531,7 +528,7 @@ func (x *index) runPorcupine(sub *subhistory, lock int32, found conflict, p *his
 		if !whole {
 			c = sub.selectAround(lo, hi, found)
 		}
-		switch limit.check(sub, x.steps(sub, lock, c, p)) {
+		switch limit.check(sub, x.steps(sub, c, p)) {
 		case porcupine.Illegal:
 			return Violation, c
 		case porcupine.Unknown:

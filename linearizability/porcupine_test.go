@@ -52,7 +52,7 @@ func wholeLock(t *testing.T, file string) (*subhistory, []step) {
 		t.Fatal(err)
 	}
 	c.index.projectPruned(&c.search.sub, 0, &p)
-	return &c.search.sub, c.index.steps(&c.search.sub, 0, c.search.sub.selectAll(), &p)
+	return &c.search.sub, c.index.steps(&c.search.sub, c.search.sub.selectAll(), &p)
 }
 
 func TestBudgetIsDeterministic(t *testing.T) {
@@ -148,7 +148,7 @@ func TestPorcupineWindowGrows(t *testing.T) {
 		want      Status
 	}{{overlap, 11, 7, Violation}, {overlap, 17, 25, Violation}, {overlap, 30, 31, Violation}, {overlap, 0, 31, Violation}, {"", 11, 30, OK}} {
 		checker, p := loaded(t, text+c.more)
-		got, searched := checker.index.runPorcupine(&checker.search.sub, 0, conflict{at: c.at, blocker: -1}, p, newBudget(t.Context()))
+		got, searched := checker.index.runPorcupine(&checker.search.sub, conflict{at: c.at, blocker: -1}, p, newBudget(t.Context()))
 		if got != c.want || len(searched.holds) != c.holds {
 			t.Errorf("from hold %d: %v with %d holds, want %v with %d", c.at, got, len(searched.holds), c.want, c.holds)
 		}

@@ -278,7 +278,7 @@ var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []s
 	},
 	// The operations for porcupine, other than acquires that were granted.
 	"steps": func(c *Checker, sub *subhistory, p *history.Params) (all []string) {
-		for _, op := range operations(c.index.steps(sub, 0, sub.selectAll(), p)) {
+		for _, op := range operations(c.index.steps(sub, sub.selectAll(), p)) {
 			if s := op.Input.(*step); s.kind != stepTake && op.ClientId == int(s.client) {
 				all = append(all, fmt.Sprintf("%v %d-%d", s, op.Call, op.Return))
 			}

@@ -35,7 +35,7 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if len(l.sub.holds) <= maxVisualized {
 		chosen = l.sub.selectAll()
 	}
-	steps := x.steps(&l.sub, at, chosen, &p)
+	steps := x.steps(&l.sub, chosen, &p)
 	if len(steps) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}

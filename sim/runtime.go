@@ -20,9 +20,6 @@ type Runtime struct {
 
 var _ lock.Runtime = (*Runtime)(nil)
 
-// Node returns the node that the process runs on.
-func (r *Runtime) Node() *Node { return r.node }
-
 // Now implements lock.Runtime. It keeps counting during suspends and crashes.
 func (r *Runtime) Now() time.Duration {
 	n := r.node

@@ -22,7 +22,6 @@ type worker struct {
 	task     *task
 	panicked any    // the task's panic value
 	stack    []byte // where
-	exited   bool   // the task called runtime.Goexit
 }
 
 func newWorker() *worker {
@@ -62,9 +61,7 @@ func (p *worker) run() {
 			return
 		}
 		switch r := recover().(type) {
-		case nil:
-			p.exited = true
-		case unwinding:
+		case nil, unwinding: // nil after runtime.Goexit
 		default:
 			p.panicked, p.stack = r, debug.Stack()
 		}
