@@ -201,7 +201,8 @@ func (g *grant) applyValidity(v leaseSnapshot) (resumed bool) {
 	case !was || g.endIsFinal || v.until <= before:
 		return false
 	default:
-		if end, ended = g.c.m.reachedAt(before, v.at); !ended {
+		end, ended = g.c.m.reachedAt(before, v.at)
+		if !ended {
 			return false
 		}
 		g.expire(end)

@@ -55,7 +55,8 @@ func (t *task) beginNamedAcquire(ctx context.Context, name string, o *subjects.O
 	a := &acquireCall{t: t, renews: !o.NoRenewal, limited: o.WaitLimit > 0}
 	ctx, a.requests = c.run.countRequests(ctx)
 	c.mu.Lock()
-	if a.locker = c.locker; a.locker == nil {
+	a.locker = c.locker
+	if a.locker == nil {
 		c.mu.Unlock()
 		return nil
 	}

@@ -166,7 +166,8 @@ func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 		return nil, nil, err
 	}
 	var swap backend.Swap
-	if err = unsupported("this backend has no baseline"); connection.Baseline != nil {
+	err = unsupported("this backend has no baseline")
+	if connection.Baseline != nil {
 		swap, err = connection.Baseline(d.ctx, d.NewLock())
 	}
 	if err != nil {

@@ -173,7 +173,8 @@ func (in *incarnation) killProgram() {
 func (p *programState) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stops++; p.stops == 1 && p.process != nil {
+	p.stops++
+	if p.stops == 1 && p.process != nil {
 		p.process.Stop()
 	}
 }
@@ -181,7 +182,8 @@ func (p *programState) stop() {
 func (p *programState) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stops--; p.stops == 0 && p.process != nil {
+	p.stops--
+	if p.stops == 0 && p.process != nil {
 		p.process.Continue()
 	}
 }

@@ -191,7 +191,8 @@ func (l *liveRun) connect(ctx context.Context) error {
 		}
 		l.slots = append(l.slots, s)
 		for server, address := range backend.Addresses(l.instance, i) {
-			if config.Server = server; server > 0 {
+			config.Server = server
+			if server > 0 {
 				config.Name = fmt.Sprintf("%s/%d", ownerName(i), server)
 			}
 			p, err := live.NewProxy(address, config)

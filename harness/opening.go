@@ -173,7 +173,8 @@ func (t *task) playContender(ctx context.Context, o *scenario.Opening) {
 		r.control.takeOver(ctx, t)
 		return
 	}
-	if g, _ = t.acquireWithin(ctx, subjects.Options{Shared: r.scenario.Readers, WaitLimit: o.HoldFor.D() + ttl}); g == nil {
+	g, _ = t.acquireWithin(ctx, subjects.Options{Shared: r.scenario.Readers, WaitLimit: o.HoldFor.D() + ttl})
+	if g == nil {
 		return
 	}
 	hold := ttl / 2
@@ -208,7 +209,8 @@ func (t *task) acquireFirst(ctx context.Context) *grant {
 	// A waiting acquire may hide the store's error behind its retries, so the second round only tries.
 	for _, try := range []bool{false, true} {
 		var g *grant
-		if g, err = t.acquireWithin(ctx, subjects.Options{Try: try, WaitLimit: r.acquireTimeout()}); g != nil || errors.Is(err, lock.ErrHeld) {
+		g, err = t.acquireWithin(ctx, subjects.Options{Try: try, WaitLimit: r.acquireTimeout()})
+		if g != nil || errors.Is(err, lock.ErrHeld) {
 			return g // the store was reached
 		}
 	}

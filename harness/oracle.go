@@ -33,10 +33,12 @@ func (o oracle) Check(ok bool, format string, args ...any) {
 	if o.c.crashed() {
 		return
 	}
-	if k.checked++; ok {
+	k.checked++
+	if ok {
 		return
 	}
-	if k.violations++; k.violations == 1 {
+	k.violations++
+	if k.violations == 1 {
 		k.at, k.client, k.detail = int64(o.w.Now()), o.c.index, fmt.Sprintf(format, args...)
 	}
 }

@@ -395,7 +395,8 @@ func (s *session) play(ctx context.Context, names *atomic.Int64, probe scenario.
 	}
 	d.play(script, names, s.cold)
 	s.faulted = s.faulted || d.hasFired()
-	if s.cold = nil; d.reopened || slices.ContainsFunc(d.firings, func(f sim.Firing) bool { return f.Fault.Kind == fault.Crash }) {
+	s.cold = nil
+	if d.reopened || slices.ContainsFunc(d.firings, func(f sim.Firing) bool { return f.Fault.Kind == fault.Crash }) {
 		s.cold = []int{victim}
 	}
 	rt.Kill(live.ErrKilled)

@@ -84,7 +84,8 @@ func (p *programState) closeClock() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	wall := p.wall
-	if p.wall = nil; wall == nil {
+	p.wall = nil
+	if wall == nil {
 		return nil
 	}
 	return errors.Join(p.wallErr, wall.Close())

@@ -110,7 +110,8 @@ func (r *resource) read(lockIndex int, e history.Event) readValues {
 	}
 	g := &r.fenced[lockIndex]
 	e.Fenced, e.Value = true, g.value
-	if b.accepted = e.Token >= g.token; b.accepted {
+	b.accepted = e.Token >= g.token
+	if b.accepted {
 		g.token, b.fenced = e.Token, g.value
 	} else {
 		e.Phase = history.Fail
@@ -189,7 +190,8 @@ func (r *recorder) take(since time.Duration, locks []string) history.Events {
 	})
 	r.history = nil
 	for i := range h {
-		if h[i].At -= from; h[i].Since > 0 {
+		h[i].At -= from
+		if h[i].Since > 0 {
 			h[i].Since = max(1, h[i].Since-from)
 		}
 	}

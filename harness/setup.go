@@ -195,7 +195,8 @@ func (k *control) takeOver(ctx context.Context, t *task) {
 	r := t.c.run
 	if g, _ := t.acquireWithin(ctx, subjects.Options{WaitLimit: k.wait}); g != nil {
 		crashed := time.Duration(k.crashed.Load())
-		if k.stolen = crashed == 0; !k.stolen {
+		k.stolen = crashed == 0
+		if !k.stolen {
 			k.takeover = r.rec.now() - crashed
 		}
 		t.release(ctx, g)

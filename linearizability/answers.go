@@ -58,7 +58,8 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 	case count == 0:
 		return Property{Verdict: OK, Detail: humanize.Counted(asked, "answer") + " about the validity of a lease, none wrong"}
 	}
-	if property.Count = count; count > 1 {
+	property.Count = count
+	if count > 1 {
 		property.Detail += fmt.Sprintf(" (the first of %d)", count)
 	}
 	return property
@@ -71,7 +72,8 @@ func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
 	switch {
 	case end == never:
 	case g.endOp == history.OpRelease:
-		if end = never; g.releasePhase != history.Invoke {
+		end = never
+		if g.releasePhase != history.Invoke {
 			end = g.released
 		}
 	case g.endOp == history.OpExpire || g.endOp == history.OpLost:
@@ -170,7 +172,8 @@ func (s *validityTracker) observe(e *history.Event) {
 	}
 	at, _ := s.x.byGrant.get(e.Grant)
 	l := &s.leases[at]
-	if l.renewing = e.Phase == history.Invoke; !l.renewing {
+	l.renewing = e.Phase == history.Invoke
+	if !l.renewing {
 		l.to = e.At
 	}
 }
@@ -238,7 +241,8 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 		if wrong == "" {
 			continue
 		}
-		if count++; count == 1 {
+		count++
+		if count == 1 {
 			property = Property{Verdict: Violation, Lock: e.Lock, At: ret.At, Size: ret.At - e.At, Events: sortedUnique([]int{int(k.at), int(k.ret)}),
 				Detail: fmt.Sprintf("c%d's %v of %s (%s-%s) %s", e.Client, e.Op, e.Lock, humanize.Time(e.At), humanize.Time(ret.At), wrong)}
 		}
@@ -249,7 +253,8 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 	case count == 0:
 		return Property{Verdict: OK, Detail: humanize.Counted(checked, "answer") + " about the holder of a lock, none wrong"}
 	}
-	if property.Count = count; count > 1 {
+	property.Count = count
+	if count > 1 {
 		property.Detail += fmt.Sprintf(" (the first of %d)", count)
 	}
 	return property

@@ -50,7 +50,8 @@ func (c *Checker) dataKept(_ context.Context, _ *history.Params) Property {
 				possible, epoch = possible[:0], now
 			}
 			if use.foundAt >= 0 {
-				if reads++; len(possible) > 0 {
+				reads++
+				if len(possible) > 0 {
 					x.tally.count(notExempt)
 				}
 				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s stored) bool { return s.value == use.found }) {

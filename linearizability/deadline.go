@@ -41,7 +41,8 @@ func (x *index) checkDeadline(client int32, from, to, d int64, early exemption) 
 		x.tally.count(early)
 		return from + d, false
 	}
-	if due = x.deadline(client, from, d); to <= due {
+	due = x.deadline(client, from, d)
+	if to <= due {
 		x.tally.count(exemptStalled)
 		return due, false
 	}

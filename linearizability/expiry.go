@@ -24,7 +24,8 @@ func (x *index) deriveExpiries(p *history.Params) {
 		for _, at := range l.grants {
 			g := &x.grants[at]
 			g.expiry = min(never, g.extended+lease)
-			if g.tampered = l.nextTamper(g.extended); g.tampered != unset && g.tampered <= x.lastResponse(g) {
+			g.tampered = l.nextTamper(g.extended)
+			if g.tampered != unset && g.tampered <= x.lastResponse(g) {
 				g.mayEnd(g.tampered, exemptTampered)
 			}
 		}
@@ -167,10 +168,12 @@ func (x *index) findRetakes(l *lockIndex, p *history.Promises) {
 				x.applyOwnCalls(g, g.sent, older, unknown[client])
 			}
 			// A retake after the last response about g may end it, but casts no doubt on the responses.
-			if g.merged = orNever(g.retaken) <= max(x.confirmedAt(g), g.renewFail, g.released); !g.merged {
+			g.merged = orNever(g.retaken) <= max(x.confirmedAt(g), g.renewFail, g.released)
+			if !g.merged {
 				g.expiry = min(g.expiry, orNever(g.retaken))
 			}
-			if older = append(older, g); over {
+			older = append(older, g)
+			if over {
 				older = older[:0] // that lease ended, with all its grants
 			}
 		}

@@ -172,7 +172,8 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		if g == nil {
 			continue
 		}
-		if count++; until-e.At <= property.Size {
+		count++
+		if until-e.At <= property.Size {
 			continue
 		}
 		property = Property{Verdict: Violation, Lock: e.Lock, At: g.ok, Size: until - e.At,
@@ -186,7 +187,8 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	case count == 0:
 		return Property{Verdict: OK, Detail: humanize.Counted(checked, "long wait") + ", no waiter was overtaken"}
 	}
-	if property.Count = count; count > 1 {
+	property.Count = count
+	if count > 1 {
 		property.Detail += fmt.Sprintf(" (the longest of %d)", count)
 	}
 	return property

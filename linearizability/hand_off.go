@@ -46,7 +46,8 @@ func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: fmt.Sprintf("%s; no undisturbed client waited more than %s for a free lock",
 			humanize.Counted(x.tally[notExempt], "hand-off"), humanize.Time(f.limit))}
 	}
-	if f.worst.Count = f.count; f.count > 1 {
+	f.worst.Count = f.count
+	if f.count > 1 {
 		f.worst.Detail += fmt.Sprintf(" (the worst of %d)", f.count)
 	}
 	return f.worst
@@ -104,7 +105,8 @@ func (f *handOffChecker) checkWait(k *call, e *history.Event) exemption {
 			continue
 		}
 		why = notExempt
-		if f.count++; to-due <= f.worst.Size {
+		f.count++
+		if to-due <= f.worst.Size {
 			continue
 		}
 		f.worst = Property{Verdict: Violation, Lock: e.Lock, At: due, Size: to - due, Events: sortedUnique([]int{int(k.at), int(max(k.at, k.ret))}),

@@ -80,7 +80,8 @@ func (g *grant) successor(rivals []*grant, tokens bool) *grant {
 // loss returns when g was lost, or unset if its holder need not be notified. That is its local
 // expiry or, without one, the time of rival, the next conflicting grant.
 func (x *index) loss(g, rival *grant) (at int64, taker *grant) {
-	if at = g.expire; at == unset && rival != nil {
+	at = g.expire
+	if at == unset && rival != nil {
 		at, taker = rival.ok, rival
 	}
 	switch {

@@ -251,7 +251,8 @@ func (x *index) overlapViolation(o overlap, count int) Property {
 	event, acquired := b.okEvent, "acquired it"
 	if o.second.from != b.ok {
 		acquired = "still held it"
-		if event = x.resumedAt(o.second); event != b.okEvent {
+		event = x.resumedAt(o.second)
+		if event != b.okEvent {
 			acquired = "considered it valid again"
 		}
 	}

@@ -243,7 +243,8 @@ func (sub *subhistory) selectAround(lo, hi int, found conflict) selection {
 	var c selection
 	in := make([]bool, len(sub.holds))
 	for i := range sub.holds {
-		if in[i] = i >= lo && i < hi || i == found.blocker; in[i] {
+		in[i] = i >= lo && i < hi || i == found.blocker
+		if in[i] {
 			c.holds = append(c.holds, i)
 		}
 	}

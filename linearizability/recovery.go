@@ -85,7 +85,8 @@ func (x *index) recoveredSpans(spans []span, lock int32, incidents []int64, limi
 			case s.from < due:
 				why = exemptStalled
 			}
-			if part.from = max(s.from, due); due < min(part.to, x.end) {
+			part.from = max(s.from, due)
+			if due < min(part.to, x.end) {
 				spans = append(spans, part)
 			}
 		}

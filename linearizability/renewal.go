@@ -38,7 +38,8 @@ func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 		if g.renews {
 			continue
 		}
-		if count++; count == 1 {
+		count++
+		if count == 1 {
 			property = Property{Verdict: Violation, Lock: e.Lock, At: e.At, Events: []int{int(g.okEvent), i},
 				Detail: fmt.Sprintf("c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.client, e.Lock, g.id, humanize.Time(e.At))}
 		}
@@ -129,7 +130,8 @@ func (r *renewals) checkGapWithin(b belief, now int64, i int) {
 	if !missed {
 		return
 	}
-	if r.count++; r.count == 1 || to-due > r.to-r.due {
+	r.count++
+	if r.count == 1 || to-due > r.to-r.due {
 		r.grant, r.from, r.to, r.due, r.next = at, from, to, due, i
 	}
 }

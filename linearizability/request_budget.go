@@ -57,7 +57,8 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		if over <= 0 {
 			continue
 		}
-		if count++; over > worst {
+		count++
+		if over > worst {
 			worst = over
 			property = Property{Verdict: Violation, Lock: e.Lock, At: ret.At, Events: sortedUnique([]int{int(k.at), int(k.ret)}),
 				Detail: fmt.Sprintf("c%d's undisturbed %v of %s (%s-%s) sent %s, budget %d",
@@ -70,7 +71,8 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	case count == 0:
 		return Property{Verdict: OK, Detail: humanize.Counted(checked, "undisturbed call") + " stayed within their request budgets"}
 	}
-	if property.Count = count; count > 1 {
+	property.Count = count
+	if count > 1 {
 		property.Detail += fmt.Sprintf(" (the worst of %d)", count)
 	}
 	return property

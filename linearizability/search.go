@@ -270,7 +270,8 @@ func (sub *subhistory) insertionPoint(m *hold, delay, late bool) int {
 		}
 		by := never
 		if next < len(sub.holds) {
-			if by = sub.holds[next].take; delay {
+			by = sub.holds[next].take
+			if delay {
 				by = sub.holds[next].takeHi
 			}
 		}
@@ -283,7 +284,8 @@ func (sub *subhistory) insertionPoint(m *hold, delay, late bool) int {
 		}
 		if at < len(sub.holds) {
 			s := &sub.holds[at]
-			if earliest = max(earliest, s.take); excludes(s) {
+			earliest = max(earliest, s.take)
+			if excludes(s) {
 				earliest = max(earliest, s.end)
 			}
 		}
@@ -546,7 +548,8 @@ func (o *orderSearch) explain(n prefix, slot int32, h *hold, take, end, limit in
 		o.steps++
 		later := *h
 		later.endLo = max(h.endLo, list[explained].lo)
-		if end = later.earliestEnd(take); end > min(h.endHi, limit) {
+		end = later.earliestEnd(take)
+		if end > min(h.endHi, limit) {
 			return
 		}
 		for int(explained) < len(list) && list[explained].lo <= end {

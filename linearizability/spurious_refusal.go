@@ -81,7 +81,8 @@ func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Proper
 	if count == 0 {
 		return Property{Verdict: OK, Detail: humanize.Counted(refused, "refused acquire") + ", none of a lock known to be free"}
 	}
-	if property.Count = count; count > 1 {
+	property.Count = count
+	if count > 1 {
 		property.Detail += fmt.Sprintf(" (the first of %d)", count)
 	}
 	return property

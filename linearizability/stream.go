@@ -559,7 +559,8 @@ func (s *contextBuilder) keepOthers() {
 		case e.Op == history.OpClose: // an acquire may need the invoke alone
 			s.keep[i] = closing[e.Process]
 		case e.Op == history.OpTasks:
-			if s.keep[i] = e.At >= s.since[noLock]; e.Phase == history.Invoke {
+			s.keep[i] = e.At >= s.since[noLock]
+			if e.Phase == history.Invoke {
 				tasks[e.Process] = i
 			} else {
 				delete(tasks, e.Process)
@@ -654,7 +655,8 @@ func (s *streamValidator) add(i int, e *history.Event) (over bool, err error) {
 	if e.Op == history.OpCrash {
 		return false, nil // it may name any grant
 	}
-	if _, over = s.discarded.get(e.Grant); over && e.Op == history.OpAcquire {
+	_, over = s.discarded.get(e.Grant)
+	if over && e.Op == history.OpAcquire {
 		return false, malformed(i, e, "grant %d already exists", e.Grant)
 	}
 	return over, nil

@@ -166,7 +166,8 @@ func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 		if !missed {
 			return
 		}
-		if count++; to-due > worst.Size {
+		count++
+		if to-due > worst.Size {
 			worst = Property{Verdict: Violation, At: due, Size: to - due, Events: []int{l.closed, l.at},
 				Detail: fmt.Sprintf("c%d was closed and its last call had returned at %s, but it had tasks running until %s, limit %s%s",
 					e.Client, humanize.Time(e.At), humanize.Time(to), humanize.Time(int64(p.Promises.TasksEnd)), x.stallNote(e.At, to))}
@@ -201,7 +202,8 @@ func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 	case count == 0:
 		return Property{Verdict: OK, Detail: fmt.Sprintf("no closed client had tasks running for more than %s", humanize.Time(int64(p.Promises.TasksEnd)))}
 	}
-	if worst.Count = count; count > 1 {
+	worst.Count = count
+	if count > 1 {
 		worst.Detail += fmt.Sprintf(" (the worst of %d)", count)
 	}
 	return worst

@@ -508,7 +508,8 @@ func (i *Injector) stop(f fault.Fault) {
 			c.Proxies[0].RefuseDials()
 		}
 	}
-	if i.stops++; i.stops == 1 {
+	i.stops++
+	if i.stops == 1 {
 		i.recordError(f, "stop", i.targets.Server.Stop())
 	}
 }
@@ -516,7 +517,8 @@ func (i *Injector) stop(f fault.Fault) {
 // start starts the server when the last fault that stopped it has ended, even if
 // stopping failed: the server may be stopped nevertheless.
 func (i *Injector) start(f fault.Fault) {
-	if i.stops--; i.stops == 0 {
+	i.stops--
+	if i.stops == 0 {
 		i.recordError(f, "start", i.targets.Server.Start())
 	}
 	for _, c := range i.targets.Clients {

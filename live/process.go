@@ -153,7 +153,8 @@ func (p *Process) Kill() {
 func (p *Process) Stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stops++; p.stops == 1 {
+	p.stops++
+	if p.stops == 1 {
 		p.signal(stop)
 	}
 }
@@ -162,7 +163,8 @@ func (p *Process) Stop() {
 func (p *Process) Continue() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stops--; p.stops == 0 {
+	p.stops--
+	if p.stops == 0 {
 		p.signal(resume)
 	}
 }

@@ -251,7 +251,8 @@ func (p *Proxy) Release() {
 	if p.holds == 0 {
 		return
 	}
-	if p.holds--; p.holds == 0 {
+	p.holds--
+	if p.holds == 0 {
 		close(p.changed)
 		p.changed = make(chan struct{})
 	}

@@ -207,7 +207,8 @@ func (s *Store) sendLater(ctx context.Context, held []*trigger, send func(contex
 func (s *Store) delayedDone() {
 	s.mu.Lock()
 	var after func()
-	if s.delayed--; s.delayed == 0 {
+	s.delayed--
+	if s.delayed == 0 {
 		after, s.afterDelayed = s.afterDelayed, nil
 	}
 	s.mu.Unlock()

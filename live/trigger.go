@@ -73,8 +73,10 @@ func (t *trigger) reach(id wire.ID, at fault.Moment, reject func() bool) (fired 
 		return false
 	}
 	for t.nth == 0 && t.counted < id {
-		if t.counted++; t.selects(t.counted) {
-			if t.matches++; t.matches == t.fault.Selector.Nth {
+		t.counted++
+		if t.selects(t.counted) {
+			t.matches++
+			if t.matches == t.fault.Selector.Nth {
 				t.nth = t.counted
 			}
 		}

@@ -206,7 +206,8 @@ func (c *config) subtests(subject subjects.Subject) []string {
 
 // seedRange returns the seeds of a subtest: a count, or if that is 0, a time budget.
 func (c *config) seedRange(byDefault int) (first uint64, count int, budget time.Duration) {
-	if count = byDefault; c.seeds > 0 {
+	count = byDefault
+	if c.seeds > 0 {
 		count = c.seeds
 	}
 	switch {

@@ -155,7 +155,8 @@ func (t *terminal) profile(p *probeView) {
 	if !t.Verbose {
 		calls = calls[:min(len(calls), maxCalls)]
 	}
-	if facts = append(facts, calls...); len(facts) == 0 {
+	facts = append(facts, calls...)
+	if len(facts) == 0 {
 		return
 	}
 	t.line("")

@@ -286,7 +286,8 @@ func (p *timeline) drawFaults(r *harness.Result) {
 		if to < p.From || from > p.To {
 			continue
 		}
-		if drawn++; drawn > maxBands {
+		drawn++
+		if drawn > maxBands {
 			p.Notes = append(p.Notes, "Only the first "+humanize.Count(maxBands)+" faults are drawn.")
 			break
 		}

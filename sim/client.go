@@ -119,7 +119,8 @@ func (w *World) newCall(kind opKind, key string) *call {
 
 // release drops one reference to c.
 func (w *World) release(c *call) {
-	if c.refs--; c.refs == 0 {
+	c.refs--
+	if c.refs == 0 {
 		*c = call{}
 		w.freeCalls = append(w.freeCalls, c)
 	}

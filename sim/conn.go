@@ -185,7 +185,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 		return 0, ErrNotReady
 	}
 	n := copy(b, c.in)
-	if c.in = c.in[n:]; len(c.in) == 0 {
+	c.in = c.in[n:]
+	if len(c.in) == 0 {
 		c.in = nil
 	}
 	c.peer.unread -= n

@@ -162,7 +162,8 @@ func (l *link) hold(ev *event) {
 
 // unhold releases what was held, in order.
 func (l *link) unhold() {
-	if l.holds--; l.holds > 0 {
+	l.holds--
+	if l.holds > 0 {
 		return
 	}
 	for _, ev := range l.held {

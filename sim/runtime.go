@@ -128,13 +128,15 @@ const lateTimer = 50 * time.Microsecond
 
 func (n *Node) suspend() {
 	n.stop()
-	if n.suspended++; n.suspended == 1 {
+	n.suspended++
+	if n.suspended == 1 {
 		n.clock.suspend(n.w.now)
 	}
 }
 
 func (n *Node) resume() {
-	if n.suspended--; n.suspended == 0 {
+	n.suspended--
+	if n.suspended == 0 {
 		n.delaySleepers()
 		n.clock.resume(n.w.now)
 	}
@@ -197,7 +199,8 @@ func (n *Node) crash() {
 
 // restart starts a new incarnation of the process.
 func (n *Node) restart() {
-	if n.crashed--; n.crashed > 0 {
+	n.crashed--
+	if n.crashed > 0 {
 		return
 	}
 	n.w.counters.Restarts++
@@ -226,7 +229,8 @@ func (n *Node) preemptibleNow() time.Duration {
 	if t == nil || t.node != n || t.killed {
 		return now // an observer, or a process that is being unwound
 	}
-	if w.untilPreempt--; w.untilPreempt > 0 {
+	w.untilPreempt--
+	if w.untilPreempt > 0 {
 		return now
 	}
 	w.drawPreemption()

@@ -259,7 +259,8 @@ func (s *server) edit(f fault.Fault) {
 // unless the key has been written since.
 func (s *server) foreign(p *activeFault, sign int64) {
 	if sign > 0 {
-		if p.key = s.victim(); p.key == nil {
+		p.key = s.victim()
+		if p.key == nil {
 			return
 		}
 		before := p.key.record.Value

@@ -101,7 +101,8 @@ func (p *activeFault) count(c *call, at fault.Moment) bool {
 	if in := p.injection; in != nil {
 		// Requests count in the order of sending, so a reply to an earlier one does not.
 		if at == fault.Sent {
-			if p.reached++; p.reached == p.Selector.Nth {
+			p.reached++
+			if p.reached == p.Selector.Nth {
 				in.request = c.logged
 			}
 		}

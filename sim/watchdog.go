@@ -90,7 +90,8 @@ func (w *World) watch(done <-chan struct{}) error {
 			last, stalled = p, 0
 			continue
 		}
-		if stalled++; stalled < checks {
+		stalled++
+		if stalled < checks {
 			continue
 		}
 		stacks := stuckStacks()

@@ -253,8 +253,11 @@ func (w *World) choose(s *stream, n uint64) uint64 {
 	var v uint64
 	if s.source != nil {
 		v = s.source.choose(n)
-	} else if v = s.chooser.Choose(s.name, n); v >= n {
-		panic(fmt.Sprintf("sim: Chooser answered %d to %q of %d", v, s.name, n))
+	} else {
+		v = s.chooser.Choose(s.name, n)
+		if v >= n {
+			panic(fmt.Sprintf("sim: Chooser answered %d to %q of %d", v, s.name, n))
+		}
 	}
 	w.counters.Choices++
 	w.mix(s.hash + v)
@@ -293,7 +296,8 @@ func (w *World) loop(until time.Duration) {
 			w.now, w.atInstant = max(w.now, until), 0
 			return
 		}
-		if w.atInstant++; w.atInstant > maxAtInstant {
+		w.atInstant++
+		if w.atInstant > maxAtInstant {
 			w.fail(fmt.Errorf("%w: %d steps at %v without time advancing, last on node %d",
 				ErrStuck, w.atInstant, w.now, w.ready[0].node.index))
 			return

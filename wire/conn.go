@@ -113,7 +113,8 @@ func (c *Conn) split(s *stream, b []byte, signatures []signature, decode func(de
 	}
 	s.buffered = append(s.buffered, b...)
 	if c.decoder == nil {
-		if c.decoder = recognize(signatures, s.buffered); c.decoder == nil {
+		c.decoder = recognize(signatures, s.buffered)
+		if c.decoder == nil {
 			// The peer may be waiting for these bytes, if the protocol is none of ours.
 			return s.pass(nil, len(s.buffered))
 		}

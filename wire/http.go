@@ -41,7 +41,8 @@ func newHTTP() decoder { return &http1{} }
 func headSize(b []byte) int {
 	at := 0
 	for l := range bytes.Lines(b) {
-		if at += len(l); string(l) == "\r\n" || string(l) == "\n" {
+		at += len(l)
+		if string(l) == "\r\n" || string(l) == "\n" {
 			return at
 		}
 	}
@@ -84,7 +85,8 @@ func readBody(b []byte, head int, length int64) (body []byte, size int) {
 		if n <= 0 {
 			return nil, n
 		}
-		if size += n; data == nil {
+		size += n
+		if data == nil {
 			return body, size
 		}
 		body = append(body, data...)
@@ -152,7 +154,8 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 	case hasBody && r.ContentLength < 0:
 		d.body = &streamedBody{id: id, call: call, status: r.StatusCode, chunked: len(r.TransferEncoding) > 0}
 	case hasBody:
-		if body, m.size = readBody(b, head, r.ContentLength); m.size <= 0 {
+		body, m.size = readBody(b, head, r.ContentLength)
+		if m.size <= 0 {
 			return m
 		}
 	}

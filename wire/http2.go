@@ -98,7 +98,8 @@ func (d *http2) readFields(f http2Frame) bool {
 	if from > to || len(d.block) > maxMessage {
 		return false
 	}
-	if d.block = append(d.block, f.payload[from:to]...); f.flags&http2EndHeaders == 0 {
+	d.block = append(d.block, f.payload[from:to]...)
+	if f.flags&http2EndHeaders == 0 {
 		return true
 	}
 	path, ok := d.fields.path(d.block)
@@ -213,7 +214,8 @@ func (r *hpackReader) string(wanted bool) string {
 		return ""
 	}
 	s := r.b[:n]
-	switch r.b = r.b[n:]; {
+	r.b = r.b[n:]
+	switch {
 	case !wanted:
 		return ""
 	case coded:

@@ -101,7 +101,8 @@ func (d *nats) fromClient(c *Conn, b []byte) message {
 	case m.verb == "UNSUB" && len(m.args) == 1:
 		d.subscriptions = slices.DeleteFunc(d.subscriptions, func(s subscription) bool { return s.sid == m.args[0] })
 	case strings.HasSuffix(m.verb, "PUB"):
-		if r = published(m); len(m.args) > 1 {
+		r = published(m)
+		if len(m.args) > 1 {
 			// Some requests get no reply at their inbox, such as a consumer's pull.
 			c.pending = c.pending[max(0, len(c.pending)-maxInboxes):]
 			return message{size: size, id: c.ask(r, inbox(m.args[1]))}
@@ -185,7 +186,8 @@ func (*nats) fromServer(c *Conn, b []byte) message {
 // natsReply describes the reply to an operation.
 func natsReply(op string, m natsMessage) string {
 	status, _, _ := strings.Cut(strings.TrimPrefix(m.headers, "NATS/1.0"), "\r\n")
-	if status = words(status); status != "" {
+	status = words(status)
+	if status != "" {
 		return "status " + status
 	}
 	if revision := m.header("Nats-Sequence"); revision != "" {

@@ -64,7 +64,8 @@ func (b *pgBody) bytes(n int) []byte {
 func (b *pgBody) int(n int) int64 {
 	var v int64
 	for i, digit := range b.bytes(n) {
-		if v = v<<8 | int64(digit); i == 0 {
+		v = v<<8 | int64(digit)
+		if i == 0 {
 			v = int64(int8(digit))
 		}
 	}
@@ -154,7 +155,8 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 	})
 	switch last {
 	case 'H':
-		if d.flushed = true; len(d.executed) > 0 {
+		d.flushed = true
+		if len(d.executed) > 0 {
 			m.id = c.ask(d.request(), len(d.executed))
 			c.commit(m.id)
 			d.executed, d.prepared = nil, ""
@@ -165,7 +167,8 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 		m.id = c.ask(background("Authenticate"), nil)
 		c.commit(m.id)
 	default:
-		if m.id = c.ask(d.request(), nil); d.flushed {
+		m.id = c.ask(d.request(), nil)
+		if d.flushed {
 			c.commit(m.id)
 		}
 		d.executed, d.prepared, d.flushed = nil, "", false
@@ -357,7 +360,8 @@ func (d *postgres) readReply(kind byte, body pgBody) {
 		result, d.row = words(body.string(), d.row), ""
 	case 'E':
 		fields := pgFields(body)
-		if result = "error " + fields['C']; fields['V'] == "ERROR" { // a failed login names the user
+		result = "error " + fields['C']
+		if fields['V'] == "ERROR" { // a failed login names the user
 			result += " " + tidy(fields['M'], maxPart)
 		}
 	case 'Z':

@@ -79,10 +79,12 @@ func readRESP(b []byte, depth int) (respValue, int) {
 	var item respValue
 	for range n {
 		var size int
-		if item, size = readRESP(b[at:], depth+1); size <= 0 {
+		item, size = readRESP(b[at:], depth+1)
+		if size <= 0 {
 			return v, size
 		}
-		if at += size; len(v.items) < maxItems {
+		at += size
+		if len(v.items) < maxItems {
 			v.items = append(v.items, item)
 		}
 	}
@@ -197,7 +199,8 @@ func (d *resp) fromServer(c *Conn, b []byte) message {
 	switch name, _, _ := strings.Cut(c.pending[0].op, " "); {
 	case slices.Contains(privateReplies, name), name == "EXEC" && d.private:
 		d.private = name != "EXEC" && (d.private || text == "QUEUED")
-		if text = "OK"; v.kind == '-' || v.kind == '!' {
+		text = "OK"
+		if v.kind == '-' || v.kind == '!' {
 			code, _, _ := strings.Cut(v.text, " ") // the rest may repeat the arguments
 			text = "error " + code
 		}

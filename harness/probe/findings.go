@@ -297,7 +297,8 @@ func (g *group) obscurity(x *entry) int {
 		// These show the fewest steps: one late request, or a client that is gone.
 		x.probe.Fault != scenario.DelayRequest && x.probe.Fault != scenario.Crash && x.probe.Fault != scenario.CancelReply,
 	} {
-		if rank *= 2; obscure {
+		rank *= 2
+		if obscure {
 			rank++
 		}
 	}

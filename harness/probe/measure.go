@@ -197,7 +197,8 @@ func (e *engine) interval(r *harness.Result, client int, step harness.StepSpan) 
 	slices.Sort(gaps)
 	left := total(gaps) / 2
 	for _, gap := range gaps {
-		if left -= gap; left <= 0 {
+		left -= gap
+		if left <= 0 {
 			return gap
 		}
 	}

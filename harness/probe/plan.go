@@ -185,7 +185,8 @@ func (e *engine) noteUnnamedRequests(runs []*harness.Result) {
 	for _, r := range runs {
 		i := slices.IndexFunc(r.History, isGrant)
 		for _, q := range r.Requests {
-			if sent = true; i >= 0 && strings.Contains(q.Text, r.History[i].Lock) {
+			sent = true
+			if i >= 0 && strings.Contains(q.Text, r.History[i].Lock) {
 				return
 			}
 		}
@@ -250,7 +251,8 @@ func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.P
 		samples = append(samples, filter(stepRequests(r, p.step), notPing))
 	}
 	first, last := samples[0], samples[len(samples)-1]
-	if points, requests = e.commonPoints(p, first, last); len(points) > 0 {
+	points, requests = e.commonPoints(p, first, last)
+	if len(points) > 0 {
 		if !p.repeats && (len(points) < len(first) || len(points) < len(last)) {
 			e.varying = append(e.varying, fmt.Sprintf("%s (%d and %d)", p.step, len(first), len(last)))
 		}

@@ -53,7 +53,8 @@ type Progress struct {
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
 	began := time.Now()
 	e := &engine{Config: c, subject: subject, unsupported: map[scenario.ProbeFault]string{}}
-	if e.Scenario, e.Library = baseScenario(subject, s), subject.Name; subject.Source == subject.Name {
+	e.Scenario, e.Library = baseScenario(subject, s), subject.Name
+	if subject.Source == subject.Name {
 		e.Library = cmp.Or(subject.Summary, subject.Name) // a program describes itself
 	}
 	var err error
@@ -64,7 +65,8 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 	if err := e.prober.Close(); err != nil {
 		e.Notes = append(e.Notes, "the clean-up failed: "+err.Error())
 	}
-	if e.Interrupted = ctx.Err() != nil; err != nil && !e.Interrupted {
+	e.Interrupted = ctx.Err() != nil
+	if err != nil && !e.Interrupted {
 		if !slices.ContainsFunc(e.entries, func(x *entry) bool { return x.is(harness.ProbeViolation) }) {
 			return nil, e.explain(err)
 		}
@@ -283,7 +285,8 @@ func (e *engine) progress() {
 	}
 	var p Progress
 	for _, x := range e.planned() {
-		if p.Planned++; x.result != nil {
+		p.Planned++
+		if x.result != nil {
 			p.Done++
 		}
 		if x.is(harness.ProbeViolation) {

@@ -329,7 +329,8 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
 		s.Leases = nil
 	}
-	if s.Features = nil; subject.DrawFeatures != nil {
+	s.Features = nil
+	if subject.DrawFeatures != nil {
 		r := sim.NewRandom(seed)
 		s.Features = subject.DrawFeatures(func(n uint64) uint64 { return r.Choose("features", n) })
 		var err error

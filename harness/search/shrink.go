@@ -137,7 +137,8 @@ func tryShorter(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 func shrinkFeatures(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	for i := len(s.Features) - 1; i >= 0; i-- {
 		simpler := s
-		if simpler.Features = slices.Concat(s.Features[:i], s.Features[i+1:]); try(simpler) {
+		simpler.Features = slices.Concat(s.Features[:i], s.Features[i+1:])
+		if try(simpler) {
 			s = simpler
 		}
 	}

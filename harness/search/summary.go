@@ -87,14 +87,16 @@ func Summarize(r *harness.Result) *Summary {
 // is unknown instead of ok.
 func (s *Summary) conclude() {
 	verdict, unchecked := linearizability.Conclude(s.Properties)
-	if s.Verdict = verdict; verdict != linearizability.OK && unchecked == "" {
+	s.Verdict = verdict
+	if verdict != linearizability.OK && unchecked == "" {
 		return
 	}
 	if s.Interrupted {
 		s.Verdict = linearizability.Unknown
 		return
 	}
-	if s.Vacuous = cmp.Or(vacuous(s), unchecked); s.Vacuous != "" {
+	s.Vacuous = cmp.Or(vacuous(s), unchecked)
+	if s.Vacuous != "" {
 		s.Verdict = linearizability.Unknown
 	}
 }

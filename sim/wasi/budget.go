@@ -41,7 +41,8 @@ var errSpins = errors.New("out of system calls")
 
 // spend kills the program if it has made too many system calls.
 func (b *budget) spend() {
-	if b.calls--; b.calls < 0 {
+	b.calls--
+	if b.calls < 0 {
 		panic(errSpins)
 	}
 }

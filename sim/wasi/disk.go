@@ -139,7 +139,8 @@ func (n *inode) unlink(name string) {
 
 // unref drops a link to n, and frees its space with the last one.
 func (n *inode) unref() {
-	if n.links--; n.links == 0 {
+	n.links--
+	if n.links == 0 {
 		n.disk.used -= len(n.data)
 	}
 }

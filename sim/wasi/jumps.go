@@ -32,11 +32,13 @@ func (j *jumps) next(out, code []byte) (_ []byte, n int) {
 	plain := len(code) > 1 && code[1] == noResult
 	switch code[0] {
 	case opLoop:
-		if j.depth++; plain {
+		j.depth++
+		if plain {
 			j.lastLoop = j.depth
 		}
 	case opBlock:
-		if j.depth++; plain {
+		j.depth++
+		if plain {
 			j.lastLoop = loop
 		}
 	case opIf:

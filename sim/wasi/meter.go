@@ -188,7 +188,8 @@ func meterFunction(out, code, check []byte) ([]byte, error) {
 	for len(r.b) > 0 && !r.failed {
 		code = r.b
 		var replaced int
-		if out, replaced = j.next(out, code); replaced > 0 {
+		out, replaced = j.next(out, code)
+		if replaced > 0 {
 			r.take(uint64(replaced))
 			continue
 		}
@@ -196,7 +197,8 @@ func meterFunction(out, code, check []byte) ([]byte, error) {
 		if !r.immediates(op) {
 			return nil, fmt.Errorf("the program uses the instruction %#x, which is not supported", op)
 		}
-		if out = append(out, code[:len(code)-len(r.b)]...); op == opLoop {
+		out = append(out, code[:len(code)-len(r.b)]...)
+		if op == opLoop {
 			out = append(out, check...)
 		}
 	}

@@ -191,7 +191,8 @@ type callback struct {
 func (b *callback) hold(l *lock.Lease) {
 	ctx, leave := context.WithCancel(b.c.closing)
 	defer leave()
-	if b.lease, b.leave = l, leave; b.ctx.Err() == nil && ctx.Err() == nil {
+	b.lease, b.leave = l, leave
+	if b.ctx.Err() == nil && ctx.Err() == nil {
 		b.called()
 		b.c.await(ctx)
 	}
@@ -318,7 +319,8 @@ func (c *combined) run(ctx context.Context, name string) (*combinedLease, error)
 		return nil, errors.New(err.Error()) // as for Campaign
 	}
 	return &combinedLease{c: c, client: k, refLease: refLease{b.lease}, end: func(ctx context.Context, next string) error {
-		if b.resigned = b.ctx.Err() == nil && c.oneIn(2); b.resigned {
+		b.resigned = b.ctx.Err() == nil && c.oneIn(2)
+		if b.resigned {
 			_ = resign(ctx, term, next)
 		}
 		b.cancel()

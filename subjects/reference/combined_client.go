@@ -83,7 +83,8 @@ func (c *combined) await(ctx context.Context) {
 func (c *combined) begin() (end func()) {
 	c.busy++
 	return func() {
-		if c.busy--; c.busy == 0 {
+		c.busy--
+		if c.busy == 0 {
 			c.idle()
 		}
 	}
@@ -336,7 +337,8 @@ func entriesOf(record []byte, prefix string) []recordEntry {
 			return entries
 		}
 		id, record, _ = bytes.Cut(record, []byte(`","owner":"`))
-		if owner, record, _ = bytes.Cut(record, []byte(`"`)); bytes.HasPrefix(owner, []byte(prefix)) {
+		owner, record, _ = bytes.Cut(record, []byte(`"`))
+		if bytes.HasPrefix(owner, []byte(prefix)) {
 			entries = append(entries, recordEntry{string(id), string(owner)})
 		}
 	}
@@ -388,7 +390,8 @@ func (c *combined) Close(ctx context.Context) error {
 	}
 	idle, stop := context.WithCancel(ctx)
 	defer stop()
-	if c.idle = stop; c.busy > 0 {
+	c.idle = stop
+	if c.busy > 0 {
 		c.await(idle)
 	}
 	return errors.Join(errs...)

@@ -224,7 +224,8 @@ func (l *combinedLease) force(ctx context.Context) error {
 	}
 	defer c.retire(operator)
 	info, err := operator.Inspect(ctx, l.l.Name())
-	if info.Holders = slices.DeleteFunc(info.Holders, func(h lock.HolderInfo) bool { return h.ID != id }); err != nil || len(info.Holders) == 0 {
+	info.Holders = slices.DeleteFunc(info.Holders, func(h lock.HolderInfo) bool { return h.ID != id })
+	if err != nil || len(info.Holders) == 0 {
 		return l.release(ctx, "")
 	}
 	limited, stop := subjects.WithTimeout(ctx, c.Runtime, c.Settings.TTL) // a slow client may lose every race
