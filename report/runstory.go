@@ -10,7 +10,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -32,10 +31,7 @@ func runStory(r *harness.Result, p *lin.Property, limit int) story {
 	if p == nil {
 		return story{}
 	}
-	b := &storyBuilder{Result: r, calls: callsOf(r.History), victim: noVictim}
-	for _, f := range r.Injected() {
-		b.faults = append(b.faults, sim.Firing{Fault: f, At: f.Start, Until: f.End()})
-	}
+	b := &storyBuilder{Result: r, calls: callsOf(r.History), faults: r.Injected(), victim: noVictim}
 	x := b.excerptOf(p)
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !x.hasRequest(&q) })
 	b.short = newAbbreviator(r, requests)
@@ -184,18 +180,19 @@ func (b *storyBuilder) leadingFaults(lines []storyLine, end time.Duration) []sto
 	}
 	var faults []storyLine
 	for _, f := range b.faults {
-		switch f.Fault.Kind {
+		until := f.End()
+		switch f.Kind {
 		case fault.Crash: // the history has it
 			continue
 		case fault.Pause, fault.TargetedPause, fault.Suspend:
-			f.Until += b.Params.TTL
+			until += b.Params.TTL
 		case fault.ClockJump, fault.ClockOffset:
-			f.Until = end
+			until = end
 		}
-		if involved[f.Fault.Target] && f.At <= end && f.Until >= from {
-			l := storyLine{kind: lineFault, at: f.At, client: f.Fault.Target, text: "fault: " + faultLabel(f.Fault), faulted: true}
-			if f.Fault.Duration > 0 {
-				l.text += " for " + humanize.Duration(f.Fault.Duration)
+		if involved[f.Target] && f.Start <= end && until >= from {
+			l := storyLine{kind: lineFault, at: f.Start, client: f.Target, text: "fault: " + faultLabel(f), faulted: true}
+			if f.Duration > 0 {
+				l.text += " for " + humanize.Duration(f.Duration)
 			}
 			faults = append(faults, l)
 		}

@@ -95,7 +95,10 @@ func (l *storyLine) note() string {
 // not nil, the story ends with it.
 func probeStory(r *harness.Result, symptom *harness.Symptom, limit int) story {
 	requests := probeRequests(r)
-	b := &storyBuilder{Result: r, short: newAbbreviator(r, requests), calls: callsOf(r.History), faults: r.Firings, victim: scenario.Victim}
+	b := &storyBuilder{Result: r, short: newAbbreviator(r, requests), calls: callsOf(r.History), victim: scenario.Victim}
+	for _, f := range r.Firings {
+		b.faults = append(b.faults, fault.Fault{Target: f.Fault.Target, Start: f.At, Duration: f.Until - f.At})
+	}
 	var lines []storyLine
 	for i := range r.History {
 		if l := b.eventLine(i, isSymptom(r, &r.History[i])); l.text != "" {

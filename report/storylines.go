@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -22,7 +21,7 @@ type storyBuilder struct {
 	short *abbreviator
 	calls []*storyCall // by event
 	// faults are those that may have delayed or lost a message.
-	faults []sim.Firing
+	faults fault.Plan
 	// victim is the client that a probe tests, or noVictim.
 	victim int
 }
@@ -327,7 +326,7 @@ func (b *storyBuilder) plain(l storyLine, q *wire.Request) storyLine {
 	late := slowMessage(b.Result)
 	disturbed := false
 	for _, f := range b.faults {
-		disturbed = disturbed || f.Fault.Target == q.Client && f.At <= max(q.Delivered, q.Answered) && q.Sent <= f.Until
+		disturbed = disturbed || f.Target == q.Client && f.Start <= max(q.Delivered, q.Answered) && q.Sent <= f.End()
 	}
 	l.framing = !disturbed && q.Reply == q.Op && slices.Contains([]string{"BEGIN", "COMMIT", "ROLLBACK"}, q.Op)
 	switch {
