@@ -59,9 +59,7 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: humanize.Counted(asked, "answer") + " about the validity of a lease, none wrong"}
 	}
 	property.Count = count
-	if count > 1 {
-		property.Detail += fmt.Sprintf(" (the first of %d)", count)
-	}
+	property.Detail += countNote("first", count)
 	return property
 }
 
@@ -254,9 +252,7 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: humanize.Counted(checked, "answer") + " about the holder of a lock, none wrong"}
 	}
 	property.Count = count
-	if count > 1 {
-		property.Detail += fmt.Sprintf(" (the first of %d)", count)
-	}
+	property.Detail += countNote("first", count)
 	return property
 }
 

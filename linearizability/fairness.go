@@ -77,9 +77,7 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	}
 	detail := fmt.Sprintf("c%d waited for %s from %s %s while %s went to others, limit %d",
 		e.Client, e.Lock, humanize.Time(from), end, humanize.Counted(worst, "grant"), limit)
-	if count > 1 {
-		detail += fmt.Sprintf(" (the worst of %d)", count)
-	}
+	detail += countNote("worst", count)
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: from, Count: count, Size: to - from, Events: sortedUnique(events)}
 }
 
@@ -188,9 +186,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: humanize.Counted(checked, "long wait") + ", no waiter was overtaken"}
 	}
 	property.Count = count
-	if count > 1 {
-		property.Detail += fmt.Sprintf(" (the longest of %d)", count)
-	}
+	property.Detail += countNote("longest", count)
 	return property
 }
 

@@ -47,9 +47,7 @@ func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
 			humanize.Counted(x.tally[notExempt], "hand-off"), humanize.Time(f.limit))}
 	}
 	f.worst.Count = f.count
-	if f.count > 1 {
-		f.worst.Detail += fmt.Sprintf(" (the worst of %d)", f.count)
-	}
+	f.worst.Detail += countNote("worst", f.count)
 	return f.worst
 }
 

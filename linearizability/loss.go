@@ -127,9 +127,7 @@ func (n *notices) violation(x *index) Property {
 	}
 	detail := fmt.Sprintf("c%d held %s (grant %d) and %s: %s, notice was due by %s",
 		g.client, x.locks[g.lock].name, g.id, notified, why, humanize.Time(n.worstDeadline))
-	if n.late > 1 {
-		detail += fmt.Sprintf(" (the worst of %d)", n.late)
-	}
+	detail += countNote("worst", n.late)
 	events := []int{int(g.okEvent)}
 	if g.endEvent >= 0 {
 		events = append(events, int(g.endEvent))
@@ -198,9 +196,7 @@ func (c *Checker) leaseKept(_ context.Context, p *history.Params) Property {
 	}
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) was %s at %s although nobody else had acquired the lock: extended at %s, it was valid until at least %s",
 		g.client, e.Lock, g.id, what, humanize.Time(e.At), humanize.Time(first.extended), humanize.Time(end))
-	if count > 1 {
-		detail += fmt.Sprintf(" (the first of %d)", count)
-	}
+	detail += countNote("first", count)
 	events := []int{int(g.okEvent), int(first.at)}
 	if g.renewedEvent >= 0 && g.renewedEvent < first.at {
 		events = append(events, int(g.renewedEvent))
@@ -262,9 +258,7 @@ func (c *Checker) endIsFinal(_ context.Context, p *history.Params) Property {
 	resumed := x.h[first.resumeEvent].At
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) ended at %s by its own clock, but became valid again at %s",
 		g.client, x.locks[g.lock].name, g.id, humanize.Time(first.to), humanize.Time(resumed))
-	if len(x.resumed) > 1 {
-		detail += fmt.Sprintf(" (the first of %d)", len(x.resumed))
-	}
+	detail += countNote("first", len(x.resumed))
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: resumed, Count: len(x.resumed),
 		Size: resumed - first.to, Events: sortedUnique([]int{int(g.okEvent), int(first.endEvent), int(first.resumeEvent)})}
 }

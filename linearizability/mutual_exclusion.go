@@ -263,9 +263,7 @@ func (x *index) overlapViolation(o overlap, count int) Property {
 	detail := fmt.Sprintf("c%d held %s%s %s%s (grant %d); c%d %s%s at %s (grant %d): overlap %s",
 		a.client, x.locks[a.lock].name, modeNote(a.mode), humanize.Time(o.first.from), until, a.id,
 		b.client, acquired, modeNote(b.mode), humanize.Time(o.second.from), b.id, size)
-	if count > 1 {
-		detail += fmt.Sprintf(" (the first of %d)", count)
-	}
+	detail += countNote("first", count)
 	events := []int{int(a.okEvent), int(b.okEvent), int(event)}
 	for _, end := range []int32{a.endEvent, b.endEvent} {
 		if end >= 0 {
@@ -404,8 +402,6 @@ func (x *index) tooManyHoldersViolation(holders []span, verb string, size int64,
 	}
 	lock := x.locks[x.grants[last.grant].lock].name
 	detail := fmt.Sprintf("%d clients %s %s for %s, limit %d: %s", len(holders), verb, lock, humanize.Time(size), limit, strings.Join(holder, ", "))
-	if count > 1 {
-		detail += fmt.Sprintf(" (the first of %d)", count)
-	}
+	detail += countNote("first", count)
 	return Property{Verdict: Violation, Detail: detail, Lock: lock, At: last.from, Count: count, Size: size, Events: sortedUnique(events)}
 }

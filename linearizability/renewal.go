@@ -150,9 +150,7 @@ func (r *renewals) violation() Property {
 	}
 	detail := fmt.Sprintf("c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s%s",
 		g.client, x.locks[g.lock].name, g.id, humanize.Time(r.to-r.from), humanize.Time(r.every), humanize.Time(r.from), end, x.stallNote(r.from, r.to))
-	if r.count > 1 {
-		detail += fmt.Sprintf(" (the worst of %d)", r.count)
-	}
+	detail += countNote("worst", r.count)
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: r.due, Count: r.count,
 		Size: r.to - r.due, Events: sortedUnique(events)}
 }
@@ -205,9 +203,7 @@ func (c *Checker) leaseRenewed(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: "no holder that could reach the store lost its lease"}
 	}
 	property.Count = count
-	if count > 1 {
-		property.Detail += fmt.Sprintf(" (the first of %d)", count)
-	}
+	property.Detail += countNote("first", count)
 	return property
 }
 

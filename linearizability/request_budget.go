@@ -72,9 +72,7 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: humanize.Counted(checked, "undisturbed call") + " stayed within their request budgets"}
 	}
 	property.Count = count
-	if count > 1 {
-		property.Detail += fmt.Sprintf(" (the worst of %d)", count)
-	}
+	property.Detail += countNote("worst", count)
 	return property
 }
 

@@ -82,9 +82,7 @@ func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Proper
 		return Property{Verdict: OK, Detail: humanize.Counted(refused, "refused acquire") + ", none of a lock known to be free"}
 	}
 	property.Count = count
-	if count > 1 {
-		property.Detail += fmt.Sprintf(" (the first of %d)", count)
-	}
+	property.Detail += countNote("first", count)
 	return property
 }
 

@@ -93,9 +93,7 @@ func (x *index) lateCallViolation(w *worstCall, p *history.Params) Property {
 	}
 	detail := fmt.Sprintf("%s %s, %s late, limit %s%s", what, end, humanize.Time(w.late),
 		humanize.Time(int64(p.Promises.CallLimit)), x.stallNote(from, until))
-	if w.count > 1 {
-		detail += fmt.Sprintf(" (the worst of %d)", w.count)
-	}
+	detail += countNote("worst", w.count)
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: w.due, Count: w.count, Size: w.late, Events: sortedUnique(events)}
 }
 
@@ -137,9 +135,7 @@ func (c *Checker) acquirePersists(_ context.Context, p *history.Params) Property
 		e, ret := &x.h[first.at], &x.h[first.ret]
 		detail := fmt.Sprintf("c%d waited for %s from %s and did not give up, but its acquire ended at %s%s",
 			e.Client, e.Lock, humanize.Time(e.At), humanize.Time(ret.At), detailSuffix(ret.Detail))
-		if count > 1 {
-			detail += fmt.Sprintf(" (the first of %d)", count)
-		}
+		detail += countNote("first", count)
 		return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: ret.At, Count: count,
 			Size: ret.At - e.At, Events: sortedUnique([]int{int(first.at), int(first.ret)})}
 	case checked == 0:
@@ -203,8 +199,6 @@ func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: OK, Detail: fmt.Sprintf("no closed client had tasks running for more than %s", humanize.Time(int64(p.Promises.TasksEnd)))}
 	}
 	worst.Count = count
-	if count > 1 {
-		worst.Detail += fmt.Sprintf(" (the worst of %d)", count)
-	}
+	worst.Detail += countNote("worst", count)
 	return worst
 }

@@ -239,3 +239,11 @@ func detailSuffix(detail string) string {
 	}
 	return ": " + detail
 }
+
+// countNote returns the end of a detail that describes one of count violations, such as " (the first of 3)".
+func countNote(which string, count int) string {
+	if count <= 1 {
+		return ""
+	}
+	return fmt.Sprintf(" (the %s of %d)", which, count)
+}
