@@ -3,6 +3,7 @@ package clitest
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockproof/lockproof/internal/checkout"
 	"github.com/lockproof/lockproof/internal/docpage"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
@@ -23,7 +25,9 @@ func CheckReference(t *testing.T, root *cobra.Command) {
 	t.Helper()
 	r := reference{describedIn: map[string]string{}}
 	r.command(root)
-	docpage.Check(t, "../../docs/reference/commands.md", root.Name(), r.String())
+	const page = "docs/reference/commands.md"
+	dir, _ := checkout.Find(page)
+	docpage.Check(t, filepath.Join(dir, page), root.Name(), r.String())
 }
 
 // reference renders help as Markdown.

@@ -1,0 +1,197 @@
+package lockbench
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/subjects/reference"
+)
+
+func acquireCommand() *cobra.Command {
+	var f targetFlags
+	var faults faultFlags
+	var c bench.AcquireConfig
+	cmd := &cobra.Command{
+		Use:   "acquire",
+		Short: "Measure how long it takes to get a lock",
+		Long: `Acquire measures these cases:
+
+  uncontended  a free lock that another client held last
+  reacquire    a free lock that this client held last
+  first-use    a lock that nobody has held
+  hand-off     from a release to the next grant, in a standing queue
+  burst        all clients ask for one free lock at once, and hold it for 1ms` + faultHelp,
+		Example: `  lockbench acquire
+  lockbench acquire --cases uncontended --latency 0,10ms,50ms
+  lockbench acquire --backend redis --subject 'exec:python3 adapter.py'`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := positive(cmd, "ttl", "renew", "samples", "duration"); err != nil {
+				return err
+			}
+			c.Faults = faults.all()
+			return measure(cmd, &f, &c, &c.Target, bench.Acquire)
+		},
+	}
+	fl := cmd.Flags()
+	f.register(fl)
+	f.registerSubject(fl)
+	f.registerLease(fl)
+	faults.register(fl)
+	listVar(fl, &c.Cases, word[bench.Case], "cases", "cases to measure (default all but first-use)")
+	listVar(fl, &c.Clients, strconv.Atoi, "clients", fmt.Sprintf("numbers of clients for hand-off and burst (default %d)", bench.DefaultClients))
+	listVar(fl, &c.Rates, func(s string) (float64, error) { return strconv.ParseFloat(s, 64) }, "rate",
+		"acquires per second in the other cases (default: a rate that does not load the server)")
+	fl.IntVar(&c.Samples, "samples", bench.DefaultSamples, "samples per row")
+	fl.DurationVar(&c.Duration, "duration", bench.DefaultAcquireDuration, "time limit per row, even if samples are missing")
+	return cmd
+}
+
+func failoverCommand() *cobra.Command {
+	var f targetFlags
+	var faults faultFlags
+	var c bench.FailoverConfig
+	cmd := &cobra.Command{
+		Use:   "failover",
+		Short: "Measure how long a failed holder blocks a lock",
+		Long: `Failover makes holders fail at random moments, and measures the time until a
+waiting client has the lock. The failures are:
+
+  crash               the holder is killed, which closes its connections
+  partition           it is cut off, but keeps running
+  partition-requests  only its requests are lost
+  partition-replies   only the replies to it are lost
+  pause               its process is stopped
+  restart             the server is down for 1.5 ttl
+  none                counts how often a healthy holder loses its lock` + faultHelp,
+		Example: `  lockbench failover
+  lockbench failover --failures crash --latency 0,50ms,150ms
+  lockbench failover --failures none --loss 5% --duration 10m
+  lockbench failover --backend redis --subject 'exec:python3 adapter.py'`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := positive(cmd, "ttl", "renew", "trials", "duration", "parallel"); err != nil {
+				return err
+			}
+			c.Faults = faults.all()
+			f.processes = f.processes || slices.Contains(c.Failures, bench.Pause) && f.canRunProcesses()
+			return measure(cmd, &f, &c, &c.Target, bench.Failover)
+		},
+	}
+	fl := cmd.Flags()
+	f.register(fl)
+	f.registerSubject(fl)
+	f.registerLease(fl)
+	faults.register(fl)
+	listVar(fl, &c.Failures, word[bench.Failure], "failures", "failures to measure (default crash,partition)")
+	fl.IntVar(&c.Trials, "trials", bench.DefaultSamples, "failovers per row")
+	fl.DurationVar(&c.Duration, "duration", 0, fmt.Sprintf("time limit per row, even if trials are missing (default %d ttl)", bench.DefaultFailoverTTLs))
+	fl.IntVar(&c.Parallel, "parallel", 0, "number of locks that a holder has when it fails (default depends on the server's speed)")
+	return cmd
+}
+
+func tuneCommand() *cobra.Command {
+	var f targetFlags
+	var faults faultFlags
+	var c bench.TuneConfig
+	cmd := &cobra.Command{
+		Use:   "tune",
+		Short: "Find the lease setting that meets your needs",
+		Long: `Tune finds the ttl that meets your needs with a margin of 10%, and advises it
+only after a final trial. For each setting it measures the slowest failover, the
+clock skew that breaks mutual exclusion, requests per hour, and the longest
+outage that a holder survives. Outages begin just as a renewal is sent:
+
+  stall      traffic is held back, and then delivered
+  partition  traffic is dropped
+  reset      connections are reset, and new ones refused
+  pause      the holder's process is stopped
+
+For the reference lock, the advice also holds for an election and lockrun.
+With --renew it is for the lock alone, which can then survive longer.
+
+Tune measures a ttl of 2s, predicts which one meets the needs, and measures that
+too. A setting takes about eight times its ttl, and the final trial three.`,
+		Example: `  lockbench tune --max-failover 15s --survive 5s
+  lockbench tune --backend kubernetes --subject lib:client-go --ttl 15s
+  lockbench tune --backend sim --survive 1m --latency 30ms`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			c.Network, err = faults.one(cmd)
+			if err := cmp.Or(err, positive(cmd, "max-failover", "survive")); err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("processes") {
+				f.processes = f.canRunProcesses() // only a process can be paused
+			}
+			setUses(&c, f.subject)
+			return measure(cmd, &f, &c, &c.Target, bench.Tune)
+		},
+	}
+	fl := cmd.Flags()
+	f.register(fl)
+	f.registerSubject(fl)
+	faults.registerNetwork(fl)
+	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0, fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))
+	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest outage that must not cost a holder its lock")
+	listVar(fl, &c.TTLs, time.ParseDuration, "ttl", "measure these lease durations, and choose among them")
+	listVar(fl, &c.Renewals, bench.ParseRenewal, "renew",
+		"renewal intervals, as times or fractions of the ttl (default 1/3; for other libraries then 1/10)")
+	return cmd
+}
+
+func peersCommand() *cobra.Command {
+	f := targetFlags{subject: reference.Name}
+	var faults faultFlags
+	var c bench.PeersConfig
+	var names []string
+	cmd := &cobra.Command{
+		Use:   "peers",
+		Short: "Compare locks on one server",
+		Long: `Peers compares other locks with the reference lock: on the same server, with the
+same settings, in turns. If the backend has no store for the reference, the
+first subject takes its place.`,
+		Example: `  lockbench peers --backend etcd
+  lockbench peers --backend redis --subject 'exec:python3 adapter.py'`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			c.Faults, err = faults.one(cmd)
+			if err := cmp.Or(err, positive(cmd, "ttl", "renew", "clients", "rounds"), lookup.CheckBackend(f.backend)); err != nil {
+				return err
+			}
+			if len(names) == 0 {
+				names = lookup.Peers(f.backend)
+			}
+			if names = slices.DeleteFunc(names, func(name string) bool { return name == reference.Name }); len(names) > 1 && !f.hasStore() {
+				f.subject, names = names[0], names[1:]
+			}
+			if len(names) == 0 {
+				return fmt.Errorf("backend %s has no built-in peer; name one with --subject", f.backend)
+			}
+			f.processes = f.canRunProcesses() // so that no lock saves the cost of being a process
+			for _, name := range names {
+				peer, err := f.find(cmd.Context(), name)
+				if err != nil {
+					return err
+				}
+				c.Peers = append(c.Peers, peer)
+			}
+			return measure(cmd, &f, &c, &c.Target, bench.Peers)
+		},
+	}
+	fl := cmd.Flags()
+	f.register(fl)
+	f.registerLease(fl)
+	faults.register(fl)
+	fl.StringArrayVar(&names, "subject", nil, "lock to compare, may be repeated: "+subjectUsage+" (default: the built-in peers of the backend)")
+	fl.IntVar(&c.Clients, "clients", bench.DefaultClients, "number of clients for hand-off and burst")
+	fl.IntVar(&c.Rounds, "rounds", bench.DefaultRounds, "number of times to measure each lock")
+	return cmd
+}

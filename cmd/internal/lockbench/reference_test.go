@@ -1,0 +1,9 @@
+package lockbench
+
+import (
+	"testing"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
+)
+
+func TestReferencePage(t *testing.T) { clitest.CheckReference(t, rootCommand()) }

@@ -1,0 +1,79 @@
+package lockbench
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/bench/report"
+	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/internal/resultfile"
+)
+
+func showCommand() *cobra.Command {
+	var dir string
+	var verbose bool
+	cmd := &cobra.Command{
+		Use:   "show RESULT.json",
+		Short: "Print a result file, or render it as HTML, CSV and SVG",
+		Example: `  lockbench show result.json
+  lockbench show result.json --out report`,
+		Args: fileArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := readResult(args[0])
+			if err != nil {
+				return err
+			}
+			write, err := writerFor(dir, args[0])
+			if err != nil {
+				return err
+			}
+			w := cmd.OutOrStdout()
+			if err := report.Terminal(w, r, verbose); err != nil {
+				return err
+			}
+			if dir == "" {
+				return nil
+			}
+			if err := write(dir, r); err != nil {
+				return err
+			}
+			fmt.Fprintln(w, "\nreport: "+filepath.Join(dir, report.HTMLFile))
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&dir, "out", "", "write the result in all formats to this directory")
+	registerVerbose(cmd.Flags(), &verbose)
+	return cmd
+}
+
+// writerFor returns a function that fills dir without overwriting input.
+func writerFor(dir, input string) (func(string, *result.Result) error, error) {
+	write := report.WriteFiles
+	for _, path := range report.Paths(dir) {
+		switch {
+		case dir == "" || !resultfile.Same(path, input):
+		case filepath.Base(path) == report.JSONFile:
+			write = report.WriteViews
+		default:
+			return nil, fmt.Errorf("--out %s would overwrite the input %s", dir, input)
+		}
+	}
+	return write, nil
+}
+
+// maxResultSize limits the size of a result file. Real ones are a few megabytes.
+const maxResultSize = 256 << 20
+
+func readResult(path string) (*result.Result, error) {
+	b, err := resultfile.ReadFile(path, maxResultSize)
+	if err != nil {
+		return nil, err
+	}
+	r, err := result.Read(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return r, nil
+}

@@ -1,0 +1,249 @@
+package locksim
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/jepsen"
+	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/report"
+)
+
+func checkCommand() *cobra.Command {
+	var o outputFlags
+	var set []string
+	var whole bool
+	cmd := &cobra.Command{
+		Use:   "check HISTORY|DIR",
+		Short: "Check a recorded history",
+		Long: `Check runs the checkers on a recorded history.
+
+HISTORY is a history.jsonl written by a program in any language (see
+docs/reference/histories.md), a Jepsen mutex history in EDN or JSON, or - for
+standard input. It may be compressed with gzip. Given a run folder, check reads
+the history in it.
+
+A history.jsonl of more than 1,000,000 events is checked as a stream, in bounded
+memory, unless --whole is given.`,
+		Example: `  locksim check history.jsonl --html report.html
+  zcat history.edn.gz | locksim check - --set ttl=10s`,
+		Args: namedArgs("HISTORY|DIR"),
+		RunE: func(cmd *cobra.Command, args []string) error { return runCheck(cmd, args[0], set, whole, o) },
+	}
+	fl := cmd.Flags()
+	fl.StringArrayVar(&set, "set", nil, "override a `NAME=VALUE` of the header, such as ttl=10s or promises.tokens=true; may be repeated")
+	fl.BoolVar(&whole, "whole", false, "check a long history in memory instead of as a stream")
+	fl.StringVar(&o.html, "html", "", "write the HTML report to this file, - for standard output")
+	o.registerResults(fl)
+	return cmd
+}
+
+func runCheck(cmd *cobra.Command, path string, set []string, whole bool, o outputFlags) error {
+	out, err := o.open(cmd, path)
+	if err != nil {
+		return err
+	}
+	defer out.close()
+	limit := maxEventsInMemory
+	if whole {
+		limit = math.MaxInt
+	}
+	section, err := checkHistory(cmd.Context(), path, set, limit)
+	if err != nil {
+		return err
+	}
+	return out.finish([]report.Section{section})
+}
+
+// checkHistory reads and checks a history, as a stream if it has more than limit events.
+// If it is interrupted, it reports only a violation, which later events could not change.
+func checkHistory(ctx context.Context, path string, set []string, limit int) (report.Section, error) {
+	r := &harness.Result{}
+	path, folder, err := historyPath(path, r)
+	if err != nil {
+		return report.Section{}, err
+	}
+	f, err := openInput(path)
+	if err != nil {
+		return report.Section{}, err
+	}
+	defer f.Close()
+	history, err := interruptible(ctx, func() (*historyFile, error) { return readHistoryFile(f, limit) })
+	if err != nil {
+		return report.Section{}, withPath(ctx, path, err)
+	}
+	for _, s := range set {
+		name, value, ok := strings.Cut(s, "=")
+		if !ok {
+			return report.Section{}, fmt.Errorf("--set %s: want NAME=VALUE", s)
+		}
+		if err := history.params.Set(name, value); err != nil {
+			return report.Section{}, fmt.Errorf("--set %w", err)
+		}
+	}
+	if err := history.check(ctx, r); err != nil {
+		return report.Section{}, withPath(ctx, path, err)
+	}
+	if r.Verdict.Malformed != "" {
+		return report.Section{}, fmt.Errorf("%s: %s", path, eventsToLines(r.Verdict.Malformed))
+	}
+	if ctx.Err() != nil {
+		if r.Verdict.Verdict != linearizability.Violation {
+			return report.Section{}, context.Cause(ctx)
+		}
+		for i := range r.Verdict.Properties {
+			p := &r.Verdict.Properties[i]
+			p.Detail = strings.Replace(p.Detail, "out of time", "interrupted", 1)
+		}
+	}
+	section := report.Section{Result: r}
+	if folder != "" {
+		section.Folders = map[uint64]string{r.Scenario.Seed: folder}
+	}
+	return section, nil
+}
+
+// historyPath returns the path of the history file. If path is a run folder, it also reads
+// the scenario into r and returns the folder.
+func historyPath(path string, r *harness.Result) (file, folder string, err error) {
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return path, "", nil
+	}
+	file = filepath.Join(path, report.HistoryFile)
+	switch r.Scenario, err = report.ReadScenario(path); {
+	case err == nil:
+		return file, path, nil
+	case errors.Is(err, fs.ErrNotExist):
+		return file, "", nil
+	}
+	return "", "", err
+}
+
+// withPath prefixes err with path, unless it is due to an interrupt.
+func withPath(ctx context.Context, path string, err error) error {
+	if interrupted(ctx, err) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", path, err)
+}
+
+// eventNumber matches the zero-based event indexes in validation errors.
+var eventNumber = regexp.MustCompile(`\bevent (\d+)\b`)
+
+// eventsToLines replaces event indexes with line numbers; the header is line 1.
+func eventsToLines(text string) string {
+	return eventNumber.ReplaceAllStringFunc(text, func(found string) string {
+		n, err := strconv.Atoi(strings.TrimPrefix(found, "event "))
+		if err != nil {
+			return found
+		}
+		return "line " + strconv.Itoa(n+2)
+	})
+}
+
+// maxEventsInMemory is the longest history that is checked in memory by default.
+const maxEventsInMemory = 1_000_000
+
+// historyFile is a history that has been read completely or, if it is long, in part.
+type historyFile struct {
+	params  history.Params
+	history history.Events
+	rest    *history.Reader // nil if there is no more
+}
+
+// readHistoryFile reads up to limit events of a history, in Lockproof's or Jepsen's format
+// and optionally gzipped. A Jepsen history is always read completely.
+func readHistoryFile(r io.Reader, limit int) (*historyFile, error) {
+	in := bufio.NewReaderSize(r, 64<<10)
+	if magic, err := in.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
+		unpacked, err := resultfile.Gunzip(in)
+		if err != nil {
+			return nil, err
+		}
+		in = bufio.NewReaderSize(unpacked, 64<<10)
+	}
+	// This is enough to detect the format: comments before the first map are short.
+	begin, err := in.Peek(4 << 10)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	f := &historyFile{}
+	if jepsen.Detect(begin) {
+		f.params, f.history, err = jepsen.Read(in)
+		return f, err
+	}
+	if f.rest, err = history.NewReader(in); err != nil {
+		return nil, err
+	}
+	for len(f.history) < limit {
+		e, err := f.rest.Next()
+		if errors.Is(err, io.EOF) {
+			f.params, f.rest = f.rest.Params(), nil
+			return f, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		f.history = append(f.history, e)
+	}
+	f.params = f.rest.Params()
+	return f, nil
+}
+
+// check checks the history and stores the verdict in r.
+func (f *historyFile) check(ctx context.Context, r *harness.Result) error {
+	if f.rest == nil {
+		r.Params, r.History = f.params, f.history
+		r.Verdict = linearizability.Check(ctx, r.Params, r.History)
+		r.Coverage = linearizability.CoverageOf(r.Params, r.History)
+		return nil
+	}
+	s, err := interruptible(ctx, func() (*linearizability.Stream, error) { return f.stream(ctx) })
+	if err != nil {
+		return err
+	}
+	r.Verdict, r.Coverage = s.Finish(ctx)
+	// The report shows the segment with the violation, if there is one.
+	if r.Params, r.History = s.Sample(); r.History == nil {
+		r.Params = f.params
+	}
+	return nil
+}
+
+// stream checks the buffered events, and then the rest as it is read.
+func (f *historyFile) stream(ctx context.Context) (*linearizability.Stream, error) {
+	s := linearizability.NewStream(f.params, 0)
+	for _, e := range f.history {
+		if !s.Add(ctx, e) {
+			return s, nil
+		}
+	}
+	f.history = nil // frees the memory
+	for {
+		e, err := f.rest.Next()
+		if errors.Is(err, io.EOF) {
+			return s, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !s.Add(ctx, e) {
+			return s, nil
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package locksim
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+func gzipped(t *testing.T, content string) string {
+	t.Helper()
+	var b bytes.Buffer
+	z := gzip.NewWriter(&b)
+	if _, err := z.Write([]byte(content)); err != nil {
+		t.Fatal(err)
+	}
+	if err := z.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
+// A history that is too long for memory is checked as a stream, with the same verdicts and errors.
+func TestCheckStreamsLongHistory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	good := `{"schema":"lockproof.history/v1","ttl":"10s"}` + "\n"
+	for grant := 1; grant <= 200; grant++ {
+		for i, event := range []string{
+			`"op":"acquire","phase":"invoke"`, `"op":"acquire","phase":"ok","grant":%d`, `"op":"release","phase":"invoke","grant":%d`, `"op":"release","phase":"ok","grant":%d`,
+		} {
+			event = strings.ReplaceAll(event, "%d", strconv.Itoa(grant))
+			good += fmt.Sprintf(`{"at":%d,"client":%d,"process":%d,"lock":"a",%s}`+"\n", grant*1000+i, grant%3, grant%3, event)
+		}
+	}
+	// One acquire fails before the last release; without contention the verdict would be unknown.
+	const lastRelease = `{"at":200002,`
+	good = strings.Replace(good, lastRelease, `{"at":200001,"client":3,"process":3,"lock":"a","op":"acquire","phase":"invoke"}`+"\n"+
+		`{"at":200002,"client":3,"process":3,"lock":"a","op":"acquire","phase":"fail"}`+"\n"+lastRelease, 1)
+	second := `{"at":900000,"client":0,"process":0,"lock":"a","op":"acquire","phase":"invoke"}` + "\n" +
+		`{"at":900001,"client":0,"process":0,"lock":"a","op":"acquire","phase":"ok","grant":201}` + "\n"
+	both := second + strings.NewReplacer(`:0,"process":0`, `:1,"process":1`, "90000", "90001", "201", "202").Replace(second) +
+		`{"at":900020,"client":1,"process":1,"lock":"a","op":"release","phase":"invoke","grant":202}` + "\n"
+	for _, c := range []struct {
+		name, content string
+		want          linearizability.Status
+		says          string
+	}{
+		{"good.jsonl", good, linearizability.OK, ""},
+		{"good.jsonl.gz", gzipped(t, good), linearizability.OK, ""},
+		{"broken.jsonl", good + both, linearizability.Violation, ""},
+		{"cut.jsonl", good[:len(good)-9], 0, "cut.jsonl: history line 803: truncated"},
+		{"cut.jsonl.gz", gzipped(t, good)[:900], 0, "cut.jsonl.gz: history line"},
+		{"events.jsonl", strings.Replace(good, `"ttl"`, `"events":900,"ttl"`, 1), 0, "declares 900 events"},
+		{"malformed.jsonl", good + strings.Replace(second, "201", "200", 1), 0, "malformed.jsonl: line 805"},
+	} {
+		write(t, c.name, c.content)
+		section, err := checkHistory(t.Context(), c.name, []string{"promises.tokens=false"}, 10)
+		if c.says != "" {
+			if err == nil || !strings.Contains(err.Error(), c.says) {
+				t.Errorf("%s: %v, want %q", c.name, err, c.says)
+			}
+			continue
+		}
+		if err != nil {
+			t.Errorf("%s: %v", c.name, err)
+			continue
+		}
+		if got := section.Result; got.Verdict.Verdict != c.want || got.Coverage.Grants < 200 || (len(got.History) > 0) != (c.want == linearizability.Violation) {
+			t.Errorf("%s: %v, %d grants, %d events to show", c.name, got.Verdict.Verdict, got.Coverage.Grants, len(got.History))
+		}
+	}
+}
+
+func TestCheckRejectsGzipBomb(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var member bytes.Buffer
+	z := gzip.NewWriter(&member)
+	_, err := z.Write(bytes.Repeat([]byte(";"), 1<<20)) // a comment in EDN
+	if err := errors.Join(err, z.Close()); err != nil {
+		t.Fatal(err)
+	}
+	write(t, "bomb.gz", strings.Repeat(member.String(), 32))
+	wantRejected(t, "expands more than", "check", "bomb.gz")
+}

@@ -1,0 +1,74 @@
+package locksim
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/adapters"
+	"github.com/lockproof/lockproof/harness/scenario"
+)
+
+func initCommand() *cobra.Command {
+	var languages []string
+	for _, k := range adapters.Kits() {
+		languages = append(languages, k.Language)
+	}
+	choice := strings.Join(languages, "|")
+	return &cobra.Command{
+		Use:   "init " + choice + " [DIR]",
+		Short: "Write an adapter template for your lock library",
+		Long: `Init writes an adapter for a small correct lock to DIR (default "adapter"), with
+the kit that it uses. Both need only the language's standard library. Replace
+the lock with yours at the four places marked EDIT. No file is overwritten.`,
+		Example: `  locksim init python
+  locksim init java test/lock`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return namedArgs(choice)(cmd, args)
+			}
+			return namedArgs(choice, "DIR")(cmd, args)
+		},
+		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+			if len(args) == 0 {
+				return languages, cobra.ShellCompDirectiveNoFileComp
+			}
+			return nil, cobra.ShellCompDirectiveFilterDirs
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir := "adapter"
+			if len(args) == 2 {
+				dir = filepath.Clean(args[1])
+			}
+			return writeAdapter(cmd.OutOrStdout(), args[0], dir)
+		},
+	}
+}
+
+func writeAdapter(out io.Writer, language, dir string) error {
+	k, err := adapters.Find(language)
+	if err != nil {
+		return err
+	}
+	if err := k.Write(dir); errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%w; name another directory: locksim init %s DIR", err, language)
+	} else if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "Wrote %s and its kit, %s. Test it:\n\n", filepath.Join(dir, k.Adapter), k.Library)
+	if dir != "." {
+		fmt.Fprintf(out, "  cd '%s'\n", strings.ReplaceAll(dir, "'", `'\''`))
+	}
+	if k.Build != "" {
+		fmt.Fprintf(out, "  %s\n", k.Build)
+	}
+	fmt.Fprintf(out, "  locksim probe --backend none --subject '%s'\n\n", scenario.CommandPrefix+k.Run)
+	fmt.Fprintf(out, "Then edit the places marked EDIT in %s, and name the lock's server:\n", k.Adapter)
+	fmt.Fprintln(out, `--backend redis, --backend tcp://HOST:PORT, or another of "locksim list".`)
+	return nil
+}

@@ -1,0 +1,140 @@
+// Package locksim implements the command locksim.
+package locksim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/report"
+)
+
+// Exit codes.
+const (
+	exitOK        = report.ExitOK
+	exitViolation = report.ExitViolation
+	exitUnknown   = report.ExitUnknown
+	exitCannotRun = report.ExitCannotRun
+)
+
+// exitError is a nonzero exit code whose reason has already been printed.
+type exitError struct{ code int }
+
+func (e exitError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
+
+// Help lists commands in the order in which they are added.
+func init() { cobra.EnableCommandSorting = false }
+
+// Main runs the command with the given arguments, and returns its exit code.
+func Main(args []string) int {
+	// A dependency links in the heap profiler, which then samples allocations that nobody looks at.
+	runtime.MemProfileRate = 0
+	return run(args, os.Stdout, os.Stderr)
+}
+
+// run executes the command line and returns the exit code.
+func run(args []string, stdout, stderr io.Writer) int {
+	ctx, stop := cli.Context(context.Background())
+	defer stop()
+	out := cli.NewOutput(stdout)
+	root := rootCommand(out, stderr)
+	root.SetArgs(args)
+	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
+	if err := out.Err(); err != nil && code == exitOK {
+		fmt.Fprintln(stderr, "locksim:", err)
+		return exitCannotRun
+	}
+	return code
+}
+
+func rootCommand(stdout, stderr io.Writer) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "locksim",
+		Short: "Test a distributed lock under faults",
+		Long: `Locksim tests a distributed lock under clock skew, partitions, latency, pauses,
+crashes and lost responses, in a deterministic simulator and on real servers.
+
+Exit codes:
+  0  every promise was kept
+  1  violation
+  2  unknown: a checker gave up, the run was interrupted, or too little happened
+  3  could not run, or could not write a result`,
+		Example: `  locksim probe --subject natslock             # try each fault at each request
+  locksim run                                  # test the reference lock
+  locksim run --subject natslock --seeds 50    # find a violation
+  locksim repro nats-get-put                   # see a known race, step by step`,
+	}
+	for _, g := range []struct {
+		id, title string
+		commands  []*cobra.Command
+	}{
+		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), checkCommand(), buildCommand()}},
+		{"debug", "Debug a failure:", []*cobra.Command{replayCommand(), shrinkCommand(), reproCommand()}},
+		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand()}},
+		{"setup", "Set up:", []*cobra.Command{initCommand(), listCommand(), doctorCommand(), serversCommand()}},
+	} {
+		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
+		for _, cmd := range g.commands {
+			cmd.GroupID = g.id
+			root.AddCommand(cmd)
+		}
+	}
+	root.AddCommand(clientcmd.New())
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	cli.Prepare(root)
+	return root
+}
+
+// namedArgs requires exactly the named arguments.
+func namedArgs(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) == len(names):
+			return nil
+		case len(args) < len(names):
+			return fmt.Errorf("%s needs %s", cmd.CommandPath(), names[len(args)])
+		case len(names) == 0:
+			return fmt.Errorf("%s takes no argument, but got %q", cmd.CommandPath(), args[0])
+		}
+		return fmt.Errorf("%s takes only %s, but also got %q", cmd.CommandPath(), strings.Join(names, " "), args[len(names)])
+	}
+}
+
+func exitCode(ctx context.Context, err error, stderr io.Writer) int {
+	var reported exitError
+	switch {
+	case err == nil:
+		return exitOK
+	case errors.As(err, &reported):
+		return reported.code
+	case interrupted(ctx, err):
+		fmt.Fprintln(stderr, "locksim: interrupted before there was a result")
+		return exitUnknown
+	}
+	fmt.Fprintln(stderr, "locksim:", errorLine(err))
+	return exitCannotRun
+}
+
+func errorLine(err error) string { return cli.ErrorLine(err) }
+
+// interrupted reports whether err is due to an interrupt.
+func interrupted(ctx context.Context, err error) bool {
+	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
+}
+
+// exitWith converts an exit code to the error that a command returns.
+func exitWith(code int) error {
+	if code == exitOK {
+		return nil
+	}
+	return exitError{code}
+}

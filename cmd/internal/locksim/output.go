@@ -1,0 +1,321 @@
+package locksim
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/report"
+)
+
+// outputFlags select where results go.
+type outputFlags struct {
+	dir   string
+	json  string
+	junit string
+	html  string // report of the first section
+	// verbose prints all details instead of a summary.
+	verbose bool
+}
+
+func (f *outputFlags) register(fl *pflag.FlagSet) {
+	fl.StringVar(&f.dir, "out", "", "run folder to write (default runs/SUBJECT-BACKEND-SEED)")
+	f.registerResults(fl)
+}
+
+// registerResults registers all flags but --out, for a command without a run folder.
+func (f *outputFlags) registerResults(fl *pflag.FlagSet) {
+	fl.StringVar(&f.json, "json", "", "write the result as JSON to this file, - for standard output")
+	fl.StringVar(&f.junit, "junit", "", "write the result as JUnit XML to this file, - for standard output")
+	fl.BoolVarP(&f.verbose, "verbose", "v", false, "print the details of every property, all counts and latencies, and more failures")
+}
+
+// output holds the destinations of a command's results. Files are opened up front, so that
+// a long run does not end in "permission denied".
+type output struct {
+	flags  outputFlags
+	stdout io.Writer // human-readable output
+	stderr io.Writer
+	sinks  []*sink
+	files  resultfile.Set
+	errs   []string // write errors; a command may add its own before finish
+}
+
+// sink is the destination of one machine-readable result.
+type sink struct {
+	flag    string
+	render  func(w io.Writer, errs []string, sections ...report.Section) error
+	file    *resultfile.File // nil: standard output
+	stdout  io.Writer
+	written int // 1 + the number of errors it reports; 0 if not yet written
+	failed  bool
+}
+
+// open opens the result files. It rejects one that would overwrite an input.
+func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error) {
+	o := &output{flags: f, stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr()}
+	if err := f.checkStdout(); err != nil {
+		return nil, err
+	}
+	for _, s := range []struct {
+		path string
+		sink sink
+	}{{f.json, sink{flag: "--json", render: report.JSON}}, {f.junit, sink{flag: "--junit", render: report.JUnit}}, {f.html, sink{flag: "--html", render: htmlOfFirst}}} {
+		var err error
+		switch s.path {
+		case "":
+			continue
+		case "-":
+			s.sink.stdout = cmd.OutOrStdout()
+			o.stdout = o.stderr
+		default:
+			s.sink.file, err = o.files.Create(s.sink.flag, s.path)
+		}
+		if err != nil {
+			o.close()
+			return nil, err
+		}
+		o.sinks = append(o.sinks, &s.sink)
+	}
+	if err := cmp.Or(checkFolder(f.dir), protectInputs(&o.files, inputs...), o.files.ProtectStream("standard output", os.Stdout)); err != nil {
+		o.close()
+		return nil, err
+	}
+	// Sinks that cannot be rewritten go last.
+	slices.SortStableFunc(o.sinks, func(a, b *sink) int { return cmp.Compare(a.order(), b.order()) })
+	return o, nil
+}
+
+// checkStdout rejects more than one result on standard output.
+func (f outputFlags) checkStdout() error {
+	taken := ""
+	for _, s := range []struct{ flag, path string }{{"--json", f.json}, {"--junit", f.junit}, {"--html", f.html}} {
+		if s.path != "-" {
+			continue
+		}
+		if taken != "" {
+			return fmt.Errorf("%s and %s cannot both be written to standard output", taken, s.flag)
+		}
+		taken = s.flag
+	}
+	return nil
+}
+
+// htmlOfFirst renders the HTML report for a command that checks one history.
+func htmlOfFirst(w io.Writer, _ []string, sections ...report.Section) error {
+	if len(sections) == 0 || sections[0].Result == nil {
+		return errors.New("there is no history to show")
+	}
+	return report.HTML(w, sections[0].Result, report.HTMLOptions{})
+}
+
+// checkFolder returns an error if dir or one of its parents is a file.
+func checkFolder(dir string) error {
+	for at := dir; at != ""; at = filepath.Dir(at) {
+		info, err := os.Stat(at)
+		switch {
+		case err == nil && !info.IsDir():
+			return fmt.Errorf("--out: %s cannot be a folder: %s is a file", dir, at)
+		case err == nil || at == filepath.Dir(at):
+			return nil
+		}
+	}
+	return nil
+}
+
+// close closes the files and removes new ones that are still empty.
+func (o *output) close() { _ = o.files.Close() }
+
+// finish writes the run folders, prints the report, writes the result files, and returns
+// the exit status. A failed output is reported on standard error and does not prevent the
+// others.
+func (o *output) finish(sections []report.Section) error {
+	errs := o.errs
+	failed := func(err error) {
+		if err != nil {
+			errs = append(errs, errorLine(err))
+		}
+	}
+	for i := range sections {
+		failed(o.writeFolder(&sections[i]))
+	}
+	options := terminalOptions(o.stdout)
+	options.Verbose = o.flags.verbose
+	failed(report.Terminal(o.stdout, options, sections...))
+	errs = o.write(errs, sections)
+	failed(o.files.Close())
+	for _, p := range sections {
+		if p.NotRun != nil && !p.NotRun.Interrupted {
+			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, errorLine(p.NotRun.Err))
+		}
+	}
+	for _, e := range errs {
+		fmt.Fprintln(o.stderr, "locksim:", e)
+	}
+	o.errs = errs
+	return exitWith(report.ExitCode(errs, sections...))
+}
+
+// write writes all sinks. If one fails, the others must report that error, so files that
+// were already written are rewritten.
+func (o *output) write(errs []string, sections []report.Section) []string {
+	for again := true; again; {
+		again = false
+		for _, s := range o.sinks {
+			if s.failed || s.written == len(errs)+1 {
+				continue
+			}
+			if s.written > 0 && s.order() > 0 {
+				continue // it cannot be rewritten
+			}
+			s.written = len(errs) + 1
+			if err := s.write(errs, sections); err != nil {
+				s.failed, again = true, true
+				errs = append(errs, errorLine(err))
+			}
+		}
+	}
+	return errs
+}
+
+// order is 0 for a regular file, which can be rewritten, 1 for a pipe or device, and 2 for
+// standard output.
+func (s *sink) order() int {
+	switch {
+	case s.file == nil:
+		return 2
+	case !s.file.Regular():
+		return 1
+	}
+	return 0
+}
+
+func (s *sink) write(errs []string, sections []report.Section) error {
+	var b bytes.Buffer
+	if err := s.render(&b, errs, sections...); err != nil {
+		return fmt.Errorf("%s: %w", s.flag, err)
+	}
+	if s.file != nil {
+		return s.file.Replace(b.Bytes())
+	}
+	if _, err := s.stdout.Write(b.Bytes()); err != nil {
+		return fmt.Errorf("%s: %w", s.flag, err)
+	}
+	return nil
+}
+
+// representative returns the run whose folder is written: the first failure, else the
+// first undecided run, else the first seed.
+func representative(s *search.Summary) *harness.Result {
+	switch {
+	case s == nil:
+		return nil
+	case len(s.Failures) > 0:
+		return s.Failures[0]
+	case len(s.Undecided) > 0:
+		return s.Undecided[0]
+	}
+	return s.Sample
+}
+
+// writeFolder writes the run folder of a section, if it has one, and records it there.
+func (o *output) writeFolder(s *report.Section) error {
+	r := representative(s.Summary)
+	if s.Result != nil && s.Result.Outcome != nil {
+		r = s.Result
+	}
+	var folder report.Folder
+	var err error
+	switch {
+	case s.Probes != nil:
+		folder, err = o.freeFolder(probeFolderName(s.Probes.Scenario), func(dir string) (report.Folder, error) { return report.WriteProbeFolder(dir, *s) })
+		s.ProbeFolder = folder.Dir
+	case r != nil:
+		if folder, err = o.runFolder(r); err == nil {
+			s.Folders = map[uint64]string{r.Scenario.Seed: folder.Source}
+		}
+	default:
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.ReportPath = folder.Dir
+	if folder.HasReport() {
+		s.ReportPath = filepath.Join(folder.Dir, report.ReportFile)
+	}
+	return folder.Missing
+}
+
+func (o *output) runFolder(r *harness.Result) (report.Folder, error) {
+	return o.freeFolder(folderName(r.Scenario), func(dir string) (report.Folder, error) { return report.WriteFolder(dir, r) })
+}
+
+// freeFolder calls write with --out, or with a default name. If the name is taken by
+// another run, an input or another result of this command, it appends a number.
+func (o *output) freeFolder(defaultName string, write func(dir string) (report.Folder, error)) (report.Folder, error) {
+	dir := cmp.Or(o.flags.dir, filepath.Join("runs", defaultName))
+	for n := 1; ; n++ {
+		name := filepath.Clean(dir)
+		if n > 1 {
+			name += "-" + strconv.Itoa(n)
+		}
+		if o.files.Uses(name) {
+			continue
+		}
+		folder, err := write(name)
+		if err == nil || !errors.Is(err, report.ErrOtherRun) || n >= 1000 {
+			return folder, err
+		}
+	}
+}
+
+// terminalOptions returns the width and color settings for w.
+func terminalOptions(w io.Writer) report.TerminalOptions {
+	f, ok := cli.Terminal(w)
+	if !ok {
+		return report.TerminalOptions{}
+	}
+	width, _, err := term.GetSize(int(f.Fd()))
+	if err != nil {
+		width = 0
+	}
+	return report.TerminalOptions{Color: cli.Colors(), Width: width}
+}
+
+var nonWordChars = regexp.MustCompile(`\W+`)
+
+// safeName sanitizes and truncates the name of a folder, because a subject may be a long
+// command with paths.
+func safeName(name string) string {
+	name = nonWordChars.ReplaceAllString(name, "-")
+	return name[max(0, len(name)-100):]
+}
+
+// folderName returns the default name of a run folder.
+func folderName(s scenario.Scenario) string {
+	if s.Probe != nil {
+		return safeName(probeFolderName(s) + "-" + s.Probe.Name())
+	}
+	name := safeName(s.Subject + "-" + s.Backend)
+	if s.ShrunkFrom != nil {
+		return fmt.Sprintf("%s-%d-shrunk", name, *s.ShrunkFrom)
+	}
+	return fmt.Sprintf("%s-%d", name, s.Seed)
+}

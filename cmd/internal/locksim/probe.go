@@ -1,0 +1,193 @@
+package locksim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// probeFlags are the flags of locksim probe.
+type probeFlags struct {
+	subject, backend string
+	ttl              time.Duration
+	processes        bool
+	strict           bool
+	baseline         string
+	updateBaseline   bool
+	only             []string
+	output           outputFlags
+}
+
+func probeCommand() *cobra.Command {
+	var f probeFlags
+	cmd := &cobra.Command{
+		Use:   "probe",
+		Short: "Try every fault at every request of a lock",
+		Long: `Probe measures a lock without faults, and then runs short scripts once for each
+of their requests and each fault: a delay, a lost reply, a pause, a crash, a
+clock jump and others. It needs no promises from the lock. Each finding is
+shown as the requests that led to it.
+
+A limitation is a failure that the lock's design cannot prevent, such as a
+paused holder outliving its lease. It is reported, but does not fail the run.
+
+A baseline lists the IDs of known findings, one per line, so that only new
+ones fail the run.`,
+		Example: `  locksim probe --subject natslock
+  locksim probe --backend redis --subject 'exec:python3 mylock.py'
+  locksim probe --subject natslock --only release/
+  locksim probe --subject natslock --baseline known.txt --update-baseline`,
+		Args: namedArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	fl := cmd.Flags()
+	registerSubject(fl, &f.subject)
+	fl.StringVar(&f.backend, "backend", scenario.BackendSim, backendUsage)
+	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request")
+	registerProcesses(fl, &f.processes)
+	fl.BoolVar(&f.strict, "strict", false, "treat limitations as violations")
+	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
+	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
+	fl.StringSliceVar(&f.only, "only", nil, "run only the probes whose name begins with this `prefix`; may be repeated")
+	f.output.register(fl)
+	fl.Lookup("out").Usage = "run folder to write (default runs/SUBJECT-BACKEND-probe)"
+	fl.Lookup("verbose").Usage = "print every step of each finding, and the probes that were not reached"
+	registerCompletions(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("only", cobra.NoFileCompletions)
+	return cmd
+}
+
+func (f *probeFlags) validate() error {
+	switch {
+	case f.ttl <= 0:
+		return fmt.Errorf("--ttl is %s and must be more than 0", f.ttl)
+	case f.updateBaseline && f.baseline == "":
+		return errors.New("--update-baseline needs --baseline FILE")
+	case f.processes && scenario.Simulated(f.backend):
+		return errProcessesNeedServer
+	}
+	return lookup.CheckBackend(f.backend)
+}
+
+func (f *probeFlags) config() (c probe.Config, err error) {
+	c = probe.Config{Backends: lookup.Backends(), Strict: f.strict, Only: f.only}
+	if f.baseline == "" {
+		return c, nil
+	}
+	switch c.Accepted, err = probe.ReadBaseline(f.baseline); {
+	case errors.Is(err, fs.ErrNotExist) && !f.updateBaseline:
+		return c, fmt.Errorf("--baseline: %w; locksim probe --update-baseline creates it", err)
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return c, fmt.Errorf("--baseline: %w", err)
+	}
+	return c, nil
+}
+
+func (f *probeFlags) run(cmd *cobra.Command) error {
+	if err := f.validate(); err != nil {
+		return err
+	}
+	c, err := f.config()
+	if err != nil {
+		return err
+	}
+	inputs := lookup.SubjectFiles(f.subject)
+	if f.baseline != "" {
+		inputs = append(inputs, f.baseline)
+	}
+	out, err := f.output.open(cmd, inputs...)
+	if err != nil {
+		return err
+	}
+	defer out.close()
+	summary, err := f.probe(cmd.Context(), c, out)
+	if err != nil {
+		sections, err := interruptedSection(cmd.Context(), f.subject, f.backend, err)
+		if err != nil {
+			return err
+		}
+		return out.finish(sections)
+	}
+	summary.NoteStale(c)
+	if f.updateBaseline {
+		f.update(summary, out)
+	}
+	return out.finish([]report.Section{{Probes: summary}})
+}
+
+func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (*probe.Summary, error) {
+	s := scenario.Scenario{Subject: f.subject, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
+	s.Processes = f.processes || s.ImpliesProcesses()
+	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, lookup.Trusted)
+	if err != nil {
+		return nil, err
+	}
+	return runProbes(ctx, subject, s, c, out)
+}
+
+// update adds the new violations to the baseline, unless the run was interrupted.
+func (f *probeFlags) update(s *probe.Summary, out *output) {
+	if s.Interrupted {
+		s.Notes = append(s.Notes, f.baseline+" was not updated, because the run was interrupted")
+		return
+	}
+	added, err := probe.UpdateBaseline(f.baseline, s)
+	if err != nil {
+		out.errs = append(out.errs, "--baseline: "+errorLine(err))
+		return
+	}
+	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "finding")+" to "+f.baseline)
+}
+
+// runProbes probes a subject, and shows progress and messages on standard error: as a bar on a terminal,
+// and otherwise in lines that become less frequent.
+func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c probe.Config, out *output) (*probe.Summary, error) {
+	var mu sync.Mutex // Notify and Progress may be called at the same time
+	bar, line := out.progress("probing", 0), progressLines(out.stderr)
+	defer bar.done()
+	bar.setSuffix(", measuring")
+	c.Notify = func(message string) {
+		mu.Lock()
+		defer mu.Unlock()
+		fmt.Fprintln(bar.above(out.stderr), "locksim:", cli.Line(message))
+	}
+	c.Progress = func(p probe.Progress) {
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
+		case p.Planned == 0:
+		case bar.progress != nil:
+			bar.setSuffix("")
+			bar.bar.SetTotal(int64(p.Planned), false)
+			bar.set(int64(p.Done), p.Violations)
+		default:
+			line("probing: %d of %d, %d failed", p.Done, p.Planned, p.Violations)
+		}
+	}
+	return probe.Run(ctx, subject, s, c)
+}
+
+// probeFolderName returns the default name of the folder for all probes of a lock. It omits the directories
+// in a command, to keep replay lines short.
+func probeFolderName(s scenario.Scenario) string {
+	words := strings.Fields(strings.TrimPrefix(s.Subject, scenario.CommandPrefix))
+	for i, word := range words {
+		words[i] = strings.TrimSuffix(filepath.Base(word), filepath.Ext(word))
+	}
+	return safeName(strings.Join(append(words, s.Backend, "probe"), "-"))
+}

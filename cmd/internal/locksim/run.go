@@ -1,0 +1,506 @@
+package locksim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed"
+)
+
+// runFlags are the flags of locksim run.
+type runFlags struct {
+	subject   string
+	backend   string
+	faults    string
+	clockRate string
+	seed      uint64
+	seeds     int
+	budget    time.Duration
+	clients   int
+	locks     int
+	ttl       time.Duration
+	renew     time.Duration
+	duration  time.Duration
+	drift     string
+	scenario  string
+	processes bool
+	allowExec bool
+	workers   int
+	workload  []string
+	overrides []workloadOverride // workload, parsed by validate
+	output    outputFlags
+}
+
+// Defaults that depend on the backend.
+const (
+	defaultSeeds        = 300
+	liveDefaultTTL      = time.Second
+	liveDefaultDuration = 10 * time.Second // not counting the opening phase
+	// liveDefaultFaults can all be injected with the server in this process.
+	liveDefaultFaults = "clock-offset,clock-rate,clock-jump,partition,partition-requests,partition-replies,latency,jitter,crash"
+)
+
+// maxWorkers bounds --workers. Each worker needs a core and a few megabytes.
+const maxWorkers = 256
+
+func runCommand() *cobra.Command {
+	var f runFlags
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Run a lock under faults and check its promises",
+		Long: `Run tests a lock under random faults.
+
+By default it simulates a few hundred seeds, and then runs the lock on an
+embedded NATS server under clock faults, partitions and latency. With --seed,
+--seeds, --budget or --faults it only simulates. With --backend it runs only on
+that backend.
+
+A seed determines the faults and every choice that the clients make. Use
+--workload to change what the clients do; locksim list shows the settings.`,
+		Example: `  locksim run --subject natslock --seeds 50
+  locksim run --budget 5m --faults clock,network --junit results.xml
+  locksim run --seeds 1000 --workload hold=30s,die=10%
+  locksim run --backend nats --subject 'exec:python3 mylock.py'`,
+		Args: namedArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	fl := cmd.Flags()
+	registerSubject(fl, &f.subject)
+	fl.StringVar(&f.backend, "backend", "", backendUsage)
+	f.registerSettings(fl)
+	fl.Uint64Var(&f.seed, "seed", 1, "first seed; without --seeds, the only one")
+	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")
+	fl.DurationVar(&f.budget, "budget", 0, "run as many seeds as fit into this time, divided evenly among fault groups")
+	fl.StringVar(&f.scenario, "scenario", "", "run the scenario in this file, - for standard input")
+	registerProcesses(fl, &f.processes)
+	registerAllowExec(fl, &f.allowExec)
+	f.output.register(fl)
+	registerCompletions(cmd)
+	return cmd
+}
+
+// registerSettings registers the flags that define a seed's scenario.
+func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
+	fl.StringVar(&f.faults, "faults", "all", "all, none, or comma-separated fault kinds and groups (see locksim list)")
+	fl.StringVar(&f.clockRate, "clock-rate", "", "rate of all clock-rate faults, such as +5% or -200ppm; may exceed --max-clock-drift")
+	fl.IntVar(&f.clients, "clients", scenario.DefaultClients, "number of clients")
+	fl.IntVar(&f.locks, "locks", 1, "number of locks")
+	fl.DurationVar(&f.ttl, "ttl", 0, "lease duration (default 10s simulated, 1s live)")
+	fl.DurationVar(&f.renew, "renew", 0, "renewal interval (default ttl/3)")
+	fl.DurationVar(&f.duration, "duration", 0, "length of the fault phase (default 2m simulated, 10s live)")
+	fl.StringVar(&f.drift, "max-clock-drift", "1%", "clock drift that the lock tolerates")
+	registerWorkers(fl, &f.workers)
+	fl.StringArrayVar(&f.workload, "workload", nil, "client behavior as `NAME=VALUE,...`, such as hold=5s,try=20% (see locksim list)")
+}
+
+const backendUsage = "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none"
+
+func registerSubject(fl *pflag.FlagSet, subject *string) {
+	fl.StringVar(subject, "subject", "reference", "lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
+}
+
+func registerProcesses(fl *pflag.FlagSet, processes *bool) {
+	fl.BoolVar(processes, "processes", false, "on a real server, run each client as a process, which can be paused and killed")
+}
+
+var errProcessesNeedServer = errors.New("--processes needs a real server: select one with --backend")
+
+func registerWorkers(fl *pflag.FlagSet, workers *int) {
+	fl.IntVar(workers, "workers", min(runtime.GOMAXPROCS(0), maxWorkers), "number of parallel simulations")
+	fl.Lookup("workers").DefValue = "one per CPU" // so that help is the same on every machine
+}
+
+func (f *runFlags) run(cmd *cobra.Command) error {
+	if err := f.validate(cmd); err != nil {
+		return err
+	}
+	out, err := f.output.open(cmd, lookup.SubjectFiles(f.subject)...)
+	if err != nil {
+		return err
+	}
+	defer out.close()
+	sections, err := f.sections(cmd, out)
+	if err != nil {
+		return err
+	}
+	return out.finish(sections)
+}
+
+// sections performs the runs that the flags select.
+func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, error) {
+	changed := cmd.Flags().Changed
+	if f.scenario != "" {
+		s, err := readScenario(cmd.Context(), f.scenario)
+		if err != nil {
+			return nil, err
+		}
+		if err := protectInputs(&out.files, append(lookup.SubjectFiles(s.Subject), f.scenario)...); err != nil {
+			return nil, err
+		}
+		subject, err := scenarioSubject(cmd.Context(), s, lookup.Trust(f.allowExec))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", f.scenario, err)
+		}
+		r, err := harness.Run(cmd.Context(), subject, s, lookup.Backends()...)
+		if err != nil {
+			return interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
+		}
+		return []report.Section{sectionOf(r)}, nil
+	}
+	if f.backend != "" && !scenario.Simulated(f.backend) {
+		live, err := f.runLive(cmd, out, f.backend, f.faults)
+		if err != nil {
+			return interruptedSection(cmd.Context(), f.subject, f.backend, err)
+		}
+		return []report.Section{live}, nil
+	}
+	simulated, err := f.runSimulated(cmd, out)
+	if err != nil {
+		return nil, err
+	}
+	sections := []report.Section{{Summary: simulated}}
+	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
+	if simOnly || simulated.Interrupted {
+		return sections, nil
+	}
+	live, err := f.runLive(cmd, out, "nats", liveDefaultFaults)
+	if err != nil {
+		// Report the simulated section anyway.
+		return append(sections, report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats", Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
+	}
+	return append(sections, live), nil
+}
+
+// sectionOf returns the section for one run of a scenario.
+func sectionOf(r *harness.Result) report.Section {
+	if r.Outcome != nil {
+		return report.Section{Result: r}
+	}
+	return report.Section{Summary: search.Summarize(r)}
+}
+
+// interruptedSection returns a section for a run that was interrupted before it had a
+// result. Any other error is returned unchanged.
+func interruptedSection(ctx context.Context, subject, backend string, err error) ([]report.Section, error) {
+	if !interrupted(ctx, err) {
+		return nil, err
+	}
+	return []report.Section{{NotRun: &report.NotRun{Subject: subject, Backend: backend, Err: err, Interrupted: true}}}, nil
+}
+
+// validate checks each flag and then their combination, and parses --workload.
+func (f *runFlags) validate(cmd *cobra.Command) error {
+	changed := cmd.Flags().Changed
+	for _, d := range []struct {
+		flag  string
+		value time.Duration
+	}{{"ttl", f.ttl}, {"renew", f.renew}, {"duration", f.duration}, {"budget", f.budget}} {
+		if changed(d.flag) && d.value <= 0 {
+			return fmt.Errorf("--%s is %s and must be more than 0", d.flag, d.value)
+		}
+	}
+	for _, n := range []struct {
+		flag  string
+		value int
+	}{{"seeds", f.seeds}, {"clients", f.clients}, {"locks", f.locks}, {"workers", f.workers}} {
+		if n.value < 1 {
+			return fmt.Errorf("--%s is %d and must be at least 1", n.flag, n.value)
+		}
+	}
+	if f.workers > maxWorkers {
+		return fmt.Errorf("--workers is %d and must be at most %d", f.workers, maxWorkers)
+	}
+	if err := f.validateCombination(changed); err != nil {
+		return err
+	}
+	var err error
+	f.overrides, err = parseWorkload(f.workload)
+	return err
+}
+
+// validateCombination rejects flags that cannot be combined.
+func (f *runFlags) validateCombination(changed func(flag string) bool) error {
+	if f.scenario != "" {
+		all := []string{"subject", "backend", "faults", "clock-rate", "seed", "seeds", "budget", "clients", "locks", "ttl", "renew", "duration", "max-clock-drift", "processes", "workload"}
+		for _, other := range all {
+			if changed(other) {
+				return fmt.Errorf("--scenario defines the whole run and cannot be combined with --%s", other)
+			}
+		}
+	}
+	if f.backend != "" && f.backend != scenario.BackendSim {
+		if err := lookup.CheckBackend(f.backend); err != nil {
+			return err
+		}
+	}
+	if f.processes && (f.backend == "" || scenario.Simulated(f.backend)) {
+		return errProcessesNeedServer
+	}
+	if changed("budget") && changed("seeds") {
+		return errors.New("--budget and --seeds cannot be combined")
+	}
+	if limit := uint64(math.MaxUint64); changed("seeds") && f.seed > limit-uint64(f.seeds-1) {
+		return fmt.Errorf("--seeds %d starting at --seed %d exceed the largest seed, %d", f.seeds, f.seed, limit)
+	}
+	return nil
+}
+
+// base returns the scenario that the flags describe, without a fault plan, and the --clock-rate in ppm.
+func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error) {
+	kinds, err := fault.ParseKinds(faults)
+	if err != nil {
+		return scenario.Scenario{}, 0, err
+	}
+	var rate int64
+	if f.clockRate != "" {
+		if rate, err = fault.ParseRate(f.clockRate); err != nil {
+			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate: %w", err)
+		}
+		if rate == 0 {
+			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate is %s and must not be 0", f.clockRate)
+		}
+		if !slices.Contains(kinds, fault.ClockRate) {
+			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate %s needs clock-rate among --faults, which are %s", f.clockRate, faults)
+		}
+	}
+	drift, err := fault.ParseRate(f.drift)
+	if err != nil {
+		return scenario.Scenario{}, 0, fmt.Errorf("--max-clock-drift: %w", err)
+	}
+	s := scenario.Scenario{
+		Subject: f.subject, Backend: backend, Clients: f.clients, Locks: f.locks, TTL: scenario.Duration(f.ttl),
+		RenewEvery: scenario.Duration(f.renew), Duration: scenario.Duration(f.duration), MaxClockDriftPPM: drift, Kinds: kinds,
+	}
+	if drift <= 0 {
+		return s, 0, fmt.Errorf("--max-clock-drift is %s and must be more than 0", f.drift)
+	}
+	return s, rate, nil
+}
+
+// simulatedBase is base for a simulated run. On a server in the simulator, the defaults
+// are as short as those of a live run.
+func (f *runFlags) simulatedBase() (scenario.Scenario, int64, error) {
+	backendName, faults := cmp.Or(f.backend, scenario.BackendSim), f.faults
+	if backendName == scenario.BackendSim {
+		return f.base(backendName, faults)
+	}
+	k, err := backend.Find(lookup.Backends(), backendName)
+	if err != nil {
+		return scenario.Scenario{}, 0, err
+	}
+	if faults, err = k.ExpandFaults(faults); err != nil {
+		return scenario.Scenario{}, 0, err
+	}
+	s, rate, err := f.base(backendName, faults)
+	s.TTL = cmp.Or(s.TTL, scenario.Duration(backend.ServiceTTL))
+	s.Duration = cmp.Or(s.Duration, scenario.Duration(backend.ServiceDuration))
+	return s, rate, err
+}
+
+func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) (*search.Summary, error) {
+	sweep, err := f.sweep(cmd)
+	if err != nil {
+		return nil, err
+	}
+	return runSweep(cmd.Context(), sweep, out)
+}
+
+// sweep returns the simulated sweep that the flags describe.
+func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
+	changed := cmd.Flags().Changed
+	s, rate, err := f.simulatedBase()
+	if err != nil {
+		return sweep, err
+	}
+	subject, err := lookup.Subject(cmd.Context(), f.subject, s.Backend, false, lookup.Trusted)
+	if err != nil {
+		return sweep, err
+	}
+	sweep = search.Sweep{
+		Subject: subject, Base: f.withWorkload(s), Backends: lookup.Backends(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
+		Shrink: s.Backend == scenario.BackendSim, // too slow with a server: each run takes a second
+	}
+	switch {
+	case changed("seeds"):
+	case changed("seed"):
+		sweep.Seeds = 1
+	case s.Backend != scenario.BackendSim:
+		sweep.Seeds = backend.ServiceSeeds
+	}
+	if f.budget > 0 {
+		sweep.Seeds, sweep.Budget, sweep.Rotation = 0, f.budget, f.budgetScenarios(s, rate)
+	}
+	return sweep, nil
+}
+
+// runSweep runs a sweep and shows its progress.
+func runSweep(ctx context.Context, sweep search.Sweep, out *output) (*search.Summary, error) {
+	bar, label := &progressBar{}, "simulating"
+	if !scenario.Simulated(sweep.Base.Backend) {
+		label = "running on " + sweep.Base.Backend
+	}
+	if sweep.Budget > 0 {
+		bar = out.progress(label, int64(sweep.Budget/time.Second)+1)
+		began := time.Now()
+		sweep.Progress = func(_, failed int) { bar.set(int64(time.Since(began)/time.Second), failed) }
+	} else {
+		bar = out.progress(label, int64(sweep.Seeds))
+		sweep.Progress = func(done, failed int) { bar.set(int64(done), failed) }
+	}
+	defer bar.done()
+	if sweep.Base.Backend == scenario.BackendSim {
+		defer tuneGC()() // not for wasm programs, which have large heaps
+	}
+	return sweep.Run(ctx)
+}
+
+// tuneGC makes garbage collection less frequent until restore is called. Simulations have a
+// small heap and allocate a lot, so this saves about a sixth of their time.
+func tuneGC() (restore func()) {
+	old := debug.SetGCPercent(800)
+	return func() { debug.SetGCPercent(old) }
+}
+
+// withWorkload fills in the defaults of s and then applies --workload.
+func (f *runFlags) withWorkload(s scenario.Scenario) scenario.Scenario {
+	s = s.WithDefaults()
+	for _, o := range f.overrides {
+		_ = o.setting.Set(&s.Workload, o.value) // validated by parseWorkload
+	}
+	return s
+}
+
+// budgetScenarios returns the scenarios among which a budget is divided: all requested
+// faults together, then each group alone, or each kind alone if there is only one group.
+// With --clock-rate there is only the first, because every run needs a clock fault.
+func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.Scenario {
+	scenarios := []scenario.Scenario{f.withWorkload(s)}
+	if rate != 0 {
+		return scenarios
+	}
+	groups := [][]fault.Kind{}
+	for _, g := range fault.Groups() {
+		var members []fault.Kind
+		for _, k := range s.Kinds {
+			if fault.Describe(k).Group == g {
+				members = append(members, k)
+			}
+		}
+		if len(members) > 0 {
+			groups = append(groups, members)
+		}
+	}
+	if len(groups) == 1 && len(s.Kinds) > 1 {
+		groups = nil
+		for _, k := range s.Kinds {
+			groups = append(groups, []fault.Kind{k})
+		}
+	}
+	if len(groups) > 1 {
+		for _, kinds := range groups {
+			alone := s
+			alone.Kinds = kinds
+			scenarios = append(scenarios, f.withWorkload(alone))
+		}
+	}
+	return scenarios
+}
+
+// runLive runs on a live backend.
+func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (section report.Section, err error) {
+	s, rate, err := f.base(backend, faults)
+	if err != nil {
+		return section, err
+	}
+	if s.TTL == 0 {
+		s.TTL = scenario.Duration(liveDefaultTTL)
+	}
+	if s.Duration == 0 {
+		s.Duration = scenario.Duration(liveDefaultDuration)
+	}
+	s.Processes = f.processes || s.ImpliesProcesses()
+	subject, err := lookup.Subject(cmd.Context(), s.Subject, backend, s.Processes, lookup.Trusted)
+	if err != nil {
+		return section, err
+	}
+	if faults == "all" && (subject.Program != nil || !cmd.Flags().Changed("faults")) {
+		if s.Kinds, err = injectableKinds(backend, subject); err != nil {
+			return section, err
+		}
+		section.NotTested = untestedKinds(subject)
+	}
+	s = f.withWorkload(s)
+	if err := s.ValidateFor(subject); err != nil {
+		return section, err
+	}
+	section.Summary, err = f.runLiveSeeds(cmd, out, subject, s, rate)
+	return section, err
+}
+
+// untestedKinds says which default faults do not reach a subject, if the user can change that.
+func untestedKinds(subject subjects.Subject) []string {
+	if subject.Program == nil {
+		return nil
+	}
+	if err := scenario.ProgramFaultError(fault.ClockOffset, subject.Program); err != nil {
+		return []string{fmt.Sprintf("%s and %s: %s", fault.ClockOffset, fault.ClockJump, redact.String(err.Error()))}
+	}
+	return nil
+}
+
+// runLiveSeeds runs the seeds of s that the flags select. rate is the --clock-rate in ppm.
+func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subjects.Subject, s scenario.Scenario, rate int64) (_ *search.Summary, err error) {
+	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
+		// Run one seed at a time: concurrent runs would disturb each other's timing.
+		sweep := search.Sweep{Subject: subject, Base: s, Backends: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
+		if f.budget == 0 {
+			sweep.Seeds = f.seeds
+		}
+		return runSweep(cmd.Context(), sweep, out)
+	}
+	if s, err = s.Draw(subject, f.seed, rate); err != nil {
+		return nil, err
+	}
+	bar := out.progress("running on "+s.Backend, int64(s.Length()/time.Second)+1)
+	stop := bar.tick(cmd.Context())
+	r, err := harness.Run(cmd.Context(), subject, s, testbed.All()...)
+	stop()
+	bar.done()
+	if err != nil {
+		return nil, err
+	}
+	return search.Summarize(r), nil
+}
+
+// injectableKinds expands "all" for a live backend: the faults that can be injected for this subject.
+func injectableKinds(backend string, subject subjects.Subject) ([]fault.Kind, error) {
+	kind, err := testbed.Find(backend)
+	switch {
+	case err != nil:
+		return nil, err
+	case subject.Program != nil:
+		return harness.ProgramKinds(kind, subject.Program)
+	case subject.RealServer:
+		return harness.LibraryKinds(kind)
+	}
+	return fault.ParseKinds(kind.Faults)
+}

@@ -1,0 +1,183 @@
+package locksim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/fleet"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+// serverVariable makes the test binary run a NATS server in the given directory, for tests that kill it.
+const serverVariable = "LOCKPROOF_TEST_SERVER"
+
+func serve(dir, port string) {
+	n, err := strconv.Atoi(port)
+	if err == nil {
+		_, err = servers.StartNATS(context.Background(), servers.NATSConfig{Port: n, StoreDir: dir})
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	_, _ = io.Copy(io.Discard, os.Stdin) // until killed, or until the test exits
+}
+
+// timings matches the lines of a result that differ from run to run.
+var timings = regexp.MustCompile(`(?m)^.*(_seconds|per_second|x_real_time|per_core).*\n`)
+
+func withoutTimings(t *testing.T, path string) string {
+	t.Helper()
+	return timings.ReplaceAllString(read(t, path), "")
+}
+
+func TestSweepWithEmbeddedServer(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("NATS_URL", "")
+	t.Setenv(commandVariable, "1") // its workers are this test binary
+	args := []string{"--subject", "no-drift-margin", "--seeds", "60", "--duration", "30s"}
+	code, _, stderr := locksim(append([]string{"sweep", "start", "--local", "2", "--range", "7", "--json", "sweep.json"}, args...)...)
+	if want, _, _ := locksim(append([]string{"run", "--json", "run.json"}, args...)...); code != want {
+		t.Fatalf("exit code %d, and %d of a run\n%s", code, want, stderr)
+	}
+	if sweep, run := withoutTimings(t, "sweep.json"), withoutTimings(t, "run.json"); sweep != run {
+		t.Errorf("sweep result:\n%s\nrun result:\n%s", sweep, run)
+	}
+	code, stdout, stderr := locksim("sweep", "status")
+	name, _, _ := strings.Cut(stdout, ":")
+	if code != exitOK || !strings.Contains(stdout, "60 of 60 seeds") {
+		t.Fatalf("status: exit code %d\n%s%s", code, stdout, stderr)
+	}
+	if code, _, stderr := locksim("sweep", "stop", "--name", name); code != exitOK {
+		t.Errorf("stop: exit code %d: %s", code, stderr)
+	}
+	if _, stdout, _ := locksim("sweep", "status"); !strings.Contains(stdout, "no sweeps") {
+		t.Errorf("after stop there is still\n%s", stdout)
+	}
+}
+
+func TestSweepServerErrors(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("NATS_URL", "")
+	authServer, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, Username: "ann", Password: "secret"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	authServer.Start()
+	defer authServer.WaitForShutdown()
+	defer authServer.Shutdown()
+	address := authServer.Addr().String()
+	for _, c := range []struct{ args, says string }{
+		{"start --server nats://bob:wrong@" + address, "Authorization"},
+		{"start --server nats://ann:secret@" + address, "no JetStream"},
+	} {
+		code, stdout, stderr := locksim(append([]string{"sweep"}, strings.Fields(c.args)...)...)
+		if code != exitCannotRun || !strings.Contains(stderr, c.says) || strings.Contains(stderr, "wrong") {
+			t.Errorf("%s: exit code %d, does not say %q: %s%s", c.args, code, c.says, stdout, stderr)
+		}
+	}
+}
+
+func TestSweepReusesOnlySameProgram(t *testing.T) {
+	slow.Test(t)
+	dir := t.TempDir()
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "lock.wasm"), "./testdata/grantall")
+	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Chdir(dir)
+	t.Setenv("NATS_URL", "")
+	t.Setenv(commandVariable, "1") // the worker is this test binary
+	start := strings.Fields("sweep start --local 1 --seeds 2 --subject wasm:lock.wasm --backend sim:dynamodb --faults none --duration 2s --clients 2")
+	sweep := func(out string, wantReuse bool) {
+		t.Helper()
+		code, _, stderr := locksim(append(start, "--out", out)...)
+		if code != exitViolation || strings.Contains(stderr, "reusing stored results for 2 of 2") != wantReuse {
+			t.Fatalf("%s: exit code %d, want reuse %t:\n%s", out, code, wantReuse, stderr)
+		}
+	}
+	sweep("first", false)
+	sweep("again", true)
+	// A custom section changes no trace, like a bug that the first seeds do not reach.
+	write(t, "lock.wasm", read(t, "lock.wasm")+"\x00\x03\x01xy")
+	sweep("swapped", false)
+	for _, args := range [][]string{{"replay", "first"}, {"sweep", "status"}} {
+		if _, stdout, stderr := locksim(args...); strings.Count(stdout+stderr, "program has changed") != 1 {
+			t.Errorf("%q does not say once that the program changed:\n%s%s", args, stdout, stderr)
+		}
+	}
+}
+
+// embeddedServer starts or joins the embedded server in the directory "sweeps".
+func embeddedServer(t *testing.T) *sweepServer {
+	t.Helper()
+	t.Setenv("NATS_URL", "")
+	s, err := (&sweepServerFlags{dir: "sweeps"}).connect(t.Context(), createServer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.close)
+	return s
+}
+
+func TestSweepTamperedSpecStartsNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	s := embeddedServer(t)
+	for _, backend := range []string{"nats", "sim"} {
+		base := scenario.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
+		// Start stores the spec even if it then rejects it; the messages below show that it did.
+		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(search.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
+		for _, command := range []string{"worker", "status"} {
+			wantRejected(t, "real server", "sweep", command, "--dir", "sweeps", "--name", backend)
+		}
+	}
+	if _, err := os.Stat("started"); err == nil {
+		t.Error("the command was run")
+	}
+}
+
+func TestSweepServerRequiresToken(t *testing.T) {
+	t.Chdir(t.TempDir())
+	first := embeddedServer(t)
+	wantDenied := func(token string) {
+		t.Helper()
+		conn, err := nats.Connect(first.embedded.URL(), nats.Token(token))
+		conn.Close()
+		if !errors.Is(err, nats.ErrAuthorization) {
+			t.Fatalf("token %q: got %v, want an authorization error", token, err)
+		}
+	}
+	wantDenied("")
+	worker, back := embeddedServer(t), make(chan struct{}, 1)
+	worker.conn.SetReconnectHandler(func(*nats.Conn) { back <- struct{}{} })
+
+	path := filepath.Join("sweeps", "token")
+	leaked := read(t, path)
+	if err := os.Chmod(path, 0o644); err != nil { // as in a copy
+		t.Fatal(err)
+	}
+	first.close()
+	embeddedServer(t)
+	wantDenied(leaked)
+	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+		t.Errorf("token file: %v, %v; want mode 0600", info, err)
+	}
+	<-back // the worker has read the new token
+}

@@ -1,0 +1,241 @@
+package locksim
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/pflag"
+
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+// defaultSweepDir has a slash on every system, so that help is the same on all.
+const defaultSweepDir = ".lockproof/sweeps"
+
+// sweepServerFlags select the server of a sweep.
+type sweepServerFlags struct{ url, dir string }
+
+func (f *sweepServerFlags) register(fl *pflag.FlagSet) {
+	fl.StringVar(&f.url, "server", "", "comma-separated URLs of a NATS server with JetStream (default NATS_URL, or an embedded server)")
+	fl.StringVar(&f.dir, "dir", defaultSweepDir, "data directory of the embedded server")
+}
+
+// sweepConnectOptions returns options for a connection that survives a server restart. It
+// gives up after about five minutes, so that workers exit if the server is gone for good.
+func sweepConnectOptions() []nats.Option {
+	return append(connect.NATSOptions(5*time.Second), nats.ReconnectWait(250*time.Millisecond), nats.MaxReconnects(1200))
+}
+
+// sweepServer is a connection to the server of a sweep.
+type sweepServer struct {
+	conn     *nats.Conn
+	url      string        // set for an external server
+	dir      string        // set for an embedded server
+	embedded *servers.NATS // nil unless this process runs the server
+	// borrowed reports that another locksim runs the embedded server, until its own sweep ends.
+	borrowed bool
+	// flags are the arguments with which a worker finds the server.
+	flags string
+}
+
+func (s *sweepServer) close() {
+	s.conn.Close()
+	if s.embedded != nil {
+		_ = s.embedded.Stop() // the data directory is kept, so nothing can fail
+	}
+}
+
+// serverMode says when a command may start the embedded server.
+type serverMode int
+
+const (
+	joinServer   serverMode = iota // never
+	openServer                     // if its data directory exists
+	createServer                   // always
+)
+
+// connect connects to the external server if there is one, and otherwise to the embedded one.
+func (f *sweepServerFlags) connect(ctx context.Context, mode serverMode) (*sweepServer, error) {
+	if url := f.url; url != "" || servers.NATSURL() != "" {
+		if url == "" {
+			url = servers.NATSURL()
+		}
+		conn, err := connect.NATS(url, sweepConnectOptions()...)
+		return &sweepServer{conn: conn, url: url}, err
+	}
+	return f.connectLocal(ctx, mode)
+}
+
+// connectLocal connects to the embedded server, starting it if mode allows. The port is
+// stored in a file, so that workers find the server after a restart and no second server
+// can start in the same directory.
+func (f *sweepServerFlags) connectLocal(ctx context.Context, mode serverMode) (*sweepServer, error) {
+	s := &sweepServer{dir: f.dir}
+	if f.dir != defaultSweepDir {
+		s.flags = " --dir " + f.dir
+	}
+	path := filepath.Join(f.dir, portFile)
+	if _, err := os.Stat(path); err != nil && mode != createServer {
+		return nil, errors.New("no NATS server; set NATS_URL or --server")
+	}
+	if err := checkServerDir(f.dir); err != nil {
+		return nil, err
+	}
+	err := statefile.Update(path, func(old []byte) ([]byte, error) {
+		port := 0
+		if old != nil {
+			var err error
+			if port, err = strconv.Atoi(strings.TrimSpace(string(old))); err != nil {
+				return nil, fmt.Errorf("%s does not contain a port number; remove it", path)
+			}
+			if s.conn, err = dialEmbedded("nats://127.0.0.1:"+strconv.Itoa(port), f.dir); err == nil {
+				s.borrowed = true
+				return old, nil
+			}
+		}
+		if mode == joinServer {
+			return nil, fmt.Errorf("no NATS server: the embedded one in %s is not running; set NATS_URL or --server", f.dir)
+		}
+		// The old token may be compromised: the directory may be a copy, or another user
+		// may have listened on the port. Write the new one only after binding the port.
+		token := rand.Text()
+		var err error
+		if s.embedded, err = servers.StartNATS(ctx, servers.NATSConfig{Port: port, StoreDir: f.dir, Token: token}); err != nil {
+			return nil, err
+		}
+		if err := statefile.Replace(filepath.Join(f.dir, tokenFile), []byte(token), 0o600); err != nil {
+			return nil, err
+		}
+		url := s.embedded.URL()
+		return []byte(url[strings.LastIndexByte(url, ':')+1:] + "\n"), nil
+	})
+	if err == nil && s.conn == nil {
+		s.conn, err = dialEmbedded(s.embedded.URL(), f.dir)
+	}
+	if err != nil && s.embedded != nil {
+		err = errors.Join(err, s.embedded.Stop())
+	}
+	return s, err
+}
+
+// The entries in the data directory of an embedded server.
+const (
+	portFile  = "port"
+	tokenFile = "token"
+	dataDir   = "jetstream" // named by the server
+)
+
+// checkServerDir rejects symlinks and pipes in the data directory, which may be an
+// untrusted copy. The server would write through a link, and a client would send any file
+// as its token.
+func checkServerDir(dir string) error {
+	check := func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // not created yet, or removed by a running server
+			return nil
+		case err == nil && !entry.IsDir() && !entry.Type().IsRegular():
+			return fmt.Errorf("%s is %w; remove it", path, resultfile.ErrNotRegular)
+		}
+		return err
+	}
+	return errors.Join(filepath.WalkDir(filepath.Join(dir, tokenFile), check), filepath.WalkDir(filepath.Join(dir, dataDir), check))
+}
+
+// dialEmbedded connects to an embedded server. It rereads the token on each reconnect,
+// because a restarted server has a new one.
+func dialEmbedded(url, dir string) (*nats.Conn, error) {
+	const maxToken = 1 << 10
+	token := func() string {
+		b, _ := resultfile.ReadFile(filepath.Join(dir, tokenFile), maxToken) // the server rejects an empty token
+		return string(b)
+	}
+	return nats.Connect(url, append(sweepConnectOptions(), nats.TokenHandler(token), nats.IgnoreAuthErrorAbort())...)
+}
+
+// cancelOnEOF calls cancel when r reaches EOF or fails.
+func cancelOnEOF(r io.Reader, cancel context.CancelFunc) {
+	_, _ = io.Copy(io.Discard, r)
+	cancel()
+}
+
+// sweepWorkers are the workers of locksim sweep start --local.
+type sweepWorkers struct {
+	ctx     context.Context // workers exit when it is done
+	args    []string
+	url     string
+	stderr  io.Writer
+	fail    context.CancelCauseFunc
+	running sync.WaitGroup
+}
+
+// startSweepWorkers starts n worker processes that run until ctx is done. A worker that is
+// killed is replaced. If one exits with an error, fail is called.
+func startSweepWorkers(ctx context.Context, n, parallel int, server *sweepServer, sweep string, stderr io.Writer, fail context.CancelCauseFunc) (*sweepWorkers, error) {
+	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child", "--name", sweep, "--workers", strconv.Itoa(parallel)}, url: server.url, stderr: stderr, fail: fail}
+	if server.dir != "" {
+		w.args = append(w.args, "--dir", server.dir)
+	}
+	for range n {
+		if err := w.start(); err != nil {
+			fail(err)
+			w.wait()
+			return nil, err
+		}
+	}
+	return w, nil
+}
+
+func (w *sweepWorkers) start() error {
+	self, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("--local: %w", err)
+	}
+	cmd := exec.Command(self, w.args...)
+	cmd.Env = append(os.Environ(), "NATS_URL="+w.url) // not an argument: ps would show its password
+	cmd.Stderr = w.stderr
+	input, err := cmd.StdinPipe()
+	if err != nil {
+		return fmt.Errorf("--local: %w", err)
+	}
+	release := context.AfterFunc(w.ctx, func() { _ = input.Close() })
+	w.running.Add(1)
+	err = child.Start(cmd, func(err error) {
+		defer w.running.Done()
+		release()
+		var exit *exec.ExitError
+		switch {
+		case err == nil || w.ctx.Err() != nil:
+		case errors.As(err, &exit) && !exit.Exited():
+			err = w.start()
+			if err != nil {
+				w.fail(err)
+			}
+		default:
+			w.fail(fmt.Errorf("a worker exited: %w", err)) // it has printed the reason
+		}
+	})
+	if err != nil {
+		release()
+		w.running.Done()
+		return fmt.Errorf("--local: %w", err)
+	}
+	return nil
+}
+
+func (w *sweepWorkers) wait() { w.running.Wait() }

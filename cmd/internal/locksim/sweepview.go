@@ -1,0 +1,127 @@
+package locksim
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/testbed/fleet"
+)
+
+// sweepView shows the progress of a sweep: a bar on a terminal, and periodic lines otherwise.
+type sweepView struct {
+	out   *output
+	sweep search.Sweep
+	bar   *progressBar
+	last  fleet.Progress
+
+	started  time.Time
+	before   int // seeds that were run before this command
+	lastLine time.Time
+	seen     map[string]bool
+
+	mu sync.Mutex
+}
+
+// Write writes lines above the bar. It is safe for concurrent use.
+func (v *sweepView) Write(lines []byte) (int, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.bar.progress != nil {
+		return v.bar.progress.Write(lines)
+	}
+	return v.out.stderr.Write(lines)
+}
+
+const (
+	sweepLineEvery = 10 * time.Second
+	// maxListed limits the failure mechanisms and replay lines that are printed.
+	maxListed = 10
+)
+
+func newSweepView(out *output, sweep search.Sweep) *sweepView {
+	return &sweepView{out: out, sweep: sweep, bar: out.progress("sweep", int64(sweep.Seeds)), before: -1, seen: map[string]bool{}}
+}
+
+// update is called after each poll of the server.
+func (v *sweepView) update(p fleet.Progress) {
+	now := time.Now()
+	if v.before < 0 {
+		v.before, v.started, v.lastLine = p.Seeds, now, now
+		if p.Seeds > 0 {
+			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n", humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"))
+		}
+	}
+	v.last = p
+	text := v.rate(now)
+	v.bar.setSuffix(text)
+	v.bar.set(int64(p.Seeds), p.Failed)
+	if v.bar.progress == nil && now.Sub(v.lastLine) >= sweepLineEvery {
+		v.lastLine = now
+		fmt.Fprintf(v, "%s of %s, %s failed%s\n", humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
+	}
+}
+
+// rate formats the throughput and the estimated time left.
+func (v *sweepView) rate(now time.Time) string {
+	text := fmt.Sprintf(", %d in flight", v.last.InFlight)
+	done, took := v.last.Seeds-v.before, now.Sub(v.started)
+	if done == 0 || took < time.Second {
+		return text
+	}
+	left := time.Duration(float64(took) / float64(done) * float64(v.sweep.Seeds-v.last.Seeds))
+	return fmt.Sprintf("%s, %.0f seeds/s, %s left", text, float64(done)/took.Seconds(), left.Round(time.Second))
+}
+
+// printFailures prints each new failure mechanism once.
+func (v *sweepView) printFailures(shard *search.ShardResult) {
+	for _, m := range shard.Mechanisms {
+		what := m.Property
+		if m.Cause != "" {
+			what += ": " + m.Cause
+		}
+		if v.seen[what] || len(v.seen) == maxListed {
+			continue
+		}
+		v.seen[what] = true
+		fmt.Fprintf(v, "seed %d failed, %s\n", m.First, humanize.Line(what))
+	}
+}
+
+// sweepStatus prints the progress of a sweep.
+func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
+	remote, err := fleet.Open(cmd.Context(), server.conn, name)
+	if err != nil {
+		return err
+	}
+	var failed []uint64
+	c := fleet.Collector{Sweep: remote, OnResult: func(shard *search.ShardResult) { failed = append(failed, shard.Failed...) }}
+	p, err := c.Status(cmd.Context())
+	if err != nil {
+		return fmt.Errorf("sweep %s: %w", name, err)
+	}
+	w := cmd.OutOrStdout()
+	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s in flight\n", name, humanize.Count(int64(p.Seeds)), humanize.Counted(int64(remote.Spec.Seeds), "seed"),
+		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.InFlight), "range"))
+	sweep := remote.Spec.Sweep()
+	if sweep.Subject, err = lookup.Subject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {
+		return err
+	}
+	if sweep.Subject.Digest != remote.Spec.Build.Subject {
+		fmt.Fprintln(w, "  the subject's program has changed since this sweep started")
+	}
+	for _, seed := range failed[:min(len(failed), maxListed)] {
+		s, err := sweep.Scenario(seed)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(w, " ", humanize.Line(report.ReplayLine(s)))
+	}
+	return nil
+}
