@@ -50,10 +50,7 @@ type file struct {
 // writeFiles writes the given files and then the views of r.
 func writeFiles(dir string, r *result.Result, files ...file) error {
 	clean := sanitized(r)
-	c, err := newChart(clean)
-	if err != nil {
-		return err
-	}
+	c := newChart(clean)
 	files = append(files, []file{
 		{textFile, func(w io.Writer) error { return Terminal(w, r, true) }},
 		{csvFile, func(w io.Writer) error { return writeCSV(w, r) }},

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"bytes"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -34,8 +33,7 @@ type page struct {
 func writeHTML(w io.Writer, r *result.Result, c *chart) error {
 	p := page{Result: r, CSS: template.CSS(pageStyle), Setup: setup(r), Table: newTable(r), Notes: notes(r), Facts: facts(r)}
 	if c != nil {
-		// The plotting library escapes the text in a chart. Its XML prolog is left out.
-		p.Caption, p.Chart = c.caption, template.HTML(c.svg[max(0, bytes.Index(c.svg, []byte("<svg"))):])
+		p.Caption, p.Chart = c.caption, template.HTML(c.svg) // its text is escaped
 	}
 	t, err := template.New("page").Parse(pageTemplate)
 	if err == nil {

@@ -247,12 +247,20 @@ func TestCSVHasEveryValue(t *testing.T) {
 	}
 }
 
-// A viewer that lacks the font substitutes another, which may be wider.
-func TestChartFixesWidthOfText(t *testing.T) {
-	for _, name := range []string{"acquire", "failover", "tune"} {
+func TestChartIsWithinItsBounds(t *testing.T) {
+	for _, name := range []string{"acquire", "failover", "tune", "large"} {
 		svg := files(t, example(t, name))[chartFile]
-		if all, fixed := strings.Count(svg, "<text "), strings.Count(svg, " textLength="); all == 0 || fixed != all {
-			t.Errorf("%s: %d of %d texts have a width", name, fixed, all)
+		var height float64
+		_, size, _ := strings.Cut(svg, `viewBox="0 0 360 `)
+		if _, err := fmt.Sscanf(size, `%f"`, &height); err != nil || !strings.Contains(svg, "<circle") {
+			t.Fatalf("%s: %v\n%s", name, err, svg)
+		}
+		for _, m := range regexp.MustCompile(`x="([^"]*)" c?y="([^"]*)"`).FindAllStringSubmatch(svg, -1) {
+			x, _ := strconv.ParseFloat(m[1], 64)
+			y, _ := strconv.ParseFloat(m[2], 64)
+			if !(0 < x && x < chartWidth && 0 < y && y < height) {
+				t.Errorf("%s: %s is outside", name, m[0])
+			}
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"gonum.org/v1/gonum/stat/distuv"
+	"gonum.org/v1/gonum/mathext"
 )
 
 // tail is the probability on each side of a 95% confidence interval.
@@ -54,9 +54,10 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 		low, high = int64(math.Floor(float64(n)*fraction-d)), int64(math.Ceil(float64(n)*fraction+d))+1
 		return low, high, low >= 1 && high <= n
 	}
-	below := distuv.Binomial{N: float64(n), P: fraction}
-	low = int64(sort.Search(int(n), func(k int) bool { return below.CDF(float64(k)) > tail }))
-	high = int64(sort.Search(int(n), func(k int) bool { return below.CDF(float64(k)) >= 1-tail })) + 1
+	// below is the binomial distribution function: at most k samples are below the quantile.
+	below := func(k int) float64 { return mathext.RegIncBeta(float64(n)-float64(k), float64(k+1), 1-fraction) }
+	low = int64(sort.Search(int(n), func(k int) bool { return below(k) > tail }))
+	high = int64(sort.Search(int(n), func(k int) bool { return below(k) >= 1-tail })) + 1
 	return low, high, low >= 1 && high <= n
 }
 
@@ -64,9 +65,9 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 // Poisson variable observed to be k.
 func PoissonInterval(k int64) (low, high float64) {
 	if k > 0 {
-		low = distuv.Gamma{Alpha: float64(k), Beta: 1}.Quantile(tail)
+		low = mathext.GammaIncRegInv(float64(k), tail)
 	}
-	return low, distuv.Gamma{Alpha: float64(k + 1), Beta: 1}.Quantile(1 - tail)
+	return low, mathext.GammaIncRegInv(float64(k+1), 1-tail)
 }
 
 // NewDistribution summarizes samples. ok is false if there are none. See Distribution and Quantile for what
