@@ -41,6 +41,7 @@ $(gremlins):
 # original's tests, which therefore must not be cached, and includes the time to compile it.
 mutants: $(gremlins)
 	rm -f violations.out
+	cp lock/testdata/sweep_test.go lock/; trap 'rm lock/sweep_test.go' EXIT; trap exit INT TERM; \
 	ulimit -v 4000000; \
 	GOWORK=off GOFLAGS='$(shell go env GOFLAGS) -count=1 -vet=off $(judges)' LOCKPROOF_VIOLATIONS='$(CURDIR)/violations.out' \
 		$(gremlins) unleash ./$(mutated) --timeout-coefficient 10 -E / $(spared:%=-E ^%) \

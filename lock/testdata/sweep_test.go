@@ -1,3 +1,6 @@
+// make mutants copies this file to lock. If it were always there, what the harness imports would be in
+// the go.sum of every user of the lock.
+
 //go:build mutants
 
 package lock_test
