@@ -1,4 +1,4 @@
-# Builds the three programs and the adapter kits. ".ci/run snapshot" tries it without publishing.
+# Builds the programs and the adapter kits. ".ci/run snapshot" tries it without publishing.
 version: 2
 project_name: lockproof
 
@@ -28,6 +28,10 @@ builds:
     id: lockbench
     main: ./cmd/lockbench
     binary: lockbench
+  - <<: *program
+    id: lockproof-full
+    main: ./cmd/lockproof-full
+    binary: lockproof-full
   - <<: *program
     id: lockrun
     main: ./cmd/lockrun

@@ -4,7 +4,7 @@
 .PHONY: build test race lint fuzz-short mutants spec results ci release tidy clean
 
 build:
-	go build -o bin/ ./cmd/locksim ./cmd/lockbench ./cmd/lockrun
+	go build -o bin/ ./cmd/locksim ./cmd/lockbench ./cmd/lockproof-full ./cmd/lockrun
 
 test:
 	go test work

@@ -15,7 +15,7 @@ inputs:
     description: More flags for locksim probe, separated by white space. Quotes are not interpreted.
     default: ""
   build:
-    description: A shell command to run first, with locksim in PATH, such as "locksim build --native --out bin mylock".
+    description: A shell command to run first, with locksim in PATH, such as "locksim init --native --out bin --build mylock".
     default: ""
 
 runs:

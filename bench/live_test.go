@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects/protocol"
-	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/sdk"
 )
 
 // A fault can only add to a time, so a busy host cannot break these lower bounds.
@@ -41,7 +41,7 @@ func TestLiveFaultsReachRequests(t *testing.T) {
 }
 
 func onNATS(t *testing.T, f bench.Faults) result.Cell {
-	target := bench.Target{Subject: builtIn(t, "reference"), Backend: "nats", Backends: testbed.All()}
+	target := bench.Target{Subject: builtIn(t, "reference"), Backend: "nats", Backends: sdk.All()}
 	return must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: target, Cases: []bench.Case{bench.Uncontended}, Faults: []bench.Faults{f}, Samples: 80})).Cells[0]
 }
 

@@ -355,6 +355,9 @@ func openBackend(ctx context.Context, subject subjects.Subject, s scenario.Scena
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()
 	}
+	if k.NeedsSDK && (!subject.RealServer || k.Open == nil) {
+		return nil, "", fmt.Errorf("subject %s needs the store of backend %s, which is in package testbed/sdk", s.Subject, s.Backend)
+	}
 	if k.NoStore && !subject.RealServer {
 		return nil, "", errNeedsStore(s)
 	}

@@ -7,7 +7,7 @@
 #	results/make.sh tune-redisson peers-etcd
 #
 # Nothing is replaced before all that was asked for is measured. Servers come from
-# `go run ./cmd/locksim servers get`, and Redisson needs a JDK and Maven. What cannot be
+# `go run ./cmd/locksim doctor --install`, and Redisson needs a JDK and Maven. What cannot be
 # measured is left out and named at the end, with exit code 2.
 set -eu
 cd "$(dirname "$0")/.."
@@ -21,7 +21,7 @@ failover-nats failover-latency peers-nats peers-redis peers-etcd peers-postgres 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 2' HUP INT TERM
-go build -o "$work/" ./cmd/lockbench ./cmd/locksim
+go build -o "$work/" ./cmd/lockbench ./cmd/locksim ./cmd/lockproof-full
 
 # reported COMMAND...: exit code 1 is a result too, such as a violation.
 reported() { "$@" || [ $? -eq 1 ]; }

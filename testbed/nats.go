@@ -12,16 +12,17 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/internal/setup"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 var natsKind = backend.Kind{
-	Name: "nats", Summary: "NATS JetStream key-value: NATS_URL, or a server embedded in this process", Faults: serverFaults, Protocol: backend.NATS, Open: openNATS,
-	Attach: attachWith(dialNATS), Restarts: func() bool { return servers.NATSURL() == "" },
+	Name: "nats", Summary: "NATS JetStream, embedded, or NATS_URL",
+	Faults: serverFaults, Protocol: backend.NATS, Open: openNATS,
+	Attach: setup.AttachWith(dialNATS), Restarts: func() bool { return local.NATSURL() == "" },
 }
 
 // dialNATS connects a client in a child process.
@@ -36,19 +37,19 @@ func dialNATS(ctx context.Context, s subjects.Server, o backend.Options) (*backe
 // natsInstance is an embedded NATS server or the one at NATS_URL.
 type natsInstance struct {
 	natsBucket
-	embedded *servers.NATS // nil for an external server
+	embedded *local.NATS // nil for an external server
 	url      string
 }
 
 func openNATS(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	t := &natsInstance{url: servers.NATSURL()}
+	t := &natsInstance{url: local.NATSURL()}
 	if t.url != "" {
 		var err error
-		if t.credentials, err = connect.NATSCredentials(); err != nil {
+		if t.credentials, err = nats.EnvCredentials(); err != nil {
 			return nil, err
 		}
 	} else {
-		embedded, err := servers.StartNATS(ctx, servers.NATSConfig{})
+		embedded, err := local.StartNATS(ctx, local.NATSConfig{})
 		if err != nil {
 			return nil, err
 		}
@@ -144,8 +145,8 @@ func (b *natsBucket) create(ctx context.Context, url string, o backend.Options, 
 }
 
 func (b *natsBucket) connect(ctx context.Context, client int, url string) (*backend.Connection, error) {
-	ping := pingEvery(b.o)
-	conn, err := natsgo.Connect(url, slices.Concat(connect.NATSOptions(ping), b.credentials, []natsgo.Option{
+	ping := setup.PingEvery(b.o)
+	conn, err := natsgo.Connect(url, slices.Concat(nats.ConnOptions(ping), b.credentials, []natsgo.Option{
 		natsgo.Name(fmt.Sprintf("c%d", client)), natsgo.RetryOnFailedConnect(true), natsgo.IgnoreDiscoveredServers(),
 	})...)
 	if err != nil {
@@ -156,8 +157,8 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 		conn.Close()
 		return nil, err
 	}
-	store, err := retry(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
-		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0, Logger: noWarnings})
+	store, err := setup.Retry(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
+		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0, Logger: setup.NoWarnings})
 	})
 	if err != nil {
 		conn.Close()
@@ -167,7 +168,7 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 		if err := b.createBaselineBucket(ctx, js); err != nil {
 			return nil, err
 		}
-		return natsBaseline(ctx, js, baselineNamespace(b.o), key)
+		return natsBaseline(ctx, js, setup.BaselineNamespace(b.o), key)
 	}
 	return &backend.Connection{Store: store, Baseline: baseline, Close: func() {
 		conn.Close()
@@ -182,7 +183,7 @@ func (b *natsBucket) createBaselineBucket(ctx context.Context, js jetstream.JetS
 	if b.hasBaseline {
 		return nil
 	}
-	err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: baselineNamespace(b.o), Replicas: b.replicas})
+	err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: setup.BaselineNamespace(b.o), Replicas: b.replicas})
 	b.hasBaseline = err == nil
 	return err
 }
@@ -212,14 +213,14 @@ func (b *natsBucket) disconnect(drop bool) error {
 	if !drop {
 		return nil
 	}
-	return withAdminTimeout(func(ctx context.Context) error {
+	return setup.WithAdminTimeout(func(ctx context.Context) error {
 		js, err := jetstream.New(b.admin)
 		if err != nil {
 			return err
 		}
 		buckets := []string{b.o.Namespace}
 		if b.hasBaseline {
-			buckets = append(buckets, baselineNamespace(b.o))
+			buckets = append(buckets, setup.BaselineNamespace(b.o))
 		}
 		for _, bucket := range buckets {
 			if err := js.DeleteKeyValue(ctx, bucket); err != nil {
@@ -231,31 +232,32 @@ func (b *natsBucket) disconnect(drop bool) error {
 }
 
 var natsClusterKind = backend.Kind{
-	Name: "nats-cluster", Summary: "NATS JetStream key-value, replicated on three servers embedded in this process", Faults: clusterFaults, Protocol: backend.NATS, Open: openNATSCluster,
-	Attach: attachWith(dialNATS), Restarts: func() bool { return true },
+	Name: "nats-cluster", Summary: "three embedded NATS servers, with a replicated bucket",
+	Faults: clusterFaults, Protocol: backend.NATS, Open: openNATSCluster,
+	Attach: setup.AttachWith(dialNATS), Restarts: func() bool { return true },
 }
 
 // natsClusterInstance spreads its clients over the servers. Each client knows only one server,
 // so it is cut off while that one is down.
 type natsClusterInstance struct {
 	natsBucket
-	cluster *servers.NATSCluster
+	cluster *local.NATSCluster
 }
 
 func openNATSCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	cluster, err := servers.StartNATSCluster(ctx, clusterSize)
+	cluster, err := local.StartNATSCluster(ctx, setup.ClusterSize)
 	if err != nil {
 		return nil, err
 	}
 	t := &natsClusterInstance{cluster: cluster}
-	if err := t.create(ctx, strings.Join(cluster.URLs(), ","), o, clusterSize); err != nil {
+	if err := t.create(ctx, strings.Join(cluster.URLs(), ","), o, setup.ClusterSize); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
 }
 
 func (t *natsClusterInstance) Describe() string {
-	return fmt.Sprintf("%d embedded nats-servers %s, a bucket with %d replicas", clusterSize, t.version, clusterSize)
+	return fmt.Sprintf("%d embedded nats-servers %s, a bucket with %d replicas", setup.ClusterSize, t.version, setup.ClusterSize)
 }
 
 func (t *natsClusterInstance) url(client int) string {
@@ -285,12 +287,12 @@ func (t *natsClusterInstance) Faults() backend.Faults {
 // failover stops the server that leads the bucket's stream.
 func (t *natsClusterInstance) failover() (restore func() error, err error) {
 	var leader string
-	if err := withAdminTimeout(func(ctx context.Context) error {
+	if err := setup.WithAdminTimeout(func(ctx context.Context) error {
 		js, err := jetstream.New(t.admin)
 		if err != nil {
 			return err
 		}
-		stream, err := retry(ctx, pingEvery(t.o), func(ctx context.Context) (jetstream.Stream, error) {
+		stream, err := setup.Retry(ctx, setup.PingEvery(t.o), func(ctx context.Context) (jetstream.Stream, error) {
 			return js.Stream(ctx, "KV_"+t.o.Namespace)
 		})
 		if err == nil {

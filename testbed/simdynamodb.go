@@ -13,7 +13,7 @@ import (
 	fakedynamodb "github.com/lockproof/lockproof/testbed/fake/dynamodb"
 )
 
-var simDynamoDBKind = backend.Simulated("dynamodb", "a fake DynamoDB in the simulator, for WebAssembly locks",
+var simDynamoDBKind = backend.Simulated("dynamodb", "a fake DynamoDB in the simulator",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
 			Description: "DynamoDB in memory", Hosts: simulatedHosts(1), Port: simDynamoDBPort, Start: startSimDynamoDB,

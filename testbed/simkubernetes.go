@@ -12,7 +12,7 @@ import (
 	fakekubernetes "github.com/lockproof/lockproof/testbed/fake/kubernetes"
 )
 
-var simKubernetesKind = backend.Simulated("kubernetes", "a fake Kubernetes API server in the simulator, for WebAssembly locks",
+var simKubernetesKind = backend.Simulated("kubernetes", "a fake Kubernetes API server in the simulator",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
 			Description: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MaxLag, Start: startSimKubernetes,

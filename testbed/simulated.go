@@ -14,13 +14,14 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/wasm"
 	"github.com/lockproof/lockproof/sim/wasi"
+	"github.com/lockproof/lockproof/testbed/internal/setup"
 	wasmbuild "github.com/lockproof/lockproof/testbed/wasm"
 )
 
-var simNATSKind = backend.Simulated("nats", "the real NATS server in the simulator, for WebAssembly locks", simNATS(1, 0))
+var simNATSKind = backend.Simulated("nats", "the real NATS server in the simulator, for wasm:", simNATS(1, 0))
 
 var simNATSClusterKind = func() backend.Kind {
-	k := backend.Simulated("nats-cluster", "three NATS servers in the simulator, with a replicated bucket", simNATS(clusterSize, natsRecovery))
+	k := backend.Simulated("nats-cluster", "three of those, with a replicated bucket", simNATS(setup.ClusterSize, natsRecovery))
 	k.Faults += "," + string(fault.StoreFailover)
 	return k
 }()

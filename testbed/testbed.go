@@ -10,61 +10,53 @@
 //
 //	locktest.Run(t, testbed.Wasm(t, "."), locktest.On(testbed.Backend(t, "sim:nats")))
 //
-// The package links the SDK of every backend, which is why it is a module of its own.
-// The build tag lite keeps only memory, file, NATS and the simulated servers, and halves
-// the first build.
+// The package links no SDK but that of NATS. So on other servers it runs only locks that make their
+// own connections, and only if the server is a child process. Package testbed/sdk has the same
+// backends with a lock.Store, and also uses external servers and Docker.
 package testbed
 
 import (
-	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/internal/setup"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
-// All returns the backends that run in real time. To add one, write a file for it and
-// list it in sdkKinds.
-func All() []backend.Kind {
-	return slices.Concat([]backend.Kind{backend.Memory(), backend.File(), natsKind, natsClusterKind}, sdkKinds(), []backend.Kind{backend.None()})
-}
+// Default faults of the backends that are reached through a proxy.
+const (
+	serverFaults  = "clock-offset,clock-rate,clock-jump,network,crash"
+	clusterFaults = serverFaults + ",store-failover"
+)
 
-// Stores returns the backends in [All] that have a lock.Store.
-func Stores() []backend.Kind {
-	return slices.DeleteFunc(All(), func(k backend.Kind) bool { return k.NoStore })
+// All returns the backends that run in real time, the most common first.
+func All() []backend.Kind {
+	return []backend.Kind{
+		natsKind,
+		onServer("dynamodb", backend.HTTP, "DynamoDB Local, or LOCKPROOF_DYNAMODB_ENDPOINT"),
+		onServer("kubernetes", backend.TLS, "a Kubernetes API server, kind, or KUBECONFIG"),
+		onServer("redis", "", "Redis or Valkey, or LOCKPROOF_REDIS_URL"),
+		onServer("postgres", "", "PostgreSQL, or LOCKPROOF_POSTGRES_URL"),
+		onServer("etcd", "", "etcd, or ETCDCTL_ENDPOINTS"),
+		onServer("mongodb", "", "MongoDB, or MONGODB_URI"),
+		redisQuorumKind, redisReplicaKind, natsClusterKind,
+		storeOnly("mongodb-cluster", "mongodb", clusterFaults, "", "a replica set of three MongoDB servers"),
+		storeOnly("kubernetes-annotation", "kubernetes", serverFaults, backend.TLS, "Kubernetes, with all locks in one ConfigMap"),
+		firestoreKind(),
+		storeOnly("docstore-dynamodb", "dynamodb", serverFaults, backend.HTTP, "a gocloud.dev collection on DynamoDB"),
+		storeOnly("docstore-mem", "", backend.InProcessFaults, "", "a gocloud.dev collection in memory"),
+		backend.File(), backend.Memory(), backend.None(),
+	}
 }
 
 // Simulated returns the backends whose server runs in the simulator. Their subjects must
 // be WebAssembly programs.
 func Simulated() []backend.Kind {
 	return []backend.Kind{simNATSKind, simNATSClusterKind, simDynamoDBKind, simKubernetesKind}
-}
-
-// Find returns the backend in [All] with the given name, or the one at tcp://HOST:PORT[,HOST:PORT...].
-func Find(name string) (backend.Kind, error) { return find(All(), name) }
-
-// FindStore is like [Find], but fails for a backend without a lock.Store.
-func FindStore(name string) (backend.Kind, error) {
-	if k, err := Find(name); err == nil && k.NoStore {
-		return k, fmt.Errorf("backend %s has no store", name)
-	}
-	return find(Stores(), name)
-}
-
-func find(kinds []backend.Kind, name string) (backend.Kind, error) {
-	k, err := backend.Find(kinds, name)
-	if err != nil && !strings.HasPrefix(name, backend.TCPPrefix) {
-		err = fmt.Errorf("%w%s", err, LiteHint)
-	}
-	return k, err
 }
 
 // Backend returns the real or simulated backend with the given name, for locktest.On.
@@ -75,21 +67,7 @@ func find(kinds []backend.Kind, name string) (backend.Kind, error) {
 // server.
 func Backend(t testing.TB, name string) backend.Kind {
 	t.Helper()
-	k, err := find(append(All(), Simulated()...), name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if k.Server != "" {
-		server, err := servers.FindKind(k.Server)
-		if err == nil {
-			_, err = server.Source(t.Context())
-		}
-		if !require.Required(name) {
-			name = k.Server
-		}
-		require.Available(t, name, err)
-	}
-	return k
+	return setup.Backend(t, name, append(All(), Simulated()...), local.Kinds())
 }
 
 // Wasm compiles the main package in dir to WebAssembly with the given build tags, and
@@ -124,7 +102,3 @@ func Wasm(t testing.TB, dir string, tags ...string) subjects.Subject {
 	}
 	return subject
 }
-
-// noWarnings is the logger of all stores. Their servers hold only test data, and
-// every client of a run would repeat a warning.
-var noWarnings = slog.New(slog.DiscardHandler)

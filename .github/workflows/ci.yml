@@ -43,10 +43,10 @@ jobs:
         with:
           go-version: "1.26"
           cache-dependency-path: cmd/go.sum
-      - run: go build -o bin/ ./cmd/locksim ./cmd/lockbench ./cmd/lockrun
+      - run: go build -o bin/ ./cmd/locksim ./cmd/lockbench ./cmd/lockproof-full ./cmd/lockrun
       - run: bin/locksim run --seeds 50
-      - run: bin/locksim repro --all
-      - run: bin/locksim doctor --start memory nats
+      - run: bin/locksim replay doclock-same-id || [[ $? -eq 1 ]]
+      - run: bin/locksim doctor --start memory nats docstore-mem
       - run: bin/lockbench --version
       # On Windows, lockrun cannot run a command.
       - if: runner.os != 'Windows'

@@ -43,7 +43,7 @@ jobs:
         with:
           cache: full
       - run: echo "LOCKPROOF_SEED=$((GITHUB_RUN_NUMBER * 100000000))" >>"$GITHUB_ENV"
-      - run: go run -tags lite ./cmd/locksim run --seed "$LOCKPROOF_SEED" --budget 30m --out runs/seeds
+      - run: go run ./cmd/locksim run --seed "$LOCKPROOF_SEED" --budget 30m --out runs/seeds
       - if: ${{ !cancelled() }}
         run: LOCKPROOF_FUZZ_TIME=200000x .ci/run unit fuzz
       - if: failure()
@@ -86,10 +86,10 @@ jobs:
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
-      - run: go install ./cmd/locksim
+      - run: go install ./cmd/locksim ./cmd/lockproof-full
       - run: go install sigs.k8s.io/kind@v0.30.0
       - run: docker compose pull --quiet
-      - run: locksim servers get kubernetes # kind's image; each use below creates a cluster
+      - run: locksim doctor --install kubernetes # kind's image; each use below creates a cluster
       - name: Test the containers that Lockproof starts
         run: |
           go test ./testbed/servers -timeout 20m -run '^Test(Container|EachImage|Image)'

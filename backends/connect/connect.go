@@ -6,11 +6,11 @@
 //	store, closeStore, err := kind.Open(ctx, connect.Options{Server: url})
 //
 // It creates a missing bucket, table or collection. It never starts a server or deletes
-// anything; package testbed does that for tests. [NATS], [Etcd] and the like return
+// anything; package testbed does that for tests. [Redis], [Etcd] and the like return
 // just the client, configured as for a store.
 //
-// The package links the SDK of every backend, or with the build tag lite only that of
-// NATS. A program that needs one store should import that backend instead.
+// The package links the SDK of every backend. A program that needs one store should
+// import that backend instead.
 package connect
 
 import (
@@ -99,8 +99,10 @@ func (e Endpoint) dialer() *net.Dialer {
 // defaultNamespace is the default name of the bucket, table or collection.
 const defaultNamespace = "locks"
 
-// All returns the backends in this build.
-func All() []Kind { return append([]Kind{fileKind, natsKind}, sdkKinds()...) }
+// All returns the backends.
+func All() []Kind {
+	return []Kind{fileKind, natsKind, dynamodbKind, etcdKind, kubernetesKind, mongodbKind, postgresKind, redisKind}
+}
 
 // Find returns the backend with the given name.
 func Find(name string) (Kind, error) {
@@ -111,7 +113,7 @@ func Find(name string) (Kind, error) {
 		}
 		names = append(names, k.Name)
 	}
-	return Kind{}, fmt.Errorf("unknown backend %q; available: %s%s", name, strings.Join(names, ", "), liteHint)
+	return Kind{}, fmt.Errorf("unknown backend %q; available: %s", name, strings.Join(names, ", "))
 }
 
 func (o Options) namespace() string { return cmp.Or(o.Namespace, defaultNamespace) }

@@ -1,11 +1,10 @@
-//go:build unix && !lite
+//go:build unix
 
 package main
 
 import (
-	"net"
-	"net/url"
-	"strconv"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/lockproof/lockproof/testbed/require"
@@ -18,26 +17,24 @@ func startDynamoDB(t *testing.T) testServer {
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": "lockproof", "AWS_SECRET_ACCESS_KEY": "lockproof", "AWS_REGION": "us-east-1"} {
 		t.Setenv(name, value)
 	}
-	server, err := servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
+	server, err := servers.StartDynamoDB(t.Context())
 	require.Server(t, "dynamodb", err)
 	t.Cleanup(func() { _ = server.Stop() })
-	u, err := url.Parse(server.Endpoint())
-	if err != nil {
-		t.Fatal(err)
-	}
-	port, err := strconv.Atoi(u.Port())
-	if err != nil {
-		t.Fatal(err)
+	process := server.Local()
+	if process == nil {
+		t.Skip("a server in Docker cannot be restarted")
 	}
 	return testServer{
-		backend: "dynamodb", address: net.JoinHostPort(u.Hostname(), u.Port()), scheme: "http", stop: func() { _ = server.Stop() },
+		backend: "dynamodb", address: server.Address(), scheme: "http", stop: process.Kill,
 		restart: func(t testing.TB) { // with no memory of any lock
 			t.Helper()
-			again, err := servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{Port: port})
-			if err != nil {
+			tables, _ := filepath.Glob(filepath.Join(process.Dir(), "*.db*"))
+			for _, file := range tables {
+				_ = os.Remove(file)
+			}
+			if err := process.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { _ = again.Stop() })
 		},
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // commandVariable makes the test binary the command itself.
@@ -287,7 +287,7 @@ func (s testServer) kind(t testing.TB) connect.Kind {
 
 func startNATS(t testing.TB) testServer {
 	t.Helper()
-	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	server, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,3 @@
-// The help of a lite build lists fewer backends.
-
-//go:build !lite
-
 package main
 
 import (

@@ -9,14 +9,14 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestWarnings(t *testing.T) {
 	slow.Test(t)
 	s := startNATS(t)
-	conn, err := connect.NATS("nats://" + s.address)
+	conn, err := nats.Connect("nats://" + s.address)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 module github.com/lockproof/lockproof/docker/kubernetes
 
-// This module has no code. It pins the two programs that "locksim servers get
+// This module has no code. It pins the two programs that "locksim doctor --install
 // kubernetes" compiles when no ready-made build is available.
 
 go 1.26.0

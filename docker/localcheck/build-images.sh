@@ -15,7 +15,7 @@ image() { sed -n "s|^ *image: \($1:[^ ]*\)$|\1|p" "$repo/docker/compose.yml"; }
 
 # The layout of amazon/dynamodb-local: DynamoDBLocal.jar and DynamoDBLocal_lib
 # in the home of the user dynamodblocal, java in PATH, curl and sh. The jars are
-# those that `locksim servers get dynamodb` installed. The jar from Maven names
+# those that `locksim doctor --install dynamodb` installed. The jar from Maven names
 # its libraries otherwise than Maven does, so a jar that only lists them stands
 # in its place.
 dynamodb() {
@@ -24,7 +24,7 @@ dynamodb() {
 	version="${name##*:}"
 	installed="${XDG_CACHE_HOME:-$HOME/.cache}/lockproof/dynamodb-$version"
 	[[ -f "$installed/DynamoDBLocal-$version.jar" ]] || {
-		echo "first: go run ./cmd/locksim servers get dynamodb" >&2
+		echo "first: go run ./cmd/locksim doctor --install dynamodb" >&2
 		return 1
 	}
 	root="$work/dynamodb"

@@ -7,8 +7,7 @@
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
-# Without the SDKs of the stores, which a simulation does not need.
-RUN CGO_ENABLED=0 go build -buildvcs=true -tags lite -o /locksim ./cmd/locksim
+RUN CGO_ENABLED=0 go build -buildvcs=true -o /locksim ./cmd/locksim
 
 # It has the certificates for servers with TLS, and a home for run folders.
 FROM gcr.io/distroless/static-debian12:nonroot

@@ -2,7 +2,7 @@
 // is free, PutItem. It uses the AWS SDK unmodified. It runs in the simulator, where every run
 // is reproducible:
 //
-//	go run ./cmd/locksim build ./examples/dynamodblock
+//	go run ./cmd/locksim init --build ./examples/dynamodblock
 //	go run ./cmd/locksim run --backend sim:dynamodb --subject wasm:dynamodblock.wasm --seeds 50
 package main
 

@@ -28,8 +28,8 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-      - run: go -C lockproof install -tags lite ./cmd/locksim
-      - run: locksim build ./mylock --out bin
+      - run: go -C lockproof install ./cmd/locksim
+      - run: locksim init --build ./mylock --out bin
       # The NATS server for the simulator, which takes minutes to compile.
       - uses: actions/cache@v5
         with:

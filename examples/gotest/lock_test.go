@@ -1,9 +1,7 @@
 // Package gotest runs locks on the ready-made servers of package testbed, from go test in
 // a module of its own:
 //
-//	GOWORK=off go test -C examples/gotest -tags lite
-//
-// The tag lite is optional. It leaves out the SDKs of the other stores and builds faster.
+//	GOWORK=off go test -C examples/gotest
 package gotest
 
 import (

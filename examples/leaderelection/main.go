@@ -1,7 +1,7 @@
 // Command leaderelection wraps client-go's unmodified LeaderElector with a LeaseLock. It
 // runs in the simulator, where every run is reproducible:
 //
-//	go run ./cmd/locksim build ./examples/leaderelection
+//	go run ./cmd/locksim init --build ./examples/leaderelection
 //	go run ./cmd/locksim run --backend sim:kubernetes --subject wasm:leaderelection.wasm --ttl 15s --duration 3m --faults pause --seed 14
 //
 // The run finds that a paused leader, when it stops, releases its successor's Lease

@@ -2,7 +2,7 @@
 // is free, Put. It uses nats.go unmodified. It runs against the real NATS server in the
 // simulator, where every run is reproducible:
 //
-//	go run ./cmd/locksim build ./examples/natslock
+//	go run ./cmd/locksim init --build ./examples/natslock
 //	go run ./cmd/locksim probe --backend sim:nats --subject wasm:natslock.wasm
 //	go run ./cmd/locksim run --backend sim:nats --subject wasm:natslock.wasm --seeds 50
 //

@@ -2,7 +2,7 @@
 // its active server, with Vault's own AWS SDK and HTTP client. It runs in the simulator,
 // where every run is reproducible:
 //
-//	go run ./cmd/locksim build ./examples/vaultlock --wasm-tags nacl
+//	go run ./cmd/locksim init --build ./examples/vaultlock --wasm-tags nacl
 //	go run ./cmd/locksim run --backend sim:dynamodb --subject wasm:vaultlock.wasm --ttl 15s --duration 2m --clients 3 --faults clock-offset --seed 1
 //
 // The run finds what Vault's documentation warns of: a lease expires at a wall-clock time, so

@@ -23,13 +23,16 @@ type Kind struct {
 	Name string
 	// Summary says in one line what the backend is and where its server comes from.
 	Summary string
-	// Server names the server that the backend needs, as in `locksim servers get`, or is empty.
+	// Server names the server that the backend needs, as in LOCKPROOF_REQUIRE, or is empty.
 	Server string
 	// Faults are the faults that a run injects by default, in the syntax of --faults.
 	Faults string
 	// NoStore means that a Connection has no Store. The backend is then only for subjects that use their
 	// own client library, or are programs.
 	NoStore bool
+	// NeedsSDK means that the backend has a Store, but only in package testbed/sdk. NoStore is set too,
+	// and Open is nil if the backend is of no use without it.
+	NeedsSDK bool
 	// OneRecord means that all locks share one record, so that writes to different locks conflict.
 	OneRecord bool
 	// Protocol is the server's wire protocol. If the proxy can parse it (HTTP or NATS, but not TLS),
@@ -89,10 +92,10 @@ type Instance interface {
 }
 
 // Addresses returns the host:port of every server that a client talks to. That is only Address, unless
-// the instance has a method Addresses() []string, as one with several independent servers does.
+// the instance is [Servers].
 func Addresses(i Instance, client int) []string {
-	if several, ok := i.(interface{ Addresses() []string }); ok {
-		return several.Addresses()
+	if several, ok := i.(*Servers); ok {
+		return several.HostPorts
 	}
 	if address := i.Address(client); address != "" {
 		return []string{address}

@@ -14,7 +14,7 @@ import (
 // File returns the backend that stores locks in a temporary directory.
 func File() Kind {
 	return Kind{
-		Name: "file", Summary: "local files, in a temporary directory (TMPDIR)", Faults: InProcessFaults, Open: openFile,
+		Name: "file", Summary: "a store of local files, in a temporary directory", Faults: InProcessFaults, Open: openFile,
 	}
 }
 

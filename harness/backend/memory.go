@@ -13,23 +13,14 @@ func Memory() Kind {
 	return Kind{Name: "memory", Summary: "a store in this process, in real time", Faults: InProcessFaults, Open: openMemory}
 }
 
-// memoryInstance has no network, so the only network faults are those of the store wrapper.
-type memoryInstance struct{ store, baseline *memory.Store }
-
+// openMemory has no network, so the only network faults are those of the store wrapper.
 func openMemory(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("memory"); err != nil {
 		return nil, err
 	}
-	return memoryInstance{memory.New(), memory.New()}, nil
-}
-
-func (m memoryInstance) Describe() string   { return "in-process memory store" }
-func (m memoryInstance) Address(int) string { return "" }
-func (m memoryInstance) Faults() Faults     { return Faults{} }
-func (m memoryInstance) Close() error       { return nil }
-
-func (m memoryInstance) Connect(context.Context, int, string) (*Connection, error) {
-	return &Connection{Store: m.store, Baseline: storeBaseline(m.baseline), Close: func() {}}, nil
+	c := Connection{Store: memory.New(), Baseline: storeBaseline(memory.New()), Close: func() {}}
+	dial := func(context.Context, string) (*Connection, error) { return new(c), nil }
+	return &Servers{Description: "in-process memory store", Dial: dial}, nil
 }
 
 // storeBaseline returns the baseline for a store without a client library: its own compare-and-swap.

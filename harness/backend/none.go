@@ -10,7 +10,7 @@ import (
 // share a temporary directory (subjects.Server.Directory). Only process and clock faults apply.
 func None() Kind {
 	return Kind{
-		Name: "none", Summary: "no server: the subject's clients share a temporary directory (TMPDIR)",
+		Name: "none", Summary: "no server: the clients share a temporary directory",
 		Faults: "clock-offset,clock-rate,clock-jump,crash", NoStore: true, Open: openNone,
 	}
 }

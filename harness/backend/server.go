@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // LibraryFaults are the faults that can be injected into an unmodified client library on a server
@@ -44,7 +46,7 @@ func Server(name, address string, more ...string) Kind {
 				}
 				_ = conn.Close()
 			}
-			return serverInstance{summary, addresses}, nil
+			return &Servers{Description: summary, HostPorts: addresses}, nil
 		},
 	}
 }
@@ -81,17 +83,46 @@ func checkAddresses(addresses []string) error {
 	return nil
 }
 
-type serverInstance struct {
-	description string
-	addresses   []string
+// Servers is an Instance whose clients all use the same addresses.
+type Servers struct {
+	Description string
+	// HostPorts has the address of each server that a client talks to. It is empty without a network.
+	HostPorts []string
+	// Dial implements Connect. If it is nil, a Connection has only Access.
+	Dial   func(ctx context.Context, via string) (*Connection, error)
+	Access subjects.Credentials
+	// Inject is the result of Faults.
+	Inject Faults
+	// Stop implements Close. It may be nil.
+	Stop func() error
 }
 
-func (s serverInstance) Describe() string    { return s.description }
-func (s serverInstance) Address(int) string  { return s.addresses[0] }
-func (s serverInstance) Addresses() []string { return s.addresses }
-func (s serverInstance) Faults() Faults      { return Faults{} }
-func (s serverInstance) Close() error        { return nil }
+// Describe implements Instance.
+func (s *Servers) Describe() string { return s.Description }
 
-func (s serverInstance) Connect(context.Context, int, string) (*Connection, error) {
-	return &Connection{Close: func() {}}, nil
+// Address implements Instance.
+func (s *Servers) Address(int) string {
+	if len(s.HostPorts) == 0 {
+		return ""
+	}
+	return s.HostPorts[0]
+}
+
+// Connect implements Instance.
+func (s *Servers) Connect(ctx context.Context, _ int, via string) (*Connection, error) {
+	if s.Dial == nil {
+		return &Connection{Access: s.Access, Close: func() {}}, nil
+	}
+	return s.Dial(ctx, via)
+}
+
+// Faults implements Instance.
+func (s *Servers) Faults() Faults { return s.Inject }
+
+// Close implements Instance.
+func (s *Servers) Close() error {
+	if s.Stop == nil {
+		return nil
+	}
+	return s.Stop()
 }

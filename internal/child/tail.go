@@ -32,15 +32,3 @@ func (t *Tail) String() string {
 	defer t.mu.Unlock()
 	return strings.TrimSpace(string(t.kept))
 }
-
-// After returns the rest of the first complete line that starts with prefix.
-func (t *Tail) After(prefix string) (rest string, found bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for line := range strings.Lines(string(t.kept)) {
-		if rest, found := strings.CutPrefix(line, prefix); found && strings.HasSuffix(rest, "\n") {
-			return strings.TrimSpace(rest), true
-		}
-	}
-	return "", false
-}

@@ -3,7 +3,7 @@ package registry
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
@@ -13,23 +13,30 @@ import (
 // All returns the built-in subjects: the reference lock and its variants, the models, and the
 // mutants.
 func All() []subjects.Subject {
-	all := []subjects.Subject{
-		reference.Subject(), reference.Semaphore(), reference.Several(), reference.Downgrade(), reference.Election(),
-		reference.Combined(), reference.WallClock(),
+	return slices.Concat([]subjects.Subject{reference.Subject()}, Variants(), Models(), reference.Mutants())
+}
+
+// Variants returns the other uses of the reference lock.
+func Variants() []subjects.Subject {
+	return []subjects.Subject{
+		reference.Semaphore(), reference.Several(), reference.Downgrade(), reference.Election(), reference.Combined(), reference.WallClock(),
+	}
+}
+
+// Models returns the models of published locks.
+func Models() []subjects.Subject {
+	return []subjects.Subject{
 		models.NATSLock(), models.DocLock(), models.DocLockReused(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
 		models.LeaderElection(), models.LeaderElectionAlone(),
 	}
-	return append(all, reference.Mutants()...)
 }
 
 // Find returns the built-in subject with the given name.
 func Find(name string) (subjects.Subject, error) {
-	var names []string
 	for _, s := range All() {
 		if s.Name == name {
 			return s, nil
 		}
-		names = append(names, s.Name)
 	}
-	return subjects.Subject{}, fmt.Errorf("unknown subject %q; available: %s", name, strings.Join(names, ", "))
+	return subjects.Subject{}, fmt.Errorf("unknown subject %q; see locksim list, or locksim list models variants mutants", name)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 func TestMain(m *testing.M) {
@@ -33,7 +33,7 @@ const testWorkerTimeout = time.Second
 // connect starts a server for a test.
 func connect(t *testing.T) *natsgo.Conn {
 	t.Helper()
-	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{StoreDir: t.TempDir()})
+	server, err := local.StartNATS(t.Context(), local.NATSConfig{StoreDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,21 +1,16 @@
-// Package libraries adapts third-party lock libraries as subjects, with the Go adapter kit. The commands
-// link it and run each client as a child process, so these subjects need no checkout.
-//
-// Each adapter uses its library as the documentation advises, and declares no promises. A build with
-// -tags lite has none.
+// Package libraries describes the third-party lock libraries for which package adapter has an adapter.
+// It does not link them.
 package libraries
 
 import (
 	"fmt"
-	"os"
-	"runtime/debug"
 	"strings"
+	"time"
 
-	"github.com/lockproof/lockproof/adapters/go/lockproof"
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Library is a lock library with its adapter.
+// Library is a lock library.
 type Library struct {
 	// Name is the name of the subject, such as "lib:redsync".
 	Name string
@@ -27,9 +22,20 @@ type Library struct {
 	ValidateSettings func(subjects.Settings) error
 	// DescribeSettings, if set, returns the library's own configuration for the settings.
 	DescribeSettings func(subjects.Settings) string
+}
 
-	module string // that has the library
-	run    func(Library)
+// All returns the libraries.
+func All() []Library {
+	return []Library{
+		{Name: "lib:redsync", Backend: "redis", Summary: "redsync, renewed with Extend"},
+		{Name: "lib:redislock", Backend: "redis", Summary: "bsm/redislock, renewed with Refresh"},
+		{Name: "lib:etcd-mutex", Backend: "etcd", Summary: "etcd's concurrency.Mutex", ValidateSettings: validateEtcd},
+		{
+			Name: "lib:client-go", Backend: "kubernetes", Summary: "client-go's leader election",
+			ValidateSettings: validateElection, DescribeSettings: describeElection,
+		},
+		{Name: "lib:pg-advisory", Backend: "postgres", Summary: "advisory locks through pgx"},
+	}
 }
 
 // Find returns the library with the given name.
@@ -41,41 +47,42 @@ func Find(name string) (Library, error) {
 		}
 		names = append(names, l.Name)
 	}
-	if names == nil {
-		return Library{}, fmt.Errorf("subject %q: the libraries are left out of this build by -tags lite", name)
-	}
 	return Library{}, fmt.Errorf("unknown subject %q; the libraries are %s", name, strings.Join(names, ", "))
 }
 
-// Run serves the subject protocol as one client until standard input ends, and exits.
-func (l Library) Run() { l.run(l) }
+// minEtcdTTL is the shortest lease with etcd's default election timeout. The server silently extends a
+// shorter one.
+const minEtcdTTL = 2 * time.Second
 
-// serve returns a Library.run for the adapter that newAdapter returns.
-func serve[L any](newAdapter func() lockproof.Adapter[L]) func(Library) {
-	return func(l Library) {
-		a := newAdapter()
-		a.Name = strings.TrimSpace(a.Name + " " + version(l.module))
-		if connect := a.Connect; l.ValidateSettings != nil {
-			a.Connect = func(env lockproof.Env) error {
-				if err := l.ValidateSettings(subjects.Settings(env.Settings)); err != nil {
-					fmt.Fprintln(os.Stderr, err)
-					os.Exit(1) // the kit would retry
-				}
-				return connect(env)
-			}
-		}
-		lockproof.Run(a)
+func validateEtcd(s subjects.Settings) error {
+	if s.TTL < minEtcdTTL || s.TTL%time.Second != 0 {
+		return fmt.Errorf("ttl %s: an etcd lease must be whole seconds and at least %s", s.TTL, minEtcdTTL)
 	}
+	return nil
 }
 
-// version returns the version of a module that is linked into this program, or "".
-func version(module string) string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, m := range info.Deps {
-			if m.Path == module {
-				return m.Version
-			}
-		}
+// RenewDeadline returns that setting of client-go's leader election. It has the ratio to LeaseDuration
+// that Kubernetes' own components use (15s, 10s and a RetryPeriod of 2s). A leader gives up RetryPeriod +
+// RenewDeadline after its last renewal, so a longer RetryPeriod shortens RenewDeadline, to keep their
+// margin of a fifth of the lease.
+func RenewDeadline(ttl, retryPeriod time.Duration) time.Duration {
+	return min(ttl*2/3, ttl*4/5-retryPeriod)
+}
+
+// electionJitter is leaderelection.JitterFactor.
+const electionJitter = 1.2
+
+func validateElection(s subjects.Settings) error {
+	if s.TTL%time.Second != 0 {
+		return fmt.Errorf("ttl %s: the duration of a Lease must be whole seconds", s.TTL)
 	}
-	return ""
+	if deadline := RenewDeadline(s.TTL, s.RenewEvery); deadline <= time.Duration(electionJitter*float64(s.RenewEvery)) {
+		return fmt.Errorf("client-go rejects RetryPeriod %s (the renewal interval) with RenewDeadline %s", s.RenewEvery, deadline)
+	}
+	return nil
+}
+
+func describeElection(s subjects.Settings) string {
+	return fmt.Sprintf("LeaseDuration %s, RenewDeadline %s, RetryPeriod %s, with ReleaseOnCancel",
+		s.TTL, RenewDeadline(s.TTL, s.RenewEvery).Truncate(time.Millisecond), s.RenewEvery.Round(time.Millisecond))
 }

@@ -1,5 +1,3 @@
-//go:build !lite
-
 package servers
 
 import (
@@ -22,6 +20,7 @@ import (
 	tclog "github.com/testcontainers/testcontainers-go/log"
 
 	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 const (
@@ -31,6 +30,8 @@ const (
 	containerStopTimeout = 30 * time.Second
 	// containerPoll is how often a container's state is polled.
 	containerPoll = 50 * time.Millisecond
+	// outputGrace is how long the output of a program may still be read after it has exited.
+	outputGrace = 2 * time.Second
 	// containerLabel marks our containers:
 	// docker ps --all --filter label=lockproof.server
 	containerLabel = "lockproof.server"
@@ -59,10 +60,33 @@ type runningContainer struct {
 	stopErr error
 }
 
-// startContainer runs the image on a port of 127.0.0.1 (0 picks a free one) and waits until
+// start starts a Server in a container.
+func (i image) start(ctx context.Context) (Server, error) {
+	c, err := i.startContainer(ctx)
+	if err != nil {
+		return Server{}, err
+	}
+	s := Server{address: c.address, description: i.reference + " in Docker", stop: c.stop}
+	ctx, cancel := context.WithTimeout(ctx, containerStartTimeout)
+	defer cancel()
+	for i.prepare != nil {
+		description, err := i.prepare(ctx, c.address)
+		if err == nil {
+			s.description = description + " in Docker"
+			break
+		}
+		if ctx.Err() != nil {
+			return Server{}, errors.Join(i.wrapError(err), c.stop())
+		}
+		time.Sleep(containerPoll)
+	}
+	return s, nil
+}
+
+// startContainer runs the image on a free port of 127.0.0.1 and waits until
 // the server is ready. ctx bounds only the start. It never pulls: a missing image or engine is
 // a *MissingError.
-func (i image) startContainer(ctx context.Context, hostPort int) (*runningContainer, error) {
+func (i image) startContainer(ctx context.Context) (*runningContainer, error) {
 	ctx, cancel := context.WithTimeout(ctx, containerStartTimeout)
 	defer cancel()
 	engine, err := i.engine(ctx)
@@ -70,7 +94,7 @@ func (i image) startContainer(ctx context.Context, hostPort int) (*runningContai
 		return nil, err
 	}
 	c := &runningContainer{image: i, engine: engine, out: &child.Tail{}, drained: make(chan struct{})}
-	if err := c.start(ctx, hostPort); err != nil {
+	if err := c.start(ctx); err != nil {
 		if c.input != nil && ctx.Err() == nil {
 			c.drainOutput()
 		}
@@ -80,7 +104,7 @@ func (i image) startContainer(ctx context.Context, hostPort int) (*runningContai
 		output := c.out.String()
 		_ = c.stop()
 		switch {
-		case isMissing(err):
+		case local.IsMissing(err):
 			return nil, err
 		case output != "":
 			err = fmt.Errorf("%w; output:\n%s", err, output)
@@ -90,7 +114,7 @@ func (i image) startContainer(ctx context.Context, hostPort int) (*runningContai
 	return c, nil
 }
 
-func (c *runningContainer) start(ctx context.Context, hostPort int) error {
+func (c *runningContainer) start(ctx context.Context) error {
 	if err := c.image.present(ctx, c.engine); err != nil {
 		return err
 	}
@@ -126,7 +150,7 @@ func (c *runningContainer) start(ctx context.Context, hostPort int) error {
 			},
 			HostConfigModifier: func(config *container.HostConfig) {
 				config.AutoRemove = true
-				config.PortBindings = network.PortMap{port: {{HostIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), HostPort: strconv.Itoa(hostPort)}}}
+				config.PortBindings = network.PortMap{port: {{HostIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), HostPort: "0"}}}
 			},
 			LifecycleHooks: []testcontainers.ContainerLifecycleHooks{{
 				PostCreates: []testcontainers.ContainerHook{c.attach},
@@ -169,7 +193,7 @@ func (c *runningContainer) attach(ctx context.Context, created testcontainers.Co
 func (c *runningContainer) drainOutput() {
 	select {
 	case <-c.drained:
-	case <-time.After(childGrace):
+	case <-time.After(outputGrace):
 	}
 }
 

@@ -1,5 +1,3 @@
-//go:build !lite
-
 package servers
 
 import (
@@ -22,6 +20,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 )
 
@@ -68,22 +67,22 @@ func TestDockerEngineMissing(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv("LOCKPROOF_DOCKER", c.docker)
 			t.Setenv("DOCKER_HOST", c.host)
-			_, err := dynamoDBImage.startContainer(t.Context(), 0)
-			var missing *MissingError
+			_, err := dynamoDBImage.startContainer(t.Context())
+			var missing *local.MissingError
 			if !errors.As(err, &missing) || missing.Server != "dynamodb" || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("want one line of a MissingError with %q, got %v", c.want, err)
 			}
 		})
 	}
 	t.Setenv("LOCKPROOF_DOCKER", "off")
-	if err := dynamoDBImage.pull(t.Context(), nil); !isMissing(err) {
+	if err := dynamoDBImage.pull(t.Context(), func(string) {}); !local.IsMissing(err) {
 		t.Errorf("want a MissingError, got %v", err)
 	}
 }
 
 func TestDockerVariableIsValidated(t *testing.T) {
 	t.Setenv("LOCKPROOF_DOCKER", "perhaps")
-	if _, err := dynamoDBImage.startContainer(t.Context(), 0); err == nil || isMissing(err) || !strings.Contains(err.Error(), "perhaps") {
+	if _, err := dynamoDBImage.startContainer(t.Context()); err == nil || local.IsMissing(err) || !strings.Contains(err.Error(), "perhaps") {
 		t.Errorf("want an error that names the value, got %v", err)
 	}
 }
@@ -100,29 +99,41 @@ func TestDockerIsLocalHost(t *testing.T) {
 	}
 }
 
-func TestJoinMissing(t *testing.T) {
-	t.Setenv("LOCKPROOF_DOCKER", "")
-	docker := &MissingError{"x", "no engine", "start Docker"}
-	local := &MissingError{"x", "no java", "install java"}
-	both := joinMissing(docker, local)
-	if !isMissing(both) || both.Error() != "servers: x: no java, and no engine; install java; or start Docker" {
-		t.Error(both)
-	}
-	t.Setenv("LOCKPROOF_DOCKER", "off")
-	if got := joinMissing(docker, local); got != error(local) {
-		t.Error(got)
-	}
-	t.Setenv("LOCKPROOF_DOCKER", "")
+func TestDockerIsTheFallback(t *testing.T) {
+	noEngine := &local.MissingError{Server: "x", Detail: "no engine", Remedy: "start Docker"}
+	noJava := &local.MissingError{Server: "x", Detail: "no java", Remedy: "install java"}
 	broken := errors.New("broken")
-	if got := joinMissing(docker, broken); !errors.Is(got, broken) {
-		t.Error(got)
+	for _, c := range []struct {
+		variable      string
+		child, docker error
+		want          string
+	}{
+		{"", nil, nil, "child"},
+		{"", broken, nil, "broken"},
+		{"", noJava, nil, "docker"},
+		{"", noJava, broken, "broken"},
+		{"", noJava, noEngine, "servers: x: no java, and no engine; install java; or start Docker"},
+		{"off", noJava, noEngine, noJava.Error()},
+		{"require", nil, nil, "docker"},
+		{"require", nil, noEngine, noEngine.Error()},
+	} {
+		t.Setenv("LOCKPROOF_DOCKER", c.variable)
+		got, err := orDocker(t.Context(),
+			func(context.Context) (string, error) { return "child", c.child },
+			func(context.Context) (string, error) { return "docker", c.docker })
+		if err != nil {
+			got = err.Error()
+		}
+		if got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
 	}
 }
 
 func TestContainerIsOnLoopbackAndIsRemoved(t *testing.T) {
 	engine := testEngine(t)
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	c, err := dynamoDBImage.startContainer(t.Context(), 0)
+	c, err := dynamoDBImage.startContainer(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,8 +173,8 @@ func TestEachImageStarts(t *testing.T) {
 	testEngine(t)
 	for _, i := range images() {
 		t.Run(i.server, func(t *testing.T) {
-			c, err := i.startContainer(t.Context(), 0)
-			if isMissing(err) {
+			c, err := i.startContainer(t.Context())
+			if local.IsMissing(err) {
 				t.Skip(err)
 			} else if err != nil {
 				t.Fatal(err)
@@ -183,7 +194,7 @@ func TestEachImageStarts(t *testing.T) {
 
 func TestContainerDiesWithItsParent(t *testing.T) {
 	if os.Getenv(containerHelperVariable) != "" {
-		c, err := dynamoDBImage.startContainer(t.Context(), 0)
+		c, err := dynamoDBImage.startContainer(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -222,7 +233,7 @@ func TestContainerDiesWithItsParent(t *testing.T) {
 
 func TestContainerEndsWhenItsServerDoes(t *testing.T) {
 	engine := testEngine(t)
-	c, err := dynamoDBImage.startContainer(t.Context(), 0)
+	c, err := dynamoDBImage.startContainer(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,7 +257,7 @@ func TestContainerEarlyExitReportsOutput(t *testing.T) {
 		if i.readyLine = line; line != "" {
 			i.readyPath = "" // waits for the line instead
 		}
-		_, err := i.startContainer(t.Context(), 0)
+		_, err := i.startContainer(t.Context())
 		if !errors.Is(err, errContainerEnded) || !strings.Contains(err.Error(), "no-such-option") || !strings.Contains(err.Error(), "LOCKPROOF_DOCKER=off") {
 			t.Errorf("want what the server output, and the switch, got %v", err)
 		}
@@ -266,11 +277,11 @@ func TestContainerStartEndsWithItsContext(t *testing.T) {
 		id <- awaitContainer(t, engine)
 		cancel(enough)
 	}()
-	if _, err := i.startContainer(ctx, 0); !errors.Is(err, enough) {
+	if _, err := i.startContainer(ctx); !errors.Is(err, enough) {
 		t.Errorf("want the cause, got %v", err)
 	}
 	waitRemoved(t, engine, <-id)
-	if _, err := i.startContainer(ctx, 0); !errors.Is(err, enough) || isMissing(err) {
+	if _, err := i.startContainer(ctx); !errors.Is(err, enough) || local.IsMissing(err) {
 		t.Errorf("want the cause, got %v", err)
 	}
 }
@@ -289,28 +300,15 @@ func awaitContainer(t *testing.T, engine *dockerClient) (id string) {
 	return ""
 }
 
-func TestContainerPortInUse(t *testing.T) {
-	testEngine(t)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	_, err = dynamoDBImage.startContainer(t.Context(), listener.Addr().(*net.TCPAddr).Port)
-	if err == nil || isMissing(err) || !strings.Contains(err.Error(), "already in use") && !strings.Contains(err.Error(), "already allocated") {
-		t.Errorf("want the engine's bind error, got %v", err)
-	}
-}
-
 func TestImageMissing(t *testing.T) {
 	testEngine(t)
 	i := dynamoDBImage
 	i.reference = "127.0.0.1:1/lockproof/none:1.0.0" // nothing listens on port 1
-	if _, err := i.startContainer(t.Context(), 0); !isMissing(err) || !strings.Contains(err.Error(), "docker pull "+i.reference) {
+	if _, err := i.startContainer(t.Context()); !local.IsMissing(err) || !strings.Contains(err.Error(), "docker pull "+i.reference) {
 		t.Errorf("want a MissingError with the command, got %v", err)
 	}
 	var output []string
-	if err := i.pull(t.Context(), func(line string) { output = append(output, line) }); !isMissing(err) || !strings.Contains(err.Error(), "cannot pull "+i.reference) {
+	if err := i.pull(t.Context(), func(line string) { output = append(output, line) }); !local.IsMissing(err) || !strings.Contains(err.Error(), "cannot pull "+i.reference) {
 		t.Errorf("want a MissingError with the reason, got %v", err)
 	}
 	if len(output) != 1 || !strings.Contains(output[0], i.reference) {
@@ -318,28 +316,5 @@ func TestImageMissing(t *testing.T) {
 	}
 	if err := dynamoDBImage.pull(t.Context(), func(line string) { t.Error("progress: " + line) }); err != nil {
 		t.Errorf("of an image that is there: %v", err)
-	}
-}
-
-func TestPullFallsBackWithoutDocker(t *testing.T) {
-	t.Setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
-	fails := &MissingError{"dynamodb", "no java", "install java"}
-	for _, c := range []struct {
-		docker string
-		local  error
-		want   string // of the error; "" for none
-		lines  int
-	}{
-		{"", nil, "", 1},
-		{"", fails, "no java, and no Docker engine responds", 1},
-		{"off", fails, "no java; install java", 0},
-		{"require", fails, "no Docker engine responds", 0},
-	} {
-		t.Setenv("LOCKPROOF_DOCKER", c.docker)
-		lines := 0
-		err := dynamoDBImage.pullOr(t.Context(), func(string) { lines++ }, func(context.Context, func(string)) error { return c.local })
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) || lines != c.lines {
-			t.Errorf("%q: want %q after %d lines, got %v after %d", c.docker, c.want, c.lines, err, lines)
-		}
 	}
 }

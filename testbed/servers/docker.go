@@ -1,9 +1,6 @@
-//go:build !lite
-
 package servers
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,15 +17,9 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 	tclog "github.com/testcontainers/testcontainers-go/log"
-)
 
-// dockerVariable controls the use of Docker:
-//
-//	off      never use it
-//	require  do not fall back to a child process
-//
-// By default Docker is tried after an external server and before a child process.
-const dockerVariable = "LOCKPROOF_DOCKER"
+	"github.com/lockproof/lockproof/testbed/local"
+)
 
 const (
 	// dockerPingTimeout bounds the check for an engine, which normally takes milliseconds.
@@ -43,13 +34,12 @@ type dockerClient = testcontainers.DockerClient
 // usable engine it returns a *MissingError within two seconds, or immediately if there is no
 // socket.
 func (i image) engine(ctx context.Context) (*dockerClient, error) {
-	missing := func(detail, remedy string) error { return &MissingError{i.server, detail, remedy} }
-	switch value := os.Getenv(dockerVariable); value {
+	switch value := os.Getenv(local.DockerVariable); value {
 	case "", "require":
 	case "off":
-		return nil, missing("Docker is disabled by "+dockerVariable, "unset "+dockerVariable)
+		return nil, i.missing("Docker is disabled by "+local.DockerVariable, "unset "+local.DockerVariable)
 	default:
-		return nil, fmt.Errorf("servers: %s is %q; it must be off, require or unset", dockerVariable, value)
+		return nil, fmt.Errorf("servers: %s is %q; it must be off, require or unset", local.DockerVariable, value)
 	}
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, dockerPingTimeout)
@@ -59,10 +49,10 @@ func (i image) engine(ctx context.Context) (*dockerClient, error) {
 		return nil, context.Cause(caller)
 	}
 	if err != nil {
-		return nil, missing("no Docker engine responds ("+oneLine(err)+")", "start Docker")
+		return nil, i.missing("no Docker engine responds ("+oneLine(err)+")", "start Docker")
 	}
 	if !isLocalHost(host) {
-		return nil, missing("the Docker engine at "+host+" is remote, and publishes ports on its own loopback interface",
+		return nil, i.missing("the Docker engine at "+host+" is remote, and publishes ports on its own loopback interface",
 			"set "+i.variable+" to a server that you started there")
 	}
 	engine, err := testcontainersClient(ctx)
@@ -71,15 +61,19 @@ func (i image) engine(ctx context.Context) (*dockerClient, error) {
 	}
 	if insideContainer(ctx, engine) {
 		_ = engine.Close()
-		return nil, missing("this process runs in a container and cannot reach ports published on loopback",
+		return nil, i.missing("this process runs in a container and cannot reach ports published on loopback",
 			"set "+i.variable+" to a server that it can reach")
 	}
 	return engine, nil
 }
 
+func (i image) missing(detail, remedy string) error {
+	return &local.MissingError{Server: i.server, Detail: detail, Remedy: remedy}
+}
+
 // wrapError reports that Docker is available but failed. The result is not a *MissingError.
 func (i image) wrapError(err error) error {
-	return fmt.Errorf("servers: %s in Docker: %w (set %s=off to run without Docker)", i.server, err, dockerVariable)
+	return fmt.Errorf("servers: %s in Docker: %w (set %s=off to run without Docker)", i.server, err, local.DockerVariable)
 }
 
 // findEngine returns the address of the first engine that responds. Testcontainers searches
@@ -206,29 +200,21 @@ func pullImage(ctx context.Context, engine *dockerClient, reference string, prog
 	return nil
 }
 
-// isMissing reports whether err wraps a *MissingError.
-func isMissing(err error) bool {
-	var missing *MissingError
-	return errors.As(err, &missing)
-}
-
-// joinMissing combines the errors of starting a server in Docker and as a child process.
-// Unless both are a *MissingError, or if Docker is disabled, it returns the second.
-func joinMissing(docker, local error) error {
-	if dockerOff() {
-		return local
+// joinMissing returns the error of Docker for a server that is not installed. If Docker lacks it
+// too, that names both remedies.
+func joinMissing(notInstalled, docker error) error {
+	first, _ := errors.AsType[*local.MissingError](notInstalled)
+	second, missing := errors.AsType[*local.MissingError](docker)
+	switch {
+	case !missing:
+		return docker
+	case os.Getenv(local.DockerVariable) == "off":
+		return notInstalled
 	}
-	var first, second *MissingError
-	if !errors.As(local, &second) || !errors.As(docker, &first) {
-		return cmp.Or(local, docker)
-	}
-	return &MissingError{second.Server, second.Detail + ", and " + first.Detail, second.Remedy + "; or " + first.Remedy}
+	return &local.MissingError{Server: first.Server, Detail: first.Detail + ", and " + second.Detail, Remedy: first.Remedy + "; or " + second.Remedy}
 }
-
-// dockerOff reports whether LOCKPROOF_DOCKER forbids Docker.
-func dockerOff() bool { return os.Getenv(dockerVariable) == "off" }
 
 // dockerOnly reports whether LOCKPROOF_DOCKER forbids other ways.
-func dockerOnly() bool { return os.Getenv(dockerVariable) == "require" }
+func dockerOnly() bool { return os.Getenv(local.DockerVariable) == "require" }
 
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }

@@ -1,5 +1,3 @@
-//go:build !lite
-
 package servers
 
 import (
@@ -10,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/testcontainers/testcontainers-go/wait"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // image describes how to run a server in Docker. A test checks that docker/compose.yml agrees.
@@ -33,6 +31,8 @@ type image struct {
 	readyLine   string
 	// variable is the environment variable that names an external server.
 	variable string
+	// prepare, if set, is called until it succeeds, and describes the server.
+	prepare func(ctx context.Context, address string) (description string, err error)
 }
 
 // The pinned images. Where no digest was available, the tag names a single release.
@@ -40,11 +40,11 @@ var (
 	// dynamoDBImage has the same release and settings as the child process, including separate
 	// tables for each key and region. It responds to a plain GET with 400.
 	dynamoDBImage = image{
-		server: "dynamodb", reference: "amazon/dynamodb-local:" + dynamoDBLocalVersion, port: 8000,
-		command: []string{"-Xmx" + dynamoDBHeap, "-Djava.library.path=DynamoDBLocal_lib",
+		server: "dynamodb", reference: "amazon/dynamodb-local:" + local.DynamoDBVersion, port: 8000,
+		command: []string{local.JavaHeap, "-Djava.library.path=DynamoDBLocal_lib",
 			"-jar", "DynamoDBLocal.jar", "-inMemory", "-disableTelemetry"},
 		readyPath: "/", readyStatus: http.StatusBadRequest,
-		variable: connect.DynamoDBVariable,
+		variable: local.DynamoDBVariable,
 	}
 	// mongoDBImage is the only member of a replica set that is yet to be initiated. Majority
 	// writes need a replica set.
@@ -53,7 +53,10 @@ var (
 		command:   []string{"mongod", "--replSet", "rs0", "--bind_ip_all"},
 		tmpfs:     []string{"/data/db", "/data/configdb"},
 		readyLine: "Waiting for connections",
-		variable:  "MONGODB_URI",
+		variable:  local.MongoDBVariable,
+		prepare: func(ctx context.Context, address string) (string, error) {
+			return local.MakeMongoDBPrimary(ctx, address, "127.0.0.1:27017")
+		},
 	}
 	firestoreImage = image{
 		server: "firestore",
@@ -62,7 +65,7 @@ var (
 		port:      8080,
 		command:   []string{"gcloud", "emulators", "firestore", "start", "--host-port=0.0.0.0:8080"},
 		readyPath: "/", readyStatus: http.StatusOK,
-		variable: "FIRESTORE_EMULATOR_HOST",
+		variable: local.FirestoreVariable,
 	}
 	// natsImage is only for docker/compose.yml; StartNATS embeds the server. The health check
 	// needs the wget of the Alpine variant.
@@ -71,7 +74,7 @@ var (
 		command:   []string{"nats-server", "-js", "-sd", "/data", "-m", "8222"},
 		tmpfs:     []string{"/data"},
 		readyLine: "Server is ready",
-		variable:  connect.NATSVariable,
+		variable:  local.NATSVariable,
 	}
 )
 
@@ -127,18 +130,15 @@ type loopbackTarget struct{ wait.StrategyTarget }
 // Host implements [wait.StrategyTarget].
 func (loopbackTarget) Host(context.Context) (string, error) { return "127.0.0.1", nil }
 
-// pull pulls the image unless the engine has it, reporting each layer to progress, which
-// may be nil. If there is no engine or the pull fails, the error is a *MissingError.
+// pull pulls the image unless the engine has it, reporting each layer to progress.
+// If there is no engine or the pull fails, the error is a *MissingError.
 func (i image) pull(ctx context.Context, progress func(line string)) error {
-	if progress == nil {
-		progress = func(string) {}
-	}
 	engine, err := i.engine(ctx)
 	if err != nil {
 		return err
 	}
 	defer engine.Close()
-	if err := i.present(ctx, engine); err == nil || !isMissing(err) {
+	if err := i.present(ctx, engine); err == nil || !local.IsMissing(err) {
 		return err
 	}
 	progress("pulling the image " + i.reference)
@@ -146,23 +146,7 @@ func (i image) pull(ctx context.Context, progress func(line string)) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		return &MissingError{i.server, "the Docker engine cannot pull " + i.reference + ": " + oneLine(err),
-			"load it there (docker load), or set " + dockerVariable + "=off to run without Docker"}
-	}
-	return nil
-}
-
-// pullOr pulls the image, or if Docker is unavailable, calls local to install the server.
-func (i image) pullOr(ctx context.Context, progress func(line string), local func(context.Context, func(string)) error) error {
-	err := i.pull(ctx, progress)
-	if err == nil || !isMissing(err) || dockerOnly() {
-		return err
-	}
-	if progress != nil && !dockerOff() {
-		progress("without Docker: " + err.Error())
-	}
-	if without := local(ctx, progress); without != nil {
-		return joinMissing(err, without)
+		return i.missing("the Docker engine cannot pull "+i.reference+": "+oneLine(err), "load it there (docker load)")
 	}
 	return nil
 }
@@ -182,7 +166,7 @@ func (i image) present(ctx context.Context, engine *dockerClient) error {
 	_, err := engine.ImageInspect(ctx, i.reference)
 	switch {
 	case errdefs.IsNotFound(err):
-		return &MissingError{i.server, "the Docker engine has no image " + i.reference, "run `docker pull " + i.reference + "`"}
+		return i.missing("the Docker engine has no image "+i.reference, "run `docker pull "+i.reference+"`")
 	case err != nil:
 		return i.wrapError(err)
 	}

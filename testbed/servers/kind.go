@@ -1,5 +1,3 @@
-//go:build !lite
-
 package servers
 
 import (
@@ -14,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 const (
@@ -27,7 +25,7 @@ const (
 )
 
 // kindImage is only pulled and looked for; kind runs it.
-var kindImage = image{server: "kubernetes", reference: kindNode, variable: connect.KubernetesVariable}
+var kindImage = image{server: "kubernetes", reference: kindNode, variable: local.KubernetesVariable}
 
 // kindConfig describes a cluster of one node, with its API on loopback only.
 const kindConfig = `kind: Cluster
@@ -73,11 +71,16 @@ func startKindCluster(ctx context.Context) (*kindCluster, error) {
 func findKind(ctx context.Context) (command string, err error) {
 	command, err = exec.LookPath("kind")
 	if err != nil {
-		return "", &MissingError{"kubernetes", "there is no kind in PATH",
-			"install it (go install sigs.k8s.io/kind@v0.30.0), or set KUBECONFIG to a running cluster"}
+		return "", kindImage.missing("there is no kind in PATH", "install it (go install sigs.k8s.io/kind@v0.30.0)")
 	}
 	_, err = kindImage.source(ctx)
 	return command, err
+}
+
+// kindSource says that kind would create the cluster, or why it cannot.
+func kindSource(ctx context.Context) (string, error) {
+	command, err := findKind(ctx)
+	return command + " creates a cluster in Docker", err
 }
 
 func (k *kindCluster) create(ctx context.Context) error {
@@ -103,7 +106,7 @@ func (k *kindCluster) deleteArguments() []string {
 // run runs kind. Its flag --quiet must not be used: that also discards its errors.
 func (k *kindCluster) run(ctx context.Context, arguments []string) error {
 	cmd := exec.CommandContext(ctx, k.command, arguments...)
-	cmd.WaitDelay = childGrace
+	cmd.WaitDelay = outputGrace
 	out, err := cmd.CombinedOutput()
 	if err == nil {
 		return nil

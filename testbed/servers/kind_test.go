@@ -1,5 +1,3 @@
-//go:build !lite
-
 package servers
 
 import (
@@ -12,16 +10,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 func TestKindMissing(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	if _, err := startKindCluster(t.Context()); !isMissing(err) || !strings.Contains(err.Error(), "no kind in PATH") {
+	if _, err := startKindCluster(t.Context()); !local.IsMissing(err) || !strings.Contains(err.Error(), "no kind in PATH") {
 		t.Errorf("want a MissingError that names the command, got %v", err)
 	}
 	t.Setenv("LOCKPROOF_DOCKER", "off")
 	onlyInPath(t, "kind", "exit 1")
-	if _, err := startKindCluster(t.Context()); !isMissing(err) || !strings.Contains(err.Error(), "LOCKPROOF_DOCKER") {
+	if _, err := startKindCluster(t.Context()); !local.IsMissing(err) || !strings.Contains(err.Error(), "LOCKPROOF_DOCKER") {
 		t.Errorf("want a MissingError that names the variable, got %v", err)
 	}
 }
@@ -32,7 +32,7 @@ func TestKindNeedsImage(t *testing.T) {
 	if os.Getenv(childVariable) != "" {
 		onlyInPath(t, "kind", "exit 1")
 		_, err := startKindCluster(t.Context())
-		if !isMissing(err) || !strings.Contains(err.Error(), "docker pull "+kindNode) {
+		if !local.IsMissing(err) || !strings.Contains(err.Error(), "docker pull "+kindNode) {
 			t.Errorf("want a MissingError that names the image, got %v", err)
 		}
 		return
@@ -46,7 +46,7 @@ func TestKindNeedsImage(t *testing.T) {
 	defer withoutImages.Close()
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$") // testcontainers keeps its first engine
 	host := "tcp://" + withoutImages.Listener.Addr().String()
-	cmd.Env = append(os.Environ(), childVariable+"=1", dockerVariable+"=", "DOCKER_HOST="+host)
+	cmd.Env = append(os.Environ(), childVariable+"=1", local.DockerVariable+"=", "DOCKER_HOST="+host)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -58,15 +58,16 @@ func TestKindIsRequiredWithDocker(t *testing.T) {
 	if err := os.Link(filepath.Join(dir, "etcd"), filepath.Join(dir, "kube-apiserver")); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv(kubebuilderVariable, dir)
+	t.Setenv("KUBEBUILDER_ASSETS", dir)
 	t.Setenv("KUBECONFIG", "")
-	t.Setenv(dockerVariable, "require")
+	t.Setenv(local.DockerVariable, "require")
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
-	_, start := StartKubernetes(t.Context(), KubernetesConfig{})
-	_, source := kubernetesSource(t.Context())
-	get := installKubernetes(t.Context(), nil)
-	if !isMissing(start) || !isMissing(source) || !isMissing(get) || CanRestartKubernetes() {
-		t.Errorf("start: %v; source: %v; get: %v; restarts: %v", start, source, get, CanRestartKubernetes())
+	_, start := StartKubernetes(t.Context())
+	k, _ := local.FindKind(Kinds(), "kubernetes")
+	_, source := k.Source(t.Context())
+	get := k.Install(t.Context(), func(string) {})
+	if !local.IsMissing(start) || !local.IsMissing(source) || !local.IsMissing(get) || k.IsChild() {
+		t.Errorf("start: %v; source: %v; get: %v; restarts: %v", start, source, get, k.IsChild())
 	}
 }
 

@@ -1,5 +1,3 @@
-//go:build !lite
-
 package servers
 
 import (
@@ -22,7 +20,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/lockproof/lockproof/backends/connect"
-	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // mongoDBClusterTimeout bounds a start whose context has no earlier deadline.
@@ -42,7 +40,7 @@ type MongoDBCluster struct {
 
 // mongoMember is a server and its bridge, whose address is its name in the replica set.
 type mongoMember struct {
-	server *Process
+	server *local.Process
 	bridge net.Listener
 }
 
@@ -51,20 +49,16 @@ func (m *mongoMember) name() string { return m.bridge.Addr().String() }
 // StartMongoDBCluster starts size instances of the installed mongod and waits up to two
 // minutes for all to join. It ignores MONGODB_URI and Docker.
 func StartMongoDBCluster(ctx context.Context, size int) (*MongoDBCluster, error) {
-	program, err := mongoDBProgram()
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, mongoDBClusterTimeout)
 	defer cancel()
 	c := &MongoDBCluster{open: make(map[*mongoConn]struct{})}
-	if err := c.start(ctx, program, size); err != nil {
+	if err := c.start(ctx, size); err != nil {
 		return nil, errors.Join(fmt.Errorf("servers: MongoDB replica set: %w", err), c.Stop())
 	}
 	return c, nil
 }
 
-func (c *MongoDBCluster) start(ctx context.Context, program string, size int) error {
+func (c *MongoDBCluster) start(ctx context.Context, size int) error {
 	gateway, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -72,16 +66,15 @@ func (c *MongoDBCluster) start(ctx context.Context, program string, size int) er
 	c.gateway = gateway
 	var hosts []string
 	for range size {
-		dir, err := tempdir.New("mongodb")
+		// With test commands enabled, members send their port when they connect.
+		server, err := local.StartMongod(ctx, "--replSet", local.MongoDBSet, "--setParameter", "enableTestCommands=1")
 		if err != nil {
 			return err
 		}
 		bridge, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
-			return errors.Join(err, dir.Remove())
+			return errors.Join(err, server.Stop())
 		}
-		// With test commands enabled, members send their port when they connect.
-		server := mongod(program, dir, alwaysReady, "--replSet", mongoDBSet, "--setParameter", "enableTestCommands=1")
 		c.members = append(c.members, &mongoMember{server, bridge})
 		hosts = append(hosts, bridge.Addr().String())
 	}
@@ -89,31 +82,12 @@ func (c *MongoDBCluster) start(ctx context.Context, program string, size int) er
 		c.serve(m.bridge, func(p *mongoConn) { c.routeMember(p, m) })
 	}
 	c.serve(gateway, c.routeClient)
-	if err := c.startMembers(ctx); err != nil {
+	first := c.members[0].server
+	c.description = fmt.Sprintf("%s, replica set %s of %d members", first.Describe(), local.MongoDBSet, size)
+	if err := local.InitiateMongoDB(ctx, first.Address(), hosts...); err != nil {
 		return err
 	}
-	first := localMongoDB(c.members[0].server.Address())
-	if err := withMongoDB(first, func(client *mongo.Client) error { return initiate(ctx, client, hosts...) }); err != nil {
-		return err
-	}
-	if err := c.await(ctx); err != nil {
-		return err
-	}
-	m := &MongoDB{uri: first}
-	if err := m.identify(ctx); err != nil {
-		return err
-	}
-	c.description = fmt.Sprintf("%s of %d members", m.description, size)
-	return nil
-}
-
-func (c *MongoDBCluster) startMembers(ctx context.Context) error {
-	for _, m := range c.members {
-		if err := m.server.Start(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.await(ctx)
 }
 
 // await waits until there is a primary and all members, except an isolated one, are in sync. A
@@ -146,7 +120,7 @@ func (c *MongoDBCluster) await(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-time.After(mongoDBPoll):
+		case <-time.After(containerPoll):
 		case <-ctx.Done():
 			return fmt.Errorf("%d of %d members are ready: %w", ready, len(c.members), errors.Join(context.Cause(ctx), err))
 		}
@@ -197,7 +171,7 @@ func (c *MongoDBCluster) ConnectToPrimary(ctx context.Context) (client *mongo.Cl
 // closes it. All its connections go to via, the Address of a MongoDBCluster or a proxy for it,
 // and start with a line that names the member.
 func ConnectMongoDBCluster(via string) (client *mongo.Client, closeAll func(), err error) {
-	return connect.MongoDB(connect.Endpoint{Server: "mongodb://any:27017/?replicaSet=" + mongoDBSet}, options.Client().SetDialer(mongoDialer(via)))
+	return connect.MongoDB(connect.Endpoint{Server: "mongodb://any:27017/?replicaSet=" + local.MongoDBSet}, options.Client().SetDialer(mongoDialer(via)))
 }
 
 type mongoDialer string
@@ -246,8 +220,10 @@ func (c *MongoDBCluster) Kill() {
 
 // Start starts the servers that are not running and waits for all to join.
 func (c *MongoDBCluster) Start(ctx context.Context) error {
-	if err := c.startMembers(ctx); err != nil {
-		return err
+	for _, m := range c.members {
+		if err := m.server.Start(ctx); err != nil {
+			return err
+		}
 	}
 	return c.await(ctx)
 }

@@ -1,33 +1,29 @@
-//go:build !lite
-
 package servers
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.uber.org/goleak"
 
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 )
-
-// installedHelperVariable makes this test binary start a server and wait to be killed.
-const installedHelperVariable = "LOCKPROOF_TEST_START_INSTALLED"
 
 // processServer is what the tests need of a server that runs as a child process.
 type processServer interface {
 	Address() string
 	Describe() string
-	Local() *Process
+	Local() *local.Process
 	Stop() error
 }
 
@@ -80,6 +76,24 @@ var processServers = map[string]struct {
 			var found struct{ V string }
 			err = client.Database("d").Collection("c").FindOne(ctx, bson.D{}).Decode(&found)
 			return found.V, err
+		},
+	},
+	"dynamodb": {
+		"LOCKPROOF_DYNAMODB_ENDPOINT", "http://%s", "DynamoDB Local ",
+		func(ctx context.Context) (processServer, error) { return StartDynamoDB(ctx) },
+		func(ctx context.Context, o processServer) error {
+			client, closeIdle := o.(*DynamoDB).Connect("")
+			defer closeIdle()
+			return dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: "kept"})
+		},
+		func(ctx context.Context, o processServer) (string, error) {
+			client, closeIdle := o.(*DynamoDB).Connect("")
+			defer closeIdle()
+			list, err := client.ListTables(ctx, nil)
+			if err != nil {
+				return "", err
+			}
+			return strings.Join(list.TableNames, ","), nil
 		},
 	},
 	"etcd": {
@@ -197,79 +211,21 @@ func TestProcessRestartAndStop(t *testing.T) {
 	})
 }
 
-func TestProcessListensOnLoopbackOnly(t *testing.T) {
-	eachInstalled(t, func(t *testing.T, name string) {
-		_, port, err := net.SplitHostPort(startInstalled(t, name).Address())
-		if err != nil {
-			t.Fatal(err)
-		}
-		// All of 127.0.0.0/8 is local on Linux, but only 127.0.0.1 was asked for.
-		if conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.2", port)); err == nil {
-			conn.Close()
-			t.Error("it listens on more than 127.0.0.1")
-		}
-	})
-}
-
-func TestProcessDiesWithItsParent(t *testing.T) {
-	if name := os.Getenv(installedHelperVariable); name != "" {
-		srv, err := processServers[name].start(context.Background())
-		if err != nil {
-			t.Fatal(err)
-		}
-		fmt.Println("address " + srv.Address())
-		select {} // until killed
-	}
-	eachInstalled(t, func(t *testing.T, name string) {
-		if err := startInstalled(t, name).Stop(); err != nil { // skips or fails if it is missing
-			t.Fatal(err)
-		}
-		parent := exec.Command(os.Args[0], "-test.run=^TestProcessDiesWithItsParent$", "-test.v")
-		parent.Env = append(os.Environ(), installedHelperVariable+"="+name)
-		stdout, err := parent.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := parent.Start(); err != nil {
-			t.Fatal(err)
-		}
-		var address, output string
-		for lines := bufio.NewScanner(stdout); address == "" && lines.Scan(); {
-			_, address, _ = strings.Cut(lines.Text(), "address ")
-			output += lines.Text() + "\n"
-		}
-		if err := parent.Process.Kill(); err != nil {
-			t.Fatal(err)
-		}
-		_ = parent.Wait() // it was killed
-		if address == "" {
-			t.Fatal("the parent did not start a server:\n" + output)
-		}
-		waitRefused(t, address)
-		if err := startInstalled(t, name).Stop(); err != nil {
-			t.Fatal(err)
-		}
-		if left := tempFiles(t); len(left) != 0 {
-			t.Errorf("the next start left behind: %v", left)
-		}
-	})
-}
-
 func TestExternalServerIsNotStopped(t *testing.T) {
 	eachInstalled(t, func(t *testing.T, name string) {
-		local, kind := startInstalled(t, name), processServers[name]
-		t.Setenv(kind.variable, fmt.Sprintf(kind.scheme, local.Address()))
+		own, kind := startInstalled(t, name), processServers[name]
+		t.Setenv(kind.variable, fmt.Sprintf(kind.scheme, own.Address()))
 		srv, err := kind.start(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if srv.Local() != nil || srv.Address() != local.Address() || !strings.HasSuffix(srv.Describe(), " at "+local.Address()) {
+		if srv.Local() != nil || srv.Address() != own.Address() || !strings.HasSuffix(srv.Describe(), " at "+own.Address()) {
 			t.Errorf("local %v, address %s, described as %q", srv.Local(), srv.Address(), srv.Describe())
 		}
 		if err := errors.Join(srv.Stop(), kind.write(t.Context(), srv)); err != nil {
 			t.Error("after Stop:", err)
 		}
-		if err := local.Stop(); err != nil {
+		if err := own.Stop(); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := kind.start(t.Context()); err == nil || !strings.Contains(err.Error(), kind.variable) {
@@ -278,33 +234,12 @@ func TestExternalServerIsNotStopped(t *testing.T) {
 	})
 }
 
-func TestPostgresInaccessibleTempDir(t *testing.T) {
-	slow.Test(t)
-	if os.Geteuid() != 0 {
-		t.Skip("only root starts PostgreSQL under another account")
-	}
-	startInstalled(t, "postgres") // skips or fails if it is missing
-	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
-	temp := t.TempDir()
-	if err := os.Chmod(temp, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("TMPDIR", temp)
-	if _, err := StartPostgres(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot access "+temp) {
-		t.Errorf("want an error that names the folder, got %v", err)
-	}
-	if left := tempFiles(t); len(left) != 0 {
-		t.Errorf("left behind: %v", left)
-	}
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// This test uses Redis because an empty PATH does not hide PostgreSQL.
-func TestRedisMissing(t *testing.T) {
-	t.Setenv("LOCKPROOF_REDIS_URL", "")
-	t.Setenv("PATH", t.TempDir())
-	_, err := StartRedis(t.Context())
-	var missing *MissingError
-	if !errors.As(err, &missing) || missing.Server != "redis" || !strings.Contains(err.Error(), "apt-get install redis-server") {
-		t.Fatalf("want a MissingError with the command, got %v", err)
+func TestVariablesAreThoseOfConnect(t *testing.T) {
+	for _, k := range append(Kinds(), local.Kind{Name: "nats", Variable: local.NATSVariable}) {
+		if c, err := connect.Find(k.Name); err == nil && c.Variable != k.Variable {
+			t.Errorf("%s: %s, but %s in package connect", k.Name, k.Variable, c.Variable)
+		}
 	}
 }

@@ -95,7 +95,7 @@ func (p Program) compile(ctx context.Context, module, file string) ([]byte, erro
 	defer os.RemoveAll(work)
 	built := filepath.Join(work, filepath.Base(file))
 	// The modules of a checkout find each other through its go.work, whatever the user's GOWORK.
-	netPatched, err := buildWASI(ctx, filepath.Join(module, "wasm", filepath.FromSlash(p.dir)), built, []string{"lite"}, []string{"GOWORK="})
+	netPatched, err := buildWASI(ctx, filepath.Join(module, "wasm", filepath.FromSlash(p.dir)), built, nil, []string{"GOWORK="})
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (p Program) sources(module string) ([]string, error) {
 		files = append(files, filepath.Join(module, filepath.FromSlash(name)))
 	}
 	wasi := build.Default
-	wasi.GOOS, wasi.GOARCH, wasi.CgoEnabled, wasi.BuildTags = "wasip1", "wasm", false, []string{"lite"}
+	wasi.GOOS, wasi.GOARCH, wasi.CgoEnabled = "wasip1", "wasm", false
 	// Outside a checkout the other modules are released versions, pinned by go.mod.
 	root := filepath.Dir(module)
 	_, noCheckout := os.Stat(filepath.Join(root, "go.work"))

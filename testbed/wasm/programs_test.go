@@ -27,7 +27,7 @@ func TestCacheKeyCoversAllSources(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-tags=lite", "-f",
+		list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f",
 			`{{range .GoFiles}}{{$.ImportPath}} {{$.Dir}}/{{.}}{{"\n"}}{{end}}`, "./"+p.dir)
 		list.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOWORK=")
 		out, err := list.Output()

@@ -8,15 +8,15 @@ import (
 
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed"
 	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/sdk"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 // Each server is started once, because that takes longer than the tests. Each
 // subtest uses its own lock.
 func TestAllBackends(t *testing.T) {
-	for _, k := range testbed.Stores() {
+	for _, k := range sdk.Stores() {
 		t.Run(k.Name, func(t *testing.T) {
 			require.Enabled(t, k.Server)
 			t.Parallel() // most of the time is spent waiting for disks and timers

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/testbed"
 )
 
@@ -43,9 +44,11 @@ func (w *workspace) command(ctx context.Context, l lock, name string, arguments 
 	subject := l.subject
 	if subject == "" {
 		subject, err = w.install(ctx, l.library, l.version)
-		if err != nil {
-			return nil, err
-		}
+	} else if !scenario.Simulated(l.library.backend) {
+		_, err = w.program(ctx, "lockproof-full") // has the built-in locks and their stores
+	}
+	if err != nil {
+		return nil, err
 	}
 	server, stop, err := w.backend(ctx, l.library.backend)
 	if err != nil {
@@ -174,7 +177,7 @@ func (w *workspace) script(ctx context.Context, l lock, file string) (string, er
 		return "", err
 	}
 	defer stop()
-	kind, err := testbed.Find(name)
+	kind, err := backend.Find(testbed.All(), name)
 	if err != nil {
 		return "", err
 	}

@@ -26,8 +26,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // errUnexpected means that a model's result is not the expected one.
@@ -50,7 +50,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
 	stop()
-	missing := (*servers.MissingError)(nil)
+	missing := (*local.MissingError)(nil)
 	switch {
 	case err == nil:
 	case errors.As(err, &missing) && !require.Required(missing.Server):
@@ -68,7 +68,7 @@ func main() {
 type checker struct{ java, jar, dir string }
 
 func run(ctx context.Context, o options) error {
-	java, jar, err := servers.TLC(ctx)
+	java, jar, err := local.TLC(ctx)
 	if err != nil {
 		return err
 	}

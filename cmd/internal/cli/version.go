@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/lockproof/lockproof/internal/resultfile"
@@ -42,6 +44,23 @@ func versionOf(info *debug.BuildInfo) string {
 		}
 	}
 	return version + " " + info.GoVersion
+}
+
+// SourceVersion returns the part of a result of [Version] that identifies the source.
+func SourceVersion(version string) string {
+	words := strings.Fields(version)
+	if len(words) < 2 {
+		return "no version"
+	}
+	if strings.HasPrefix(words[0], "v") { // a pseudo-version includes the commit
+		return words[0]
+	}
+	return strings.Join(words[:len(words)-1], " ")
+}
+
+// IsRelease reports whether a result of [SourceVersion] is the tag of a release.
+func IsRelease(version string) bool {
+	return regexp.MustCompile(`^v[\d.]+(-[a-z]+[\d.]*)?$`).MatchString(version)
 }
 
 // Identity identifies this program by its contents.

@@ -12,8 +12,6 @@ import (
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed"
-	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
 // Name is the name of the command.
@@ -25,17 +23,13 @@ func Line(backend, subject string) ([]string, error) {
 	return []string{self, Name, backend, subject}, err
 }
 
-// New returns the command.
-func New() *cobra.Command {
+// New returns the command, which connects to one of kinds.
+func New(kinds []backend.Kind) *cobra.Command {
 	return &cobra.Command{
 		Use: Name + " BACKEND SUBJECT", Hidden: true, Args: cobra.ExactArgs(2),
 		Short: "Run one lock client (internal)",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if l, err := libraries.Find(args[1]); err == nil {
-				l.Run()
-				return nil
-			}
-			kind, err := testbed.Find(args[0])
+			kind, err := backend.Find(kinds, args[0])
 			if err != nil {
 				return err
 			}

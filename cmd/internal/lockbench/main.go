@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -45,7 +46,11 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetOut(out)
 	root.SetErr(stderr)
 	cli.Prepare(root) // after SetOut: the completion command keeps the writer it finds
-	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
+	err := root.ExecuteContext(ctx)
+	if h, ok := errors.AsType[*cli.HandOver](err); ok {
+		err = h.Exec(append([]string{root.Name()}, args...)...)
+	}
+	code := exitCode(ctx, err, stderr)
 	if err := out.Err(); err != nil && code == exitOK {
 		fmt.Fprintln(stderr, "lockbench:", err)
 		return exitCannotRun
@@ -86,7 +91,7 @@ Exit codes:
 			root.AddCommand(cmd)
 		}
 	}
-	root.AddCommand(clientcmd.New())
+	root.AddCommand(clientcmd.New(lookup.Live()))
 	return root
 }
 

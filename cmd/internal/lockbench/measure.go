@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -35,6 +36,11 @@ func acquireCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := positive(cmd, "ttl", "renew", "samples", "duration"); err != nil {
 				return err
+			}
+			if kind, _ := backend.Find(lookup.Live(), f.backend); kind.NeedsSDK {
+				if err := lookup.PreferFull(cmd.Context()); err != nil { // only that can measure a raw write
+					return err
+				}
 			}
 			c.Faults = faults.all()
 			return measure(cmd, &f, &c, &c.Target, bench.Acquire)

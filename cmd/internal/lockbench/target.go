@@ -55,7 +55,7 @@ func (f *targetFlags) canRunProcesses() bool {
 // hasStore reports whether a built-in lock can run on the backend.
 func (f *targetFlags) hasStore() bool {
 	kind, err := backend.Find(lookup.Backends(), f.backend)
-	return err != nil || !kind.NoStore // the simulator is not among the kinds
+	return err != nil || !kind.NoStore || kind.NeedsSDK // the simulator is not among the kinds
 }
 
 // find returns a subject on the backend. It starts a program once, to ask for its name.

@@ -1,6 +1,7 @@
 package locksim
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -8,13 +9,14 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 )
 
-func TestBackendsAreDescribed(t *testing.T) {
+func TestBackendsAreListed(t *testing.T) {
+	_, list, _ := locksim("list", "backends")
 	for _, name := range lookup.BackendNames() {
-		if describeBackend(name) == "" || lookup.CheckBackend(name) != nil {
-			t.Errorf("%s: %q, %v", name, describeBackend(name), lookup.CheckBackend(name))
+		if !regexp.MustCompile(`(?m)^`+name+` +\S`).MatchString(list) || lookup.CheckBackend(name) != nil {
+			t.Errorf("%s is not described, or not accepted", name)
 		}
 	}
-	if describeBackend("paper") != "" || lookup.CheckBackend("paper") == nil {
+	if lookup.CheckBackend("paper") == nil {
 		t.Error("an unknown backend is accepted")
 	}
 }
@@ -24,7 +26,7 @@ func TestUnknownNameListsAlternatives(t *testing.T) {
 		s    scenario.Scenario
 		want []string
 	}{
-		{scenario.Scenario{Subject: "nobody", Backend: "sim"}, []string{"nobody", "reference", "natslock"}},
+		{scenario.Scenario{Subject: "nobody", Backend: "sim"}, []string{"nobody", "locksim list"}},
 		{scenario.Scenario{Subject: "reference", Backend: "paper"}, []string{"paper", "sim", "memory", "nats"}},
 	} {
 		_, err := scenarioSubject(t.Context(), c.s, lookup.Untrusted)

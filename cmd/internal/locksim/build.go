@@ -11,43 +11,31 @@ import (
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
-func buildCommand() *cobra.Command {
-	out := "."
-	var tags []string
-	var nativeOnly bool
-	cmd := &cobra.Command{
-		Use:   "build DIR",
-		Short: "Compile a lock for the simulator and for real servers",
-		Long: `Build compiles the main package in DIR, a lock written against package
-locktest/guest, into two programs:
-
-  NAME        for --subject exec:./NAME, on real servers
-  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)
-
-Unlike the output of go build, NAME has a wall clock that faults can offset.
-If the lock cannot be compiled for the simulator, build explains why; use
---native to leave it out.`,
-		Example: `  locksim build ./mylock --out bin
-  locksim run --backend sim:nats --subject wasm:bin/mylock.wasm`,
-		Args: namedArgs("DIR"),
-		RunE: func(cmd *cobra.Command, args []string) error { return build(cmd, args[0], out, tags, nativeOnly) },
-	}
-	cmd.Flags().StringVar(&out, "out", out, "output directory")
-	cmd.Flags().StringSliceVar(&tags, "wasm-tags", nil, "comma-separated build tags for the wasm program")
-	cmd.Flags().BoolVar(&nativeOnly, "native", false, "build only the program for real servers")
-	cmd.MarkFlagsMutuallyExclusive("native", "wasm-tags")
-	return cmd
+// buildFlags are the flags of locksim init --build.
+type buildFlags struct {
+	dir, out   string
+	tags       []string
+	nativeOnly bool
 }
 
-func build(cmd *cobra.Command, dir, out string, tags []string, nativeOnly bool) error {
-	dir, err := filepath.Abs(dir)
+func (f *buildFlags) register(cmd *cobra.Command) {
+	fl := cmd.Flags()
+	fl.StringVar(&f.dir, "build", "", "compile the Go adapter in this `directory`")
+	fl.StringVar(&f.out, "out", ".", "with --build, the output directory")
+	fl.StringSliceVar(&f.tags, "wasm-tags", nil, "with --build, comma-separated build tags for the wasm program")
+	fl.BoolVar(&f.nativeOnly, "native", false, "with --build, only the program for real servers")
+	cmd.MarkFlagsMutuallyExclusive("native", "wasm-tags")
+}
+
+func (f *buildFlags) build(cmd *cobra.Command) error {
+	dir, err := filepath.Abs(f.dir)
 	if err != nil {
 		return err
 	}
-	name := filepath.Join(out, filepath.Base(dir))
+	name := filepath.Join(f.out, filepath.Base(dir))
 	native := name
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
-		native = filepath.Join(name, filepath.Base(dir)) // as for "build ./mylock"
+		native = filepath.Join(name, filepath.Base(dir)) // as for "--build ./mylock"
 	}
 	command := native
 	if filepath.Base(native) == native {
@@ -58,9 +46,9 @@ func build(cmd *cobra.Command, dir, out string, tags []string, nativeOnly bool) 
 		build         func(dir, file string) error
 	}{
 		{native, scenario.CommandPrefix + command, func(dir, file string) error { return buildForHost(cmd, dir, file) }},
-		{name + ".wasm", wasm.Prefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
+		{name + ".wasm", wasm.Prefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, f.tags) }},
 	}
-	if nativeOnly {
+	if f.nativeOnly {
 		programs = programs[:1]
 	}
 	for _, program := range programs {

@@ -1,6 +1,7 @@
 package locksim
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -8,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed/libraries"
@@ -73,4 +75,9 @@ func raceNames() []string {
 		names = append(names, r.Name)
 	}
 	return names
+}
+
+// liveBackendNames lists the backends that do not run in the simulator.
+func liveBackendNames() []string {
+	return slices.DeleteFunc(lookup.BackendNames(), scenario.Simulated)
 }

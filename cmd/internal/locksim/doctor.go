@@ -12,14 +12,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // health is the state of a backend.
@@ -29,6 +30,7 @@ const (
 	healthWorks   health = "works"   // started, and passed the contract tests
 	healthReady   health = "ready"   // can be started; not tested
 	healthMissing health = "missing" // cannot be started on this host
+	healthNoSDK   health = "no SDK"  // only lockproof-full can open it, and that is not installed
 	healthBroken  health = "broken"  // installed, but does not start or fails the contract tests
 	healthSkipped health = "not run" // interrupted before or during the test
 	healthTimeout health = "timeout" // did not finish within its share of --timeout
@@ -45,52 +47,72 @@ type diagnosis struct {
 	detail string // how it is started, its version, or the remedy
 }
 
+// doctorFlags are the flags of locksim doctor.
+type doctorFlags struct {
+	install, start bool
+	timeout        time.Duration
+}
+
 func doctorCommand() *cobra.Command {
-	var start bool
-	var timeout time.Duration
+	var f doctorFlags
 	cmd := &cobra.Command{
 		Use:   "doctor [BACKEND...]",
-		Short: "Check which backends are available and working",
+		Short: "Check, install and try the servers",
 		Long: `Doctor shows how the server of each backend would be started, or how to install
-it. With --start it starts each server, tests the store contract over two
-connections, and stops it. For tcp://HOST:PORT it checks that the server accepts
-connections.
+it. For tcp://HOST:PORT it checks that the server accepts connections.
+
+With --install it first downloads or builds missing servers, pinned and
+verified, into the folder lockproof of the user's cache directory. With --start
+it starts each server, tests the store contract over two connections, and stops
+it.
 
 Exit codes:
   0  no backend is broken
   1  a server did not start, or broke the store contract
   2  interrupted or timed out
-  3  a server named in LOCKPROOF_REQUIRE is missing or unknown`,
+  3  a server could not be installed, or one in LOCKPROOF_REQUIRE is missing`,
 		Example: `  locksim doctor
+  locksim doctor --install dynamodb
   locksim doctor --start nats dynamodb`,
-		RunE: func(cmd *cobra.Command, names []string) error { return doctor(cmd, names, start, timeout) },
+		RunE: func(cmd *cobra.Command, names []string) error { return f.run(cmd, names) },
 	}
 	cmd.ValidArgsFunction = completeNames(liveBackendNames())
-	cmd.Flags().BoolVar(&start, "start", false, "start each server and test the store contract on it")
-	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "total timeout for all backends")
+	cmd.Flags().BoolVar(&f.install, "install", false, "install the servers that are missing")
+	cmd.Flags().BoolVar(&f.start, "start", false, "start each server and test the store contract on it")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", 5*time.Minute, "total timeout for all backends, without installing")
 	return cmd
 }
 
-func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duration) error {
-	if timeout <= 0 {
-		return fmt.Errorf("--timeout is %s and must be more than 0", timeout)
+func (f *doctorFlags) run(cmd *cobra.Command, names []string) error {
+	if f.timeout <= 0 {
+		return fmt.Errorf("--timeout is %s and must be more than 0", f.timeout)
 	}
 	if err := require.Validate(); err != nil {
 		return err
 	}
-	kinds := testbed.All()
+	kinds := lookup.Live()
 	if len(names) > 0 {
 		kinds = nil
 		for _, name := range names {
-			k, err := testbed.Find(name)
+			k, err := backend.Find(lookup.Live(), name)
 			if err != nil {
 				return err
 			}
 			kinds = append(kinds, k)
 		}
 	}
+	if slices.ContainsFunc(kinds, func(k backend.Kind) bool { return k.NeedsSDK }) {
+		if err := lookup.PreferFull(cmd.Context()); err != nil {
+			return err
+		}
+	}
+	if f.install {
+		if err := install(cmd.Context(), kinds, len(names) > 0, cmd.ErrOrStderr()); err != nil {
+			return err
+		}
+	}
 	var all []diagnosis
-	deadline := time.Now().Add(timeout)
+	deadline := time.Now().Add(f.timeout)
 	for i, k := range kinds {
 		started := time.Now()
 		share := deadline.Sub(started)
@@ -101,17 +123,17 @@ func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duratio
 		// done, and look broken.
 		ctx, cancel := context.WithCancelCause(cmd.Context())
 		limit := time.AfterFunc(share, func() { cancel(errDoctorTimeout) })
-		d := diagnose(ctx, k, start, cmd.ErrOrStderr())
+		d := diagnose(ctx, k, f.start, cmd.ErrOrStderr())
 		limit.Stop()
 		cancel(nil)
 		all = append(all, d)
-		if start {
+		if f.start {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%-22s %-8s %s\n", d.name, d.health, time.Since(started).Round(100*time.Millisecond))
 		}
 	}
 	err := printDiagnoses(cmd.OutOrStdout(), all)
-	if err == nil && len(names) == 0 {
-		err = printFaketime(cmd.OutOrStdout())
+	if err == nil && (len(names) == 0 || slices.ContainsFunc(all, func(d diagnosis) bool { return d.health == healthNoSDK })) {
+		err = printExtras(cmd.Context(), cmd.OutOrStdout())
 	}
 	if err != nil {
 		return errors.Join(err, doctorResult(cmd.Context(), all))
@@ -125,12 +147,15 @@ func diagnose(ctx context.Context, k backend.Kind, start bool, progress io.Write
 	if ctx.Err() != nil {
 		return d.failed(ctx, ctx.Err())
 	}
-	if k.Server != "" {
-		server, err := servers.FindKind(k.Server)
-		if err == nil {
-			d.detail, err = server.Source(ctx)
-		}
-		if err != nil {
+	server, hasServer := local.FindKind(lookup.Servers(), k.Server)
+	switch {
+	case k.Open == nil:
+		return diagnosis{k.Name, healthNoSDK, "needs " + lookup.Full}
+	case k.NeedsSDK && server.Elsewhere() != "":
+		return diagnosis{k.Name, healthNoSDK, server.Elsewhere() + " is set, which needs " + lookup.Full}
+	case hasServer:
+		var err error
+		if d.detail, err = server.Source(ctx); err != nil {
 			return d.failed(ctx, err)
 		}
 	}
@@ -158,7 +183,7 @@ func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 		return d
 	}
 	d.health = healthBroken
-	if missing := (*servers.MissingError)(nil); errors.As(err, &missing) {
+	if missing, ok := errors.AsType[*local.MissingError](err); ok {
 		d.health = healthMissing
 		d.detail = missing.Detail + ": " + missing.Remedy
 		return d
@@ -176,6 +201,9 @@ func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (descr
 		return "", err
 	}
 	defer func() { err = errors.Join(err, t.Close()) }()
+	if k.NeedsSDK {
+		return t.Describe() + "; testing the store contract needs " + lookup.Full, nil
+	}
 	if k.NoStore {
 		return t.Describe(), nil
 	}
@@ -210,14 +238,22 @@ func printDiagnoses(w io.Writer, all []diagnosis) error {
 	return t.Print(w)
 }
 
-// printFaketime says whether clock faults can reach programs and servers. The line does not have the
-// form of a backend's row, which scripts select by its state.
-func printFaketime(w io.Writer) error {
-	state, err := faketime.Library()
+// printExtras says whether the optional programs are installed. The lines do not have the form of a
+// backend's row, which scripts select by its state.
+func printExtras(ctx context.Context, w io.Writer) error {
+	library, err := faketime.Library()
 	if err != nil {
-		state = "unavailable; " + err.Error()
+		library = "unavailable; " + err.Error()
 	}
-	_, err = fmt.Fprintf(w, "\nlibfaketime, for clock faults in programs and servers:\n  %s\n", state)
+	full, err := lookup.FindFull(ctx)
+	if err != nil {
+		full = "they need " + err.Error()
+	}
+	indented := func(text string) string {
+		return "  " + strings.ReplaceAll(humanize.Wrap(text, textWidth-2), "\n", "\n  ")
+	}
+	_, err = fmt.Fprintf(w, "\nClock faults in programs and servers:\n%s\n"+
+		"Built-in locks on servers other than NATS, lib: subjects, and Docker:\n%s\n", indented(library), indented(full))
 	return err
 }
 
@@ -230,7 +266,7 @@ func doctorResult(ctx context.Context, all []diagnosis) error {
 			return exitWith(exitViolation)
 		case d.health == healthSkipped:
 			return ctx.Err()
-		case d.health == healthMissing && isRequired(d.name):
+		case d.health == healthMissing && isRequired(d.name), d.health == healthNoSDK && require.Required(d.name):
 			required = append(required, d.name)
 		}
 	}
@@ -244,7 +280,7 @@ func doctorResult(ctx context.Context, all []diagnosis) error {
 }
 
 // isRequired reports whether LOCKPROOF_REQUIRE names the backend or its server.
-func isRequired(backend string) bool {
-	k, err := testbed.Find(backend)
-	return err == nil && (require.Required(backend) || k.Server != "" && require.Required(k.Server))
+func isRequired(name string) bool {
+	k, err := backend.Find(lookup.Live(), name)
+	return err == nil && (require.Required(name) || k.Server != "" && require.Required(k.Server))
 }

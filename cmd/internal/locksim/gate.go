@@ -38,7 +38,7 @@ func gateCommand() *cobra.Command {
 		Short: "Test a lock in CI, with new seeds on every run",
 		Long: `Gate tests a lock in CI. It
 
-  1. reproduces the known races (see locksim repro), as a self-test;
+  1. reproduces the known races (see locksim replay), as a self-test;
   2. tries every fault at every request (see locksim probe);
   3. reruns earlier failures, which are kept until they pass;
   4. runs new seeds, starting where the last gate stopped, until the budget is

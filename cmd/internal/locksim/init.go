@@ -20,16 +20,34 @@ func initCommand() *cobra.Command {
 		languages = append(languages, k.Language)
 	}
 	choice := strings.Join(languages, "|")
-	return &cobra.Command{
-		Use:   "init " + choice + " [DIR]",
-		Short: "Write an adapter template for your lock library",
+	var f buildFlags
+	cmd := &cobra.Command{
+		Use:   "init " + choice + " [DIR] | --build DIR",
+		Short: "Write an adapter for your lock library, or build one in Go",
 		Long: `Init writes an adapter for a small correct lock to DIR (default "adapter"), with
 the kit that it uses. Both need only the language's standard library. Replace
-the lock with yours at the four places marked EDIT. No file is overwritten.`,
+the lock with yours at the four places marked EDIT. No file is overwritten.
+
+With --build it compiles the main package in DIR into two programs:
+
+  NAME        for --subject exec:./NAME, on real servers
+  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)
+
+Unlike the output of go build, NAME has a wall clock that faults can offset.
+If the lock cannot be compiled for the simulator, init explains why; use
+--native to leave it out.`,
 		Example: `  locksim init python
-  locksim init java test/lock`,
+  locksim init java test/lock
+  locksim init --build ./mylock --out bin`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 2 {
+			switch {
+			case cmd.Flags().Changed("build") && len(args) > 0:
+				return fmt.Errorf("locksim init --build takes no other argument, but got %q", args[0])
+			case cmd.Flags().Changed("build"):
+				return nil
+			case cmd.Flags().NFlag() > 0:
+				return errors.New("--out, --native and --wasm-tags need --build")
+			case len(args) < 2:
 				return namedArgs(choice)(cmd, args)
 			}
 			return namedArgs(choice, "DIR")(cmd, args)
@@ -41,6 +59,9 @@ the lock with yours at the four places marked EDIT. No file is overwritten.`,
 			return nil, cobra.ShellCompDirectiveFilterDirs
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if f.dir != "" {
+				return f.build(cmd)
+			}
 			dir := "adapter"
 			if len(args) == 2 {
 				dir = filepath.Clean(args[1])
@@ -48,6 +69,8 @@ the lock with yours at the four places marked EDIT. No file is overwritten.`,
 			return writeAdapter(cmd.OutOrStdout(), args[0], dir)
 		},
 	}
+	f.register(cmd)
+	return cmd
 }
 
 func writeAdapter(out io.Writer, language, dir string) error {

@@ -3,6 +3,7 @@ package locksim
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,66 +13,129 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/testbed"
 	"github.com/lockproof/lockproof/testbed/libraries"
+	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
-func listCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:     "list",
-		Short:   "List subjects, backends, faults, workload settings and races",
-		Example: "  locksim list",
-		Args:    namedArgs(),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return list(cmd.OutOrStdout()) },
+// A topic is a kind of name that locksim list can show.
+type topic struct {
+	name, title string
+	table       func() *table.Table
+}
+
+// topics returns the topics. The first two are shown by default.
+func topics() []topic {
+	return []topic{
+		{"subjects", "Locks (--subject)", listSubjects},
+		{"backends", "Servers (--backend)", listBackends},
+		{"models", "Models of published locks (--subject)", func() *table.Table { return listBuiltIn(registry.Models()) }},
+		{"variants", "Other uses of our lock (--subject)", func() *table.Table { return listBuiltIn(registry.Variants()) }},
+		{"mutants", "Our lock with deliberate bugs (--subject)", func() *table.Table { return listBuiltIn(reference.Mutants()) }},
+		{"faults", "Faults (--faults), and the worlds that can inject them", listFaults},
+		{"workload", "Workload (--workload NAME=VALUE,...)", listWorkload},
+		{"races", "Known races (locksim replay RACE)", listRaces},
 	}
 }
 
-func list(w io.Writer) error {
-	locks := table.New("name", "description").Wrap(1)
-	for _, s := range registry.All() {
-		if strings.HasPrefix(s.Source, "a model") {
-			s.Summary = "model: " + s.Summary
-		}
-		locks.Add(s.Name, s.Summary)
+func listCommand() *cobra.Command {
+	var names []string
+	for _, t := range topics() {
+		names = append(names, t.name)
 	}
-	for _, l := range libraries.All() {
-		locks.Add(l.Name, l.Summary+" (--backend "+l.Backend+")")
+	return &cobra.Command{
+		Use:   "list [TOPIC...]",
+		Short: "List locks, servers, faults and known races",
+		Long: "List shows the names that other commands take, by default those of the first\ntwo topics. The topics are:\n\n  " +
+			strings.Join(names, ", "),
+		Example:           "  locksim list\n  locksim list faults workload",
+		ValidArgsFunction: completeNames(names),
+		RunE:              func(cmd *cobra.Command, args []string) error { return list(cmd.OutOrStdout(), names, args) },
 	}
-	stores := table.New("name", "description").Wrap(1)
-	for _, b := range lookup.BackendNames() {
-		stores.Add(b, describeBackend(b))
+}
+
+// list prints the topics that are asked for. names are those of all topics.
+func list(w io.Writer, names, asked []string) error {
+	more := ""
+	if len(asked) == 0 {
+		asked, more = names[:2], "\nMore: locksim list "+strings.Join(names[2:], " | ")+"\n"
 	}
-	stores.Add(lookup.TCPBackend, "any running server, or several separated by commas, for a subject that is a program")
-	faults := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
-	for _, k := range fault.Kinds() {
-		d := fault.Describe(k)
-		faults.Add(string(k), d.Summary, yesOrDash(d.InAll()), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
+	if i := slices.IndexFunc(asked, func(name string) bool { return !slices.Contains(names, name) }); i >= 0 {
+		return fmt.Errorf("unknown topic %q; available: %s", asked[i], strings.Join(names, ", "))
 	}
-	workload := table.New("name", "value", "description").Wrap(2)
-	for _, s := range scenario.WorkloadSettings() {
-		workload.Add(s.Name, s.Kind(), s.Usage)
-	}
-	races := table.New("name", "description").Wrap(1)
-	for _, r := range search.Repros() {
-		races.Add(r.Name, r.Summary)
-	}
-	for i, section := range []struct {
-		title string
-		table *table.Table
-	}{
-		{"Subjects (--subject)", locks}, {"Backends (--backend)", stores},
-		{"Faults (--faults), and the worlds that can inject them", faults},
-		{"Workload (--workload NAME=VALUE,...)", workload}, {"Known races (locksim repro NAME)", races},
-	} {
+	for i, name := range asked {
+		t := topics()[slices.Index(names, name)]
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		fmt.Fprintln(w, section.title)
-		if err := section.table.Print(w); err != nil {
+		fmt.Fprintln(w, t.title)
+		if err := t.table().Print(w); err != nil {
 			return err
 		}
 	}
-	return nil
+	_, err := fmt.Fprint(w, more)
+	return err
+}
+
+func listSubjects() *table.Table {
+	t := table.New("name", "description").Wrap(1)
+	t.Add(scenario.CommandPrefix+"COMMAND", "your lock, behind an adapter (locksim init)")
+	t.Add(wasm.Prefix+"FILE", "your Go lock, for the simulator (locksim init --build)")
+	for _, l := range libraries.All() {
+		t.Add(l.Name, l.Summary+" (--backend "+l.Backend+")")
+	}
+	t.Add(reference.Name, "our lock: a lease with fencing tokens")
+	return t
+}
+
+func listBuiltIn(all []subjects.Subject) *table.Table {
+	t := table.New("name", "description").Wrap(1)
+	for _, s := range all {
+		t.Add(s.Name, s.Summary)
+	}
+	return t
+}
+
+func listBackends() *table.Table {
+	t := table.New("name", "description").Wrap(1)
+	for _, k := range lookup.Live() {
+		t.Add(k.Name, k.Summary)
+	}
+	t.Add(lookup.TCPBackend, "any running server, or several with commas")
+	t.Add(scenario.BackendSim, "the deterministic simulator")
+	for _, k := range testbed.Simulated() {
+		t.Add(k.Name, k.Summary)
+	}
+	return t
+}
+
+func listFaults() *table.Table {
+	t := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
+	for _, k := range fault.Kinds() {
+		d := fault.Describe(k)
+		t.Add(string(k), d.Summary, yesOrDash(d.InAll()),
+			injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
+	}
+	return t
+}
+
+func listWorkload() *table.Table {
+	t := table.New("name", "value", "description").Wrap(2)
+	for _, s := range scenario.WorkloadSettings() {
+		t.Add(s.Name, s.Kind(), s.Usage)
+	}
+	return t
+}
+
+func listRaces() *table.Table {
+	t := table.New("name", "description").Wrap(1)
+	for _, r := range search.Repros() {
+		t.Add(r.Name, r.Summary)
+	}
+	return t
 }
 
 func injectable(k fault.Kind, w fault.World) string {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -47,7 +48,11 @@ func run(args []string, stdout, stderr io.Writer) int {
 	out := cli.NewOutput(stdout)
 	root := rootCommand(out, stderr)
 	root.SetArgs(args)
-	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
+	err := root.ExecuteContext(ctx)
+	if h, ok := errors.AsType[*cli.HandOver](err); ok {
+		err = h.Exec(append([]string{root.Name()}, args...)...)
+	}
+	code := exitCode(ctx, err, stderr)
 	if err := out.Err(); err != nil && code == exitOK {
 		fmt.Fprintln(stderr, "locksim:", err)
 		return exitCannotRun
@@ -66,20 +71,29 @@ Exit codes:
   0  every promise was kept
   1  violation
   2  unknown: a checker gave up, the run was interrupted, or too little happened
-  3  could not run, or could not write a result`,
-		Example: `  locksim probe --subject natslock             # try each fault at each request
-  locksim run                                  # test the reference lock
-  locksim run --subject natslock --seeds 50    # find a violation
-  locksim repro nats-get-put                   # see a known race, step by step`,
+  3  could not run, or could not write a result
+
+For shell completion, see locksim completion --help.`,
+		Example: `  locksim init python mylock                 # write an adapter for your lock
+  locksim probe --backend redis --subject 'exec:python3 mylock/adapter.py'
+  locksim run                                # test our lock under random faults
+  locksim replay nats-get-put                # see a known race, step by step`,
+		Annotations: map[string]string{
+			"build":   "use locksim init --build DIR",
+			"explore": "use locksim probe, or locksim run --seeds N",
+			"matrix":  "use locksim probe --subject NAME; results/scorecard.md has the models",
+			"repro":   "use locksim replay RACE",
+			"servers": "use locksim doctor --install BACKEND",
+			"shrink":  "use locksim replay --shrink DIR",
+		},
 	}
 	for _, g := range []struct {
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), checkCommand(), buildCommand()}},
-		{"debug", "Debug a failure:", []*cobra.Command{replayCommand(), shrinkCommand(), reproCommand()}},
+		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), replayCommand(), checkCommand()}},
+		{"setup", "Set up:", []*cobra.Command{initCommand(), listCommand(), doctorCommand()}},
 		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand()}},
-		{"setup", "Set up:", []*cobra.Command{initCommand(), listCommand(), doctorCommand(), serversCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
 		for _, cmd := range g.commands {
@@ -87,9 +101,10 @@ Exit codes:
 			root.AddCommand(cmd)
 		}
 	}
-	root.AddCommand(clientcmd.New())
+	root.AddCommand(clientcmd.New(lookup.Live()))
 	root.SetOut(stdout)
 	root.SetErr(stderr)
+	root.CompletionOptions.HiddenDefaultCmd = true
 	cli.Prepare(root)
 	return root
 }

@@ -102,6 +102,9 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
+	if err := lookup.CheckLinked(cmd.Context(), f.subject, f.backend); err != nil { // before any file is opened
+		return err
+	}
 	c, err := f.config()
 	if err != nil {
 		return err

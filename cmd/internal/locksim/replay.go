@@ -2,7 +2,9 @@ package locksim
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -10,16 +12,25 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/subjects"
 )
 
+// replayFlags are the flags of locksim replay.
+type replayFlags struct {
+	shrink, allowExec bool
+	output            outputFlags
+}
+
 func replayCommand() *cobra.Command {
-	var o outputFlags
-	var allow bool
+	var f replayFlags
 	cmd := &cobra.Command{
-		Use:   "replay DIR|FILE",
-		Short: "Rerun a recorded scenario",
+		Use:   "replay DIR|FILE|RACE",
+		Short: "Rerun or shrink a recorded run, or show a known race",
 		Long: `Replay reruns the scenario in a run folder, a scenario file, or - for standard
 input.
 
@@ -27,27 +38,48 @@ A simulated run is repeated exactly. If its trace hash or history differs from
 the recording, replay shows where and exits with code 2. A live run cannot be
 repeated exactly; replay runs the same scenario again.
 
-The replay of a probe prints its steps, and exits with 0 for a limitation.`,
+The replay of a probe prints its steps, and exits with 0 for a limitation.
+
+A race from locksim list races is shown step by step: its smallest simulated
+run, and then the same race on a real server if it needs no faults.`,
 		Example: `  locksim replay runs/natslock-sim-2
-  locksim replay scenario.json --verbose`,
-		Args: namedArgs("DIR|FILE"),
-		RunE: func(cmd *cobra.Command, args []string) error { return replay(cmd, args[0], &o, allow) },
+  locksim replay runs/natslock-sim-6 --shrink --out small
+  locksim replay nats-get-put`,
+		Args: namedArgs("DIR|FILE|RACE"),
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
+		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			return raceNames(), cobra.ShellCompDirectiveDefault
+		},
 	}
-	o.register(cmd.Flags())
-	registerAllowExec(cmd.Flags(), &allow)
+	cmd.Flags().BoolVar(&f.shrink, "shrink", false, "remove faults, clients and time from a failing simulated run, as long as it still fails")
+	f.output.register(cmd.Flags())
+	registerAllowExec(cmd.Flags(), &f.allowExec)
 	return cmd
 }
 
-func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) error {
+func (f *replayFlags) run(cmd *cobra.Command, path string) error {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) && path != stdinPath {
+		race, err := search.FindRepro(path)
+		if err != nil {
+			return fmt.Errorf("%s: no such file or directory, nor a race in locksim list races", path)
+		}
+		return showRace(cmd, race, &f.output)
+	}
 	s, recorded, err := readRecording(cmd.Context(), path)
 	if err != nil {
 		return err
 	}
-	subject, err := recordedSubject(cmd.Context(), s, recorded, lookup.Trust(allowExec))
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+	switch {
+	case f.shrink && s.Probe != nil:
+		return errors.New("a probe needs no shrinking: it has at most one fault")
+	case f.shrink && !scenario.Simulated(s.Backend):
+		return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 	}
-	out, err := o.open(cmd, append(lookup.SubjectFiles(s.Subject), subject.File, path)...)
+	subject, err := recordedSubject(cmd.Context(), s, recorded, lookup.Trust(f.allowExec))
+	if err != nil {
+		return inputError(path, err)
+	}
+	out, err := f.output.open(cmd, append(lookup.SubjectFiles(s.Subject), subject.File, path)...)
 	if err != nil {
 		return err
 	}
@@ -60,6 +92,9 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 		}
 		return out.finish(sections)
 	}
+	if f.shrink && !r.Interrupted {
+		return shrink(cmd.Context(), subject, r, out)
+	}
 	section := sectionOf(r)
 	var note string
 	note, section.Mismatch = compareRecording(recorded, r)
@@ -69,6 +104,21 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")
 	}
 	return err
+}
+
+// shrink reports the smallest scenario that fails as r does.
+func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, out *output) error {
+	if r.Verdict.Verdict != linearizability.Violation {
+		return fmt.Errorf("the run does not fail, so it cannot be shrunk: its verdict is %s", r.Verdict.Verdict)
+	}
+	small, err := search.Shrink(ctx, subject, r, lookup.Backends()...)
+	if err != nil && small == r {
+		return err
+	}
+	was, is := r.Scenario, small.Scenario
+	fmt.Fprintf(out.stderr, "faults: %d -> %d, duration: %s -> %s, clients: %d -> %d\n", len(was.Plan), len(is.Plan),
+		humanize.Duration(was.Duration.D()), humanize.Duration(is.Duration.D()), was.Clients, is.Clients)
+	return out.finish([]report.Section{{Summary: search.Summarize(small)}})
 }
 
 // compareRecording compares a run with its recording. mismatch is "" if they agree.

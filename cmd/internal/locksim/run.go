@@ -23,7 +23,6 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/testbed"
 )
 
 // runFlags are the flags of locksim run.
@@ -75,7 +74,7 @@ embedded NATS server under clock faults, partitions and latency. With --seed,
 that backend.
 
 A seed determines the faults and every choice that the clients make. Use
---workload to change what the clients do; locksim list shows the settings.`,
+--workload to change what the clients do; see locksim list workload.`,
 		Example: `  locksim run --subject natslock --seeds 50
   locksim run --budget 5m --faults clock,network --junit results.xml
   locksim run --seeds 1000 --workload hold=30s,die=10%
@@ -100,7 +99,7 @@ A seed determines the faults and every choice that the clients make. Use
 
 // registerSettings registers the flags that define a seed's scenario.
 func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
-	fl.StringVar(&f.faults, "faults", "all", "all, none, or comma-separated fault kinds and groups (see locksim list)")
+	fl.StringVar(&f.faults, "faults", "all", "all, none, or comma-separated fault kinds and groups (see locksim list faults)")
 	fl.StringVar(&f.clockRate, "clock-rate", "", "rate of all clock-rate faults, such as +5% or -200ppm; may exceed --max-clock-drift")
 	fl.IntVar(&f.clients, "clients", scenario.DefaultClients, "number of clients")
 	fl.IntVar(&f.locks, "locks", 1, "number of locks")
@@ -109,7 +108,7 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 	fl.DurationVar(&f.duration, "duration", 0, "length of the fault phase (default 2m simulated, 10s live)")
 	fl.StringVar(&f.drift, "max-clock-drift", "1%", "clock drift that the lock tolerates")
 	registerWorkers(fl, &f.workers)
-	fl.StringArrayVar(&f.workload, "workload", nil, "client behavior as `NAME=VALUE,...`, such as hold=5s,try=20% (see locksim list)")
+	fl.StringArrayVar(&f.workload, "workload", nil, "client behavior as `NAME=VALUE,...`, such as hold=5s,try=20% (see locksim list workload)")
 }
 
 const backendUsage = "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none"
@@ -131,6 +130,9 @@ func registerWorkers(fl *pflag.FlagSet, workers *int) {
 
 func (f *runFlags) run(cmd *cobra.Command) error {
 	if err := f.validate(cmd); err != nil {
+		return err
+	}
+	if err := lookup.CheckLinked(cmd.Context(), f.subject, f.backend); err != nil { // before any file is opened
 		return err
 	}
 	out, err := f.output.open(cmd, lookup.SubjectFiles(f.subject)...)
@@ -158,7 +160,7 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		}
 		subject, err := scenarioSubject(cmd.Context(), s, lookup.Trust(f.allowExec))
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.scenario, err)
+			return nil, inputError(f.scenario, err)
 		}
 		r, err := harness.Run(cmd.Context(), subject, s, lookup.Backends()...)
 		if err != nil {
@@ -471,7 +473,7 @@ func untestedKinds(subject subjects.Subject) []string {
 func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subjects.Subject, s scenario.Scenario, rate int64) (_ *search.Summary, err error) {
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// Run one seed at a time: concurrent runs would disturb each other's timing.
-		sweep := search.Sweep{Subject: subject, Base: s, Backends: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
+		sweep := search.Sweep{Subject: subject, Base: s, Backends: lookup.Live(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
 			sweep.Seeds = f.seeds
 		}
@@ -482,7 +484,7 @@ func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subject
 	}
 	bar := out.progress("running on "+s.Backend, int64(s.Length()/time.Second)+1)
 	stop := bar.tick(cmd.Context())
-	r, err := harness.Run(cmd.Context(), subject, s, testbed.All()...)
+	r, err := harness.Run(cmd.Context(), subject, s, lookup.Live()...)
 	stop()
 	bar.done()
 	if err != nil {
@@ -492,8 +494,8 @@ func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subject
 }
 
 // injectableKinds expands "all" for a live backend: the faults that can be injected for this subject.
-func injectableKinds(backend string, subject subjects.Subject) ([]fault.Kind, error) {
-	kind, err := testbed.Find(backend)
+func injectableKinds(name string, subject subjects.Subject) ([]fault.Kind, error) {
+	kind, err := backend.Find(lookup.Live(), name)
 	switch {
 	case err != nil:
 		return nil, err

@@ -21,7 +21,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/fleet"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // serverVariable makes the test binary run a NATS server in the given directory, for tests that kill it.
@@ -30,7 +30,7 @@ const serverVariable = "LOCKPROOF_TEST_SERVER"
 func serve(dir, port string) {
 	n, err := strconv.Atoi(port)
 	if err == nil {
-		_, err = servers.StartNATS(context.Background(), servers.NATSConfig{Port: n, StoreDir: dir})
+		_, err = local.StartNATS(context.Background(), local.NATSConfig{Port: n, StoreDir: dir})
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -16,15 +16,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	natsstore "github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/fleet"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // sweepSeeds allows a long manual run:
 //
-//	LOCKPROOF_FULL=1 go test -tags lite ./cmd/locksim -run SweepSurvivesKills -v -timeout 2h -sweep-seeds 100000
+//	LOCKPROOF_FULL=1 go test ./cmd/internal/locksim -run SweepSurvivesKills -v -timeout 2h -sweep-seeds 100000
 var sweepSeeds = flag.Int("sweep-seeds", 240, "number of seeds in TestSweepSurvivesKills")
 
 // sweepCluster starts the server, coordinator and workers of a sweep as separate processes.
@@ -62,7 +62,7 @@ func (s *sweepCluster) serve(t *testing.T) *process {
 func (s *sweepCluster) waitForSeeds(t *testing.T, name string, seeds int) {
 	t.Helper()
 	for s.ctx.Err() == nil {
-		if conn, err := connect.NATS(s.url); err == nil {
+		if conn, err := natsstore.Connect(s.url); err == nil {
 			remote, err := fleet.Open(s.ctx, conn, name)
 			var p fleet.Progress
 			if err == nil {
@@ -96,7 +96,7 @@ func TestSweepSurvivesKills(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	s := &sweepCluster{dir: t.TempDir(), timeout: limit, ctx: ctx}
-	choose, err := servers.StartNATS(ctx, servers.NATSConfig{StoreDir: s.dir})
+	choose, err := local.StartNATS(ctx, local.NATSConfig{StoreDir: s.dir})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestSweepSurvivesKills(t *testing.T) {
 func (s *sweepCluster) waitForServer(t *testing.T) {
 	t.Helper()
 	for s.ctx.Err() == nil {
-		if conn, err := connect.NATS(s.url); err == nil {
+		if conn, err := natsstore.Connect(s.url); err == nil {
 			conn.Close()
 			return
 		}

@@ -18,11 +18,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/pflag"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	natsstore "github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // defaultSweepDir has a slash on every system, so that help is the same on all.
@@ -39,15 +39,15 @@ func (f *sweepServerFlags) register(fl *pflag.FlagSet) {
 // sweepConnectOptions returns options for a connection that survives a server restart. It
 // gives up after about five minutes, so that workers exit if the server is gone for good.
 func sweepConnectOptions() []nats.Option {
-	return append(connect.NATSOptions(5*time.Second), nats.ReconnectWait(250*time.Millisecond), nats.MaxReconnects(1200))
+	return append(natsstore.ConnOptions(5*time.Second), nats.ReconnectWait(250*time.Millisecond), nats.MaxReconnects(1200))
 }
 
 // sweepServer is a connection to the server of a sweep.
 type sweepServer struct {
 	conn     *nats.Conn
-	url      string        // set for an external server
-	dir      string        // set for an embedded server
-	embedded *servers.NATS // nil unless this process runs the server
+	url      string      // set for an external server
+	dir      string      // set for an embedded server
+	embedded *local.NATS // nil unless this process runs the server
 	// borrowed reports that another locksim runs the embedded server, until its own sweep ends.
 	borrowed bool
 	// flags are the arguments with which a worker finds the server.
@@ -72,11 +72,11 @@ const (
 
 // connect connects to the external server if there is one, and otherwise to the embedded one.
 func (f *sweepServerFlags) connect(ctx context.Context, mode serverMode) (*sweepServer, error) {
-	if url := f.url; url != "" || servers.NATSURL() != "" {
+	if url := f.url; url != "" || local.NATSURL() != "" {
 		if url == "" {
-			url = servers.NATSURL()
+			url = local.NATSURL()
 		}
-		conn, err := connect.NATS(url, sweepConnectOptions()...)
+		conn, err := natsstore.Connect(url, sweepConnectOptions()...)
 		return &sweepServer{conn: conn, url: url}, err
 	}
 	return f.connectLocal(ctx, mode)
@@ -116,7 +116,7 @@ func (f *sweepServerFlags) connectLocal(ctx context.Context, mode serverMode) (*
 		// may have listened on the port. Write the new one only after binding the port.
 		token := rand.Text()
 		var err error
-		if s.embedded, err = servers.StartNATS(ctx, servers.NATSConfig{Port: port, StoreDir: f.dir, Token: token}); err != nil {
+		if s.embedded, err = local.StartNATS(ctx, local.NATSConfig{Port: port, StoreDir: f.dir, Token: token}); err != nil {
 			return nil, err
 		}
 		if err := statefile.Replace(filepath.Join(f.dir, tokenFile), []byte(token), 0o600); err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // buildMyLock changes to a new directory that has the source of a broken lock in
-// ./mylock, and returns the output of "locksim build ./mylock".
+// ./mylock, and returns the output of "locksim init --build ./mylock".
 func buildMyLock(t *testing.T) string {
 	t.Helper()
 	slow.Test(t)
@@ -28,7 +28,7 @@ func buildMyLock(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	return mustExit(t, 0, "build ./mylock")
+	return mustExit(t, 0, "init --build ./mylock")
 }
 
 // mustExit runs a command line, checks its exit code, and returns all of its output.
@@ -45,7 +45,7 @@ const runMyLock = "run --subject wasm:mylock.wasm --backend sim:dynamodb --seed 
 
 func TestBuildNativeOnly(t *testing.T) {
 	buildMyLock(t)
-	out := mustExit(t, 0, "build ./mylock --native --out bin")
+	out := mustExit(t, 0, "init --build ./mylock --native --out bin")
 	if files, _ := filepath.Glob("bin/*"); len(files) != 1 || strings.Contains(out, "wasm") {
 		t.Errorf("built %v:\n%s", files, out)
 	}
@@ -98,7 +98,7 @@ func TestWasmRecordedPath(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "run")
 	mustExit(t, exitViolation, runMyLock+" --faults none --out "+folder)
 	t.Chdir(t.TempDir())
-	for _, command := range []string{"replay", "shrink"} {
+	for _, command := range []string{"replay", "replay --shrink"} {
 		mustExit(t, 3, command+" "+folder+" --json "+program) // would overwrite an input
 	}
 
@@ -106,7 +106,7 @@ func TestWasmRecordedPath(t *testing.T) {
 	if err := os.WriteFile(program, append(code, 0, 3, 1, 'x', 0), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, command := range []string{"replay", "shrink"} {
+	for _, command := range []string{"replay", "replay --shrink"} {
 		if out := mustExit(t, 3, command+" "+folder); !strings.Contains(out, "is not the program that was recorded") {
 			t.Error(out)
 		}

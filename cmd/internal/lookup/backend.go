@@ -8,13 +8,20 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // TCPBackend stands for the backends that are named by their addresses.
 const TCPBackend = backend.TCPPrefix + "HOST:PORT"
 
+// Live and Servers return what this program can open. Only lockproof-full replaces them.
+var (
+	Live    = testbed.All
+	Servers = local.Kinds
+)
+
 // Backends lists the backends with a server, live or in the simulator.
-func Backends() []backend.Kind { return append(testbed.All(), testbed.Simulated()...) }
+func Backends() []backend.Kind { return append(Live(), testbed.Simulated()...) }
 
 // BackendNames lists the values of --backend.
 func BackendNames() []string {
@@ -32,7 +39,7 @@ func CheckBackend(name string) error {
 		return err
 	}
 	if !slices.Contains(BackendNames(), name) {
-		return fmt.Errorf("unknown backend %q; available: %s, %s%s", name, strings.Join(BackendNames(), ", "), TCPBackend, testbed.LiteHint)
+		return fmt.Errorf("unknown backend %q; available: %s, %s", name, strings.Join(BackendNames(), ", "), TCPBackend)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/subjects"
@@ -12,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
-// librarySubject returns a lib:NAME subject. It needs no trust, because its program is this one.
+// librarySubject returns a lib:NAME subject. It needs no trust, because its program is [Full].
 func librarySubject(ctx context.Context, name, backend string) (subjects.Subject, error) {
 	l, err := libraries.Find(name)
 	if err != nil {
@@ -21,11 +20,11 @@ func librarySubject(ctx context.Context, name, backend string) (subjects.Subject
 	if backend != l.Backend {
 		return subjects.Subject{}, fmt.Errorf("subject %s needs --backend %s, not %s", name, l.Backend, backend)
 	}
-	command, err := clientcmd.Line(backend, name)
+	full, err := FindFull(ctx)
 	if err != nil {
-		return subjects.Subject{}, fmt.Errorf("subject %s: %w", name, err)
+		return subjects.Subject{}, fmt.Errorf("subject %s needs %w", name, err)
 	}
-	s, err := harness.Command(ctx, name, command...)
+	s, err := harness.Command(ctx, name, full, "adapter", name)
 	if err != nil {
 		return s, err
 	}

@@ -13,13 +13,13 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed"
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
@@ -36,7 +36,10 @@ const (
 // Subject returns the named subject for a backend. A wasm subject needs no trust,
 // because it cannot reach anything outside the simulator.
 func Subject(ctx context.Context, name, backend string, processes bool, t Trust) (subjects.Subject, error) {
-	if s, found, err := WasmSubject(ctx, name, backend); found {
+	if err := CheckLinked(ctx, name, backend); err != nil {
+		return subjects.Subject{}, err
+	}
+	if s, found, err := wasmSubject(ctx, name, backend); found {
 		return s, err
 	}
 	if strings.HasPrefix(name, scenario.CommandPrefix) {
@@ -137,15 +140,15 @@ func SplitWords(command string) ([]string, error) {
 
 // processSubject wraps a built-in subject so that each client is a child process running
 // the hidden client command.
-func processSubject(s subjects.Subject, backend string) (subjects.Subject, error) {
-	kind, err := testbed.Find(backend)
+func processSubject(s subjects.Subject, backendName string) (subjects.Subject, error) {
+	kind, err := backend.Find(Live(), backendName)
 	if err != nil {
 		return s, err
 	}
 	if kind.Attach == nil {
-		return s, fmt.Errorf("--processes: backend %s has no server that other processes could connect to", backend)
+		return s, fmt.Errorf("--processes: backend %s has no server that other processes could connect to", backendName)
 	}
-	command, err := clientcmd.Line(backend, s.Name)
+	command, err := clientcmd.Line(backendName, s.Name)
 	if err != nil {
 		return s, fmt.Errorf("--processes: %w", err)
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
-// WasmSubject returns the subject that a program for the simulator is: wasm:FILE, and if the backend is a
+// wasmSubject returns the subject that a program for the simulator is: wasm:FILE, and if the backend is a
 // server in the simulator, the reference lock. found is false for any other.
-func WasmSubject(ctx context.Context, name, backend string) (s subjects.Subject, found bool, err error) {
+func wasmSubject(ctx context.Context, name, backend string) (s subjects.Subject, found bool, err error) {
 	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
 		s, err = WasmFile(ctx, name, file)
 		return s, true, err

@@ -12,7 +12,6 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -43,7 +42,7 @@ func (d dialer) Dial(network, address string) (net.Conn, error) {
 
 func dial(env guest.Env) (*nats.Store, error) {
 	ttl := env.Settings.TTL
-	conn, err := natsgo.Connect("nats://"+env.Server.Address, append(connect.NATSOptions(ttl/2),
+	conn, err := natsgo.Connect("nats://"+env.Server.Address, append(nats.ConnOptions(ttl/2),
 		natsgo.SetCustomDialer(dialer{env}), natsgo.Name(env.Owner), natsgo.IgnoreDiscoveredServers())...)
 	if err != nil {
 		return nil, err

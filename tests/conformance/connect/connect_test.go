@@ -1,5 +1,3 @@
-//go:build !lite
-
 package connect_test
 
 import (
@@ -15,8 +13,9 @@ import (
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/sdk"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
@@ -38,7 +37,7 @@ func TestBackendsMatchTestbed(t *testing.T) {
 	for _, k := range connect.All() {
 		names = append(names, k.Name)
 	}
-	for _, k := range testbed.Stores() {
+	for _, k := range sdk.Stores() {
 		if slices.Contains(names, k.Name) == (testbedOnly[k.Name] != "") {
 			t.Errorf("%s: add it to package connect or to testbedOnly", k.Name)
 		}
@@ -60,8 +59,8 @@ func serve(t *testing.T, name string) string {
 	var err error
 	switch name {
 	case "nats":
-		var s *servers.NATS
-		if s, err = servers.StartNATS(t.Context(), servers.NATSConfig{}); err == nil {
+		var s *local.NATS
+		if s, err = local.StartNATS(t.Context(), local.NATSConfig{}); err == nil {
 			address, stop = s.URL(), s.Stop
 		}
 	case "dynamodb":
@@ -69,7 +68,7 @@ func serve(t *testing.T, name string) string {
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "lockproof")
 		t.Setenv("AWS_REGION", "us-east-1")
 		var s *servers.DynamoDB
-		if s, err = servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{}); err == nil {
+		if s, err = servers.StartDynamoDB(t.Context()); err == nil {
 			address, stop = s.Endpoint(), s.Stop
 		}
 	case "etcd":

@@ -30,14 +30,14 @@ import (
 var (
 	dynamo       *servers.DynamoDB
 	errDynamo    error
-	firestore    *servers.Firestore
+	firestore    *servers.Server
 	errFirestore error
 )
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		dynamo, errDynamo = servers.StartDynamoDB(context.Background(), servers.DynamoDBConfig{})
-		firestore, errFirestore = servers.StartFirestore(context.Background(), servers.FirestoreConfig{})
+		dynamo, errDynamo = servers.StartDynamoDB(context.Background())
+		firestore, errFirestore = servers.StartFirestore(context.Background())
 	}
 	storetest.Main(m, func() (err error) {
 		if dynamo != nil {
@@ -89,7 +89,7 @@ func onFirestore() driver {
 			path := gcpfirestore.CollectionResourceID("lockproof", "locks-"+rand.Text()[:10])
 			return func(t testing.TB, via string) *gocloud.Collection { return firestoreCollection(t, via, path) }
 		},
-		address: func() string { return firestore.Host() },
+		address: func() string { return firestore.Address() },
 	}
 }
 
@@ -170,7 +170,7 @@ func dynamoCollection(t testing.TB, via, table, sortKey string) *gocloud.Collect
 func firestoreClient(t testing.TB, via string) *vkit.Client {
 	t.Helper()
 	if via == "" {
-		via = firestore.Host()
+		via = firestore.Address()
 	}
 	conn, err := grpc.NewClient("passthrough:///"+via, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

@@ -29,7 +29,7 @@ var (
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		shared, errShared = servers.StartDynamoDB(context.Background(), servers.DynamoDBConfig{})
+		shared, errShared = servers.StartDynamoDB(context.Background())
 	}
 	storetest.Main(m, func() error {
 		if shared == nil {

@@ -119,7 +119,7 @@ func plainNumber(text string) string {
 // The fake must respond to every generated request as DynamoDB Local does.
 func TestFakeMatchesDynamoDBLocal(t *testing.T) {
 	require.Server(t, "dynamodb", errShared)
-	if !shared.Local() {
+	if shared.External() {
 		t.Skip("this test writes many items, so it runs only on DynamoDB Local")
 	}
 	urls := []string{shared.Endpoint(), startFake(t)}

@@ -69,7 +69,7 @@ func number(v types.AttributeValue) int64 {
 
 func TestDynamoDB(t *testing.T) {
 	slow.Test(t)
-	server, err := servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
+	server, err := servers.StartDynamoDB(t.Context())
 	require.Server(t, "dynamodb", err)
 	t.Cleanup(func() { _ = server.Stop() })
 	client, closeIdle := server.Connect("")

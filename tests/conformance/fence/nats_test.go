@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/lock/fence"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // natsCounter is a key that holds a value and the greatest token seen. Every change
@@ -75,7 +75,7 @@ func (c natsCounter) replace(ctx context.Context, revision uint64, next natsValu
 }
 
 func TestNATS(t *testing.T) {
-	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	server, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/kubernetes"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -60,10 +61,11 @@ func TestDeletedNamespaceIsRefused(t *testing.T) {
 
 func TestPermissionDeniedIsRefused(t *testing.T) {
 	_, namespace := freshLeases(t)
-	nobody := shared.UnprivilegedConfig("")
-	if nobody == nil {
+	if shared.Local() == nil {
 		t.Skip("the cluster has no known unprivileged user")
 	}
+	nobody := shared.RESTConfig("")
+	nobody.BearerToken = local.UnprivilegedToken(nobody.BearerToken)
 	stranger := rest.CopyConfig(nobody)
 	stranger.BearerToken = "made up"
 	for name, config := range map[string]*rest.Config{"nobody": nobody, "a stranger": stranger} {

@@ -29,7 +29,7 @@ var shared *servers.Kubernetes
 
 // start starts it on first use, so that fuzzing workers do not.
 var start = sync.OnceValue(func() (err error) {
-	shared, err = servers.StartKubernetes(context.Background(), servers.KubernetesConfig{})
+	shared, err = servers.StartKubernetes(context.Background())
 	return err
 })
 

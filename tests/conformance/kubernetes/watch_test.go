@@ -98,10 +98,10 @@ func TestCloseEndsWaits(t *testing.T) {
 
 func TestWaitSurvivesRestart(t *testing.T) {
 	server(t)
-	if !shared.Local() {
+	if shared.Local() == nil {
 		t.Skip("cannot restart an external server")
 	}
-	srv, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
+	srv, err := servers.StartKubernetes(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestWaitSurvivesRestart(t *testing.T) {
 	revision := storetest.Create(t, store, "k")
 	changed, created := storetest.StartWait(t.Context(), store, "k", revision), storetest.StartWait(t.Context(), store, "new", "")
 	storetest.Eventually(t, "a watch", func() bool { return count.watches.Load() > 0 })
-	if err := srv.Restart(t.Context()); err != nil {
+	if err := errors.Join(srv.Local().Shutdown(), srv.Local().Start(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	record, err := store.Get(t.Context(), "k")

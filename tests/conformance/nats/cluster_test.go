@@ -14,14 +14,14 @@ import (
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // cluster starts three servers with a replicated bucket, and one client pinned to
 // each server.
-func cluster(t *testing.T) (*servers.NATSCluster, []lock.Store) {
+func cluster(t *testing.T) (*local.NATSCluster, []lock.Store) {
 	t.Helper()
-	c, err := servers.StartNATSCluster(t.Context(), 3)
+	c, err := local.StartNATSCluster(t.Context(), 3)
 	if err != nil {
 		t.Fatal(err)
 	}

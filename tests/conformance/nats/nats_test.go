@@ -19,16 +19,16 @@ import (
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 // shared is the server of all tests that do not restart theirs.
-var shared *servers.NATS
+var shared *local.NATS
 
 func TestMain(m *testing.M) {
 	var err error
-	if shared, err = servers.StartNATS(context.Background(), servers.NATSConfig{}); err != nil {
+	if shared, err = local.StartNATS(context.Background(), local.NATSConfig{}); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -56,7 +56,7 @@ func keepOneStream() error {
 }
 
 // connect opens a new connection and closes it after the test.
-func connect(t *testing.T, srv *servers.NATS, opts ...natsgo.Option) jetstream.JetStream {
+func connect(t *testing.T, srv *local.NATS, opts ...natsgo.Option) jetstream.JetStream {
 	t.Helper()
 	conn, err := srv.Connect(t.Name(), opts...)
 	if err != nil {
@@ -110,7 +110,7 @@ func open(t *testing.T, js jetstream.JetStream) *nats.Store {
 }
 
 // fresh creates a bucket for the test and opens it.
-func fresh(t *testing.T, srv *servers.NATS) (*nats.Store, jetstream.JetStream) {
+func fresh(t *testing.T, srv *local.NATS) (*nats.Store, jetstream.JetStream) {
 	t.Helper()
 	js := connect(t, srv)
 	if err := nats.CreateBucket(t.Context(), js, nats.BucketConfig{Bucket: bucketName(t)}); err != nil {
@@ -248,7 +248,7 @@ func TestClosedConnectionIsRefused(t *testing.T) {
 // A write made while the server is down must not arrive after it restarts. The
 // client library would buffer it.
 func TestDisconnectedWriteIsNotBuffered(t *testing.T) {
-	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	srv, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -315,7 +315,7 @@ func (h hanging) Dial(network, address string) (net.Conn, error) {
 // nats.go holds its mutex while it reconnects, which blocks every call. A request
 // must still return when its context is done, whether it began before or after.
 func TestCancelDuringReconnect(t *testing.T) {
-	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	srv, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -47,7 +47,7 @@ func TestOpenWarnsOfOneReplicaInCluster(t *testing.T) {
 
 func TestLockSurvivesRestart(t *testing.T) {
 	slow.Test(t)
-	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	srv, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	storetest.Must(t, err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	a, _ := fresh(t, srv)

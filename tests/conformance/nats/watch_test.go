@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -144,7 +144,7 @@ func TestWaitFindsUndeliveredWrite(t *testing.T) {
 }
 
 func TestRestartEndsWaitsAndLaterOnesWork(t *testing.T) {
-	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	srv, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestRestartEndsWaitsAndLaterOnesWork(t *testing.T) {
 // appear.
 func TestRestartKeepsWriteOutcomesAccurate(t *testing.T) {
 	slow.Test(t)
-	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{SyncAlways: true})
+	srv, err := local.StartNATS(t.Context(), local.NATSConfig{SyncAlways: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -336,7 +336,7 @@ func TestWaitOnLongestKey(t *testing.T) {
 
 // A restart ends the waits of every key and leaves no consumer behind.
 func TestRestartEndsWaitsOnAllKeys(t *testing.T) {
-	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	srv, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/postgres"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -141,7 +142,7 @@ func TestStandbyIsUnavailable(t *testing.T) {
 	}
 	store := open(t, pool, postgres.Config{Table: "locks"})
 	revision := storetest.Create(t, store, "k")
-	if err := srv.Demote(t.Context()); err != nil {
+	if err := local.DemotePostgres(t.Context(), srv.Local()); err != nil {
 		t.Fatal(err)
 	}
 	storetest.Eventually(t, "a new connection", func() bool { _, err := store.List(t.Context(), ""); return err == nil })

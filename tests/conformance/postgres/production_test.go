@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/backends/postgres"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
@@ -65,7 +66,7 @@ func TestCloseClosesOwnConnections(t *testing.T) {
 // between clients, and delivers no notifications.
 func TestPgBouncer(t *testing.T) {
 	srv := start(t)
-	bouncer, err := srv.StartPgBouncer(t.Context())
+	bouncer, err := local.StartPgBouncer(t.Context(), srv.Local())
 	require.Server(t, "pgbouncer", err)
 	storetest.StopOnCleanup(t, bouncer.Stop)
 	through := func(config postgres.Config) *postgres.Store {

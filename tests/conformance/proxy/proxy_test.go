@@ -16,14 +16,14 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 // natsRig is a real server with one client behind a proxy and one connected
 // directly.
 type natsRig struct {
-	server     *servers.NATS
+	server     *local.NATS
 	proxy      *live.Proxy
 	proxied    jetstream.KeyValue
 	direct     jetstream.KeyValue
@@ -32,7 +32,7 @@ type natsRig struct {
 
 func newNATSRig(t *testing.T) *natsRig {
 	t.Helper()
-	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	server, err := local.StartNATS(t.Context(), local.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

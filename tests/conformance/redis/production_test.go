@@ -23,8 +23,9 @@ func opening(t *testing.T, client *goredis.Client) func(*slog.Logger) {
 // connectWith returns a client whose options were changed by edit.
 func connectWith(t *testing.T, srv *servers.Redis, edit func(*goredis.Options)) *goredis.Client {
 	t.Helper()
-	options, err := srv.Options()
+	options, err := goredis.ParseURL(srv.URL())
 	storetest.Must(t, err)
+	options.ContextTimeoutEnabled = true
 	edit(options)
 	client := goredis.NewClient(options)
 	t.Cleanup(func() { _ = client.Close() })

@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
@@ -65,30 +66,30 @@ func started[S interface{ Stop() error }](t *testing.T, name, users string, star
 }
 
 func TestExamplesDynamoDB(t *testing.T) {
-	server := started(t, "dynamodb", servers.DynamoDBEndpoint(), func() (*servers.DynamoDB, error) {
-		return servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
+	server := started(t, "dynamodb", os.Getenv(local.DynamoDBVariable), func() (*servers.DynamoDB, error) {
+		return servers.StartDynamoDB(t.Context())
 	})
 	runExamples(t, "dynamodb", "AWS_ENDPOINT_URL="+server.Endpoint())
 }
 
 func TestExamplesPostgres(t *testing.T) {
-	server := started(t, "postgres", servers.PostgresURL(), func() (*servers.Postgres, error) { return servers.StartPostgres(t.Context()) })
+	server := started(t, "postgres", os.Getenv(local.PostgresVariable), func() (*servers.Postgres, error) { return servers.StartPostgres(t.Context()) })
 	runExamples(t, "postgres", "DATABASE_URL="+server.URL())
 }
 
 func TestExamplesRedis(t *testing.T) {
-	server := started(t, "redis", servers.RedisURL(), func() (*servers.Redis, error) { return servers.StartRedis(t.Context()) })
+	server := started(t, "redis", os.Getenv(local.RedisVariable), func() (*servers.Redis, error) { return servers.StartRedis(t.Context()) })
 	runExamples(t, "redis", "REDIS_ADDR="+server.Address())
 }
 
 func TestExamplesEtcd(t *testing.T) {
-	server := started(t, "etcd", servers.EtcdEndpoints(), func() (*servers.Etcd, error) { return servers.StartEtcd(t.Context()) })
+	server := started(t, "etcd", os.Getenv(local.EtcdVariable), func() (*servers.Etcd, error) { return servers.StartEtcd(t.Context()) })
 	runExamples(t, "etcd", "ETCD_ENDPOINT="+server.Address())
 }
 
 func TestExamplesKubernetes(t *testing.T) {
-	config := started(t, "kubernetes", servers.Kubeconfig(), func() (*servers.Kubernetes, error) {
-		return servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
+	config := started(t, "kubernetes", os.Getenv(local.KubernetesVariable), func() (*servers.Kubernetes, error) {
+		return servers.StartKubernetes(t.Context())
 	}).RESTConfig("")
 	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "jobs"}}`)
 	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`)

@@ -13,14 +13,14 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 func TestZooKeeperAllowsManyShortSessions(t *testing.T) {
 	slow.Test(t)
 	if _, err := os.Stat("/usr/share/java/zookeeper.jar"); err != nil {
-		require.Available(t, "zookeeper", &servers.MissingError{Server: "zookeeper", Detail: err.Error(), Remedy: "apt-get install zookeeper"})
+		require.Available(t, "zookeeper", &local.MissingError{Server: "zookeeper", Detail: err.Error(), Remedy: "apt-get install zookeeper"})
 	}
 	temp := t.TempDir()
 	cmd := exec.Command("../../../examples/zookeeper/server.sh")

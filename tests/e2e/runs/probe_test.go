@@ -11,14 +11,14 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/sdk"
 )
 
 func probeOn(t *testing.T, subject subjects.Subject, backend string, only ...string) *probe.Summary {
 	t.Helper()
 	slow.Test(t)
-	testbed.Backend(t, backend)
-	s, err := probe.Run(t.Context(), subject, scenario.Scenario{Backend: backend}, probe.Config{Backends: testbed.All(), Only: only})
+	sdk.Backend(t, backend)
+	s, err := probe.Run(t.Context(), subject, scenario.Scenario{Backend: backend}, probe.Config{Backends: sdk.All(), Only: only})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/reference"
-	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/sdk"
 )
 
 func TestNATSReference(t *testing.T) {
 	liveTest(t)
 	t.Setenv("NATS_URL", "")
-	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second), testbed.All()...)
+	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second), sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestNATSElection(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	s := liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second)
 	s.Subject = reference.Election().Name
-	r, err := harness.Run(t.Context(), reference.Election(), s, testbed.All()...)
+	r, err := harness.Run(t.Context(), reference.Election(), s, sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestInterruptBeforeStartCleansUp(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock", 300*time.Millisecond, time.Minute), testbed.All()...)
+	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock", 300*time.Millisecond, time.Minute), sdk.All()...)
 	if err == nil && !r.Interrupted {
 		t.Error("a run whose context had ended was carried out")
 	}
@@ -64,7 +64,7 @@ func TestNATSGetPutRace(t *testing.T) {
 	for i := range race.Live.Plan {
 		race.Live.Plan[i].Duration = race.Live.Duration.D()
 	}
-	shown, err := race.RunLive(t.Context(), testbed.All()...)
+	shown, err := race.RunLive(t.Context(), sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestInterruptCleansUp(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()
-	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock,crash", 300*time.Millisecond, time.Minute), testbed.All()...)
+	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock,crash", 300*time.Millisecond, time.Minute), sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/sdk"
 )
 
 // Roles of child processes of this test binary.
@@ -81,7 +81,7 @@ func runScenario(t *testing.T) {
 	if err := json.NewDecoder(os.Stdin).Decode(&s); err != nil {
 		t.Fatal(err)
 	}
-	r, err := harness.Run(t.Context(), subjectOf(t, s), s, testbed.All()...)
+	r, err := harness.Run(t.Context(), subjectOf(t, s), s, sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func TestScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	bin := t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "./cmd/locksim")
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "./cmd/locksim", "./cmd/lockproof-full")
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
@@ -49,7 +49,7 @@ func TestScripts(t *testing.T) {
 			if !ok {
 				return false, fmt.Errorf("unknown condition %q", cond)
 			}
-			err := exec.CommandContext(t.Context(), filepath.Join(bin, "locksim"), "servers", "get", name).Run()
+			err := exec.CommandContext(t.Context(), filepath.Join(bin, "locksim"), "doctor", "--install", name).Run()
 			if require.Required(name) {
 				return true, err
 			}

@@ -1,0 +1,64 @@
+// Command lockproof-full is locksim and lockbench with the SDK of every store and of Docker, and the
+// adapters of the lib: subjects. There is no need to run it: those two do, when a command needs it.
+package main
+
+import (
+	"fmt"
+	"os"
+
+	"k8s.io/klog/v2"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/cmd/internal/lockbench"
+	"github.com/lockproof/lockproof/cmd/internal/locksim"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/testbed/libraries"
+	"github.com/lockproof/lockproof/testbed/libraries/adapter"
+	"github.com/lockproof/lockproof/testbed/sdk"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+const usage = `Lockproof-full is locksim and lockbench with the SDK of every store. There is no
+need to run it: those two do, when a command needs it.
+
+Usage:
+  lockproof-full locksim ARG...
+  lockproof-full lockbench ARG...
+  lockproof-full adapter lib:NAME
+  lockproof-full --version
+`
+
+func main() { os.Exit(run(os.Args[1:])) }
+
+func run(args []string) int {
+	klog.SetLogger(klog.Logger{}) // client-go logs errors that it also returns
+	lookup.Live, lookup.Servers = sdk.All, servers.Kinds
+	if len(args) == 0 {
+		args = []string{"--help"}
+	}
+	switch args[0] {
+	case "locksim":
+		return locksim.Main(args[1:])
+	case "lockbench":
+		return lockbench.Main(args[1:])
+	case clientcmd.Name, "sweep": // how those start their own child processes
+		return locksim.Main(args)
+	case "adapter":
+		l, err := libraries.Find(args[len(args)-1])
+		if err == nil {
+			adapter.Run(l)
+		}
+		fmt.Fprintln(os.Stderr, lookup.Full+":", err)
+	case "--version":
+		fmt.Println(lookup.Full, cli.Version())
+		return report.ExitOK
+	case "--help", "-h":
+		fmt.Print(usage)
+		return report.ExitOK
+	default:
+		fmt.Fprintf(os.Stderr, "%s: unknown command %q; see %[1]s --help\n", lookup.Full, args[0])
+	}
+	return report.ExitCannotRun
+}

@@ -1,0 +1,160 @@
+package adapter_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/program"
+	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/testbed/libraries"
+	"github.com/lockproof/lockproof/testbed/libraries/adapter"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/sdk"
+)
+
+// With the name of a library as its argument, the test binary is a client of it.
+func TestMain(m *testing.M) {
+	if l, err := libraries.Find(os.Args[len(os.Args)-1]); err == nil {
+		adapter.Run(l)
+	}
+	os.Exit(m.Run())
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+var settings = subjects.Settings{TTL: 3 * time.Second, RenewEvery: time.Second, PollEvery: 200 * time.Millisecond, RequestTimeout: time.Second}
+
+// startClients starts a server and two clients of a library.
+func startClients(t *testing.T, l libraries.Library) (clients [2]*program.Client) {
+	require.Enabled(t, l.Backend)
+	const namespace = "lockproof-libraries"
+	server, err := sdk.Backend(t, l.Backend).Open(t.Context(), backend.Options{Namespace: namespace})
+	must(t, err)
+	t.Cleanup(func() { must(t, server.Close()) })
+	conn, err := server.Connect(t.Context(), 0, server.Address(0))
+	must(t, err)
+	conn.Close()
+	self, err := os.Executable()
+	must(t, err)
+	s, err := harness.Command(t.Context(), l.Name, self, l.Name)
+	must(t, err)
+	for i := range clients {
+		process, err := live.StartProcess(s.Program.Command)
+		must(t, err)
+		t.Cleanup(process.Close)
+		began := time.Now()
+		rt := live.NewRuntime(live.NewClock(func() time.Duration { return time.Since(began) }, live.ClockConfig{}))
+		clients[i] = program.Start(subjects.Env{
+			Client: i, Owner: fmt.Sprint("c", i), Runtime: rt, Monotonic: rt.Now, Settings: settings,
+			Server: subjects.Server{Address: server.Address(0), Namespace: namespace, Credentials: conn.Access},
+		}, process, s.Program.Can)
+	}
+	return clients
+}
+
+func TestLibraries(t *testing.T) {
+	for _, l := range libraries.All() {
+		t.Run(strings.TrimPrefix(l.Name, scenario.LibraryPrefix), func(t *testing.T) {
+			clients := startClients(t, l)
+			clients[1].SetClock(protocol.ClockSkew{Wall: int64(time.Hour)})
+			t.Run("exclusion", func(t *testing.T) { testExclusion(t, clients[0], clients[1]) })
+			t.Run("many locks", func(t *testing.T) { testManyLocks(t, clients[0], clients[1]) })
+		})
+	}
+}
+
+// A lock excludes another client and a second acquire by its own, for longer than a ttl.
+func testExclusion(t *testing.T, holder, contender *program.Client) {
+	const name = "a/B" // not a valid name in Kubernetes
+	lease, err := holder.Acquire(t.Context(), name, subjects.Options{Try: true})
+	must(t, err)
+	for _, c := range []*program.Client{holder, contender} {
+		if _, err := c.Acquire(t.Context(), name, subjects.Options{Try: true}); !errors.Is(err, lock.ErrHeld) {
+			t.Fatalf("a try returned %v, want ErrHeld", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), settings.TTL*3/2)
+	defer cancel()
+	if _, err := contender.Acquire(ctx, name, subjects.Options{}); err == nil || ctx.Err() == nil {
+		t.Fatalf("an acquire returned %v, want it to wait until it is canceled", err)
+	}
+	must(t, lease.Lost().Err())
+	must(t, lease.Release(t.Context()))
+	lease, err = contender.Acquire(t.Context(), name, subjects.Options{})
+	must(t, err)
+	must(t, lease.Release(t.Context()))
+}
+
+// One client holds a hundred locks, and another awaits them all.
+func testManyLocks(t *testing.T, holder, waiter *program.Client) {
+	var leases []subjects.Lease
+	var waiters sync.WaitGroup
+	defer waiters.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for i := range 100 {
+		name := fmt.Sprint("lock-", i)
+		lease, err := holder.Acquire(ctx, name, subjects.Options{})
+		must(t, err)
+		leases = append(leases, lease)
+		waiters.Go(func() {
+			if _, err := waiter.Acquire(ctx, name, subjects.Options{}); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
+	}
+	for _, lease := range leases {
+		must(t, lease.Release(ctx))
+	}
+	waiters.Wait()
+}
+
+func TestClientGoSettings(t *testing.T) {
+	l, err := libraries.Find("lib:client-go")
+	must(t, err)
+	for renew, want := range map[time.Duration]string{
+		2 * time.Second: "LeaseDuration 15s, RenewDeadline 10s, RetryPeriod 2s, with ReleaseOnCancel",
+		5 * time.Second: "LeaseDuration 15s, RenewDeadline 7s, RetryPeriod 5s, with ReleaseOnCancel",
+	} {
+		if got := l.DescribeSettings(subjects.Settings{TTL: 15 * time.Second, RenewEvery: renew}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestValidateSettings(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		ttl, renewEvery time.Duration
+		want            string
+	}{
+		{"lib:etcd-mutex", time.Second, time.Millisecond, "at least 2s"},
+		{"lib:etcd-mutex", 2500 * time.Millisecond, time.Second, "whole seconds"},
+		{"lib:client-go", 2500 * time.Millisecond, time.Second, "whole seconds"},
+		{"lib:client-go", 3 * time.Second, 2 * time.Second, "rejects RetryPeriod 2s"},
+	} {
+		l, err := libraries.Find(c.name)
+		must(t, err)
+		must(t, l.ValidateSettings(settings))
+		if err := l.ValidateSettings(subjects.Settings{TTL: c.ttl, RenewEvery: c.renewEvery}); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s with ttl %s: %v, want %q", c.name, c.ttl, err, c.want)
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package adapter
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/leaderelection"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
+	"k8s.io/klog/v2"
+
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
+	"github.com/lockproof/lockproof/testbed/libraries"
+)
+
+// A candidate polls every 1 to 2.2 times RetryPeriod, so poll_every does not apply.
+func electionConfig(ttl, renewEvery time.Duration, lock resourcelock.Interface) leaderelection.LeaderElectionConfig {
+	return leaderelection.LeaderElectionConfig{
+		Lock: lock, LeaseDuration: ttl, RenewDeadline: libraries.RenewDeadline(ttl, renewEvery),
+		RetryPeriod: renewEvery, ReleaseOnCancel: true,
+		Callbacks: leaderelection.LeaderCallbacks{OnStartedLeading: func(context.Context) {}, OnStoppedLeading: func() {}},
+	}
+}
+
+// electionClient runs a LeaderElector for each acquire.
+type electionClient struct {
+	leases *coordination.CoordinationV1Client
+	offset atomic.Int64 // of the wall clock
+}
+
+// elector is a running LeaderElector.
+type elector struct {
+	stop context.CancelFunc
+	done chan struct{}
+}
+
+func clientGoAdapter() lockproof.Adapter[elector] {
+	klog.SetLogger(logr.Discard())
+	c := new(electionClient)
+	return lockproof.Adapter[elector]{
+		Name: "client-go leader election", LossCallback: true, Connect: c.connect,
+		SetWallOffset: func(offset time.Duration) { c.offset.Store(int64(offset)) },
+		TryAcquire: func(ctx context.Context, call *lockproof.Call) (elector, error) {
+			ctx, cancel := context.WithTimeout(ctx, call.TTL) // an elector retries after errors
+			defer cancel()
+			return c.campaign(ctx, call, true)
+		},
+		Acquire: func(ctx context.Context, call *lockproof.Call) (elector, error) { return c.campaign(ctx, call, false) },
+		// The library does not report whether it released the Lease.
+		Release: func(_ context.Context, e elector) error {
+			e.stop()
+			<-e.done
+			return nil
+		},
+	}
+}
+
+// connect makes one request, so that no acquire is timed with the TLS handshake.
+func (c *electionClient) connect(env lockproof.Env) (err error) {
+	c.leases, err = coordination.NewForConfig(&rest.Config{
+		Host: "https://" + env.Address, Username: env.User, Password: env.Password, BearerToken: env.Token, QPS: -1,
+		TLSClientConfig: rest.TLSClientConfig{
+			ServerName: env.TLS["server_name"], CAData: []byte(env.TLS["roots"]), CertData: []byte(env.TLS["certificate"]), KeyData: []byte(env.TLS["key"]),
+		},
+	})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), env.TTL)
+	defer cancel()
+	_, err = c.leases.Leases(env.Namespace).List(ctx, meta.ListOptions{Limit: 1})
+	return err
+}
+
+// campaign runs an elector until it leads. The library cannot try once, so a try ends when it reports
+// another leader. It never takes over an expired Lease, which a candidate must first observe for a ttl.
+func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try bool) (elector, error) {
+	id := call.Owner + "-" + rand.Text()
+	config := electionConfig(call.TTL, call.RenewEvery, skewedLock{&resourcelock.LeaseLock{
+		LeaseMeta: meta.ObjectMeta{Namespace: call.Namespace, Name: "election-" + hex.EncodeToString([]byte(call.Name))},
+		Client:    c.leases, LockConfig: resourcelock.ResourceLockConfig{Identity: id},
+	}, &c.offset})
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	leads := make(chan struct{})
+	config.Callbacks.OnStartedLeading = func(leading context.Context) {
+		context.AfterFunc(leading, call.Lost)
+		close(leads)
+	}
+	config.Callbacks.OnNewLeader = func(leader string) {
+		if try && leader != "" && leader != id {
+			fail(lockproof.ErrHeld)
+		}
+	}
+	le, err := leaderelection.NewLeaderElector(config)
+	if err != nil {
+		return elector{}, err
+	}
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	e := elector{stop, make(chan struct{})}
+	go func() {
+		defer close(e.done)
+		le.Run(running)
+	}()
+	select {
+	case <-leads:
+		return e, nil
+	case <-ctx.Done():
+		stop() // without waiting: if it has just won, its release may take as long as RenewDeadline
+		return elector{}, context.Cause(ctx)
+	}
+}
+
+// skewedLock emulates a wall clock that is ahead by offset, since the library reads time.Now. It adds the
+// offset to the times that the library writes and subtracts it from those that it reads, so the stored
+// times and all comparisons are those of a skewed host. The raw record is only compared for equality.
+type skewedLock struct {
+	resourcelock.Interface
+	offset *atomic.Int64
+}
+
+func (l skewedLock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+	r, raw, err := l.Interface.Get(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return new(shifted(*r, -l.offset.Load())), raw, nil
+}
+
+func (l skewedLock) Create(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+	return l.Interface.Create(ctx, shifted(r, l.offset.Load()))
+}
+
+func (l skewedLock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+	return l.Interface.Update(ctx, shifted(r, l.offset.Load()))
+}
+
+func shifted(r resourcelock.LeaderElectionRecord, by int64) resourcelock.LeaderElectionRecord {
+	for _, t := range []*meta.Time{&r.AcquireTime, &r.RenewTime} {
+		if !t.IsZero() {
+			t.Time = t.Add(time.Duration(by))
+		}
+	}
+	return r
+}

@@ -1,0 +1,70 @@
+package adapter
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-redsync/redsync/v4"
+	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
+)
+
+// redsyncLock is a locked Mutex.
+type redsyncLock struct {
+	mutex *redsync.Mutex
+	until atomic.Pointer[time.Time] // Mutex.Until, which must not be called during Extend
+	stop  func()
+}
+
+func redsyncAdapter() lockproof.Adapter[*redsyncLock] {
+	var locks *redsync.Redsync
+	acquire := func(lock func(*redsync.Mutex, context.Context) error) func(context.Context, *lockproof.Call) (*redsyncLock, error) {
+		return func(ctx context.Context, call *lockproof.Call) (*redsyncLock, error) {
+			l := &redsyncLock{mutex: locks.NewMutex(redisKey(call), redsync.WithExpiry(call.TTL), redsync.WithRetryDelay(call.PollEvery))}
+			if err := lock(l.mutex, ctx); redsyncTaken(err) {
+				return nil, lockproof.ErrHeld // also after Lock's 32 tries; the kit then calls it again
+			} else if err != nil {
+				return nil, err
+			}
+			l.until.Store(new(l.mutex.Until()))
+			l.stop = renewEvery(call, l.extend)
+			return l, nil
+		}
+	}
+	return lockproof.Adapter[*redsyncLock]{
+		Name: "redsync", LossCallback: true,
+		Connect: func(env lockproof.Env) error {
+			client, err := connectRedis(env)
+			if err == nil {
+				locks = redsync.New(goredis.NewPool(client))
+			}
+			return err
+		},
+		TryAcquire: acquire((*redsync.Mutex).TryLockContext),
+		Acquire:    acquire((*redsync.Mutex).LockContext),
+		Remaining:  func(l *redsyncLock) time.Duration { return time.Until(*l.until.Load()) },
+		Release: func(ctx context.Context, l *redsyncLock) error {
+			l.stop()
+			_, err := l.mutex.UnlockContext(ctx)
+			if redsyncTaken(err) || errors.Is(err, redsync.ErrLockAlreadyExpired) {
+				return lockproof.ErrLost
+			}
+			return err
+		},
+	}
+}
+
+func (l *redsyncLock) extend(ctx context.Context) error {
+	_, err := l.mutex.ExtendContext(ctx)
+	if redsyncTaken(err) || errors.Is(err, redsync.ErrExtendFailed) {
+		return lockproof.ErrLost
+	}
+	l.until.Store(new(l.mutex.Until()))
+	return err
+}
+
+// redsyncTaken reports whether err says that the key does not have this Mutex's value.
+func redsyncTaken(err error) bool { return errors.As(err, new(*redsync.ErrTaken)) }

@@ -1,6 +1,0 @@
-//go:build lite
-
-package libraries
-
-// All returns the libraries in this build.
-func All() []Library { return nil }

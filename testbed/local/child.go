@@ -1,0 +1,78 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/child"
+)
+
+// childGrace is how long a child's output may still be read after it has exited.
+const childGrace = 2 * time.Second
+
+// childProcess is a process that exits with this one, even on SIGKILL. On Linux the kernel
+// kills it. Elsewhere it must watch for EOF on its standard input.
+type childProcess struct {
+	cmd   *exec.Cmd
+	stdin io.WriteCloser
+	out   *child.Tail
+	done  chan struct{} // closed once the process has exited and its output is read
+	err   error         // the result of Wait; valid once done is closed
+}
+
+// startChild sets the standard streams of cmd and starts it. The goroutine that waits for it
+// exits with the process.
+func startChild(cmd *exec.Cmd) (*childProcess, error) {
+	c := &childProcess{cmd: cmd, out: &child.Tail{}, done: make(chan struct{})}
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	c.stdin = stdin
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = c.out, c.out, childGrace
+	if err := child.Start(cmd, func(err error) {
+		c.err = err
+		close(c.done)
+	}); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// stop kills the process and waits for it to exit. It is idempotent.
+func (c *childProcess) stop() {
+	_ = c.cmd.Process.Kill()
+	_ = c.stdin.Close()
+	<-c.done
+}
+
+// quit sends a signal for a graceful shutdown and waits for the process to exit. It kills the
+// process after timeout.
+func (c *childProcess) quit(signal os.Signal, timeout time.Duration) {
+	_ = c.cmd.Process.Signal(signal) // it may have exited already
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-c.done:
+	case <-timer.C:
+		c.stop()
+	}
+}
+
+// exitError returns why the process exited, with its last output, or nil if it is running.
+func (c *childProcess) exitError() error {
+	select {
+	case <-c.done:
+	default:
+		return nil
+	}
+	err := c.err
+	if err == nil {
+		err = errors.New("exited unexpectedly")
+	}
+	return fmt.Errorf("%w; output:\n%s", err, c.out)
+}

@@ -1,0 +1,75 @@
+package local
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"strings"
+	"time"
+)
+
+// requestTimeout bounds one request to a server, which may not be up yet.
+const requestTimeout = 10 * time.Second
+
+var errPortTaken = errors.New("the port is used by another server")
+
+// runClient runs a server's command-line client, and returns its output without space around it.
+func runClient(ctx context.Context, program string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.WaitDelay = childGrace
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s: %w: %s", program, err, bytes.TrimSpace(exit.Stderr))
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+// httpRequest is a request to a server. It is a POST if it has a body, and otherwise a GET.
+type httpRequest struct {
+	url, body string
+	header    http.Header
+	tls       *tls.Config
+}
+
+// send returns the body of the response. A status other than 2xx is an error. It uses a connection
+// of its own, and no proxy.
+func (r httpRequest) send(ctx context.Context) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	method := http.MethodGet
+	if r.body != "" {
+		method = http.MethodPost
+	}
+	request, err := http.NewRequestWithContext(ctx, method, r.url, strings.NewReader(r.body))
+	if err != nil {
+		return nil, err
+	}
+	if r.header != nil {
+		request.Header = r.header
+	}
+	response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: r.tls}).RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode/100 != 2 {
+		err = fmt.Errorf("%s %s: %s: %.200s", method, r.url, response.Status, body)
+	}
+	return body, err
+}
+
+// decode sends r, and decodes the JSON of the response into v.
+func (r httpRequest) decode(ctx context.Context, v any) error {
+	body, err := r.send(ctx)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, v)
+}

@@ -1,0 +1,140 @@
+// Package local installs database servers, and runs them on the loopback interface: NATS embedded,
+// and the others as child processes. It links no other SDK, and talks to a server through its own
+// command-line client or HTTP. Package servers adds external servers, Docker and clients.
+//
+// Each Start function returns once the server responds. The context bounds only the start; the
+// caller must call Stop. If the server is not installed, the error is a [*MissingError]. Nothing is
+// downloaded except by [Kind].Install and [TLC].
+//
+// A restart keeps the address and the data. Stop leaves no files or goroutines behind. The
+// settings are not fit for production: most servers have no authentication or TLS, and data
+// lives in a temporary directory. Shutting down or killing a server does not model power loss,
+// which would also lose unsynced writes.
+//
+// On Linux, child processes die with this process, even on SIGKILL, and the next start removes
+// their temporary directories.
+package local
+
+import (
+	"context"
+	"errors"
+	"os"
+)
+
+// The environment variables that name an external server. They are those of package connect.
+const (
+	NATSVariable       = "NATS_URL"
+	DynamoDBVariable   = "LOCKPROOF_DYNAMODB_ENDPOINT"
+	KubernetesVariable = "KUBECONFIG"
+	RedisVariable      = "LOCKPROOF_REDIS_URL"
+	PostgresVariable   = "LOCKPROOF_POSTGRES_URL"
+	EtcdVariable       = "ETCDCTL_ENDPOINTS"
+	MongoDBVariable    = "MONGODB_URI"
+	FirestoreVariable  = "FIRESTORE_EMULATOR_HOST"
+)
+
+// DockerVariable controls the use of Docker, which by default runs a server that is not installed:
+//
+//	off      never use it
+//	require  use it even if the server is installed
+const DockerVariable = "LOCKPROOF_DOCKER"
+
+// Kind is a kind of server that runs as a child process.
+type Kind struct {
+	// Name is the name in LOCKPROOF_REQUIRE.
+	Name string
+	// Variable is the environment variable that names an external server.
+	Variable string
+	// Docker reports that package servers can run it in Docker.
+	Docker bool
+	// Volatile reports that a restart loses its data.
+	Volatile bool
+	// Optional marks a server that some hosts cannot install. Installing all servers does not
+	// fail for lack of it.
+	Optional bool
+	// Find describes what is installed, or returns a *MissingError. It starts nothing.
+	Find func(ctx context.Context) (string, error)
+	// Install downloads or builds the server, calling progress with a line for each step. It is
+	// nil if only the system's package manager has the server.
+	Install func(ctx context.Context, progress func(line string)) error
+	// Start starts the server with its default settings.
+	Start func(ctx context.Context) (*Process, error)
+}
+
+// Kinds returns the kinds of servers.
+func Kinds() []Kind {
+	return []Kind{dynamoDBKind, kubernetesKind, redisKind, postgresKind, etcdKind, mongoDBKind, firestoreKind}
+}
+
+// FindKind returns the one of kinds that has the given name, and whether there is one.
+func FindKind(kinds []Kind, name string) (Kind, bool) {
+	for _, k := range kinds {
+		if k.Name == name {
+			return k, true
+		}
+	}
+	return Kind{}, false
+}
+
+// Elsewhere returns the environment variable that asks for an external server or for Docker, or "".
+func (k Kind) Elsewhere() string {
+	switch {
+	case os.Getenv(k.Variable) != "":
+		return k.Variable
+	case k.Docker && os.Getenv(DockerVariable) == "require":
+		return DockerVariable
+	}
+	return ""
+}
+
+// Source describes what package servers would use now, or returns the error of Find. It does not
+// show the value of a variable, which may contain a password.
+func (k Kind) Source(ctx context.Context) (string, error) {
+	if os.Getenv(k.Variable) != "" {
+		return k.Variable + " is set", nil
+	}
+	return k.Find(ctx)
+}
+
+// IsChild reports whether the server would be a child process, which can be restarted.
+func (k Kind) IsChild() bool {
+	if k.Elsewhere() != "" || !k.Docker {
+		return k.Elsewhere() == ""
+	}
+	_, err := k.Find(context.Background())
+	return err == nil
+}
+
+// findProgram returns a Kind.Find for the program whose path find returns.
+func findProgram(find func() (string, error)) func(context.Context) (string, error) {
+	return func(context.Context) (string, error) {
+		path, err := find()
+		return path + " as a child process", err
+	}
+}
+
+// installCommand returns the advice to install the server of a backend.
+func installCommand(backend string) string { return "run `locksim doctor --install " + backend + "`" }
+
+// MissingError reports that a server, or something that it needs, is not installed.
+type MissingError struct {
+	// Server is the name, as in LOCKPROOF_REQUIRE: "dynamodb".
+	Server string
+	// Detail says what is missing, and Remedy how to get it.
+	Detail string
+	Remedy string
+}
+
+func (e *MissingError) Error() string {
+	return "servers: " + e.Server + ": " + e.Detail + "; " + e.Remedy
+}
+
+// Missing returns true. It lets package require recognize the error without importing this
+// package.
+func (e *MissingError) Missing() bool { return true }
+
+// IsMissing reports whether err wraps a *MissingError.
+func IsMissing(err error) bool {
+	_, ok := errors.AsType[*MissingError](err)
+	return ok
+}

@@ -1,0 +1,184 @@
+package local
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"syscall"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/lockproof/lockproof/internal/tempdir"
+)
+
+// MongoDBSet is the name of the replica sets that this package initiates.
+const MongoDBSet = "rs0"
+
+// mongoDBElection is the election timeout in milliseconds. MongoDB's default is 10s.
+const mongoDBElection = 2000
+
+var mongoDBKind = Kind{
+	Name: "mongodb", Variable: MongoDBVariable, Docker: true,
+	Find: findProgram(mongoDBProgram), Install: installMongoDB, Start: StartMongoDB,
+}
+
+// StartMongoDB starts the installed mongod as a replica set of one member, the minimum for change
+// streams and majority writes.
+func StartMongoDB(ctx context.Context) (*Process, error) {
+	return startMongod(ctx, true, "--replSet", MongoDBSet)
+}
+
+// StartMongod starts the installed mongod with the extra command-line options, and initiates no
+// replica set.
+func StartMongod(ctx context.Context, options ...string) (*Process, error) {
+	return startMongod(ctx, false, options...)
+}
+
+// startMongod shortens the journal commit interval from 100ms, because linearizable reads wait for
+// the journal.
+func startMongod(ctx context.Context, primary bool, options ...string) (*Process, error) {
+	program, err := mongoDBProgram()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := tempdir.New("mongodb")
+	if err != nil {
+		return nil, err
+	}
+	p := &Process{
+		name: "MongoDB", dir: dir, quit: syscall.SIGTERM,
+		command: func(port int) (*exec.Cmd, error) {
+			args := []string{"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--dbpath", dir.Path(),
+				"--oplogSize", "64", "--journalCommitInterval", "5", "--wiredTigerCacheSizeGB", "0.25",
+				"--setParameter", "diagnosticDataCollectionEnabled=false"}
+			if runtime.GOOS != "windows" {
+				args = append(args, "--nounixsocket")
+			}
+			return exec.Command(program, append(args, options...)...), nil
+		},
+		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
+			reply, err := mongoCommand(ctx, address, "getCmdLineOpts", 1)
+			if err != nil {
+				return "", err
+			}
+			if path, _ := reply.Lookup("parsed", "storage", "dbPath").StringValueOK(); path != dir.Path() {
+				return "", errPortTaken
+			}
+			if primary {
+				return MakeMongoDBPrimary(ctx, address, address)
+			}
+			return mongoDBRelease(ctx, address)
+		},
+	}
+	return p.started(ctx)
+}
+
+// MakeMongoDBPrimary initiates a replica set whose only member is the server at address, which knows
+// itself as host. It fails until that is the primary, and then describes it.
+func MakeMongoDBPrimary(ctx context.Context, address, host string) (description string, err error) {
+	hello, err := mongoCommand(ctx, address, "hello", 1)
+	if err != nil {
+		return "", err
+	}
+	if primary, _ := hello.Lookup("isWritablePrimary").BooleanOK(); primary {
+		release, err := mongoDBRelease(ctx, address)
+		return release + ", replica set " + MongoDBSet, err
+	}
+	if hello.Lookup("setName").IsZero() {
+		err = InitiateMongoDB(ctx, address, host)
+	}
+	return "", errors.Join(errors.New("no primary yet"), err)
+}
+
+// InitiateMongoDB asks the server at address to initiate a replica set of hosts.
+func InitiateMongoDB(ctx context.Context, address string, hosts ...string) error {
+	var members bson.A
+	for i, host := range hosts {
+		members = append(members, bson.M{"_id": i, "host": host})
+	}
+	settings := bson.M{"electionTimeoutMillis": mongoDBElection, "heartbeatIntervalMillis": mongoDBElection / 4}
+	_, err := mongoCommand(ctx, address, "replSetInitiate", bson.M{"_id": MongoDBSet, "members": members, "settings": settings})
+	return err
+}
+
+func mongoDBRelease(ctx context.Context, address string) (string, error) {
+	reply, err := mongoCommand(ctx, address, "buildInfo", 1)
+	version, _ := reply.Lookup("version").StringValueOK()
+	return "MongoDB " + version, err
+}
+
+// opMsg is the start of a message with one document, which follows it. See
+// https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/#op_msg.
+type opMsg struct {
+	Length, RequestID, ResponseTo, OpCode, Flags uint32
+	SectionKind                                  uint8
+}
+
+const opMsgCode = 2013
+
+// mongoCommand runs a command on the admin database. MongoDB has no HTTP API, and its packages do
+// not include its shell.
+func mongoCommand(ctx context.Context, address, name string, value any) (bson.Raw, error) {
+	command, err := bson.Marshal(bson.D{{Key: name, Value: value}, {Key: "$db", Value: "admin"}})
+	if err != nil {
+		return nil, err
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	head := opMsg{Length: uint32(binary.Size(opMsg{}) + len(command)), OpCode: opMsgCode}
+	message, _ := binary.Append(nil, binary.LittleEndian, head) // head has a fixed size
+	if _, err := conn.Write(append(message, command...)); err != nil {
+		return nil, err
+	}
+	if err := binary.Read(conn, binary.LittleEndian, &head); err != nil {
+		return nil, err
+	}
+	if head.OpCode != opMsgCode {
+		return nil, errPortTaken
+	}
+	reply, err := bson.ReadDocument(conn)
+	if ok, _ := reply.Lookup("ok").AsInt64OK(); err == nil && ok != 1 {
+		err = fmt.Errorf("%s: %s", name, reply.Lookup("errmsg"))
+	}
+	return reply, err
+}
+
+// mongoDBVersion is the release that installMongoDB installs.
+const mongoDBVersion = "8.0.23"
+
+var mongoDBPackage = condaPackage{server: "mongodb", title: "MongoDB", version: mongoDBVersion, program: "mongod", size: "100 MB"}
+
+// mongoDBPlaces are the locations of mongod outside PATH, for Homebrew and the Windows
+// installer.
+var mongoDBPlaces = []string{
+	"/opt/homebrew/opt/mongodb-community*/bin/mongod", "/usr/local/opt/mongodb-community*/bin/mongod",
+	"C:/Program Files/MongoDB/Server/*/bin/mongod.exe",
+}
+
+// mongoDBProgram returns the path of the installed mongod, or a *MissingError.
+func mongoDBProgram() (string, error) {
+	if program, err := exec.LookPath("mongod"); err == nil {
+		return program, nil
+	}
+	if program := newestRelease(mongoDBPlaces); program != "" {
+		return program, nil
+	}
+	return mongoDBPackage.find("no mongod in PATH or the usual locations",
+		"install MongoDB (https://www.mongodb.com/docs/manual/installation), or set "+MongoDBVariable+" to a running one")
+}
+
+// installMongoDB installs MongoDB from conda-forge in the user's cache, unless it is already
+// installed. Without micromamba, mamba or conda the error is a *MissingError. A failed
+// installation leaves nothing installed.
+func installMongoDB(ctx context.Context, progress func(line string)) error {
+	return mongoDBPackage.get(ctx, progress, mongoDBProgram)
+}

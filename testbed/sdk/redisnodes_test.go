@@ -1,0 +1,112 @@
+package sdk_test
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/sdk"
+)
+
+// redisClient returns a client that never repeats a command.
+func redisClient(t *testing.T, address string) *goredis.Client {
+	client := goredis.NewClient(&goredis.Options{Addr: address, MaxRetries: -1, ReadTimeout: recoveryTimeout})
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wantRedisValue checks the key k on a new connection.
+func wantRedisValue(t *testing.T, address, want string) {
+	t.Helper()
+	if got, err := redisClient(t, address).Get(t.Context(), "k").Result(); err != nil || got != want {
+		t.Fatalf("%s has %q, %v; want %q", address, got, err, want)
+	}
+}
+
+func TestRedisQuorumRestartsOneServer(t *testing.T) {
+	slow.Test(t)
+	opened := open(t, sdk.Backend(t, "redis-quorum"))
+	addresses := backend.Addresses(opened, 0)
+	if len(addresses) != 3 || addresses[0] != opened.Address(0) {
+		t.Fatalf("addresses %v, address %s", addresses, opened.Address(0))
+	}
+	for _, address := range addresses {
+		must(t, redisClient(t, address).Set(t.Context(), "k", address, 0).Err())
+	}
+	for range 2 {
+		must(t, opened.Faults().Stop())
+		for i, address := range addresses {
+			if err := redisClient(t, address).Ping(t.Context()).Err(); (err != nil) != (i == 0) {
+				t.Errorf("server %d: %v", i, err)
+			}
+		}
+		must(t, opened.Faults().Start())
+		for _, address := range addresses {
+			wantRedisValue(t, address, address)
+		}
+	}
+}
+
+func TestRedisFailoverKeepsAcknowledgedWrites(t *testing.T) {
+	slow.Test(t)
+	opened := open(t, sdk.Backend(t, "redis-replica"))
+	for round := range 3 {
+		// Writers run until their connection to the old primary breaks.
+		var acknowledged atomic.Int64
+		var started, writers sync.WaitGroup
+		key := strconv.Itoa(round)
+		for range 4 {
+			conn := redisClient(t, opened.Address(0)).Conn()
+			started.Add(1)
+			writers.Go(func() {
+				defer conn.Close()
+				first := sync.OnceFunc(started.Done)
+				defer first()
+				for conn.Incr(context.Background(), key).Err() == nil {
+					acknowledged.Add(1)
+					first()
+				}
+			})
+		}
+		started.Wait()
+		restore, err := opened.Faults().Failover()
+		must(t, err)
+		writers.Wait()
+		got, err := redisClient(t, opened.Address(0)).Get(t.Context(), key).Int64()
+		if err != nil || got < acknowledged.Load() {
+			t.Fatalf("round %d: %d writes were acknowledged, and the new primary has %d, %v", round, acknowledged.Load(), got, err)
+		}
+		if round > 0 { // a failover may begin before the last has ended
+			must(t, restore())
+		}
+	}
+}
+
+func TestRedisLoseWrites(t *testing.T) {
+	slow.Test(t)
+	opened := open(t, sdk.Backend(t, "redis-replica"))
+	address := opened.Address(0)
+	for _, kept := range []string{"first", "second"} {
+		client := redisClient(t, address)
+		must(t, client.Set(t.Context(), "k", kept, 0).Err())
+		failover, err := opened.Faults().LoseWrites()
+		must(t, err)
+		must(t, client.Set(t.Context(), "k", "lost", 0).Err())
+		wantRedisValue(t, address, "lost")
+		must(t, failover())
+		wantRedisValue(t, address, kept)
+	}
+}

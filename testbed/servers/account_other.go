@@ -1,8 +1,0 @@
-//go:build !unix && !lite
-
-package servers
-
-import "os/exec"
-
-// withoutRoot does nothing on systems without a root user.
-func withoutRoot(*exec.Cmd, string, ...string) error { return nil }

@@ -1,5 +1,0 @@
-//go:build lite
-
-package servers
-
-func sdkKinds() []Kind { return nil }
