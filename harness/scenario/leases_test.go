@@ -89,7 +89,11 @@ func TestCommonPromises(t *testing.T) {
 	if got := scenario.CommonPromises(all, history.Promises{FencedOnly: true}); !got.FencedOnly {
 		t.Error("FencedOnly was lost")
 	}
-	all.Holders = 0 // so do more holders
+	all.HandsOver = false // so does HandsOver
+	if got := scenario.CommonPromises(all, history.Promises{HandsOver: true}); !got.HandsOver {
+		t.Error("HandsOver was lost")
+	}
+	all.Holders = 0 // and more holders
 	if got := scenario.CommonPromises(history.Promises{Holders: 2}, history.Promises{Holders: 3}); got.Holders != 3 {
 		t.Errorf("two holders and three: %d", got.Holders)
 	}
