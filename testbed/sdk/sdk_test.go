@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,11 +18,14 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/sdk"
@@ -209,22 +213,37 @@ func TestCredentialsWorkForSDKs(t *testing.T) {
 	for name, look := range map[string]func(t *testing.T, address, namespace string, a subjects.Credentials) error{
 		"nats": accessNATS, "dynamodb": accessDynamoDB, "kubernetes": accessKubernetes,
 	} {
-		t.Run(name, func(t *testing.T) {
-			k, err := backend.Find(sdk.All(), name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			opened := open(t, k)
-			via := proxied(t, opened.Address(0))
-			c, err := opened.Connect(t.Context(), 0, via)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(c.Close)
-			if err := look(t, via, "lockproof-target-test", c.Access); err != nil {
-				t.Error(err)
-			}
-		})
+		for from, find := range map[string]func(testing.TB, string) backend.Kind{"sdk": sdk.Backend, "testbed": testbed.Backend} {
+			t.Run(from+"/"+name, func(t *testing.T) {
+				k := find(t, name)
+				if k.NeedsSDK && !k.Restarts() {
+					t.Skip("the server is not a child process")
+				}
+				opened := open(t, k)
+				via := proxied(t, opened.Address(0))
+				c, err := opened.Connect(t.Context(), 0, via)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(c.Close)
+				if err := look(t, via, "lockproof-target-test", c.Access); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
+}
+
+// Without its SDK, a backend must not quietly run something else than what was asked for.
+func TestBackendWithoutSDKNamesThisPackage(t *testing.T) {
+	t.Setenv("LOCKPROOF_REDIS_URL", "redis://127.0.0.1:1")
+	_, external := testbed.Backend(t, "redis").Open(t.Context(), backend.Options{Namespace: "x"})
+	s := scenario.Scenario{Subject: reference.Name, Backend: "docstore-mem"}.WithDefaults()
+	_, store := harness.Run(t.Context(), reference.Subject(), s, testbed.All()...)
+	for _, err := range []error{external, store} {
+		if err == nil || !strings.Contains(err.Error(), "testbed/sdk") {
+			t.Errorf("got %v", err)
+		}
 	}
 }
 
