@@ -274,7 +274,8 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 		return err
 	}
 	defer end()
-	if a.currentCycle = a.idleCycle; steady != (Faults{}) {
+	a.currentCycle = a.idleCycle
+	if steady != (Faults{}) {
 		if a.currentCycle, err = a.cycleTime(3); err != nil {
 			return err
 		}
@@ -318,7 +319,10 @@ func (a *acquirer) prepare(r row) (turns []turn, err error) {
 		}
 		if err == nil {
 			turns = append(turns, next)
-		} else if failures++; failures > 2 {
+			continue
+		}
+		failures++
+		if failures > 2 {
 			return nil, fmt.Errorf("even without faults: %w", err)
 		}
 	}

@@ -36,7 +36,8 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 	s.each(n, func(i int) {
 		s.Sleep(time.Duration(i)*slot + s.Random(slot))
 		b.locks[i] = s.NewLock()
-		if b.held[i] = s.Acquire(holder, b.locks[i]); b.held[i].Wait(limit) {
+		b.held[i] = s.Acquire(holder, b.locks[i])
+		if b.held[i].Wait(limit) {
 			// Arrive at a random phase of a poll, but not so late that it delays the fault.
 			s.Sleep(s.Random(min(s.PollEvery, time.Duration(n-1-i)*slot)))
 			b.awaited[i] = s.Acquire(waiter, b.locks[i])

@@ -110,7 +110,8 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 func (b *benchmark) finish(ctx context.Context, err error, answer func() string) (*result.Result, error) {
 	b.Answer = answer()
 	if slices.ContainsFunc(b.Cells, func(c result.Cell) bool { return c.Overlaps > 0 }) {
-		if b.Failed = true; b.Kind != result.Peers { // whose answer names the lock
+		b.Failed = true
+		if b.Kind != result.Peers { // whose answer names the lock
 			b.Answer = "Two clients held the lock at once. " + b.Answer
 		}
 	}

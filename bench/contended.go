@@ -50,7 +50,8 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 		successor := next(holder)
 		released()
 		queue[holder] = a.Acquire(holder, lock)
-		if holder = successor; holder < 0 {
+		holder = successor
+		if holder < 0 {
 			return
 		}
 		// A grant before the release is no hand-off: the lease had ended, or the checker will report it.

@@ -135,7 +135,8 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 				if failure == None {
 					name = ""
 				}
-				if b.addCell(t, name, err != nil, labels(failure, faults)...); err != nil {
+				b.addCell(t, name, err != nil, labels(failure, faults)...)
+				if err != nil {
 					return err
 				}
 				if failure == Crash || failure == Partition {
@@ -173,7 +174,8 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 		return nil, err
 	}
 	if len(c.Failures) == 0 {
-		if c.Failures = []Failure{Crash}; s.canInject(Partition) == nil {
+		c.Failures = []Failure{Crash}
+		if s.canInject(Partition) == nil {
 			c.Failures = append(c.Failures, Partition)
 		}
 	}
@@ -293,7 +295,8 @@ func (b *batch) fail(failure Failure, t *tally) (lost int, err error) {
 			return 0, err
 		}
 	}
-	if b.harmed = true; failure == Crash {
+	b.harmed = true
+	if failure == Crash {
 		b.restart, heal = heal, func() error { return nil }
 	}
 	return b.takeOver(kept, time.Duration(began.Load()), heal, t)

@@ -107,7 +107,8 @@ func (s *session) supported(c conditions) error {
 		if err != nil {
 			return err
 		}
-		if end(); f.Partition > 0 {
+		end()
+		if f.Partition > 0 {
 			heal, err := s.Inject(fault.Fault{Kind: fault.Partition}, nil)
 			if err != nil {
 				return fmt.Errorf("cannot inject partitions: %w", err)

@@ -110,9 +110,6 @@ func (c *client) ownTimes(own subjects.CallTimes, start, end *time.Duration) boo
 	return own.Start != 0 && own.End != 0
 }
 
-// Lock returns the name of the lock.
-func (a *Acquisition) Lock() string { return a.name }
-
 // Times returns the times of the calls so far.
 func (a *Acquisition) Times() Times {
 	a.mu.Lock()

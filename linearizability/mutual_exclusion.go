@@ -81,7 +81,8 @@ func (x *index) beliefSpans(spans []span, lock int32) []span {
 		from, to := g.beliefStart, min(g.beliefEnd, orNever(g.tampered))
 		switch {
 		case to < g.beliefEnd:
-			if x.tally.count(exemptTampered); to <= from {
+			x.tally.count(exemptTampered)
+			if to <= from {
 				continue
 			}
 		case g.neverValid():

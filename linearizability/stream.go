@@ -233,7 +233,8 @@ func (s *Stream) nextPart(ctx context.Context, p *history.Params) {
 			continue
 		}
 		v := Verdict{}
-		if s.contextChecker.checkAll(ctx, p, &v); s.hasNewViolation(v.Properties) && !whole {
+		s.contextChecker.checkAll(ctx, p, &v)
+		if s.hasNewViolation(v.Properties) && !whole {
 			continue
 		}
 		for i := range v.Properties {

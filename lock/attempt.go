@@ -9,9 +9,6 @@ import (
 	"time"
 )
 
-// maxOvertime bounds the time after a wait limit in which an Acquire leaves the queue.
-const maxOvertime = 5 * time.Second
-
 // attempt is one Acquire in progress. It follows the policy, and writes through its claim.
 type attempt struct {
 	claim
@@ -286,8 +283,6 @@ func (a *attempt) rollBack(ctx context.Context) error {
 	}
 	return nil
 }
-
-var errLeftBehind = errors.New("its record may still name this client")
 
 // retrier paces the retries of a write that removes an entry.
 type retrier struct{ conflicts, failures int }

@@ -71,8 +71,6 @@ func (c *Client) drain(ctx context.Context, deadline time.Duration) bool {
 	return c.cleaning.wait(context.WithoutCancel(ctx), c.rt, c.cfg.RequestTimeout) && idle
 }
 
-var errStillBusy = errors.New("close lock client: a call of Do, a Locker, a hook or a request to the store has not finished")
-
 // cancelAll cancels the calls in the order in which they began. Map order is random, and a
 // simulated run must be reproducible.
 func cancelAll(calls map[uint64]context.CancelCauseFunc) {
@@ -153,7 +151,8 @@ func (c *Client) cleanUp(ctx context.Context, serial uint64, f func(context.Cont
 	c.mu.Lock()
 	c.lastSerial++
 	key := c.lastSerial
-	if c.cleanups[key] = cancel; c.gaveUp {
+	c.cleanups[key] = cancel
+	if c.gaveUp {
 		cancel(ErrClosed)
 	}
 	c.mu.Unlock()

@@ -36,6 +36,13 @@ var (
 	ErrUpgrade = fmt.Errorf("cannot upgrade a shared lease, release it first: %w", ErrRefused)
 	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("lock client closed")
+
+	errRequestTimeout = errors.New("the store did not answer in time")
+	errOldRecord      = errors.New("the store answered with an old record")
+	errLeftBehind     = errors.New("its record may still name this client")
+	errStillBusy      = errors.New("close lock client: a call of Do, a Locker, a hook or a request to the store has not finished")
+	// errNoReply marks the result of a release that can be tried again.
+	errNoReply = errors.New("not confirmed")
 )
 
 // HeldError reports who holds the requested lock.

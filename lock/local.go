@@ -75,7 +75,8 @@ func (t *localTable) open(name string) *local {
 func (t *localTable) close(k *local) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if k.users--; k.users > 0 {
+	k.users--
+	if k.users > 0 {
 		return
 	}
 	delete(t.used, k.name)

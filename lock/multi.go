@@ -158,7 +158,8 @@ func (c *Client) tryEach(ctx context.Context, names []string, limit time.Duratio
 		if err == nil {
 			return l, nil
 		}
-		if errs = append(errs, err); !errors.Is(err, ErrHeld) {
+		errs = append(errs, err)
+		if !errors.Is(err, ErrHeld) {
 			break
 		}
 	}

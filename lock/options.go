@@ -71,11 +71,10 @@ func WithWaitLimit(d time.Duration) Option {
 // milliseconds. RenewEvery is scaled in proportion; RequestTimeout and PollEvery only if
 // ttl is shorter.
 func WithTTL(ttl time.Duration) Option {
-	return func(o *options) {
-		if o.ttl = ttl; ttl <= 0 {
-			o.err = fmt.Errorf("WithTTL: %s is not positive", ttl)
-		}
+	if ttl <= 0 {
+		return func(o *options) { o.err = fmt.Errorf("WithTTL: %s is not positive", ttl) }
 	}
+	return func(o *options) { o.ttl = ttl }
 }
 
 // WithOwner overrides Config.Owner for this lease, for example with the name of a job.
@@ -102,11 +101,10 @@ func WithMinHold(d time.Duration) Option { return func(o *options) { o.minHold =
 // WithWarning calls f on a goroutine of the client whenever the lease's remaining time
 // drops to left because no renewal was confirmed.
 func WithWarning(left time.Duration, f func(*Lease)) Option {
-	return func(o *options) {
-		if o.warnLeft, o.warn = left, f; left <= 0 || f == nil {
-			o.err = errors.New("WithWarning needs a positive duration and a function")
-		}
+	if left <= 0 || f == nil {
+		return func(o *options) { o.err = errors.New("WithWarning needs a positive duration and a function") }
 	}
+	return func(o *options) { o.warnLeft, o.warn = left, f }
 }
 
 // WithData stores data with the grant, as Lease.SetData would afterwards. After a wait that

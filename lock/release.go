@@ -77,15 +77,13 @@ type releaseState struct {
 	result  error
 }
 
-// errNoReply marks the result of a release that can be tried again.
-var errNoReply = errors.New("not confirmed")
-
 // free removes a stopped lease from the record. It gives up when ctx is done or others can
 // take the lock over, but not within cleanupTimeout.
 func (l *Lease) free(ctx context.Context) (err error) {
 	c := l.c
 	defer func() {
-		if l.leaveClient(); errors.Is(err, errNoReply) {
+		l.leaveClient()
+		if errors.Is(err, errNoReply) {
 			c.keepForClose(l)
 		}
 	}()
@@ -220,7 +218,8 @@ func (l *Lease) NameSuccessor(ctx context.Context, owner string) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.successor = owner; err != nil {
+	l.successor = owner
+	if err != nil {
 		l.successor = ""
 		return fmt.Errorf("lock %q: name successor %q: %w", l.name, owner, err)
 	}

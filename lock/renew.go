@@ -203,8 +203,6 @@ func (l *Lease) renew(ctx context.Context, e *edit) error {
 	}
 }
 
-var errOldRecord = errors.New("the store answered with an old record")
-
 // extend advances the end of the lease if h is one of its heartbeats. A lease that has
 // expired stays so although the store would honor it: Valid may have returned false.
 func (l *Lease) extend(h *entry, stored content) bool {

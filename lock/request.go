@@ -18,8 +18,6 @@ const (
 	maxCopies = 32
 )
 
-var errRequestTimeout = errors.New("the store did not answer in time")
-
 // latency is what a client has learned of its store's speed, in nanoseconds.
 type latency struct {
 	last     atomic.Int64 // the round trip of the last request with an answer; 0 if there was none

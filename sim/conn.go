@@ -325,8 +325,11 @@ func (c *Conn) depart() {
 func (c *Conn) pass(m *message) {
 	if c.isClient {
 		c.node.reach(&m.call, fault.Sent)
-	} else if c.peer.node.reach(&m.call, fault.Applied); c.err != nil && !errors.Is(c.err, ErrConnClosed) {
-		return
+	} else {
+		c.peer.node.reach(&m.call, fault.Applied)
+		if c.err != nil && !errors.Is(c.err, ErrConnClosed) {
+			return
+		}
 	}
 	if m.call.hit == "" || !c.intercept(m) {
 		c.transmit(m)
@@ -448,8 +451,11 @@ func (c *Conn) deliver(m *message) {
 	}
 	if c.isClient {
 		p.last = m.call.kind
-	} else if p.node.reach(&m.call, fault.Answered); p.err != nil {
-		return
+	} else {
+		p.node.reach(&m.call, fault.Answered)
+		if p.err != nil {
+			return
+		}
 	}
 	for _, id := range m.requests {
 		if c.isClient {

@@ -436,7 +436,8 @@ func waitNoGoroutineLeak(ctx context.Context, e *env) error {
 		if err := e.cancelWaits(ctx, key, revision, manyWaits); err != nil {
 			return err
 		}
-		if after = e.goroutinesBelow(before + manyWaits/2); after < before+manyWaits/2 {
+		after = e.goroutinesBelow(before + manyWaits/2)
+		if after < before+manyWaits/2 {
 			return nil
 		}
 	}

@@ -252,7 +252,8 @@ func (l *leases) swap(ctx context.Context, key string, old lock.Revision, value 
 	metadata.Name, metadata.ManagedFields = objectName(key), nil
 	metadata.Labels = with(before.Metadata.Labels, labelLayout, labelLayoutLease)
 	var size int
-	if metadata.Annotations, size = recordAnnotations(before.Metadata.Annotations, key, value); size > maxAnnotations {
+	metadata.Annotations, size = recordAnnotations(before.Metadata.Annotations, key, value)
+	if size > maxAnnotations {
 		return "", tooLarge(size)
 	}
 	r.body = map[string]any{

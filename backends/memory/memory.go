@@ -196,7 +196,8 @@ func (s *Store) unsubscribe(key string, changed chan struct{}) {
 	if w == nil || w.changed != changed {
 		return // a change has already removed the entry
 	}
-	if w.count--; w.count == 0 {
+	w.count--
+	if w.count == 0 {
 		delete(s.waiting, key)
 	}
 }

@@ -228,7 +228,8 @@ func (c *consumer) receive(m *natsgo.Msg) {
 		c.fail(errForeign)
 		return
 	}
-	if c.received++; meta.Sequence.Consumer != c.received {
+	c.received++
+	if meta.Sequence.Consumer != c.received {
 		c.fail(errSkipped)
 		return
 	}

@@ -155,7 +155,8 @@ func (d *drawing) curve(key string, cells []result.Cell) {
 // ranges draws one row for each cell, from its p50 to its p99.
 func (d *drawing) ranges(r *result.Result) {
 	cells, tail := drawable(r.Cells)
-	if cells = cells[:min(len(cells), maxChartRows)]; len(cells) == 0 {
+	cells = cells[:min(len(cells), maxChartRows)]
+	if len(cells) == 0 {
 		return
 	}
 	keys := slices.DeleteFunc(labelKeys(cells), func(key string) bool { return !varies(cells, key) && !leads(r.Kind, key) })

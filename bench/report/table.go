@@ -100,7 +100,8 @@ func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
 	for _, fraction := range []float64{0.5, 0.99} {
 		add(column{Name: percentileName(fraction), Number: true}, distribution(func(d result.Distribution) string {
 			q, ok := d.Quantile(fraction)
-			if missing = missing || !ok; !ok {
+			missing = missing || !ok
+			if !ok {
 				return none
 			}
 			return duration(float64(q.Value))

@@ -110,7 +110,8 @@ func (t table) lines() (lines []string) {
 	var header pretty.Row
 	var configs []pretty.ColumnConfig
 	for i, c := range t.Columns {
-		if header = append(header, c.Name); c.Number {
+		header = append(header, c.Name)
+		if c.Number {
 			configs = append(configs, pretty.ColumnConfig{Number: i + 1, Align: text.AlignRight})
 		}
 	}

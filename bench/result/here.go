@@ -65,7 +65,8 @@ func commit() string {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	if revision = git("rev-parse", "HEAD"); revision != "" && git("status", "--porcelain", "--untracked-files=no") != "" {
+	revision = git("rev-parse", "HEAD")
+	if revision != "" && git("status", "--porcelain", "--untracked-files=no") != "" {
 		dirty = "+dirty"
 	}
 	return revision + dirty

@@ -104,27 +104,6 @@ func rankOf(n int64, fraction float64) int64 {
 	return min(max(int64(math.Ceil(fraction*float64(n)-1e-9)), 1), n)
 }
 
-// DistributionBetween summarizes durations that are only known to lie between low[i] and
-// high[i]. Values are computed from the midpoints, and the confidence intervals are
-// widened to cover the bounds. ok is false if there are no samples.
-func DistributionBetween(name string, low, high []time.Duration) (d Distribution, ok bool) {
-	middle := make([]time.Duration, len(low))
-	for i := range low {
-		middle[i] = low[i] + (high[i]-low[i])/2
-	}
-	if d, ok = NewDistribution(name, middle); !ok {
-		return d, false
-	}
-	least, _ := NewDistribution(name, low)
-	limit, _ := NewDistribution(name, high)
-	for i := range d.Quantiles {
-		if q := &d.Quantiles[i]; q.High != 0 {
-			q.Low, q.High = least.Quantiles[i].Low, limit.Quantiles[i].High
-		}
-	}
-	return d, true
-}
-
 // MedianDuration returns the median of samples, in nanoseconds.
 func MedianDuration(samples []time.Duration) float64 {
 	xs := make([]float64, len(samples))

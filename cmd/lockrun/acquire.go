@@ -118,7 +118,8 @@ func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Leas
 				left, pause = append(left, s), min(pause, s.TTL/pollsPerTTL)
 			}
 		}
-		if suspects = left; len(left) == 0 {
+		suspects = left
+		if len(left) == 0 {
 			return nil, nil
 		}
 		if err := a.rt.Sleep(ctx, max(pause, minPollEvery)); err != nil {

@@ -193,7 +193,8 @@ func (h *holder) start(cmd *exec.Cmd, lease *lock.Lease) (*job, error) {
 	cmd.Env = append(os.Environ(), "LOCKPROOF_LOCK="+lease.Name(), "LOCKPROOF_TOKEN="+strconv.FormatUint(lease.Token(), 10))
 	if clockIsShared {
 		path := "" // do not inherit the path of an enclosing lockrun
-		if h.expiryFile = newExpiryFile(end); h.expiryFile != nil {
+		h.expiryFile = newExpiryFile(end)
+		if h.expiryFile != nil {
 			path = h.expiryFile.path()
 		}
 		cmd.Env = append(cmd.Env, "LOCKPROOF_LEASE_END="+seconds(end), "LOCKPROOF_LEASE_END_FILE="+path)

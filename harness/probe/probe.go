@@ -264,7 +264,8 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int) erro
 			e.discountMisaimed(r)
 			x.result = r
 		}
-		if e.progress(); x.is(harness.ProbeUnknown) && !e.simulated() {
+		e.progress()
+		if x.is(harness.ProbeUnknown) && !e.simulated() {
 			return errOverloaded
 		}
 		return nil

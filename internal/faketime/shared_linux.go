@@ -24,7 +24,8 @@ func (s *sharedInt) store(n int64) { (*atomic.Int64)(unsafe.Pointer(&s.mapped[0]
 
 func (s *sharedInt) close() error {
 	mapped := s.mapped
-	if s.mapped = nil; mapped == nil {
+	s.mapped = nil
+	if mapped == nil {
 		return nil
 	}
 	return syscall.Munmap(mapped)

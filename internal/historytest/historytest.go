@@ -90,13 +90,15 @@ func (s *scriptState) item(process int, words []string) {
 		}
 		s.acquire[client] = e
 	}
-	if s.h = append(s.h, invoke); to == "" {
+	s.h = append(s.h, invoke)
+	if to == "" {
 		return
 	}
 	e.At, e.Try = number(to), false
 	if op == history.OpAcquire && e.Phase == history.OK {
 		s.grants++
-		if e.Grant = s.grants; e.Token == 0 && !slices.Contains(words, "Token=0") {
+		e.Grant = s.grants
+		if e.Token == 0 && !slices.Contains(words, "Token=0") {
 			e.Token = uint64(s.grants)
 		}
 		s.grant[client] = e

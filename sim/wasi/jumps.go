@@ -67,7 +67,8 @@ func (j *jumps) table(out, code []byte, loop uint64) (_ []byte, n int) {
 	for left := r.uint(); left > 0 && !r.failed; left-- {
 		j.targets = append(j.targets, j.depth-r.uint())
 	}
-	if r.uint(); r.failed || !j.ahead(0) {
+	r.uint()
+	if r.failed || !j.ahead(0) {
 		return out, 0
 	}
 	n = len(code) - len(r.b)

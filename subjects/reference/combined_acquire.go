@@ -240,7 +240,8 @@ func (c *combined) do(ctx context.Context, k *client, name string, try bool, opt
 	b := c.newCallback(ctx)
 	err := b.start(ctx, func(ctx context.Context) error {
 		return call(ctx, name, func(ctx context.Context, l *lock.Lease) error {
-			if b.hold(l); c.closed() {
+			b.hold(l)
+			if c.closed() {
 				c.await(ctx)
 				_ = c.Runtime.Sleep(context.Background(), c.upTo(k.cfg.RequestTimeout/ttlFactor)) // the work takes a while to stop
 			}
@@ -255,10 +256,12 @@ func (c *combined) do(ctx context.Context, k *client, name string, try bool, opt
 		return nil, err
 	}
 	return &combinedLease{c: c, client: k, refLease: refLease{b.lease}, end: func(ctx context.Context, _ string) error {
-		if b.leave(); ctx.Err() != nil {
+		b.leave()
+		if ctx.Err() != nil {
 			b.cancel()
 		}
-		if c.await(b.returned); b.err != nil { // Do may report an expiry although it freed the lock
+		c.await(b.returned)
+		if b.err != nil { // Do may report an expiry although it freed the lock
 			return errors.New(b.err.Error())
 		}
 		return nil

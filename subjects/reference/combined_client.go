@@ -221,7 +221,8 @@ func (c *combined) hooks(k *client) lock.Hooks {
 	// AcquireAny calls the hooks on goroutines of its own, where a panic would crash the program. A
 	// call with a wait limit has to name the holder, which it cannot do for a try that panicked.
 	inAcquire := func() {
-		if c.block(); k.election == nil && !c.has(permits) && c.noRetry == 0 && c.sometimes(panics, 16) {
+		c.block()
+		if k.election == nil && !c.has(permits) && c.noRetry == 0 && c.sometimes(panics, 16) {
 			panic(errPanicked)
 		}
 	}

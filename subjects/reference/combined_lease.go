@@ -268,10 +268,11 @@ func (l *combinedLease) handOver(ctx context.Context) (*combinedLease, error) {
 			opts = append(opts, lock.WithOwner(k.cfg.Owner))
 		}
 		adopted := &combinedLease{c: c, client: k, keepUntil: l.keepUntil}
-		if failure = recovered(func() (err error) {
+		failure = recovered(func() (err error) {
 			adopted.l, err = k.Adopt(ctx, handle, opts...)
 			return err
-		}); failure != nil {
+		})
+		if failure != nil {
 			if err == nil || errors.Is(err, lock.ErrLost) { // otherwise the other adopter may have replaced it
 				err = failure
 			}
@@ -288,7 +289,8 @@ func (l *combinedLease) handOver(ctx context.Context) (*combinedLease, error) {
 		try()
 	})
 	try()
-	if join(); winner == nil {
+	join()
+	if winner == nil {
 		c.checkNotLost(old, "Adopt", err)
 		return nil, err
 	}

@@ -108,7 +108,8 @@ func (s *several) combine(all []*lock.Lease) subjects.Lease {
 				_ = s.env.Runtime.Sleep(one.Context(), time.Hour)
 			}
 			cause := context.Cause(one.Context())
-			if l.lose(cause); !errors.Is(cause, lock.ErrReleased) {
+			l.lose(cause)
+			if !errors.Is(cause, lock.ErrReleased) {
 				_ = l.releaseAll(context.Background())
 			}
 		})

@@ -72,7 +72,8 @@ func firestoreProgram() (install firestoreInstall, java string, err error) {
 	if install, err = firestoreInstallation(); err != nil {
 		return install, "", err
 	}
-	if java = javaProgram(); java == "" {
+	java = javaProgram()
+	if java == "" {
 		return install, "", &MissingError{"firestore", "the emulator runs on Java, and there is no java in PATH", firestoreJava}
 	}
 	return install, java, nil

@@ -230,7 +230,8 @@ func reportBuildProgress(output io.Reader, progress func(string)) {
 			progress("fetching " + name)
 			continue
 		}
-		if compiled++; compiled%progressStep == 0 {
+		compiled++
+		if compiled%progressStep == 0 {
 			progress(fmt.Sprintf("compiled %d packages", compiled))
 		}
 	}

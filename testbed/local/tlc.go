@@ -29,10 +29,12 @@ const tlcVariable = "LOCKPROOF_TLC_JAR"
 // pip is a *MissingError.
 func TLC(ctx context.Context) (java, jar string, err error) {
 	missing := func(detail, remedy string) error { return &MissingError{"tlc", detail, remedy} }
-	if java = javaProgram(); java == "" {
+	java = javaProgram()
+	if java == "" {
 		return "", "", missing("TLC runs on Java, and there is no java in PATH", fmt.Sprintf("install Java (Debian: apt-get install openjdk-%d-jre-headless)", debianJava))
 	}
-	if jar = os.Getenv(tlcVariable); jar != "" {
+	jar = os.Getenv(tlcVariable)
+	if jar != "" {
 		archive, err := zip.OpenReader(jar)
 		if err != nil {
 			return "", "", fmt.Errorf("servers: %s: %w", tlcVariable, err)

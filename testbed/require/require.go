@@ -36,7 +36,8 @@ var names = []string{
 // A misspelled name would let the tests that it was meant to require be skipped.
 func Validate() error {
 	for name := range strings.SplitSeq(os.Getenv(variable), ",") {
-		if name = strings.TrimSpace(name); name != "" && !slices.Contains(names, name) {
+		name = strings.TrimSpace(name)
+		if name != "" && !slices.Contains(names, name) {
 			return fmt.Errorf("%s: unknown server %q; available: %s", variable, name, strings.Join(names, ", "))
 		}
 	}

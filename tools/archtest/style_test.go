@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"regexp"
 	"strings"
 	"testing"
@@ -42,6 +43,43 @@ func TestFunctionLengthFindsLongFunction(t *testing.T) {
 		t.Error(found)
 	}
 	wantFinding(t, checkLength(bad(t, "lock/x.go", "package lock\n\nfunc f() {\n\tg()\n"+body+"}\n")), "f has 71 lines")
+}
+
+// checkConditions rejects an assignment that hides in the header of an if or switch statement. It
+// may declare variables, or assign a call's error or ok.
+func checkConditions(s *source) []string {
+	var found []string
+	ast.Inspect(s.tree, func(n ast.Node) bool {
+		var init ast.Stmt
+		switch n := n.(type) {
+		case *ast.IfStmt:
+			init = n.Init
+		case *ast.SwitchStmt:
+			init = n.Init
+		}
+		if a, ok := init.(*ast.AssignStmt); init == nil || ok && (a.Tok == token.DEFINE || assignsStatus(a)) {
+			return true
+		}
+		found = append(found, s.at(n, "put the statement before the condition on a line of its own"))
+		return true
+	})
+	return found
+}
+
+var statusName = regexp.MustCompile(`^(ok|found|.*[eE]rr)$`)
+
+func assignsStatus(a *ast.AssignStmt) bool {
+	return len(a.Rhs) == 1 && statusName.MatchString(types.ExprString(a.Lhs[len(a.Lhs)-1]))
+}
+
+func TestConditions(t *testing.T) {
+	for _, s := range goFiles(load(t)) {
+		// The probe engine does not follow this rule yet.
+		if !s.isTest() && !strings.HasPrefix(s.path, "harness/probe_") && s.path != "harness/lab.go" {
+			report(t, checkConditions(s))
+		}
+	}
+	wantFinding(t, checkConditions(bad(t, "lock/x.go", "package lock\n\nfunc f() {\n\tif n++; n > 1 {\n\t}\n}\n")), "line of its own")
 }
 
 // wellKnown methods need no comment.

@@ -96,7 +96,8 @@ func (s *Session[V]) countEvent() {
 	if s.waiting > 0 {
 		return
 	}
-	if s.idleEvents++; s.idleEvents > maxIdleEvents {
+	s.idleEvents++
+	if s.idleEvents > maxIdleEvents {
 		s.hub.end(s, errIdle)
 	}
 }

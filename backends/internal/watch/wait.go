@@ -69,7 +69,8 @@ func (h *Hub[V]) Wait(ctx context.Context, w Wait[V]) (V, error) {
 	p := waitState[V]{Wait: w, hub: h, waiter: self, lastRead: w.Known}
 	retry := false // a read failed and must be retried
 	for v, done, err := p.handleEvent(ctx); ; {
-		if retry = retry || err != nil && ctx.Err() == nil && self.session.ctx.Err() == nil && !errors.Is(err, lock.ErrRefused); retry {
+		retry = retry || err != nil && ctx.Err() == nil && self.session.ctx.Err() == nil && !errors.Is(err, lock.ErrRefused)
+		if retry {
 			err = nil
 			timer.Reset(retryInterval)
 		} else {

@@ -175,7 +175,8 @@ first subject takes its place.`,
 			if len(names) == 0 {
 				names = lookup.Peers(f.backend)
 			}
-			if names = slices.DeleteFunc(names, func(name string) bool { return name == reference.Name }); len(names) > 1 && !f.hasStore() {
+			names = slices.DeleteFunc(names, func(name string) bool { return name == reference.Name })
+			if len(names) > 1 && !f.hasStore() {
 				f.subject, names = names[0], names[1:]
 			}
 			if len(names) == 0 {

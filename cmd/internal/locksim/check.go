@@ -219,7 +219,8 @@ func (f *historyFile) check(ctx context.Context, r *harness.Result) error {
 	}
 	r.Verdict, r.Coverage = s.Finish(ctx)
 	// The report shows the segment with the violation, if there is one.
-	if r.Params, r.History = s.Sample(); r.History == nil {
+	r.Params, r.History = s.Sample()
+	if r.History == nil {
 		r.Params = f.params
 	}
 	return nil

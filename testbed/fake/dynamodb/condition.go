@@ -102,7 +102,8 @@ func isKind(name string) bool {
 // comparison parses a comparison, BETWEEN or IN.
 func (p *parser) comparison() expression {
 	e := expression{args: []expression{p.conditionOperand()}}
-	switch e.op = strings.ToLower(p.next()); e.op {
+	e.op = strings.ToLower(p.next())
+	switch e.op {
 	case "=", "<>":
 		e.args = append(e.args, p.conditionOperand())
 	case "<", "<=", ">", ">=":
@@ -270,10 +271,11 @@ func (e *expression) resolve(row item) (v value, exists bool) {
 // lookup returns the value at path p in v.
 func (p path) lookup(v value) (found value, exists bool) {
 	for _, s := range p {
+		exists = false
 		if s.index < 0 {
 			v, exists = v.fields[s.name]
-		} else if exists = v.kind == kindList && s.index < len(v.list); exists {
-			v = v.list[s.index]
+		} else if v.kind == kindList && s.index < len(v.list) {
+			v, exists = v.list[s.index], true
 		}
 		if !exists {
 			return value{}, false

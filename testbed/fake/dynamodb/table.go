@@ -203,7 +203,8 @@ func (t *table) write(id string, row item, now time.Duration) {
 	for len(versions) > 1 && versions[1].since <= now-MaxBehind {
 		versions = versions[1:]
 	}
-	if t.rows[id] = append(versions, version{now, row}); row == nil && len(versions) == 0 {
+	t.rows[id] = append(versions, version{now, row})
+	if row == nil && len(versions) == 0 {
 		delete(t.rows, id)
 	}
 }

@@ -82,7 +82,8 @@ func (s *Server) serveWatch(w http.ResponseWriter, r *http.Request, c *call) {
 		if stream.Flush() != nil || !open {
 			return
 		}
-		if events, open = watch.more(r.Context()); !open && events == nil {
+		events, open = watch.more(r.Context())
+		if !open && events == nil {
 			return
 		}
 	}

@@ -90,7 +90,8 @@ func advisoryLock(ctx context.Context, pool *pgxpool.Pool, call *lockproof.Call,
 	return sync.OnceValue(func() error {
 		stop()
 		err := conn.QueryRow(context.Background(), "SELECT pg_advisory_unlock(hashtextextended($1, 0))", call.Key).Scan(&held)
-		if done(err); err == nil && !held {
+		done(err)
+		if err == nil && !held {
 			return lockproof.ErrLost
 		}
 		return err
