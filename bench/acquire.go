@@ -203,7 +203,8 @@ func acquireAnswer(cells []result.Cell) string {
 	}
 	sentence := func(c Case) string {
 		return map[Case]string{
-			Uncontended: "Uncontended acquire", Reacquire: "Reacquire", FirstUse: "Acquire of a new lock", HandOff: "Hand-off", Burst: "Acquire in a burst",
+			Uncontended: "Uncontended acquire", Reacquire: "Reacquire", FirstUse: "Acquire of a new lock",
+			HandOff: "Hand-off", Burst: "Acquire in a burst",
 		}[c] + ": " + curve(cells, result.CaseLabel, string(c)) + "."
 	}
 	count := func(c Case) int {
@@ -335,7 +336,8 @@ func (a *acquirer) countRequests(x turn, t *tally) {
 	times, _ := a.cycle(x.client, x.lock, a.limit)
 	requests := slices.DeleteFunc(a.Requests(x.client, from), func(r wire.Request) bool { return r.Sent > times.Granted })
 	if len(requests) > 0 {
-		t.metrics = append(t.metrics, result.Metric{Name: result.RequestsName, Unit: "requests", Value: float64(len(requests)), Better: result.LowerIsBetter})
+		t.metrics = append(t.metrics, result.Metric{Name: result.RequestsName, Unit: "requests",
+			Value: float64(len(requests)), Better: result.LowerIsBetter})
 	}
 }
 

@@ -31,7 +31,8 @@ type batch struct {
 // newBatch returns when the holder has n locks and the waiter is about to ask for the last. The caller must
 // call end, even after an error.
 func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, error) {
-	b := &batch{session: s, holder: holder, limit: limit, locks: make([]string, n), held: make([]*harness.Acquisition, n), awaited: make([]*harness.Acquisition, n)}
+	b := &batch{session: s, holder: holder, limit: limit, locks: make([]string, n),
+		held: make([]*harness.Acquisition, n), awaited: make([]*harness.Acquisition, n)}
 	slot := s.RenewEvery / time.Duration(n)
 	s.each(n, func(i int) {
 		s.Sleep(time.Duration(i)*slot + s.Random(slot))

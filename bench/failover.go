@@ -357,7 +357,8 @@ func (f *failer) watch(span, limit time.Duration, t *tally) error {
 		low, high := result.PoissonInterval(lost)
 		hours := max(held, time.Millisecond).Hours()
 		t.metrics = append(t.metrics, result.Metric{
-			Name: result.FalseFailoversName, Unit: "1/h", Value: float64(lost) / hours, Low: low / hours, High: high / hours, Better: result.LowerIsBetter,
+			Name: result.FalseFailoversName, Unit: "1/h", Value: float64(lost) / hours, Low: low / hours,
+			High: high / hours, Better: result.LowerIsBetter,
 		})
 		t.remark = fmt.Sprintf("%d of %d lost in %s", lost, f.c.Parallel, humanize.Duration((f.Now() - began).Round(100*time.Millisecond)))
 	}

@@ -113,7 +113,8 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	for i := 0; i < len(targets) && err == nil; i++ {
 		t := targets[i]
 		t.Progress = func(step string) { c.progress("failover, %s: %s", names[i], step) }
-		f := FailoverConfig{Target: t, Failures: []Failure{Crash}, Faults: []Faults{c.Faults}, Trials: rounds * roundFailovers, Parallel: roundFailovers / 2}
+		f := FailoverConfig{Target: t, Failures: []Failure{Crash}, Faults: []Faults{c.Faults},
+			Trials: rounds * roundFailovers, Parallel: roundFailovers / 2}
 		err = b.failover(ctx, f, func(Failure, Faults) []result.Label { return labels(i, result.FailoverName) })
 	}
 	b.Notef("Hand-off and burst have %d clients. Failover is after a crash.", rows[len(rows)-1].clients)

@@ -213,5 +213,6 @@ func badness(c result.Cell) []float64 {
 // leaseLabels returns the settings that the lock is asked for.
 func leaseLabels(t Target) []result.Label {
 	s := t.scenario(1)
-	return []result.Label{{Key: result.TTLLabel, Value: s.TTL.String()}, {Key: result.RenewLabel, Value: s.RenewEvery.D().Round(time.Millisecond).String()}}
+	return []result.Label{{Key: result.TTLLabel, Value: s.TTL.String()},
+		{Key: result.RenewLabel, Value: s.RenewEvery.D().Round(time.Millisecond).String()}}
 }

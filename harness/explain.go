@@ -78,7 +78,8 @@ func (r *Result) Violated() *linearizability.Property {
 	var first *linearizability.Property
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		if p.Verdict == linearizability.Violation && !p.Informational && len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History) {
+		if p.Verdict == linearizability.Violation && !p.Informational && len(p.Events) > 0 &&
+			slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History) {
 			if first == nil || p.Name == linearizability.Recovery {
 				first = p
 			}

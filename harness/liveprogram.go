@@ -82,7 +82,8 @@ func describeProgram(ctx context.Context, command []string, s subjects.Settings,
 	stalls := stallMonitor{now: func() time.Duration { return time.Since(began) }}
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
-	ctx, cancel := context.WithTimeoutCause(ctx, describeTimeout, fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, describeTimeout,
+		fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeTimeout))
 	defer cancel()
 	rt := live.NewRuntime(live.NewClock(stalls.now, live.ClockConfig{}))
 	return program.Describe(ctx, rt, inspectedProcess{stalls.watchProcess(ctx, watchers.Go, p), inspect}, s)

@@ -71,7 +71,8 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	if err != nil {
 		return nil, err
 	}
-	l := &liveRun{instance: srv, secrets: secrets, namespace: namespace, protocol: protocol, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(s.Seed))}
+	l := &liveRun{instance: srv, secrets: secrets, namespace: namespace, protocol: protocol,
+		started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(s.Seed))}
 	l.run = newRun(s, subject, l.now)
 	l.control = rn.control
 	l.health.now, l.health.lease = l.now, s.TTL.D()
@@ -292,7 +293,8 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 	}
 	l.check(ctx, r, new(linearizability.Checker))
 	if l.opening.missed.Load() && r.Verdict.Verdict == linearizability.OK {
-		r.override(linearizability.Progress, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
+		r.override(linearizability.Progress, linearizability.Unknown,
+			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
 	r.Bypassed = l.bypassed(r.Coverage.Grants)
 	for _, s := range l.slots {

@@ -209,7 +209,8 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		skip(linearizability.RequestBudget, "the requests of a library or program are not visible")
 	}
 	result.runCheckers(ctx, c)
-	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK && r.external() && !reportsRenewals(result.History) {
+	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK &&
+		r.external() && !reportsRenewals(result.History) {
 		skip(linearizability.RenewalOff, "the lock reports no renewals")
 	}
 	if r.subject.UsesOracle {

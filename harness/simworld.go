@@ -152,7 +152,8 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	}
 	r.rec.close()
 	rn.history = r.rec.history
-	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File, Server: r.serverDescription(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
+	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File,
+		Server: r.serverDescription(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	result.Firings = w.Firings()
 	result.Params.LostWrites = append(result.Params.LostWrites, w.AmbiguousWrites()...)
 	allowForVariant(s.World, &result.Params, result.Firings)

@@ -401,7 +401,8 @@ func (e *Event) checkOptional() error {
 		return fmt.Errorf("until %d is out of range", e.Until)
 	}
 	access := e.Op == OpRead || e.Op == OpWrite
-	valued := access || e.Op == OpAsk || e.Op == OpLoad || e.Op == OpStore || e.Op == OpAcquire && (e.Phase == Fail || e.Phase == OK && e.Mode == Shared)
+	valued := access || e.Op == OpAsk || e.Op == OpLoad || e.Op == OpStore ||
+		e.Op == OpAcquire && (e.Phase == Fail || e.Phase == OK && e.Mode == Shared)
 	if e.Fenced && !access || e.Value != 0 && !valued {
 		return fmt.Errorf("%v: fenced is only valid on read and write, value also on ask, load, store, acquire fail and a downgrade", e.Op)
 	}

@@ -279,7 +279,8 @@ func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *hist
 	}
 	l := &x.locks[x.byName[e.Lock]]
 	if g := x.heldThroughout(l, x.grantsBefore(l, e.At), e.At-int64(p.TTL)/2, ret.At); g != nil {
-		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s", g.client, g.id, detailSuffix(ret.Detail))
+		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s",
+			g.client, g.id, detailSuffix(ret.Detail))
 	}
 	return ""
 }
@@ -308,7 +309,8 @@ func (x *index) checkHolder(k *call, disturbances []history.Interval, p *history
 	case refused && !ret.Held:
 		return ""
 	case refused && ret.Value > longest:
-		return fmt.Sprintf("was told that the lock may be free in %s, but no lease is longer than %s", humanize.Time(ret.Value), humanize.Time(int64(p.TTL)))
+		return fmt.Sprintf("was told that the lock may be free in %s, but no lease is longer than %s",
+			humanize.Time(ret.Value), humanize.Time(int64(p.TTL)))
 	case ret.Phase == history.Fail && !refused:
 		if ret.Requests > 0 && undisturbed(disturbances, int32(e.Client), e.At, ret.At) {
 			return "failed although it was undisturbed" + detailSuffix(ret.Detail)
@@ -331,7 +333,8 @@ func (x *index) checkHolder(k *call, disturbances []history.Interval, p *history
 func (x *index) checkHolderToken(l *lockIndex, known int, ret *history.Event) string {
 	if known > 0 {
 		if g := &x.grants[l.grants[known-1]]; ret.Token < g.token {
-			return fmt.Sprintf("reported token %d, but c%d had acquired it with token %d at %s (grant %d)", ret.Token, g.client, g.token, humanize.Time(g.ok), g.id)
+			return fmt.Sprintf("reported token %d, but c%d had acquired it with token %d at %s (grant %d)",
+				ret.Token, g.client, g.token, humanize.Time(g.ok), g.id)
 		}
 	}
 	if ret.Holder == 0 {

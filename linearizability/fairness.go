@@ -236,7 +236,8 @@ func (x *index) overtakenBy(p *history.Params, e *history.Event, from, until int
 		// It may take over from a dead waiter, whose grant the history does not show.
 		mayTakeOver := p.Promises.HandsOver && call.Limit && before.beliefEnd <= g.ok
 		if g.invoke >= from && !call.Try && !mayTakeOver && (g.mode == history.Exclusive || e.Mode == history.Exclusive) &&
-			(before.mode == history.Shared && g.mode == history.Shared || before.mode == history.Exclusive && before.releasePhase == history.OK && before.released <= g.ok) {
+			(before.mode == history.Shared && g.mode == history.Shared ||
+				before.mode == history.Exclusive && before.releasePhase == history.OK && before.released <= g.ok) {
 			return g
 		}
 	}

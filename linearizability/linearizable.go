@@ -208,7 +208,8 @@ func (g *grant) whyStillHeld(p *history.Params) string {
 func (g *grant) contradiction(x *index) string {
 	switch {
 	case g.renewFail != unset && g.renewedEvent >= 0 && x.h[g.renewedEvent].At > g.renewFail:
-		return fmt.Sprintf("a renewal reported it lost at %s, but one succeeded at %s", humanize.Time(g.renewFail), humanize.Time(x.h[g.renewedEvent].At))
+		return fmt.Sprintf("a renewal reported it lost at %s, but one succeeded at %s",
+			humanize.Time(g.renewFail), humanize.Time(x.h[g.renewedEvent].At))
 	case g.renewFail != unset && g.releasePhase == history.OK:
 		return fmt.Sprintf("a renewal reported it lost at %s, but its release succeeded at %s", humanize.Time(g.renewFail), humanize.Time(g.released))
 	case g.renewFail != unset:
@@ -218,7 +219,8 @@ func (g *grant) contradiction(x *index) string {
 	case g.releasePhase == history.OK:
 		return fmt.Sprintf("its release succeeded at %s, after it must have lost the lock", humanize.Time(g.released))
 	case g.releasePhase == history.Fail:
-		return fmt.Sprintf("its release reported it lost at %s, but a renewal sent at %s succeeded", humanize.Time(g.released), humanize.Time(g.extended))
+		return fmt.Sprintf("its release reported it lost at %s, but a renewal sent at %s succeeded",
+			humanize.Time(g.released), humanize.Time(g.extended))
 	}
 	return "a response shows it holding the lock after it must have ended"
 }

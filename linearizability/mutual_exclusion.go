@@ -354,7 +354,8 @@ func (c *Checker) checkPermits(p *history.Params, verb string, intervals func([]
 		x.countContenders(&x.locks[lock], full, true)
 	}
 	if count == 0 {
-		return Property{Verdict: OK, Detail: fmt.Sprintf("never more than %d holders in %s", p.Promises.Holders, humanize.Counted(len(x.grants), "grant"))}
+		return Property{Verdict: OK, Detail: fmt.Sprintf("never more than %d holders in %s",
+			p.Promises.Holders, humanize.Counted(len(x.grants), "grant"))}
 	}
 	return x.tooManyHoldersViolation(first, verb, length, count, p.Promises.Holders)
 }

@@ -72,7 +72,8 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: NotApplicable, Detail: "ttl or liveness bound not given"}
 	}
 	x := &c.index
-	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, ttl: int64(p.TTL), holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
+	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, ttl: int64(p.TTL),
+		holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
 		byPair: map[[2]int32]int32{}, roundTrips: p.RoundTrips, handsOver: p.Promises.HandsOver}
 	crashes := x.crashes
 	for i := range x.h {

@@ -41,7 +41,8 @@ func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 		count++
 		if count == 1 {
 			property = Property{Verdict: Violation, Lock: e.Lock, At: e.At, Events: []int{int(g.okEvent), i},
-				Detail: fmt.Sprintf("c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.client, e.Lock, g.id, humanize.Time(e.At))}
+				Detail: fmt.Sprintf("c%d acquired %s without renewal (grant %d), but the lock renewed it at %s",
+					g.client, e.Lock, g.id, humanize.Time(e.At))}
 		}
 	}
 	property.Count = count
@@ -149,7 +150,8 @@ func (r *renewals) violation() Property {
 		events = append(events, int(g.endEvent))
 	}
 	detail := fmt.Sprintf("c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s%s",
-		g.client, x.locks[g.lock].name, g.id, humanize.Time(r.to-r.from), humanize.Time(r.every), humanize.Time(r.from), end, x.stallNote(r.from, r.to))
+		g.client, x.locks[g.lock].name, g.id, humanize.Time(r.to-r.from), humanize.Time(r.every),
+		humanize.Time(r.from), end, x.stallNote(r.from, r.to))
 	detail += countNote("worst", r.count)
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: r.due, Count: r.count,
 		Size: r.to - r.due, Events: sortedUnique(events)}

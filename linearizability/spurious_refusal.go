@@ -149,7 +149,8 @@ func (x *index) refusalViolation(l *lockIndex, t *attempt) Property {
 	if last == nil {
 		detail += ", but nobody had acquired it yet"
 	} else {
-		detail += fmt.Sprintf(", but no client can have held it: c%d released it at %s (grant %d)", last.client, humanize.Time(last.released), last.id)
+		detail += fmt.Sprintf(", but no client can have held it: c%d released it at %s (grant %d)",
+			last.client, humanize.Time(last.released), last.id)
 		events = append(events, int(last.okEvent), int(last.releaseEvent))
 	}
 	return Property{Verdict: Violation, Detail: detail, Lock: l.name, At: t.ret, Size: t.ret - t.call, Events: sortedUnique(events)}

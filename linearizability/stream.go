@@ -77,7 +77,8 @@ func (s *Stream) Add(ctx context.Context, e history.Event) bool {
 			s.malformed = err.Error()
 		}
 	case ended:
-		s.gaveUp = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which ended in an earlier part", e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
+		s.gaveUp = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which ended in an earlier part",
+			e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
 	case e.Op == history.OpTamper && s.parts > 0:
 		s.gaveUp = fmt.Sprintf("the record of %s was modified externally at %s, which may excuse much earlier events", e.Lock, humanize.Time(e.At))
 	case len(s.part) >= 2*s.maxSize:
@@ -224,7 +225,8 @@ func (s *Stream) nextPart(ctx context.Context, p *history.Params) {
 		next := s.checker.appendContext(s.spare[:0], p, back)
 		s.spare = next
 		if len(next) > s.maxSize/2 {
-			s.gaveUp = fmt.Sprintf("more than %s up to %s depend on each other", humanize.Counted(s.maxSize/2, "event"), humanize.Time(s.checker.index.end))
+			s.gaveUp = fmt.Sprintf("more than %s up to %s depend on each other",
+				humanize.Counted(s.maxSize/2, "event"), humanize.Time(s.checker.index.end))
 			s.part = nil
 			return
 		}

@@ -196,7 +196,8 @@ func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 	case len(closes) == 0:
 		return Property{Verdict: NotApplicable, Detail: "no client was closed"}
 	case count == 0:
-		return Property{Verdict: OK, Detail: fmt.Sprintf("no closed client had tasks running for more than %s", humanize.Time(int64(p.Promises.TasksEnd)))}
+		return Property{Verdict: OK, Detail: fmt.Sprintf("no closed client had tasks running for more than %s",
+			humanize.Time(int64(p.Promises.TasksEnd)))}
 	}
 	worst.Count = count
 	worst.Detail += countNote("worst", count)

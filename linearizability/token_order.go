@@ -102,7 +102,8 @@ func (c *Checker) decreasingToken(grants []int32) (before, after int32, found bo
 		if topExclusive >= 0 && g.token <= x.grants[topExclusive].token && !g.sameLease(&x.grants[topExclusive]) {
 			return topExclusive, at, true
 		}
-		if top >= 0 && !g.sameLease(&x.grants[top]) && (g.token < x.grants[top].token || g.mode == history.Exclusive && g.token == x.grants[top].token) {
+		if top >= 0 && !g.sameLease(&x.grants[top]) && (g.token < x.grants[top].token ||
+			g.mode == history.Exclusive && g.token == x.grants[top].token) {
 			return top, at, true
 		}
 	}

@@ -56,8 +56,10 @@ func Hooks(provider metric.MeterProvider, cfg Config) (lock.Hooks, error) {
 	i.waits, errs[1] = meter.Int64Counter("lock.waits", metric.WithDescription("Acquires that found the lock held."))
 	i.lost, errs[2] = meter.Int64Counter("lock.lost", metric.WithDescription("Leases that ended without a release."))
 	i.renewed, errs[3] = meter.Int64Counter("lock.renewals", metric.WithDescription("Renewals of leases."))
-	i.renewal, errs[4] = meter.Float64Histogram("lock.renewal.duration", metric.WithUnit("s"), metric.WithDescription("Time until the result of a renewal."))
-	i.hold, errs[5] = meter.Float64Histogram("lock.hold.duration", metric.WithUnit("s"), metric.WithDescription("Time from a grant to the end of its lease."))
+	i.renewal, errs[4] = meter.Float64Histogram("lock.renewal.duration", metric.WithUnit("s"),
+		metric.WithDescription("Time until the result of a renewal."))
+	i.hold, errs[5] = meter.Float64Histogram("lock.hold.duration", metric.WithUnit("s"),
+		metric.WithDescription("Time from a grant to the end of its lease."))
 	i.wait, errs[6] = meter.Float64Histogram("lock.wait.duration", metric.WithUnit("s"),
 		metric.WithDescription("Time until the result of an acquire."))
 	i.conflicts, errs[7] = meter.Int64Counter("lock.conflicts", metric.WithDescription("Writes that lost to another."))

@@ -32,7 +32,8 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	if p.Verdict != lin.Violation || p.Lock == "" && len(p.Events) == 0 && p.At == 0 {
 		return focus{}, false
 	}
-	f = focus{property: p.Name, lock: p.Lock, at: clampTime(p.At), from: clampTime(p.At), to: clampTime(clampTime(p.At) + clampTime(p.Size)), informational: p.Informational}
+	f = focus{property: p.Name, lock: p.Lock, at: clampTime(p.At), from: clampTime(p.At),
+		to: clampTime(clampTime(p.At) + clampTime(p.Size)), informational: p.Informational}
 	f.contextFrom, f.contextTo = f.from, f.to
 	for _, at := range p.Events {
 		if at < 0 || at >= len(h) {

@@ -284,7 +284,8 @@ func visualize(temp string, r *harness.Result) error {
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
-	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, SubjectFile: r.SubjectFile, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
+	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, SubjectFile: r.SubjectFile,
+		Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.Outcome != nil {
 		v.Outcome = redactOutcome(redact.FromProcess(), r.Outcome)
 	}

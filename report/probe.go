@@ -162,7 +162,8 @@ func (p *probeView) view() view {
 				v.headline.found = headline{v.headline.found, f.Title}.String()
 			}
 			v.failures = append(v.failures, Failure{
-				Seed: p.Scenario.Seed, Verdict: lin.Violation, Property: f.Symptom.Property, Message: f.Title + " (" + f.name() + ")", Replay: f.replay,
+				Seed: p.Scenario.Seed, Verdict: lin.Violation, Property: f.Symptom.Property,
+				Message: f.Title + " (" + f.name() + ")", Replay: f.replay,
 			})
 		}
 	}

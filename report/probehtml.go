@@ -64,7 +64,8 @@ type gridRow struct {
 // It needs no script.
 func (p *probeView) html(w io.Writer) (err error) {
 	page := probePage{
-		Title: p.title(), Counts: p.counts(), Verdict: p.verdict.String(), Reason: redact.String(p.reason), Profile: p.profileFacts(), Calls: p.callFacts(true),
+		Title: p.title(), Counts: p.counts(), Verdict: p.verdict.String(), Reason: redact.String(p.reason),
+		Profile: p.profileFacts(), Calls: p.callFacts(true),
 		Facts: slices.DeleteFunc([]fact{{"subject", p.Scenario.Subject}, {"server", p.Server}, {"ttl", humanize.Duration(p.Scenario.TTL.D())}},
 			func(f fact) bool { return f.Value == "" }),
 	}
@@ -91,7 +92,8 @@ func (page *probePage) addFindings(p *probeView) {
 	for i := range p.findings {
 		f := &p.findings[i]
 		one := pageFinding{
-			Number: f.number, ID: f.ID, Title: f.Title, Kind: "violation", Class: "violation", Advice: f.Advice, Unsent: f.unsent, Evidence: f.evidence(), Replay: f.replay,
+			Number: f.number, ID: f.ID, Title: f.Title, Kind: "violation", Class: "violation",
+			Advice: f.Advice, Unsent: f.unsent, Evidence: f.evidence(), Replay: f.replay,
 			Open: f.fails() && i < maxStories, Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
 		}
 		switch {
@@ -148,7 +150,8 @@ func (page *probePage) addGrid(p *probeView) {
 		cell := &page.Rows[slices.IndexFunc(points, samePoint(q.Point))].Cells[slices.Index(page.Faults, string(q.Fault))]
 		*cell = append(*cell, one)
 	}
-	for _, status := range []harness.ProbeStatus{harness.ProbeViolation, harness.ProbeLimitation, harness.ProbeOK, harness.ProbeNotReached, harness.ProbeUnknown} {
+	for _, status := range []harness.ProbeStatus{harness.ProbeViolation, harness.ProbeLimitation,
+		harness.ProbeOK, harness.ProbeNotReached, harness.ProbeUnknown} {
 		class, symbol := statusStyle(status)
 		page.Key = append(page.Key, pageProbe{Status: string(status) + " (" + strconv.Itoa(p.Count(status)) + ")", Class: class, Symbol: symbol})
 	}

@@ -152,7 +152,8 @@ func (p Section) resultView() view {
 	r := p.Result
 	v := view{
 		subject: cmp.Or(r.Scenario.Subject, "recorded history"), backend: r.Scenario.Backend, server: r.Server, processes: r.Scenario.Processes,
-		seed: r.Scenario.Seed, bareHistory: r.Scenario.Subject == "", verdict: r.Verdict.Verdict, headline: resultHeadline(r), warnings: resultWarnings(r),
+		seed: r.Scenario.Seed, bareHistory: r.Scenario.Subject == "", verdict: r.Verdict.Verdict,
+		headline: resultHeadline(r), warnings: resultWarnings(r),
 		properties: r.Verdict.Properties, coverage: &r.Coverage, latencies: search.LatenciesOf(&r.Coverage), counters: r.Counters, ttl: r.Params.TTL,
 		traceHash: r.TraceHash, interrupted: r.Interrupted, storeBroken: r.Verdict.StoreContractBroken, sample: r,
 	}
@@ -186,8 +187,10 @@ func (p Section) singleRunView() view {
 func (p Section) sweepView() view {
 	s := p.Summary
 	v := view{
-		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed, seeds: s.Seeds, wanted: s.Requested, gaps: s.HasGaps(), failed: s.Failed,
-		undecided: s.UndecidedCount, verdict: s.Verdict, properties: sweepProperties(s), coverage: &s.Coverage, latencies: s.Latencies, counters: s.Counters,
+		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed,
+		seeds: s.Seeds, wanted: s.Requested, gaps: s.HasGaps(), failed: s.Failed,
+		undecided: s.UndecidedCount, verdict: s.Verdict, properties: sweepProperties(s), coverage: &s.Coverage,
+		latencies: s.Latencies, counters: s.Counters,
 		ttl: s.Base.TTL.D(), traceHash: s.HashOfHashes, vacuous: s.Vacuous, interrupted: s.Interrupted,
 	}
 	p.Folders = maps.Clone(p.Folders)

@@ -19,7 +19,8 @@ const (
 	evConn                            // something happens to a connection
 )
 
-var eventNames = [...]string{"", "wake", "depart", "arrive", "reply", "alarm", "observe", "fault-start", "fault-end", "expire", "fire-due", "tick", "connection"}
+var eventNames = [...]string{"", "wake", "depart", "arrive", "reply", "alarm", "observe", "fault-start",
+	"fault-end", "expire", "fire-due", "tick", "connection"}
 
 // event is a scheduled event. Which fields are used depends on the kind; fields avoid the
 // allocation of a closure. Events are recycled, and id distinguishes one use from the next.

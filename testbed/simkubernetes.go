@@ -15,7 +15,8 @@ import (
 var simKubernetesKind = backend.Simulated("kubernetes", "a fake Kubernetes API server in the simulator",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
-			Description: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MaxLag, Start: startSimKubernetes,
+			Description: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort,
+			WatchLag: fakekubernetes.MaxLag, Start: startSimKubernetes,
 		}, nil
 	})
 

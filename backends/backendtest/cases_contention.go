@@ -113,7 +113,8 @@ func oneWinnerPerRevision(ctx context.Context, e *env) error {
 			return err
 		}
 		if deleted.Load()+updated.Load() != 1 {
-			return fmt.Errorf("round %d: %d updates and %d deletes of one revision succeeded, want one in total", round, updated.Load(), deleted.Load())
+			return fmt.Errorf("round %d: %d updates and %d deletes of one revision succeeded, want one in total",
+				round, updated.Load(), deleted.Load())
 		}
 		_, err = e.store.Get(ctx, key)
 		if gone := errors.Is(err, lock.ErrNotFound); gone != (deleted.Load() == 1) {

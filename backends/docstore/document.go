@@ -129,7 +129,8 @@ func (s *Store) errForeign() error {
 // error, because the next write would be unconditional.
 func (s *Store) format(revision any) (lock.Revision, error) {
 	if revision == nil {
-		return "", fmt.Errorf("%w in the field %q: set Config.RevisionField to the one that it was opened with", errRevisionUnset, s.config.RevisionField)
+		return "", fmt.Errorf("%w in the field %q: set Config.RevisionField to the one that it was opened with",
+			errRevisionUnset, s.config.RevisionField)
 	}
 	text, err := s.coll.RevisionToString(revision)
 	if err == nil && text == "" {

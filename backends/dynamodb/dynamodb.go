@@ -160,7 +160,8 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 	defer cancel()
 	table, err := describe(ctx, s.client, config.Table)
 	if accessDenied(err) {
-		warn.Log(ctx, config.Logger, "dynamodb", fmt.Sprintf("no permission to check table %q; allow dynamodb:DescribeTable, or set Config.Unchecked", config.Table))
+		warn.Log(ctx, config.Logger, "dynamodb",
+			fmt.Sprintf("no permission to check table %q; allow dynamodb:DescribeTable, or set Config.Unchecked", config.Table))
 		return s, nil
 	}
 	if err != nil {

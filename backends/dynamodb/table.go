@@ -136,7 +136,8 @@ func describe(ctx context.Context, client *dynamodb.Client, name string) (*types
 	case errors.As(err, &missing):
 		return nil, fmt.Errorf("%w: there is no table %q in region %q; create it with CreateTable, or check the region and the endpoint: %w", lock.ErrRefused, name, region, err)
 	case accessDenied(err):
-		return nil, fmt.Errorf("%w: no permission to describe table %q in region %q; allow dynamodb:DescribeTable: %w", lock.ErrRefused, name, region, err)
+		return nil, fmt.Errorf("%w: no permission to describe table %q in region %q; allow dynamodb:DescribeTable: %w",
+			lock.ErrRefused, name, region, err)
 	}
 	if class := errorClass(err); class != nil {
 		return nil, fmt.Errorf("%w: table %q: %w", class, name, err)
@@ -172,7 +173,8 @@ func checkKeys(table *types.TableDescription, partitionKey, sortKey string) erro
 	case sort != sortKey:
 		return fmt.Errorf("its sort key is %q, not %q; %s", sort, sortKey, remedy)
 	case kinds[partition] != types.ScalarAttributeTypeS:
-		return fmt.Errorf("its partition key %q is of type %s, not S (string); create a table for locks with CreateTable", partition, kinds[partition])
+		return fmt.Errorf("its partition key %q is of type %s, not S (string); create a table for locks with CreateTable",
+			partition, kinds[partition])
 	case sort != "" && kinds[sort] != types.ScalarAttributeTypeS:
 		return fmt.Errorf("its sort key %q is of type %s, not S (string); create a table for locks with CreateTable", sort, kinds[sort])
 	}

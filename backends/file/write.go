@@ -139,7 +139,8 @@ func (s *Store) readFloor() (uint64, error) {
 	}
 	floor, err := decodeFloor(data)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %s is corrupt: %w; restore it, or stop all users of the directory and empty it", lock.ErrRefused, s.join(floorName), err)
+		return 0, fmt.Errorf("%w: %s is corrupt: %w; restore it, or stop all users of the directory and empty it",
+			lock.ErrRefused, s.join(floorName), err)
 	}
 	return floor, nil
 }
@@ -163,7 +164,8 @@ func (s *Store) read(key string) (lock.Record, error) {
 		err = fmt.Errorf("it holds the key %.200q", found)
 	}
 	if err != nil {
-		return lock.Record{}, fmt.Errorf("%w: %s cannot be used: %w; if no client holds this lock, move the file away", lock.ErrRefused, s.join(name), err)
+		return lock.Record{}, fmt.Errorf("%w: %s cannot be used: %w; if no client holds this lock, move the file away",
+			lock.ErrRefused, s.join(name), err)
 	}
 	return record, nil
 }

@@ -115,7 +115,8 @@ func Open(ctx context.Context, js jetstream.JetStream, config Config) (*Store, e
 	}
 	stream, err := js.Stream(ctx, streamName(config.Bucket))
 	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrInvalidStreamName) {
-		return nil, fmt.Errorf("nats: %w: there is no bucket %q; create it with CreateBucket, or with `nats kv add %s`", lock.ErrRefused, config.Bucket, config.Bucket)
+		return nil, fmt.Errorf("nats: %w: there is no bucket %q; create it with CreateBucket, or with `nats kv add %s`",
+			lock.ErrRefused, config.Bucket, config.Bucket)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("nats: bucket %q: %w", config.Bucket, readError(ctx, err))

@@ -34,7 +34,8 @@ func classify(ctx context.Context, err error) error {
 // unsent reports whether the client failed before sending anything, because it
 // could not get or dial a connection.
 func unsent(err error) bool {
-	return errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted) || errors.Is(err, redis.ErrClosed) || outcome.IsDialError(err)
+	return errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted) ||
+		errors.Is(err, redis.ErrClosed) || outcome.IsDialError(err)
 }
 
 // errorClass returns the class of a reply that proves that nothing was written, or

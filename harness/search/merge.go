@@ -151,7 +151,8 @@ func merge(first scenario.Scenario, tallies []*tally) *Summary {
 func (p *tally) summary(first scenario.Scenario) *Summary {
 	s := &Summary{
 		Base: first, Seeds: p.seeds, Coverage: p.coverage, Latencies: p.latencies, Counters: p.counters, Sample: p.sample,
-		Failures: p.failures, Failed: len(p.failed), FailedSeeds: p.failed, Mechanisms: p.mechanisms, Undecided: p.undecided, UndecidedCount: p.undecidedCount,
+		Failures: p.failures, Failed: len(p.failed), FailedSeeds: p.failed, Mechanisms: p.mechanisms,
+		Undecided: p.undecided, UndecidedCount: p.undecidedCount,
 	}
 	for _, p := range p.properties {
 		s.Properties = append(s.Properties, p.Property)

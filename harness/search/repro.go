@@ -53,7 +53,8 @@ func FindRepro(name string) (Repro, error) {
 // natsGetPut returns a race in which two clients both read that there is no holder, and then both
 // write. It needs no fault other than latency.
 func natsGetPut() Repro {
-	busy := scenario.Workload{HoldMax: scenario.Duration(2 * time.Second), ThinkMax: scenario.Duration(time.Second), EffectEvery: scenario.Duration(500 * time.Millisecond)}
+	busy := scenario.Workload{HoldMax: scenario.Duration(2 * time.Second), ThinkMax: scenario.Duration(time.Second),
+		EffectEvery: scenario.Duration(500 * time.Millisecond)}
 	sim := scenario.Scenario{
 		Subject: "natslock", Backend: scenario.BackendSim, Seed: 8, Clients: 2, TTL: scenario.Duration(10 * time.Second),
 		PollEvery: scenario.Duration(200 * time.Millisecond), Duration: scenario.Duration(30 * time.Second), LivenessTTLs: 3, Workload: busy,
@@ -62,7 +63,8 @@ func natsGetPut() Repro {
 		Subject: "natslock", Backend: "nats", Clients: 6, TTL: scenario.Duration(3 * time.Second),
 		PollEvery: scenario.Duration(20 * time.Millisecond), Duration: scenario.Duration(6 * time.Second), LivenessTTLs: 3,
 		Workload: scenario.Workload{
-			HoldMax: scenario.Duration(300 * time.Millisecond), ThinkMax: scenario.Duration(100 * time.Millisecond), EffectEvery: scenario.Duration(50 * time.Millisecond),
+			HoldMax: scenario.Duration(300 * time.Millisecond), ThinkMax: scenario.Duration(100 * time.Millisecond),
+			EffectEvery: scenario.Duration(50 * time.Millisecond),
 		},
 	}.WithDefaults()
 	for i := range live.Clients {
@@ -137,14 +139,17 @@ func modelRaces() []Repro {
 // sourceRaces returns the races in models that were written from a library's source.
 func sourceRaces() []Repro {
 	election := models.LeaderElectionAlone()
-	cutOff := newRace("leaderelection-late-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was cut off gives up the lease of the next one",
+	cutOff := newRace("leaderelection-late-release", models.LeaderElection(), "",
+		"client-go v0.36.3: a leader that was cut off gives up the lease of the next one",
 		"It stops renewing in time and begins to release. The network delays its read until another client leads, and it releases the Lease that it then reads.", fault.Hold)
 	cutOff.Sim = cutOff.Sim.WithLongHolds()
 	return []Repro{
 		cutOff.withFirstSeed(101),
-		newRace("leaderelection-old-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was paused gives up the lease of the next one",
+		newRace("leaderelection-old-release", models.LeaderElection(), "",
+			"client-go v0.36.3: a leader that was paused gives up the lease of the next one",
 			"On shutdown it reads the Lease and releases it. It checks the holder in its cached record, not in the one it has just read.", fault.Pause),
-		newRace("leaderelection-stops-last", election, harness.CauseOverstayed, "client-go v0.36.3: a leader that is cut off tries to release before it stops",
+		newRace("leaderelection-stops-last", election, harness.CauseOverstayed,
+			"client-go v0.36.3: a leader that is cut off tries to release before it stops",
 			"It stops renewing in time, but its work's context is cancelled only after the release, which gets no response either.", fault.Partition).withFirstSeed(264),
 		newRace("leaderelection-paused", election, harness.CausePaused, "client-go v0.36.3: a leader that was paused believes in an expired lease",
 			"It learns that the lease has expired only when renewals have failed for RenewDeadline.", fault.Pause),
@@ -156,25 +161,34 @@ func protocolRaces() []Repro {
 	return []Repro{
 		newRace("natslock-unanswered-put", models.NATSLock(), harness.CauseNoWrite, "natslock v0.1.1: a Put without a response counts as a success",
 			"The Put request was lost. The client assumed that it held the lock anyway, and so did the next one, which found no record.", fault.LoseRequest),
-		newRace("natslock-expired-record", models.NATSLock(), harness.CauseStoreExpired, "natslock v0.1.1: the bucket removes the record of a holder that is paused",
+		newRace("natslock-expired-record", models.NATSLock(), harness.CauseStoreExpired,
+			"natslock v0.1.1: the bucket removes the record of a holder that is paused",
 			"The bucket's ttl expired the record while its holder was paused. When the holder resumed, it still believed that it held the lock.", fault.Pause),
-		newRace("natslock-late-release", models.NATSLock(), harness.CauseLateRemoval, "natslock v0.1.1: a delayed release removes the record of a later holder",
+		newRace("natslock-late-release", models.NATSLock(), harness.CauseLateRemoval,
+			"natslock v0.1.1: a delayed release removes the record of a later holder",
 			"The delete is unconditional. Its sender had timed out long before it arrived.", fault.TargetedDelay).withFirstSeed(43),
-		newRace("doclock-old-release", models.DocLock(), harness.CauseOldRelease, "doclock e207442: a holder that was replaced removes the document of the next one",
+		newRace("doclock-old-release", models.DocLock(), harness.CauseOldRelease,
+			"doclock e207442: a holder that was replaced removes the document of the next one",
 			"Unlock deletes the document without checking its owner, however long ago the caller's lease expired.", fault.TargetedPause),
-		newRace("doclock-blind-write", models.DocLock(), harness.CauseOverwritten, "doclock e207442: two clients find no document, and each writes one",
+		newRace("doclock-blind-write", models.DocLock(), harness.CauseOverwritten,
+			"doclock e207442: two clients find no document, and each writes one",
 			"The write is unconditional, so the second document replaced the first, and both clients held the lock."),
-		newRace("doclock-clock-ahead", models.DocLock(), harness.CauseEarlyGrant, "doclock e207442: a wall clock that is ahead ends the lease of another client",
+		newRace("doclock-clock-ahead", models.DocLock(), harness.CauseEarlyGrant,
+			"doclock e207442: a wall clock that is ahead ends the lease of another client",
 			"The document holds its expiry time. By the second client's clock, that time had passed.", fault.ClockJump),
 		newRace("doclock-same-id", models.DocLockReused(), harness.CauseNoWrite, "doclock e207442: reused lock objects all have the same id",
 			"Unlock sets the id to 0. From then on each client finds its own id in another client's document, and assumes that it holds the lock."),
-		newRace("dynamolock-suspend", models.DynamoLock(), harness.CauseSuspended, "dynamolock v5: a holder whose machine was suspended believes in an expired lease",
+		newRace("dynamolock-suspend", models.DynamoLock(), harness.CauseSuspended,
+			"dynamolock v5: a holder whose machine was suspended believes in an expired lease",
 			"Go's monotonic clock stops while a Linux machine is suspended, and the lease was measured with it.", fault.Suspend),
-		newRace("lockgate-clock-ahead", models.LockGate2020(), harness.CauseEarlyGrant, "lockgate 32bcf5a: a wall clock that is ahead ends the lease of another client",
+		newRace("lockgate-clock-ahead", models.LockGate2020(), harness.CauseEarlyGrant,
+			"lockgate 32bcf5a: a wall clock that is ahead ends the lease of another client",
 			"The record holds its expiry time. By the second client's clock, that time had passed.", fault.ClockJump),
-		newRace("lockgate-cut-off", models.LockGate2020(), harness.CauseOverstayed, "lockgate 32bcf5a: a holder that is cut off never stops believing",
+		newRace("lockgate-cut-off", models.LockGate2020(), harness.CauseOverstayed,
+			"lockgate 32bcf5a: a holder that is cut off never stops believing",
 			"The holder has no clock for its lease. It learns of the loss when a renewal gets through, and finds the record of another client.", fault.Partition).withFirstSeed(41),
-		newRace("lockgate-reader-joins-writer", models.LockGate(), harness.CauseEarlyGrant, "lockgate a030172 with AcquirerId: a reader joins a writer",
+		newRace("lockgate-reader-joins-writer", models.LockGate(), harness.CauseEarlyGrant,
+			"lockgate a030172 with AcquirerId: a reader joins a writer",
 			"When the last reader had left, the writer took over a record that still said shared. The next reader joined it."),
 	}
 }

@@ -62,7 +62,8 @@ func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, er
 	}
 	s.Counters.Wall, s.Counters.CPUTime = watch.Read(min(len(tallies), s.Seeds))
 	p := &ShardResult{
-		Hashes: map[int]uint64{}, Failed: s.FailedSeeds, UndecidedCount: s.UndecidedCount, Coverage: s.Coverage, Latencies: s.Latencies, Counters: s.Counters,
+		Hashes: map[int]uint64{}, Failed: s.FailedSeeds, UndecidedCount: s.UndecidedCount,
+		Coverage: s.Coverage, Latencies: s.Latencies, Counters: s.Counters,
 		Failures: s.Failures,
 	}
 	for _, one := range tallies {

@@ -70,7 +70,8 @@ func (s *Summary) HasGaps() bool { return s.Next-s.Base.Seed < uint64(s.Seeds) }
 // Summarize returns the summary of a single run.
 func Summarize(r *harness.Result) *Summary {
 	s := &Summary{
-		Base: r.Scenario, Seeds: 1, Requested: 1, Properties: r.Verdict.Properties, Coverage: withoutDurations(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
+		Base: r.Scenario, Seeds: 1, Requested: 1, Properties: r.Verdict.Properties,
+		Coverage: withoutDurations(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
 		HashOfHashes: r.TraceHash, Interrupted: r.Interrupted, Sample: r,
 	}
 	switch r.Verdict.Verdict {

@@ -22,7 +22,8 @@ import (
 // Lock returns a subject with the given name for the lock that m implements. It starts the program
 // once to get its promises. The subject needs a backend whose server runs in the simulator too.
 func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject, error) {
-	first, err := describe(ctx, m, subjects.Settings{TTL: 10 * time.Second, RenewEvery: 3 * time.Second, PollEvery: time.Second, RequestTimeout: time.Second, MaxClockDriftPPM: 10_000})
+	first, err := describe(ctx, m, subjects.Settings{TTL: 10 * time.Second, RenewEvery: 3 * time.Second,
+		PollEvery: time.Second, RequestTimeout: time.Second, MaxClockDriftPPM: 10_000})
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}

@@ -78,7 +78,8 @@ func (s *scriptState) item(process int, words []string) {
 		s.h = append(s.h, e)
 		return
 	}
-	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke, Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Try: e.Try}
+	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke,
+		Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Try: e.Try}
 	switch op {
 	case history.OpRenew:
 		invoke.Renews, e.Renews = e.Renews, false

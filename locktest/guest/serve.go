@@ -180,7 +180,8 @@ func (s *server) init(r protocol.Request) protocol.Response {
 		s.env.Server = subjects.Server{
 			Address: r.Server.Address, Addresses: r.Server.Addresses, Directory: r.Server.Directory,
 			Namespace: r.Server.Namespace, Lifetime: context.Background(), Dial: dialer(r.Server),
-			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, TLS: config, PEM: r.Server.TLS},
+			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password,
+				Token: r.Server.Token, TLS: config, PEM: r.Server.TLS},
 		}
 	}
 	go s.open()

@@ -126,7 +126,8 @@ func checkImports(m wazero.CompiledModule) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("the program imports %s, which is not among the system calls of WASI preview 1 that are simulated", strings.Join(missing, ", "))
+		return fmt.Errorf("the program imports %s, which is not among the system calls of WASI preview 1 that are simulated",
+			strings.Join(missing, ", "))
 	}
 	return nil
 }

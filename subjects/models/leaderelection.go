@@ -28,7 +28,8 @@ func LeaderElection() subjects.Subject {
 // its users assume.
 func LeaderElectionAlone() subjects.Subject {
 	s := LeaderElection()
-	s.Name, s.Summary = "leaderelection-alone", "client-go v0.36.3's leader election, if a leader assumes that it is the only one; client-go does not promise that"
+	s.Name, s.Summary = "leaderelection-alone",
+		"client-go v0.36.3's leader election, if a leader assumes that it is the only one; client-go does not promise that"
 	s.Breaks, s.Promises = "mutual-exclusion", nil
 	return s
 }

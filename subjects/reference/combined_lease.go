@@ -202,7 +202,8 @@ func (c *combined) checkEnded(ctx context.Context, l *lock.Lease) {
 		return
 	}
 	ended := func(call string, err error) {
-		c.Oracle.Check(errors.Is(err, lock.ErrReleased) || errors.Is(err, lock.ErrLost), "called %s after it had released %s, and got: %v", call, l.Name(), err)
+		c.Oracle.Check(errors.Is(err, lock.ErrReleased) ||
+			errors.Is(err, lock.ErrLost), "called %s after it had released %s, and got: %v", call, l.Name(), err)
 	}
 	c.Oracle.Check(!l.Valid() && l.Context().Err() != nil, "had a valid lease after it had released %s", l.Name())
 	if c.oneIn(2) {

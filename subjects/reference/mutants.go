@@ -39,10 +39,11 @@ func Mutants() []subjects.Subject {
 		s.Raw = true
 		return s
 	}
-	staleData := mutant("data-remembered", "returns the data that its client stored last, ignoring other writers", "data-kept", func(env subjects.Env) (subjects.Locker, error) {
-		cache := &dataCache{data: map[string][]byte{}}
-		return newLocker(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return cachingLease{l, cache} })
-	})
+	staleData := mutant("data-remembered", "returns the data that its client stored last, ignoring other writers",
+		"data-kept", func(env subjects.Env) (subjects.Locker, error) {
+			cache := &dataCache{data: map[string][]byte{}}
+			return newLocker(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return cachingLease{l, cache} })
+		})
 	return append(append(semaphoreMutants(), downgradeMutants()...), unsortedMutant(), skewMutant(),
 		staleData,
 		mutant("deletion-ignored", "goes on renewing a lock whose record was deleted", "recovery", func(env subjects.Env) (subjects.Locker, error) {

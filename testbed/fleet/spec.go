@@ -74,7 +74,8 @@ func decodeSpec(text string) (s Spec, err error) {
 		return s, fmt.Errorf("its metadata is not valid JSON: %w", err)
 	}
 	if head.Schema != specSchema {
-		return s, fmt.Errorf("it was started by another version of locksim, %s, with schema %q; this version reads %q", head.Build, head.Schema, specSchema)
+		return s, fmt.Errorf("it was started by another version of locksim, %s, with schema %q; this version reads %q",
+			head.Build, head.Schema, specSchema)
 	}
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return s, err
@@ -136,7 +137,8 @@ func (b Build) checkCompatible(o Build) error {
 	case b.Version == o.Version && b.Fingerprint == o.Fingerprint:
 		return nil
 	case b.Version == o.Version:
-		return fmt.Errorf("it was started by another build of %s: the first runs have the hash %s there and %s here", b.Version, b.Fingerprint, o.Fingerprint)
+		return fmt.Errorf("it was started by another build of %s: the first runs have the hash %s there and %s here",
+			b.Version, b.Fingerprint, o.Fingerprint)
 	}
 	return fmt.Errorf("it was started by locksim %s, and this is %s; all workers need the same build", b, o)
 }

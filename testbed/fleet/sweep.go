@@ -54,7 +54,8 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg C
 	if errors.Is(err, ErrNoSweep) {
 		err = withTimeout(ctx, func(ctx context.Context) error {
 			_, err := js.CreateStream(ctx, jetstream.StreamConfig{
-				Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), abortSubject(name)}, Metadata: map[string]string{specKey: string(spec.encode())},
+				Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), abortSubject(name)},
+				Metadata:    map[string]string{specKey: string(spec.encode())},
 				Description: "results of locksim sweep",
 			})
 			if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
@@ -182,7 +183,8 @@ func Remove(ctx context.Context, conn *natsgo.Conn, name string) error {
 		if err := js.DeleteStream(ctx, queuePrefix+name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return err
 		}
-		if err := js.DeleteObjectStore(ctx, runsPrefix+name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) && !errors.Is(err, jetstream.ErrBucketNotFound) {
+		if err := js.DeleteObjectStore(ctx, runsPrefix+name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) &&
+			!errors.Is(err, jetstream.ErrBucketNotFound) {
 			return err
 		}
 		return js.DeleteStream(ctx, sweepPrefix+name)
@@ -196,7 +198,8 @@ func wrapError(name string, err error) error {
 		return nil
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		return fmt.Errorf("%w: %s", ErrNoSweep, name)
-	case errors.Is(err, jetstream.ErrJetStreamNotEnabled), errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount), errors.Is(err, natsgo.ErrNoResponders):
+	case errors.Is(err, jetstream.ErrJetStreamNotEnabled), errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount),
+		errors.Is(err, natsgo.ErrNoResponders):
 		return fmt.Errorf("the server has no JetStream for this user: %w", err)
 	case errors.Is(err, natsgo.ErrConnectionClosed):
 		return fmt.Errorf("the server was unreachable for too long: %w", err)

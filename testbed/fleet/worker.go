@@ -184,7 +184,8 @@ func (w *Worker) store(ctx context.Context, n int, r *result) error {
 		return err
 	}
 	if seed, hash, otherHash, differs := r.Shard.Differs(other.Shard, s.Spec.First); differs {
-		return fmt.Errorf("seed %d has the trace hash %016x on %s and %016x on %s: the simulation is not deterministic", seed, hash, w.Name, otherHash, other.Worker)
+		return fmt.Errorf("seed %d has the trace hash %016x on %s and %016x on %s: the simulation is not deterministic",
+			seed, hash, w.Name, otherHash, other.Worker)
 	}
 	return nil
 }

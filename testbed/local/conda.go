@@ -89,7 +89,8 @@ func (p condaPackage) install(ctx context.Context, conda string, find func() (st
 	defer os.RemoveAll(work)
 	// The programs locate their libraries by relative path, so the environment can be renamed.
 	prefix := filepath.Join(work, "environment")
-	cmd := exec.CommandContext(ctx, conda, "create", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge", cmp.Or(p.name, p.server)+"="+p.version)
+	cmd := exec.CommandContext(ctx, conda, "create", "--yes", "--prefix", prefix, "--override-channels",
+		"--channel", "conda-forge", cmp.Or(p.name, p.server)+"="+p.version)
 	cmd.WaitDelay = childGrace
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if ctx.Err() != nil {

@@ -23,7 +23,8 @@ const kubernetesVersion = "v1.36.3"
 // controller-runtime's setup-envtest.
 const kubebuilderVariable = "KUBEBUILDER_ASSETS"
 
-var kubernetesPackage = condaPackage{server: "kubernetes", name: "kubernetes-server", title: "Kubernetes", version: "1.34.3", program: "kube-apiserver", size: "100 MB"}
+var kubernetesPackage = condaPackage{server: "kubernetes", name: "kubernetes-server", title: "Kubernetes",
+	version: "1.34.3", program: "kube-apiserver", size: "100 MB"}
 
 const (
 	// kubernetesFolder is the module in a checkout that pins what is compiled.
@@ -117,7 +118,8 @@ func findKubernetesSource() (string, error) {
 			return source, nil
 		}
 	}
-	return "", &MissingError{"kubernetes", "its API server is built from " + kubernetesFolder + ", which is not in this directory or a parent", kubernetesCheckout}
+	return "", &MissingError{"kubernetes", "its API server is built from " + kubernetesFolder +
+		", which is not in this directory or a parent", kubernetesCheckout}
 }
 
 // installKubernetes makes kube-apiserver and etcd available. It takes the first of:

@@ -43,7 +43,8 @@ func (r mavenRelease) remedy() string {
 }
 
 func (r mavenRelease) jdkRemedy() string {
-	return fmt.Sprintf("install a JDK %d or later (Debian: apt-get install openjdk-%d-jdk-headless), or %s", r.java, max(r.java, debianJava), r.alternative)
+	return fmt.Sprintf("install a JDK %d or later (Debian: apt-get install openjdk-%d-jdk-headless), or %s",
+		r.java, max(r.java, debianJava), r.alternative)
 }
 
 func (r mavenRelease) missing(detail, remedy string) error {
@@ -220,7 +221,8 @@ const copyGoal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-de
 func (r mavenRelease) fetch(ctx context.Context, work, lib string, progress func(string)) error {
 	mvn, err := exec.LookPath("mvn")
 	if err != nil {
-		return r.missing(r.title+" is fetched with Maven, and there is no mvn in PATH", "install Maven (Debian: apt-get install maven), or "+r.alternative)
+		return r.missing(r.title+" is fetched with Maven, and there is no mvn in PATH",
+			"install Maven (Debian: apt-get install maven), or "+r.alternative)
 	}
 	if err := os.WriteFile(filepath.Join(work, "pom.xml"), []byte(r.pom()), 0o644); err != nil {
 		return r.fail(err)

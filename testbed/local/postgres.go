@@ -76,7 +76,8 @@ func postgresPrograms() (string, error) {
 	initdb := newestRelease(postgresPlaces)
 	if initdb == "" {
 		return "", &MissingError{"postgres", "no initdb of PostgreSQL in PATH or the usual locations",
-			"install PostgreSQL (Debian, Ubuntu: `apt-get install postgresql`; macOS: `brew install postgresql`), or set " + PostgresVariable + " to a running one"}
+			"install PostgreSQL (Debian, Ubuntu: `apt-get install postgresql`; macOS: `brew install postgresql`), or set " +
+				PostgresVariable + " to a running one"}
 	}
 	return filepath.Dir(initdb), nil
 }

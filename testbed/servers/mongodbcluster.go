@@ -171,7 +171,8 @@ func (c *MongoDBCluster) ConnectToPrimary(ctx context.Context) (client *mongo.Cl
 // closes it. All its connections go to via, the Address of a MongoDBCluster or a proxy for it,
 // and start with a line that names the member.
 func ConnectMongoDBCluster(via string) (client *mongo.Client, closeAll func(), err error) {
-	return connect.MongoDB(connect.Endpoint{Server: "mongodb://any:27017/?replicaSet=" + local.MongoDBSet}, options.Client().SetDialer(mongoDialer(via)))
+	return connect.MongoDB(connect.Endpoint{Server: "mongodb://any:27017/?replicaSet=" + local.MongoDBSet},
+		options.Client().SetDialer(mongoDialer(via)))
 }
 
 type mongoDialer string

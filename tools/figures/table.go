@@ -79,7 +79,8 @@ func (d *document) headline(dir string) ([][]string, error) {
 				verdict = "violation"
 			}
 			name := strings.TrimSpace(strings.Replace(fault, "skew", "clock skew", 1) + " " + a.Label(fault))
-			rows = append(rows, []string{store[1], name, fmt.Sprint(verdict), quantile(a, 0.5), quantile(a, 0.99), quantile(f, 0.5), quantile(f, 0.99)})
+			rows = append(rows, []string{store[1], name, fmt.Sprint(verdict), quantile(a, 0.5),
+				quantile(a, 0.99), quantile(f, 0.5), quantile(f, 0.99)})
 		}
 	}
 	return rows, nil

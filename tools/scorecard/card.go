@@ -122,7 +122,8 @@ func (l lock) digest(root string) (_ string, err error) {
 	if l.subject == "" {
 		adapter, err = os.ReadFile(filepath.Join(root, l.library.adapterFile()))
 	}
-	sum := sha256.Sum256(fmt.Appendln(adapter, l.subject, l.library.name, l.library.requires, l.library.backend, l.version, l.version.requires, l.ttl))
+	sum := sha256.Sum256(fmt.Appendln(adapter, l.subject, l.library.name, l.library.requires,
+		l.library.backend, l.version, l.version.requires, l.ttl))
 	return hex.EncodeToString(sum[:8]), err
 }
 

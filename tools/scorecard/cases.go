@@ -59,8 +59,9 @@ var cases = []realBug{
 		others:  map[string]string{"release/interrupted/two-holders": "Real, and the same bug: after an UNLINK that failed, unlock sends DEL without reading the key again."},
 	},
 	{
-		id:      "R3",
-		library: library{adapter: "shedlock-redis", registry: maven, name: "net.javacrumbs.shedlock:shedlock-provider-redis-spring", backend: "redis"},
+		id: "R3",
+		library: library{adapter: "shedlock-redis", registry: maven,
+			name: "net.javacrumbs.shedlock:shedlock-provider-redis-spring", backend: "redis"},
 		broken:  version{number: "6.6.0", requires: []string{"redis.clients:jedis:5.2.0"}},
 		fixed:   version{number: "6.7.0", option: "safeUpdate", requires: []string{"redis.clients:jedis:6.0.0"}},
 		summary: "Unlock deletes the key whoever holds it, so a late unlock removes the next holder's lock.",
@@ -107,8 +108,9 @@ var cases = []realBug{
 		others:  map[string]string{"reuse/any/lease-lost": redissonStaleRenewal},
 	},
 	{
-		id:      "R7",
-		library: library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock", requires: []string{"github.com/lib/pq@v1.10.5"}, backend: "postgres"},
+		id: "R7",
+		library: library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock",
+			requires: []string{"github.com/lib/pq@v1.10.5"}, backend: "postgres"},
 		broken:  version{number: "v1.8.0"},
 		fixed:   version{number: "v1.9.0"},
 		summary: "A failed heartbeat ends the heartbeats, but IsReleased stays false, so the holder never learns of the loss.",

@@ -93,7 +93,8 @@ func fetchJars(ctx context.Context, dir string, artifacts []string) error {
 	pom.WriteString("<project><modelVersion>4.0.0</modelVersion><groupId>adapter</groupId><artifactId>adapter</artifactId><version>1</version><dependencies>\n")
 	for _, artifact := range artifacts {
 		parts := strings.Split(artifact, ":")
-		fmt.Fprintf(&pom, "<dependency><groupId>%s</groupId><artifactId>%s</artifactId><version>%s</version></dependency>\n", parts[0], parts[1], parts[2])
+		fmt.Fprintf(&pom, "<dependency><groupId>%s</groupId><artifactId>%s</artifactId><version>%s</version></dependency>\n",
+			parts[0], parts[1], parts[2])
 	}
 	pom.WriteString("</dependencies></project>\n")
 	if err := os.WriteFile(filepath.Join(dir, "pom.xml"), []byte(pom.String()), 0o644); err != nil {
@@ -165,7 +166,8 @@ func (w *workspace) build(ctx context.Context, l library, dir string) error {
 	return unlessDone(filepath.Join(dir, ".built"), fmt.Sprintf("%x %x %q\n", sha256.Sum256(kit), sha256.Sum256(adapter), r.build), func() error {
 		_, name, _ := strings.Cut(r.kit, "/")
 		file := filepath.Join(dir, name)
-		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, kit, 0o644), os.WriteFile(filepath.Join(dir, r.adapter), adapter, 0o644))
+		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, kit, 0o644),
+			os.WriteFile(filepath.Join(dir, r.adapter), adapter, 0o644))
 		if err == nil && r.build != nil {
 			_, err = output(ctx, dir, r.build...)
 		}

@@ -131,7 +131,8 @@ func (*card) Method() []string {
 		"A limitation is harm that the library offers nothing against, such as a paused holder that outlives its lease, or a server whose clock jumps. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
 		"Acquire is the median time to acquire a free lock (`lockbench " + strings.Join(acquireArguments, " ") + "`). " +
-			"Failover is the median time from a holder's crash until a waiting client has the lock (`lockbench " + strings.Join(failoverArguments, " ") + "`). " +
+			"Failover is the median time from a holder's crash until a waiting client has the lock (`lockbench " +
+			strings.Join(failoverArguments, " ") + "`). " +
 			"Both ask for a ttl of 2s. Clients and server share one machine with two cores, so compare acquire times only within a store and a language. " +
 			"Speed is no evidence of safety.",
 	}

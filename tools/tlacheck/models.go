@@ -64,7 +64,8 @@ func broken() []model {
 	var all []model
 	add := func(breaks string, set []string, rules ...string) {
 		for _, rule := range rules {
-			all = append(all, model{Name: rule, Module: "Lock", Breaks: breaks, Live: breaks == starvation, Set: append(slices.Clone(set), fmt.Sprintf("Broken = %q", rule))})
+			all = append(all, model{Name: rule, Module: "Lock", Breaks: breaks, Live: breaks == starvation,
+				Set: append(slices.Clone(set), fmt.Sprintf("Broken = %q", rule))})
 		}
 	}
 	noQueue := []string{"MaxQueue = 0"}

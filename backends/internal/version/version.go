@@ -79,7 +79,8 @@ func Parse(s string) (Revision, error) {
 	count, nonce, _ := strings.Cut(rest, "-")
 	n, err := strconv.ParseUint(count, 10, 64)
 	r := Revision{incarnation, n, nonce}
-	if err != nil || n == 0 || n+1 == 0 || len(incarnation) != incarnationLength || len(nonce) != nonceLength || !alphanumeric(incarnation+nonce) || r.String() != s {
+	if err != nil || n == 0 || n+1 == 0 || len(incarnation) != incarnationLength || len(nonce) != nonceLength ||
+		!alphanumeric(incarnation+nonce) || r.String() != s {
 		return Revision{}, fmt.Errorf("%w: %.100q is not a revision of this store", lock.ErrRefused, s)
 	}
 	return r, nil

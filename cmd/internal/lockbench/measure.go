@@ -98,7 +98,8 @@ waiting client has the lock. The failures are:
 	faults.register(fl)
 	listVar(fl, &c.Failures, word[bench.Failure], "failures", "failures to measure (default crash,partition)")
 	fl.IntVar(&c.Trials, "trials", bench.DefaultSamples, "failovers per row")
-	fl.DurationVar(&c.Duration, "duration", 0, fmt.Sprintf("time limit per row, even if trials are missing (default %d ttl)", bench.DefaultFailoverTTLs))
+	fl.DurationVar(&c.Duration, "duration", 0,
+		fmt.Sprintf("time limit per row, even if trials are missing (default %d ttl)", bench.DefaultFailoverTTLs))
 	fl.IntVar(&c.Parallel, "parallel", 0, "number of locks that a holder has when it fails (default depends on the server's speed)")
 	return cmd
 }
@@ -145,7 +146,8 @@ too. A setting takes about eight times its ttl, and the final trial three.`,
 	f.register(fl)
 	f.registerSubject(fl)
 	faults.registerNetwork(fl)
-	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0, fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))
+	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0,
+		fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))
 	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest outage that must not cost a holder its lock")
 	listVar(fl, &c.TTLs, time.ParseDuration, "ttl", "measure these lease durations, and choose among them")
 	listVar(fl, &c.Renewals, bench.ParseRenewal, "renew",

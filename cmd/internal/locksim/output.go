@@ -76,7 +76,8 @@ func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error)
 	for _, s := range []struct {
 		path string
 		sink sink
-	}{{f.json, sink{flag: "--json", render: report.JSON}}, {f.junit, sink{flag: "--junit", render: report.JUnit}}, {f.html, sink{flag: "--html", render: htmlOfFirst}}} {
+	}{{f.json, sink{flag: "--json", render: report.JSON}}, {f.junit, sink{flag: "--junit", render: report.JUnit}},
+		{f.html, sink{flag: "--html", render: htmlOfFirst}}} {
 		var err error
 		switch s.path {
 		case "":

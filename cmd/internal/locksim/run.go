@@ -114,7 +114,8 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 const backendUsage = "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none"
 
 func registerSubject(fl *pflag.FlagSet, subject *string) {
-	fl.StringVar(subject, "subject", "reference", "lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
+	fl.StringVar(subject, "subject", "reference",
+		"lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
 }
 
 func registerProcesses(fl *pflag.FlagSet, processes *bool) {
@@ -187,7 +188,8 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 	live, err := f.runLive(cmd, out, "nats", liveDefaultFaults)
 	if err != nil {
 		// Report the simulated section anyway.
-		return append(sections, report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats", Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
+		return append(sections, report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats",
+			Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
 	}
 	return append(sections, live), nil
 }
@@ -242,7 +244,8 @@ func (f *runFlags) validate(cmd *cobra.Command) error {
 // validateCombination rejects flags that cannot be combined.
 func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 	if f.scenario != "" {
-		all := []string{"subject", "backend", "faults", "clock-rate", "seed", "seeds", "budget", "clients", "locks", "ttl", "renew", "duration", "max-clock-drift", "processes", "workload"}
+		all := []string{"subject", "backend", "faults", "clock-rate", "seed", "seeds", "budget",
+			"clients", "locks", "ttl", "renew", "duration", "max-clock-drift", "processes", "workload"}
 		for _, other := range all {
 			if changed(other) {
 				return fmt.Errorf("--scenario defines the whole run and cannot be combined with --%s", other)

@@ -131,7 +131,8 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, append(lookup.SubjectFiles(f.subject), filepath.Join(f.server.dir, portFile), filepath.Join(f.server.dir, tokenFile))...)
+	out, err := f.output.open(cmd, append(lookup.SubjectFiles(f.subject), filepath.Join(f.server.dir, portFile),
+		filepath.Join(f.server.dir, tokenFile))...)
 	if err != nil {
 		return err
 	}
@@ -207,7 +208,8 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 		out.errs = append(out.errs, errorLine(err))
 	}
 	if n := view.last.Dropped; n > 0 {
-		fmt.Fprintf(out.stderr, "locksim: there was no space on the server for %s; raise --runs-mb, or rerun the seeds\n", humanize.Counted(int64(n), "run folder"))
+		fmt.Fprintf(out.stderr, "locksim: there was no space on the server for %s; raise --runs-mb, or rerun the seeds\n",
+			humanize.Counted(int64(n), "run folder"))
 	}
 	defer tuneGC()()
 	s, err := sweep.Merge(ctx, found)

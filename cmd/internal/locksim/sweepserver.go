@@ -187,7 +187,8 @@ type sweepWorkers struct {
 // startSweepWorkers starts n worker processes that run until ctx is done. A worker that is
 // killed is replaced. If one exits with an error, fail is called.
 func startSweepWorkers(ctx context.Context, n, parallel int, server *sweepServer, sweep string, stderr io.Writer, fail context.CancelCauseFunc) (*sweepWorkers, error) {
-	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child", "--name", sweep, "--workers", strconv.Itoa(parallel)}, url: server.url, stderr: stderr, fail: fail}
+	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child", "--name", sweep,
+		"--workers", strconv.Itoa(parallel)}, url: server.url, stderr: stderr, fail: fail}
 	if server.dir != "" {
 		w.args = append(w.args, "--dir", server.dir)
 	}

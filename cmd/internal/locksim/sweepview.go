@@ -55,7 +55,8 @@ func (v *sweepView) update(p fleet.Progress) {
 	if v.before < 0 {
 		v.before, v.started, v.lastLine = p.Seeds, now, now
 		if p.Seeds > 0 {
-			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n", humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"))
+			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n",
+				humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"))
 		}
 	}
 	v.last = p
@@ -64,7 +65,8 @@ func (v *sweepView) update(p fleet.Progress) {
 	v.bar.set(int64(p.Seeds), p.Failed)
 	if v.bar.progress == nil && now.Sub(v.lastLine) >= sweepLineEvery {
 		v.lastLine = now
-		fmt.Fprintf(v, "%s of %s, %s failed%s\n", humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
+		fmt.Fprintf(v, "%s of %s, %s failed%s\n", humanize.Count(int64(p.Seeds)),
+			humanize.Counted(int64(v.sweep.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
 	}
 }
 
@@ -107,7 +109,8 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 		return fmt.Errorf("sweep %s: %w", name, err)
 	}
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s in flight\n", name, humanize.Count(int64(p.Seeds)), humanize.Counted(int64(remote.Spec.Seeds), "seed"),
+	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s in flight\n", name, humanize.Count(int64(p.Seeds)),
+		humanize.Counted(int64(remote.Spec.Seeds), "seed"),
 		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.InFlight), "range"))
 	sweep := remote.Spec.Sweep()
 	if sweep.Subject, err = lookup.Subject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {

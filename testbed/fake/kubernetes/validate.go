@@ -63,11 +63,14 @@ func (o *object) check(old *object) (wrong []cause) {
 	}
 	add(size > maxAnnotations, valueTooLong, "metadata.annotations", "Too long: may not be more than 262144 bytes")
 	if s := o.Spec; s != nil {
-		add(s.LeaseDurationSeconds != nil && *s.LeaseDurationSeconds <= 0, valueInvalid, "spec.leaseDurationSeconds", "Invalid value: must be greater than 0")
-		add(s.LeaseTransitions != nil && *s.LeaseTransitions < 0, valueInvalid, "spec.leaseTransitions", "Invalid value: must be greater than or equal to 0")
+		add(s.LeaseDurationSeconds != nil && *s.LeaseDurationSeconds <= 0, valueInvalid,
+			"spec.leaseDurationSeconds", "Invalid value: must be greater than 0")
+		add(s.LeaseTransitions != nil && *s.LeaseTransitions < 0, valueInvalid, "spec.leaseTransitions",
+			"Invalid value: must be greater than or equal to 0")
 	}
 	for _, key := range slices.Sorted(maps.Keys(o.Data)) {
-		add(!configKey.MatchString(key) || len(key) > maxName || strings.HasPrefix(key, ".."), valueInvalid, "data["+key+"]", "Invalid value: not a valid config key")
+		add(!configKey.MatchString(key) || len(key) > maxName ||
+			strings.HasPrefix(key, ".."), valueInvalid, "data["+key+"]", "Invalid value: not a valid config key")
 	}
 	return wrong
 }

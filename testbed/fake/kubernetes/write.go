@@ -186,7 +186,8 @@ func applyPatch(contentType string, old, patch []byte) ([]byte, error) {
 		}
 		patched, err := operations.Apply(old)
 		if err != nil {
-			return nil, failed(http.StatusUnprocessableEntity, "Invalid", &details{}, "the server rejected our request due to an error in our request")
+			return nil, failed(http.StatusUnprocessableEntity, "Invalid", &details{},
+				"the server rejected our request due to an error in our request")
 		}
 		return patched, nil
 	case "application/merge-patch+json":
@@ -265,8 +266,9 @@ func (s *Server) remove(c *call) (*status, error) {
 				"The object might have been deleted and then recreated", *p.UID, m.UID))
 		}
 		if p.ResourceVersion != nil && *p.ResourceVersion != m.ResourceVersion {
-			return nil, gone.conflict(c.name, fmt.Sprintf("the ResourceVersion in the precondition (%s) does not match the ResourceVersion in record (%s). "+
-				"The object might have been modified", *p.ResourceVersion, m.ResourceVersion))
+			return nil, gone.conflict(c.name,
+				fmt.Sprintf("the ResourceVersion in the precondition (%s) does not match the ResourceVersion in record (%s). "+
+					"The object might have been modified", *p.ResourceVersion, m.ResourceVersion))
 		}
 	}
 	if !c.dryRun {

@@ -66,7 +66,8 @@ func (c *electionClient) connect(env lockproof.Env) (err error) {
 	c.leases, err = coordination.NewForConfig(&rest.Config{
 		Host: "https://" + env.Address, Username: env.User, Password: env.Password, BearerToken: env.Token, QPS: -1,
 		TLSClientConfig: rest.TLSClientConfig{
-			ServerName: env.TLS["server_name"], CAData: []byte(env.TLS["roots"]), CertData: []byte(env.TLS["certificate"]), KeyData: []byte(env.TLS["key"]),
+			ServerName: env.TLS["server_name"], CAData: []byte(env.TLS["roots"]),
+			CertData: []byte(env.TLS["certificate"]), KeyData: []byte(env.TLS["key"]),
 		},
 	})
 	if err != nil {

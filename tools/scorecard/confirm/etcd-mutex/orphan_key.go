@@ -41,7 +41,8 @@ func newSession(options ...grpc.DialOption) *concurrency.Session {
 // waits in vain until A closes its session.
 func blocks(fault func(context.Context) error) bool {
 	ctx, name := context.Background(), rand.Text()
-	a := newSession(grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, send grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	a := newSession(grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, request,
+		reply any, conn *grpc.ClientConn, send grpc.UnaryInvoker, options ...grpc.CallOption) error {
 		if err := send(ctx, method, request, reply, conn, options...); err != nil || method != "/etcdserverpb.KV/Txn" {
 			return err
 		}

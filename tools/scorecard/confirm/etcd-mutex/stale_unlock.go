@@ -37,7 +37,8 @@ func newSession(options ...grpc.DialOption) *concurrency.Session {
 func main() {
 	ctx := context.Background()
 	var deliver func() error // the first delete, which is delayed
-	a := newSession(grpc.WithChainUnaryInterceptor(func(call context.Context, method string, request, reply any, conn *grpc.ClientConn, send grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	a := newSession(grpc.WithChainUnaryInterceptor(func(call context.Context, method string, request,
+		reply any, conn *grpc.ClientConn, send grpc.UnaryInvoker, options ...grpc.CallOption) error {
 		if method != "/etcdserverpb.KV/DeleteRange" || deliver != nil {
 			return send(call, method, request, reply, conn, options...)
 		}
