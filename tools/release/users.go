@@ -190,7 +190,7 @@ func install(ctx context.Context, p *proxy, dir, version string) error {
 	start := time.Now()
 	bin := filepath.Join(dir, "bin")
 	env := append(slices.Clone(p.env), "GOBIN="+bin)
-	for _, name := range []string{"locksim", "lockbench", "lockrun"} {
+	for _, name := range []string{"locksim", "lockbench", "lockproof-full", "lockrun"} {
 		if _, err := runGo(ctx, dir, env, "install", rootModule+"/cmd/"+name+"@"+version); err != nil {
 			return err
 		}
@@ -205,6 +205,10 @@ func install(ctx context.Context, p *proxy, dir, version string) error {
 	if _, err := runIn(ctx, dir, nil, filepath.Join(bin, "locksim"), "run", "--backend", "sim", "--seeds", "100"); err != nil {
 		return err
 	}
-	fmt.Printf("installed %-28s %s\n", "locksim, lockbench, lockrun", time.Since(start).Round(100*time.Millisecond))
+	// This needs lockproof-full, which locksim must find and accept.
+	if _, err := runIn(ctx, dir, nil, filepath.Join(bin, "locksim"), "run", "--backend", "docstore-mem", "--faults", "none"); err != nil {
+		return err
+	}
+	fmt.Printf("installed %-28s %s\n", "the programs", time.Since(start).Round(100*time.Millisecond))
 	return nil
 }
