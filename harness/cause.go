@@ -110,7 +110,7 @@ func overstayed(r *Result, holder int, end time.Duration) string {
 		case f.Target != holder || f.Start > end || f.End() < end:
 		case f.Kind == fault.Suspend:
 			return CauseSuspended
-		case f.Kind == fault.Pause, f.Kind == fault.TargetedPause, f.Kind == fault.Suspend:
+		case f.Kind == fault.Pause, f.Kind == fault.TargetedPause:
 			found = CausePaused
 		}
 	}

@@ -9,13 +9,13 @@ import (
 	"syscall"
 )
 
-// HandOver is the error of a command that has done nothing yet, because the program at Path must run it.
-type HandOver struct{ Path string }
+// HandOverError is the error of a command that has done nothing yet, because the program at Path must run it.
+type HandOverError struct{ Path string }
 
-func (h *HandOver) Error() string { return "this command must be run by " + h.Path }
+func (h *HandOverError) Error() string { return "this command must be run by " + h.Path }
 
 // Exec replaces this process with that program. It returns only if that cannot be started.
-func (h *HandOver) Exec(args ...string) error {
+func (h *HandOverError) Exec(args ...string) error {
 	if runtime.GOOS != "windows" {
 		return &os.PathError{Op: "exec", Path: h.Path, Err: syscall.Exec(h.Path, append([]string{h.Path}, args...), os.Environ())}
 	}

@@ -47,7 +47,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetErr(stderr)
 	cli.Prepare(root) // after SetOut: the completion command keeps the writer it finds
 	err := root.ExecuteContext(ctx)
-	if h, ok := errors.AsType[*cli.HandOver](err); ok {
+	if h, ok := errors.AsType[*cli.HandOverError](err); ok {
 		err = h.Exec(append([]string{root.Name()}, args...)...)
 	}
 	code := exitCode(ctx, err, stderr)

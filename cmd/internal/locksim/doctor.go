@@ -74,7 +74,7 @@ Exit codes:
 		Example: `  locksim doctor
   locksim doctor --install dynamodb
   locksim doctor --start nats dynamodb`,
-		RunE: func(cmd *cobra.Command, names []string) error { return f.run(cmd, names) },
+		RunE: f.run,
 	}
 	cmd.ValidArgsFunction = completeNames(liveBackendNames())
 	cmd.Flags().BoolVar(&f.install, "install", false, "install the servers that are missing")

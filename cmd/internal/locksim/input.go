@@ -53,7 +53,7 @@ func protectInputs(files *resultfile.Set, inputs ...string) error {
 
 // inputError returns err with the path of the input that caused it.
 func inputError(path string, err error) error {
-	if path == stdinPath && errors.As(err, new(*cli.HandOver)) {
+	if path == stdinPath && errors.As(err, new(*cli.HandOverError)) {
 		return fmt.Errorf("this scenario needs %s, which cannot read standard input again; pass it as a file", lookup.Full)
 	}
 	return fmt.Errorf("%s: %w", path, err)

@@ -49,7 +49,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root := rootCommand(out, stderr)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
-	if h, ok := errors.AsType[*cli.HandOver](err); ok {
+	if h, ok := errors.AsType[*cli.HandOverError](err); ok {
 		err = h.Exec(append([]string{root.Name()}, args...)...)
 	}
 	code := exitCode(ctx, err, stderr)

@@ -27,7 +27,7 @@ func IsFull() bool {
 }
 
 // CheckLinked returns nil if this program can run the subject on the backend. Otherwise the error is
-// a *cli.HandOver to [Full], or says how to install that.
+// a *cli.HandOverError to [Full], or says how to install that.
 func CheckLinked(ctx context.Context, subject, backendName string) error {
 	k, err := backend.Find(Live(), backendName)
 	if err != nil || !k.NeedsSDK {
@@ -50,10 +50,10 @@ func CheckLinked(ctx context.Context, subject, backendName string) error {
 	return nil
 }
 
-// PreferFull returns a *cli.HandOver if [Full] is installed and is not this program, and otherwise nil.
+// PreferFull returns a *cli.HandOverError if [Full] is installed and is not this program, and otherwise nil.
 func PreferFull(ctx context.Context) error {
 	if path, err := FindFull(ctx); err == nil && !IsFull() {
-		return &cli.HandOver{Path: path}
+		return &cli.HandOverError{Path: path}
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func handOver(ctx context.Context, what string) error {
 	if err != nil {
 		return fmt.Errorf("%s needs %w", what, err)
 	}
-	return &cli.HandOver{Path: path}
+	return &cli.HandOverError{Path: path}
 }
 
 // FindFull returns the path of a [Full] that has this program's version. It looks beside this program,
