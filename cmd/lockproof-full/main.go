@@ -52,7 +52,7 @@ func run(args []string) int {
 		}
 		fmt.Fprintln(os.Stderr, lookup.Full+":", err)
 	case "--version":
-		fmt.Println(lookup.Full, cli.Version())
+		fmt.Println(lookup.Full, cli.Source())
 		return report.ExitOK
 	case "--help", "-h":
 		fmt.Print(usage)

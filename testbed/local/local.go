@@ -18,6 +18,7 @@ package local
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 )
 
@@ -38,6 +39,14 @@ const (
 //	off      never use it
 //	require  use it even if the server is installed
 const DockerVariable = "LOCKPROOF_DOCKER"
+
+// CheckDockerVariable returns an error if [DockerVariable] has an unknown value.
+func CheckDockerVariable() error {
+	if value := os.Getenv(DockerVariable); value != "" && value != "off" && value != "require" {
+		return fmt.Errorf("servers: %s is %q; it must be off, require or unset", DockerVariable, value)
+	}
+	return nil
+}
 
 // Kind is a kind of server that runs as a child process.
 type Kind struct {

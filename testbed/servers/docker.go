@@ -34,12 +34,8 @@ type dockerClient = testcontainers.DockerClient
 // usable engine it returns a *MissingError within two seconds, or immediately if there is no
 // socket.
 func (i image) engine(ctx context.Context) (*dockerClient, error) {
-	switch value := os.Getenv(local.DockerVariable); value {
-	case "", "require":
-	case "off":
+	if os.Getenv(local.DockerVariable) == "off" {
 		return nil, i.missing("Docker is disabled by "+local.DockerVariable, "unset "+local.DockerVariable)
-	default:
-		return nil, fmt.Errorf("servers: %s is %q; it must be off, require or unset", local.DockerVariable, value)
 	}
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, dockerPingTimeout)

@@ -57,7 +57,10 @@ func (i image) asFallback(k local.Kind) local.Kind {
 
 // orDocker returns the result of child, or that of docker if the server is not installed or Docker is
 // required.
-func orDocker[T any](ctx context.Context, child, docker func(context.Context) (T, error)) (T, error) {
+func orDocker[T any](ctx context.Context, child, docker func(context.Context) (T, error)) (result T, _ error) {
+	if err := local.CheckDockerVariable(); err != nil {
+		return result, err
+	}
 	if dockerOnly() {
 		return docker(ctx)
 	}

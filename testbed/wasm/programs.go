@@ -74,7 +74,7 @@ func (p Program) load(ctx context.Context, locate func(context.Context) (string,
 	file := prefix + key + ".wasm"
 	code, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		progress("compiling " + p.title + " for the simulator; the first time this takes some minutes")
+		progress("compiling " + p.title + " for the simulator; this takes minutes, once")
 		code, err = p.compile(ctx, module, file)
 	}
 	if old, _ := os.ReadFile(note); err == nil && executableHash() != "" && string(old) != key {

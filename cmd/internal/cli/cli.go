@@ -39,7 +39,7 @@ func Context(parent context.Context) (ctx context.Context, stop func()) {
 
 // Line formats a diagnostic as one line, without secrets or control characters.
 func Line(text string) string {
-	return humanize.Line(strings.ReplaceAll(redact.String(text), "\n", "; "))
+	return humanize.Line(strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(strings.TrimSpace(redact.String(text))))
 }
 
 // ErrorLine is Line for an error.
@@ -89,14 +89,18 @@ func Dumb() bool { return os.Getenv("TERM") == "dumb" }
 
 // Prepare adds --version and the help and completion commands to root, and makes it reject
 // unknown commands, unknown flags and empty flag values. A root without RunE prints its
-// help. Call Prepare after adding all subcommands and after SetOut, because cobra's
-// completion command captures the output.
+// help. Its annotations map each removed command to what to use instead. Call Prepare after adding
+// all subcommands and after SetOut, because cobra's completion command captures the output.
 func Prepare(root *cobra.Command) {
 	root.Version = Version()
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.SilenceUsage, root.SilenceErrors = true, true
 	if root.RunE == nil {
 		root.Args, root.RunE = knownCommand, showHelp
+	}
+	for name, successor := range root.Annotations {
+		removed := func(*cobra.Command, []string) error { return fmt.Errorf("%s was removed; %s", name, successor) }
+		root.AddCommand(&cobra.Command{Use: name, Hidden: true, DisableFlagParsing: true, RunE: removed})
 	}
 	root.SetFlagErrorFunc(flagError)
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), "FlagUsages |", "FlagUsagesWrapped 80 |"))
@@ -119,6 +123,9 @@ func helpCommand() *cobra.Command {
 		Short: "Show the help of a command",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			topic, rest, err := cmd.Root().Find(args)
+			if _, removed := cmd.Root().Annotations[topic.Name()]; removed && topic.Hidden {
+				return topic.RunE(topic, rest)
+			}
 			if err == nil && len(rest) > 0 {
 				err = knownCommand(topic, rest)
 			}
@@ -135,14 +142,10 @@ func helpCommand() *cobra.Command {
 	}
 }
 
-// knownCommand rejects an unknown subcommand and lists the valid ones. The annotations of parent
-// say what to use in place of each removed one.
+// knownCommand rejects an unknown subcommand and lists the valid ones.
 func knownCommand(parent *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
-	}
-	if successor, ok := parent.Annotations[args[0]]; ok {
-		return fmt.Errorf("%s was removed; %s", args[0], successor)
 	}
 	var names []string
 	for _, c := range parent.Commands() {

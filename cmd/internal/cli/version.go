@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"runtime/debug"
@@ -46,19 +47,32 @@ func versionOf(info *debug.BuildInfo) string {
 	return version + " " + info.GoVersion
 }
 
-// SourceVersion returns the part of a result of [Version] that identifies the source.
-func SourceVersion(version string) string {
-	words := strings.Fields(version)
-	if len(words) < 2 {
-		return "no version"
+// Source names the source of this program: the part of [Version] that does not depend on the compiler,
+// and [CloneDir].
+func Source() string {
+	words := strings.Fields(Version())
+	source := strings.Join(words[:len(words)-1], " ")
+	if strings.HasPrefix(source, "v") { // a pseudo-version includes the commit
+		source = words[0]
 	}
-	if strings.HasPrefix(words[0], "v") { // a pseudo-version includes the commit
-		return words[0]
+	if dir := CloneDir(); dir != "" {
+		source += " of " + dir
 	}
-	return strings.Join(words[:len(words)-1], " ")
+	return source
 }
 
-// IsRelease reports whether a result of [SourceVersion] is the tag of a release.
+// CloneDir returns the clone in which this program was built. It is "" if the version pins the source,
+// or if the build did not record paths.
+func CloneDir() string {
+	info, ok := debug.ReadBuildInfo()
+	_, file, _, _ := runtime.Caller(0)
+	if release != "" || ok && pinned(info) || !filepath.IsAbs(file) {
+		return ""
+	}
+	return filepath.Join(file, "../../../..")
+}
+
+// IsRelease reports whether a result of [Source] is the tag of a release.
 func IsRelease(version string) bool {
 	return regexp.MustCompile(`^v[\d.]+(-[a-z]+[\d.]*)?$`).MatchString(version)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -20,6 +21,7 @@ import (
 const commandVariable = "LOCKPROOF_TEST_COMMAND"
 
 func TestMain(m *testing.M) {
+	lookup.FullDirs = func() []string { return nil } // an installed program must not take over
 	if os.Getenv(commandVariable) != "" || len(os.Args) > 1 && os.Args[1] == clientcmd.Name {
 		os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 	}

@@ -1,6 +1,7 @@
 package locksim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +88,7 @@ func (f *doctorFlags) run(cmd *cobra.Command, names []string) error {
 	if f.timeout <= 0 {
 		return fmt.Errorf("--timeout is %s and must be more than 0", f.timeout)
 	}
-	if err := require.Validate(); err != nil {
+	if err := cmp.Or(require.Validate(), local.CheckDockerVariable()); err != nil {
 		return err
 	}
 	kinds := lookup.Live()

@@ -25,6 +25,7 @@ import (
 const commandVariable = "LOCKPROOF_TEST_COMMAND"
 
 func TestMain(m *testing.M) {
+	lookup.FullDirs = func() []string { return nil } // an installed program must not take over
 	if dir := os.Getenv(serverVariable); dir != "" {
 		serve(dir, os.Args[1])
 	}

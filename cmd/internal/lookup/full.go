@@ -1,14 +1,18 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"go/build"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness/backend"
@@ -33,6 +37,9 @@ func CheckLinked(ctx context.Context, subject, backendName string) error {
 	if err != nil || !k.NeedsSDK {
 		return nil // CheckBackend reports an unknown one
 	}
+	if err := local.CheckDockerVariable(); err != nil {
+		return err
+	}
 	server, _ := local.FindKind(Servers(), k.Server)
 	switch {
 	case k.Open == nil:
@@ -43,7 +50,7 @@ func CheckLinked(ctx context.Context, subject, backendName string) error {
 		}
 		return handOver(ctx, "subject "+subject+" on "+k.Name)
 	case server.Elsewhere() != "":
-		return handOver(ctx, server.Elsewhere()+" is set, and a server that is not a child process")
+		return handOver(ctx, server.Elsewhere()+" is set; unless you unset it or use --backend "+TCPBackend+", that")
 	case !server.IsChild():
 		return PreferFull(ctx) // it may find the server in Docker
 	}
@@ -66,43 +73,105 @@ func handOver(ctx context.Context, what string) error {
 	return &cli.HandOverError{Path: path}
 }
 
-// FindFull returns the path of a [Full] that has this program's version. It looks beside this program,
-// in PATH, and where go install puts it. The error continues "... needs", and has the command that
-// installs it.
-func FindFull(ctx context.Context) (string, error) {
-	self, err := os.Executable()
-	if IsFull() {
-		return self, err
-	}
+// FullDirs returns where [Full] may be: beside this program, in PATH (""), and where go install puts it.
+var FullDirs = func() []string {
+	self, _ := os.Executable() // if that fails, the first is PATH too
 	dirs := []string{filepath.Dir(self), "", os.Getenv("GOBIN")}
 	for _, dir := range filepath.SplitList(build.Default.GOPATH) {
 		dirs = append(dirs, filepath.Join(dir, "bin"))
 	}
-	own, problem := cli.SourceVersion(cli.Version()), "which is not installed"
-	for _, dir := range dirs {
-		path, err := exec.LookPath(filepath.Join(dir, Full))
-		if err != nil {
-			continue
-		}
-		out, err := exec.CommandContext(ctx, path, "--version").Output()
-		other := cli.SourceVersion(strings.TrimPrefix(string(out), Full))
-		switch {
-		case err != nil:
-			problem = fmt.Sprintf("but %s does not run (%v)", path, err)
-		case other != own:
-			problem = fmt.Sprintf("in version %s, but %s has %s", own, path, other)
-		default:
-			return path, nil
-		}
-	}
-	return "", fmt.Errorf("%s, %s; %s", Full, problem, installAdvice(own))
+	return dirs
 }
 
-// installAdvice returns how to install the [Full] of a version. Only a release can be fetched. A clone
+// FindFull returns the path of a [Full] that was built from the same source as this program. The error
+// continues "... needs", and has the command that installs it.
+func FindFull(ctx context.Context) (string, error) {
+	if IsFull() {
+		return os.Executable()
+	}
+	var problem error
+	for _, dir := range FullDirs() {
+		path, err := exec.LookPath(filepath.Join(dir, Full))
+		if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			err = checkSource(ctx, path)
+		}
+		if err == nil || ctx.Err() != nil {
+			return path, ctx.Err()
+		}
+		problem = cmp.Or(problem, fmt.Errorf("but %w", err))
+	}
+	return "", fmt.Errorf("%s, %w; %s", Full, cmp.Or(problem, errors.New("which is not installed")), installAdvice())
+}
+
+// versionTimeout is far more than a program takes to print its version.
+const versionTimeout = 20 * time.Second
+
+// checkSource returns an error unless the program at path has the source of this one. A version does
+// not identify the files of a clone, so programs built in one must be newer than those files.
+func checkSource(ctx context.Context, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, "--version")
+	cmd.WaitDelay = time.Second
+	out, err := cmd.Output()
+	if err != nil {
+		return fmt.Errorf("%s does not print its version: %w", path, err)
+	}
+	own, other := cli.Source(), strings.TrimSpace(strings.TrimPrefix(string(out), Full))
+	if other != own {
+		return fmt.Errorf("%s has version %.200s, and this program %s", path, other, own)
+	}
+	programs := []string{path}
+	if self, err := os.Executable(); err == nil && !strings.Contains(self, "go-build") { // go run has just checked it
+		programs = append(programs, self)
+	}
+	file, changed := newestSource(cli.CloneDir())
+	for _, program := range programs {
+		if info, err := os.Stat(program); err == nil && info.ModTime().Before(changed) {
+			return fmt.Errorf("%s is older than %s", program, file)
+		}
+	}
+	return nil
+}
+
+// newestSource returns the Go file or go.mod of a clone that changed last, apart from tests and from
+// modules outside its workspace. The time is zero if there is no clone at root.
+func newestSource(root string) (file string, changed time.Time) {
+	workspace, err := os.ReadFile(filepath.Join(root, "go.work"))
+	if root == "" || err != nil {
+		return "", changed
+	}
+	clone := os.DirFS(root)
+	_ = fs.WalkDir(clone, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || name == "." {
+			return nil // the go command could not read it either
+		}
+		if entry.IsDir() {
+			_, noModule := fs.Stat(clone, name+"/go.mod")
+			foreign := noModule == nil && !slices.Contains(strings.Fields(string(workspace)), "./"+name)
+			if foreign || strings.HasPrefix(entry.Name(), ".") || entry.Name() == "testdata" {
+				return fs.SkipDir
+			}
+		}
+		if entry.Name() != "go.mod" && (!strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go")) {
+			return nil
+		}
+		if info, err := entry.Info(); err == nil && info.ModTime().After(changed) {
+			file, changed = filepath.Join(root, name), info.ModTime()
+		}
+		return nil
+	})
+	return file, changed
+}
+
+// installAdvice returns how to install [Full]. Only a release can be fetched. A clone
 // may have changed since this program was built, so there all must be built again.
-func installAdvice(version string) string {
-	if cli.IsRelease(version) {
+func installAdvice() string {
+	if version := cli.Source(); cli.IsRelease(version) {
 		return "run: go install github.com/lockproof/lockproof/cmd/" + Full + "@" + version
 	}
-	return "in your clone of Lockproof, run: go install ./cmd/locksim ./cmd/lockbench ./cmd/" + Full
+	return "in " + cmp.Or(cli.CloneDir(), "your clone of Lockproof") + ", run: go install ./cmd/locksim ./cmd/lockbench ./cmd/" + Full
 }
