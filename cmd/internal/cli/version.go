@@ -69,7 +69,7 @@ func CloneDir() string {
 	if release != "" || ok && pinned(info) || !filepath.IsAbs(file) {
 		return ""
 	}
-	return filepath.Join(file, "../../../..")
+	return filepath.Join(filepath.Dir(file), "..", "..", "..")
 }
 
 // IsRelease reports whether a result of [Source] is the tag of a release.
