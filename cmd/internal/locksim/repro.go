@@ -39,15 +39,15 @@ func showRace(cmd *cobra.Command, r search.Repro, o *outputFlags) error {
 	}
 	dir := cmp.Or(o.dir, filepath.Join("runs", r.Name))
 	w := cmd.OutOrStdout()
-	fmt.Fprintln(w, humanize.Wrap(r.Name+": "+r.Summary, textWidth))
 	simulated, err := r.Simulate(cmd.Context())
 	if errors.Is(err, search.ErrNotReproduced) {
-		fmt.Fprintln(w, "NOT FOUND ", err)
+		fmt.Fprintln(w, "UNKNOWN ", r.Name+":", err)
 		return exitWith(exitUnknown)
 	}
 	if err != nil {
 		return err
 	}
+	fmt.Fprintf(w, "VIOLATION  the known race %s\n%s\n", r.Name, humanize.Wrap(r.Summary, textWidth))
 	fmt.Fprintf(w, "\nIn the simulator (%s; trace hash %016x)\n", describeShrunk(simulated), simulated.TraceHash)
 	err = printRace(w, simulated, cmp.Or(o.dir, dir+"-sim"))
 	if r.Live.Backend != "" {

@@ -173,7 +173,7 @@ func (s *sweepCluster) waitForServer(t *testing.T) {
 // manifestArgs returns the arguments after "sweep" of the container in an example manifest.
 func manifestArgs(t *testing.T, name string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "examples", "kubernetes", name))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "examples", "kubernetes", name))
 	if err != nil {
 		t.Fatal(err)
 	}
