@@ -149,7 +149,8 @@ class Interoperation(unittest.TestCase):
         writer = self.python()
         self.queued("python")
         after = self.record()["holders"]
-        self.assertEqual([{**e, "beat": 0} for e in after], [{**e, "beat": 0} for e in before])
+        changing = {"beat": 0, "credit": 0}  # a waiter's write takes from each holder's credit
+        self.assertEqual([e | changing for e in after], [e | changing for e in before])
         late = [self.go("late", "--shared") for _ in range(2)]
         self.queued("python", "late", "late")
         self.finish(readers[0])
