@@ -70,7 +70,7 @@ func TestPromisesDecideVerdict(t *testing.T) {
 		{"mutex, two holders promised", plain{},
 			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", linearizability.Progress},
 
-		{"round trip of a ttl promised", plain{},
+		{"round trip of a ttl promised", plain{patient: true},
 			lease(ttl, func(p *history.Promises) { p.MaxRoundTrip = ttl }), "none", linearizability.LeaseRenewed},
 
 		{"cannot stop renewing", plain{endless: true},
@@ -142,6 +142,8 @@ type plain struct {
 	blindRenewal bool
 	// endless removes local expiry: the holder believes until a renewal shows a loss.
 	endless bool
+	// patient removes the request timeout, so that the lock can be acquired on a slow store.
+	patient bool
 }
 
 type plainRecord struct {
@@ -192,7 +194,7 @@ func (p *plainLocker) id() string {
 func (p *plainLocker) limited(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	join := p.env.Runtime.Go(func() {
-		if p.env.Runtime.Sleep(ctx, p.env.Settings.RequestTimeout) == nil {
+		if !p.patient && p.env.Runtime.Sleep(ctx, p.env.Settings.RequestTimeout) == nil {
 			cancel()
 		}
 	})
