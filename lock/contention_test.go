@@ -143,6 +143,20 @@ func TestHolderKeepsLeaseWhileNewcomersLeave(t *testing.T) {
 	})
 }
 
+// A waiter may leave at any time, so its entry pays for that write too.
+func TestNewEntryPaysForItsRemoval(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newStore(memory.New())
+		tamper(t, s, `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":9000,"credit":10}]}`)
+		startAcquire(t.Context(), newClient(t, s, config("b")), "k")
+		time.Sleep(ttl / 10)
+		rec, err := s.Get(t.Context(), "k")
+		if err != nil || !strings.Contains(string(rec.Value), `"credit":8}`) {
+			t.Errorf("the record is %s, want a holder with a credit of 8; %v", rec.Value, err)
+		}
+	})
+}
+
 func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["watch"], 200*time.Millisecond)
@@ -315,7 +329,7 @@ func TestCallWithDeadlineIsGrantedDespiteCrashLoop(t *testing.T) {
 func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		mem := memory.New()
-		startPeers(t, mem, mem.Capabilities(), restarting(100*time.Millisecond, time.Second, true))
+		startPeers(t, mem, mem.Capabilities(), restarting(time.Second, time.Second, true))
 		c := newClient(t, mem, config("a"))
 		time.Sleep(ttl / 10)
 		_, _ = c.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2))

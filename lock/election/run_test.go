@@ -258,7 +258,7 @@ func TestRunSkipsExpiredTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		common := memory.New()
 		behind := &outageStore{Store: common}
-		a, b := open(t, common, "a"), open(t, behind, "b")
+		a, b := open(t, common, "a"), open(t, behind, "b", func(c *election.Config) { c.Lock.RenewEvery = ttl / 10 })
 		term, err := a.Campaign(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -281,7 +281,7 @@ func TestRunSkipsExpiredTerm(t *testing.T) {
 		if err := term.Resign(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(ttl / 6) // late enough to need a renewal, and too early for the heartbeat to be overdue
 		behind.reads.Store(false)
 		time.Sleep(2 * ttl)
 		behind.writes.Store(false)

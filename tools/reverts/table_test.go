@@ -107,7 +107,7 @@ var reverts = []struct {
 		"policy.go", edits{`return p.queued`: `$0 && !UNDONE`}},
 	{"late-waiter-ignored", "TestWaiterKeepsPlaceDespiteImpatientPeer",
 		"policy.go", edits{`case s.late`: `$0 && (s.overdue || !UNDONE)`}},
-	{"newcomers-leave-without-credit", "TestHolderKeepsLeaseWhileNewcomersLeave",
+	{"newcomers-leave-without-credit", "TestNewEntryPaysForItsRemoval",
 		"claim.go", edits{`s = s.charged(0).insert(len(s.entries), e)`: `if UNDONE { s = s.insert(len(s.entries), e); break }; $0`}},
 	{"impatient-for-good", "TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop",
 		"policy.go", edits{`s.impatient && !starved:`: `$0 if UNDONE { at = never; break };`}},
