@@ -154,7 +154,7 @@ func TestPinnedTraceHashes(t *testing.T) {
 		{"none", 1, 0xfde1915d9c6db3b0, 1673},
 		{"clock", 2, 0x621e13590e7587a2, 1913},
 		{"network", 3, 0x25aa44270a8421d3, 1335},
-		{"process", 4, 0xe2a0274bb14e0293, 1391},
+		{"process", 4, 0x1c9611c5866331e8, 1342},
 		{"store", 5, 0xe0bd5e6c00f19e6a, 1079},
 		{"all", 6, 0x8e28debe07f1c1df, 1420},
 	} {

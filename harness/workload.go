@@ -237,8 +237,12 @@ func (t *task) holdAndDie(ctx context.Context, g *grant) {
 	c := t.c
 	ttl := uint64(c.run.scenario.TTL)
 	t.hold(ctx, g, time.Duration(c.m.choose("die/after", ttl)))
-	if g.leaseEnded() {
+	switch ended := g.leaseEnded(); {
+	case ended && g.endIsFinal:
 		t.abandon(ctx, g)
+		return
+	case ended: // it is still being renewed, and could resume with nobody to release it
+		t.release(ctx, g)
 		return
 	}
 	c.m.die(time.Duration(c.m.choose("die/for", 2*ttl)))
