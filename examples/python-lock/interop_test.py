@@ -12,6 +12,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 
@@ -149,8 +150,7 @@ class Interoperation(unittest.TestCase):
         writer = self.python()
         self.queued("python")
         after = self.record()["holders"]
-        changing = {"beat": 0, "credit": 0}  # a waiter's write takes from each holder's credit
-        self.assertEqual([e | changing for e in after], [e | changing for e in before])
+        self.assertEqual(after, [e | {"credit": e["credit"] - 2} for e in before])
         late = [self.go("late", "--shared") for _ in range(2)]
         self.queued("python", "late", "late")
         self.finish(readers[0])
@@ -162,6 +162,18 @@ class Interoperation(unittest.TestCase):
         self.assertEqual([self.token(job) for job in late], [3, 3])
         for job in late:
             self.finish(job)
+
+    def test_credit(self):
+        """A waiter queues only if the holder can afford it, and takes a quarter of the rest when it gives up."""
+        for before, after in (102, 74), (3, 1), (2, 2):
+            holder = {"id": "a", "owner": "go", "ttl_ms": LONG * 1000, "beat": 0, "credit": before}
+            record = {"v": 1, "token": 1, "mode": "exclusive", "holders": [holder]}
+            CLIENT.hset(f"lockproof:{self.name}", mapping={"revision": "A-1-A", "value": json.dumps(record)})
+            # The waiter gives up when it would first sleep.
+            lock, cancel = redislock.Lock(CLIENT, self.name, LONG), threading.Event()
+            lock._watch = cancel.wait = lambda *_: cancel.set()
+            self.assertIsNone(lock.acquire(cancel=cancel))
+            self.assertEqual(self.record(), {**record, "holders": [holder | {"credit": after}]})
 
     def test_same_notices(self):
         with CLIENT.pubsub() as changes:

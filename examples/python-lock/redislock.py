@@ -83,8 +83,7 @@ class Lock:
         """Writes record if the revision is still that of view. Returns the current view in either case."""
         incarnation, count, _ = view.revision.split("-") if view.revision else (draw(13), 0, None)
         revision = f"{incarnation}-{int(count) + 1}-{draw(26)}"
-        record = {**record, "holders": [{**e, "credit": e["credit"] - 1} if e.get("credit", 0) > 1 else e for e in record["holders"]]}
-        value = json.dumps({k: v for k, v in record.items() if v not in ([], None)}, separators=(",", ":"))
+        value = json.dumps({k: v for k, v in charge(record).items() if v not in ([], None)}, separators=(",", ":"))
         arguments = view.revision, revision, value, self._channel, self._notice
         return self._receive(*self.client.eval(SWAP, 1, self._key, *arguments))
 
@@ -148,6 +147,7 @@ class Lease:
         lock, record = self._lock, json.loads(json.dumps(view.record))
         if not (entry := self._own(record["holders"] + record["queue"])):
             record["queue"].append(entry := {"id": self._id, "owner": lock.owner})
+            record = charge(record)  # for the entry's removal; _swap charges for this write
         record = advance(record, {**view.expiry, self._id: math.inf})
         ttl_ms = lock.ttl_ms if self._own(record["holders"]) else min(lock.ttl_ms, MAX_WAITER_TTL_MS)
         self._own(record["holders"] + record["queue"]).update(ttl_ms=ttl_ms, beat=self._beat + 1)
@@ -174,7 +174,7 @@ class Lease:
                 wins = self._own(record["holders"])
                 if not wins and not wait:
                     return None
-                room = len(record["queue"]) <= MAX_QUEUE and all(e.get("credit") != 1 for e in record["holders"])
+                room = len(record["queue"]) <= MAX_QUEUE and all(e.get("credit") not in (1, 2) for e in view.record["holders"])
                 if wins or (now() >= self._after(waiter, 1 / 3) if waiter else room):
                     view, worked = self._send(view, record), now()
                     entry = self._own(view.record["holders"] + view.record["queue"])
@@ -244,7 +244,7 @@ class Lease:
             try:
                 view = view or lock._read()
                 if self._id in view.expiry:
-                    view = lock._swap(view, advance(view.record, {**view.expiry, self._id: -math.inf}))
+                    view = lock._swap(view, advance(charge(view.record, 25), {**view.expiry, self._id: -math.inf}))
                 elif view.revision == self._named:
                     view = lock._swap(view, view.record)
                 else:
@@ -268,6 +268,16 @@ def advance(record, expiry):
     if token >= 2**64:
         raise BadRecord("the tokens are used up")
     return {**record, "token": token, "mode": mode, "holders": holders, "queue": queue}
+
+
+def charge(record, percent=0):
+    """Returns the record with 1, or that percentage, taken from each holder's credit, down to 1."""
+
+    def charged(e):
+        credit = e.get("credit", 0)
+        return {**e, "credit": credit - max(1, credit * percent // 100)} if credit > 1 else e
+
+    return {**record, "holders": [charged(e) for e in record["holders"]]}
 
 
 def parse(value):
