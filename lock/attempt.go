@@ -181,8 +181,8 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		}
 	case err == nil && r.outcome == conflicted:
 		a.noteConflict(r.base, r.view, a.o.mode)
-		a.backoffFrom, a.random, a.failures = c.rt.Now(), c.rt.Uint64(), 0
-		a.backoffUntil = a.backoffFrom + conflictBackoff(a.conflicts, c.roundTrip(), &c.cfg, a.random)
+		a.backoffFrom, a.failures = c.rt.Now(), 0
+		a.backoffUntil = a.backoffFrom + conflictBackoff(a.conflicts, c.roundTrip(), &c.cfg, c.rt.Uint64())
 	case err != nil && ctx.Err() == nil:
 		a.failures, a.storeErr, a.phase = a.failures+1, err, phaseOutdated
 		if a.failures > maxLateFailures && c.rt.Now() >= a.deadline || a.o.waitLimit == 0 && errors.Is(err, errRequestTimeout) {

@@ -124,7 +124,6 @@ type backoff struct {
 	conflicts    int           // since the last grant to another client
 	backoffFrom  time.Duration // when it began to back off
 	backoffUntil time.Duration // it does not write before
-	random       uint64        // drawn at the last conflict, to keep apart clients that began together
 	passed       int           // conflicts with such grants
 	askedAt      int           // the value of passed when it last asked for a pause
 	joined       bool          // there was such a write
@@ -250,8 +249,7 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 	case s.late && s.impatient && !starved:
 		at = s.began + s.renewEvery
 	case s.fresh && s.waiters > maxWatchers: // a peer in a crash loop would leave distant clients no gap
-		delay := s.renewEvery * time.Duration(s.waiters-maxWatchers) / maxQueue
-		at = s.began + delay + time.Duration(s.random%uint64(delay/4+1))
+		at = s.began + s.renewEvery*time.Duration(s.waiters-maxWatchers)/maxQueue
 	default:
 		at = now
 	}

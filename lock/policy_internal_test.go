@@ -79,9 +79,6 @@ func TestPolicyNext(t *testing.T) {
 		{"a newcomer", func(s *situation) { s.queued, s.inRecord = false, false }, actionJoin, now},
 		{"a full queue", func(s *situation) { s.queued, s.waiters, s.ahead = false, maxQueue, maxQueue }, actionPoll, now + pollRange},
 		{"a new process and a long queue", func(s *situation) { s.queued, s.fresh, s.waiters, s.renewEvery = false, true, 40, 2400 }, actionWatch, 1200},
-		{"and a conflict with another one", func(s *situation) {
-			s.queued, s.fresh, s.waiters, s.renewEvery, s.random = false, true, 40, 2400, 301+250
-		}, actionWatch, 1450},
 		{"an outdated view", func(s *situation) { s.phase, s.ahead = phaseOutdated, 0 }, actionRead, now},
 		{"a guess is enough to write", func(s *situation) { s.phase, s.ahead = phaseGuessing, 0 }, actionJoin, now},
 		{"but not to wait", func(s *situation) { s.phase = phaseGuessing }, actionRead, now},

@@ -113,8 +113,6 @@ var reverts = []struct {
 		"policy.go", edits{`s.impatient && !starved:`: `$0 if UNDONE { at = never; break };`}},
 	{"crash-loop-fills-queue", "TestDistantWaiterIsGrantedDespiteCrashLoop",
 		"policy.go", edits{`case s.fresh`: `$0 && !UNDONE`}},
-	{"new-clients-write-together", "TestQueueIsWatchedOnlyNearItsHead",
-		"policy.go", edits{`delay := s.renewEvery`: `if UNDONE { s.random = 0 }; $0`}},
 	{"all-starts-over", "TestAcquireAllRenewsManualLeasesUntilItReturns",
 		"multi.go", edits{`if l.o.manualRenewal`: `$0 && !UNDONE`}},
 	{"read-for-dead-waiter", "TestRenewalDoesNotReadForSilentWaiter",
