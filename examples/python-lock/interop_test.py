@@ -165,7 +165,7 @@ class Interoperation(unittest.TestCase):
 
     def test_credit(self):
         """A waiter queues only if the holder can afford it, and takes a quarter of the rest when it gives up."""
-        for before, after in (102, 74), (3, 1), (2, 2):
+        for before, after in (102, 74), (3, 1), (2, 2), (None, None):
             holder = {"id": "a", "owner": "go", "ttl_ms": LONG * 1000, "beat": 0, "credit": before}
             record = {"v": 1, "token": 1, "mode": "exclusive", "holders": [holder]}
             CLIENT.hset(f"lockproof:{self.name}", mapping={"revision": "A-1-A", "value": json.dumps(record)})

@@ -274,7 +274,7 @@ def charge(record, percent=0):
     """Returns the record with 1, or that percentage, taken from each holder's credit, down to 1."""
 
     def charged(e):
-        credit = e.get("credit", 0)
+        credit = e.get("credit") or 0
         return {**e, "credit": credit - max(1, credit * percent // 100)} if credit > 1 else e
 
     return {**record, "holders": [charged(e) for e in record["holders"]]}
