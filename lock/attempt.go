@@ -115,8 +115,8 @@ func (a *attempt) situation(v *view, now time.Duration) situation {
 	c, renewEvery := a.c, a.c.cfg.waiterTTL()/3
 	s := situation{
 		position: a.position(v, now), backoff: a.backoff, phase: a.phase,
-		inRecord: len(a.sent) > 0, heartbeatAt: now, excusedAt: v.excusedAt, deadline: a.deadline,
-		began: a.began, fresh: a.known == nil, impatient: a.local.gaveUp.Load() == v.token,
+		inRecord: len(a.sent) > 0, heartbeatAt: now, deadline: a.deadline,
+		began: a.began, impatient: a.local.gaveUp.Load() == v.token,
 		changedAt: v.since, stalledSince: max(a.began, v.tokenSince), roundTrip: c.roundTrip(),
 		canWatch: c.watcher != nil, renewEvery: renewEvery, pollEvery: min(c.cfg.PollEvery, renewEvery),
 	}

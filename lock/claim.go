@@ -218,7 +218,7 @@ func (k *claim) join(base *view, now time.Duration, holder bool) state {
 	case holder && s.abandoned(now):
 		s = s.insert(s.held, e)
 	default:
-		s = s.charged(0).insert(len(s.entries), e) // update charges the rest of entryCost
+		s = s.charged(joinPercent(base)).insert(len(s.entries), e) // update charges the rest of entryCost
 	}
 	return c.rules.advance(s, now)
 }

@@ -156,9 +156,7 @@ func (c *Client) cleanUp(ctx context.Context, serial uint64, f func(context.Cont
 		cancel(ErrClosed)
 	}
 	c.mu.Unlock()
-	c.cleaning.add()
-	c.rt.Go(func() {
-		defer c.cleaning.done()
+	c.cleaning.spawnWithin(c.rt, 0, func() {
 		c.noteCleanup(serial, f(ctx))
 		cancel(nil)
 		c.mu.Lock()

@@ -30,6 +30,7 @@ type wireHolder struct {
 	DelayMillis   int64  `json:"delay_ms,omitempty"`
 	RTTMicros     uint32 `json:"rtt_us,omitempty"`
 	Credit        uint64 `json:"credit,omitempty"`
+	Excused       uint64 `json:"excused,omitempty"`
 }
 
 type wireWaiter struct {
@@ -42,7 +43,7 @@ func (s state) encode() []byte {
 	w := wireRecord{V: new(formatVersion), Token: s.token, Data: s.data, Attributes: s.attributes}
 	for i, e := range s.entries {
 		rtt := uint32(min(e.roundTrip.Microseconds(), math.MaxUint32))
-		h := wireHolder{e.id, e.owner, e.ttl.Milliseconds(), e.seq, e.expiresMillis, e.delay.Milliseconds(), rtt, e.credit}
+		h := wireHolder{e.id, e.owner, e.ttl.Milliseconds(), e.seq, e.expiresMillis, e.delay.Milliseconds(), rtt, e.credit, e.excused}
 		switch {
 		case i < s.held:
 			w.Mode, w.Holders = s.entries[0].mode, append(w.Holders, h)
@@ -108,6 +109,6 @@ func (w *wireHolder) entry(mode Mode) (entry, error) {
 	return entry{
 		id: w.ID, owner: w.Owner, mode: mode, seq: w.Seq, expiresMillis: w.ExpiresMillis, credit: w.Credit,
 		ttl: time.Duration(w.TTLMillis) * time.Millisecond, delay: time.Duration(w.DelayMillis) * time.Millisecond,
-		roundTrip: time.Duration(w.RTTMicros) * time.Microsecond,
+		roundTrip: time.Duration(w.RTTMicros) * time.Microsecond, excused: w.Excused,
 	}, nil
 }

@@ -494,3 +494,56 @@ func TestDeadWaitersExpireTogether(t *testing.T) {
 		wantNear(t, "granted after", last.wait(t)-released, 0, takeoverAfter+time.Second)
 	})
 }
+
+// queueUp starts n waiters one after another, and returns their owners in that order.
+func queueUp(t *testing.T, s lock.Store, n int) (owners []string) {
+	for i := range n {
+		owners = append(owners, fmt.Sprint("w", i))
+		startAcquire(t.Context(), newClient(t, s, config(owners[i])), "k")
+		time.Sleep(ttl / 50)
+	}
+	return owners
+}
+
+func TestNewClientJoinsLongQueueAtOnce(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["watch"], time.Millisecond)
+		holder := newClient(t, s, config("holder"))
+		inspect(t, holder)
+		mustAcquire(t, holder, "k")
+		want := strings.Join(queueUp(t, s, 40), " ")
+		if got := waiters(t, holder); got != want {
+			t.Errorf("the queue is %q, want %q", got, want)
+		}
+	})
+}
+
+// Every client must agree on who is excused from heartbeats, whatever its own settings.
+func TestExcusedWaitersKeepTheirOrder(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["watch"], time.Millisecond)
+		var mu sync.Mutex
+		var order []int
+		var all sync.WaitGroup
+		for i := range 24 {
+			cfg := lock.Config{TTL: ttl}
+			if i == 12 {
+				cfg.MaxClockSkew = time.Second
+			}
+			c := newClient(t, s, cfg)
+			all.Go(func() {
+				l := mustAcquire(t, c, "k")
+				mu.Lock()
+				order = append(order, i)
+				mu.Unlock()
+				time.Sleep(max(ttl/6, 2*ttl-fakeNow()))
+				mustRelease(t, l)
+			})
+			time.Sleep(ttl / 20)
+		}
+		all.Wait()
+		if !slices.IsSorted(order) {
+			t.Errorf("granted in the order %v", order)
+		}
+	})
+}

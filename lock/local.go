@@ -17,7 +17,6 @@ type view struct {
 	checksum   uint32        // of the value; a store that has lost writes may reuse a revision
 	since      time.Duration // when the client first saw it
 	tokenSince time.Duration // when the client first saw this token
-	excusedAt  time.Duration // see excusedFrom
 	// contended is set if the client observed this view within a TTL of foreignAt, when it
 	// last noticed another client's write.
 	contended bool
@@ -167,18 +166,16 @@ func (c *Client) write(ctx context.Context, k *local, base *view, next state, de
 }
 
 // observe completes v, which has just arrived, and makes it the latest view. A heartbeat
-// that the previous view has too keeps its takeover time.
+// that the previous view has too keeps its takeover time, unless it was excused: a later one is always safe.
 func (c *Client) observe(k *local, v *view, foreign bool) {
 	var wall time.Time
 	if c.cfg.MaxClockSkew > 0 {
 		wall = c.cfg.WallClock()
 	}
 	now := c.rt.Now()
-	var known []entry
-	v.since, v.tokenSince, v.foreignAt, v.excusedAt = now, now, now, -never
+	v.since, v.tokenSince, v.foreignAt = now, now, now
 	before := k.latest.Load()
 	if before != nil {
-		known, v.excusedAt = before.entries, before.excusedAt
 		if before.token == v.token {
 			v.tokenSince = before.tokenSince
 		}
@@ -187,14 +184,14 @@ func (c *Client) observe(k *local, v *view, foreign bool) {
 			v.contended, v.foreignAt = before.contended && now-before.foreignAt < c.cfg.TTL, before.foreignAt
 		}
 	}
-	next := 0
+	known, next := cmp.Or(before, &view{}).entries, 0
 	for i := range v.entries {
 		e := &v.entries[i]
 		if e.observed {
 			continue
 		}
 		e.observed = true
-		if j := c.rules.findHeartbeat(known, e, next); j >= 0 {
+		if j := c.rules.findHeartbeat(known, e, next); j >= 0 && known[j].excused == e.excused {
 			e.seenAt, e.takeoverAt, next = known[j].seenAt, known[j].takeoverAt, j+1
 			continue
 		}
@@ -203,10 +200,6 @@ func (c *Client) observe(k *local, v *view, foreign bool) {
 			left = untilExpiry(e, wall, c.cfg.MaxClockSkew)
 		}
 		e.seenAt, e.takeoverAt = now, c.rules.takeoverAt(now, left, c.cfg.MaxClockDriftPPM)
-	}
-	// A later takeover is always safe. But a stored expiry passes whether or not a waiter is excused.
-	for i := excusedFrom(before, v, now); i < len(v.entries) && c.cfg.MaxClockSkew == 0; i++ {
-		v.entries[i].takeoverAt, v.excusedAt = max(v.entries[i].takeoverAt, now+v.entries[i].ttl), now
 	}
 	k.latest.Store(v)
 }

@@ -1,6 +1,9 @@
 package lock
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // The constants of waiting. docs/internals/decisions.md has the measurements behind them.
 const (
@@ -45,7 +48,8 @@ type position struct {
 	ahead    int           // the entries before it with which it conflicts
 	freeAt   time.Duration // when they have all expired, if none is renewed
 	queued   bool          // it has an entry
-	waiters  int           // those before it
+	seenAt   time.Duration // when it last saw that entry renewed or excused
+	waiters  int           // the waiters before it
 	overdue  bool          // a holder's renewal is due, and may be losing to other writes
 	late     bool          // so is that of a holder or a waiter
 	noCredit bool          // a holder can afford no further write before its renewal
@@ -63,6 +67,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 	for j := range s.entries {
 		e := &s.entries[j]
 		if j == i {
+			p.seenAt = e.seenAt
 			break
 		}
 		if e.expired(now) {
@@ -108,15 +113,25 @@ func credit(ttl, conflictTime time.Duration) uint64 {
 	return max(uint64(ttl/3/conflictTime)+1, entryCost) + 2
 }
 
-// excusedFrom returns the index from which the waiters in v need no heartbeat, because the
-// lock has just passed to a live holder and they were far back in the record before.
-// Heartbeats of a long queue would otherwise crowd out the grants.
-func excusedFrom(before, v *view, now time.Duration) int {
-	if before == nil || len(before.entries) <= maxWatchers+1 || v.token <= before.token || v.held == 0 ||
-		now-v.entries[0].seenAt > v.entries[0].ttl/2 {
-		return len(v.entries)
+// excused returns s, the record after a release, with the waiters far back excused from a heartbeat.
+// Heartbeats of a long queue would otherwise crowd out the grants. A stored expiry would pass anyway.
+func (s state) excused() state {
+	s.entries = slices.Clone(s.entries)
+	for i := s.held + maxWatchers; i < len(s.entries); i++ {
+		if e := &s.entries[i]; e.expiresMillis == 0 {
+			e.excused, e.observed = e.excused+1, false
+		}
 	}
-	return maxWatchers + 1 - int(min(v.token-before.token, maxWatchers+1))
+	return s
+}
+
+// joinPercent returns the part of the holders' credit with which a new entry in v pays for its removal.
+// A client that joins a long queue at first sight may be in a crash loop, and never pay for giving up.
+func joinPercent(v *view) uint64 {
+	if !v.contended && len(v.queue()) > maxWatchers {
+		return leavePercent
+	}
+	return 0
 }
 
 // backoff is what an Acquire has learned from its conflicts since its last write.
@@ -167,12 +182,10 @@ type situation struct {
 	backoff
 	phase        phase
 	inRecord     bool // it has an entry, or a write in doubt
-	fresh        bool // its client had not seen the lock before
 	impatient    bool // its client has given up waiting for these holders before
 	began        time.Duration
 	changedAt    time.Duration // when the client first saw this version of the record
 	heartbeatAt  time.Duration // when its entry is due for renewal, unless it is excused
-	excusedAt    time.Duration // when the waiters far back were last excused from a heartbeat
 	deadline     time.Duration // the end of its wait limit
 	stalledSince time.Duration // when it last saw the lock change hands, or began
 	roundTrip    time.Duration
@@ -205,11 +218,9 @@ func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
 	switch {
 	case s.phase == phaseOutdated, s.phase == phaseGuessing && (step != actionJoin || now < at):
 		return actionRead, now
-	case step == actionGiveUp:
-		return step, now
 	case step == actionJoin && s.needsPause() && now < s.deadline:
 		return actionAsk, now
-	case now >= at:
+	case now >= at, step == actionGiveUp:
 		return step, now
 	case s.canWatch && s.ahead <= maxWatchers:
 		return actionWatch, at
@@ -226,8 +237,8 @@ func (s *situation) needsPause() bool {
 func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 	starved := s.askedAt > 0 // a pause is for it, and it writes only once
 	heartbeatAt := s.heartbeatAt
-	if s.ahead > maxWatchers {
-		heartbeatAt = max(heartbeatAt, s.excusedAt+s.renewEvery)
+	if s.waiters >= maxWatchers { // others may have seen it excused a poll earlier
+		heartbeatAt = max(heartbeatAt, s.seenAt-s.pollEvery+s.renewEvery)
 	}
 	switch {
 	case s.ahead == 0 && s.noCredit && !s.queued && !starved: // a reader, which a dead one must not block
@@ -248,8 +259,6 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		at = never
 	case s.late && s.impatient && !starved:
 		at = s.began + s.renewEvery
-	case s.fresh && s.waiters > maxWatchers: // a peer in a crash loop would leave distant clients no gap
-		at = s.began + s.renewEvery*time.Duration(s.waiters-maxWatchers)/maxQueue
 	default:
 		at = now
 	}

@@ -170,7 +170,7 @@ func (l *Lease) released(s state, now time.Duration) (state, bool) {
 	if i := successorIndex(s, successor, now); i > 0 {
 		s = s.remove(i).insert(0, s.entries[i])
 	}
-	return l.c.rules.advance(s, now), true
+	return l.c.rules.advance(s, now).excused(), true
 }
 
 // resolveRelease returns the result of a release from a record that no longer names the

@@ -50,6 +50,7 @@ type entry struct {
 	// credit of a holder is 1 if others should not write before its renewal; 0 is no limit.
 	delay, roundTrip time.Duration
 	credit           uint64
+	excused          uint64 // how many releases have stood in for a heartbeat
 
 	// The rest is not stored. Once this client has observed the heartbeat, at seenAt on its
 	// clock, takeoverAt is the time from which it may remove the entry.
