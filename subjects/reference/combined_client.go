@@ -425,7 +425,10 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 	began, canceled, refusedBefore := c.Node.Local(), ctx.Err() != nil, c.Node.Local() < k.refusedUntil
 	err := closeIt(ctx)
 	if canceled && began >= k.refusedUntil && c.Node.Local()-began < k.cfg.RequestTimeout/ttlFactor {
-		c.Oracle.Check(!slices.ContainsFunc(valid, c.leftBehind), "called Close with a canceled context, which did not try to free a lock: %v", err)
+		// A lease can be much shorter than the client's timeout, and Close tries only until its end.
+		untried := func(l *lock.Lease) bool { return c.leftBehind(l) && c.Node.Local() < l.ValidUntil() }
+		c.Oracle.Check(!slices.ContainsFunc(valid, untried),
+			"called Close with a canceled context, which did not try to free a lock: %v", err)
 	}
 	if err == nil && !refusedBefore {
 		c.checkClosed(k)
