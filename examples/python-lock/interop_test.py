@@ -15,6 +15,7 @@ import tempfile
 import threading
 import time
 import unittest
+from unittest import mock
 
 import redis
 
@@ -174,6 +175,54 @@ class Interoperation(unittest.TestCase):
             lock._watch = cancel.wait = lambda *_: cancel.set()
             self.assertIsNone(lock.acquire(cancel=cancel))
             self.assertEqual(self.record(), {**record, "holders": [holder | {"credit": after}]})
+
+    def store(self, holder, *queue):
+        """Writes a record with that holder, whose ttl is LONG."""
+        holder = {"id": "a", "owner": "go", "ttl_ms": LONG * 1000, "beat": 0, **holder}
+        record = {"v": 1, "token": 1, "mode": "exclusive", "holders": [holder], "queue": queue}
+        CLIENT.hset(f"lockproof:{self.name}", mapping={"revision": f"A-1-{redislock.draw(26)}", "value": json.dumps(record)})
+
+    def writes_while_waiting(self, seconds):
+        """Waits for that long on a fake clock, with a ttl of 30 s, and returns the times of the writes."""
+        lock, cancel, clock, writes = redislock.Lock(CLIENT, self.name, 30), threading.Event(), [0], []
+
+        def sleep(*_):
+            clock[0] += 1
+            if clock[0] >= seconds:
+                cancel.set()
+
+        swap = lock._swap
+        lock._watch = cancel.wait = sleep
+        lock._swap = lambda *args: writes.append(clock[0]) or swap(*args)
+        with mock.patch("redislock.now", lambda: clock[0]), mock.patch("time.sleep", sleep):
+            self.assertIsNone(lock.acquire(cancel=cancel))
+        return writes
+
+    def test_waiter_leaves_gaps_for_renewal(self):
+        """The holder is overdue after 200 s, and expires after 606 s."""
+        for holder, want in (
+            ({}, [*range(0, 201, 10), 220, 240, 250]),
+            ({"credit": 3, "rtt_us": 1000}, [*range(0, 250, 20), 250]),
+            ({"credit": 3, "rtt_us": 40_000_000}, [*range(0, 201, 20)]),
+            ({"credit": 9, "rtt_us": 101_000_000}, []),
+        ):
+            with self.subTest(holder):
+                self.store(holder)
+                self.assertEqual(self.writes_while_waiting(250), want)
+
+    def test_excused_waiter_is_kept(self):
+        lock = redislock.Lock(CLIENT, self.name, drift=0)
+        for at, excused, want in (0, 0, 5), (1, 0, 5), (2, 1, 7):
+            self.store({}, {"id": "b", "ttl_ms": 5000, "beat": 0, "excused": excused})
+            with mock.patch("redislock.now", return_value=at):
+                self.assertEqual(lock._read().expiry["b"], want)
+
+    def test_holder_states_its_credit(self):
+        with mock.patch("redislock.now", return_value=0):
+            lock = redislock.Lock(CLIENT, self.name, LONG)
+            view, lock._round_trip = lock._read(), LONG / 30
+            holder = redislock.Lease(lock, None)._heartbeat(view)["holders"][0]
+        self.assertEqual((holder["credit"], holder["rtt_us"]), (13, 20_000_000))
 
     def test_same_notices(self):
         with CLIENT.pubsub() as changes:

@@ -23,6 +23,7 @@ import time
 import redis
 
 MAX_QUEUE, MAX_WATCHERS, MAX_WAITER_TTL_MS, MAX_TTL_MS = 64, 8, 30_000, 31_622_400_000
+HINTS = "credit", "rtt_us", "delay_ms", "excused"
 
 # Compare-and-swap. It returns the current record, whether or not it has written.
 SWAP = """
@@ -33,8 +34,8 @@ end
 return redis.call('HMGET', KEYS[1], 'revision', 'value')
 """
 
-# A record as it was received, and when each of its entries expires, by id. No record has the revision "".
-View = collections.namedtuple("View", "revision record expiry")
+# A record as it was received, and when each entry was first seen and expires, by id. No record has the revision "".
+View = collections.namedtuple("View", "revision record seen expiry")
 
 
 class LeaseLost(Exception):
@@ -59,7 +60,8 @@ class Lock:
         self.owner, self.poll = owner or f"{socket.gethostname()}/{os.getpid()}", min(ttl / 10, 3)
         self._key, self._notice = f"{namespace}:{name}", base64.b64encode(name.encode()).rstrip(b"=")
         self._channel = f"{namespace}:changes:{client.get_connection_kwargs().get('db', 0)}"
-        self._seen = {}  # (id, beat): when it was first received
+        self._seen = {}  # (id, beat, excused): when it was first received
+        self._round_trip = None
 
     def acquire(self, wait=True, cancel=None, on_lost=None):
         """Returns a Lease, or None if the lock is held and wait is false, or once the Event cancel is set.
@@ -77,7 +79,7 @@ class Lock:
         return lease._hold(view) if view else lease._remove()
 
     def _read(self):
-        return self._receive(*self.client.hmget(self._key, "revision", "value"))
+        return self._receive(now(), *self.client.hmget(self._key, "revision", "value"))
 
     def _swap(self, view, record):
         """Writes record if the revision is still that of view. Returns the current view in either case."""
@@ -85,14 +87,17 @@ class Lock:
         revision = f"{incarnation}-{int(count) + 1}-{draw(26)}"
         value = json.dumps({k: v for k, v in charge(record).items() if v not in ([], None)}, separators=(",", ":"))
         arguments = view.revision, revision, value, self._channel, self._notice
-        return self._receive(*self.client.eval(SWAP, 1, self._key, *arguments))
+        return self._receive(now(), *self.client.eval(SWAP, 1, self._key, *arguments))
 
-    def _receive(self, revision, value):
+    def _receive(self, sent, revision, value):
         at, record = now(), parse(b'{"v":1,"token":0}' if revision is None and value is None else value)
         entries = record["holders"] + record["queue"]
-        self._seen = seen = {(e["id"], e["beat"]): self._seen.get((e["id"], e["beat"]), at) for e in entries}
-        expiry = {e["id"]: seen[e["id"], e["beat"]] + e["ttl_ms"] / 1000 * (1 + self.drift) for e in entries}
-        return View((revision or b"").decode(), record, expiry)
+        beats = [(e["id"], e["beat"], e.get("excused") or 0) for e in entries]
+        self._seen = known = {beat: self._seen.get(beat, at) for beat in beats}
+        self._round_trip = max(at - sent, 1e-6)
+        seen = {beat[0]: known[beat] for beat in beats}
+        expiry = {e["id"]: seen[e["id"]] + e["ttl_ms"] / 1000 * (1 + self.drift) for e in entries}
+        return View((revision or b"").decode(), record, seen, expiry)
 
     def _watch(self, changes, seconds):
         """Sleeps until the record may have changed, for at most seconds."""
@@ -150,7 +155,12 @@ class Lease:
             record = charge(record)  # for the entry's removal; _swap charges for this write
         record = advance(record, {**view.expiry, self._id: math.inf})
         ttl_ms = lock.ttl_ms if self._own(record["holders"]) else min(lock.ttl_ms, MAX_WAITER_TTL_MS)
-        self._own(record["holders"] + record["queue"]).update(ttl_ms=ttl_ms, beat=self._beat + 1)
+        self._own(record["holders"] + record["queue"]).update(
+            ttl_ms=ttl_ms,
+            beat=self._beat + 1,
+            credit=max(4, 3 + int(lock.ttl / 3 / lock._round_trip)),
+            rtt_us=min(int(lock._round_trip * 1e6), 2**32 - 1),
+        )
         return record
 
     def _send(self, view, record):
@@ -174,8 +184,8 @@ class Lease:
                 wins = self._own(record["holders"])
                 if not wins and not wait:
                     return None
-                room = len(record["queue"]) <= MAX_QUEUE and all(e.get("credit") not in (1, 2) for e in view.record["holders"])
-                if wins or (now() >= self._after(waiter, 1 / 3) if waiter else room):
+                room = len(record["queue"]) <= MAX_QUEUE and admits_waiter(view)
+                if wins or (now() >= self._after(waiter, waiter_interval(view)) if waiter else room):
                     view, worked = self._send(view, record), now()
                     entry = self._own(view.record["holders"] + view.record["queue"])
                     conflicts = 0 if entry and entry["beat"] == self._beat else conflicts + 1
@@ -243,7 +253,12 @@ class Lease:
         while self._named is not None:
             try:
                 view = view or lock._read()
-                if self._id in view.expiry:
+                if self._own(view.record["queue"]) and waiter_interval(view) == math.inf:
+                    if now() > deadline:  # the entry has expired
+                        return
+                    view = None
+                    time.sleep(lock.poll)
+                elif self._id in view.expiry:
                     view = lock._swap(view, advance(charge(view.record, 25), {**view.expiry, self._id: -math.inf}))
                 elif view.revision == self._named:
                     view = lock._swap(view, view.record)
@@ -254,6 +269,27 @@ class Lease:
                     raise
                 view = None
                 time.sleep(lock.poll)
+
+
+def live_holders(view):
+    """Returns the holders that have not expired, with 0 for each missing hint."""
+    holders = [e for e in view.record["holders"] if now() < view.expiry[e["id"]]]
+    return [e | {hint: e.get(hint) or 0 for hint in HINTS} for e in holders]
+
+
+def admits_waiter(view):
+    """Reports whether the holders can afford a new entry (rule 6 of the queue)."""
+    return all(e["credit"] not in (1, 2) and e["rtt_us"] / 1000 <= e["ttl_ms"] / 6 for e in live_holders(view))
+
+
+def waiter_interval(view):
+    """Returns after what part of its ttl a waiter renews, or infinity if it must not write at all (rule 6)."""
+    holders = live_holders(view)
+    overdue = any(now() - view.seen[e["id"]] > (e["ttl_ms"] - e["delay_ms"]) / 1000 / 3 for e in holders)
+    spent = [e for e in holders if e["credit"] == 1]
+    if overdue and any(e["rtt_us"] / 1000 > e["ttl_ms"] / 200 for e in spent):
+        return math.inf
+    return 2 / 3 if overdue or spent else 1 / 3
 
 
 def advance(record, expiry):
@@ -295,7 +331,8 @@ def parse(value):
             and integer(record["token"], 1 if holders else 0)
             and record["mode"] in {0: [None], 1: ["exclusive", "shared"]}.get(len(holders), ["shared"])
             and len({e["id"] for e in entries}) == len(entries)
-            and all(e.keys() <= {"id", "owner", "ttl_ms", "beat", "expires_ms", "delay_ms", "rtt_us", "credit", "mode"} for e in entries)
+            and all(e.keys() <= {"id", "owner", "ttl_ms", "beat", "expires_ms", "mode", *HINTS} for e in entries)
+            and all(integer(e.get(hint) or 0) for e in entries for hint in HINTS)
             and all(integer(e["ttl_ms"], 1, MAX_TTL_MS) and integer(e["beat"]) for e in entries)
             and all("mode" not in e for e in holders)
             and all(e.get("mode", "shared") == "shared" for e in record["queue"])
