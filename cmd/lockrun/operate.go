@@ -113,8 +113,8 @@ func (o *operator) list(ctx context.Context, client *lock.Client, out io.Writer)
 		reads.Go(func() error {
 			info, err := client.Inspect(ctx, name)
 			locks[i] = viewOf(info)
-			if foreign, ok := errors.AsType[*lock.FormatError](err); ok { // it must not hide the others
-				locks[i].Name, locks[i].Error = name, foreign.Detail
+			if errors.Is(err, lock.ErrRefused) { // a foreign or forbidden key must not hide the others
+				locks[i].Name, locks[i].Error = name, err.Error()
 				return nil
 			}
 			return err

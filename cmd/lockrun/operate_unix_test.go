@@ -95,6 +95,35 @@ other        1        0  free
 	o.want("inspect --lock foreign", exitInternal, "not a lock record")
 }
 
+// refusingStore refuses to read the key "a", as a backend does if another program wrote it.
+type refusingStore struct{ *memory.Store }
+
+func (s refusingStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	if key == "a" {
+		return lock.Record{}, lock.ErrRefused
+	}
+	return s.Store.Get(ctx, key)
+}
+
+func TestOperateListShowsRefusedKey(t *testing.T) {
+	store := refusingStore{memory.New()}
+	for _, key := range []string{"a", "b"} {
+		if _, err := store.Put(t.Context(), key, []byte(`{"v":1,"token":3}`)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	client, err := lock.New(store, lock.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	err = new(operator).list(t.Context(), client, &out)
+	const want = "LOCK  TOKEN  WAITERS  STATE\na         0        0  unreadable\nb         3        0  free\n"
+	if err != nil || out.String() != want {
+		t.Errorf("%v, with this output:\n%s", err, &out)
+	}
+}
+
 func TestOperateListNeedsLister(t *testing.T) {
 	client, err := lock.New(struct{ lock.Store }{memory.New()}, lock.Config{})
 	if err != nil {

@@ -31,7 +31,7 @@ type lockView struct {
 	Waiters    []waiterView      `json:"waiters"`
 	Data       []byte            `json:"data,omitempty"`
 	Attributes map[string]string `json:"attributes,omitempty"`
-	Error      string            `json:"error,omitempty"` // why the record is not that of a lock
+	Error      string            `json:"error,omitempty"` // why the record cannot be read
 }
 
 type holderView struct {
