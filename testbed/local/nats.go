@@ -58,6 +58,7 @@ type NATS struct {
 
 	mu      sync.Mutex
 	port    int
+	ports   reservation
 	server  *server.Server // nil while shut down
 	stopped bool
 }
@@ -70,16 +71,16 @@ func StartNATS(ctx context.Context, config NATSConfig) (*NATS, error) {
 	}
 	n := &NATS{config: config, dir: config.StoreDir, port: config.Port}
 	if n.port == 0 {
-		free, err := freePorts(1)
+		port, err := n.ports.reserve()
 		if err != nil {
 			return nil, err
 		}
-		n.port = free[0]
+		n.port = port
 	}
 	if n.dir == "" {
 		dir, err := tempdir.New("nats")
 		if err != nil {
-			return nil, err
+			return nil, errors.Join(err, n.Stop())
 		}
 		n.dir, n.temp = dir.Path(), dir
 	}
@@ -168,6 +169,7 @@ func (n *NATS) Stop() error {
 		return nil
 	}
 	n.stopped = true
+	n.ports.release()
 	if n.temp == nil {
 		return nil
 	}

@@ -31,6 +31,7 @@ type NATSCluster struct {
 
 	mu      sync.Mutex
 	nodes   []*natsNode
+	ports   reservation
 	stopped bool
 }
 
@@ -55,13 +56,14 @@ func StartNATSCluster(ctx context.Context, size int) (*NATSCluster, error) {
 		return nil, err
 	}
 	c := &NATSCluster{dir: dir}
-	ports, err := freePorts(2 * size)
-	if err != nil {
-		return nil, errors.Join(err, c.Stop())
-	}
 	for i := range size {
+		client, clientErr := c.ports.reserve()
+		route, routeErr := c.ports.reserve()
+		if err := errors.Join(clientErr, routeErr); err != nil {
+			return nil, errors.Join(err, c.Stop())
+		}
 		name := fmt.Sprintf("%s-%d", natsClusterName, i)
-		c.nodes = append(c.nodes, &natsNode{name: name, client: ports[2*i], route: ports[2*i+1], dir: filepath.Join(dir.Path(), name)})
+		c.nodes = append(c.nodes, &natsNode{name: name, client: client, route: route, dir: filepath.Join(dir.Path(), name)})
 	}
 	for _, n := range c.nodes {
 		for _, other := range c.nodes {
@@ -139,6 +141,7 @@ func (c *NATSCluster) Stop() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stopped = true
+	c.ports.release()
 	return c.dir.Remove()
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"strconv"
 	"time"
 )
@@ -28,22 +27,35 @@ const loopbackHost = "127.0.0.1"
 
 func loopback(port int) string { return net.JoinHostPort(loopbackHost, strconv.Itoa(port)) }
 
-// freePorts returns n distinct loopback ports that were free a moment ago.
-func freePorts(n int) ([]int, error) {
-	var ports []int
-	var inUse error
+// reservation keeps the servers of all Lockproof processes off each other's TCP ports, also before
+// they listen and while they are shut down. It holds the UDP ports with the same numbers, which the
+// system frees if the process dies. The zero value holds none.
+type reservation []net.PacketConn
+
+// reserve adds a free loopback port to r, and returns it.
+func (r *reservation) reserve() (port int, err error) {
 	for range portTries {
-		port := firstPort + rand.IntN(endPort-firstPort)
-		if err := checkPort(port); err != nil {
-			inUse = err
-		} else if !slices.Contains(ports, port) {
-			ports = append(ports, port)
+		port = firstPort + rand.IntN(endPort-firstPort)
+		var held net.PacketConn
+		held, err = net.ListenPacket("udp", loopback(port))
+		if err != nil {
+			continue
 		}
-		if len(ports) == n {
-			return ports, nil
+		if err = checkPort(port); err == nil {
+			*r = append(*r, held)
+			return port, nil
 		}
+		_ = held.Close()
 	}
-	return nil, fmt.Errorf("servers: no free port between %d and %d: %w", firstPort, endPort-1, inUse)
+	return 0, fmt.Errorf("servers: no free port between %d and %d: %w", firstPort, endPort-1, err)
+}
+
+// release frees all ports of r.
+func (r *reservation) release() {
+	for _, held := range *r {
+		_ = held.Close()
+	}
+	*r = nil
 }
 
 // checkPort returns an error if a loopback port is in use.

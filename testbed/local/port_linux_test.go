@@ -9,7 +9,7 @@ import (
 )
 
 func TestPortIsFreeWhileProcessesStart(t *testing.T) {
-	// Not from freePorts, whose ports the tests of other packages may take.
+	// Outside the range of ports that the tests of other packages may take.
 	port := firstPort/2 + rand.IntN(firstPort/2)
 	for port > 0 && checkPort(port) != nil {
 		port--
@@ -31,5 +31,19 @@ func TestPortIsFreeWhileProcessesStart(t *testing.T) {
 		if err := checkPort(port); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// Nothing listens on these ports. Without reservations, about ten would be drawn twice.
+func TestPortIsReservedOnce(t *testing.T) {
+	taken := map[int]bool{}
+	for range 500 {
+		var r reservation
+		t.Cleanup(r.release)
+		port, err := r.reserve()
+		if err != nil || taken[port] {
+			t.Fatalf("port %d, reserved before: %t; %v", port, taken[port], err)
+		}
+		taken[port] = true
 	}
 }

@@ -58,6 +58,7 @@ type Process struct {
 	mu      sync.Mutex
 	local   *childProcess   // nil while shut down
 	clock   *faketime.Clock // nil unless FakeClock has succeeded
+	ports   reservation
 	stopped bool
 }
 
@@ -126,11 +127,11 @@ func (p *Process) Start(ctx context.Context) error {
 	for range processTries {
 		port, canRetry := int(p.port.Load()), false
 		if port == 0 {
-			free, err := freePorts(1)
+			free, err := p.ports.reserve()
 			if err != nil {
 				return err
 			}
-			port, canRetry = free[0], true
+			port, canRetry = free, true
 		}
 		if err = p.launch(ctx, port); err == nil {
 			p.port.Store(int64(port))
@@ -217,6 +218,7 @@ func (p *Process) Stop() error {
 	defer p.mu.Unlock()
 	p.shutdown()
 	p.stopped = true
+	p.ports.release()
 	err := errors.Join(p.closeClock(), p.dir.Remove())
 	if p.scratch != nil {
 		err = errors.Join(err, p.scratch.Remove())
