@@ -47,7 +47,8 @@
 // If that fails, it splits the history wherever the lock is definitely free, and runs a
 // breadth-first search on each segment that discards dominated prefixes. A failure of that search
 // proves nothing. Porcupine (github.com/anishathalye/porcupine) then searches a growing window
-// around the conflict, and only porcupine can conclude that no linearization exists.
+// around the conflict, and only porcupine can conclude that no linearization exists. The model
+// lets a lease end when its client asks for it again, so a last pass checks that nobody else got it then.
 //
 // Every search is bounded in steps and memory, not in time, so the verdict is the same on every
 // machine.

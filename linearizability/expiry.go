@@ -154,19 +154,24 @@ func (x *index) findRetakes(l *lockIndex, p *history.Promises) {
 		var older []*grant // may be the same lease as g, and have a release that may affect it
 		firstSent := earliestSends(own)
 		for k, g := range own {
+			g.kept = never
 			older = slices.DeleteFunc(older, func(o *grant) bool { return o.releaseSettled < firstSent[k] })
 			next := successor(own[k+1:], firstSent[k+1:], tokens)
 			over := next == nil || g.releasePhase == history.OK && p.Release >= history.ReleaseProvesGone && x.releasedBefore(g, next)
 			if !over {
 				g.mayBeRetaken(next.sent, exemptOwnLease)
 				own[k+1].reacquired = true
+				// orderGrants may only have guessed that the writer came first.
+				g.reacquired = g.reacquired || next.mode == history.Shared && next.sent <= g.ok && !tokensDiffer(g, next)
 			}
 			// A successful renewal clears earlier doubts, unless it may have renewed a lease that
 			// the client reacquired.
 			x.applyOwnCalls(g, g.extended, older, unknown[client])
 			if orNever(g.retaken) <= x.confirmedAt(g) {
 				x.applyOwnCalls(g, g.sent, older, unknown[client])
+				g.kept = min(g.kept, g.sent+orForever(p.ShortestLease), orNever(l.nextTamper(g.sent)))
 			}
+			g.kept = min(g.kept, g.expiry)
 			// A retake after the last response about g may end it, but casts no doubt on the responses.
 			g.merged = orNever(g.retaken) <= max(x.confirmedAt(g), g.renewFail, g.released)
 			if !g.merged {
@@ -176,6 +181,20 @@ func (x *index) findRetakes(l *lockIndex, p *history.Promises) {
 			if over {
 				older = older[:0] // that lease ended, with all its grants
 			}
+		}
+		limitKept(own)
+	}
+}
+
+// limitKept limits for how long each of a client's ordered grants is kept by what it does with the later ones.
+func limitKept(own []*grant) {
+	released, shared := never, never
+	for _, g := range slices.Backward(own) {
+		released = min(released, orNever(g.release))
+		g.kept = min(g.kept, released)
+		g.keptMode = min(g.kept, shared)
+		if g.mode == history.Shared {
+			shared = min(shared, g.sent)
 		}
 	}
 }
@@ -260,6 +279,7 @@ func (x *index) applyOwnCalls(g *grant, since int64, older []*grant, unknown []*
 	for _, t := range unknown {
 		if t.settled >= since && t.call <= last {
 			g.mayBeRetaken(max(t.call, g.sent), exemptUnknownOutcome)
+			g.kept = min(g.kept, t.call)
 			g.reacquired, g.mayEndEarly = g.reacquired || t.call <= g.ok, true
 		}
 	}

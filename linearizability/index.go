@@ -29,6 +29,9 @@ type grant struct {
 	// expiry is the earliest time at which the grant may have expired. retaken is when its client
 	// may have reacquired the same lease, or unset.
 	expiry, retaken int64
+	// kept is the earliest time at which its client may have freed the lock, whichever of its grants
+	// it held it by, and keptMode that at which it may have freed or shared it. Both are 0 with NoRetake.
+	kept, keptMode int64
 	// tampered is the first external modification of the record after the last extension, or
 	// unset.
 	tampered int64

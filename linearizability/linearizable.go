@@ -39,10 +39,15 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) Pr
 		x.project(&c.search.sub, int32(lock), p)
 		answers += len(c.search.sub.holds) + len(x.locks[lock].attempts)
 		c.countResponses(&x.locks[lock], &p.Promises)
-		if c.search.greedyOrder(&c.search.sub).kind == noConflict {
-			continue
+		property := Property{Verdict: OK}
+		if c.search.greedyOrder(&c.search.sub).kind != noConflict {
+			property = c.search.decide(x, int32(lock), p, limit)
 		}
-		property := c.search.decide(x, int32(lock), p, limit)
+		if property.Verdict != Violation && !p.Promises.NoRetake {
+			if found, ok := x.grantWithinLease(&x.locks[lock]); ok {
+				return found
+			}
+		}
 		switch property.Verdict {
 		case Violation:
 			return property
@@ -54,6 +59,33 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) Pr
 		return unknown
 	}
 	return Property{Verdict: OK, Detail: "the responses to " + humanize.Counted(answers, "acquire") + " are linearizable"}
+}
+
+// grantWithinLease returns a violation if a client was granted the lock while another one kept it.
+// The search misses that during a retake, which it models as an end and a new grant.
+//
+//	c0  |==== lease, crashed ..... |--- acquire ---------|====
+//	c1                                  |-acquire-|=|             wrong
+func (x *index) grantWithinLease(l *lockIndex) (Property, bool) {
+	var seen rivals
+	for _, at := range l.grants {
+		g := &x.grants[at]
+		held := span{g.ok, g.kept, at, g.client, history.Shared}
+		inMode := span{g.ok, g.keptMode, at, g.client, g.mode}
+		if rival := seen.of(inMode, false); rival.to > g.ok && inMode.to > rival.from {
+			holder := &x.grants[rival.grant]
+			return Property{
+				Verdict: Violation, Lock: l.name, At: g.ok, Size: min(rival.to, x.end) - g.ok,
+				Events: sortedUnique([]int{int(holder.invokeEvent), int(holder.okEvent), int(g.invokeEvent), int(g.okEvent)}),
+				Detail: fmt.Sprintf("c%d acquired %s%s at %s (grant %d), but c%d still held it (grant %d): "+
+					"it had neither expired nor been released, and acquiring it again does not free it",
+					g.client, l.name, modeNote(g.mode), humanize.Time(g.ok), g.id, holder.client, holder.id),
+			}, true
+		}
+		seen.add(held)
+		seen.add(inMode)
+	}
+	return Property{}, false
 }
 
 // countResponses tallies the acquires of a lock that were in progress while a conflicting grant

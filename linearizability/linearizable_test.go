@@ -172,6 +172,36 @@ func TestRenewalExtendsRetakenLease(t *testing.T) {
 	}
 }
 
+func TestRetakeAgreesWithOracle(t *testing.T) {
+	const lease = "ShortestLease=50 ShortestBelief=50 Release=gone; "
+	const crashed = lease + "acquire c0 0-5; crash c0 6; "
+	for text, want := range map[string]Status{
+		// A client that takes its own lease again does not free the lock in between.
+		crashed + "acquire c0 10-70; acquire c1 20-49; release c1 55-60":        Violation,
+		crashed + "acquire c0 10-70; acquire c1 20-50; release c1 55-60":        OK,
+		crashed + "acquire c0 10-70; acquire c1 20-30 Mode=1; release c1 35-40": Violation,
+		crashed + "acquire c0 10-70 Mode=1; acquire c1 20-30; release c1 35-40": Violation,
+		crashed + "acquire c0 10-70 Mode=1; acquire c1 20-30 Mode=1":            OK,
+		crashed + "acquire c0 10-12; release c0 14-16; acquire c1 20-30":        OK,
+		crashed + "acquire c0 10-12 info; acquire c1 20-30":                     OK,
+		// A reader that became a writer shares its token with no later reader.
+		"Tokens " + lease + "acquire c0 0-5 Mode=1; acquire c0 6-7 Token=1; acquire c1 70-80 Mode=1 Token=1": Violation,
+		// It may have been a reader first, although it asked to write first.
+		"Tokens " + lease + "acquire c1 0-1 Mode=1; release c1 2-3; acquire c0 4-9 Token=1; acquire c0 5-8 Mode=1 Token=1": OK,
+		// A release that has returned does not end the next grant of its process, even at the same instant.
+		lease + "acquire c0 0-1; release c0 2-60 fail Process=9; acquire c0 60-60 Process=9; acquire c1 55-60": Violation,
+	} {
+		p, h := historytest.Parse(text)
+		var c Checker
+		if err := c.load(&p, h); err != nil {
+			t.Fatal(err)
+		}
+		if oracle, got := oracleVerdict(p, h), c.lockLinearizability(t.Context(), &p); oracle != want || got.Verdict != want {
+			t.Errorf("%s: oracle %v, checker %v, want %v: %s", text, oracle, got.Verdict, want, got.Detail)
+		}
+	}
+}
+
 // Porcupine and the prefix search each check every lock of every known history in full.
 func TestSearchAndPorcupineAgreeOnTestdata(t *testing.T) {
 	for name, file := range testdataFiles(t, "*") {

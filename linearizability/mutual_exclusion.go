@@ -307,7 +307,7 @@ func (c *Checker) semaphoreLeases(p *history.Params) Property {
 	return c.checkPermits(p, "had unexpired leases of", func(leases []span, lock int32) []span {
 		for _, at := range x.locks[lock].grants {
 			g := &x.grants[at]
-			to := min(g.expiry, g.hold(at, &p.Promises).endLo)
+			to := max(g.keptMode, min(g.expiry, g.hold(at, &p.Promises).endLo))
 			switch {
 			case g.doubt != notExempt:
 				x.tally.count(g.doubt)

@@ -327,7 +327,7 @@ func (s *oracleSearch) outcomes(st oracleState, op oracleOp) []oracleState {
 			}
 		}
 	case "release", "end":
-		if op.returned == 0 || st.now <= op.returned {
+		if op.returned == 0 || st.now <= op.returned && own[0].follows != op.grant {
 			all = append(all, without)
 		}
 		if !slices.ContainsFunc(own, func(t oracleOp) bool { return t.grant == op.grant }) {

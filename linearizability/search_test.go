@@ -381,7 +381,7 @@ func TestNextToken(t *testing.T) {
 	}{
 		{6, history.Exclusive, false, tokenState{6, 6, 0}}, {5, history.Exclusive, false, tokenState{}}, {0, history.Exclusive, false, tokenState{6, 6, 0}},
 		{6, history.Shared, false, tokenState{6, 3, 0}}, {5, history.Shared, false, before}, {4, history.Shared, false, tokenState{}}, {0, history.Shared, false, before},
-		{5, history.Exclusive, true, before}, {4, history.Exclusive, true, tokenState{}},
+		{5, history.Exclusive, true, tokenState{5, 5, 0}}, {4, history.Exclusive, true, tokenState{}},
 	} {
 		if got, ok := before.next(0, c.token, c.mode, c.again); ok != (c.want != tokenState{}) || ok && got != c.want {
 			t.Errorf("%+v: got %v, %v", c, got, ok)

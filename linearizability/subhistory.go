@@ -191,7 +191,6 @@ type tokenState struct {
 func (t tokenState) next(client int32, token uint64, mode history.Mode, reacquired bool) (tokenState, bool) {
 	switch {
 	case reacquired && token != 0 && token == t.any && (token > t.exclusive || client == t.writer):
-		return t, true
 	case token == 0 && mode == history.Shared:
 		token = max(t.any, t.exclusive+1)
 	case token == 0:
