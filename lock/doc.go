@@ -29,7 +29,7 @@
 // most a tenth of the TTL. Near the store it survives an outage of half the TTL.
 //
 // A client within that distance gets into the queue after a bounded number of releases. The queue
-// is FIFO while its clients and the holder are within a hundredth of the TTL, and their round trips
+// is FIFO while its clients and the holder are within a 200th of the shortest TTL, and their round trips
 // add up to less than a sixth. So is that of the goroutines of one client. Only a call that waits for
 // less than a TTL can pass the queue, when it takes over from a dead holder.
 //

@@ -204,3 +204,20 @@ func TestQueueOverflowIsBoundedAndServed(t *testing.T) {
 		all.Wait()
 	})
 }
+
+// The holder is near the store for its own TTL, but not for that of the waiters.
+func TestQueueWithShortTTLDoesNotStarveHolder(t *testing.T) {
+	slowtest.Test(t)
+	run(t, "", func(t *testing.T) {
+		const long, short, waiters = time.Minute, time.Second, 20
+		far := newLink(memory.New(), allCaps["neither"], long/210)
+		l := mustAcquire(t, newClient(t, far, lock.Config{TTL: long}), "k")
+		near := newLink(far.Store, far.caps, time.Millisecond)
+		for i := range waiters {
+			startAcquire(t.Context(), newClient(t, near, lock.Config{TTL: short + time.Duration(i)*short/50}), "k")
+			time.Sleep(short / waiters)
+		}
+		time.Sleep(long * 3 / 2)
+		wantKept(t, l)
+	})
+}

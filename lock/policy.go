@@ -26,7 +26,7 @@ const (
 	// leavePercent of the credit is what giving up takes. Otherwise that of a dead holder would let
 	// short-lived clients keep a distant one from taking over for many leases.
 	leavePercent = 25
-	// nearRoundTrips is how many round trips fit into a lease whose renewals get past a full queue.
+	// nearRoundTrips is how many round trips must fit into each ttl for renewals to get past a full queue.
 	nearRoundTrips = 200
 	// gapRoundTrips is how long a read and a write take after a pair that began too early.
 	gapRoundTrips = 4
@@ -53,7 +53,7 @@ type position struct {
 	overdue  bool          // a holder's renewal is due, and may be losing to other writes
 	late     bool          // so is that of a holder or a waiter
 	noCredit bool          // a holder can afford no further write before its renewal
-	distant  bool          // and is not near the store
+	distant  bool          // and is too far from the store to get between the heartbeats of waiters like this one
 	slow     bool          // a holder needs more for a renewal with one conflict than is left of its lease
 	gap      time.Duration // the time without a write in which those holders can renew
 	// sawExpired is set if an entry before it has expired, and noExpiry if one of those ahead
@@ -81,7 +81,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 			p.waiters++
 		} else if e.credit == 1 || e.credit == entryCost && !p.queued {
 			p.noCredit, p.gap = true, max(p.gap, gapRoundTrips*e.roundTrip)
-			p.distant = p.distant || e.roundTrip > e.ttl/nearRoundTrips
+			p.distant = p.distant || p.queued && e.roundTrip > min(e.ttl-e.delay, s.entries[i].ttl)/nearRoundTrips
 		}
 		if !r.compatible(e.mode, mode) {
 			p.ahead++

@@ -203,7 +203,7 @@ class Interoperation(unittest.TestCase):
         for holder, want in (
             ({}, [*range(0, 201, 10), 220, 240, 250]),
             ({"credit": 3, "rtt_us": 1000}, [*range(0, 250, 20), 250]),
-            ({"credit": 3, "rtt_us": 40_000_000}, [*range(0, 201, 20)]),
+            ({"credit": 3, "rtt_us": 200_000}, [*range(0, 201, 20)]),
             ({"credit": 9, "rtt_us": 101_000_000}, []),
         ):
             with self.subTest(holder):

@@ -185,7 +185,7 @@ class Lease:
                 if not wins and not wait:
                     return None
                 room = len(record["queue"]) <= MAX_QUEUE and admits_waiter(view)
-                if wins or (now() >= self._after(waiter, waiter_interval(view)) if waiter else room):
+                if wins or (now() >= self._after(waiter, waiter_interval(view, waiter)) if waiter else room):
                     view, worked = self._send(view, record), now()
                     entry = self._own(view.record["holders"] + view.record["queue"])
                     conflicts = 0 if entry and entry["beat"] == self._beat else conflicts + 1
@@ -253,7 +253,8 @@ class Lease:
         while self._named is not None:
             try:
                 view = view or lock._read()
-                if self._own(view.record["queue"]) and waiter_interval(view) == math.inf:
+                waiter = self._own(view.record["queue"])
+                if waiter and waiter_interval(view, waiter) == math.inf:
                     if now() > deadline:  # the entry has expired
                         return
                     view = None
@@ -282,12 +283,12 @@ def admits_waiter(view):
     return all(e["credit"] not in (1, 2) and e["rtt_us"] / 1000 <= e["ttl_ms"] / 6 for e in live_holders(view))
 
 
-def waiter_interval(view):
+def waiter_interval(view, waiter):
     """Returns after what part of its ttl a waiter renews, or infinity if it must not write at all (rule 6)."""
     holders = live_holders(view)
     overdue = any(now() - view.seen[e["id"]] > (e["ttl_ms"] - e["delay_ms"]) / 1000 / 3 for e in holders)
     spent = [e for e in holders if e["credit"] == 1]
-    if overdue and any(e["rtt_us"] / 1000 > e["ttl_ms"] / 200 for e in spent):
+    if overdue and any(e["rtt_us"] / 1000 > min(e["ttl_ms"] - e["delay_ms"], waiter["ttl_ms"]) / 200 for e in spent):
         return math.inf
     return 2 / 3 if overdue or spent else 1 / 3
 
