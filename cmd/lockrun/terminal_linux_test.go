@@ -89,6 +89,7 @@ func startOnTerminal(t *testing.T, p *process) *terminal {
 		_ = p.cmd.Process.Kill()
 		_ = master.Close()
 		<-done
+		_, _ = p.cmd.Process.Wait() // every zombie slows down the scans of /proc in later tests
 	})
 	return term
 }
