@@ -23,6 +23,13 @@ func onServer(name string, protocol live.Protocol, summary string) backend.Kind 
 	}
 }
 
+// forLibraries returns a backend on a server for which the reference lock has no store.
+func forLibraries(name string, protocol live.Protocol, summary string) backend.Kind {
+	k := onServer(name, protocol, summary)
+	k.NeedsSDK, k.Faults = false, backend.LibraryFaults
+	return k
+}
+
 func openServer(ctx context.Context, server local.Kind, o backend.Options) (backend.Instance, error) {
 	if err := o.RejectExpiry(server.Name); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -41,6 +42,24 @@ func startChild(cmd *exec.Cmd) (*childProcess, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// runChild runs cmd until it exits or ctx is done. If it fails, the error has its last output.
+func runChild(ctx context.Context, cmd *exec.Cmd) error {
+	c, err := startChild(cmd)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-c.done:
+	case <-ctx.Done():
+		c.stop()
+		return context.Cause(ctx)
+	}
+	if c.err != nil {
+		return c.exitError()
+	}
+	return nil
 }
 
 // stop kills the process and waits for it to exit. It is idempotent.

@@ -2,6 +2,7 @@ package local
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -30,11 +31,11 @@ func runClient(ctx context.Context, program string, args ...string) (string, err
 	return strings.TrimSpace(string(out)), err
 }
 
-// httpRequest is a request to a server. It is a POST if it has a body, and otherwise a GET.
+// httpRequest is a request to a server. By default it is a POST if it has a body, and otherwise a GET.
 type httpRequest struct {
-	url, body string
-	header    http.Header
-	tls       *tls.Config
+	method, url, body string
+	header            http.Header
+	tls               *tls.Config
 }
 
 // send returns the body of the response. A status other than 2xx is an error. It uses a connection
@@ -46,7 +47,7 @@ func (r httpRequest) send(ctx context.Context) ([]byte, error) {
 	if r.body != "" {
 		method = http.MethodPost
 	}
-	request, err := http.NewRequestWithContext(ctx, method, r.url, strings.NewReader(r.body))
+	request, err := http.NewRequestWithContext(ctx, cmp.Or(r.method, method), r.url, strings.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}

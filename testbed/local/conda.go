@@ -34,6 +34,27 @@ type condaPackage struct {
 	size          string // of the download, for messages
 }
 
+// kind returns the kind of a server that start runs, given its program in PATH or from this package.
+func (p condaPackage) kind(start func(ctx context.Context, program string) (*Process, error)) Kind {
+	find := func() (string, error) {
+		if program, err := exec.LookPath(p.program); err == nil {
+			return program, nil
+		}
+		return p.find("no "+p.program+" in PATH", "install "+p.title)
+	}
+	return Kind{
+		Name: p.server, Optional: true, Find: findProgram(find),
+		Install: func(ctx context.Context, progress func(string)) error { return p.get(ctx, progress, find) },
+		Start: func(ctx context.Context) (*Process, error) {
+			program, err := find()
+			if err != nil {
+				return nil, err
+			}
+			return start(ctx, program)
+		},
+	}
+}
+
 func (p condaPackage) dir() (string, error) {
 	cache, err := serverCache()
 	return filepath.Join(cache, p.server+"-"+p.version), err

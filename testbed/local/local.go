@@ -52,7 +52,7 @@ func CheckDockerVariable() error {
 type Kind struct {
 	// Name is the name in LOCKPROOF_REQUIRE.
 	Name string
-	// Variable is the environment variable that names an external server.
+	// Variable is the environment variable that names an external server, if there is one.
 	Variable string
 	// Docker reports that package servers can run it in Docker.
 	Docker bool
@@ -72,7 +72,10 @@ type Kind struct {
 
 // Kinds returns the kinds of servers.
 func Kinds() []Kind {
-	return []Kind{dynamoDBKind, kubernetesKind, redisKind, postgresKind, etcdKind, mongoDBKind, firestoreKind}
+	return []Kind{
+		dynamoDBKind, kubernetesKind, redisKind, postgresKind, etcdKind, mongoDBKind, firestoreKind,
+		zooKeeperKind, mariaDBKind, consulKind, s3Kind,
+	}
 }
 
 // FindKind returns the one of kinds that has the given name, and whether there is one.

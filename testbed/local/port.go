@@ -28,16 +28,16 @@ const loopbackHost = "127.0.0.1"
 func loopback(port int) string { return net.JoinHostPort(loopbackHost, strconv.Itoa(port)) }
 
 // reservation keeps the servers of all Lockproof processes off each other's TCP ports, also before
-// they listen and while they are shut down. It holds the UDP ports with the same numbers, which the
-// system frees if the process dies. The zero value holds none.
+// they listen and while they are shut down. Their ports are even, and it holds the next UDP port of
+// each, which the system frees if the process dies. The zero value holds none.
 type reservation []net.PacketConn
 
 // reserve adds a free loopback port to r, and returns it.
 func (r *reservation) reserve() (port int, err error) {
 	for range portTries {
-		port = firstPort + rand.IntN(endPort-firstPort)
+		port = firstPort + 2*rand.IntN((endPort-firstPort)/2)
 		var held net.PacketConn
-		held, err = net.ListenPacket("udp", loopback(port))
+		held, err = net.ListenPacket("udp", loopback(port+1)) // a server may need its own port for UDP too
 		if err != nil {
 			continue
 		}

@@ -34,7 +34,7 @@ func TestPortIsFreeWhileProcessesStart(t *testing.T) {
 	}
 }
 
-// Nothing listens on these ports. Without reservations, about ten would be drawn twice.
+// Nothing listens on these ports. Without reservations, about twenty would be drawn twice.
 func TestPortIsReservedOnce(t *testing.T) {
 	taken := map[int]bool{}
 	for range 500 {

@@ -90,18 +90,8 @@ func initPostgres(ctx context.Context, programs, dir, data string) error {
 	if err != nil {
 		return fmt.Errorf("servers: PostgreSQL: %w", err)
 	}
-	local, err := startChild(cmd)
-	if err != nil {
+	if err := runChild(ctx, cmd); err != nil {
 		return fmt.Errorf("servers: PostgreSQL's initdb: %w", err)
-	}
-	select {
-	case <-local.done:
-	case <-ctx.Done():
-		local.stop()
-		return fmt.Errorf("servers: PostgreSQL's initdb: %w", context.Cause(ctx))
-	}
-	if local.err != nil {
-		return fmt.Errorf("servers: PostgreSQL's initdb: %w; output:\n%s", local.err, local.out)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ type Process struct {
 	name    string // for messages
 	dir     *tempdir.Dir
 	scratch *tempdir.Dir // for what is not data; may be nil
+	sockets []string     // that the server creates elsewhere, and leaves behind
 	needs   *Process     // started before this one, and stopped after it; may be nil
 	// command returns the command that runs the server on a port, in the foreground.
 	command func(port int) (*exec.Cmd, error)
@@ -59,6 +61,7 @@ type Process struct {
 	local   *childProcess   // nil while shut down
 	clock   *faketime.Clock // nil unless FakeClock has succeeded
 	ports   reservation
+	portErr error // of extraPort
 	stopped bool
 }
 
@@ -79,6 +82,13 @@ func newestRelease(patterns []string) string {
 		}
 	}
 	return best
+}
+
+// extraPort reserves a port that the server needs besides that for clients. If there is none, started fails.
+func (p *Process) extraPort() int {
+	port, err := p.ports.reserve()
+	p.portErr = cmp.Or(p.portErr, err)
+	return port
 }
 
 // started starts p for the first time. If that fails, it removes p.
@@ -114,6 +124,8 @@ func (p *Process) Start(ctx context.Context) error {
 	switch {
 	case p.stopped:
 		return fmt.Errorf("servers: the %s server was stopped", p.name)
+	case p.portErr != nil:
+		return p.portErr
 	case p.local != nil:
 		return nil
 	case p.needs != nil:
@@ -218,6 +230,10 @@ func (p *Process) Stop() error {
 	defer p.mu.Unlock()
 	p.shutdown()
 	p.stopped = true
+	for _, socket := range p.sockets {
+		_ = os.Remove(socket) // not every release creates it
+	}
+	p.sockets = nil
 	p.ports.release()
 	err := errors.Join(p.closeClock(), p.dir.Remove())
 	if p.scratch != nil {

@@ -25,9 +25,10 @@ const variable = "LOCKPROOF_REQUIRE"
 // names are the valid entries of the variable: all servers and backends, including those that a
 // build tag leaves out. Package testbed, which imports this one, tests that none is missing.
 var names = []string{
-	"docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd", "file", "firestore",
-	"kubernetes", "kubernetes-annotation", "memory", "mongodb", "mongodb-cluster", "nats", "nats-cluster", "none", "pgbouncer",
-	"postgres", "redis", "redis-quorum", "redis-replica", "sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
+	"consul", "docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd",
+	"file", "firestore", "kubernetes", "kubernetes-annotation", "mariadb", "memory", "mongodb", "mongodb-cluster",
+	"nats", "nats-cluster", "none", "pgbouncer", "postgres", "redis", "redis-quorum", "redis-replica", "s3",
+	"sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
 	// Not servers, but tests are skipped without them too:
 	"java", "libfaketime", "node", "python",
 }

@@ -11,11 +11,8 @@ type library struct {
 	registry *registry
 	name     string   // in the registry
 	requires []string // pinned packages that every version is installed with
-	backend  string   // a value of --backend, or zooKeeper
+	backend  string   // a value of --backend
 }
-
-// zooKeeper stands for the tcp:// backend of examples/zookeeper. locksim starts the other servers itself.
-const zooKeeper = "zookeeper"
 
 // A version is a release of a library, and a way to use it.
 type version struct {

@@ -82,7 +82,7 @@ var javaLocks = []lock{
 	},
 	{
 		id: "curator", title: "Apache Curator",
-		library: library{adapter: "curator", registry: maven, name: "org.apache.curator:curator-recipes", backend: zooKeeper},
+		library: library{adapter: "curator", registry: maven, name: "org.apache.curator:curator-recipes", backend: "zookeeper"},
 		version: version{number: "5.9.0"},
 		usage: "One `InterProcessMutex` for each lock, and three retries with exponential backoff. " +
 			"The holder stops when a `ConnectionStateListener` reports `SUSPENDED` or `LOST`.",

@@ -2,7 +2,7 @@ package main
 
 var (
 	redisPy  = library{adapter: "redis-py", registry: pyPI, name: "redis", backend: "redis"}
-	kazoo    = library{adapter: "kazoo", registry: pyPI, name: "kazoo", backend: zooKeeper}
+	kazoo    = library{adapter: "kazoo", registry: pyPI, name: "kazoo", backend: "zookeeper"}
 	filelock = library{adapter: "filelock", registry: pyPI, name: "filelock", backend: "none"}
 )
 

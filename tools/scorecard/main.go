@@ -14,7 +14,7 @@
 //
 // The libraries are installed from their registries into the user's cache directory, where the run
 // folders are too. That needs pip, npm, a JDK 17 and Maven. The servers are those of locksim servers
-// get, and ZooKeeper.
+// get.
 //
 // A script gets a new server in the environment: SERVER is its host:port, and SERVER_USER,
 // SERVER_PASSWORD and SERVER_TOKEN are set if it needs them. If the bug shows, the script's last line

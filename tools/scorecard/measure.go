@@ -50,16 +50,11 @@ func (w *workspace) command(ctx context.Context, l lock, name string, arguments 
 	if err != nil {
 		return nil, err
 	}
-	server, stop, err := w.backend(ctx, l.library.backend)
-	if err != nil {
-		return nil, err
-	}
-	defer stop()
 	folder := filepath.Join(w.cache, "runs", l.id+"-"+arguments[0])
 	if err := os.RemoveAll(folder); err != nil {
 		return nil, err
 	}
-	words := slices.Concat([]string{program}, arguments, []string{"--backend", server, "--subject", subject, "--json", "-", "--out", folder})
+	words := slices.Concat([]string{program}, arguments, []string{"--backend", l.library.backend, "--subject", subject, "--json", "-", "--out", folder})
 	if subject == "reference" {
 		words = append(words, "--processes")
 	}
@@ -172,12 +167,7 @@ func reproduced(text string) (seen string, ok bool) {
 func (w *workspace) script(ctx context.Context, l lock, file string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
 	defer cancel()
-	name, stop, err := w.backend(ctx, l.library.backend)
-	if err != nil {
-		return "", err
-	}
-	defer stop()
-	kind, err := backend.Find(testbed.All(), name)
+	kind, err := backend.Find(testbed.All(), l.library.backend)
 	if err != nil {
 		return "", err
 	}

@@ -142,7 +142,7 @@ func (*card) Method() []string {
 func (r *row) Store() string {
 	names := map[string]string{
 		"dynamodb": "DynamoDB Local", "kubernetes": "Kubernetes", "nats": "NATS", "postgres": "PostgreSQL",
-		"redis": "Redis", "redis-quorum": "Redis", zooKeeper: "ZooKeeper", simulator: "simulator (models, not the libraries)",
+		"redis": "Redis", "redis-quorum": "Redis", "zookeeper": "ZooKeeper", simulator: "simulator (models, not the libraries)",
 	}
 	if name, ok := names[r.Backend]; ok {
 		return name

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -49,35 +48,6 @@ func (w *workspace) program(ctx context.Context, name string) (string, error) {
 		w.programs[name] = file
 	}
 	return w.programs[name], nil
-}
-
-// backend returns the value of --backend for a library's backend. If locksim cannot start that server,
-// backend does, and stop stops it.
-func (w *workspace) backend(ctx context.Context, name string) (backend string, stop func(), err error) {
-	if name != zooKeeper {
-		return name, func() {}, nil
-	}
-	read, write, err := os.Pipe()
-	if err != nil {
-		return "", nil, err
-	}
-	defer read.Close()
-	ctx, cancel := context.WithCancel(ctx)
-	cmd := command(ctx, w.root, "bash", "examples/zookeeper/server.sh")
-	cmd.Stdout, cmd.Stderr = write, os.Stderr
-	child.SetParentDeathSignal(cmd, syscall.SIGTERM)
-	ended := make(chan struct{})
-	if err := errors.Join(child.Start(cmd, func(error) { close(ended) }), write.Close()); err != nil {
-		cancel()
-		return "", nil, err
-	}
-	stop = func() { cancel(); <-ended }
-	line, err := bufio.NewReader(read).ReadString('\n')
-	if err != nil {
-		stop()
-		return "", nil, errors.New("ZooKeeper did not start")
-	}
-	return strings.TrimSpace(line), stop, nil
 }
 
 // stopTimeout is how long a command may take to stop its servers and clients.

@@ -1,49 +1,16 @@
-//go:build unix
-
-package examples_test
+package local
 
 import (
-	"bufio"
 	"encoding/binary"
 	"net"
-	"os"
-	"os/exec"
-	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
 )
 
 func TestZooKeeperAllowsManyShortSessions(t *testing.T) {
 	slow.Test(t)
-	if _, err := os.Stat("/usr/share/java/zookeeper.jar"); err != nil {
-		require.Available(t, "zookeeper", &local.MissingError{Server: "zookeeper", Detail: err.Error(), Remedy: "apt-get install zookeeper"})
-	}
-	temp := t.TempDir()
-	cmd := exec.Command("../../../examples/zookeeper/server.sh")
-	cmd.Env, cmd.Stderr = append(os.Environ(), "TMPDIR="+temp), t.Output()
-	stdout, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		err := cmd.Wait()
-		if left, _ := os.ReadDir(temp); err != nil || len(left) > 0 {
-			t.Errorf("the script ended with %v and left %v", err, left)
-		}
-	}()
-	line, err := bufio.NewReader(stdout).ReadString('\n')
-	address, ok := strings.CutPrefix(strings.TrimSpace(line), "tcp://")
-	if err != nil || !ok {
-		t.Fatalf("the script printed %q: %v", line, err)
-	}
+	address := start(t, zooKeeperKind).Address()
 	const defaultLimit = 60 // of connections from one host
 	for i := range defaultLimit + 1 {
 		if got := zooKeeperSession(t, address, 60_000); got != 60_000 {

@@ -1,0 +1,90 @@
+package local
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// mariaDBUser is the administrator, who needs no password.
+const mariaDBUser = "root"
+
+var mariaDBKind = Kind{Name: "mariadb", Find: findProgram(mariaDBProgram), Start: startMariaDB}
+
+// startMariaDB starts the installed MariaDB, which syncs every commit. A namespace is a database.
+func startMariaDB(ctx context.Context) (*Process, error) {
+	program, err := mariaDBProgram()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := tempdir.New("mariadb")
+	if err != nil {
+		return nil, err
+	}
+	common := []string{"--no-defaults", "--datadir=" + filepath.Join(dir.Path(), "data"), "--tmpdir=" + dir.Path(),
+		"--skip-name-resolve", "--innodb-log-file-size=8M"}
+	command := func(program string, args ...string) (*exec.Cmd, error) {
+		cmd := exec.Command(program, slices.Concat(common, args)...)
+		return cmd, withoutRoot(cmd, dir.Path(), "mysql", "nobody")
+	}
+	p := &Process{
+		Access: subjects.Credentials{User: mariaDBUser},
+		name:   "MariaDB", dir: dir, quit: syscall.SIGTERM,
+		command: func(port int) (*exec.Cmd, error) {
+			return command(program, "--bind-address="+loopbackHost, "--port="+strconv.Itoa(port), "--socket=socket",
+				"--max-connections=1000")
+		},
+		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
+			reply, err := queryMariaDB(ctx, address, "SELECT @@version, @@datadir")
+			if err == nil && !strings.Contains(reply, filepath.Base(dir.Path())) {
+				err = errPortTaken
+			}
+			version, _, _ := strings.Cut(reply, "-")
+			return "MariaDB " + version, err
+		},
+		create: func(ctx context.Context, address, name string) error {
+			_, err := queryMariaDB(ctx, address, "CREATE DATABASE `"+name+"`")
+			return err
+		},
+	}
+	install, err := command("mariadb-install-db", "--auth-root-authentication-method=normal", "--skip-test-db")
+	if err == nil {
+		err = runChild(ctx, install)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("servers: mariadb-install-db: %w", err), p.Stop())
+	}
+	return p.started(ctx)
+}
+
+// mariaDBProgram returns the path of the server, or a *MissingError. Its tools must be installed too.
+func mariaDBProgram() (string, error) {
+	program, err := exec.LookPath("mariadbd")
+	if err != nil {
+		program, err = exec.LookPath("/usr/sbin/mariadbd")
+	}
+	_, noClient := exec.LookPath("mariadb")
+	_, noInstaller := exec.LookPath("mariadb-install-db")
+	if errors.Join(err, noClient, noInstaller) != nil {
+		return "", &MissingError{"mariadb", "mariadbd, mariadb and mariadb-install-db are not all in PATH",
+			"install MariaDB (Debian, Ubuntu: `apt-get install mariadb-server`; macOS: `brew install mariadb`)"}
+	}
+	return program, nil
+}
+
+// queryMariaDB returns the result of a statement, with tabs between its columns.
+func queryMariaDB(ctx context.Context, address, sql string) (string, error) {
+	host, port, _ := net.SplitHostPort(address)
+	return runClient(ctx, "mariadb", "--no-defaults", "--host="+host, "--port="+port, "--user="+mariaDBUser, "--password=",
+		"--batch", "--skip-column-names", "--execute="+sql)
+}
