@@ -230,12 +230,12 @@ func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok
 	if i < 0 || i >= s.held || s.entries[i].ttl != k.c.cfg.recordTTL() || !s.equal(k.o.edit.apply(s).content) {
 		return 0, 0, false
 	}
-	if k.sent[0].first && credit(k.c.cfg.TTL, k.c.conflictTime()) < credit(k.c.cfg.TTL, 0) {
-		return 0, 0, false // it has granted more credit than it can afford
-	}
 	sentAt, end, ok = k.leaseOf(&s.entries[i], now)
-	if k.sent[0].queued && now-sentAt > k.c.cfg.TTL/3 {
-		return 0, 0, false // the rest of an overdue heartbeat may be too short for a renewal
+	switch ttl := k.c.cfg.TTL; {
+	case k.sent[len(k.sent)-1].id != s.entries[i].id, // a write in doubt may still replace the entry
+		k.sent[0].first && credit(ttl, k.c.conflictTime()) < credit(ttl, 0), // it has given more credit than it can afford
+		k.sent[0].queued && now-sentAt > ttl/3:                              // the rest of an overdue heartbeat may be too short for a renewal
+		return 0, 0, false
 	}
 	return sentAt, end, ok && now < end
 }

@@ -165,6 +165,8 @@ var reverts = []struct {
 		"policy.go", edits{`; e.expiresMillis == 0`: `$0 && !UNDONE`}},
 	{"takeovers-excuse-waiters", "TestDeadWaitersExpireTogether",
 		"claim.go", edits{`return c.rules.advance(s, now)`: `if UNDONE { s = s.excused() }; $0`}},
+	{"grant-replaced-late", "TestGrantIsNotAcceptedWhileItMayBeReplaced",
+		"claim.go", edits{`.id != s.entries[i].id`: `$0 && !UNDONE`}},
 	{"excuse-ignored", "TestExcusedWaitersKeepTheirOrder",
 		"local.go", edits{`known[j].excused == e.excused`: `($0 || UNDONE)`}},
 	{"renewal-conflicts", "TestRenewalDoesNotConflictWithIdleWaiter",
