@@ -81,6 +81,9 @@ func (k *claim) update(ctx context.Context, f change) reply {
 	if !ok {
 		return k.read(ctx)
 	}
+	if base.abandoned(now) && next.held > 0 && next.entries[0].observed {
+		next = next.charged(100) // the next waiter may be dead too, so its credit needs a new heartbeat
+	}
 	v, resent, err := c.write(ctx, k.local, base, next.charged(0), k.o.deleteOnRelease)
 	k.unanswered = k.unanswered || !Definite(err)
 	r := reply{outcome: inDoubt, base: base, view: v, writeErr: err}
@@ -156,10 +159,9 @@ func (k *claim) find(s state) int {
 // leaseOf returns when the write that stored the holder e was sent, and when its lease
 // ends. ok is false if e is not one of the claim's writes.
 func (k *claim) leaseOf(e *entry, now time.Duration) (sentAt, end time.Duration, ok bool) {
-	cfg := &k.c.cfg
 	for _, w := range k.sent {
 		if w.id == e.id && w.seq == e.seq {
-			return w.at, k.c.rules.leaseEnd(w.at, now, e.ttl-cfg.LockDelay, cfg.MaxClockDriftPPM), true
+			return w.at, k.c.rules.leaseEnd(w.at, now, e.ttl-k.c.cfg.LockDelay, k.c.cfg.MaxClockDriftPPM), true
 		}
 	}
 	return 0, 0, false

@@ -547,3 +547,18 @@ func TestExcusedWaitersKeepTheirOrder(t *testing.T) {
 		}
 	})
 }
+
+// Otherwise each dead entry of a crash loop would bring new credit, and keep a distant waiter out again.
+func TestTakeoverLeavesNoCreditToSilentWaiter(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newStore(memory.New())
+		tamper(t, s, `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":1000}],
+			"queue":[{"id":"b","ttl_ms":9000,"credit":3000}]}`)
+		startAcquire(t.Context(), newClient(t, s, config("c")), "k")
+		time.Sleep(ttl / 2)
+		rec, err := s.Get(t.Context(), "k")
+		if err != nil || !strings.Contains(string(rec.Value), `"credit":1}],"queue"`) {
+			t.Errorf("the record is %s, want a holder with a credit of 1; %v", rec.Value, err)
+		}
+	})
+}

@@ -79,8 +79,7 @@ func startLease(parent context.Context, k *claim, turn *mutex, v *view, sentAt, 
 	if o.warn != nil {
 		c.spawn(l.warn)
 	}
-	cancelStart := c.busy.spawnWithin(c.rt, (sentAt+c.cfg.RenewEvery-now)/2, l.maintain)
-	l.cancelStart.Store(&cancelStart)
+	l.cancelStart.Store(new(c.busy.spawnWithin(c.rt, (sentAt+c.cfg.RenewEvery-now)/2, l.maintain)))
 	c.log.Debug("lock granted", "lock", l.name, "token", l.token)
 	return l
 }

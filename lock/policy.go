@@ -240,6 +240,7 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 	if s.waiters >= maxWatchers { // others may have seen it excused a poll earlier
 		heartbeatAt = max(heartbeatAt, s.seenAt-s.pollEvery+s.renewEvery)
 	}
+	at = now
 	switch {
 	case s.ahead == 0 && s.noCredit && !s.queued && !starved: // a reader, which a dead one must not block
 		return actionJoin, s.changedAt + s.gap
@@ -259,8 +260,6 @@ func (s *situation) nextWrite(now time.Duration) (_ action, at time.Duration) {
 		at = never
 	case s.late && s.impatient && !starved:
 		at = s.began + s.renewEvery
-	default:
-		at = now
 	}
 	return actionJoin, min(at, s.freeAt, s.deadline)
 }

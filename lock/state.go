@@ -99,7 +99,7 @@ func (s state) charged(percent uint64) state {
 	s.entries = slices.Clone(s.entries)
 	for i, h := range s.holders() {
 		if h.credit > 1 {
-			s.entries[i].credit -= max(1, h.credit*percent/100)
+			s.entries[i].credit -= min(max(1, h.credit*percent/100), h.credit-1)
 		}
 	}
 	return s

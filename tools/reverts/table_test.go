@@ -167,6 +167,8 @@ var reverts = []struct {
 		"claim.go", edits{`return c.rules.advance(s, now)`: `if UNDONE { s = s.excused() }; $0`}},
 	{"grant-replaced-late", "TestGrantIsNotAcceptedWhileItMayBeReplaced",
 		"claim.go", edits{`.id != s.entries[i].id`: `$0 && !UNDONE`}},
+	{"takeover-renews-credit", "TestTakeoverLeavesNoCreditToSilentWaiter",
+		"claim.go", edits{`next.entries[0].observed`: `$0 && !UNDONE`}},
 	{"excuse-ignored", "TestExcusedWaitersKeepTheirOrder",
 		"local.go", edits{`known[j].excused == e.excused`: `($0 || UNDONE)`}},
 	{"renewal-conflicts", "TestRenewalDoesNotConflictWithIdleWaiter",
