@@ -170,7 +170,7 @@ var reverts = []struct {
 	{"takeover-renews-credit", "TestTakeoverLeavesNoCreditToSilentWaiter",
 		"claim.go", edits{`next.entries[0].observed`: `$0 && !UNDONE`}},
 	{"excuse-ignored", "TestExcusedWaitersKeepTheirOrder",
-		"local.go", edits{`known[j].excused == e.excused`: `($0 || UNDONE)`}},
+		"local.go", edits{`known[j].excused == e.excused`: `($0 || UNDONE && c.cfg.MaxClockSkew > 0)`}},
 	{"renewal-conflicts", "TestRenewalDoesNotConflictWithIdleWaiter",
 		"renew.go", edits{`view().queue(), alive)`: `$0 && !UNDONE`}},
 	{"valid-until-comes-back", "TestValidUntilInThePastIsFinal",
