@@ -24,7 +24,7 @@ func TestProcessBehindWrapper(t *testing.T) {
 
 func testWrapper(t *testing.T, prefix string) {
 	// The child of the wrapper ignores the end of its input.
-	p, err := StartProcess([]string{"sh", "-c", prefix + "sh -c 'echo ready; exec sleep 600'; exit"})
+	p, err := StartProcess([]string{"sh", "-c", prefix + `sh -c 'echo "{\"type\":\"ok\"}"; exec sleep 600'; exit`})
 	if err != nil {
 		t.Fatal(err)
 	}

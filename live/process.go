@@ -1,6 +1,8 @@
 package live
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,17 +24,18 @@ type Process struct {
 	stdin  *os.File
 	stdout *os.File
 	lines  *protocol.LineReader
-	stderr child.Tail
+	output child.Tail    // standard error and stray lines
 	done   chan struct{} // closed when the process has exited
 	result error         // from Wait; valid once done is closed
 
 	// groups has the program's process group and those of its descendants: a wrapper like timeout(1)
-	// creates its own. It is set when the program writes its first line.
+	// creates its own. It is set when the program sends its first message.
 	groups atomic.Pointer[[]int]
 
 	mu      sync.Mutex
-	stops   int  // calls of Stop not yet undone by Continue
-	killed  bool // by Kill or Close
+	stops   int    // calls of Stop not yet undone by Continue
+	killed  bool   // by Kill or Close
+	stray   string // the first line that was no message
 	closing sync.Once
 }
 
@@ -62,7 +65,7 @@ func StartProcess(command []string, env ...string) (*Process, error) {
 		return nil, errors.Join(fmt.Errorf("live: %w", err), stdin.Close(), in.Close())
 	}
 	p.stdin, p.stdout, p.lines = in, out, protocol.NewLineReader(out)
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.stderr, exitTimeout
+	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.output, exitTimeout
 	setProcessGroup(p.cmd)
 	err = child.Start(p.cmd, func(err error) {
 		p.result = err
@@ -84,40 +87,105 @@ func (p *Process) Send(line []byte) error {
 	return err
 }
 
-// Receive implements program.Transport.
+// Receive implements program.Transport. It skips output that is no message: see Stray.
 func (p *Process) Receive() ([]byte, error) {
-	line, err := p.lines.Next()
-	if err == nil {
+	m, err := p.receive()
+	return m.line, err
+}
+
+// message is a line that claims to be part of the protocol.
+type message struct {
+	line    []byte
+	channel int64
+}
+
+func (p *Process) receive() (message, error) {
+	for {
+		line, err := p.lines.Next()
+		if err != nil {
+			return message{}, p.readError(err)
+		}
+		stray, m := splitLine(line)
+		p.keepStray(stray)
+		if m.line == nil {
+			continue
+		}
 		if p.groups.Load() == nil {
 			p.groups.Store(new(p.findGroups()))
 		}
-		return line, nil
+		return m, nil
 	}
+}
+
+// splitLine separates other output from the message at the end of a line. Either may be absent.
+func splitLine(line []byte) (stray []byte, m message) {
+	var header struct {
+		Type    string
+		Channel int64
+	}
+	_ = json.Unmarshal(line, &header) // leaves Type empty unless the line is an object that has one
+	if header.Type != "" {
+		return nil, message{line, header.Channel}
+	}
+	// A log line may end in JSON of its own, so only a valid response counts after other text.
+	start := max(0, bytes.LastIndex(line, []byte(`{"type"`)))
+	response, err := protocol.DecodeResponse(line[start:])
+	if err != nil {
+		return line, message{}
+	}
+	return line[:start], message{line[start:], response.Channel}
+}
+
+func (p *Process) keepStray(text []byte) {
+	text = bytes.TrimSpace(text)
+	if len(text) == 0 {
+		return
+	}
+	fmt.Fprintf(&p.output, "(stdout) %s\n", text)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stray == "" {
+		p.stray = string(text)
+	}
+}
+
+// Output returns the program's last output: standard error, and the stray lines that Receive has skipped.
+func (p *Process) Output() string { return p.output.String() }
+
+// Stray returns the first line on standard output that was no protocol message, or "".
+func (p *Process) Stray() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stray
+}
+
+// readError closes the program's output, and explains why reading it failed with err.
+func (p *Process) readError(err error) error {
 	defer p.stdout.Close()
 	p.mu.Lock()
 	killed := p.killed
 	p.mu.Unlock()
 	if killed {
-		return nil, program.ErrStopped
+		return program.ErrStopped
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, p.withStderr(fmt.Errorf("wrote unreadable output: %w", err))
+		return p.withOutput(fmt.Errorf("wrote unreadable output: %w", err))
 	}
 	select {
 	case <-p.done:
 	case <-time.After(exitTimeout):
-		return nil, p.withStderr(errors.New("closed its standard output"))
+		return p.withOutput(errors.New("closed its standard output"))
 	}
 	if p.result == nil {
-		return nil, p.withStderr(errors.New("exited unexpectedly"))
+		return p.withOutput(errors.New("exited unexpectedly"))
 	}
-	return nil, p.withStderr(fmt.Errorf("exited unexpectedly: %w", p.result))
+	return p.withOutput(fmt.Errorf("exited unexpectedly: %w", p.result))
 }
 
-// withStderr appends the tail of the program's standard error to err.
-func (p *Process) withStderr(err error) error {
-	if stderr := p.stderr.String(); stderr != "" {
-		return fmt.Errorf("%w; stderr:\n%s", err, stderr)
+// withOutput appends the program's last output to err.
+func (p *Process) withOutput(err error) error {
+	if output := p.Output(); output != "" {
+		return fmt.Errorf("%w; stderr:\n%s", err, output)
 	}
 	return err
 }

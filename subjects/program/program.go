@@ -17,7 +17,8 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// Transport connects the harness to a program's standard input and output.
+// Transport connects the harness to a program's standard input and output. It may also have the methods
+// Stopped() bool, which reports a pause, and Output() string, which returns the program's last output.
 type Transport interface {
 	// Send writes a newline-terminated line. It does not wait for the program to read it.
 	Send(line []byte) error
@@ -53,7 +54,7 @@ type Description struct {
 // capabilities are the valid elements of Description.Can.
 var capabilities = []protocol.Capability{
 	protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry,
-	protocol.CanSignalLoss, protocol.CanReenter, protocol.CanDowngrade, protocol.CanSetWallClock,
+	protocol.CanSignalLoss, protocol.CanReenter, protocol.CanDowngrade, protocol.CanSetWallClock, protocol.CanHostMany,
 }
 
 // Subject returns a subject with the given name and the program's capabilities. The caller sets its

@@ -5,7 +5,7 @@ import "encoding/json"
 // RequestType is the type of a Request.
 type RequestType string
 
-// The request types. Every request except Cancel gets a response.
+// The request types. Every request except Cancel and Drop gets a response.
 const (
 	// Describe asks for the lock's name, promises and capabilities. It comes before Init, or is the
 	// only request to its process.
@@ -34,6 +34,9 @@ const (
 	Close RequestType = "close"
 	// Clock sets the clock skew of a client that can simulate it.
 	Clock RequestType = "clock"
+	// Drop ends the client of a channel. Its connections are already cut, and its further messages
+	// are ignored.
+	Drop RequestType = "drop"
 )
 
 // Grants reports whether a request of this type grants a lease if it succeeds.
@@ -43,6 +46,8 @@ func (t RequestType) Grants() bool { return t == Acquire || t == Reenter || t ==
 type Request struct {
 	Type RequestType `json:"type"`
 	ID   int64       `json:"id"`
+	// Channel, if not 0, selects one of the clients of a program with CanHostMany.
+	Channel int64 `json:"channel,omitempty"`
 
 	// Describe and Init:
 	Protocol int       `json:"protocol,omitempty"`
@@ -140,6 +145,8 @@ type Response struct {
 	Type ResponseType `json:"type"`
 	// ID is the request's ID, or 0 in an unsolicited message.
 	ID int64 `json:"id,omitempty"`
+	// Channel is that of the client's requests.
+	Channel int64 `json:"channel,omitempty"`
 	// Lease, in an unsolicited message, is the ID of the acquire that granted the lease.
 	Lease int64 `json:"lease,omitempty"`
 
@@ -202,4 +209,6 @@ const (
 	CanSignalLoss Capability = "loss"
 	// NeedsExpiry requires the server to remove keys that have not been written for one ttl.
 	NeedsExpiry Capability = "expiry"
+	// CanHostMany means that one process can be many independent clients, each on its own channel.
+	CanHostMany Capability = "many_clients"
 )

@@ -20,7 +20,7 @@ func TestSubjectProgramErrors(t *testing.T) {
 	}{
 		{"missing", `./nope`, "no such file", false},
 		{"that exits at once", `sh -c 'echo no licence >&2; exit 3'`, "the program exited unexpectedly: exit status 3; stderr: no licence", false},
-		{"that prints nonsense", `echo hello`, `the program wrote an invalid message`, false},
+		{"that prints nonsense", `echo hello`, `the program exited unexpectedly; stderr: (stdout) hello`, false},
 		{"that prints one endless line", `cat /dev/zero`, `a line is longer than 1048576 bytes`, false},
 		{"of another version", answer(`{"type":"ok","id":1,"protocol":2}`), "speaks version 2 of the subject protocol, not version 1", false},
 		{"that refuses", answer(`{"type":"error","id":1,"message":"not today"}`), "failed to start: not today", false},
