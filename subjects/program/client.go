@@ -143,9 +143,23 @@ func (c *Client) wait(ctx context.Context, k *call, prompt bool) error {
 			silent++
 		}
 	}
-	err := &Error{fmt.Errorf("did not answer %q within %s", k.request.Type, timeoutSlices*timeoutSlice)}
+	err := c.timeoutError(k.request.Type)
 	c.end(err)
 	return err
+}
+
+// timeoutError describes a request that got no response, with a remedy and the program's last output.
+func (c *Client) timeoutError(request protocol.RequestType) error {
+	remedy := "it hangs, or does not flush its responses: look for a call that blocks its main thread or event loop"
+	if request.Grants() {
+		remedy = "the request was canceled, so either the process hangs or the adapter keeps waiting: " +
+			"make it return on cancellation, give the library a timeout, or define only try_acquire"
+	}
+	message := fmt.Sprintf("did not answer %q within %s; %s", request, timeoutSlices*timeoutSlice, remedy)
+	if t, ok := c.transport.(interface{ Output() string }); ok && t.Output() != "" {
+		message += "; last output:\n" + t.Output()
+	}
+	return &Error{errors.New(message)}
 }
 
 // pending reports whether a call is still waiting for its response, and registers wake. If it is
