@@ -24,6 +24,7 @@ It needs Python 3.8 and nothing else.
 import json
 import os
 import queue
+import re
 import sys
 import threading
 import time
@@ -34,6 +35,8 @@ _CONNECT_EVERY = 0.2  # between attempts to connect
 _CONNECT_FAILURES = 3  # that an acquire waits through: clients that start together may collide once
 _CANCEL_EVERY = 0.1  # between calls of an on_cancel function, which may have come too early
 _CHECK_LIMIT = 5  # for is_valid: half of what the harness allows for an answer
+_OPEN_LIMIT = 5  # for the main script to reach run again
+_DROP_GRACE = 1  # for a dropped client's calls to end, before it is disconnected
 _ROUNDING = 0.001  # of a lease's length by a server that counts in milliseconds
 _MESSAGE_LIMIT = 2000  # characters of an error, far below the limit of a line
 
@@ -41,13 +44,19 @@ _out = os.fdopen(os.dup(1), "wb")
 os.dup2(2, 1)
 sys.stdout = sys.stderr
 
+_opening = threading.local()  # on a thread that runs the main script again: the client that gets its adapter
+_checks = queue.SimpleQueue()  # calls of is_valid, in the order of their deadlines
+
 
 class Lost(Exception):
     """Raise it from release, reenter or downgrade if the library says that the lease was already over."""
 
 
 class Adapter:
-    """A lock library under test. Each client is a process with one adapter.
+    """A lock library under test. Each client has one adapter.
+
+    A process may host many clients. The kit runs the main script again for each, so that they share imported
+    modules, but not the script's own variables.
 
     Define try_acquire and release, and of the rest what the library has. `lock` is whatever try_acquire
     or acquire returned. Each lease has a thread of its own, on which it is acquired, tested and released.
@@ -70,6 +79,9 @@ class Adapter:
         Turns an exclusive lock into a shared one and returns that. After an exception, lock is released.
     close()
         Closes the client. Define it only if the library says that this releases its locks.
+    disconnect()
+        Stops the library's threads and reconnection once the harness has cut this client off for good, even if
+        connect failed. It only saves CPU time, and is not tested.
     """
 
     name = None
@@ -82,6 +94,8 @@ class Adapter:
     """The number of holders that a semaphore admits."""
     needs_expiry = False
     """Set it if the server must remove keys that have not been written for env.ttl."""
+    many_clients = True
+    """Clear it if each client needs its own process, as when the library has global settings."""
     env = None
     """The Env, from connect and promises on."""
 
@@ -102,7 +116,10 @@ class Adapter:
 
     def run(self):
         """Serves the harness until standard input ends, and exits."""
-        _Server(self).serve()
+        if client := getattr(_opening, "client", None):
+            client.host(self)
+            raise SystemExit  # ends only this thread
+        _Process(self).serve()
 
 
 class Env:
@@ -140,24 +157,25 @@ class Call:
     cancelled: a threading.Event that is set when the caller gives up.
     """
 
-    def __init__(self, server, request):
-        namespace = server.adapter.env.namespace
+    def __init__(self, client, request):
+        namespace = client.adapter.env.namespace
         self.name = request["lock"]
         self.key = f"{namespace}-{self.name}" if namespace else self.name
         self.shared, self.renew = request.get("shared", False), not request.get("no_renewal")
         self.cancelled = self._waiter = self._began = self._until = self._if_granted = None
-        self._server, self._lost, self._leases, self._jobs = server, False, {}, queue.SimpleQueue()
+        self._client, self._lost, self._leases, self._jobs = client, False, {}, queue.SimpleQueue()
 
     def on_cancel(self, function):
         """Has function called on another thread when the caller gives up, and again until acquire returns."""
         self._waiter.on_cancel = function
+        self._waiter.interrupt()
 
     @property
     def lost(self):
         """The function to call, on any thread, when the library reports a loss. It ignores its arguments."""
-        if not self._server.adapter.loss_callback:
+        if not self._client.adapter.loss_callback:
             _fatal("the adapter uses call.lost: set loss_callback = True")
-        return lambda *_, **__: self._server.lose(self)
+        return lambda *_, **__: self._client.lose(self)
 
     def valid_for(self, seconds, since=None):
         """Says that the server grants a lease of this length, so the holder stops in time.
@@ -166,7 +184,7 @@ class Call:
         downgrade the kit knows that time, and applies the lease if the call succeeds. In acquire and after a
         renewal, pass a time.monotonic() from before the request.
         """
-        seconds = seconds * (1 - self._server.adapter.env.max_clock_drift) - _ROUNDING
+        seconds = seconds * (1 - self._client.adapter.env.max_clock_drift) - _ROUNDING
         if since is not None:
             self._until = since + seconds
         elif self._began is not None:
@@ -187,21 +205,23 @@ class Call:
 class _Waiter:
     """A request that can be cancelled."""
 
-    def __init__(self):
-        self.cancelled, self.done, self.on_cancel = threading.Event(), threading.Event(), None
+    def __init__(self, client):
+        self.client, self.cancelled, self.on_cancel = client, threading.Event(), None
+        self.done, self.insisting = False, threading.Lock()
 
     def cancel(self):
         self.cancelled.set()
-        _start(self.insist)
+        self.interrupt()
+
+    def interrupt(self):
+        if self.on_cancel and self.cancelled.is_set() and self.insisting.acquire(blocking=False):
+            self.client.start(self.insist)
 
     def insist(self):
-        while not self.done.is_set():
+        while not (self.done or self.client.gone):
             if function := self.on_cancel:
-                try:
-                    function()
-                except Exception as e:
-                    _log(e)
-            self.done.wait(_CANCEL_EVERY)
+                self.client.attempt(function)
+            time.sleep(_CANCEL_EVERY)
 
 
 class _Lease:
@@ -210,16 +230,17 @@ class _Lease:
         self.ending = False  # its release has begun, so a loss is no news
 
 
-class _Server:
-    def __init__(self, adapter):
-        self.adapter, self.waiters, self.leases = adapter, {}, {}
-        self.mutex = threading.RLock()  # orders the messages, and guards the leases and their loss
-        self.connected, self.connect_failures, self.connect_error = False, 0, "no answer yet"
+class _Process:
+    """Reads the requests, and hands each to the client of its channel."""
 
-    def has(self, method):
-        return callable(getattr(self.adapter, method, None))
+    def __init__(self, adapter):
+        self.clients = {0: _Client(0, adapter)}
+        self.script = sys._getframe()
+        while self.script and self.script.f_code.co_name != "<module>":
+            self.script = self.script.f_back
 
     def serve(self):
+        threading.Thread(target=_expire_checks, daemon=True).start()
         try:
             for line in sys.stdin.buffer:
                 self.dispatch(json.loads(line))
@@ -228,7 +249,132 @@ class _Server:
             os._exit(1)
         os._exit(0)  # without waiting for the library's threads
 
+    def dispatch(self, request):
+        kind, channel = request["type"], request.get("channel", 0)
+        if kind == "init" and channel:
+            self.clients[channel] = self.open(channel, request)
+        elif channel not in self.clients:
+            pass  # dropped before its init
+        elif kind == "drop":
+            self.clients.pop(channel).drop()
+        elif kind == "describe":
+            self.clients[channel].describe(request, self.can_host_many())
+        else:
+            self.clients[channel].dispatch(request)
+
+    def open(self, channel, init):
+        """Returns a client with a new adapter, from another run of the main script."""
+        client = _Client(channel, None, init)
+        variables = {name: value for name, value in self.script.f_globals.items() if name.startswith("__")}
+
+        def run():
+            _opening.client = client
+            try:
+                exec(self.script.f_code, variables)
+            finally:
+                client.opened.set()
+
+        threading.Thread(target=run, daemon=True).start()
+        client.opened.wait(None if init else _OPEN_LIMIT)
+        if init and not client.adapter:
+            _fatal("the main script did not call run again: set many_clients = False")
+        return client
+
+    def can_host_many(self):
+        first = self.clients[0].adapter
+        if not (first.many_clients and self.script and self.script.f_globals.get("__name__") == "__main__"):
+            return False
+        try:
+            with open(self.script.f_code.co_filename, "rb") as source:
+                if re.search(rb"putenv|environ(\.update|\.setdefault|\[[^]]*\] *=[^=])", source.read()):
+                    return False  # a client could get another's address from the environment
+        except OSError:
+            return False
+        second = self.open(0, None).adapter
+        return second is not None and second is not first
+
+
+class _Client:
+    def __init__(self, channel, adapter, init=None):
+        self.channel, self.adapter, self.init, self.waiters, self.leases = channel, adapter, init, {}, {}
+        self.mutex = threading.RLock()  # orders the messages, and guards the leases and their loss
+        self.changed = threading.Condition(self.mutex)  # by an attempt to connect, or a cancellation
+        self.opened, self.dropped, self.threads = threading.Event(), threading.Event(), set()
+        self.closed = self.gone = False  # gone: dropped, and its grace is over
+        self.connected, self.connect_failures, self.connect_error = False, 0, "no answer yet"
+
+    def has(self, method):
+        return callable(getattr(self.adapter, method, None))
+
+    def host(self, adapter):
+        """The life of a channel's client, on the thread of its main script. Without init, it is only a trial."""
+        self.adapter = adapter
+        if not self.init:
+            return self.opened.set()
+        self.initialize(self.init)
+        self.opened.set()
+        self.guard(self.connect)
+        self.dropped.wait()
+        if self.connected and self.has("close") and not self.closed:
+            self.start(adapter.close)
+        with self.changed:
+            self.changed.wait_for(lambda: not self.threads, _DROP_GRACE)
+        self.gone = True
+        if self.has("disconnect"):
+            self.attempt(adapter.disconnect)
+        return None
+
+    def drop(self):
+        with self.mutex:
+            self.dropped.set()
+            self.cancel(*self.waiters.values())
+            for lease in self.leases.values():
+                lease.call._jobs.put(lambda: None)  # wakes its thread
+
+    def cancel(self, *waiters):
+        with self.changed:
+            for waiter in waiters:
+                waiter.cancel()
+            self.changed.notify_all()
+
+    def start(self, function, *arguments):
+        """Runs function on a new thread."""
+
+        def run():
+            self.guard(function, *arguments)
+            with self.changed:
+                self.threads.remove(thread)
+                self.changed.notify_all()
+
+        thread = threading.Thread(target=run, daemon=True)
+        self.threads.add(thread)
+        thread.start()
+
+    def guard(self, function, *arguments):
+        """Calls function. An exception would leave a request unanswered, so it is fatal until the drop."""
+        try:
+            function(*arguments)
+        except BaseException as e:
+            if not self.dropped.is_set():
+                _log(e)
+                os._exit(1)
+
+    def attempt(self, function, *arguments):
+        """Calls function, whose failure changes nothing."""
+        try:
+            function(*arguments)
+        except Exception as e:
+            self.log(e)
+
+    def log(self, error):
+        if not self.dropped.is_set():
+            _log(error)
+
     def send(self, message):
+        if self.dropped.is_set():
+            return
+        if self.channel:
+            message["channel"] = self.channel
         with self.mutex:
             try:
                 _out.write(json.dumps(message).encode() + b"\n")
@@ -237,9 +383,10 @@ class _Server:
                 os._exit(0)  # the harness is gone
 
     def answer(self, request, type="ok", **fields):
-        if waiter := self.waiters.pop(request["id"], None):
-            waiter.done.set()
-        self.send({"type": type, "id": request["id"], **request.get("times", {}), **fields})
+        with self.mutex:
+            if waiter := self.waiters.pop(request["id"], None):
+                waiter.done = True
+            self.send({"type": type, "id": request["id"], **request.get("times", {}), **fields})
 
     def fail(self, request, error):
         if isinstance(error, Lost) and "lease" in request:
@@ -249,33 +396,36 @@ class _Server:
 
     def dispatch(self, request):
         kind = request["type"]
-        if kind == "describe":
-            self.describe(request)
-        elif kind == "init":
-            self.adapter.env = Env(request)
-            self.answer(request, protocol=1)
-            _start(self.connect)
+        if kind == "init":
+            self.initialize(request)
+            self.start(self.connect)
         elif kind == "acquire":
-            self.waiters[request["id"]] = waiter = _Waiter()
-            _start(self.hold, request, waiter)
+            self.waiters[request["id"]] = waiter = _Waiter(self)
+            self.start(self.hold, request, waiter)
         elif kind == "cancel":
             if waiter := self.waiters.get(request["id"]):
-                waiter.cancel()
+                self.cancel(waiter)
         elif kind == "check":
             self.check(request)
         elif kind == "release" or kind in ("reenter", "downgrade") and self.has(kind):
             self.enqueue(request)
         elif kind == "close" and self.has(kind):
-            _start(self.close, request)
+            self.closed = True
+            self.start(self.close, request)
         else:
             self.answer(request, "error", message=f"the adapter cannot {kind}", definite=True)
 
-    def describe(self, request):
+    def initialize(self, request):
+        self.adapter.env = Env(request)
+        self.answer(request, protocol=1)
+
+    def describe(self, request, many_clients):
         a = self.adapter
         a.env = a.env or Env(request)
         can = {
             "shared": a.shared, "loss": a.loss_callback or self.has("is_valid"), "reentrant": self.has("reenter"),
             "downgrade": self.has("downgrade"), "close": self.has("close"), "expiry": a.needs_expiry,
+            "many_clients": many_clients,
         }
         permits = {} if a.permits == 1 else {"permits": a.permits}
         name = a.name or type(a).__name__
@@ -283,28 +433,33 @@ class _Server:
                     wall_ns=int(time.time() * 1e9), **permits)
 
     def connect(self):
-        while not self.connected:
+        while True:
             try:
                 self.adapter.connect()
                 self.connected = True
             except Exception as e:
                 if not self.connect_failures:
-                    _log(e)
+                    self.log(e)
                 self.connect_error = _describe(e)
                 self.connect_failures += 1
-                time.sleep(_CONNECT_EVERY)
+            with self.changed:
+                self.changed.notify_all()
+            if self.connected or self.dropped.wait(_CONNECT_EVERY):
+                return
 
     def hold(self, request, waiter):
         """The thread of a lease: acquires it, and makes all later calls on it."""
         limit = self.connect_failures + _CONNECT_FAILURES
-        while not self.connected:
-            if self.connect_failures >= limit or waiter.cancelled.wait(_CONNECT_EVERY / 10):
-                return self.answer(request, "error", message="cannot connect: " + self.connect_error, definite=True)
+        with self.changed:
+            self.changed.wait_for(lambda: self.connected or self.connect_failures >= limit or waiter.cancelled.is_set())
+        if not self.connected:
+            return self.answer(request, "error", message="cannot connect: " + self.connect_error, definite=True)
         call = self.acquire(request, waiter)
-        while call and call._leases:
+        # Requests may have come while the last lease was released.
+        while call and (call._leases or not call._jobs.empty()) and not self.dropped.is_set():
             call._jobs.get()()
-        while call and not call._jobs.empty():  # requests that came while the last lease was released
-            call._jobs.get()()
+        for lease in reversed(list(call._leases.values()) if call else []):  # left by a drop
+            self.attempt(self.adapter.release, lease.lock)
 
     def acquire(self, request, waiter):
         """Answers an acquire, and returns its call if it was granted."""
@@ -368,23 +523,21 @@ class _Server:
                 if not (once.locked() or lease.ending or self.adapter.is_valid(lease.lock)):
                     self.lose(lease.call)
             except Exception as e:
-                _log(e)
+                self.log(e)
                 sure = False
-            timer.cancel()
             report(sure)
 
         with self.mutex:
             lease = self.leases.get(request["lease"])
             if lease and self.has("is_valid") and not (lease.call._lost or lease.ending):
-                timer = threading.Timer(_CHECK_LIMIT, report, [False])
-                timer.start()
+                _checks.put((time.monotonic() + _CHECK_LIMIT, once, report))
                 lease.call._jobs.put(ask)
                 return
         report(True)
 
     def enqueue(self, request):
         """Hands a release, reenter or downgrade to the thread of its lease."""
-        self.waiters[request["id"]] = waiter = _Waiter()
+        self.waiters[request["id"]] = waiter = _Waiter(self)
 
         def job():
             if lease.id not in self.leases:
@@ -424,10 +577,7 @@ class _Server:
             error = e
         if downgrades and lock is None:
             error, lease.ending = error or RuntimeError("downgrade returned no lock"), True
-            try:
-                self.adapter.release(lease.lock)
-            except Exception as e:
-                _log(e)
+            self.attempt(self.adapter.release, lease.lock)
         if downgrades:
             self.forget(lease)
         if error:
@@ -441,8 +591,7 @@ class _Server:
         with self.mutex:
             for lease in self.leases.values():
                 lease.ending = True
-        for waiter in list(self.waiters.values()):
-            waiter.cancel()
+            self.cancel(*self.waiters.values())
         try:
             if self.connected:
                 self.adapter.close()
@@ -460,17 +609,13 @@ def _timed(request, function, *arguments, **keywords):
         times["ended_ns"] = time.monotonic_ns()
 
 
-def _start(function, *arguments):
-    """Runs function on a new thread. An exception there would leave a request unanswered, so it is fatal."""
-
-    def run():
-        try:
-            function(*arguments)
-        except BaseException as e:
-            _log(e)
-            os._exit(1)
-
-    threading.Thread(target=run, daemon=True).start()
+def _expire_checks():
+    """Answers the checks for which is_valid takes too long."""
+    while True:
+        deadline, answered, report = _checks.get()
+        if not answered.locked():
+            time.sleep(max(0, deadline - time.monotonic()))
+            report(False)
 
 
 def _describe(error):
