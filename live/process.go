@@ -128,7 +128,7 @@ func splitLine(line []byte) (stray []byte, m message) {
 		return nil, message{line, header.Channel}
 	}
 	// A log line may end in JSON of its own, so only a valid response counts after other text.
-	start := max(0, bytes.LastIndex(line, []byte(`{"type"`)))
+	start := max(0, bytes.Index(line, []byte(`{"`)))
 	response, err := protocol.DecodeResponse(line[start:])
 	if err != nil {
 		return line, message{}
