@@ -21,10 +21,17 @@
 // logged and does not end the process. Durations are in milliseconds. It needs Node 18 and nothing else.
 'use strict'
 
+const { AsyncLocalStorage } = require('node:async_hooks')
+const { readFileSync, realpathSync } = require('node:fs')
+const { pathToFileURL } = require('node:url')
+
 /**
- * A lock library under test. Each client is a process with one adapter. Write tryAcquire and release, and of
+ * A lock library under test. Each client has one adapter. Write tryAcquire and release, and of
  * the rest what the library has. All functions but remaining, token and promises may be async. An exception
  * fails the call and leaves its outcome open; a release that failed may be called again.
+ *
+ * A process may host many clients. The kit runs the entry file again for each, so that they share imported
+ * modules, but not the file's own variables.
  *
  * @template Lock whatever tryAcquire or acquire returns
  * @typedef {object} Adapter
@@ -48,6 +55,9 @@
  *   one and returns that. After an exception, lock is released.
  * @property {number} [permits] The number of holders that a semaphore admits.
  * @property {() => unknown} [close] Closes the client. Write it only if that is said to release its locks.
+ * @property {() => unknown} [disconnect] Stops the library's timers and reconnection once the harness has cut this
+ *   client off for good, even if connect failed. It only saves CPU time, and is not tested.
+ * @property {boolean} [manyClients] Set it to false if each client needs its own process.
  * @property {boolean} [needsExpiry] Set it if the server must remove keys that have not been written for env.ttl.
  * @property {(env: Env) => object} [promises] What the library promises beyond mutual exclusion, such as { tokens: true }.
  */
@@ -55,11 +65,18 @@
 const CONNECT_EVERY = 200 // between attempts to connect
 const CONNECT_FAILURES = 3 // that an acquire waits through: clients that start together may collide once
 const CHECK_LIMIT = 5000 // for isValid: half of what the harness allows for an answer
+const OPEN_LIMIT = 2000 // for the entry file to call run again, once it is loaded
+const TRIAL_SETTLES = 20 // for late errors of such a run, as when its port is in use
+const DROP_GRACE = 1000 // for a dropped client's calls to end, before it is disconnected
 const ROUNDING = 1 // of a lease's length by a server that counts in milliseconds
 const MESSAGE_LIMIT = 2000 // characters of an error, far below the limit of a line
 
+const context = new AsyncLocalStorage() // the Server of the channel that caused the running code
+const isDropped = () => context.getStore()?.dropped
+
 const write = process.stdout.write.bind(process.stdout)
-process.stdout.write = process.stderr.write.bind(process.stderr)
+const log = process.stderr.write.bind(process.stderr)
+process.stdout.write = process.stderr.write = (text, ...rest) => log(isDropped() ? '' : text, ...rest)
 process.stdout.on('error', () => process.exit(0)) // the harness is gone
 
 /** Throw it from release, reenter or downgrade if the library says that the lease was already over. */
@@ -173,14 +190,50 @@ class Server {
   connected = false
   connectFailures = 0
   connectError = 'no answer yet'
+  attempted = new Set() // functions to call after an attempt to connect
+  running = new Set() // the promises of requests in progress
+  closed = false
+  dropped = false
+  gone = false // dropped, and its grace is over
 
-  constructor(adapter) {
+  constructor(adapter, channel) {
     this.adapter = adapter
+    this.channel = channel
+  }
+
+  send(message) {
+    if (!this.dropped) send({ ...message, channel: this.channel })
+  }
+
+  /** Handles a request. An exception would leave it unanswered, so it is fatal until the drop. */
+  async handle(request) {
+    const done = this.dispatch(request).catch(error => this.dropped || fatal(error))
+    this.running.add(done)
+    await done
+    this.running.delete(done)
+  }
+
+  async drop() {
+    this.dropped = true
+    for (const waiter of this.waiters.values()) waiter.abort()
+    const holds = new Set([...this.leases.values()].map(lease => lease.hold))
+    const ending = [...this.running, ...[...holds].map(hold => hold.turn.then(() => this.abandon(hold)))]
+    if (this.connected && !this.closed) ending.push(quietly(() => this.adapter.close?.()))
+    await within(DROP_GRACE, Promise.allSettled(ending))
+    this.gone = true
+    await quietly(() => this.adapter.disconnect?.())
+  }
+
+  /** Releases the leases of a dropped client, innermost first. */
+  async abandon(hold) {
+    const leases = [...hold.leases].reverse()
+    for (const lease of leases) this.forget(lease)
+    for (const lease of leases) await quietly(() => this.adapter.release(lease.lock))
   }
 
   answer(request, type, fields) {
     this.waiters.delete(request.id)
-    send({ type, id: request.id, ...request.times, ...fields })
+    this.send({ type, id: request.id, ...request.times, ...fields })
   }
 
   fail(request, error) {
@@ -219,11 +272,11 @@ class Server {
     this.answer(request, 'error', { message: `the adapter cannot ${request.type}`, definite: true })
   }
 
-  describe(request) {
+  async describe(request) {
     const a = this.adapter
     const can = {
       shared: a.shared, loss: a.lossCallback || a.isValid, reentrant: a.reenter,
-      downgrade: a.downgrade, close: a.close, expiry: a.needsExpiry,
+      downgrade: a.downgrade, close: a.close, expiry: a.needsExpiry, many_clients: await canHostMany(a),
     }
     this.answer(request, 'ok', {
       protocol: 1, name: a.name ?? 'a lock in Node', promises: a.promises?.(new Env(request)),
@@ -232,20 +285,35 @@ class Server {
   }
 
   async connect() {
-    while (!this.connected) {
+    while (!this.connected && !this.dropped) {
       try {
         await this.adapter.connect?.(this.env)
         this.connected = true
       } catch (error) {
         if (!this.connectFailures++) console.error(error)
         this.connectError = describe(error)
-        await sleep(CONNECT_EVERY)
       }
+      for (const wake of this.attempted) wake()
+      if (!this.connected) await sleep(CONNECT_EVERY)
     }
+    // A connection that took this long has missed the drop's disconnect.
+    if (this.gone) await quietly(() => this.adapter.disconnect?.())
+  }
+
+  /** Resolves after the next attempt to connect, or when signal aborts. */
+  nextAttempt(signal) {
+    return new Promise(resolve => {
+      const wake = () => {
+        this.attempted.delete(wake)
+        resolve()
+      }
+      this.attempted.add(wake)
+      signal.addEventListener('abort', wake)
+    })
   }
 
   async acquire(request, signal) {
-    for (const limit = this.connectFailures + CONNECT_FAILURES; !this.connected; await sleep(CONNECT_EVERY / 10)) {
+    for (const limit = this.connectFailures + CONNECT_FAILURES; !this.connected; await this.nextAttempt(signal)) {
       if (this.connectFailures >= limit || signal.aborted) {
         return this.answer(request, 'error', { message: `cannot connect: ${this.connectError}`, definite: true })
       }
@@ -273,7 +341,8 @@ class Server {
     hold.until = hold.ifGranted ?? hold.until
     const token = this.adapter.token && BigInt(this.adapter.token(lock))
     this.answer(request, 'ok', { token, ...this.validity(lease, now()) })
-    if (hold.lost) send({ type: 'lost', lease: lease.id, at_ns: now() })
+    if (hold.lost) this.send({ type: 'lost', lease: lease.id, at_ns: now() })
+    if (this.dropped) return this.abandon(hold)
   }
 
   validity({ hold, lock }, at) {
@@ -285,7 +354,7 @@ class Server {
     const holding = [...hold.leases].filter(lease => !lease.ending)
     if (hold.lost || (hold.leases.size && !holding.length)) return
     hold.lost = true
-    for (const lease of holding) send({ type: 'lost', lease: lease.id, at_ns: now() })
+    for (const lease of holding) this.send({ type: 'lost', lease: lease.id, at_ns: now() })
   }
 
   async check(request) {
@@ -299,14 +368,11 @@ class Server {
 
   /** Calls isValid, and reports whether it answered in time. */
   async ask(lease) {
-    const done = new AbortController()
     const asking = async () => {
       if (!(await this.adapter.isValid(lease.lock))) this.lose(lease.hold)
       return true
     }
-    const sure = await Promise.race([asking().catch(console.error), sleep(CHECK_LIMIT, done.signal)])
-    done.abort()
-    return sure
+    return within(CHECK_LIMIT, asking().catch(console.error))
   }
 
   /** Runs a release, reenter or downgrade after the earlier ones of its lock. */
@@ -353,10 +419,11 @@ class Server {
       if (downgrades) this.forget(lease)
     }
     if (lock === undefined) this.answer(request, 'held')
-    else this.grant(request, lease.hold, lock)
+    else await this.grant(request, lease.hold, lock)
   }
 
   async close(request) {
+    this.closed = true
     for (const lease of this.leases.values()) lease.ending = true
     for (const waiter of this.waiters.values()) waiter.abort()
     try {
@@ -371,6 +438,14 @@ class Server {
 const now = () => process.hrtime.bigint()
 const nanoseconds = ms => BigInt(Math.floor(ms * 1e6))
 const describe = error => (String(error) || 'failed').slice(0, MESSAGE_LIMIT)
+const quietly = f => (async () => f())().catch(() => {})
+
+/** Returns the result of promise, or undefined after ms. */
+function within(ms, promise) {
+  let timer
+  const limit = new Promise(resolve => (timer = setTimeout(resolve, ms)))
+  return Promise.race([promise, limit]).finally(() => clearTimeout(timer))
+}
 
 /** Calls f, and records the times for the answer to request. */
 async function timed(request, f) {
@@ -402,8 +477,66 @@ function send(message) {
 }
 
 function fatal(reason) {
-  console.error('lockproof:', reason)
+  context.run(undefined, console.error, 'lockproof:', reason) // even for a dropped client
   process.exit(1)
+}
+
+let handOver // once the kit serves: receives the adapter of a further run of the entry file
+let loads = 0
+let loading = Promise.resolve() // the last such run. They take turns, since all call the same function
+let trial // while the entry file runs again only to see whether it can
+const entry = require.main?.filename ?? process.argv[1]
+const isCommonJS = Boolean(require.main)
+
+/** Runs the entry file again, and returns its adapter if it has one. */
+function load() {
+  loading = loading.catch(() => {}).then(async () => {
+    const adapter = new Promise(resolve => (handOver = resolve))
+    let evaluated
+    if (isCommonJS) {
+      delete require.cache[entry]
+      require('node:module')._load(entry, null, true) // unlike require, it sets require.main
+    } else {
+      evaluated = import(`${pathToFileURL(realpathSync(entry))}?client=${++loads}`)
+    }
+    return Promise.race([adapter, Promise.resolve(evaluated).then(() => within(OPEN_LIMIT, adapter))])
+  })
+  return loading
+}
+
+async function canHostMany(first) {
+  trial = { failed: false }
+  const second = await quietly(() => {
+    // A client could get another's address from the environment.
+    const setsEnvironment = /process\.env(\.\w+|\[.*\]) *=[^=]|assign\(process\.env/.test(readFileSync(entry, 'utf8'))
+    return first.manyClients !== false && !setsEnvironment && within(OPEN_LIMIT, load())
+  })
+  if (second) await sleep(TRIAL_SETTLES)
+  const { failed } = trial
+  trial = undefined
+  return Boolean(second) && second !== first && !failed
+}
+
+const channels = new Map() // promises of Servers
+
+/** Hands a request to the client of its channel, once that has its adapter. */
+function route(request) {
+  const { type, channel } = request
+  if (type === 'init') {
+    const opening = load().then(adapter => {
+      if (!adapter) fatal('the entry file did not call run again: set manyClients: false')
+      return new Server(adapter, channel)
+    })
+    channels.set(channel, opening)
+  }
+  const handle = server => (type === 'drop' ? server.drop() : server.handle(request))
+  channels.get(channel)?.then(server => context.run(server, handle, server)).catch(fatal)
+  if (type === 'drop') channels.delete(channel)
+}
+
+function onUncaught(error) {
+  if (trial) trial.failed = true
+  else if (!isDropped() && process.listenerCount('uncaughtException') === 1) fatal(error) // else the adapter handles it
 }
 
 /**
@@ -414,11 +547,18 @@ function fatal(reason) {
  */
 function run(adapter) {
   if (!adapter.tryAcquire || !adapter.release) fatal('an adapter needs tryAcquire and release')
+  if (handOver) return handOver(adapter)
+  handOver = () => {}
   const server = new Server(adapter)
+  process.on('uncaughtException', onUncaught)
   process.on('unhandledRejection', error => console.error('unhandled rejection:', error))
   require('node:readline')
     .createInterface({ input: process.stdin })
-    .on('line', line => server.dispatch(JSON.parse(line)).catch(fatal))
+    .on('line', line => {
+      const request = JSON.parse(line)
+      if (request.channel) route(request)
+      else server.handle(request)
+    })
     .on('close', () => process.exit(0))
 }
 
