@@ -3,10 +3,15 @@ import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.lang.reflect.Field;
 import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -15,13 +20,11 @@ import java.util.Set;
 import java.util.StringJoiner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 
 /**
  * Lockproof's adapter kit for Java: makes a lock library testable by locksim.
@@ -47,10 +50,13 @@ import java.util.concurrent.TimeoutException;
  * }
  * }</pre>
  *
- * <p>Each client is a process with one adapter. Override {@link #tryAcquire} and {@link #release}, and of the
+ * <p>Each client has one adapter. Override {@link #tryAcquire} and {@link #release}, and of the
  * rest what the library has; set the fields in the constructor. Each lease has a thread of its own, on which
  * it is acquired, tested and released. An exception fails the call and leaves its outcome open; a release
  * that failed may be called again.
+ *
+ * <p>A process may host many clients. The kit calls {@code main} again for each. They would share static fields,
+ * so an adapter with any but constants and loggers gets a process for each client, which is much slower.
  *
  * <p>The kit speaks the subject protocol (docs/reference/subject-protocol.md) on standard input and output, and sends
  * {@code System.out} to standard error. It needs Java 11 and nothing else.
@@ -61,10 +67,14 @@ public abstract class Lockproof<L> {
   private static final long CONNECT_EVERY_MS = 200; // between attempts to connect
   private static final int CONNECT_FAILURES = 3; // that an acquire waits through: clients that start together may collide once
   private static final long CHECK_LIMIT_MS = 5000; // for isValid: half of what the harness allows for an answer
+  private static final long OPEN_LIMIT_MS = 5000; // for main to reach run again
+  private static final long DROP_GRACE_MS = 1000; // for a dropped client's calls to end, before it is disconnected
   private static final long ROUNDING_NS = 1_000_000; // of a lease's length by a server that counts in milliseconds
   private static final int MESSAGE_LIMIT = 2000; // characters of an error, far below the limit of a line
 
   private static final FileOutputStream OUT = new FileOutputStream(FileDescriptor.out);
+  /** On a thread that calls main again: what gets its client. */
+  private static final ThreadLocal<CompletableFuture<Lockproof<?>.Server>> OPENING = new ThreadLocal<>();
 
   static {
     System.setOut(System.err);
@@ -80,6 +90,8 @@ public abstract class Lockproof<L> {
   protected int permits = 1;
   /** Set it if the server must remove keys that have not been written for {@code env.ttl}. */
   protected boolean needsExpiry;
+  /** Clear it if each client needs its own process, as when the library has global settings. */
+  protected boolean manyClients = true;
   /** The settings and the server, from {@link #connect} and {@link #promises} on. */
   protected volatile Env env;
 
@@ -128,6 +140,12 @@ public abstract class Lockproof<L> {
   /** Closes the client. Override it only if the library says that this releases its locks. */
   protected void close() throws Exception {}
 
+  /**
+   * Stops the library's threads and reconnection once the harness has cut this client off for good, even if
+   * connect failed. It only saves CPU time, and is not tested.
+   */
+  protected void disconnect() throws Exception {}
+
   /** What the library promises beyond mutual exclusion, such as {@code Map.of("tokens", true)}. */
   protected Map<String, ?> promises() {
     return Map.of();
@@ -135,7 +153,13 @@ public abstract class Lockproof<L> {
 
   /** Serves the harness until standard input ends, and exits. */
   public final void run() {
-    guard(new Server()::serve);
+    var server = new Server();
+    if (OPENING.get() != null) {
+      OPENING.get().complete(server);
+      server.awaitDrop();
+      throw new Dropped();
+    }
+    server.guard(new Host(server)::serve);
     Runtime.getRuntime().halt(0); // without the library's shutdown hooks, which may wait for the server
   }
 
@@ -289,12 +313,133 @@ public abstract class Lockproof<L> {
     }
   }
 
-  /** The server's monitor orders the messages, and guards the leases and their loss. */
+  /** Ends a further call of main, to which run must not return. */
+  private static final class Dropped extends Error {
+    private static final long serialVersionUID = 1;
+  }
+
+  /** Reads the requests, and hands each to the client of its channel. */
+  private static final class Host {
+    private final Map<Long, Lockproof<?>.Server> clients = new HashMap<>();
+    private Method main; // null if it cannot be called again
+    private String[] arguments;
+
+    Host(Lockproof<?>.Server first) {
+      clients.put(0L, first);
+      try {
+        findMain();
+      } catch (ReflectiveOperationException | IOException | RuntimeException e) {
+        main = null;
+      }
+    }
+
+    private void findMain() throws ReflectiveOperationException, IOException {
+      StackTraceElement[] stack = new Throwable().getStackTrace();
+      Class<?> mainClass = Class.forName(stack[stack.length - 1].getClassName());
+      String[] command = System.getProperty("sun.java.command").split(" ", 2);
+      if (!command[0].equals(mainClass.getName()) && !command[0].endsWith(".jar")) {
+        return; // a launcher has called main
+      }
+      // The property has the arguments joined by spaces, so only the command line shows where each ends.
+      Path file = Path.of("/proc/self/cmdline");
+      List<String> words = List.of(Files.exists(file)
+          ? Files.readString(file).split("\0") : ProcessHandle.current().info().arguments().orElseThrow());
+      int first = words.size();
+      while (command.length > 1 && !String.join(" ", words.subList(first, words.size())).equals(command[1])) {
+        first--;
+      }
+      arguments = words.subList(first, words.size()).toArray(new String[0]);
+      main = mainClass.getMethod("main", String[].class);
+      main.setAccessible(true);
+    }
+
+    void serve() throws Exception {
+      var in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+      for (String line; (line = in.readLine()) != null; ) {
+        dispatch((Json) new Parser(line).value());
+      }
+    }
+
+    private void dispatch(Json request) throws Exception {
+      String type = request.text("type");
+      long channel = request.number("channel");
+      if (type.equals("init") && channel != 0) {
+        clients.put(channel, open().get());
+      }
+      Lockproof<?>.Server client = clients.get(channel);
+      if (client == null) {
+        return; // dropped before its init
+      }
+      if (type.equals("drop")) {
+        clients.remove(channel).drop();
+      } else if (type.equals("describe")) {
+        client.describe(request, canHostMany(client.adapter()));
+      } else {
+        client.dispatch(request);
+      }
+    }
+
+    /** Calls main again, for a client with a new adapter. */
+    private CompletableFuture<Lockproof<?>.Server> open() {
+      var opening = new CompletableFuture<Lockproof<?>.Server>();
+      new Thread(() -> {
+        OPENING.set(opening);
+        Exception cause = null;
+        try {
+          main.invoke(null, (Object) arguments.clone());
+        } catch (ReflectiveOperationException e) {
+          cause = e;
+        }
+        opening.completeExceptionally(new IllegalStateException("main did not call run: clear manyClients", cause));
+      }).start();
+      return opening;
+    }
+
+    private boolean canHostMany(Lockproof<?> first) {
+      try {
+        if (!first.manyClients || main == null || hasStaticState(main.getDeclaringClass())) {
+          return false;
+        }
+        for (Class<?> c = first.getClass(); c != Lockproof.class; c = c.getSuperclass()) {
+          if (hasStaticState(c)) {
+            return false;
+          }
+        }
+        Lockproof<?>.Server trial = open().get(OPEN_LIMIT_MS, TimeUnit.MILLISECONDS);
+        trial.drop();
+        return trial.adapter() != first;
+      } catch (Exception | LinkageError e) {
+        return false;
+      }
+    }
+
+    /** Reports whether c, or a class in or around it, has a static field that may change. */
+    private static boolean hasStaticState(Class<?> c) {
+      for (Class<?> member : c.getNestHost().getNestMembers()) {
+        for (Field f : member.getDeclaredFields()) {
+          Class<?> type = f.getType();
+          boolean harmless = type.isPrimitive() || type.isEnum() || type.getName().endsWith("Logger")
+              || type == String.class || type == Duration.class;
+          boolean constant = f.isSynthetic() || Modifier.isFinal(f.getModifiers()) && harmless;
+          if (Modifier.isStatic(f.getModifiers()) && !constant) {
+            return true;
+          }
+        }
+      }
+      return false;
+    }
+  }
+
+  /** One client. Its monitor orders the messages, and guards the leases and their loss. */
   private final class Server {
     private final Set<String> overridden = new HashSet<>();
     private final Map<Long, Waiter> waiters = new ConcurrentHashMap<>();
     private final Map<Long, Lease> leases = new ConcurrentHashMap<>();
-    private volatile boolean connected;
+    private final Set<Thread> threads = ConcurrentHashMap.newKeySet();
+    private final CompletableFuture<Void> dropped = new CompletableFuture<>();
+    private volatile Long channel; // null if there is none
+    private volatile Thread connector; // until it has connected
+    private volatile boolean connected, closed;
     private volatile int connectFailures;
     private volatile String connectError = "no answer yet";
 
@@ -312,16 +457,77 @@ public abstract class Lockproof<L> {
       }
     }
 
-    void serve() throws Exception {
-      var in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-      for (String line; (line = in.readLine()) != null; ) {
-        dispatch((Json) new Parser(line).value());
+    Lockproof<L> adapter() {
+      return Lockproof.this;
+    }
+
+    synchronized void drop() {
+      dropped.complete(null);
+      waiters.values().forEach(this::cancel);
+      leases.values().forEach(lease -> lease.call.jobs.add(() -> {})); // wakes its thread
+      if (connector != null) {
+        connector.interrupt();
+      }
+    }
+
+    /** Waits for the drop, and then stops the library. */
+    void awaitDrop() {
+      dropped.join();
+      if (connected && !closed && overridden.contains("close")) {
+        start(Lockproof.this::close);
+      }
+      long deadline = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(DROP_GRACE_MS);
+      for (Thread thread : threads) {
+        guard(() -> TimeUnit.NANOSECONDS.timedJoin(thread, deadline - System.nanoTime()));
+      }
+      threads.forEach(Thread::interrupt);
+      if (channel != null) {
+        guard(Lockproof.this::disconnect);
+      }
+    }
+
+    synchronized void cancel(Waiter waiter) {
+      waiter.cancel();
+      notifyAll(); // it may be waiting for the connection
+    }
+
+    Thread start(Action action) {
+      var thread = new Thread(() -> {
+        guard(action);
+        threads.remove(Thread.currentThread());
+      });
+      threads.add(thread);
+      thread.start();
+      return thread;
+    }
+
+    /** Runs action. Whatever it throws would leave a request unanswered, so it is fatal until the drop. */
+    void guard(Action action) {
+      try {
+        action.run();
+      } catch (Throwable e) {
+        if (!dropped.isDone()) {
+          e.printStackTrace();
+          fatal(explain(e));
+        }
+      }
+    }
+
+    void log(Throwable error) {
+      if (!dropped.isDone()) {
+        error.printStackTrace();
       }
     }
 
     synchronized void send(Json message) {
+      if (dropped.isDone()) {
+        return;
+      }
+      byte[] line = Json.format(message.with("channel", channel)).concat("\n").getBytes(StandardCharsets.UTF_8);
       try {
-        OUT.write(Json.format(message).concat("\n").getBytes(StandardCharsets.UTF_8));
+        synchronized (OUT) {
+          OUT.write(line);
+        }
       } catch (IOException e) {
         Runtime.getRuntime().halt(0); // the harness is gone
       }
@@ -363,35 +569,39 @@ public abstract class Lockproof<L> {
 
     void dispatch(Json request) {
       String type = request.text("type");
-      if (type.equals("describe")) {
-        describe(request);
-      } else if (type.equals("init")) {
-        env = new Env(request);
-        answer(request, "ok", new Json().with("protocol", 1));
-        start(this::keepConnecting);
+      if (type.equals("init")) {
+        init(request);
       } else if (type.equals("acquire")) {
         Waiter waiter = cancellable(request);
         start(() -> hold(request, waiter));
       } else if (type.equals("cancel")) {
-        waiters.getOrDefault(request.number("id"), new Waiter()).cancel();
+        cancel(waiters.getOrDefault(request.number("id"), new Waiter()));
       } else if (type.equals("check")) {
         check(request);
       } else if (List.of("release", "reenter", "downgrade").contains(type) && overridden.contains(type)) {
         enqueue(request, cancellable(request));
       } else if (type.equals("close") && overridden.contains(type)) {
+        closed = true;
         start(() -> closeAll(request));
       } else {
         refuse(request, "the adapter cannot " + type, true);
       }
     }
 
-    void describe(Json request) {
+    synchronized void init(Json request) {
+      env = new Env(request);
+      channel = (Long) request.get("channel");
+      answer(request, "ok", new Json().with("protocol", 1));
+      connector = start(this::keepConnecting);
+    }
+
+    void describe(Json request, boolean many) {
       if (env == null) {
         env = new Env(request);
       }
       Json can = new Json().with("shared", shared).with("loss", lossCallback || overridden.contains("isValid"))
           .with("reentrant", overridden.contains("reenter")).with("downgrade", overridden.contains("downgrade"))
-          .with("close", overridden.contains("close")).with("expiry", needsExpiry);
+          .with("close", overridden.contains("close")).with("expiry", needsExpiry).with("many_clients", many);
       can.values().removeAll(List.of(false));
       answer(request, "ok", new Json().with("protocol", 1).with("name", name).with("promises", promises())
           .with("can", can.keySet()).with("permits", permits == 1 ? null : permits)
@@ -399,36 +609,59 @@ public abstract class Lockproof<L> {
     }
 
     void keepConnecting() throws InterruptedException {
-      while (!connected) {
+      while (!connected && !dropped.isDone()) {
         try {
           connect();
-          connected = true;
+          attempted(null);
         } catch (Exception e) {
           if (connectFailures == 0) {
-            e.printStackTrace();
+            log(e);
           }
-          connectError = explain(e);
-          connectFailures++;
+          attempted(e);
           Thread.sleep(CONNECT_EVERY_MS);
         }
       }
     }
 
+    synchronized void attempted(Exception error) {
+      if (error == null) {
+        connected = true;
+        connector = null;
+      } else {
+        connectError = explain(error);
+        connectFailures++;
+      }
+      notifyAll();
+    }
+
+    synchronized boolean awaitConnection(Waiter waiter) throws InterruptedException {
+      int limit = connectFailures + CONNECT_FAILURES;
+      while (!connected && connectFailures < limit && !waiter.await(0)) {
+        wait();
+      }
+      return connected;
+    }
+
     /** The thread of a lease: acquires it, and makes all later calls on it. */
     void hold(Json request, Waiter waiter) throws Exception {
-      for (int limit = connectFailures + CONNECT_FAILURES; !connected; ) {
-        if (connectFailures >= limit || waiter.await(TimeUnit.MILLISECONDS.toNanos(CONNECT_EVERY_MS / 10))) {
-          refuse(request, "cannot connect: " + connectError, true);
-          return;
-        }
+      if (!awaitConnection(waiter)) {
+        refuse(request, "cannot connect: " + connectError, true);
+        return;
       }
       Call call = obtain(request, waiter);
-      while (call != null && !(call.leases.isEmpty() && call.jobs.isEmpty())) {
+      if (call == null) {
+        return;
+      }
+      while (!dropped.isDone() && !(call.leases.isEmpty() && call.jobs.isEmpty())) {
         try {
           call.jobs.take().run();
         } catch (InterruptedException e) {
           // The library interrupted its holder, or restored the flag. Later requests still need this thread.
         }
+      }
+      for (int i = call.leases.size() - 1; i >= 0; i--) { // left by a drop
+        L lock = call.leases.get(i).lock;
+        guard(() -> release(lock));
       }
     }
 
@@ -513,28 +746,26 @@ public abstract class Lockproof<L> {
       synchronized (this) {
         lease = leases.get(request.number("lease"));
         if (lease != null && overridden.contains("isValid") && !lease.call.lost && !lease.ending) {
-          var asking = new FutureTask<Void>(() -> {
-            if (!lease.ending && !isValid(lease.lock)) {
-              lose(lease.call);
-            }
-            return null;
-          });
-          lease.call.jobs.add(asking::run);
-          start(() -> report(request, lease, at, answers(asking)));
+          var sure = new CompletableFuture<Boolean>().completeOnTimeout(false, CHECK_LIMIT_MS, TimeUnit.MILLISECONDS);
+          sure.thenAccept(answered -> guard(() -> report(request, lease, at, answered)));
+          lease.call.jobs.add(() -> sure.complete(!sure.isDone() && ask(lease)));
           return;
         }
       }
       report(request, lease, at, true);
     }
 
-    /** Reports whether isValid answered in time. */
-    boolean answers(FutureTask<Void> asking) throws InterruptedException {
+    /** Calls isValid, and reports whether it answered. */
+    boolean ask(Lease lease) {
       try {
-        asking.get(CHECK_LIMIT_MS, TimeUnit.MILLISECONDS);
+        if (!lease.ending && !isValid(lease.lock)) {
+          lose(lease.call);
+        }
         return true;
-      } catch (ExecutionException | TimeoutException e) {
-        System.err.println("isValid: " + explain(e));
-        asking.cancel(false);
+      } catch (Exception | Error e) {
+        if (!dropped.isDone()) {
+          System.err.println("isValid: " + explain(e));
+        }
         return false;
       }
     }
@@ -611,7 +842,7 @@ public abstract class Lockproof<L> {
         try {
           release(lease.lock);
         } catch (Exception e) {
-          e.printStackTrace();
+          log(e);
         }
       }
       if (downgrades) {
@@ -628,7 +859,7 @@ public abstract class Lockproof<L> {
 
     void closeAll(Json request) {
       leases.values().forEach(lease -> lease.ending = true);
-      waiters.values().forEach(Waiter::cancel);
+      waiters.values().forEach(this::cancel);
       try {
         if (connected) {
           close();
@@ -642,20 +873,6 @@ public abstract class Lockproof<L> {
 
   private interface Action {
     void run() throws Exception;
-  }
-
-  private static void start(Action action) {
-    new Thread(() -> guard(action)).start();
-  }
-
-  /** Runs action. Whatever it throws, such as a NoClassDefFoundError, would leave a request unanswered, so it is fatal. */
-  private static void guard(Action action) {
-    try {
-      action.run();
-    } catch (Throwable e) {
-      e.printStackTrace();
-      fatal(explain(e));
-    }
   }
 
   private static void fatal(String message) {
