@@ -40,7 +40,7 @@ import (
 )
 
 // Adapter is a lock library under test. L is a lock that is held: whatever Release needs. Each client
-// is a process with one adapter.
+// has one adapter.
 //
 // Set TryAcquire and Release, and of the rest what the library has. An error fails the call and leaves
 // its outcome open; a release that failed may be called again.
@@ -50,7 +50,7 @@ type Adapter[L any] struct {
 	// Connect connects to the server. It is called again until it succeeds.
 	Connect func(Env) error
 	// TryAcquire tries once to acquire call.Key, and returns ErrHeld if another client holds it. The
-	// context is canceled only if the caller gives up, so a library may tie its renewals to it.
+	// context ends only if the caller gives up or is gone, so a library may tie its renewals to it.
 	TryAcquire func(context.Context, *Call) (L, error)
 	// Release returns ErrLost if the library says that the lock was no longer held.
 	Release func(context.Context, L) error
@@ -77,6 +77,9 @@ type Adapter[L any] struct {
 	Permits int
 	// Close closes the client. Set it only if the library says that this releases its locks.
 	Close func() error
+	// Disconnect, with RunMany, stops the library's goroutines once the harness has cut this client off
+	// for good. It is called only if Connect succeeded. It saves CPU time, and is not tested.
+	Disconnect func()
 	// NeedsExpiry says that the server must remove keys that have not been written for Env.TTL.
 	NeedsExpiry bool
 	// SetWallOffset makes the library's wall clock run ahead by offset, or behind if it is negative. It
@@ -199,21 +202,22 @@ const (
 	connectEvery    = 200 * time.Millisecond // between attempts to connect
 	connectFailures = 3                      // that an acquire waits through: clients that start together may collide once
 	checkLimit      = 5 * time.Second        // for IsValid: half of what the harness allows for an answer
+	dropGrace       = time.Second            // for a dropped client's calls to end, before it is disconnected
 	rounding        = time.Millisecond       // of a lease's length by a server that counts in milliseconds
 	messageLimit    = 2000                   // characters of an error, far below the limit of a line
 )
 
-// Run serves the harness until standard input ends, and exits.
-func Run[L any](a Adapter[L]) {
-	if a.TryAcquire == nil || a.Release == nil {
-		fatal("an adapter needs TryAcquire and Release")
-	}
+// Run serves the harness until standard input ends, and exits. Each client is a process.
+func Run[L any](a Adapter[L]) { serve(func() Adapter[L] { return a }, false) }
+
+// RunMany is like Run, but one process hosts many clients, which is faster. It calls newAdapter for each.
+// The adapters must share no state, such as a client in a package variable.
+func RunMany[L any](newAdapter func() Adapter[L]) { serve(newAdapter, true) }
+
+func serve[L any](newAdapter func() Adapter[L], many bool) {
 	out := *os.Stdout
 	*os.Stdout = *os.Stderr // also for a logger that has already taken the pointer
-	s := &server[L]{a, &session{
-		out: json.NewEncoder(&out), lossCallback: a.LossCallback, connectError: errors.New("no answer yet"),
-		cancels: map[int64]context.CancelFunc{}, leases: map[int64]*lease{},
-	}}
+	clients := map[int64]*server[L]{0: newServer(newAdapter(), &out, 0)}
 	for in := json.NewDecoder(os.Stdin); ; {
 		var r request
 		if err := in.Decode(&r); errors.Is(err, io.EOF) {
@@ -221,14 +225,41 @@ func Run[L any](a Adapter[L]) {
 		} else if err != nil {
 			fatal(err)
 		}
-		s.dispatch(r)
+		if r.Type == "init" && r.Channel != 0 {
+			clients[r.Channel] = newServer(newAdapter(), &out, r.Channel)
+		}
+		switch s := clients[r.Channel]; {
+		case s == nil: // dropped before its init
+		case r.Type == "drop":
+			delete(clients, r.Channel)
+			s.markDropped()
+			go s.cleanUp()
+		case r.Type == "describe":
+			s.describe(r, many)
+		default:
+			s.dispatch(r)
+		}
 	}
+}
+
+func newServer[L any](a Adapter[L], out *os.File, channel int64) *server[L] {
+	if a.TryAcquire == nil || a.Release == nil {
+		fatal("an adapter needs TryAcquire and Release")
+	}
+	s := &session{
+		channel: channel, lossCallback: a.LossCallback, out: json.NewEncoder(out),
+		cancels: map[int64]context.CancelFunc{}, leases: map[int64]*lease{},
+		connectError: errors.New("no answer yet"), attempted: make(chan struct{}), connectEnded: make(chan struct{}),
+	}
+	s.alive, s.markDropped = context.WithCancel(context.Background())
+	return &server[L]{a, s}
 }
 
 type request struct {
 	Env
 	Type      string `json:"type"`
 	ID        int64  `json:"id"`
+	Channel   int64  `json:"channel"`
 	Lease     int64  `json:"lease"`
 	Lock      string `json:"lock"`
 	Try       bool   `json:"try"`
@@ -262,18 +293,53 @@ type lease struct {
 // session is the part of the server that does not depend on the type of the lock.
 type session struct {
 	env          Env
+	channel      int64
 	lossCallback bool
+	alive        context.Context // ends with the drop
+	markDropped  context.CancelFunc
+	closed       bool           // the harness has sent close
+	running      sync.WaitGroup // the calls of the adapter that a drop waits for
+	connectEnded chan struct{}  // closed when there will be no more attempts to connect
 
 	mu           sync.Mutex // also orders the messages
 	out          *json.Encoder
 	cancels      map[int64]context.CancelFunc // of the requests in progress
 	leases       map[int64]*lease
-	connectError error // nil once connected
-	failures     int   // to connect
+	connectError error         // nil once connected
+	failures     int           // to connect
+	attempted    chan struct{} // closed and replaced after each attempt to connect
+}
+
+// start runs f on a new goroutine. A panic there is fatal only until the drop.
+func (s *session) start(f func()) {
+	s.running.Add(1)
+	go func() {
+		defer s.running.Done()
+		defer s.recoverIfDropped()
+		f()
+	}()
+}
+
+func (s *session) recoverIfDropped() {
+	if s.alive.Err() != nil {
+		_ = recover()
+	}
+}
+
+func (s *session) log(what string, err error) {
+	if s.alive.Err() == nil {
+		fmt.Fprintln(os.Stderr, what+":", err)
+	}
 }
 
 // send writes a message. s.mu must be held.
 func (s *session) send(m message) {
+	if s.alive.Err() != nil {
+		return
+	}
+	if s.channel != 0 {
+		m["channel"] = s.channel
+	}
 	if err := s.out.Encode(m); err != nil {
 		fatal(err)
 	}
@@ -314,7 +380,11 @@ func (s *session) finish(r request, err error) {
 }
 
 func (s *session) cancellable(r request) context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
+	parent := s.alive
+	if s.channel == 0 {
+		parent = context.Background() // there is no drop, and a parent would keep every context in memory
+	}
+	ctx, cancel := context.WithCancel(parent)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cancels[r.ID] = cancel
@@ -357,21 +427,27 @@ func (s *session) forget(l *lease) {
 	l.call.leases = slices.DeleteFunc(l.call.leases, func(other *lease) bool { return other == l })
 }
 
-func (s *session) connection() (failures int, err error) {
+func (s *session) connection() (failures int, attempted <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.failures, s.connectError
+	return s.failures, s.attempted, s.connectError
 }
 
 func (s *session) awaitConnection(ctx context.Context) error {
-	for before, _ := s.connection(); ; sleep(ctx, connectEvery/10) {
-		if failures, err := s.connection(); err == nil || failures >= before+connectFailures || ctx.Err() != nil {
+	before, _, _ := s.connection()
+	for {
+		failures, attempted, err := s.connection()
+		if err == nil || failures >= before+connectFailures || ctx.Err() != nil {
 			return err
+		}
+		select {
+		case <-attempted:
+		case <-ctx.Done():
 		}
 	}
 }
 
-// server handles the harness's requests. Its goroutines end with the process.
+// server handles the requests for one client. Its goroutines end with the drop or the process.
 type server[L any] struct {
 	Adapter[L]
 	*session
@@ -379,8 +455,6 @@ type server[L any] struct {
 
 func (s *server[L]) dispatch(r request) {
 	switch {
-	case r.Type == "describe":
-		s.describe(r)
 	case r.Type == "init":
 		s.env = r.Env
 		s.env.Host, s.env.Port, _ = net.SplitHostPort(r.Address) // empty without a server
@@ -388,17 +462,20 @@ func (s *server[L]) dispatch(r request) {
 			s.env.Addresses = []string{r.Address}
 		}
 		s.answer(r, "ok", message{"protocol": 1})
-		go s.connect()
+		s.start(s.connect)
 	case r.Type == "acquire":
-		go s.acquire(s.cancellable(r), r)
+		ctx := s.cancellable(r)
+		s.start(func() { s.acquire(ctx, r) })
 	case r.Type == "cancel":
 		s.cancel(r.ID)
 	case r.Type == "check":
-		go s.check(r)
+		s.start(func() { s.check(r) })
 	case r.Type == "release", r.Type == "reenter" && s.Reenter != nil, r.Type == "downgrade" && s.Downgrade != nil:
-		go s.takeTurn(s.cancellable(r), r)
+		ctx := s.cancellable(r)
+		s.start(func() { s.takeTurn(ctx, r) })
 	case r.Type == "close" && s.Close != nil:
-		go s.close(r)
+		s.closed = true
+		s.start(func() { s.close(r) })
 	case r.Type == "clock" && s.SetWallOffset != nil:
 		s.SetWallOffset(r.Clock.Wall)
 		s.finish(r, nil)
@@ -407,11 +484,12 @@ func (s *server[L]) dispatch(r request) {
 	}
 }
 
-func (s *server[L]) describe(r request) {
+func (s *server[L]) describe(r request, many bool) {
 	var can []string
 	for ability, has := range map[string]bool{
 		"shared": s.Shared, "loss": s.LossCallback || s.IsValid != nil, "reentrant": s.Reenter != nil,
 		"downgrade": s.Downgrade != nil, "close": s.Close != nil, "expiry": s.NeedsExpiry, "wall_clock": s.SetWallOffset != nil,
+		"many_clients": many,
 	} {
 		if has {
 			can = append(can, ability)
@@ -426,7 +504,8 @@ func (s *server[L]) describe(r request) {
 }
 
 func (s *server[L]) connect() {
-	for first := true; ; first = false {
+	defer close(s.connectEnded)
+	for first := true; s.alive.Err() == nil; first = false {
 		var err error
 		if s.Connect != nil {
 			err = s.Connect(s.env)
@@ -434,14 +513,16 @@ func (s *server[L]) connect() {
 		s.mu.Lock()
 		s.connectError = err
 		s.failures++
+		close(s.attempted)
+		s.attempted = make(chan struct{})
 		s.mu.Unlock()
 		if err == nil {
 			return
 		}
 		if first {
-			fmt.Fprintln(os.Stderr, "cannot connect:", err)
+			s.log("cannot connect", err)
 		}
-		time.Sleep(connectEvery)
+		sleep(s.alive, connectEvery)
 	}
 }
 
@@ -493,6 +574,9 @@ func (s *server[L]) grant(r request, call *Call, lock L) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leases[l.id], call.leases = l, append(call.leases, l)
+	if s.alive.Err() != nil {
+		s.start(func() { s.abandon(call) })
+	}
 	s.answerLocked(r, "ok", m)
 	if call.lost {
 		s.send(message{"type": "lost", "lease": l.id, "at_ns": nanotime()})
@@ -533,13 +617,14 @@ func (s *server[L]) check(r request) {
 
 // ask calls IsValid, and reports whether it answered in time.
 func (s *server[L]) ask(l *lease) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), checkLimit)
+	ctx, cancel := context.WithTimeout(s.alive, checkLimit)
 	defer cancel()
 	answered := make(chan bool, 1)
 	go func() {
+		defer s.recoverIfDropped()
 		valid, err := s.IsValid(ctx, s.lockOf(l))
 		if err != nil {
-			fmt.Fprintln(os.Stderr, "IsValid:", err)
+			s.log("IsValid", err)
 		} else if !valid {
 			s.lose(l.call)
 		}
@@ -577,7 +662,7 @@ func (s *server[L]) release(r *request, l *lease) (err error) {
 	s.mu.Lock()
 	l.ending = true
 	s.mu.Unlock()
-	r.timed(func() { err = s.Release(context.Background(), s.lockOf(l)) })
+	r.timed(func() { err = s.Release(s.alive, s.lockOf(l)) })
 	return err
 }
 
@@ -618,6 +703,46 @@ func (s *server[L]) close(r request) {
 		err = s.Close()
 	}
 	s.finish(r, err)
+}
+
+// cleanUp stops the library after the drop.
+func (s *server[L]) cleanUp() {
+	defer s.recoverIfDropped()
+	s.mu.Lock()
+	for _, l := range s.leases {
+		s.start(func() { s.abandon(l.call) })
+	}
+	s.mu.Unlock()
+	<-s.connectEnded
+	if _, _, err := s.connection(); err != nil {
+		return
+	}
+	if s.Close != nil && !s.closed {
+		s.start(func() { _ = s.Close() })
+	}
+	grace, cancel := context.WithTimeout(context.Background(), dropGrace)
+	go func() {
+		s.running.Wait()
+		cancel()
+	}()
+	<-grace.Done()
+	if s.Disconnect != nil {
+		s.Disconnect()
+	}
+}
+
+// abandon releases the leases of a dropped client's call, innermost first.
+func (s *server[L]) abandon(c *Call) {
+	c.turn.Lock()
+	defer c.turn.Unlock()
+	s.mu.Lock()
+	leases := c.leases
+	c.leases = nil
+	s.mu.Unlock()
+	slices.Reverse(leases)
+	for _, l := range leases {
+		_ = s.release(new(request), l) // its context has ended, so that it does not retry
+	}
 }
 
 func sleep(ctx context.Context, d time.Duration) {
