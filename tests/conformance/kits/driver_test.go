@@ -24,7 +24,7 @@ const toyArgument = "run-toy"
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == toyArgument {
-		new(toy).run(os.Args[2])
+		runToy(os.Args[2])
 	}
 	os.Exit(m.Run())
 }
@@ -96,16 +96,23 @@ type driver struct {
 	stderr   strings.Builder // complete after exit
 	listener *net.TCPListener
 	lastID   int64
+	channel  int64
+}
+
+func listen(t *testing.T) *net.TCPListener {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	must(t, listener.SetDeadline(time.Now().Add(patience)))
+	return listener
 }
 
 func (p program) start(t *testing.T, variant string) *driver {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
-	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	must(t, err)
-	t.Cleanup(func() { listener.Close() })
-	must(t, listener.SetDeadline(time.Now().Add(patience)))
-	d := &driver{T: t, listener: listener, cmd: exec.CommandContext(ctx, p.command[0], append(slices.Clone(p.command[1:]), variant)...)}
+	d := &driver{T: t, listener: listen(t)}
+	d.cmd = exec.CommandContext(ctx, p.command[0], append(slices.Clone(p.command[1:]), variant)...)
+	var err error
 	d.cmd.Dir, d.cmd.Stderr = p.dir, &d.stderr
 	d.stdin, err = d.cmd.StdinPipe()
 	must(t, err)
@@ -149,6 +156,7 @@ func (d *driver) send(r protocol.Request) int64 {
 		d.lastID++
 		r.ID = d.lastID
 	}
+	r.Channel = d.channel
 	line, err := protocol.Encode(r)
 	must(d.T, err)
 	_, err = d.stdin.Write(line)
@@ -185,6 +193,9 @@ func (d *driver) next() protocol.Response {
 	a, err := protocol.DecodeResponse(line)
 	if err != nil {
 		d.Fatalf("%v: %s", err, line)
+	}
+	if a.Channel != d.channel {
+		d.Fatalf("got %s, want channel %d", line, d.channel)
 	}
 	return a
 }
@@ -241,16 +252,23 @@ type hook struct {
 // hook waits for the next call, which must be the given function with its key or lock.
 func (d *driver) hook(want string) hook {
 	d.Helper()
+	h, line := d.anyHook()
+	var ok bool
+	if h.thread, ok = strings.CutPrefix(line, want+" "); !ok {
+		d.Fatalf("the kit called %q, want %q", line, want)
+	}
+	return h
+}
+
+// anyHook waits for the next call, and returns it with its first line.
+func (d *driver) anyHook() (hook, string) {
+	d.Helper()
 	conn, err := d.listener.Accept()
 	must(d.T, err)
 	d.Cleanup(func() { conn.Close() })
 	must(d.T, conn.SetDeadline(time.Now().Add(patience)))
 	h := hook{T: d.T, conn: conn, lines: bufio.NewScanner(conn)}
-	var ok bool
-	if h.thread, ok = strings.CutPrefix(h.line(), want+" "); !ok {
-		d.Fatalf("the kit called %q, want %q", h.thread, want)
-	}
-	return h
+	return h, h.line()
 }
 
 func (h hook) line() string {

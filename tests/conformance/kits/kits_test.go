@@ -25,7 +25,7 @@ func TestKits(t *testing.T) {
 				"describe": describe, "environment": environment, "connect": connect, "polling": polling, "waiting": waiting,
 				"deadline": deadline, "release": release, "loss callback": lossCallback, "validity": validity,
 				"silent validity": silentValidity, "reentrancy": reentrancy, "downgrade": downgrade, "close": closing,
-				"call times": callTimes, "misuse": misuse, "end": end,
+				"call times": callTimes, "misuse": misuse, "end": end, "channels": channels,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, p) })
 			}
@@ -40,10 +40,10 @@ func describe(t *testing.T, p program) {
 		permits  int
 		promises history.Promises
 	}{
-		"plain":  {},
+		"plain":  {can: []protocol.Capability{"many_clients"}},
 		"asking": {can: []protocol.Capability{"loss"}},
 		"full": {
-			[]protocol.Capability{"close", "downgrade", "expiry", "loss", "reentrant", "shared"}, 3,
+			[]protocol.Capability{"close", "downgrade", "expiry", "loss", "many_clients", "reentrant", "shared"}, 3,
 			history.Promises{ShortestLease: ttl, Tokens: true},
 		},
 	} {

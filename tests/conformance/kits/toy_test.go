@@ -21,15 +21,18 @@ import (
 // confirmed with a line:
 //
 //	keep NAME     remember the call
+//	count         report how many calls are remembered
 //	lose NAME     report a loss for that call
 //	valid-for     declare a lease of one ttl
 //	valid-since   the same, counted from now
 //	await-cancel  wait for the language's cancellation signal
 //	misbehave     do what libraries do: print, or leave a rejection unhandled
+//	throw         in Node, throw an exception that nobody catches
 //	tell          report the call and the environment
 //
 // The adapter is "plain", with nothing optional; "asking", with a test of validity and the library's
-// deadline; or "full", with everything else. Only Go has "skewed", which prints its wall-clock offset.
+// deadline, and a process for each client; or "full", with everything else. Only Go has "skewed", which
+// prints its wall-clock offset.
 type toy struct {
 	env   lockproof.Env
 	calls sync.Map
@@ -63,6 +66,12 @@ func (y *toy) obey(ctx context.Context, order, argument string, call *lockproof.
 	switch order {
 	case "keep":
 		y.calls.Store(argument, call)
+	case "count":
+		count := 0
+		for range y.calls.Range {
+			count++
+		}
+		return fmt.Sprint(count)
 	case "lose":
 		kept, _ := y.calls.Load(argument)
 		kept.(*lockproof.Call).Lost()
@@ -81,7 +90,14 @@ func (y *toy) obey(ctx context.Context, order, argument string, call *lockproof.
 	return "done"
 }
 
-func (y *toy) run(variant string) {
+func runToy(variant string) {
+	if variant == "asking" || variant == "skewed" {
+		lockproof.Run(new(toy).adapter(variant))
+	}
+	lockproof.RunMany(func() lockproof.Adapter[string] { return new(toy).adapter(variant) })
+}
+
+func (y *toy) adapter(variant string) lockproof.Adapter[string] {
 	type call = *lockproof.Call
 	ask := func(ctx context.Context, hook, subject string) error {
 		_, err := y.ask(ctx, hook, subject, nil)
@@ -106,6 +122,7 @@ func (y *toy) run(variant string) {
 			return y.ask(ctx, "downgrade", lock, c)
 		}
 		a.Close = func() error { return ask(context.Background(), "close", "-") }
+		a.Disconnect = func() { _ = ask(context.Background(), "disconnect", "-") }
 		a.Promises = func(env lockproof.Env) map[string]any {
 			return map[string]any{"shortest_lease": env.TTL.String(), "tokens": true}
 		}
@@ -121,5 +138,5 @@ func (y *toy) run(variant string) {
 			return true, err
 		}
 	}
-	lockproof.Run(a)
+	return a
 }

@@ -36,6 +36,8 @@ public class Adapter extends Lockproof<String> {
   String obey(String order, String argument, Call call) {
     switch (order) {
       case "keep": calls.put(argument, call); break;
+      case "count": return String.valueOf(calls.size());
+      case "throw": break;
       case "lose": calls.get(argument).lost(); break;
       case "valid-for": call.validFor(env.ttl); break;
       case "valid-since": call.validFor(env.ttl, System.nanoTime()); break;
@@ -67,10 +69,12 @@ public class Adapter extends Lockproof<String> {
     @Override protected String reenter(String lock, Call call) throws Exception { return ask("reenter", lock, call); }
     @Override protected String downgrade(String lock, Call call) throws Exception { return ask("downgrade", lock, call); }
     @Override protected void close() throws Exception { ask("close", "-", null); }
+    @Override protected void disconnect() throws Exception { ask("disconnect", "-", null); }
     @Override protected Map<String, ?> promises() { return Map.of("shortest_lease", env.ttl, "tokens", true); }
   }
 
   static class Asking extends Adapter {
+    Asking() { manyClients = false; }
     @Override protected boolean isValid(String lock) throws Exception { return ask("valid", lock, null) != null; }
     @Override protected Duration remaining(String lock) { return Duration.ofSeconds(7); }
   }

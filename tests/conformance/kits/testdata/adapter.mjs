@@ -11,6 +11,11 @@ let env
 
 const orders = {
   keep: (call, name) => void (calls[name] = call),
+  count: () => Object.keys(calls).length,
+  throw: () => new Promise(resolve => setImmediate(() => {
+    resolve()
+    throw new Error('cut off')
+  })),
   lose: (_, name) => calls[name].lost('a reason'),
   'valid-for': call => call.validFor(env.ttl),
   'valid-since': call => call.validFor(env.ttl, process.hrtime.bigint()),
@@ -52,9 +57,14 @@ const full = {
   reenter: (lock, call) => ask('reenter', lock, call),
   downgrade: (lock, call) => ask('downgrade', lock, call),
   close: () => ask('close'),
+  disconnect: () => ask('disconnect'),
   promises: env => ({ shortest_lease: `${env.ttl}ms`, tokens: true }),
 }
 
-const asking = { ...plain, isValid: async lock => (await ask('valid', lock)) !== null, remaining: () => 7000 }
+const asking = {
+  ...plain, manyClients: false,
+  isValid: async lock => (await ask('valid', lock)) !== null,
+  remaining: () => 7000,
+}
 
 run({ plain, full, asking }[process.argv[2]])

@@ -34,6 +34,8 @@ class Plain(lockproof.Adapter):
         e = self.env
         if order == "keep":
             calls[argument] = call
+        elif order == "count":
+            return str(len(calls))
         elif order == "lose":
             calls[argument].lost("a reason")
         elif order == "valid-for":
@@ -81,11 +83,16 @@ class Full(Plain):
     def close(self):
         self.ask("close")
 
+    def disconnect(self):
+        self.ask("disconnect")
+
     def promises(self):
         return {"shortest_lease": f"{self.env.ttl_ms}ms", "tokens": True}
 
 
 class Asking(Plain):
+    many_clients = False
+
     def is_valid(self, lock):
         return self.ask("valid", lock) is not None
 
