@@ -66,6 +66,11 @@ public class Adapter extends Lockproof<Adapter.Held> {
     }
   }
 
+  @Override
+  protected void disconnect() throws Exception {
+    client.close();
+  }
+
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "Curator";

@@ -16,11 +16,12 @@ import software.amazon.awssdk.services.dynamodb.DynamoDbClient;
 
 /** Amazon's DynamoDB Lock Client, with heartbeats in the background and a session monitor. */
 public class Adapter extends Lockproof<LockItem> {
+  private DynamoDbClient dynamo;
   private AmazonDynamoDBLockClient client;
 
   @Override
   protected void connect() {
-    var dynamo = DynamoDbClient.builder().endpointOverride(URI.create("http://" + env.address)).region(Region.US_EAST_1)
+    dynamo = DynamoDbClient.builder().endpointOverride(URI.create("http://" + env.address)).region(Region.US_EAST_1)
         .credentialsProvider(() -> AwsBasicCredentials.create(env.user, env.password))
         .httpClientBuilder(ApacheHttpClient.builder().socketTimeout(env.requestTimeout)).build();
     // The table of the run exists already, and has its own name for the key.
@@ -65,6 +66,11 @@ public class Adapter extends Lockproof<LockItem> {
   @Override
   protected void close() throws Exception {
     client.close();
+  }
+
+  @Override
+  protected void disconnect() throws Exception {
+    dynamo.close();
   }
 
   public static void main(String[] args) {

@@ -33,5 +33,9 @@ class Kazoo(lockproof.Adapter):
         self.zk.remove_listener(lock.listener)
         lock.release()
 
+    def disconnect(self):
+        self.zk.stop()
+        self.zk.close()
+
 
 Kazoo().run()

@@ -11,7 +11,8 @@ from nats_semaphore import NatsSemaphoreContext, SemaphoreBucketConfig
 TRY_TIMEOUT = 0.2  # the library cannot try without waiting, and its timeout includes its requests
 
 loop = asyncio.new_event_loop()
-threading.Thread(target=loop.run_forever, daemon=True).start()
+thread = threading.Thread(target=loop.run_forever, daemon=True)
+thread.start()
 
 
 def run(coroutine):
@@ -52,6 +53,14 @@ class NatsSemaphore(lockproof.Adapter):
 
     def release(self, lock):
         run(lock.release())
+
+    def disconnect(self):
+        try:
+            run(self.connection.close())
+        finally:
+            loop.call_soon_threadsafe(loop.stop)
+            thread.join()
+            loop.close()
 
 
 NatsSemaphore().run()

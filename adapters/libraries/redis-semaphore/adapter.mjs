@@ -29,4 +29,5 @@ run({
   tryAcquire: call => acquire(call, { acquireAttemptsLimit: 1 }),
   acquire: process.argv.includes('wait') && (call => acquire(call, { retryInterval: call.env.pollEvery }, call.signal)),
   release: mutex => mutex.release(),
+  disconnect: () => redis.disconnect(),
 })

@@ -5,7 +5,7 @@ import { run } from './lockproof.cjs'
 import Redis from 'ioredis'
 import Redlock from 'redlock'
 
-let once, retrying
+let servers, once, retrying
 
 // Both mean that no majority agreed, in versions 4 and 5.
 function refused(error) {
@@ -16,7 +16,7 @@ run({
   name: 'redlock (Node)',
 
   connect({ addresses, password }) {
-    const servers = addresses.map(a => new Redis(`redis://${a}`, { password }).on('error', e => console.error(e.message)))
+    servers = addresses.map(a => new Redis(`redis://${a}`, { password }).on('error', e => console.error(e.message)))
     once = new Redlock(servers, { retryCount: 0 })
     retrying = new Redlock(servers)
   },
@@ -25,4 +25,5 @@ run({
   acquire: call => retrying.acquire([call.key], call.env.ttl).catch(refused),
   remaining: lock => lock.expiration - Date.now(),
   release: lock => once.release(lock),
+  disconnect: () => servers.forEach(server => server.disconnect()),
 })

@@ -39,6 +39,11 @@ public class Adapter extends Lockproof<SimpleLock> {
     lock.unlock();
   }
 
+  @Override
+  protected void disconnect() throws Exception {
+    pool.close();
+  }
+
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "ShedLock (JDBC)";

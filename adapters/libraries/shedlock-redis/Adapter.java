@@ -11,12 +11,13 @@ import org.springframework.data.redis.connection.jedis.JedisConnectionFactory;
 /** ShedLock on Redis: a fixed lease. The argument "safeUpdate" sets that option. */
 public class Adapter extends Lockproof<SimpleLock> {
   private boolean safeUpdate;
+  private JedisConnectionFactory factory;
   private LockProvider provider;
 
   @Override
   protected void connect() throws ReflectiveOperationException {
     var server = new RedisStandaloneConfiguration(env.host, env.port);
-    var factory = new JedisConnectionFactory(server, JedisClientConfiguration.builder().usePooling().build());
+    factory = new JedisConnectionFactory(server, JedisClientConfiguration.builder().usePooling().build());
     factory.afterPropertiesSet();
     var builder = new RedisLockProvider.Builder(factory);
     if (safeUpdate) { // by reflection, since versions before 6.7.0 lack it
@@ -34,6 +35,11 @@ public class Adapter extends Lockproof<SimpleLock> {
   @Override
   protected void release(SimpleLock lock) {
     lock.unlock();
+  }
+
+  @Override
+  protected void disconnect() throws Exception {
+    factory.destroy();
   }
 
   public static void main(String[] args) {

@@ -7,16 +7,18 @@ import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
 /** Spring Integration 7's RedisLockRegistry: a reentrant lease that a scheduler renews. It has no loss signal. */
 public class Adapter extends Lockproof<Lock> {
+  private JedisConnectionFactory factory;
+  private ThreadPoolTaskScheduler scheduler;
   private RedisLockRegistry registry;
 
   @Override
   protected void connect() {
-    var factory = new JedisConnectionFactory(new RedisStandaloneConfiguration(env.host, env.port));
+    factory = new JedisConnectionFactory(new RedisStandaloneConfiguration(env.host, env.port));
     factory.afterPropertiesSet();
     try (var connection = factory.getConnection()) {
       connection.ping(); // the factory connects on first use
     }
-    var scheduler = new ThreadPoolTaskScheduler();
+    scheduler = new ThreadPoolTaskScheduler();
     scheduler.initialize();
     registry = new RedisLockRegistry(factory, env.namespace, env.ttl);
     registry.setRedisLockType(RedisLockRegistry.RedisLockType.PUB_SUB_LOCK);
@@ -47,6 +49,13 @@ public class Adapter extends Lockproof<Lock> {
     } catch (ConcurrentModificationException | IllegalStateException e) { // expired, or not held by this thread
       throw new Lost();
     }
+  }
+
+  @Override
+  protected void disconnect() throws Exception {
+    factory.destroy();
+    scheduler.shutdown();
+    registry.destroy();
   }
 
   public static void main(String[] args) {

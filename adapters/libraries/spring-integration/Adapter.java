@@ -6,12 +6,13 @@ import org.springframework.integration.redis.util.RedisLockRegistry;
 
 /** Spring Integration's RedisLockRegistry: a fixed, reentrant lease on one Redis server. */
 public class Adapter extends Lockproof<Lock> {
+  private JedisConnectionFactory factory;
   private RedisLockRegistry registry;
 
   @Override
   protected void connect() {
     var server = new RedisStandaloneConfiguration(env.host, env.port);
-    var factory = new JedisConnectionFactory(server, JedisClientConfiguration.builder().usePooling().build());
+    factory = new JedisConnectionFactory(server, JedisClientConfiguration.builder().usePooling().build());
     factory.afterPropertiesSet();
     registry = new RedisLockRegistry(factory, env.namespace, env.ttl.toMillis());
   }
@@ -37,6 +38,11 @@ public class Adapter extends Lockproof<Lock> {
     } catch (IllegalStateException e) {
       throw new Lost();
     }
+  }
+
+  @Override
+  protected void disconnect() throws Exception {
+    factory.destroy();
   }
 
   public static void main(String[] args) {

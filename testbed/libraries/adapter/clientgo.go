@@ -7,13 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/go-logr/logr"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
-	"k8s.io/klog/v2"
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
 	"github.com/lockproof/lockproof/testbed/libraries"
@@ -41,7 +39,6 @@ type elector struct {
 }
 
 func clientGoAdapter() lockproof.Adapter[elector] {
-	klog.SetLogger(logr.Discard())
 	c := new(electionClient)
 	return lockproof.Adapter[elector]{
 		Name: "client-go leader election", LossCallback: true, Connect: c.connect,

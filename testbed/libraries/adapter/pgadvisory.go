@@ -26,6 +26,7 @@ func pgAdvisoryAdapter() lockproof.Adapter[func() error] {
 			pool, err = connectPostgres(env)
 			return err
 		},
+		Disconnect: func() { pool.Close() },
 		TryAcquire: func(ctx context.Context, call *lockproof.Call) (func() error, error) {
 			return advisoryLock(ctx, pool, call, "SELECT pg_try_advisory_lock(hashtextextended($1, 0))")
 		},

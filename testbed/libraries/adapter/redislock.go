@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bsm/redislock"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
 )
@@ -33,6 +34,7 @@ func (r *timedRetry) NextBackoff() time.Duration {
 }
 
 func redislockAdapter() lockproof.Adapter[redislockLock] {
+	var client *redis.Client
 	var locks *redislock.Client
 	obtain := func(ctx context.Context, call *lockproof.Call, strategy redislock.RetryStrategy) (redislockLock, error) {
 		ctx, cancel := context.WithTimeout(ctx, obtainTimeout)
@@ -54,13 +56,14 @@ func redislockAdapter() lockproof.Adapter[redislockLock] {
 	}
 	return lockproof.Adapter[redislockLock]{
 		Name: "redislock", LossCallback: true,
-		Connect: func(env lockproof.Env) error {
-			client, err := connectRedis(env)
+		Connect: func(env lockproof.Env) (err error) {
+			client, err = connectRedis(env)
 			if err == nil {
 				locks = redislock.New(client)
 			}
 			return err
 		},
+		Disconnect: func() { _ = client.Close() },
 		TryAcquire: func(ctx context.Context, call *lockproof.Call) (redislockLock, error) {
 			return obtain(ctx, call, redislock.NoRetry())
 		},

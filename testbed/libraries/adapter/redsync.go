@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
 )
@@ -20,6 +21,7 @@ type redsyncLock struct {
 }
 
 func redsyncAdapter() lockproof.Adapter[*redsyncLock] {
+	var client *redis.Client
 	var locks *redsync.Redsync
 	acquire := func(lock func(*redsync.Mutex, context.Context) error) func(context.Context, *lockproof.Call) (*redsyncLock, error) {
 		return func(ctx context.Context, call *lockproof.Call) (*redsyncLock, error) {
@@ -36,13 +38,14 @@ func redsyncAdapter() lockproof.Adapter[*redsyncLock] {
 	}
 	return lockproof.Adapter[*redsyncLock]{
 		Name: "redsync", LossCallback: true,
-		Connect: func(env lockproof.Env) error {
-			client, err := connectRedis(env)
+		Connect: func(env lockproof.Env) (err error) {
+			client, err = connectRedis(env)
 			if err == nil {
 				locks = redsync.New(goredis.NewPool(client))
 			}
 			return err
 		},
+		Disconnect: func() { _ = client.Close() },
 		TryAcquire: acquire((*redsync.Mutex).TryLockContext),
 		Acquire:    acquire((*redsync.Mutex).LockContext),
 		Remaining:  func(l *redsyncLock) time.Duration { return time.Until(*l.until.Load()) },
