@@ -17,8 +17,8 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// DynamoDB Local accepts any alphanumeric key, as both parts of the credentials. It keeps separate
-// data for each key and region.
+// DynamoDB Local accepts any alphanumeric key, as both parts of the credentials. It runs with
+// -sharedDb, so that an adapter finds its table whatever its key and region.
 const (
 	DynamoDBKey    = "lockproof"
 	DynamoDBRegion = "us-east-1"

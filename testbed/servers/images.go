@@ -42,7 +42,7 @@ var (
 	dynamoDBImage = image{
 		server: "dynamodb", reference: "amazon/dynamodb-local:" + local.DynamoDBVersion, port: 8000,
 		command: []string{local.JavaHeap, "-Djava.library.path=DynamoDBLocal_lib",
-			"-jar", "DynamoDBLocal.jar", "-inMemory", "-disableTelemetry"},
+			"-jar", "DynamoDBLocal.jar", "-inMemory", "-sharedDb", "-disableTelemetry"},
 		readyPath: "/", readyStatus: http.StatusBadRequest,
 		variable: local.DynamoDBVariable,
 	}

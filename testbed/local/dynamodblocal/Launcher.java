@@ -21,8 +21,8 @@ public final class Launcher {
         watchdog.start();
         // The port is set below: the command line takes no 0. Nothing listens on this one.
         DynamoDBProxyServer proxy = ServerRunner.createServerFromCommandLineArgs(args.length > 1
-                ? new String[] {"-dbPath", args[1], "-disableTelemetry", "-port", "8000"}
-                : new String[] {"-inMemory", "-disableTelemetry", "-port", "8000"});
+                ? new String[] {"-dbPath", args[1], "-sharedDb", "-disableTelemetry", "-port", "8000"}
+                : new String[] {"-inMemory", "-sharedDb", "-disableTelemetry", "-port", "8000"});
         Field field = DynamoDBProxyServer.class.getDeclaredField("server");
         field.setAccessible(true);
         ServerConnector connector = (ServerConnector) ((Server) field.get(proxy)).getConnectors()[0];
