@@ -27,7 +27,7 @@ type Selector struct {
 	Moment Moment
 	Nth    int
 	// Op, if set, restricts a targeted fault to requests with that operation, as it is logged
-	// (see wire.Request.Is). It cannot be combined with Before.
+	// (see wire.Request.Op). It cannot be combined with Before.
 	Op string
 }
 

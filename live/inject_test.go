@@ -262,13 +262,13 @@ func opaqueProxy(t *testing.T) (*Proxy, *wire.Log) {
 	return p, log
 }
 
-func TestInjectFindsOpaqueWriteThatGrew(t *testing.T) {
+func TestInjectFindsOpaqueWriteByPosition(t *testing.T) {
 	p, log := opaqueProxy(t)
 	targets := Targets{Clients: []Client{{Proxies: []*Proxy{p}}}}
-	in := inject(t, targets, fault.TargetedPartition, fault.Selector{Op: "about 300 bytes", Moment: fault.Sent, Nth: 1})
+	in := inject(t, targets, fault.TargetedPartition, fault.Selector{Op: "write", Moment: fault.Sent, Nth: 3})
 	c := dial(t, p)
 	line := func(size int) string { return strings.Repeat("x", size-len("\n")) }
-	for _, size := range []int{296, 304} {
+	for _, size := range []int{30, 304} {
 		c.send(line(size))
 		c.expect(line(size))
 	}

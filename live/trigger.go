@@ -103,7 +103,7 @@ func observable(m fault.Moment) fault.Moment {
 // selects reports whether the fault counts a request.
 func (t *trigger) selects(id wire.ID) bool {
 	r, s := t.tap.log.Get(id), t.fault.Selector
-	return r.Client == t.tap.client && !r.Background && (s.Op == "" || r.Is(s.Op)) && s.Ops.Has(classOf(r.Op))
+	return r.Client == t.tap.client && !r.Background && (s.Op == "" || r.Op == s.Op) && s.Ops.Has(classOf(r.Op))
 }
 
 // fireAfter fires the fault after d, unless it is called again before. t.mu must be held.

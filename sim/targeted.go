@@ -93,7 +93,7 @@ func (p *activeFault) selects(c *call, log *wire.Log) bool {
 		return false
 	}
 	r := log.Get(c.logged)
-	return !r.Background && (p.Selector.Op == "" || r.Is(p.Selector.Op))
+	return !r.Background && (p.Selector.Op == "" || r.Op == p.Selector.Op)
 }
 
 // count records that a selected request has reached a moment, and reports whether the fault is due.

@@ -20,7 +20,7 @@ type Request struct {
 	Server int `json:"server,omitempty"`
 	// Op names the operation, such as "SETNX", "UPDATE" or "PutItem". It does not depend on keys,
 	// values or ids, so it identifies the same request in another run. For an unknown protocol it is
-	// the size of the write, such as "57 bytes". See [Request.Is].
+	// "write", so such a request is known only by its position.
 	Op string `json:"op"`
 	// Text is the request on one line, and Reply its reply.
 	Text  string `json:"text"`

@@ -58,7 +58,7 @@ var respConversations = []conversation{
 	{name: "RESP inline", turns: []turn{up("AUTH ", secret, "\r\n\r\nget k\n"), down("+OK\r\n$-1\r\n")}, want: []string{"~[AUTH] -> OK", "[GET] k -> nil"}},
 	{name: "RESP gone wrong", byWrites: true, turns: []turn{
 		up(cmd("GET", "k")), down("what"), up(cmd("AUTH", secret)),
-	}, want: []string{"[GET] k -> 4 bytes", "[27 bytes] write 27 bytes"}},
+	}, want: []string{"[GET] k -> 4 bytes", "[write] 27 bytes"}},
 }
 
 func be32(n int) string { return string(binary.BigEndian.AppendUint32(nil, uint32(n))) }
@@ -182,10 +182,10 @@ var httpConversations = []conversation{
 	{name: "HTTP names", turns: []turn{up(httpRequest("PUT /v3beta/kv/lock-7/x?acquire=1", ""))}, want: []string{"[PUT /v3beta/kv/*/x?acquire] PUT /v3beta/kv/lock-7/x?acquire"}},
 	{name: "HTTP stream in both directions", byWrites: true, turns: []turn{
 		up(chunked("POST /keepalive HTTP/1.1", "a")), down(chunked("HTTP/1.1 200 OK", "b")), up("1\r\na\r\n"),
-	}, want: []string{"[72 bytes] write 72 bytes"}},
+	}, want: []string{"[write] 72 bytes"}},
 	{name: "HTTP upgrade", byWrites: true, turns: []turn{
 		up(httpRequest("GET /", "", "Upgrade: h2c\r\n")), down("HTTP/1.1 101 Switching Protocols\r\n\r\n\x00\x00"), up("PRI *"),
-	}, want: []string{"[GET /] -> 101 Switching Protocols", "[5 bytes] write 5 bytes"}},
+	}, want: []string{"[GET /] -> 101 Switching Protocols", "[write] 5 bytes"}},
 }
 
 // natsSend returns a line with the sizes of a message, and the message.
@@ -240,25 +240,22 @@ func unhex(s string) string {
 
 var otherConversations = []conversation{
 	{name: "TLS 1.3", turns: []turn{
-		up(clientHello), down(record(22, 90)), up(record(20, 1), record(23, 99), record(23, 53), record(23, 53), record(23, 19)),
-	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "~[TLS]", "[58 bytes] write 58 bytes", "~[TLS]"}},
-	{name: "TLS 1.3 with padding", turns: []turn{
-		up(clientHello), down(record(22, 90)), up(record(20, 1), record(23, 85), record(23, 60), record(23, 35)),
-	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "[65 bytes] write 65 bytes", "~[TLS]"}},
+		up(clientHello), down(record(22, 90)), up(record(20, 1), record(23, 53), record(23, 53), record(23, 99)),
+	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "[write] 58 bytes", "[write] 104 bytes"}},
 	{name: "gRPC with the server's settings first", turns: []turn{
 		down(h2(4, 0, 0, "123456")), up(http2Preface, h2(4, 1, 0, ""), h2(1, 5, 1, "\x82\x04\x02/k")),
 	}, want: []string{"[HTTP/2] (5 bytes)"}},
 	{name: "TLS 1.2", turns: []turn{
 		up(clientHello), down(record(22, 90)), up(record(22, 37), record(20, 1), record(22, 40)), up(record(23, 30)), down("x"),
-	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "~[TLS]", "[35 bytes] write 35 bytes -> 1 bytes"}},
+	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "~[TLS]", "[write] 35 bytes -> 1 bytes"}},
 	{name: "gRPC", turns: []turn{
 		// The fields are :method, :path with Huffman coding, and a token. The second call has their indexes.
 		up(http2Preface, h2(4, 0, 0, ""), h2(1, 4, 1, "\x83"+unhex("448f60a924882d9dcb6571af9b8b1bfcd5")+"\x40\x05token\x07"+secret), h2(0, 1, 1, secret)),
 		up(h2(1, 4, 3, "\x83\xbf\xbe"), h2(0, 1, 3, "12345"), h2(6, 0, 0, "12345678"), h2(1, 5, 5, "\x82\x04\x02/k")),
 		down(h2(4, 0, 0, ""), h2(1, 5, 3, "\x88"), h2(1, 4, 1, "\x88"), h2(0, 0, 1, "123456"), h2(1, 5, 1, "")),
 	}, want: []string{"[KV/Txn] (7 bytes) -> 6 bytes", "[KV/Txn] (5 bytes) -> no message", "[HTTP/2] (5 bytes)"}},
-	{name: "ZooKeeper", byWrites: true, turns: []turn{up(be32(11), be32(0), secret), down(be32(0))}, want: []string{"[15 bytes] write 15 bytes -> 4 bytes"}},
-	{name: "memcached", byWrites: true, turns: []turn{up("get k\r\n"), down("END\r\n")}, want: []string{"[7 bytes] write 7 bytes -> 5 bytes"}},
-	{name: "server first", byWrites: true, turns: []turn{down("220 hi\r\n"), up("AUTH ", secret, "\r\n")}, want: []string{"[14 bytes] write 14 bytes"}},
-	{name: "like the beginning of HTTP", byWrites: true, turns: []turn{up("GET k"), down("v"), up("!")}, want: []string{"[6 bytes] write 6 bytes"}},
+	{name: "ZooKeeper", byWrites: true, turns: []turn{up(be32(11), be32(0), secret), down(be32(0))}, want: []string{"[write] 15 bytes -> 4 bytes"}},
+	{name: "memcached", byWrites: true, turns: []turn{up("get k\r\n"), down("END\r\n")}, want: []string{"[write] 7 bytes -> 5 bytes"}},
+	{name: "server first", byWrites: true, turns: []turn{down("220 hi\r\n"), up("AUTH ", secret, "\r\n")}, want: []string{"[write] 14 bytes"}},
+	{name: "like the beginning of HTTP", byWrites: true, turns: []turn{up("GET k"), down("v"), up("!")}, want: []string{"[write] 6 bytes"}},
 }

@@ -42,7 +42,7 @@ func (e *engine) measure(ctx context.Context) error {
 	e.Server, e.idleOps = results[0].Server, map[string]bool{}
 	for _, r := range results {
 		for _, q := range stepRequests(r, scenario.StepIdle) {
-			e.idleOps[q.Op] = e.idleOps[q.Op] || q.Opaque
+			e.idleOps[q.Op] = false // an opaque ping looks like any other write
 		}
 	}
 	for _, r := range results {

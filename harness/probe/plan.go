@@ -271,22 +271,10 @@ func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.P
 
 // commonPoints returns the requests that two samples of a step have in common.
 func (e *engine) commonPoints(p stepPlan, first, last []wire.Request) (points []scenario.Point, requests []wire.Request) {
-	opOf := func(q wire.Request) string {
-		if e.hasNeighbor(q, first, last) {
-			return q.Op
-		}
-		return q.About()
-	}
-	// Writes whose size varies, such as those with a random number as text, are known only by position.
-	bySize := !slices.ContainsFunc(first, func(q wire.Request) bool {
-		op := opOf(q)
-		inLast := countOp(last, op)
-		return q.Opaque && (inLast == 0 || op != q.About() && inLast < countOp(first, op))
-	})
 	seen, texts := map[string]int{}, map[string]bool{}
 	for _, q := range first {
-		op := opOf(q)
-		if q.Opaque && !bySize {
+		op := q.Op
+		if q.Opaque {
 			op = ""
 		}
 		seen[op]++
@@ -302,24 +290,7 @@ func (e *engine) commonPoints(p stepPlan, first, last []wire.Request) (points []
 
 // countOp counts the requests that a fault aimed at op counts. An empty op selects all.
 func countOp(requests []wire.Request, op string) int {
-	return len(filter(requests, func(q wire.Request) bool { return op == "" || q.Is(op) }))
-}
-
-// hasNeighbor reports whether only its exact size tells an opaque write from a ping, or from another write
-// in one of the samples. Otherwise a fault could hit the wrong one and still count as reached.
-func (e *engine) hasNeighbor(q wire.Request, samples ...[]wire.Request) bool {
-	for _, sample := range samples {
-		near := filter(sample, func(other wire.Request) bool { return q.Near(other.Op) })
-		if slices.ContainsFunc(near, func(other wire.Request) bool { return other.Op != near[0].Op }) {
-			return true
-		}
-	}
-	for op := range e.idleOps {
-		if q.Near(op) {
-			return true
-		}
-	}
-	return false
+	return len(filter(requests, func(q wire.Request) bool { return op == "" || q.Op == op }))
 }
 
 // discountMisaimed marks a probe as not reached if it was aimed by position and a ping came first.

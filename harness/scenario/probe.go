@@ -211,7 +211,7 @@ type Point struct {
 	// Index is the request's position in the step in a run without faults, from 1. It is 0 for a
 	// fault that begins between requests.
 	Index int `json:"index,omitempty"`
-	// The request is the Nth of the step with the operation Op (wire.Request.Is), or with any
+	// The request is the Nth of the step with the operation Op (wire.Request.Op), or with any
 	// operation if Op is empty.
 	Op  string `json:"op,omitempty"`
 	Nth int    `json:"nth,omitempty"`
