@@ -218,8 +218,8 @@ func (c *Conn) Repeat(id ID) {
 	}
 }
 
-// Protocol returns the protocol that the connection follows: "resp", "postgres", "http/1.1", "h2c",
-// "nats", "tls" or "opaque". It is "" until that is known.
+// Protocol returns the protocol that the connection follows: "resp", "postgres", "mysql", "mongodb",
+// "zookeeper", "http/1.1", "h2c", "nats", "tls" or "opaque". It is "" until that is known.
 func (c *Conn) Protocol() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -278,10 +278,14 @@ type signature struct {
 
 var serverSignatures = []signature{
 	{"INFO {", newNATS},
+	{"?\x00\x00\x00\x0a", newMySQL},                 // HandshakeV10
 	{"\x00\x00?\x04\x00\x00\x00\x00\x00", newHTTP2}, // SETTINGS, which a server may send before it reads
 }
 
 var clientSignatures = []signature{
+	{"??\x00\x00????\x00\x00\x00\x00\xd4\x07\x00\x00", newMongoDB}, // OP_QUERY
+	{"??\x00\x00????\x00\x00\x00\x00\xdd\x07\x00\x00", newMongoDB}, // OP_MSG
+	{zkConnect, newZooKeeper},
 	{"*~\r\n$", newRESP},
 	// Inline commands. Those that other text protocols have too, such as "get", are left out.
 	{"PING\r\n", newRESP},

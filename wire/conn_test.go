@@ -149,8 +149,8 @@ func TestFramesNameTheirRequests(t *testing.T) {
 			[]Frame{frame(watch, 1, 0), frame(head, 1, 0), frame("1\r\na\r\n", 0, 1), frame("0\r\n\r\n", 0, 1)},
 		},
 		{
-			[]turn{up("\x01a"), up("\x01b"), down("c"), down("d")},
-			[]Frame{frame("\x01a", 1, 0), frame("\x01b", 2, 0), frame("c", 2, 0), frame("d", 0, 0)},
+			[]turn{up("\x01aa"), up("\x01b"), down("c"), down("d")},
+			[]Frame{frame("\x01aa", 1, 0), frame("\x01b", 2, 0), frame("c", 2, 0), frame("d", 0, 0)},
 		},
 	} {
 		s := newSession()
@@ -223,7 +223,7 @@ func TestReject(t *testing.T) {
 		{"NATS", append(natsLogin, up("PUB a in.1 0\r\n\r\nPUB a in.2 0\r\n\r\n")), "status 503 no responders"},
 		{"NATS without subscription", append(natsLogin, up("PUB a out.1 0\r\n\r\n")), ""},
 		{"NATS without the option", []turn{up("CONNECT {}\r\nSUB > 1\r\nPUB a in.1 0\r\n\r\n")}, ""},
-		{"opaque", []turn{up("\x01")}, ""},
+		{"opaque", []turn{up("\x01aa")}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSession(c.turns...)

@@ -1,11 +1,9 @@
 package wire
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -31,55 +29,24 @@ type postgres struct {
 	started    bool              // the client has sent StartupMessage
 	idle       bool              // the server's last status was "not in a transaction"
 	statements map[string]string // the SQL of prepared statements, by name
-	portals    map[string]pgStatement
+	portals    map[string]statement
 
 	// The request and the reply so far, which Flush may have split into several frames.
-	executed []pgStatement
+	executed []statement
 	prepared string
 	flushed  bool
 	row      string
 	results  []string
 }
 
-// pgStatement is SQL with the text of its parameters.
-type pgStatement struct{ sql, parameters string }
-
 func (*postgres) name() string { return "postgres" }
 
 func newPostgres() decoder {
-	return &postgres{statements: map[string]string{}, portals: map[string]pgStatement{}}
-}
-
-// pgBody reads the fields of a message. Past its end they are zero.
-type pgBody []byte
-
-func (b *pgBody) bytes(n int) []byte {
-	n = max(0, min(n, len(*b)))
-	field := (*b)[:n]
-	*b = (*b)[n:]
-	return field
-}
-
-// int reads a signed integer of n bytes.
-func (b *pgBody) int(n int) int64 {
-	var v int64
-	for i, digit := range b.bytes(n) {
-		v = v<<8 | int64(digit)
-		if i == 0 {
-			v = int64(int8(digit))
-		}
-	}
-	return v
-}
-
-func (b *pgBody) string() string {
-	field, rest, _ := bytes.Cut(*b, []byte{0})
-	*b = rest
-	return string(field)
+	return &postgres{statements: map[string]string{}, portals: map[string]statement{}}
 }
 
 // values reads a list of parameters or columns.
-func (b *pgBody) values() []string {
+func (b *reader) values() []string {
 	var values []string
 	for range min(b.int(2), maxItems) {
 		if n := b.int(4); n < 0 {
@@ -93,7 +60,7 @@ func (b *pgBody) values() []string {
 
 // pgValue shows a value whose type is unknown. Binary data that can be a boolean or an integer is shown
 // as a number; a floating-point number would be a huge one, and is not.
-func pgValue(b pgBody) string {
+func pgValue(b reader) string {
 	const plausible = 1 << 53
 	s := string(b)
 	if n := len(b); !isText(s) && (n == 1 || n == 2 || n == 4 || n == 8) {
@@ -106,7 +73,7 @@ func pgValue(b pgBody) string {
 
 // pgScan returns the size of the messages at the beginning of b, up to the first for which last is true.
 // types lists the valid message types.
-func pgScan(b []byte, types string, last func(kind byte, body pgBody, end int) bool) int {
+func pgScan(b []byte, types string, last func(kind byte, body reader, end int) bool) int {
 	for at := 0; at < len(b); {
 		if strings.IndexByte(types, b[at]) < 0 {
 			return invalid
@@ -142,14 +109,14 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 	}
 	// After Flush the client may wait for the server, unless it has sent more.
 	var last byte
-	m := message{size: pgScan(b, pgClientTypes, func(kind byte, _ pgBody, end int) bool {
+	m := message{size: pgScan(b, pgClientTypes, func(kind byte, _ reader, end int) bool {
 		last = kind
 		return strings.IndexByte("QSXp", kind) >= 0 || kind == 'H' && (end == len(b) || b[end] != 'S')
 	})}
 	if m.size <= 0 {
 		return m
 	}
-	pgScan(b[:m.size], pgClientTypes, func(kind byte, body pgBody, _ int) bool {
+	pgScan(b[:m.size], pgClientTypes, func(kind byte, body reader, _ int) bool {
 		d.readRequest(kind, body)
 		return false
 	})
@@ -182,7 +149,7 @@ func (d *postgres) startup(c *Conn, b []byte) message {
 	if b[0] != 0 {
 		return message{size: invalid}
 	}
-	body := pgBody(b)
+	body := reader(b)
 	size, code := int(body.int(4)), body.int(4)
 	switch {
 	case len(b) < header || len(b) < size:
@@ -200,10 +167,10 @@ func (d *postgres) startup(c *Conn, b []byte) message {
 	return message{size: size, id: c.ask(background("Startup"), nil)}
 }
 
-func (d *postgres) readRequest(kind byte, body pgBody) {
+func (d *postgres) readRequest(kind byte, body reader) {
 	switch kind {
 	case 'Q':
-		d.executed = append(d.executed, pgStatement{sql: body.string()})
+		d.executed = append(d.executed, statement{sql: body.string()})
 	case 'P':
 		name := body.string()
 		d.prepared = body.string()
@@ -223,7 +190,7 @@ func (d *postgres) readRequest(kind byte, body pgBody) {
 		if mentionsCredential(sql) {
 			parameters = nil
 		}
-		d.portals[portal] = pgStatement{sql, strings.Join(parameters, " ")}
+		d.portals[portal] = statement{sql, strings.Join(parameters, " ")}
 	case 'E':
 		if portal := body.string(); len(d.executed) < maxItems {
 			d.executed = append(d.executed, d.portals[portal])
@@ -237,20 +204,7 @@ func (d *postgres) readRequest(kind byte, body pgBody) {
 	}
 }
 
-var sqlComment = pattern(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
-
-// plainSQL returns SQL on one line, without comments.
-func plainSQL(sql string) string {
-	return strings.Trim(words(sqlComment().ReplaceAllStringFunc(sql, func(s string) string {
-		if s[0] == '\'' {
-			return s
-		}
-		return " "
-	})), "; ")
-}
-
-// request describes the statements since the last request. It is named after the first that does more
-// than to set up the session or to begin a transaction.
+// request describes the statements since the last request.
 func (d *postgres) request() Request {
 	if len(d.executed) == 0 {
 		// Drivers prepare a statement once for each connection.
@@ -260,38 +214,7 @@ func (d *postgres) request() Request {
 		}
 		return r
 	}
-	var texts []string
-	var op, begin, setup string
-	for _, s := range d.executed {
-		sql := plainSQL(s.sql)
-		for statement := range strings.SplitSeq(strings.ToUpper(sql), ";") {
-			statement = strings.TrimLeft(statement, " (")
-			verb := statement[:len(statement)-len(strings.TrimLeft(statement, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"))]
-			switch {
-			case verb == "BEGIN" || verb == "START":
-				begin = verb
-			case statement == "SELECT 1" || slices.Contains([]string{"", "SET", "SHOW", "RESET", "DEALLOCATE"}, verb):
-				setup = cmp.Or(setup, verb)
-			default:
-				op = cmp.Or(op, verb)
-			}
-		}
-		limit := maxLine
-		if s.parameters != "" {
-			limit = maxPart
-		}
-		texts = append(texts, words(cutMiddle(tidy(sql, maxScanned), limit), labeled("with ", s.parameters)))
-	}
-	text := cmp.Or(strings.Join(texts, "; "), "ping")
-	return Request{Op: cmp.Or(op, begin, setup, "ping"), Text: text, Background: op == "" && begin == ""}
-}
-
-// cutMiddle is like cut, but keeps the end, where a statement has its condition.
-func cutMiddle(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return cut(s, limit/2) + strings.ToValidUTF8(s[len(s)-limit/2:], "")
+	return sqlRequest(d.executed)
 }
 
 func (d *postgres) fromServer(c *Conn, b []byte) message {
@@ -309,7 +232,7 @@ func (d *postgres) fromServer(c *Conn, b []byte) message {
 	}
 	// A notification, a notice, and what belongs to no request pass one by one.
 	alone, awaited := len(c.pending) == 0 || b[0] == 'A' || b[0] == 'N', flushed()
-	m := message{size: pgScan(b, pgServerTypes, func(kind byte, body pgBody, _ int) bool {
+	m := message{size: pgScan(b, pgServerTypes, func(kind byte, body reader, _ int) bool {
 		switch kind {
 		case 'C', 'I', 's':
 			awaited--
@@ -325,7 +248,7 @@ func (d *postgres) fromServer(c *Conn, b []byte) message {
 	if m.size <= 0 {
 		return m
 	}
-	pgScan(b[:m.size], pgServerTypes, func(kind byte, body pgBody, _ int) bool {
+	pgScan(b[:m.size], pgServerTypes, func(kind byte, body reader, _ int) bool {
 		d.readReply(kind, body)
 		return false
 	})
@@ -349,7 +272,7 @@ func (*postgres) encryption(c *Conn, b []byte) message {
 	return message{size: invalid}
 }
 
-func (d *postgres) readReply(kind byte, body pgBody) {
+func (d *postgres) readReply(kind byte, body reader) {
 	var result string
 	switch kind {
 	case 'D':
@@ -374,7 +297,7 @@ func (d *postgres) readReply(kind byte, body pgBody) {
 
 // pgFields returns the fields of an ErrorResponse. 'V' is the severity in English, if the server is a
 // pooler or an old one that only sends 'S'.
-func pgFields(body pgBody) map[byte]string {
+func pgFields(body reader) map[byte]string {
 	fields := map[byte]string{}
 	for field := body.string(); field != ""; field = body.string() {
 		fields[field[0]] = field[1:]

@@ -254,8 +254,7 @@ var otherConversations = []conversation{
 		up(h2(1, 4, 3, "\x83\xbf\xbe"), h2(0, 1, 3, "12345"), h2(6, 0, 0, "12345678"), h2(1, 5, 5, "\x82\x04\x02/k")),
 		down(h2(4, 0, 0, ""), h2(1, 5, 3, "\x88"), h2(1, 4, 1, "\x88"), h2(0, 0, 1, "123456"), h2(1, 5, 1, "")),
 	}, want: []string{"[KV/Txn] (7 bytes) -> 6 bytes", "[KV/Txn] (5 bytes) -> no message", "[HTTP/2] (5 bytes)"}},
-	{name: "ZooKeeper", byWrites: true, turns: []turn{up(be32(11), be32(0), secret), down(be32(0))}, want: []string{"[write] 15 bytes -> 4 bytes"}},
 	{name: "memcached", byWrites: true, turns: []turn{up("get k\r\n"), down("END\r\n")}, want: []string{"[write] 7 bytes -> 5 bytes"}},
 	{name: "server first", byWrites: true, turns: []turn{down("220 hi\r\n"), up("AUTH ", secret, "\r\n")}, want: []string{"[write] 14 bytes"}},
-	{name: "like the beginning of HTTP", byWrites: true, turns: []turn{up("GET k"), down("v"), up("!")}, want: []string{"[write] 6 bytes"}},
+	{name: "like the beginning of HTTP", byWrites: true, turns: []turn{up("GET k"), down("vv"), up("!")}, want: []string{"[write] 6 bytes"}},
 }
