@@ -2,8 +2,6 @@ package wire
 
 import (
 	"bytes"
-	"crypto/sha1" //nolint:gosec // Redis names scripts by SHA-1
-	"encoding/hex"
 	"slices"
 	"strconv"
 	"strings"
@@ -167,18 +165,22 @@ func command(args []string) Request {
 	case "CONFIG", "ACL", "MIGRATE", "FUNCTION": // their arguments may be passwords
 		return Request{Op: op, Text: op}
 	}
+	var script string
 	if len(args) > 0 {
 		switch op {
 		case "EVAL", "EVAL_RO", "SCRIPT LOAD":
-			sum := sha1.Sum([]byte(args[0])) //nolint:gosec // see the import
-			op, args = op+" "+hex.EncodeToString(sum[:])[:scriptDigits], args[min(2, len(args)):]
+			var hash string
+			hash, script = scripts.learn(args[0])
+			op, args = op+" "+hash[:scriptDigits], args[min(2, len(args)):]
 		case "EVALSHA", "EVALSHA_RO":
-			op, args = op+" "+strings.ToLower(args[0][:min(scriptDigits, len(args[0]))]), args[min(2, len(args)):]
+			hash := strings.ToLower(args[0])
+			script = scripts.recall(hash)
+			op, args = op+" "+hash[:min(scriptDigits, len(hash))], args[min(2, len(args)):]
 		case "FCALL", "FCALL_RO":
 			op, args = op+" "+args[0], args[min(2, len(args)):]
 		}
 	}
-	text := []string{op}
+	text := []string{words(op, script)}
 	for _, arg := range args[:min(maxItems, len(args))] {
 		text = append(text, value(arg, maxValue))
 	}
