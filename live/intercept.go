@@ -64,8 +64,8 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 		case fault.TargetedReset:
 			next.bytes, next.end = nil, aborted
 		case fault.TargetedReject:
-			next.bytes = nil
 			c.respond(next.id, rejection)
+			next.bytes, next.id = c.decoder.Withdraw(next.bytes), 0
 		case fault.TargetedCrash:
 			c.muted[dir] = true
 		}

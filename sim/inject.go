@@ -235,7 +235,7 @@ func (c *Conn) releaseHeld() {
 // prepareRejection sets the reply with which a TargetedReject would answer request. It returns false
 // if there is none, or if a part of the request or of another reply has already been transmitted.
 func (c *Conn) prepareRejection(request *call) (ok bool) {
-	if c.ahead > 0 || c.peer.ahead > 0 {
+	if c.ahead > 0 || c.peer.ahead > 0 || c.decoder.Protocol() == "h2" { // which would need Conn.Withdraw
 		return false
 	}
 	request.rejection, ok = c.decoder.Reject(request.logged)

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
@@ -10,11 +11,11 @@ import (
 	"strings"
 )
 
-// An api describes the requests and responses of a service that uses HTTP. It shows no header, and of a
-// body only what it knows not to be credentials.
+// An api describes the requests and responses of a service that uses HTTP. Of headers and bodies it
+// shows only what it knows not to be credentials.
 type api interface {
 	request(r *http.Request, body []byte) Request
-	reply(status int, body []byte) string
+	reply(status int, header http.Header, body []byte) string
 	// rejection returns a response that says that the request was not applied and may be retried.
 	rejection() (status int, contentType, body string)
 }
@@ -26,32 +27,88 @@ func apiOf(r *http.Request) api {
 	if path := kubernetesPath().FindStringSubmatch(r.URL.Path); path != nil {
 		return kubernetes{resource: path[1] + path[3], name: path[2]}
 	}
-	return plainHTTP{}
+	return plainHTTP{consul: consulPath().MatchString(r.URL.Path)}
 }
 
-// plainHTTP is any other service. It shows the names of the query's parameters, but not their values.
-type plainHTTP struct{}
+// plainHTTP is any other service, such as S3 or Consul. The operation has the names of the query's
+// parameters and of the conditional headers (RFC 9110, section 13.1).
+type plainHTTP struct {
+	consul bool // the request is for one of Consul's keys or sessions
+}
 
-func (plainHTTP) request(r *http.Request, _ []byte) Request {
-	query := strings.Join(slices.Sorted(maps.Keys(r.URL.Query())), "&")
+var (
+	// shownParameters are the parameters of Consul and S3 whose values are shown.
+	shownParameters = []string{"acquire", "release", "cas", "index", "wait", "prefix", "versionId"}
+
+	apiVersion  = pattern(`^v\d[a-z]*\d?$`)
+	consulPath  = pattern(`^/v1/(kv|session)/`)
+	consulField = pattern(`"(ID|Session|ModifyIndex|TTL|LockDelay|Behavior)": ?"?([\w.-]+)`)
+	s3Error     = pattern(`<Code>(\w+)</Code>`)
+)
+
+func (p plainHTTP) request(r *http.Request, body []byte) Request {
+	var names, parameters []string
+	query := r.URL.Query()
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if strings.HasPrefix(name, "X-Amz-") || name == "x-id" { // a signature, and what the method says
+			continue
+		}
+		names = append(names, name)
+		if slices.Contains(shownParameters, name) {
+			name += "=" + query.Get(name)
+		}
+		parameters = append(parameters, name)
+	}
+	op := r.Method + " " + pathPattern(r) + labeled("?", strings.Join(names, "&"))
+	text := r.Method + " " + r.URL.Path + labeled("?", strings.Join(parameters, "&"))
+	for _, name := range []string{"If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since"} {
+		if condition := r.Header.Get(name); condition != "" {
+			op += " " + name
+			text += " " + name + ": " + strings.Trim(condition, `"`)
+		}
+	}
 	isPing := slices.Contains([]string{"/ping", "/health", "/healthz", "/livez", "/readyz", "/version"}, r.URL.Path)
+	return Request{Op: tidy(op, maxLine), Text: tidy(words(text, p.fields(body)), maxLine), Background: isPing}
+}
+
+// pathPattern returns the path without the keys and ids in it, which differ between runs.
+func pathPattern(r *http.Request) string {
+	if strings.HasPrefix(r.URL.Path, "/v1/kv/") {
+		return "/v1/kv/*"
+	}
+	if r.Header.Get("X-Amz-Content-Sha256") != "" || r.URL.Query().Has("X-Amz-Signature") {
+		return "/*" // a bucket and a key of S3
+	}
 	segments := strings.Split(r.URL.Path, "/")
 	for i, s := range segments {
 		if strings.ContainsAny(s, "0123456789") && !apiVersion().MatchString(s) {
-			segments[i] = "*" // a key or an id, which differs between runs
+			segments[i] = "*"
 		}
 	}
-	show := func(path string) string { return r.Method + " " + tidy(path+labeled("?", query), maxLine) }
-	return Request{Op: show(strings.Join(segments, "/")), Text: show(r.URL.Path), Background: isPing}
+	return strings.Join(segments, "/")
 }
 
-var apiVersion = pattern(`^v\d[a-z]*\d?$`)
+// fields returns what a body says about Consul's sessions and who holds its keys.
+func (p plainHTTP) fields(body []byte) string {
+	if !p.consul {
+		return ""
+	}
+	var fields []string
+	for _, m := range consulField().FindAllSubmatch(body, maxItems) {
+		fields = append(fields, string(m[1])+"="+string(m[2]))
+	}
+	return strings.Join(fields, " ")
+}
 
-func (plainHTTP) reply(status int, body []byte) string {
+func (p plainHTTP) reply(status int, header http.Header, body []byte) string {
 	if answer := strings.TrimSpace(string(body)); answer == "true" || answer == "false" {
 		return statusText(status) + ": " + answer
 	}
-	return statusText(status)
+	if code := s3Error().FindSubmatch(body[:min(len(body), maxScanned)]); code != nil && status >= http.StatusBadRequest {
+		return "error " + string(code[1])
+	}
+	tag := labeled("ETag ", strings.Trim(header.Get("ETag"), `"`))
+	return tidy(words(statusText(status), tag, p.fields(body)), maxLine)
 }
 
 func (plainHTTP) rejection() (status int, contentType, body string) {
@@ -110,7 +167,7 @@ func (d dynamoDB) request(_ *http.Request, body []byte) Request {
 		labeled("if ", expand(r.ConditionExpression)), expand(r.UpdateExpression), labeled("item ", r.Item.String()))}
 }
 
-func (d dynamoDB) reply(status int, body []byte) string {
+func (d dynamoDB) reply(status int, _ http.Header, body []byte) string {
 	var r struct {
 		Type             string `json:"__type"`
 		Item, Attributes item
@@ -145,6 +202,62 @@ type object struct {
 	Spec                    struct{ HolderIdentity *string }
 }
 
+// The numbers of the fields in the files generated.proto of k8s.io/api and k8s.io/apimachinery.
+const (
+	unknownTypeMeta, unknownRaw, typeMetaKind = 1, 2, 2
+	objectMetadata, metadataName              = 1, 1
+	metadataResourceVersion                   = 6
+	leaseSpec, specHolderIdentity             = 2, 1
+	statusReason                              = 4
+	deletePreconditions, preconditionsVersion = 2, 2
+)
+
+// readObject reads JSON or protobuf (kubernetes.io/docs/reference/using-api/api-concepts, "Kubernetes
+// Protobuf encoding"). Of anything else, such as a stream of events, it returns the zero object.
+func readObject(body []byte) (o object) {
+	envelope, isProtobuf := bytes.CutPrefix(body, []byte("k8s\x00"))
+	if !isProtobuf {
+		_ = json.Unmarshal(body, &o)
+		return o
+	}
+	o.Kind = string(protoField(envelope, unknownTypeMeta, typeMetaKind))
+	raw := protoField(envelope, unknownRaw)
+	switch o.Kind {
+	case "Status":
+		o.Reason = string(protoField(raw, statusReason))
+	case "DeleteOptions":
+		o.Preconditions.ResourceVersion = string(protoField(raw, deletePreconditions, preconditionsVersion))
+	case "Lease":
+		if holder := protoField(raw, leaseSpec, specHolderIdentity); holder != nil {
+			o.Spec.HolderIdentity = new(string(holder))
+		}
+		fallthrough
+	default:
+		o.Metadata.Name = string(protoField(raw, objectMetadata, metadataName))
+		o.Metadata.ResourceVersion = string(protoField(raw, objectMetadata, metadataResourceVersion))
+	}
+	return o
+}
+
+// protoField returns the string or message at a path of field numbers, or nil. Kubernetes uses only the
+// wire types VARINT and LEN (protobuf.dev/programming-guides/encoding).
+func protoField(b reader, path ...uint64) []byte {
+	const typeBits, lenType = 3, 2
+	for len(path) > 0 {
+		tag := b.varint()
+		n := b.varint()
+		switch {
+		case tag == 0:
+			return nil
+		case tag == path[0]<<typeBits|lenType:
+			b, path = b.bytes(int(n)), path[1:]
+		case tag%(1<<typeBits) == lenType:
+			b.bytes(int(n))
+		}
+	}
+	return b
+}
+
 func (o object) holder() string {
 	if o.Spec.HolderIdentity == nil {
 		return ""
@@ -164,16 +277,14 @@ func (k kubernetes) request(r *http.Request, body []byte) Request {
 	case r.Method == http.MethodGet && k.name == "":
 		verb = "list"
 	}
-	var o object
-	_ = json.Unmarshal(body, &o) // it may be empty, or protobuf
+	o := readObject(body)
 	op, name := verb+" "+k.resource, cmp.Or(k.name, o.Metadata.Name, query.Get("fieldSelector"))
 	version := cmp.Or(o.Metadata.ResourceVersion, o.Preconditions.ResourceVersion)
 	return Request{Op: op, Text: words(op, tidy(name, maxValue), labeled("if version ", version), o.holder())}
 }
 
-func (kubernetes) reply(status int, body []byte) string {
-	var o object
-	_ = json.Unmarshal(body, &o) // it may be a stream of events, or protobuf
+func (kubernetes) reply(status int, _ http.Header, body []byte) string {
+	o := readObject(body)
 	if o.Kind == "Status" && o.Reason != "" {
 		return "error " + o.Reason
 	}

@@ -189,6 +189,17 @@ func (c *Conn) Reject(id ID) (reply []byte, ok bool) {
 	return reply, true
 }
 
+// Withdraw returns what the server must get in place of the frame of a rejected request. That is
+// nothing, except in HTTP/2.
+func (c *Conn) Withdraw(frame []byte) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, ok := c.decoder.(*http2); !ok {
+		return nil
+	}
+	return withdrawHTTP2(frame)
+}
+
 // Separable reports whether request id awaits a reply, and is all in one frame and outside of any
 // transaction, so that it can be dropped or repeated.
 func (c *Conn) Separable(id ID) bool {
@@ -219,7 +230,7 @@ func (c *Conn) Repeat(id ID) {
 }
 
 // Protocol returns the protocol that the connection follows: "resp", "postgres", "mysql", "mongodb",
-// "zookeeper", "http/1.1", "h2c", "nats", "tls" or "opaque". It is "" until that is known.
+// "zookeeper", "http/1.1", "h2", "nats", "tls" or "opaque". It is "" until that is known.
 func (c *Conn) Protocol() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,10 +30,13 @@ type conversation struct {
 	want  []string // see session.requests
 	// byWrites is set if the requests depend on how the stream is split.
 	byWrites bool
+	captured bool // from a real client and server
 }
 
 func conversations() []conversation {
-	return slices.Concat(respConversations, postgresConversations, httpConversations, natsConversations, otherConversations)
+	return slices.Concat(
+		respConversations, postgresConversations, httpConversations, natsConversations, otherConversations, captures(),
+	)
 }
 
 // session is a Conn with everything that went in and came out.
@@ -111,6 +114,9 @@ func TestSplitAtEveryByte(t *testing.T) {
 	for _, c := range conversations() {
 		t.Run(c.name, func(t *testing.T) {
 			longest := len(slices.MaxFunc(c.turns, func(a, b turn) int { return len(a.bytes) - len(b.bytes) }).bytes)
+			if c.captured {
+				longest = 1 // it would take seconds, and the first round splits everywhere
+			}
 			for at := range longest {
 				s := newSession()
 				for _, turn := range c.turns {
@@ -199,6 +205,7 @@ func TestHugeMessageIsNotBuffered(t *testing.T) {
 }
 
 func TestReject(t *testing.T) {
+	const lockWait = "error 1205 Lock wait timeout exceeded; try restarting transaction"
 	update := pg('Q', "UPDATE t SET a = 1\x00")
 	natsLogin := []turn{down("INFO {}\r\n"), up(`CONNECT {"no_responders":true}`, "\r\nSUB in.* 7\r\n")}
 	for _, c := range []struct {
@@ -223,6 +230,15 @@ func TestReject(t *testing.T) {
 		{"NATS", append(natsLogin, up("PUB a in.1 0\r\n\r\nPUB a in.2 0\r\n\r\n")), "status 503 no responders"},
 		{"NATS without subscription", append(natsLogin, up("PUB a out.1 0\r\n\r\n")), ""},
 		{"NATS without the option", []turn{up("CONNECT {}\r\nSUB > 1\r\nPUB a in.1 0\r\n\r\n")}, ""},
+		{"ZooKeeper", upTo("zookeeper-kazoo", "create /leader", 1), "error OperationTimeout"},
+		{"ZooKeeper handshake", upTo("zookeeper-kazoo", "connect", 1), ""},
+		{"MySQL", upTo("mariadb-pymysql", "UPDATE", 1), lockWait},
+		{"MySQL rollback", upTo("mariadb-pymysql", "ROLLBACK", 1), ""},
+		{"MySQL execution with new types", upTo("mysql-connector-j", "GET_LOCK(jobs", 1), ""},
+		{"MySQL execution", upTo("mysql-connector-j", "GET_LOCK(held", 1), lockWait},
+		{"MongoDB", upTo("mongodb-pymongo", "findAndModify", 1), "error ExceededTimeLimit"},
+		{"MongoDB transaction", []turn{up(opMsg("\x0afind\x00\x08autocommit\x00\x00"))}, ""},
+		{"HTTP head that expects 100", upTo("s3-boto3", "If-None-Match", 1), ""},
 		{"opaque", []turn{up("\x01aa")}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -14,8 +14,12 @@ const maxDescribed = 64 << 10
 
 // http1 decodes HTTP/1.1 (RFC 9112). A request is one frame, and so is a response of known length.
 // Any other response may never end, so its head is the reply and its body continues it.
+//
+// A server may refuse a conditional write that expects "100 Continue" without reading its body, as S3
+// does. So the head of such a request is the request.
 type http1 struct {
 	body *streamedBody
+	owed int64 // how much of the body of a logged request is still to come
 }
 
 // streamedBody is the body of the current response.
@@ -23,9 +27,18 @@ type streamedBody struct {
 	id      ID
 	call    httpCall
 	status  int
+	header  http.Header
 	chunked bool
 	data    []byte
 }
+
+func (b *streamedBody) add(data []byte) {
+	if len(b.data)+len(data) <= maxDescribed {
+		b.data = append(b.data, data...)
+	}
+}
+
+func (b *streamedBody) describe() string { return line(b.call.api.reply(b.status, b.header, b.data)) }
 
 // httpCall is the detail of a call.
 type httpCall struct {
@@ -93,7 +106,11 @@ func readBody(b []byte, head int, length int64) (body []byte, size int) {
 	}
 }
 
-func (*http1) fromClient(c *Conn, b []byte) message {
+func (d *http1) fromClient(c *Conn, b []byte) message {
+	if n := min(d.owed, int64(len(b))); n > 0 {
+		d.owed -= n
+		return message{size: int(n)}
+	}
 	if b[0] < 'A' || b[0] > 'Z' {
 		return message{size: invalid}
 	}
@@ -105,17 +122,20 @@ func (*http1) fromClient(c *Conn, b []byte) message {
 	if err != nil || r.ProtoMajor != 1 || r.Method == http.MethodConnect {
 		return message{size: invalid}
 	}
-	body, size := readBody(b, head, r.ContentLength)
-	if size == incomplete && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
-		return message{early: head}
+	api := apiOf(r)
+	if r.ContentLength > 0 && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
+		d.owed = r.ContentLength
+		id := c.ask(api.request(r, nil), httpCall{r.Method, api})
+		c.commit(id)
+		return message{size: head, id: id}
 	}
+	body, size := readBody(b, head, r.ContentLength)
 	if size == incomplete && r.ContentLength < 0 {
 		return message{early: len(b)} // the client may wait for a response before it sends the next chunk
 	}
 	if size <= 0 {
 		return message{size: size}
 	}
-	api := apiOf(r)
 	return message{size: size, id: c.ask(api.request(r, body), httpCall{r.Method, api})}
 }
 
@@ -152,7 +172,8 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 	case id == 0 && c.up.passed > 0: // the body of this request may never be sent
 		return message{size: invalid}
 	case hasBody && r.ContentLength < 0:
-		d.body = &streamedBody{id: id, call: call, status: r.StatusCode, chunked: len(r.TransferEncoding) > 0}
+		d.body = &streamedBody{id: id, call: call, status: r.StatusCode, header: r.Header}
+		d.body.chunked = len(r.TransferEncoding) > 0
 	case hasBody:
 		body, m.size = readBody(b, head, r.ContentLength)
 		if m.size <= 0 {
@@ -160,7 +181,10 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 		}
 	}
 	if id != 0 {
-		m.id = c.answer(0, call.api.reply(r.StatusCode, body))
+		m.id = c.answer(0, call.api.reply(r.StatusCode, r.Header, body))
+	}
+	if d.owed > 0 && len(c.pending) == 0 { // the client may send the body or not
+		c.decoder = opaque{}
 	}
 	return m
 }
@@ -172,11 +196,9 @@ func (d *http1) continueBody(c *Conn, b []byte) message {
 		return message{size: len(b), continues: body.id}
 	}
 	data, size := readChunk(b)
-	if len(body.data)+len(data) <= maxDescribed {
-		body.data = append(body.data, data...)
-	}
+	body.add(data)
 	if size > 0 && data == nil {
-		c.log.Replied(body.id, line(body.call.api.reply(body.status, body.data)))
+		c.log.Replied(body.id, body.describe())
 		d.body = nil
 	}
 	return message{size: size, continues: body.id}
@@ -192,7 +214,7 @@ func (d *http1) reject(c *Conn, i int) (reply []byte, text string) {
 	if call.method != http.MethodHead {
 		reply = append(reply, body...)
 	}
-	return reply, call.api.reply(status, []byte(body))
+	return reply, call.api.reply(status, nil, []byte(body))
 }
 
 func statusText(status int) string { return words(strconv.Itoa(status), http.StatusText(status)) }

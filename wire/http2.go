@@ -2,8 +2,13 @@ package wire
 
 import (
 	"encoding/binary"
+	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
+
+	"golang.org/x/net/http2/hpack"
 )
 
 // The framing of HTTP/2 (RFC 9113, section 6).
@@ -22,42 +27,125 @@ const (
 	http2Priority   = 0x20
 
 	http2PrioritySize = 5
+	http2Cancel       = "\x00\x00\x00\x08" // an error code
+	http2MaxPayload   = 1 << 14            // that every peer accepts
+	http2TableSize    = 4096               // of HPACK, at first
 )
 
-// http2 decodes HTTP/2 without TLS, which is mostly gRPC. Each DATA frame of the client is a request,
-// as is a HEADERS frame that ends its stream. The reply is the server's next such frame on that stream.
-// Other frames are not requests. Messages are not shown, since their schema is unknown.
+// http2 decodes HTTP/2. A request is the frame that completes it, and its reply is the head of the
+// response, which the body continues.
+//
+// In gRPC each DATA frame of the client is a request, and the reply is the server's next one on that
+// stream. Its messages are not shown, since their schema is unknown.
 type http2 struct {
-	started bool
-	fields  hpack
-	block   []byte            // an incomplete block of header fields
-	ops     map[uint32]string // by open stream
+	started, answered bool // the client and the server have sent their prefaces
+	up, down          *hpack.Decoder
+	streams           map[uint32]*http2Stream
 }
 
-func (*http2) name() string { return "h2c" }
+// http2Stream is an open stream, and the detail of its calls.
+type http2Stream struct {
+	number uint32
+	method string // of gRPC; if it is set, the other fields are not used
 
-func newHTTP2() decoder { return &http2{ops: map[uint32]string{}} }
+	request  *http.Request // nil once it is logged
+	body     []byte
+	response streamedBody
+}
+
+func (*http2) name() string { return "h2" }
+
+func newHTTP2() decoder {
+	d := &http2{streams: map[uint32]*http2Stream{}}
+	d.up, d.down = hpack.NewDecoder(http2TableSize, nil), hpack.NewDecoder(http2TableSize, nil)
+	// The peers enforce their own limits.
+	d.up.SetAllowedMaxDynamicTableSize(maxMessage)
+	d.down.SetAllowedMaxDynamicTableSize(maxMessage)
+	return d
+}
 
 type http2Frame struct {
 	kind, flags byte
 	stream      uint32
-	payload     []byte
+	payload     []byte // without padding and priority
 }
 
-// readHTTP2 returns the frame at the beginning of b and its size, or incomplete.
-func readHTTP2(b []byte) (http2Frame, int) {
-	if len(b) < http2Header {
-		return http2Frame{}, incomplete
+// readHTTP2 returns the frame at the beginning of b and its size, or incomplete or invalid. It joins
+// HEADERS with their CONTINUATION frames.
+func readHTTP2(b []byte) (f http2Frame, size int) {
+	for more := true; more; {
+		rest := reader(b[size:])
+		if len(rest) < http2Header {
+			return f, incomplete
+		}
+		n := int(binary.BigEndian.Uint32(rest) >> 8)
+		if len(rest) < http2Header+n {
+			return f, incomplete
+		}
+		next := http2Frame{rest[3], rest[4], binary.BigEndian.Uint32(rest[5:]), rest[http2Header:][:n:n]}
+		switch {
+		case size == 0:
+			f = next.unpadded()
+		case next.kind == http2Continuation:
+			f.payload = append(slices.Clip(f.payload), next.payload...)
+		default:
+			return f, invalid
+		}
+		size += http2Header + n
+		more = f.kind == http2Headers && next.flags&http2EndHeaders == 0
 	}
-	size := http2Header + int(binary.BigEndian.Uint32(b)>>8)
-	if len(b) < size {
-		return http2Frame{}, incomplete
+	return f, size
+}
+
+func (f http2Frame) unpadded() http2Frame {
+	b := reader(f.payload)
+	if f.kind <= http2Headers && f.flags&http2Padded != 0 {
+		padding := int(b.little(1))
+		b = b.bytes(len(b) - padding)
 	}
-	return http2Frame{b[3], b[4], binary.BigEndian.Uint32(b[5:]), b[http2Header:size]}, size
+	if f.kind == http2Headers && f.flags&http2Priority != 0 {
+		b.bytes(http2PrioritySize)
+	}
+	f.payload = b
+	return f
+}
+
+func (f http2Frame) bytes() []byte {
+	b := binary.BigEndian.AppendUint32(nil, uint32(len(f.payload))<<8|uint32(f.kind))
+	b = binary.BigEndian.AppendUint32(append(b, f.flags), f.stream)
+	return append(b, f.payload...)
 }
 
 func (f http2Frame) endsStream() bool {
 	return f.kind == http2Reset || f.kind <= http2Headers && f.flags&http2EndStream != 0
+}
+
+// header decodes the fields of a frame, if it has any. Every block changes the state of the decoder.
+func (f http2Frame) header(d *hpack.Decoder) (h http.Header, ok bool) {
+	if f.kind != http2Headers {
+		return nil, true
+	}
+	fields, err := d.DecodeFull(f.payload)
+	h = http.Header{}
+	for _, field := range fields {
+		h.Add(field.Name, field.Value)
+	}
+	return h, err == nil
+}
+
+var grpcPath = pattern(`^/(?:\w+\.)+(\w+/\w+)$`)
+
+func newHTTP2Stream(number uint32, h http.Header) *http2Stream {
+	if method := grpcPath().FindStringSubmatch(h.Get(":path")); method != nil {
+		return &http2Stream{number: number, method: method[1]}
+	}
+	target, err := url.ParseRequestURI(h.Get(":path"))
+	if err != nil {
+		target = new(url.URL) // the server will say what is wrong with it
+	}
+	r := &http.Request{Method: h.Get(":method"), URL: target, Header: h}
+	r.ContentLength, _ = strconv.ParseInt(h.Get("Content-Length"), 10, 64)
+	return &http2Stream{number: number, request: r}
 }
 
 func (d *http2) fromClient(c *Conn, b []byte) message {
@@ -67,178 +155,131 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 		return message{size: n}
 	}
 	f, n := readHTTP2(b)
-	if n == incomplete {
-		return message{}
+	if n <= 0 {
+		return message{size: n}
 	}
-	if (f.kind == http2Headers || f.kind == http2Continuation) && !d.readFields(f) {
+	h, ok := f.header(d.up)
+	if !ok {
 		return message{size: invalid}
 	}
-	m := message{size: n}
-	if op := d.ops[f.stream]; op != "" && (f.kind == http2Data && len(f.payload) > 0 || f.kind == http2Headers && f.endsStream()) {
-		isSetup := strings.HasSuffix(op, "/Authenticate") || strings.HasPrefix(op, "Health/")
-		m.id = c.ask(Request{Op: op, Text: op + " (" + size(len(f.payload)) + ")", Background: isSetup}, f.stream)
+	if h.Get(":method") != "" {
+		d.streams[f.stream] = newHTTP2Stream(f.stream, h)
 	}
-	if f.endsStream() {
-		delete(d.ops, f.stream)
+	m := message{size: n}
+	switch s := d.streams[f.stream]; {
+	case s == nil:
+	case f.kind == http2Reset && s.oldest(c) < 0: // otherwise the reply may be on its way
+		delete(d.streams, f.stream)
+	case s.method != "" && f.kind == http2Data && len(f.payload) > 0:
+		isSetup := strings.HasSuffix(s.method, "/Authenticate") || strings.HasPrefix(s.method, "Health/")
+		m.id = c.ask(Request{Op: s.method, Text: s.method + " (" + size(len(f.payload)) + ")", Background: isSetup}, s)
+	case s.request != nil && f.kind <= http2Headers:
+		m.id = s.continueRequest(c, f)
 	}
 	return m
 }
 
-var grpcPath = pattern(`^/(?:\w+\.)+(\w+/\w+)$`)
-
-// readFields names a stream after its gRPC service and method. Another path may contain a key.
-func (d *http2) readFields(f http2Frame) bool {
-	from, to := 0, len(f.payload)
-	if f.kind == http2Headers && f.flags&http2Padded != 0 && to > 0 {
-		from, to = 1, to-int(f.payload[0])
+// continueRequest logs the request if f completes it. A server need not wait for the end of the stream
+// once it has as many bytes as were announced.
+func (s *http2Stream) continueRequest(c *Conn, f http2Frame) ID {
+	r := s.request
+	if f.kind == http2Data && len(s.body) < maxMessage {
+		s.body = append(s.body, f.payload...)
 	}
-	if f.kind == http2Headers && f.flags&http2Priority != 0 {
-		from += http2PrioritySize
+	if !f.endsStream() && (r.ContentLength <= 0 || int64(len(s.body)) < r.ContentLength) {
+		return 0
 	}
-	if from > to || len(d.block) > maxMessage {
-		return false
+	api := apiOf(r)
+	id := c.ask(api.request(r, s.body), s)
+	s.request, s.body, s.response = nil, nil, streamedBody{id: id, call: httpCall{r.Method, api}}
+	if f.kind == http2Headers && len(f.payload)+len(http2Malformed) > http2MaxPayload {
+		c.commit(id)
 	}
-	d.block = append(d.block, f.payload[from:to]...)
-	if f.flags&http2EndHeaders == 0 {
-		return true
-	}
-	path, ok := d.fields.path(d.block)
-	d.block, d.ops[f.stream] = nil, "HTTP/2"
-	if method := grpcPath().FindStringSubmatch(path); method != nil {
-		d.ops[f.stream] = method[1]
-	}
-	return ok
+	return id
 }
 
-func (*http2) fromServer(c *Conn, b []byte) message {
+// oldest returns the index of the stream's first unanswered request, or -1.
+func (s *http2Stream) oldest(c *Conn) int {
+	return slices.IndexFunc(c.pending, func(p call) bool { return p.detail == s })
+}
+
+func (d *http2) fromServer(c *Conn, b []byte) message {
 	f, n := readHTTP2(b)
-	m := message{size: n}
-	onStream := func(p call) bool { return p.detail == f.stream }
-	i := slices.IndexFunc(c.pending, onStream)
-	switch {
-	case n == incomplete || i < 0:
+	if n <= 0 {
+		return message{size: n}
+	}
+	d.answered = true
+	h, ok := f.header(d.down)
+	if !ok {
+		return message{size: invalid}
+	}
+	m, s := message{size: n}, d.streams[f.stream]
+	if s == nil {
+		return m
+	}
+	status, _ := strconv.Atoi(h.Get(":status"))
+	switch i := s.oldest(c); {
+	case s.response.status != 0 && f.kind == http2Data:
+		s.response.add(f.payload)
+		m.continues = s.response.id
+	case i < 0:
+	case s.method == "" && status >= http.StatusOK:
+		s.response.status, s.response.header = status, h
+		m.id = c.answer(i, s.response.describe())
 	case f.kind == http2Data:
 		m.id = c.answer(i, size(len(f.payload)))
 	case f.endsStream():
 		m.id = c.answer(i, "no message")
 	}
 	if f.endsStream() {
-		c.pending = slices.DeleteFunc(c.pending, onStream)
+		d.close(c, s)
 	}
 	return m
 }
 
-// hpack finds :path in blocks of header fields (RFC 7541). It decodes no other field, so that the
-// module needs no dependency for it, and credentials are never read.
-type hpack struct {
-	// table is the dynamic table, newest first, with "" for other fields than :path. An index counts
-	// from the newest entry, so it does no harm to keep some that the sender has evicted.
-	table []string
+// close forgets a stream, and describes its response again, now with the body.
+func (d *http2) close(c *Conn, s *http2Stream) {
+	if s.response.status != 0 {
+		c.log.Replied(s.response.id, s.response.describe())
+	}
+	c.pending = slices.DeleteFunc(c.pending, func(p call) bool { return p.detail == s })
+	delete(d.streams, s.number)
 }
 
-const (
-	hpackPath, hpackIndexHTML = 4, 5 // the entries of the static table that are named :path
-	hpackDynamic              = 62   // the first index of the dynamic table
-	hpackEntries              = 2048 // the most that fit in a table of 64 KiB
-)
-
-func (h *hpack) lookup(index int) string {
-	switch at := index - hpackDynamic; {
-	case index == hpackPath || index == hpackIndexHTML:
-		return "/"
-	case at >= 0 && at < len(h.table):
-		return h.table[at]
+func (d *http2) reject(c *Conn, i int) (reply []byte, text string) {
+	s, ok := c.pending[i].detail.(*http2Stream)
+	if !ok || s.method != "" || !d.answered {
+		return nil, ""
 	}
-	return ""
+	delete(d.streams, s.number)
+	call := s.response.call
+	status, contentType, body := call.api.rejection()
+	text = call.api.reply(status, nil, []byte(body))
+	if call.method == http.MethodHead {
+		body = ""
+	}
+	fields := literalField(":status", strconv.Itoa(status)) + literalField("content-type", contentType)
+	head := http2Frame{http2Headers, http2EndHeaders, s.number, []byte(fields)}
+	data := http2Frame{http2Data, http2EndStream, s.number, []byte(body)}
+	return append(head.bytes(), data.bytes()...), text
 }
 
-func (h *hpack) path(b []byte) (path string, ok bool) {
-	r := hpackReader{b: b}
-	for len(r.b) > 0 {
-		var field string
-		switch first := r.b[0]; {
-		case first&0x80 != 0: // indexed
-			field = h.lookup(r.int(7))
-		case first&0x40 != 0: // a literal that is added to the table
-			field = h.literal(&r, 6)
-			h.table = slices.Insert(h.table[:min(len(h.table), hpackEntries)], 0, field)
-		case first&0x20 != 0: // the size of the table
-			r.int(5)
-		default:
-			field = h.literal(&r, 4)
-		}
-		if field != "" {
-			path = field
-		}
-	}
-	return path, !r.failed
+// literalField encodes a short field so that it changes no table (RFC 7541, section 6.2.2).
+func literalField(name, value string) string {
+	return string([]byte{0, byte(len(name))}) + name + string([]byte{byte(len(value))}) + value
 }
 
-// literal reads a field, and returns its value if it is :path.
-func (h *hpack) literal(r *hpackReader, prefix int) string {
-	index := r.int(prefix)
-	if h.lookup(index) != "" || index == 0 && r.string(true) == ":path" {
-		return "/" + strings.TrimPrefix(r.string(true), "/")
-	}
-	return r.string(false)
-}
+// http2Malformed is a literal field with the name "X". A server must not process a request that has an
+// uppercase name (RFC 9113, section 8.2.1), and resets only its stream.
+const http2Malformed = "\x00\x01X\x00"
 
-type hpackReader struct {
-	b      []byte
-	failed bool
-}
-
-// int reads an integer that begins in the low bits of a byte.
-func (r *hpackReader) int(bits int) int {
-	if len(r.b) > 0 {
-		limit := 1<<bits - 1
-		if v := int(r.b[0]) & limit; v < limit {
-			r.b = r.b[1:]
-			return v
-		}
-		if v, n := binary.Uvarint(r.b[1:]); n > 0 && v < maxMessage {
-			r.b = r.b[1+n:]
-			return limit + int(v)
-		}
+// withdrawHTTP2 returns the frame that keeps the server from processing the request that b completes.
+// Fields must still reach it, or its table would differ from the client's.
+func withdrawHTTP2(b []byte) []byte {
+	f, _ := readHTTP2(b)
+	if f.kind != http2Headers {
+		return http2Frame{http2Reset, 0, f.stream, []byte(http2Cancel)}.bytes()
 	}
-	r.b, r.failed = nil, true
-	return 0
-}
-
-// string reads a string. Unless it is wanted, it is only skipped.
-func (r *hpackReader) string(wanted bool) string {
-	coded := len(r.b) > 0 && r.b[0]&0x80 != 0
-	n := r.int(7)
-	if n > len(r.b) {
-		r.b, r.failed = nil, true
-		return ""
-	}
-	s := r.b[:n]
-	r.b = r.b[n:]
-	switch {
-	case !wanted:
-		return ""
-	case coded:
-		return huffman(s)
-	}
-	return string(s)
-}
-
-// huffmanSymbols lists the symbols of HPACK's canonical Huffman code by the length of their codes.
-// Those with longer codes do not occur in the name of a method.
-var huffmanSymbols = [...]string{5: "012aceiost", 6: " %-./3456789=A_bdfghlmnpru", 7: ":BCDEFGHIJKLMNOPQRSTUVWYjkqvwxyz", 8: "&*,;XZ"}
-
-// huffman decodes b up to the first symbol that is not listed.
-func huffman(b []byte) string {
-	var s []byte
-	code, length := 0, 0 // code counts from the first of that length
-	for i := 0; i < 8*len(b) && length < len(huffmanSymbols)-1; i++ {
-		code, length = code<<1|int(b[i/8]>>(7-i%8)&1), length+1
-		if symbols := huffmanSymbols[length]; code < len(symbols) {
-			s, code, length = append(s, symbols[code]), 0, 0
-		} else {
-			code -= len(symbols)
-		}
-	}
-	return string(s)
+	f.flags, f.payload = http2EndHeaders|http2EndStream, append(slices.Clip(f.payload), http2Malformed...)
+	return f.bytes()
 }

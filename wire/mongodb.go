@@ -117,7 +117,7 @@ func mongoCommand(fields bsonFields) Request {
 	case !slices.Contains(mongoShown, name):
 		return Request{Op: op, Text: op}
 	}
-	arguments := slices.DeleteFunc(fields[1:], func(f bsonField) bool {
+	arguments := slices.DeleteFunc(slices.Clone(fields[1:]), func(f bsonField) bool {
 		return strings.HasPrefix(f.name, "$") || slices.Contains(mongoNoise, f.name) || f.text == "false"
 	})
 	return Request{Op: op, Text: words(op, fields[0].text, tidy(arguments.String(), maxLine))}

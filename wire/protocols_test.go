@@ -36,10 +36,13 @@ var respConversations = []conversation{
 		up(cmd("MULTI"), cmd("set", "k", "v", "NX"), cmd("EXEC")), down("+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n"),
 	}, want: []string{"[WATCH] k -> OK", `[GET] k -> "a\r\nb"`, "[MULTI] -> OK", "[SET] k v NX -> QUEUED", "[EXEC] -> [nil]"}},
 	{name: "RESP scripts", turns: []turn{
-		up(cmd("EVALSHA", "E0E1F9FABFC9D4800C877A703B823AC0578FF8DB", "1", "k", "v")), down("-NOSCRIPT No matching script.\r\n"),
+		up(cmd("EVALSHA", "ABCDF9FABFC9D4800C877A703B823AC0578FF8DB", "1", "k", "v")), down("-NOSCRIPT No matching script.\r\n"),
 		up(cmd("SCRIPT", "LOAD", "return 1")), down("$40\r\ne0e1f9fabfc9d4800c877a703b823ac0578ff8db\r\n"),
 		up(cmd("EVAL", "return 1", "1", "k", "v")), down(":1\r\n"),
-	}, want: []string{"[EVALSHA e0e1] k v -> error NOSCRIPT No matching script.", "~[SCRIPT LOAD e0e1] -> e0e1..f8db", "[EVAL e0e1] k v -> 1"}},
+	}, want: []string{
+		"[EVALSHA abcd] k v -> error NOSCRIPT No matching script.", "~[SCRIPT LOAD e0e1] (return 1) -> e0e1..f8db",
+		"[EVAL e0e1] (return 1) k v -> 1",
+	}},
 	{name: "RESP2 subscription", turns: []turn{
 		up(cmd("SUBSCRIBE", "a", "b"), cmd("SUBSCRIBE", "c"), cmd("PING")),
 		down(confirmation("*", "subscribe", "a", 1), confirmation("*", "subscribe", "b", 2), cmd("message", "a", "x"),
@@ -178,8 +181,11 @@ var httpConversations = []conversation{
 		up("PUT /b HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"), down("HTTP/1.1 100 Continue\r\n\r\n"),
 		up("hi"), down("HTTP/1.1 204 No Content\r\n\r\n"),
 		up(httpRequest("GET /c", "")), down("HTTP/1.0 200 OK\r\n\r\n", secret),
-	}, want: []string{"~[HEAD /ping] -> 200 OK", "[PUT /v1/kv/a?token] -> 200 OK: true", "[PUT /b] -> 204 No Content", "[GET /c] -> 200 OK"}},
-	{name: "HTTP names", turns: []turn{up(httpRequest("PUT /v3beta/kv/lock-7/x?acquire=1", ""))}, want: []string{"[PUT /v3beta/kv/*/x?acquire] PUT /v3beta/kv/lock-7/x?acquire"}},
+	}, want: []string{
+		"~[HEAD /ping] -> 200 OK", "[PUT /v1/kv/*?token] PUT /v1/kv/a?token -> 200 OK: true", "[PUT /b] -> 204 No Content",
+		"[GET /c] -> 200 OK",
+	}},
+	{name: "HTTP names", turns: []turn{up(httpRequest("PUT /v3beta/kv/lock-7/x?acquire=1", ""))}, want: []string{"[PUT /v3beta/kv/*/x?acquire] PUT /v3beta/kv/lock-7/x?acquire=1"}},
 	{name: "HTTP stream in both directions", byWrites: true, turns: []turn{
 		up(chunked("POST /keepalive HTTP/1.1", "a")), down(chunked("HTTP/1.1 200 OK", "b")), up("1\r\na\r\n"),
 	}, want: []string{"[write] 72 bytes"}},
@@ -244,7 +250,7 @@ var otherConversations = []conversation{
 	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "[write] 58 bytes", "[write] 104 bytes"}},
 	{name: "gRPC with the server's settings first", turns: []turn{
 		down(h2(4, 0, 0, "123456")), up(http2Preface, h2(4, 1, 0, ""), h2(1, 5, 1, "\x82\x04\x02/k")),
-	}, want: []string{"[HTTP/2] (5 bytes)"}},
+	}, want: []string{"[GET /k]"}},
 	{name: "TLS 1.2", turns: []turn{
 		up(clientHello), down(record(22, 90)), up(record(22, 37), record(20, 1), record(22, 40)), up(record(23, 30)), down("x"),
 	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "~[TLS]", "[write] 35 bytes -> 1 bytes"}},
@@ -253,7 +259,7 @@ var otherConversations = []conversation{
 		up(http2Preface, h2(4, 0, 0, ""), h2(1, 4, 1, "\x83"+unhex("448f60a924882d9dcb6571af9b8b1bfcd5")+"\x40\x05token\x07"+secret), h2(0, 1, 1, secret)),
 		up(h2(1, 4, 3, "\x83\xbf\xbe"), h2(0, 1, 3, "12345"), h2(6, 0, 0, "12345678"), h2(1, 5, 5, "\x82\x04\x02/k")),
 		down(h2(4, 0, 0, ""), h2(1, 5, 3, "\x88"), h2(1, 4, 1, "\x88"), h2(0, 0, 1, "123456"), h2(1, 5, 1, "")),
-	}, want: []string{"[KV/Txn] (7 bytes) -> 6 bytes", "[KV/Txn] (5 bytes) -> no message", "[HTTP/2] (5 bytes)"}},
+	}, want: []string{"[KV/Txn] (7 bytes) -> 6 bytes", "[KV/Txn] (5 bytes) -> no message", "[GET /k]"}},
 	{name: "memcached", byWrites: true, turns: []turn{up("get k\r\n"), down("END\r\n")}, want: []string{"[write] 7 bytes -> 5 bytes"}},
 	{name: "server first", byWrites: true, turns: []turn{down("220 hi\r\n"), up("AUTH ", secret, "\r\n")}, want: []string{"[write] 14 bytes"}},
 	{name: "like the beginning of HTTP", byWrites: true, turns: []turn{up("GET k"), down("vv"), up("!")}, want: []string{"[write] 6 bytes"}},
