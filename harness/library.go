@@ -25,9 +25,13 @@ type library struct {
 }
 
 func (s *slot) openLibrary(access subjects.Credentials) (*library, error) {
+	termination, access, err := live.Terminate(access)
+	if err != nil {
+		return nil, fmt.Errorf("client c%d: %w", s.index, err)
+	}
 	l := &library{directory: backend.Directory(s.run.instance), namespace: s.run.namespace, access: access}
 	for _, p := range s.proxies {
-		endpoint, err := p.NewEndpoint()
+		endpoint, err := p.NewTLSEndpoint(termination)
 		if err != nil {
 			l.close()
 			return nil, fmt.Errorf("client c%d: %w", s.index, err)

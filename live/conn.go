@@ -73,13 +73,19 @@ const (
 	aborted            // the sender's connection was reset
 )
 
+// stream is one end of a connection.
+type stream interface {
+	io.ReadWriter
+	CloseWrite() error
+}
+
 // run forwards the connection's bytes until it ends.
 func (c *conn) run() {
 	p := c.proxy
-	if c.connect() {
+	if client, server, ok := c.open(); ok {
 		var both sync.WaitGroup
-		both.Go(func() { c.forward(Requests, c.client, c.server) })
-		both.Go(func() { c.forward(Replies, c.server, c.client) })
+		both.Go(func() { c.forward(Requests, client, server) })
+		both.Go(func() { c.forward(Replies, server, client) })
 		both.Wait()
 	}
 	p.mu.Lock()
@@ -88,15 +94,35 @@ func (c *conn) run() {
 	delete(p.conns, c)
 }
 
-// connect dials the server once the handshake has passed the network: after a round trip,
-// or after a hold. It returns false if the connection ended before.
-func (c *conn) connect() bool {
+// open returns both ends of the connection, unless it has ended before they are ready.
+func (c *conn) open() (client, server stream, ok bool) {
+	if !c.roundTrip() || !c.connect() {
+		return nil, nil, false
+	}
+	if c.endpoint.tls == nil {
+		return c.client, c.server, true
+	}
+	if !c.roundTrip() {
+		return nil, nil, false
+	}
+	return c.handshake(c.endpoint.tls)
+}
+
+// roundTrip waits until a handshake has passed the network: for its latency, or for a hold. It returns
+// false if the connection ended before.
+func (c *conn) roundTrip() bool {
 	p := c.proxy
 	due := time.Now().Add(p.delay(Requests) + p.delay(Replies))
 	if !c.arrive(Requests, due) || !c.arrive(Replies, due) {
 		<-c.ctx.Done() // no response until the network heals
 		return false
 	}
+	return true
+}
+
+// connect dials the server. It returns false if the connection has ended.
+func (c *conn) connect() bool {
+	p := c.proxy
 	dialer := net.Dialer{Timeout: dialTimeout}
 	server, err := dialer.DialContext(c.ctx, "tcp", p.upstream)
 	p.mu.Lock()
@@ -115,7 +141,7 @@ func (c *conn) connect() bool {
 
 // forward copies one direction until the stream ends. A second goroutine reads chunks and sets
 // their due times; this one delivers them.
-func (c *conn) forward(dir Direction, from, to *net.TCPConn) {
+func (c *conn) forward(dir Direction, from, to stream) {
 	var reader sync.WaitGroup
 	reader.Go(func() { c.read(dir, from) })
 	defer reader.Wait()
@@ -153,7 +179,7 @@ func (c *conn) dequeue(dir Direction) *chunk {
 }
 
 // read queues the bytes from one side, followed by the end of the stream.
-func (c *conn) read(dir Direction, from *net.TCPConn) {
+func (c *conn) read(dir Direction, from stream) {
 	buffer := make([]byte, chunkSize)
 	for {
 		n, err := from.Read(buffer)
@@ -276,7 +302,7 @@ func (c *conn) arrive(dir Direction, due time.Time) bool {
 
 // deliver writes a chunk to its receiver, or closes the receiver's stream. It returns
 // false if the connection must be reset.
-func (c *conn) deliver(dir Direction, to *net.TCPConn, next *chunk) bool {
+func (c *conn) deliver(dir Direction, to stream, next *chunk) bool {
 	if c.exchange.losesEncrypted(dir, next.bytes) {
 		return false
 	}

@@ -14,6 +14,7 @@ import (
 type Endpoint struct {
 	proxy *Proxy
 	port  *port
+	tls   *Termination // nil if bytes pass as they are
 
 	// Guarded by proxy.mu.
 	listener net.Listener // nil while dials are refused, and after the proxy's Close
@@ -21,7 +22,10 @@ type Endpoint struct {
 }
 
 // NewEndpoint adds an endpoint, which lasts as long as the proxy.
-func (p *Proxy) NewEndpoint() (*Endpoint, error) {
+func (p *Proxy) NewEndpoint() (*Endpoint, error) { return p.NewTLSEndpoint(nil) }
+
+// NewTLSEndpoint is like NewEndpoint, but the endpoint terminates TLS if t is not nil.
+func (p *Proxy) NewTLSEndpoint(t *Termination) (*Endpoint, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -31,7 +35,7 @@ func (p *Proxy) NewEndpoint() (*Endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("live: proxy %q: %w", p.config.Name, err)
 	}
-	d := &Endpoint{proxy: p, port: port}
+	d := &Endpoint{proxy: p, port: port, tls: t}
 	p.endpoints = append(p.endpoints, d)
 	if p.refusals > 0 {
 		port.refuse(listener)

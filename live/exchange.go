@@ -16,8 +16,8 @@ type Protocol string
 const (
 	HTTP1 Protocol = "http/1.1"
 	NATS  Protocol = "nats"
-	// TLS is any encrypted protocol. Each read counts as one message, and losing it resets the
-	// connection.
+	// TLS is any encrypted protocol. Losing a message at random resets the connection, even if the
+	// proxy terminates TLS: HTTP/2 cannot go on after a gap either.
 	TLS Protocol = "tls"
 )
 
@@ -30,15 +30,11 @@ func (p Protocol) Injectable(k fault.Kind) (ok bool, reason string) {
 		if p == NATS {
 			return false, "the NATS protocol has no reply that throttles or refuses a request; HTTP does"
 		}
-	case fault.TargetedReject:
-		if p != TLS { // the log recognizes more protocols
-			return true, ""
-		}
 	default:
 		return true, ""
 	}
 	if p == TLS && k != fault.LoseRequest && k != fault.LoseReply {
-		return false, "a proxy cannot duplicate or reject an encrypted request"
+		return false, "a proxy cannot duplicate, throttle or refuse requests at random in an encrypted protocol"
 	}
 	if p == "" {
 		return false, "the server's protocol is not given; a proxy can parse requests in " + string(HTTP1) + " and " + string(NATS)

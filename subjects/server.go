@@ -39,7 +39,8 @@ type Credentials struct {
 	// Token is a bearer token or an AWS session token.
 	Token string
 	// TLS is set if the connection is encrypted, and includes the server name. PEM is the same
-	// configuration in a form that can be passed to another process.
+	// configuration in a form that can be passed to another process. If it is set, a subject gets
+	// the settings for its proxy, which terminates TLS.
 	TLS *tls.Config
 	PEM *protocol.TLS
 }
