@@ -35,7 +35,7 @@ const namespacePattern = `lockproof(?:[-_][[:xdigit:]]{16})?`
 var (
 	namespace = regexp.MustCompile(`lockproof[-_][[:xdigit:]]{16}`)
 	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
-	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|\b(?:0x)?\w{4}\.\.\w{4}\b|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
+	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
 	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
 	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
 	shortID   = regexp.MustCompile(`\b(vic|con|obs)\d`)
