@@ -30,6 +30,7 @@ var modules = []requirements{
 		"github.com/gofrs/flock",                  // locks on temporary directories
 		"github.com/mattn/go-runewidth",           // columns of a terminal
 		"github.com/tetratelabs/wazero",           // runs programs in the simulator; it has no dependencies
+		"golang.org/x/net",                        // HPACK, which imports only the standard library
 		"golang.org/x/sys",                        // clocks and locks of the system
 	}, []string{
 		"github.com/pmezard/go-difflib", "github.com/rivo/uniseg", "go.yaml.in/yaml/v3", "gonum.org/v1/gonum",
@@ -60,7 +61,7 @@ var modules = []requirements{
 	{"tools", []string{""}, nil, "nothing imports it", ""},
 	{"examples/ownlock", []string{module}, []string{
 		"github.com/HdrHistogram/hdrhistogram-go", "github.com/anishathalye/porcupine", "github.com/fsnotify/fsnotify", "github.com/gofrs/flock",
-		"github.com/mattn/go-runewidth", "github.com/rivo/uniseg", "golang.org/x/sys",
+		"github.com/mattn/go-runewidth", "github.com/rivo/uniseg", "golang.org/x/net", "golang.org/x/sys",
 	}, "a user of locktest gets no SDK, no server and no Docker", "it models a user's repository"},
 	{"examples/etcdmutex", []string{module, "go.etcd.io/etcd/", "go.uber.org/zap", "google.golang.org/grpc"}, nil, "a lock library as it is, and the server that it is for",
 		"it models a user's repository"},
