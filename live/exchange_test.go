@@ -141,7 +141,8 @@ func TestProtocolInjectable(t *testing.T) {
 	}{
 		{"", fault.Latency, ""}, {"", fault.LoseReply, "protocol is not given"}, {"", fault.Throttle, "protocol is not given"},
 		{HTTP1, fault.LoseReply, ""}, {HTTP1, fault.Refuse, ""}, {NATS, fault.DuplicateRequest, ""}, {NATS, fault.Throttle, "has no reply"},
-		{"", fault.TargetedReject, ""}, {TLS, fault.Throttle, "encrypted"}, {TLS, fault.TargetedReject, ""}, {TLS, fault.TargetedReset, ""},
+		{"", fault.TargetedReject, ""}, {TLS, fault.Throttle, "encrypted"}, {TLS, fault.TargetedReject, ""},
+		{TLS, fault.TargetedReset, ""},
 	} {
 		if ok, reason := c.protocol.Injectable(c.kind); ok != (c.want == "") || !strings.Contains(reason, c.want) {
 			t.Errorf("%s in %q: %v, %q", c.kind, c.protocol, ok, reason)

@@ -47,7 +47,8 @@ func newTerminated(t *testing.T, configure func(server, client *tls.Config)) *te
 	t.Cleanup(server.Close)
 	roots.AddCert(server.Certificate())
 
-	termination, access, err := Terminate(subjects.Credentials{TLS: direct, PEM: &protocol.TLS{ServerName: "example.com"}})
+	pem := &protocol.TLS{ServerName: "example.com"}
+	termination, access, err := Terminate(subjects.Credentials{TLS: direct, PEM: pem})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +152,8 @@ func TestTLSClientCertificateIsNotLent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w.client(&tls.Config{RootCAs: w.access.TLS.RootCAs, Certificates: []tls.Certificate{pair}}, false)("GET", "") == "failed" {
+	config := &tls.Config{RootCAs: w.access.TLS.RootCAs, Certificates: []tls.Certificate{pair}}
+	if w.client(config, false)("GET", "") == "failed" {
 		t.Error("a client with the certificate fails")
 	}
 }

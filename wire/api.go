@@ -104,7 +104,8 @@ func (p plainHTTP) reply(status int, header http.Header, body []byte) string {
 	if answer := strings.TrimSpace(string(body)); answer == "true" || answer == "false" {
 		return statusText(status) + ": " + answer
 	}
-	if code := s3Error().FindSubmatch(body[:min(len(body), maxScanned)]); code != nil && status >= http.StatusBadRequest {
+	code := s3Error().FindSubmatch(body[:min(len(body), maxScanned)])
+	if code != nil && status >= http.StatusBadRequest {
 		return "error " + string(code[1])
 	}
 	tag := labeled("ETag ", strings.Trim(header.Get("ETag"), `"`))

@@ -168,7 +168,8 @@ func (mongoDB) reject(c *Conn, i int) (reply []byte, text string) {
 	}
 	body := binary.LittleEndian.AppendUint32([]byte{0, 0, 0, 0, mongoBodySection}, uint32(4+len(fields)))
 	body = append(body, fields...)
-	reply, _ = binary.Append(nil, binary.LittleEndian, []uint32{uint32(mongoHeader + len(body)), 0, uint32(id), mongoMsg})
+	header := []uint32{uint32(mongoHeader + len(body)), 0, uint32(id), mongoMsg}
+	reply, _ = binary.Append(nil, binary.LittleEndian, header)
 	return append(reply, body...), "error ExceededTimeLimit"
 }
 
