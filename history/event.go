@@ -64,10 +64,44 @@ const (
 	// OpStore sets that data to Value: invoke when the holder passes it to the lock, which
 	// persists it with a later write, and ok when the lock confirms that it is stored.
 	OpStore
+
+	// The remaining operations occur only in probes; see [Op.OfProbe]. They belong to no process.
+
+	// OpDelay, OpCut, OpPause and OpSkew are faults of a client: invoke when one fires, and ok when it
+	// ends. A delay holds messages back, and loses none. A cut loses or rejects messages, or breaks a
+	// connection. A pause stops the process, and a skew offsets its wall clock.
+	OpDelay
+	OpCut
+	OpPause
+	OpSkew
+	// OpOutage and OpBreach are likewise faults of the server, and have no client. In a breach the server
+	// breaks its contract: its clock jumps, or it loses writes.
+	OpOutage
+	OpBreach
+	// OpStall (invoke, then ok) is a time in which the server answered nobody, with no fault active.
+	OpStall
+	// OpStart (info) records that the client's new process has reached the server.
+	OpStart
+	// OpRequest (info) records that the client sent a request. Lock is set if the request names it.
+	OpRequest
+	// OpExtend, OpReenter, OpLeave and OpDowngrade are calls on Grant: invoke, then ok, fail, or info if
+	// the lease has no such call. They are a manual renewal, a reentrant acquire, its release, and a
+	// downgrade, whose effect is also recorded as a release and an acquire.
+	OpExtend
+	OpReenter
+	OpLeave
+	OpDowngrade
+	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
+	OpSkip
 )
 
+// OfProbe reports whether o occurs only in probes. The checks of a lock's promises ignore such events.
+func (o Op) OfProbe() bool { return OpDelay <= o && o <= OpSkip }
+
 var opNames = [...]string{"invalid", "acquire", "renew", "release", "expire", "lost", "crash", "read", "write",
-	"resume", "give-up", "ask", "inspect", "tamper", "close", "tasks", "load", "store"}
+	"resume", "give-up", "ask", "inspect", "tamper", "close", "tasks", "load", "store",
+	"delay", "cut", "pause", "skew", "outage", "breach", "stall", "start", "request", "extend", "reenter", "leave",
+	"downgrade", "skip"}
 
 func (o Op) String() string {
 	if int(o) < len(opNames) {
@@ -326,7 +360,7 @@ func (e *Event) Validate() error {
 		return fmt.Errorf("value %d is out of range", e.Value)
 	case e.Mode > Shared:
 		return fmt.Errorf("mode %d is unknown", e.Mode)
-	case e.Lock == "" && e.Op != OpCrash && e.Op != OpClose && e.Op != OpTasks:
+	case e.Lock == "" && e.Op != OpCrash && e.Op != OpClose && e.Op != OpTasks && !e.Op.OfProbe():
 		return errors.New("lock is missing")
 	case len(e.Lock) > maxLockLen:
 		return fmt.Errorf("lock name is longer than %d bytes", maxLockLen)
@@ -350,12 +384,17 @@ func (e *Event) checkPhase() error {
 			return fmt.Errorf("acquire %v with grant %d: grant must be set on the ok, and only there", e.Phase, e.Grant)
 		}
 		return nil
-	case OpRenew, OpRelease:
+	case OpRenew, OpRelease, OpExtend, OpReenter, OpLeave, OpDowngrade:
+	case OpDelay, OpCut, OpPause, OpSkew, OpOutage, OpBreach, OpStall:
+		if e.Phase != Invoke && e.Phase != OK {
+			return fmt.Errorf("%v %v: phase must be invoke or ok", e.Op, e.Phase)
+		}
+		return e.checkNoGrant()
 	case OpExpire, OpLost, OpResume:
 		if e.Phase != Info {
 			return fmt.Errorf("%v %v: phase must be info", e.Op, e.Phase)
 		}
-	case OpCrash, OpGiveUp, OpTamper:
+	case OpCrash, OpGiveUp, OpTamper, OpStart, OpRequest, OpSkip:
 		if e.Phase != Info {
 			return fmt.Errorf("%v %v: phase must be info", e.Op, e.Phase)
 		}

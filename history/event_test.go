@@ -16,13 +16,16 @@ func validEvents() map[string]history.Event {
 	for ops, phases := range map[string][]history.Phase{
 		"acquire renew release inspect close tasks": {history.Invoke, history.OK, history.Fail, history.Info},
 		"expire lost resume crash give-up tamper":   {history.Info},
-		"ask load": {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
+		"delay cut pause skew outage breach stall":  {history.Invoke, history.OK},
+		"extend reenter leave downgrade":            {history.Invoke, history.OK, history.Fail, history.Info},
+		"start request skip":                        {history.Info},
+		"ask load":                                  {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
 	} {
 		for _, name := range strings.Fields(ops) {
 			for _, phase := range phases {
 				e := history.Event{At: 5, Lock: "a", Phase: phase}
-				e.Op, _ = historytest.Named(name, history.OpStore)
-				if !slices.Contains(strings.Fields("acquire inspect close tasks crash give-up tamper"), name) || e.Op == history.OpAcquire && phase == history.OK {
+				e.Op, _ = historytest.Named(name, history.OpSkip)
+				if !slices.Contains(strings.Fields("acquire inspect close tasks crash give-up tamper "+ofWorld), name) || e.Op == history.OpAcquire && phase == history.OK {
 					e.Grant = 1
 				}
 				all[name+" "+phase.String()] = e
@@ -34,7 +37,7 @@ func validEvents() map[string]history.Event {
 
 func TestValidatePhasesAndGrants(t *testing.T) {
 	valid := validEvents()
-	for op := range history.OpStore + 2 {
+	for op := range history.OpSkip + 2 {
 		for phase := range history.Info + 2 {
 			for grant := range int64(2) {
 				e := history.Event{At: 5, Lock: "a", Op: op, Phase: phase, Grant: grant}
@@ -52,7 +55,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		return strings.ReplaceAll("acquire P,renew P,release P,inspect P,close P,", "P", phase)
 	}
 	for fields, allowed := range map[string]string{
-		"Lock=":          "crash,close,tasks",
+		"Lock=":          "crash,close,tasks,extend,reenter,leave,downgrade," + strings.ReplaceAll(ofWorld, " ", ","),
 		"Holder=1":       "acquire fail,inspect ok",
 		"Since=1":        "acquire ok,renew ok,ask,lost",
 		"Until=1":        "acquire info,renew info,release info",
@@ -129,8 +132,8 @@ func TestEventString(t *testing.T) {
 }
 
 func TestConstantStrings(t *testing.T) {
-	got := fmt.Sprint(history.OpStore, history.OpStore+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
-	if want := "store op(18) info phase(5) exclusive shared held proof(3)"; got != want {
+	got := fmt.Sprint(history.OpSkip, history.OpSkip+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
+	if want := "skip op(32) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -170,3 +173,6 @@ func TestEventTextCoversEveryOp(t *testing.T) {
 		}
 	}
 }
+
+// ofWorld lists the operations of probes that are no calls.
+const ofWorld = "delay cut pause skew outage breach stall start request skip"

@@ -63,6 +63,12 @@ type Params struct {
 	// acknowledged, of any lock. They start the time for Promises.Recovery, and excuse nothing
 	// else. If a time is not known exactly, give the latest possible one.
 	LostWrites []time.Duration
+	// Profile is set if the history is that of a probe. It is then also checked for what every lock
+	// owes, whatever it promises. RequestTimeout is the timeout that the clients were given, and
+	// Strict makes every limitation a violation.
+	Profile        *Profile
+	RequestTimeout time.Duration
+	Strict         bool
 }
 
 // Interval is the half-open interval [From, To) of one client, in true time since the start of
@@ -100,6 +106,7 @@ func (p *Params) Validate() error {
 	}{
 		{"ttl", p.TTL}, {"heal_at", p.HealAt}, {"end", p.End}, {"round_trip", p.RoundTrip},
 		{"poll_every", p.PollEvery}, {"notice_slack", p.NoticeSlack}, {"lateness", p.Lateness},
+		{"request_timeout", p.RequestTimeout},
 	} {
 		if d.d < 0 || int64(d.d) > maxTime {
 			return fmt.Errorf("%s %v is out of range", d.name, d.d)
@@ -140,33 +147,43 @@ func (p *Params) Validate() error {
 			return fmt.Errorf("round_trips or reconnect %v is out of range", d)
 		}
 	}
+	if p.Profile != nil {
+		return errors.Join(p.Profile.Validate(), p.Promises.Validate())
+	}
 	return p.Promises.Validate()
 }
 
-// duration is a time.Duration that is encoded as a JSON string, such as "10s". It also reads "forever".
-type duration time.Duration
+// Duration is a time.Duration that is encoded as a JSON string, such as "10s". It also reads "forever".
+type Duration time.Duration
 
-func (s duration) MarshalText() ([]byte, error) { return []byte(time.Duration(s).String()), nil }
+// D returns s as a time.Duration.
+func (s Duration) D() time.Duration { return time.Duration(s) }
 
-func (s *duration) UnmarshalText(b []byte) error {
+func (s Duration) String() string { return s.D().String() }
+
+// MarshalText implements encoding.TextMarshaler.
+func (s Duration) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *Duration) UnmarshalText(b []byte) error {
 	if string(b) == "forever" {
-		*s = duration(Forever)
+		*s = Duration(Forever)
 		return nil
 	}
 	d, err := time.ParseDuration(string(b))
-	*s = duration(d)
+	*s = Duration(d)
 	return err
 }
 
 type intervalJSON struct {
 	Client int      `json:"client"`
-	From   duration `json:"from"`
-	To     duration `json:"to"`
+	From   Duration `json:"from"`
+	To     Duration `json:"to"`
 }
 
 func intervalsToJSON(all []Interval) (j []intervalJSON) {
 	for _, i := range all {
-		j = append(j, intervalJSON{i.Client, duration(i.From), duration(i.To)})
+		j = append(j, intervalJSON{i.Client, Duration(i.From), Duration(i.To)})
 	}
 	return j
 }
@@ -186,31 +203,34 @@ func convert[To, From ~int64](from []From) (to []To) {
 }
 
 type stallJSON struct {
-	From duration `json:"from"`
-	To   duration `json:"to"`
+	From Duration `json:"from"`
+	To   Duration `json:"to"`
 }
 
 // paramsJSON is Params as written in a header line.
 type paramsJSON struct {
-	TTL                 duration       `json:"ttl,omitzero"`
+	TTL                 Duration       `json:"ttl,omitzero"`
 	MaxClockDriftPPM    int64          `json:"max_clock_drift_ppm,omitempty"`
-	HealAt              duration       `json:"heal_at,omitzero"`
-	End                 duration       `json:"end,omitzero"`
+	HealAt              Duration       `json:"heal_at,omitzero"`
+	End                 Duration       `json:"end,omitzero"`
 	LivenessTTLs        int            `json:"liveness_ttls,omitempty"`
-	RoundTrip           duration       `json:"round_trip,omitzero"`
-	PollEvery           duration       `json:"poll_every,omitzero"`
-	NoticeSlack         duration       `json:"notice_slack,omitzero"`
+	RoundTrip           Duration       `json:"round_trip,omitzero"`
+	PollEvery           Duration       `json:"poll_every,omitzero"`
+	NoticeSlack         Duration       `json:"notice_slack,omitzero"`
 	Clients             int            `json:"clients,omitempty"`
 	Faulty              []intervalJSON `json:"faulty,omitempty"`
 	Disturbed           []intervalJSON `json:"disturbed,omitempty"`
-	RoundTrips          []duration     `json:"round_trips,omitempty"`
+	RoundTrips          []Duration     `json:"round_trips,omitempty"`
 	Outages             []intervalJSON `json:"outages,omitempty"`
-	Reconnect           duration       `json:"reconnect,omitzero"`
+	Reconnect           Duration       `json:"reconnect,omitzero"`
 	Stalls              []stallJSON    `json:"stalls,omitempty"`
-	Lateness            duration       `json:"lateness,omitzero"`
+	Lateness            Duration       `json:"lateness,omitzero"`
 	StoreContractBroken bool           `json:"store_contract_broken,omitempty"`
-	LostWrites          []duration     `json:"lost_writes,omitempty"`
+	LostWrites          []Duration     `json:"lost_writes,omitempty"`
 	Promises            *promisesJSON  `json:"promises,omitempty"`
+	Profile             *Profile       `json:"profile,omitempty"`
+	RequestTimeout      Duration       `json:"request_timeout,omitzero"`
+	Strict              bool           `json:"strict,omitempty"`
 	// Legacy fields of headers without promises. They are read but never written.
 	PromisesNotice bool `json:"promises_notice,omitempty"`
 	Tokens         bool `json:"tokens,omitempty"`
@@ -218,16 +238,16 @@ type paramsJSON struct {
 
 func (p Params) toJSON() paramsJSON {
 	j := paramsJSON{
-		TTL: duration(p.TTL), MaxClockDriftPPM: p.MaxClockDriftPPM, HealAt: duration(p.HealAt), End: duration(p.End),
-		LivenessTTLs: p.LivenessTTLs, RoundTrip: duration(p.RoundTrip), PollEvery: duration(p.PollEvery),
-		NoticeSlack: duration(p.NoticeSlack), Lateness: duration(p.Lateness), Clients: p.Clients,
+		TTL: Duration(p.TTL), MaxClockDriftPPM: p.MaxClockDriftPPM, HealAt: Duration(p.HealAt), End: Duration(p.End),
+		LivenessTTLs: p.LivenessTTLs, RoundTrip: Duration(p.RoundTrip), PollEvery: Duration(p.PollEvery),
+		NoticeSlack: Duration(p.NoticeSlack), Lateness: Duration(p.Lateness), Clients: p.Clients,
 		StoreContractBroken: p.StoreContractBroken, Promises: p.Promises.toJSON(),
 		Faulty: intervalsToJSON(p.Faulty), Disturbed: intervalsToJSON(p.Disturbed), Outages: intervalsToJSON(p.Outages),
-		LostWrites: convert[duration](p.LostWrites), RoundTrips: convert[duration](p.RoundTrips),
-		Reconnect: duration(p.Reconnect),
+		LostWrites: convert[Duration](p.LostWrites), RoundTrips: convert[Duration](p.RoundTrips),
+		Reconnect: Duration(p.Reconnect), Profile: p.Profile, RequestTimeout: Duration(p.RequestTimeout), Strict: p.Strict,
 	}
 	for _, s := range p.Stalls {
-		j.Stalls = append(j.Stalls, stallJSON{duration(s.From), duration(s.To)})
+		j.Stalls = append(j.Stalls, stallJSON{Duration(s.From), Duration(s.To)})
 	}
 	return j
 }
@@ -248,7 +268,7 @@ func (j paramsJSON) params() Params {
 		Lateness: time.Duration(j.Lateness), Clients: j.Clients, StoreContractBroken: j.StoreContractBroken,
 		Faulty: intervals(j.Faulty), Disturbed: intervals(j.Disturbed), Outages: intervals(j.Outages),
 		LostWrites: convert[time.Duration](j.LostWrites), RoundTrips: convert[time.Duration](j.RoundTrips),
-		Reconnect: time.Duration(j.Reconnect),
+		Reconnect: time.Duration(j.Reconnect), Profile: j.Profile, RequestTimeout: j.RequestTimeout.D(), Strict: j.Strict,
 	}
 	if j.Promises != nil {
 		p.Promises = j.Promises.promises()

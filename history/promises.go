@@ -216,8 +216,8 @@ func (p *Promises) Validate() error {
 // promisesJSON is Promises as written in a header line.
 type promisesJSON struct {
 	Holders        int          `json:"holders,omitempty"`
-	ShortestLease  duration     `json:"shortest_lease,omitzero"`
-	ShortestBelief duration     `json:"shortest_belief,omitzero"`
+	ShortestLease  Duration     `json:"shortest_lease,omitzero"`
+	ShortestBelief Duration     `json:"shortest_belief,omitzero"`
 	Release        ReleaseProof `json:"release"`
 	NoRetake       bool         `json:"no_retake,omitempty"`
 	EndIsFinal     bool         `json:"end_is_final,omitempty"`
@@ -225,23 +225,23 @@ type promisesJSON struct {
 	Tokens         bool         `json:"tokens,omitempty"`
 	KeepsTrying    bool         `json:"keeps_trying,omitempty"`
 	GrantsFree     bool         `json:"grants_free,omitempty"`
-	CallLimit      duration     `json:"call_limit,omitzero"`
-	RenewEvery     duration     `json:"renew_every,omitzero"`
+	CallLimit      Duration     `json:"call_limit,omitzero"`
+	RenewEvery     Duration     `json:"renew_every,omitzero"`
 	WaitGrants     int          `json:"wait_grants,omitempty"`
-	FairAfter      duration     `json:"fair_after,omitzero"`
+	FairAfter      Duration     `json:"fair_after,omitzero"`
 	FairPerClient  bool         `json:"fair_per_client,omitempty"`
 	HandsOver      bool         `json:"hands_over,omitempty"`
 	RenewalOff     bool         `json:"renewal_off,omitempty"`
 	FencedOnly     bool         `json:"fenced_only,omitempty"`
 	Requests       *budgetJSON  `json:"requests,omitempty"`
-	HandOff        duration     `json:"hand_off,omitzero"`
+	HandOff        Duration     `json:"hand_off,omitzero"`
 	Exact          bool         `json:"exact,omitempty"`
-	TasksEnd       duration     `json:"tasks_end,omitzero"`
-	Recovery       duration     `json:"recovery,omitzero"`
+	TasksEnd       Duration     `json:"tasks_end,omitzero"`
+	Recovery       Duration     `json:"recovery,omitzero"`
 
-	MaxRoundTrip      duration `json:"max_round_trip,omitzero"`
-	MaxQuietRoundTrip duration `json:"max_quiet_round_trip,omitzero"`
-	MaxOutage         duration `json:"max_outage,omitzero"`
+	MaxRoundTrip      Duration `json:"max_round_trip,omitzero"`
+	MaxQuietRoundTrip Duration `json:"max_quiet_round_trip,omitzero"`
+	MaxOutage         Duration `json:"max_outage,omitzero"`
 	WaitRoundTrips    int      `json:"wait_round_trips,omitempty"`
 }
 
@@ -258,14 +258,14 @@ type budgetJSON struct {
 
 func (p Promises) toJSON() *promisesJSON {
 	j := &promisesJSON{
-		Holders: p.Holders, ShortestLease: duration(p.ShortestLease), ShortestBelief: duration(p.ShortestBelief), Release: p.Release,
+		Holders: p.Holders, ShortestLease: Duration(p.ShortestLease), ShortestBelief: Duration(p.ShortestBelief), Release: p.Release,
 		NoRetake: p.NoRetake, EndIsFinal: p.EndIsFinal, LossNotice: p.LossNotice, Tokens: p.Tokens,
-		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: duration(p.CallLimit),
-		RenewEvery: duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
-		FairAfter: duration(p.FairAfter), HandOff: duration(p.HandOff), TasksEnd: duration(p.TasksEnd), Exact: p.Exact,
-		FairPerClient: p.FairPerClient, Recovery: duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
-		MaxRoundTrip: duration(p.MaxRoundTrip), MaxQuietRoundTrip: duration(p.MaxQuietRoundTrip),
-		MaxOutage: duration(p.MaxOutage), HandsOver: p.HandsOver,
+		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: Duration(p.CallLimit),
+		RenewEvery: Duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
+		FairAfter: Duration(p.FairAfter), HandOff: Duration(p.HandOff), TasksEnd: Duration(p.TasksEnd), Exact: p.Exact,
+		FairPerClient: p.FairPerClient, Recovery: Duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
+		MaxRoundTrip: Duration(p.MaxRoundTrip), MaxQuietRoundTrip: Duration(p.MaxQuietRoundTrip),
+		MaxOutage: Duration(p.MaxOutage), HandsOver: p.HandsOver,
 	}
 	if p.Requests != (RequestBudget{}) {
 		b := budgetJSON(p.Requests)

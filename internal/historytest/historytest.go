@@ -23,6 +23,7 @@ import (
 //	expire c0 9                   a single event
 //	paused c0 5-7                 also "disturbed c0 5-7", "outage c0 5-7" and "stall c-1 5-7"
 //	round-trip c0 5               the next element of Params.RoundTrips
+//	cut! c0 5-7                   an event that occurs only in probes
 //	lost-writes c-1 5-5           an element of Params.LostWrites
 //
 // By default the lock is "a", each item has its own process, grants and their tokens count from
@@ -59,6 +60,9 @@ func (s *scriptState) item(process int, words []string) {
 	client := int(number(words[1][1:]))
 	from, to, isCall := strings.Cut(words[2], "-")
 	op, isOp := Named(words[0], history.OpStore)
+	if name, ofProbe := strings.CutSuffix(words[0], "!"); ofProbe {
+		op, isOp = Named(name, history.OpSkip)
+	}
 	if !isOp {
 		to = cmp.Or(to, from)
 		s.interval(words[0], history.Interval{Client: client, From: time.Duration(number(from)), To: time.Duration(number(to))})
@@ -111,12 +115,14 @@ func (s *scriptState) defaults(e history.Event) history.Event {
 	switch e.Op {
 	case history.OpAcquire, history.OpRenew, history.OpRelease, history.OpInspect:
 		e.Requests = 1
-	case history.OpExpire, history.OpLost, history.OpResume, history.OpCrash, history.OpGiveUp, history.OpTamper:
+	case history.OpExpire, history.OpLost, history.OpResume, history.OpCrash, history.OpGiveUp, history.OpTamper,
+		history.OpStart, history.OpRequest, history.OpSkip:
 		e.Phase = history.Info
 	}
 	switch e.Op {
-	case history.OpAcquire, history.OpInspect, history.OpTamper:
-	case history.OpCrash, history.OpClose, history.OpTasks:
+	case history.OpAcquire, history.OpInspect, history.OpTamper, history.OpRequest:
+	case history.OpCrash, history.OpClose, history.OpTasks, history.OpDelay, history.OpCut, history.OpPause, history.OpSkew,
+		history.OpOutage, history.OpBreach, history.OpStall, history.OpStart, history.OpSkip:
 		e.Lock = ""
 	case history.OpGiveUp:
 		e.Process, e.Lock = s.acquire[e.Client].Process, s.acquire[e.Client].Lock

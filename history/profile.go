@@ -1,0 +1,126 @@
+package history
+
+import (
+	"errors"
+	"time"
+)
+
+// Profile describes a lock as measured in runs without faults. Durations are in true time.
+type Profile struct {
+	// Takeover is the time from the grant to a holder that crashes at once, until the next grant.
+	// Lease is the validity that the holder reported, or else the part of Takeover in which tries were refused.
+	Lease    Duration `json:"lease"`
+	Takeover Duration `json:"takeover"`
+	// Renewed reports that a holder keeps the lock for longer than that. RenewEvery is the interval
+	// between its requests, or 0 if it sends none.
+	Renewed    bool     `json:"renewed,omitempty"`
+	RenewEvery Duration `json:"renew_every,omitzero"`
+	// Session reports that a holder repeats only requests that an idle client sends too. Its leases then
+	// end with a session that is older than they are.
+	Session bool `json:"session,omitempty"`
+	// Permanent reports that the lock was not seen to expire. Lease and Takeover are then the ttl.
+	Permanent bool `json:"permanent,omitempty"`
+	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
+	SharedByThreads bool `json:"shared_by_threads,omitempty"`
+	// PollEvery is the interval between a waiter's requests, or 0 if it does not poll.
+	PollEvery Duration `json:"poll_every,omitzero"`
+	// HandOff is the time from a release to the grant to a waiter.
+	HandOff Duration `json:"hand_off,omitzero"`
+	// Deadline, LossSignal and Tokens report how a holder can tell that its lease has ended.
+	Deadline   bool `json:"deadline,omitempty"`
+	LossSignal bool `json:"loss_signal,omitempty"`
+	Tokens     bool `json:"tokens,omitempty"`
+}
+
+// maxProfileTime bounds the durations of a profile, so that their multiples cannot overflow.
+const maxProfileTime = 720 * time.Hour
+
+// Validate returns an error if a duration is out of range.
+func (m Profile) Validate() error {
+	for _, d := range []Duration{m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff} {
+		if d < 0 || d.D() > maxProfileTime {
+			return errors.New("the durations of the profile must be between 0 and 720h")
+		}
+	}
+	return nil
+}
+
+// Tied reports whether the lock ends with its holder's connection or process, and not by expiry.
+func (m Profile) Tied(ttl time.Duration) bool { return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4 }
+
+// StartupTime is how long a client may need to start and connect, or to reconnect after a fault.
+const StartupTime = 10 * time.Second
+
+// Timing has the bounds of a probe. Its script waits by them, and its history is checked against them.
+type Timing struct {
+	// Period is how long the lock may stay with a holder that has gone.
+	Period time.Duration
+	// Lease is how long a holder can count on the lock without a renewal.
+	Lease time.Duration
+	// ShortestLease is how long a lease that is not renewed lasts in every run.
+	ShortestLease time.Duration
+	// Expiry is how long a waiter needs to take over from a holder that does not renew.
+	Expiry time.Duration
+	// Release is how long a lock may stay held after its release has returned.
+	Release time.Duration
+	// WakeUp is how long a waiter may need to notice a release.
+	WakeUp time.Duration
+	// Silence is how long a client may go on sending requests for a lock that it has given up.
+	Silence time.Duration
+	// patience is the result of Patience for an undisturbed client.
+	patience time.Duration
+}
+
+// Timing returns the bounds for a lock that was asked for leases of ttl.
+func (m Profile) Timing(ttl time.Duration) Timing {
+	period, handOff, lease := max(ttl, m.Takeover.D()), m.HandOff.D(), m.Lease.D()
+	// A waiter that polls may have been lucky when the hand-off was measured.
+	notice := max(2*handOff, min(m.PollEvery.D(), period))
+	t := Timing{
+		Period: period,
+		Lease:  period,
+		// A lease above the ttl may be due to a server that rounds to seconds. A tenth is for clock drift.
+		ShortestLease: max(min(lease, ttl), lease-time.Second) * 9 / 10,
+		Expiry:        3*period/2 + notice,
+		// These two end well before the lease does, which would hide the bug.
+		Release: period / 4,
+		WakeUp:  period/4 + 2*handOff + min(m.PollEvery, m.Takeover/4).D(),
+		// A release may be retried, but that is pointless once the lease has expired.
+		Silence: 3 * period,
+		// A write in doubt may cost one lease, and its retry another. This allows for twice that.
+		patience: 4*period + notice,
+	}
+	if !m.Renewed && lease > 0 {
+		t.Lease = lease
+	}
+	return t
+}
+
+// Exposure says what the faults so far have done to a client.
+type Exposure uint8
+
+// The exposures, from the least to the most.
+const (
+	// Undisturbed means that there was no fault.
+	Undisturbed Exposure = iota
+	// Nearby means that another client had a fault, and may have left a lease behind.
+	Nearby
+	// Hit means that the client or the server had a fault, so that the client may have to reconnect.
+	Hit
+)
+
+// Patience returns how long a client may need to acquire a lock that nobody holds, or to learn of a loss.
+func (t Timing) Patience(e Exposure) time.Duration {
+	return t.patience + [...]time.Duration{Nearby: t.Expiry, Hit: max(t.Expiry, StartupTime)}[e]
+}
+
+// CallLimit returns how long a call may take that does not wait for the lock.
+func (t Timing) CallLimit(e Exposure) time.Duration { return max(t.Patience(e), StartupTime) }
+
+// Stalled returns for how long the host stalled between two true times.
+func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {
+	for _, s := range p.Stalls {
+		sum += max(0, min(s.To, to)-max(s.From, from))
+	}
+	return sum
+}
