@@ -38,6 +38,9 @@ func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events)
 	}
 	c.checkAll(ctx, &p, &v)
 	v.conclude()
+	if p.Profile != nil {
+		checkProbe(&c.index, &p, &v)
+	}
 	return v
 }
 

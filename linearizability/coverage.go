@@ -75,6 +75,9 @@ func (c *Checker) loadedCoverage(p *history.Params) Coverage {
 	waiting := newWaiters(len(x.locks))
 	for i := range h {
 		e := &h[i]
+		if e.Op.OfProbe() {
+			continue
+		}
 		v.count(e)
 		switch e.Op {
 		case history.OpCrash:

@@ -12,6 +12,11 @@
 // cause more violations. Client pauses, host stalls and timer lateness (see [history.Params])
 // extend every deadline.
 //
+// # Probes
+//
+// The history of a probe has a [history.Profile], and the events of its faults. It is also checked for what
+// every lock owes without promising it. Each failure is a [Symptom], and decides its property too.
+//
 // # Soundness
 //
 // A reported violation is real for the given history. Uncertainty is resolved in the lock's favor:

@@ -321,8 +321,8 @@ func (x *index) add(i int, e *history.Event) error {
 		l.tampered = append(l.tampered, e.At)
 		return nil
 	}
-	if e.Op == history.OpTasks {
-		return nil // noTaskLeak reads these events directly
+	if e.Op == history.OpTasks || e.Op.OfProbe() {
+		return nil // their checkers read these events directly
 	}
 	p := x.process(e)
 	if int(p.client) != e.Client {

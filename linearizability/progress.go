@@ -78,6 +78,9 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 	crashes := x.crashes
 	for i := range x.h {
 		e := &x.h[i]
+		if e.Op.OfProbe() {
+			continue
+		}
 		switch e.Op {
 		case history.OpRead, history.OpWrite, history.OpRenew, history.OpAsk,
 			history.OpInspect, history.OpTamper, history.OpTasks, history.OpLoad, history.OpStore:

@@ -79,6 +79,8 @@ func (s *Stream) Add(ctx context.Context, e history.Event) bool {
 	case ended:
 		s.gaveUp = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which ended in an earlier part",
 			e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
+	case e.Op.OfProbe() || s.params.Profile != nil:
+		s.gaveUp = "the history of a probe must be checked as a whole"
 	case e.Op == history.OpTamper && s.parts > 0:
 		s.gaveUp = fmt.Sprintf("the record of %s was modified externally at %s, which may excuse much earlier events", e.Lock, humanize.Time(e.At))
 	case len(s.part) >= 2*s.maxSize:

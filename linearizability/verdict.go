@@ -146,6 +146,8 @@ type Verdict struct {
 	StoreContractBroken bool `json:"store_contract_broken,omitempty"`
 	// Properties always contains all properties, in the order of their constants.
 	Properties []Property `json:"properties"`
+	// Symptoms are what went wrong in a probe, the gravest first.
+	Symptoms []Symptom `json:"symptoms,omitempty"`
 }
 
 // Property returns the property with the given name.
@@ -163,6 +165,8 @@ func (v *Verdict) add(p Property, promised *history.Promises) {
 	v.Properties = append(v.Properties, p)
 }
 
+const unexercised = "nothing happened that could have violated it"
+
 // conclude downgrades each OK without a checked case to NotApplicable, and sets the overall
 // verdict.
 func (v *Verdict) conclude() {
@@ -171,7 +175,7 @@ func (v *Verdict) conclude() {
 		case p.Verdict == Violation:
 			p.Checked = max(p.Checked, 1)
 		case p.Verdict == OK && p.Checked == 0:
-			p.Verdict, p.Detail = NotApplicable, "nothing happened that could have violated it"
+			p.Verdict, p.Detail = NotApplicable, unexercised
 			if len(p.Exempted) > 0 {
 				p.Detail += ", apart from exempt cases"
 			}

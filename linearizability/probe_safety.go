@@ -1,0 +1,231 @@
+package linearizability
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+)
+
+// exclusion checks that no more clients believe in a lock than it allows. It tells the overlaps that no
+// lock without a deadline can avoid from those that are bugs.
+func (c *probeCheck) exclusion() {
+	if c.Promises.FencedOnly {
+		return
+	}
+	stale := map[*grant]bool{}
+	var believers []tenure
+	for _, h := range c.holds {
+		believers = slices.DeleteFunc(believers, func(b tenure) bool { return b.lock != h.lock || b.to <= h.from })
+		rivals := slices.DeleteFunc(slices.Clone(believers), func(b tenure) bool { return !c.conflicts(b, h) })
+		believers = append(believers, h)
+		if !c.full(rivals) {
+			continue
+		}
+		first := rivals[0]
+		rivals = slices.DeleteFunc(rivals, func(b tenure) bool {
+			stale[b.grant] = stale[b.grant] || c.mayHaveExpired(b.grant, h.from)
+			stale[h.grant] = stale[h.grant] || c.mayHaveExpired(h.grant, b.from)
+			return stale[b.grant] || stale[h.grant]
+		})
+		s := Symptom{Client: h.client, At: h.from}
+		if c.exempt(!c.full(rivals), exemptMayHaveExpired) {
+			s.Kind, s.Limitation, s.Note = StaleHolder, true, clientName(first.client)+" still believes that it holds it"
+			c.add(s, "was granted the lock when the lease of c%d had ended without its knowledge", first.client)
+			continue
+		}
+		// Without a deadline, a holder that has outlasted one lease depends on renewing in time.
+		first, s.Kind, s.Note = rivals[0], TwoHolders, "two holders"
+		s.Timing = !c.Profile.Deadline && c.Profile.Renewed && c.ShortestLease > 0 && h.from-time.Duration(first.invoke) > c.ShortestLease
+		s.Undecided = s.Timing && c.missedRenewal(h.from)
+		c.exempt(s.Undecided, exemptStalled)
+		c.add(s, "had the lock while c%d still held it", first.client)
+	}
+}
+
+func clientName(client int) string { return "c" + humanize.Count(int64(client)) }
+
+func since(from, to time.Duration) string { return humanize.Time(int64(to - from)) }
+
+// conflicts reports whether two overlapping holds exclude each other. Those of one client may be one lease,
+// unless it promises otherwise. If the first is certainly valid, its threads share the lock.
+func (c *probeCheck) conflicts(first, second tenure) bool {
+	if first.mode == history.Shared && second.mode == history.Shared {
+		return false
+	}
+	if first.client != second.client || c.Promises.NoRetake {
+		return true
+	}
+	c.tally.count(exemptOwnLease)
+	e, _ := c.exposure(first.client, second.from)
+	if e == history.Undisturbed && !c.mayHaveExpired(first.grant, second.from) {
+		s := Symptom{Kind: SharedByThreads, Limitation: true, Client: first.client, At: second.from, Note: "granted to a second thread"}
+		c.add(s, "held the lock on two threads at once")
+	}
+	return false
+}
+
+// full reports whether the holds take all permits. Readers share one, and so may the holds of one client.
+func (c *probeCheck) full(holds []tenure) bool {
+	permits := map[[2]int64]bool{}
+	for _, h := range holds {
+		switch {
+		case h.mode == history.Shared:
+			permits[[2]int64{-1}] = true
+		case c.Promises.NoRetake:
+			permits[[2]int64{int64(h.client), h.id}] = true
+		default:
+			permits[[2]int64{int64(h.client)}] = true
+		}
+	}
+	return len(permits) >= max(1, c.Promises.Holders)
+}
+
+// mayHaveExpired reports whether the lease of g can have ended by a time, without a bug in the lock and
+// without its holder's knowledge. A fault explains that only for two expiries after its end: one for the
+// lease, and one for a session that outlived it.
+func (c *probeCheck) mayHaveExpired(g *grant, at time.Duration) bool {
+	m := c.Profile
+	if m.Deadline || m.Permanent {
+		return false
+	}
+	if !m.Renewed && at >= c.leaseStart(g, at)+c.ShortestLease {
+		return true
+	}
+	invoked := time.Duration(g.invoke)
+	return slices.ContainsFunc(c.faults, func(f episode) bool {
+		switch {
+		case !f.hits(int(g.client)) || f.op == history.OpSkew || f.op == history.OpCrash:
+			return false
+		case at < f.from || at-f.to-c.Stalled(f.to, at) > 2*c.Expiry:
+			return false
+		case invoked > f.to:
+			return m.Session && invoked < f.to+c.Expiry && at >= time.Duration(g.ok) // the fault may have doomed its session
+		case m.Tied(c.TTL) && f.op != history.OpDelay:
+			return true
+		}
+		// The lease may belong to a session, which was last renewed before the acquire.
+		return m.Renewed && at >= c.leaseStart(g, at)+min(c.TTL, max(m.Lease.D(), c.TTL/2))/2
+	})
+}
+
+// leaseStart returns the earliest time from which the server may count the lease that g has at a time.
+// That is shortly before the last request of the acquire, or before a fault that hit the acquire, or the
+// start of the last manual renewal.
+func (c *probeCheck) leaseStart(g *grant, at time.Duration) time.Duration {
+	lease, invoked, start := c.Profile.Lease.D(), time.Duration(g.invoke), time.Duration(g.ok)
+	if len(c.requests) > 0 {
+		// The reply may be to an old request, such as a watch.
+		start = max(start-lease/2, c.lastRequest(int(g.client), start))
+	}
+	for _, f := range c.faults {
+		if f.hits(int(g.client)) && f.overlaps(invoked, time.Duration(g.ok)) {
+			start = min(start, f.from)
+		}
+	}
+	start = max(invoked, start-lease/10)
+	for _, k := range c.calls {
+		if k.op == history.OpExtend && k.grant == g.id && k.succeeded() && k.to <= at {
+			start = max(start, k.from)
+		}
+	}
+	return start
+}
+
+// downgrades checks that no writer comes between the two leases of a downgrade. Exclusion does not show
+// that, since the history has a release and an acquire. A writer that came after the exclusive lease
+// may have expired proves nothing: the reply to the downgrade may have been late.
+func (c *probeCheck) downgrades() {
+	for _, k := range c.calls {
+		at, known := c.x.byGrant.get(k.grant)
+		if k.op != history.OpDowngrade || !k.succeeded() || !known {
+			continue
+		}
+		w := &c.x.grants[at]
+		if c.exempt(slices.ContainsFunc(c.faults, func(f episode) bool {
+			endsLeases := f.op == history.OpOutage || f.op == history.OpBreach || f.op == history.OpSkew
+			return endsLeases && f.overlaps(time.Duration(w.invoke), k.to)
+		}), exemptDisturbed) {
+			continue
+		}
+		c.count(false, notExempt)
+		for _, h := range c.holds {
+			between := h.ok > w.ok && h.from < min(k.to, time.Duration(w.invoke)+c.ShortestLease)
+			if between && h.lock == k.lock && h.client != k.client && h.mode == history.Exclusive {
+				s := Symptom{Kind: WriterInDowngrade, Client: h.client, At: h.from, Note: "during the downgrade"}
+				c.add(s, "was granted the write lock during a downgrade by c%d, which succeeded", k.client)
+			}
+		}
+	}
+}
+
+// leasesKept checks that an undisturbed client is granted a valid lease, and keeps it.
+func (c *probeCheck) leasesKept() {
+	shared := slices.ContainsFunc(c.symptoms, func(s Symptom) bool { return s.Kind == SharedByThreads })
+	for i := range c.x.grants {
+		g := &c.x.grants[i]
+		client, invoked, granted := int(g.client), time.Duration(g.invoke), time.Duration(g.ok)
+		lostAt, lost := c.lostAt(g)
+		overOnArrival := c.endOf(g) == granted
+		// A loss is dated at the last query before it, so a fault counts until the lease is released.
+		disturbed := slices.ContainsFunc(c.faults, func(f episode) bool {
+			blocked := overOnArrival && f.overlaps(c.lastRequest(client, granted), granted) // as by an open transaction
+			return blocked || f.hits(client) && invoked < c.settledAt(f) && f.from <= time.Duration(orNever(g.released))
+		})
+		s := Symptom{Timing: true, Client: client, At: lostAt}
+		switch {
+		case c.exempt(shared, exemptOwnLease), c.exempt(disturbed, exemptDisturbed):
+			continue
+		case overOnArrival && g.endOp == history.OpExpire:
+			s.Kind, s.Note, s.At = ExpiredGrant, "already expired", granted
+			s.Undecided = c.starved(max(invoked, c.lastRequest(client, granted)), granted, c.Lease/3)
+			c.add(s, "waited for %s, and was granted a lease that had already expired", since(invoked, granted))
+		case !lost:
+		case c.exempt(c.Profile.Takeover == 0, exemptNotMeasured):
+			continue
+		case c.exempt(!c.Profile.Renewed && lostAt >= c.leaseStart(g, lostAt)+c.ShortestLease, exemptMayHaveExpired):
+			continue
+		default:
+			s.Kind, s.Note, s.Undecided = LeaseLost, "lost, though undisturbed", c.Profile.Renewed && c.missedRenewal(lostAt)
+			c.add(s, "lost the lock %s after its grant, though no fault had hit it since", since(granted, lostAt))
+		}
+		c.count(s.Undecided, exemptStalled)
+	}
+}
+
+// lostAt returns when the holder of g learned that it had lost the lock. The expiry of a lease that is
+// not renewed is no loss.
+func (c *probeCheck) lostAt(g *grant) (at time.Duration, lost bool) {
+	switch {
+	case g.endOp == history.OpLost, g.endOp == history.OpExpire && c.Profile.Renewed:
+		return c.endOf(g), true
+	case g.endOp == history.OpRelease && g.releasePhase == history.Fail:
+		return time.Duration(g.released), true
+	}
+	return 0, false
+}
+
+// lossesSignaled checks that a holder is told after another client has taken over, if the lock has a
+// signal. In a semaphore whose leases expire, the other client may have taken another permit.
+func (c *probeCheck) lossesSignaled() {
+	if !c.Profile.LossSignal || c.Promises.Holders > 1 && !c.Profile.Renewed {
+		return
+	}
+	for _, h := range c.holds {
+		to := min(h.to, c.end)
+		next := slices.IndexFunc(c.holds, func(r tenure) bool {
+			conflicts := r.mode == history.Exclusive || h.mode == history.Exclusive
+			return conflicts && r.lock == h.lock && r.client != h.client && r.ok > h.ok && r.from < to
+		})
+		e, calm := c.exposure(h.client, to)
+		if next < 0 || c.Promises.Holders > 1 && e != history.Hit || c.exempt(calm > to, exemptDisturbed) {
+			continue
+		}
+		from := max(calm, c.holds[next].from)
+		if s, late := c.overdue(from, to, c.Patience(e)); late {
+			s.Kind, s.Client, s.Note = NeverTold, h.client, "still believes that it holds the lock"
+			c.add(s, "got no loss signal within %s, though another client had been granted the lock", since(from, to))
+		}
+	}
+}
