@@ -1,0 +1,189 @@
+package script
+
+// An aftermath replaces the rest of a script once its fault has fired. It is the same for every script:
+//
+//	victim     --call--X fault ............| settle | retry, release |         | reuse
+//	contender          |-- acquires --|== stays, or leaves ==========|
+//	observer                                        try             try  acquire
+
+// rival is the contender's acquire during the fault, and stale the victim's lease that another has replaced.
+const rival, stale Handle = "rival", "stale"
+
+// The steps of an aftermath, by which findings are named.
+const (
+	// StepRetry is an acquire, and StepLateRelease a release, by a victim whose lease has ended.
+	StepRetry, StepLateRelease = "retry", "late-release"
+	// StepRecover tests that the lock is available again, and StepReuse that the victim still works.
+	StepRecover, StepReuse = "recover", "reuse"
+)
+
+// Aftermath returns what the clients do once f has fired.
+func (f Fault) Aftermath() Action {
+	return Do(f.Then.If(Not(Is(Overlapping))), overlap().If(Is(Overlapping)), resolve(), reuse())
+}
+
+// contend lets the contender acquire the lock during a fault that holds the victim up, and ends the fault.
+func contend() Action {
+	return Do(
+		Release(OfContender), Acquire(Contender, rival).For(Expiry),
+		// The victim's message is late even if the lock was free.
+		leave(Wait(RestOfPeriod.Times(1))), unblock(),
+	)
+}
+
+// goOn is like contend, for a fault after which the victim's call goes on.
+func goOn() Action {
+	return Do(settle(), Pick("holder", Holding.Of(OfContender)), challenge("holder").If(Holding.Of("holder")), contend())
+}
+
+// cutIn lets the contender make one attempt while the victim's request is in flight. If it comes and goes,
+// a waiting victim must notice that.
+func cutIn() Action {
+	return Do(
+		Release(OfContender), Try(Contender, rival).For(ExpiryBound.Times(1)), leave(), unblock(),
+		Do(
+			Wait(WakeUpBound.Times(Margin)).Until(Not(Waiting.Of(OfVictim))),
+			challenge("").If(Waiting.Of(OfVictim)),
+		).If(Released.Of(rival)),
+	)
+}
+
+// leave releases the contender's lease, unless it stays.
+func leave(then ...Action) Action {
+	leaves := Do(Release(rival), Do(then...)).If(Holding.Of(rival))
+	return Do(Do(leaves).If(Is(Leaving)), Do(leaves).If(Is(Resembling)))
+}
+
+// unblock ends the fault. A request that waited for the victim's open transaction may then get a lease
+// that counts from before. Too little is left of that to challenge it.
+func unblock() Action {
+	return Do(
+		Pick("blocked", Waiting.Of(rival)), Heal(), settle(),
+		Wait(Brief).Until(Not(Waiting.Of("blocked"))), Release("blocked").If(ShortLived.Of("blocked")),
+	)
+}
+
+// settle lets the victim act on the start or the end of the fault. A fixed lease leaves no time for stalls.
+func settle() Action {
+	return Do(
+		Wait(Span{Unit: LeaseBound, Times: Brief.Times, Elastic: true}).Until(Is(Settled)).If(Is(Renewed)),
+		Wait(LeaseBound.Times(2*Brief.Times)).Until(Is(Settled)).If(Not(Is(Renewed))),
+	)
+}
+
+// cancel cancels the victim's acquire while its message is in flight.
+func cancel() Action {
+	return Do(Cancel(OfVictim), Wait(Brief).Until(Not(Waiting.Of(OfVictim))), Heal(), settle(), Finish(OfVictim))
+}
+
+// overlap makes the victim's next call while its request is in flight: a release if it holds the lock, and
+// otherwise an acquire. If the first call has not returned, that is another thread's.
+func overlap() Action {
+	return Do(
+		Release(OfContender), Pick("held", Holding.Of(OfVictim)),
+		Do(Release("held").For(Brief), Heal(), settle(), Finish("held"), tryUntilFree("held")).If(Granted.Of("held")),
+		Do(
+			Cancel(OfVictim),
+			Do(Wait(Expiry).Until(Not(Open.Of(OfVictim))), Pick("same", Open.Of(OfVictim))).If(Is(SharedByThreads)),
+			Do(Acquire(Victim, "next").For(NoWait), Wait(Expiry).Until(Not(Waiting.Of("next")))).If(Not(Open.Of("same"))),
+			Heal(), settle(),
+		).If(Not(Granted.Of("held"))),
+	)
+}
+
+// resolve brings every acquire to its end, and tests that the lock is then available.
+func resolve() Action {
+	return Do(
+		// The end of the fault may just have freed the lock. Canceling the wait then would be a second fault.
+		Wait(Brief).Until(Not(Waiting.Of(rival))), Release(rival).If(Waiting.Of(rival)),
+		Pick(rival, Holding.Of(rival)), challenge(rival),
+		Pick(stale, Holding.Of(OfVictim)), Pick(stale, Superseded.Of(stale)), releaseStale().If(Holding.Of(stale)),
+		Do(
+			Release(OfContender), Pick("granted", Granted.Of(OfVictim)), Release("granted"), takeTurns(),
+		).As(Step{Name: StepRecover}),
+	)
+}
+
+// releaseStale plays a victim whose lease has ended: it waits for the loss signal, acquires again, renews and
+// releases. None of that may harm the next holder.
+func releaseStale() Action {
+	retry, lateRelease := Step{Name: StepRetry}, Step{Name: StepLateRelease}
+	return Do(
+		Finish(stale), awaitLossSignal(stale),
+		// A client may refuse a lock that it has not released.
+		Do(
+			Wait(RestOfDoubt.Times(1)), Fill(),
+			Try(Contender, "twin").Read().For(Brief).As(retry).If(Reading.Of(stale)),
+			Try(Victim, "twin").For(Brief).As(retry).If(Not(Reading.Of(stale)), Not(Is(SharedByThreads))),
+			Do(Release(stale).As(lateRelease), challenge("twin")).If(Holding.Of("twin")),
+			Release("twin"),
+		).If(Is(Resembling), Not(Holding.Of(rival))),
+		Do(
+			Try(Victim, "again").As(retry), keep("again").If(Holding.Of("again")),
+		).If(Is(Leaving), Not(Holding.Of(rival))),
+		Do(
+			Release(rival).If(Aging.Of(rival)),
+			Do(Fill(), Acquire(Contender, rival).For(Expiry), Release(rival).If(Waiting.Of(rival))).If(Not(Holding.Of(rival))),
+			Do(
+				Try(Victim, "again").For(Brief).As(retry), Renew(stale).For(Brief).If(Renewable.Of(stale)),
+				Release(stale).As(lateRelease), challenge(rival), Release("again"),
+			).If(Holding.Of(rival)),
+		).If(Holding.Of(stale)),
+	)
+}
+
+// awaitLossSignal waits until the victim knows that a lease has ended. If the lock is not known to have a
+// signal, it waits only for the next renewals, which would show one.
+func awaitLossSignal(h Handle) Action {
+	return Do(
+		Wait(Beyond(PatienceBound)).Until(Not(Believed.Of(h))).If(Is(OwesLossSignal)),
+		Wait(Renewal.Times(2)).Until(Not(Believed.Of(h))),
+	)
+}
+
+// takeTurns lets a victim that still waits, and then the observer, acquire the lock that all holders have left.
+func takeTurns() Action {
+	return Do(
+		Wait(Expiry).Until(Not(Waiting.Of(OfVictim))),
+		Do(challenge(""), Release(OfVictim)).If(Holding.Of(OfVictim), Not(Waiting.Of(OfVictim))),
+		Acquire(Observer, "next").For(NoWait),
+		Do(
+			Wait(Beyond(PatienceBound)).Until(Not(Waiting.Of(OfVictim)), Holding.Of("next")),
+			Do(Release("next"), Finish(OfVictim), Acquire(Observer, "next").For(NoWait)).If(Holding.Of("next")),
+			Pick("granted", Holding.Of(OfVictim)), Release("granted"),
+		).If(Open.Of(OfVictim)),
+		// A lock without expiry is freed only by repeating a release that failed, of which its holder was told.
+		// A client that still renews the lease gets no such help.
+		Await("next").For(Expiry), ReleaseAgain(OfVictim).If(Not(Holding.Of("next")), Is(Silent)),
+		Await("next"), Release("next"),
+	)
+}
+
+// reuse tests that the victim works as before. It may keep separate state for each mode.
+func reuse() Action {
+	return Do(
+		Do(
+			Acquire(Victim, "early"), challenge("early"), holdAgainstObserver("early", RestOfDoubt.Times(1)),
+			// Only the end of its session excuses the loss of this lease.
+			awaitLossSignal("early").If(Holding.Of("early")), Release("next"), Release("early"), Wait(RestOfDoubt.Times(1)),
+		).If(Is(InDoubt)),
+		Fill().If(Not(Is(Renewed))),
+		Do(Acquire(Victim, "reader").Read(), keep("reader")).If(Reading.Of(OfVictim)),
+		Acquire(Victim, "writer"), keep("writer"), fallSilent(),
+	).As(Step{Name: StepReuse})
+}
+
+// keep challenges a lease and releases it. One that is renewed is first held until it would have expired.
+func keep(h Handle) Action {
+	outlast := PeriodBound.Times(1 + Brief.Times)
+	return Do(challenge(h), Do(holdAgainstObserver(h, outlast), Release("next")).If(Is(SendsRenewals)), Release(h))
+}
+
+// holdAgainstObserver holds the lock while the observer waits, and then hands it over. The lease is not
+// released if the observer was granted the lock before that.
+func holdAgainstObserver(h Handle, s Span) Action {
+	return Do(
+		Acquire(Observer, "next").For(NoWait), Wait(s).Until(Not(Waiting.Of("next"))),
+		Do(Release(h), Await("next")).If(Not(Holding.Of("next"))),
+	)
+}

@@ -1,0 +1,139 @@
+package script
+
+import (
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+)
+
+// A Fault is one way to disturb the victim.
+type Fault struct {
+	// Name is part of the name of a probe, and Trigger of the ID of a finding.
+	Name    string
+	Trigger Trigger
+	// Sites says where the fault begins, and what the world injects there.
+	Sites []Site
+	// Then is what the clients do once it has fired. It must Heal.
+	Then Action
+}
+
+// A Site selects places in scripts: each request of a step if Inject has a Moment, and otherwise its start.
+type Site struct {
+	// Inject has no Kind if the world has nothing to do. The Amount of a clock offset is in periods.
+	Inject fault.Fault
+	// Calls and Steps, if set, select steps by their kind of call and by name.
+	Calls []Call
+	Steps []string
+	// Reactions are the variants of the probe. The default is Stays.
+	Reactions []Reaction
+}
+
+// AtRequest reports whether the fault is aimed at a request.
+func (s Site) AtRequest() bool { return s.Inject.Selector.Moment != "" }
+
+// Selects reports whether the site is in a step.
+func (s Site) Selects(step Step) bool {
+	return (s.Calls == nil || slices.Contains(s.Calls, step.Call)) && (s.Steps == nil || slices.Contains(s.Steps, step.Name))
+}
+
+// Trigger says how a fault disturbs a call.
+type Trigger string
+
+// The triggers.
+const (
+	NoFault     Trigger = "no-fault"
+	Late        Trigger = "late"
+	Interrupted Trigger = "interrupted"
+	Canceled    Trigger = "canceled"
+	ClockSkew   Trigger = "clock"
+	ServerDown  Trigger = "server"
+	// Breach is a fault that no lock can be expected to withstand.
+	Breach Trigger = "server-contract"
+)
+
+// Reaction names a variant of a probe.
+type Reaction string
+
+// The reactions.
+const (
+	// Stays means that the contender still holds the lock when the fault ends.
+	Stays Reaction = ""
+	// Leaves means that the contender has come and gone by then. The victim acquires again before it
+	// releases.
+	Leaves Reaction = "leaves"
+	// Lookalike is like Leaves, but the victim releases while the lock has a lease that resembles its
+	// stale one: another reader's, or its own next one.
+	Lookalike Reaction = "lookalike"
+	// Overlaps means that the victim makes its next call while the request is in flight.
+	Overlaps Reaction = "overlaps"
+)
+
+// The faults that other packages refer to.
+const (
+	CutIn, DelayRequest, DelayReply     = "turn", "delay-request", "delay-reply"
+	ServerClockAhead, ServerLosesWrites = "server-clock-ahead", "server-loses-writes"
+)
+
+// clockShift is the size of a client's clock fault, in periods. It exceeds any allowance for skew that is
+// proportional to the lease, and any wait of a script.
+const clockShift = 60
+
+// faults lists all faults. Of two that show a bug alike, a report shows the earlier, so those with the
+// shortest story come first.
+func faults() []Fault {
+	sent := func(k fault.Kind) Site {
+		return Site{Inject: fault.Fault{Kind: k, Selector: fault.Selector{Moment: fault.Sent}}}
+	}
+	applied := func(k fault.Kind) Site {
+		return Site{Inject: fault.Fault{Kind: k, Selector: fault.Selector{Moment: fault.Applied}}}
+	}
+	client := func(k fault.Kind, amount int64, steps ...string) Site {
+		return Site{Inject: fault.Fault{Kind: k, Amount: amount}, Steps: steps}
+	}
+	server := func(k fault.Kind, amount int64, steps ...string) Site {
+		return Site{Inject: fault.Fault{Kind: k, Target: fault.Store, Amount: amount}, Steps: steps}
+	}
+	holding := func(k fault.Kind) Site {
+		return client(k, 0, StepHold, "hold-shared").with(Stays, Leaves, Lookalike)
+	}
+	return []Fault{
+		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}, contend()},
+		{"crash", Interrupted, []Site{
+			applied(fault.TargetedCrash), client(fault.Crash, 0, StepHold, "hold-shared", "waiting"),
+		}, Do(Heal(), contend())},
+		{"cancel-reply", Canceled, []Site{applied(fault.TargetedDelay).in(Acquiring)}, cancel()},
+		{"cancel-request", Canceled, []Site{sent(fault.TargetedDelay).in(Acquiring)}, cancel()},
+		{"cancel", Canceled, []Site{client("", 0, "waiting")}, cancel()},
+		{CutIn, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves)}, cutIn()},
+		{DelayReply, Late, []Site{
+			applied(fault.TargetedDelay).with(Stays, Leaves), applied(fault.TargetedDelay).in(Renewing).with(Overlaps),
+		}, contend()},
+		{"lose-request", Interrupted, []Site{sent(fault.TargetedLoseRequest)}, contend()},
+		{"lose-reply", Interrupted, []Site{applied(fault.TargetedLoseReply)}, contend()},
+		{"reset-request", Interrupted, []Site{sent(fault.TargetedReset)}, goOn()},
+		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
+		{"error-reply", Interrupted, []Site{sent(fault.TargetedReject)}, goOn()},
+		{"partition", Interrupted, []Site{
+			applied(fault.TargetedPartition), holding(fault.Partition), client(fault.Partition, 0, "waiting"),
+		}, contend()},
+		{"pause", Late, []Site{
+			applied(fault.TargetedPause), holding(fault.Pause), client(fault.Pause, 0, "waiting", "downgrade"),
+		}, contend()},
+		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, "waiting")}, goOn()},
+		{"clock-behind", ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, "waiting")}, goOn()},
+		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold, "waiting")}, Do(Heal(), goOn())},
+		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}, Do(Heal(), goOn())},
+		{ServerClockAhead, Breach, []Site{server(fault.ClockOffset, 2, StepHold)}, goOn()},
+		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepHold)}, Do(Heal(), goOn())},
+	}
+}
+
+func (s Site) with(reactions ...Reaction) Site {
+	s.Reactions = reactions
+	return s
+}
+
+func (s Site) in(calls ...Call) Site {
+	s.Calls = calls
+	return s
+}
