@@ -1,30 +1,68 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Acquisition is one acquire of a Script, and the lease that it is granted. After an error the client
-// acquires again, as an application would. It is safe for concurrent use.
+// Acquisition is one acquire of a Script, and the calls on the lease that it is granted. The client makes
+// them one at a time, in the order in which they were asked for. It is safe for concurrent use.
 type Acquisition struct {
-	d      *Driver
-	client int
-	name   string
+	d       *Driver
+	client  int
+	name    string
+	options subjects.Options
 
-	mu       sync.Mutex
-	times    Times
-	err      error  // of the last attempt that failed
-	task     *task  // nil until the acquire begins
-	giveUp   func() // cancels the current attempt
-	canceled bool
-	returned bool   // no further attempt is made
-	grant    *grant // nil unless it was granted
+	mu      sync.Mutex
+	status  Status
+	task    *task  // nil until the acquire begins
+	giveUp  func() // cancels the current attempt
+	persist bool
+	grant   *grant         // nil unless it was granted
+	inner   subjects.Lease // from Reenter
+	calls   []history.Op   // that have not returned; the first is in progress
+}
+
+// Phase is the stage of an Acquisition.
+type Phase int
+
+// The phases, in their order. Only Persist leads back.
+const (
+	// Waiting means that the acquire has not returned, or will be repeated.
+	Waiting Phase = iota
+	// Holding means that it was granted, and no release was asked for. The lease may have ended.
+	Holding
+	// Releasing means that a release was asked for and has not returned.
+	Releasing
+	// Done means that the acquire failed, the release returned, or the client crashed or was closed.
+	Done
+)
+
+// Status is a snapshot of an Acquisition.
+type Status struct {
+	Times
+	Client int
+	Lock   string
+	Phase  Phase
+	// Err is the error of the last attempt that failed, or of the last call on the lease.
+	Err error
+	// Validity is how long the lease was valid at its grant, or 0 if it has no deadline.
+	Validity time.Duration
+	// Busy reports that the acquire or a call on the lease has not returned.
+	Busy bool
+	// Believed reports that it is Holding, and that the holder knows of no expiry or loss.
+	Believed, Expired bool
+	Shared, Canceled  bool
+	// Renewable reports that the lease has a manual renewal, and Closable that its client can be closed.
+	Renewable, Closable bool
 }
 
 // Times are the true times of an Acquisition's calls. Each is 0 until it has happened.
@@ -38,64 +76,111 @@ type Times struct {
 	Piped bool
 }
 
-// Acquire makes a client begin to acquire the lock called name, and returns at once.
+// Acquire makes a client begin to acquire the lock called name, and returns at once. After an error the
+// client acquires again, as an application would.
 func (d *Driver) Acquire(client int, name string) *Acquisition {
-	a := &Acquisition{d: d, client: client, name: name}
+	a := d.Start(client, name, subjects.Options{})
+	a.Persist(true)
+	return a
+}
+
+// Start is like Acquire, but makes one attempt, with the given options.
+func (d *Driver) Start(client int, name string, o subjects.Options) *Acquisition {
+	a := &Acquisition{d: d, client: client, name: name, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
 	d.run.dispatcher.submit(client, a.acquire)
 	return a
 }
 
-func (a *Acquisition) update(f func()) {
+// Persist sets whether the client repeats a blocking acquire until it is granted or canceled. That includes one
+// that has already failed.
+func (a *Acquisition) Persist(on bool) {
+	again := false
+	a.update(func(s *Status) {
+		a.persist = on && !a.options.Try
+		again = a.persist && s.Phase == Done && a.grant == nil && !s.Canceled
+		if again {
+			s.Phase, a.task = Waiting, nil
+		}
+	})
+	if again {
+		a.d.run.dispatcher.submit(a.client, a.acquire)
+	}
+}
+
+func (a *Acquisition) update(f func(*Status)) {
 	a.mu.Lock()
-	f()
+	f(&a.status)
 	a.mu.Unlock()
-	a.d.changed.notify()
+	a.d.Notify()
 }
 
 // acquire runs on a task of the client.
 func (a *Acquisition) acquire(ctx context.Context, c *client) {
-	defer a.update(func() { a.returned = true })
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t, o := c.newTask(), subjects.Options{}
-	for asked := time.Duration(0); ; {
-		call := t.beginNamedAcquire(ctx, a.name, &o, false)
-		a.mu.Lock()
-		a.task, a.giveUp = t, func() { call.giveUp(); cancel() }
-		canceled := a.canceled
-		a.mu.Unlock()
-		if canceled {
-			call.giveUp()
+	t := c.newTask()
+	// goesOn ends the acquire with err, unless it is to be repeated.
+	goesOn := func(err error) (again bool) {
+		a.update(func(s *Status) {
+			again = a.persist && ctx.Err() == nil
+			if !s.Canceled {
+				s.Err = err
+			}
+			if !again {
+				s.Phase = Done
+			}
+		})
+		return again
+	}
+	for err := a.attempt(ctx, t, cancel); err != nil && goesOn(err); err = a.attempt(ctx, t, cancel) {
+		if c.rt.Sleep(ctx, c.env.Settings.PollEvery) != nil {
 			cancel()
 		}
-		start := a.d.Now()
-		lease, err := call.locker.Acquire(call.ctx, a.name, o)
-		end := a.d.Now()
-		g := call.returned(lease, err)
-		call.tasks.returned()
-		call.cleanup()
-		if g != nil {
-			times := Times{Asked: start, Granted: end}
-			if timed, ok := lease.(subjects.Timed); ok {
-				times.Piped = !c.ownTimes(timed.AcquireTimes(), &times.Asked, &times.Granted)
-			}
-			if asked != 0 {
-				times.Asked = asked
-			}
-			a.update(func() { a.grant, a.times = g, times })
-			return
-		}
-		if asked == 0 {
-			asked = start
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		a.update(func() { a.err = err })
-		if c.rt.Sleep(ctx, c.env.Settings.PollEvery) != nil {
+		if !goesOn(err) {
 			return
 		}
 	}
+}
+
+func (a *Acquisition) attempt(ctx context.Context, t *task, cancel func()) error {
+	o := a.options
+	call := t.beginNamedAcquire(ctx, a.name, &o, false)
+	if call == nil {
+		return lock.ErrClosed
+	}
+	giveUp := func() { call.giveUp(); cancel() }
+	a.mu.Lock()
+	a.task, a.giveUp = t, giveUp
+	canceled, earlier := a.status.Canceled, a.status.Asked
+	times := Times{Asked: a.d.Now()}
+	a.status.Asked = cmp.Or(earlier, times.Asked)
+	a.mu.Unlock()
+	if canceled {
+		giveUp()
+	}
+	lease, err := call.locker.Acquire(call.ctx, a.name, o)
+	times.Granted = a.d.Now()
+	g := call.returned(lease, err)
+	call.tasks.returned()
+	call.cleanup()
+	if g == nil {
+		return err
+	}
+	if timed, ok := lease.(subjects.Timed); ok {
+		times.Piped = !t.c.ownTimes(timed.AcquireTimes(), &times.Asked, &times.Granted)
+	}
+	times.Asked = cmp.Or(earlier, times.Asked)
+	until, bounded := lease.ValidUntil()
+	validity := max(1, until-t.c.rt.Now())
+	a.update(func(s *Status) {
+		a.grant, s.Phase, s.Times, s.Err = g, Holding, times, nil
+		_, s.Renewable = lease.(subjects.Renewer)
+		_, s.Closable = call.locker.(subjects.Closer)
+		if bounded {
+			s.Validity = validity
+		}
+	})
+	return nil
 }
 
 // ownTimes replaces start and end with the times that the client's program has reported, and reports whether
@@ -110,19 +195,31 @@ func (c *client) ownTimes(own subjects.CallTimes, start, end *time.Duration) boo
 	return own.Start != 0 && own.End != 0
 }
 
-// Times returns the times of the calls so far.
-func (a *Acquisition) Times() Times {
+// Status returns the current state. For a program, that is as of its last message.
+func (a *Acquisition) Status() Status {
 	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.times
+	s, t, g := a.status, a.task, a.grant
+	s.Busy = s.Phase == Waiting || slices.ContainsFunc(a.calls, func(op history.Op) bool { return op != history.OpAsk })
+	a.mu.Unlock()
+	if t == nil {
+		return s
+	}
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	if t.c.dead {
+		s.Phase, s.Busy = Done, false
+	}
+	if g != nil {
+		s.Believed, s.Expired = s.Phase == Holding && !g.ended && !g.expired, g.expired
+	}
+	return s
 }
 
-// Err returns the error of the last attempt that failed, or nil.
-func (a *Acquisition) Err() error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.err
-}
+// Times returns the times of the calls so far.
+func (a *Acquisition) Times() Times { return a.Status().Times }
+
+// Err returns Status.Err.
+func (a *Acquisition) Err() error { return a.Status().Err }
 
 // Granted reports whether the lock was granted. The lease may have ended since.
 func (a *Acquisition) Granted() bool { return a.granted() != nil }
@@ -166,68 +263,179 @@ func (a *Acquisition) HasDeadline() bool {
 // Check is like Valid, but first asks the holder, which may send requests. It returns false if there is no
 // answer within limit.
 func (a *Acquisition) Check(limit time.Duration) bool {
-	g := a.granted()
-	return g != nil && a.onHolder(limit, g, g.refresh) && a.Valid()
-}
-
-// onHolder runs f on a task of the process that holds g, and reports whether f returned within limit.
-func (a *Acquisition) onHolder(limit time.Duration, g *grant, f func(context.Context)) bool {
-	done := false // guarded by a.mu
-	a.d.run.dispatcher.submit(a.client, func(ctx context.Context, c *client) {
-		if c == g.c {
-			f(ctx)
-		}
-		a.update(func() { done = true })
-	})
-	return a.d.Until(limit, func() bool {
+	a.Call(history.OpAsk)
+	answered := func() bool {
+		done := a.Status().Phase == Done
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return done || g.c.crashed()
+		return done || len(a.calls) == 0
+	}
+	return a.d.Until(limit, answered) && a.Valid()
+}
+
+// Cancel cancels the acquire, if it has not returned.
+func (a *Acquisition) Cancel() {
+	var giveUp func()
+	a.update(func(s *Status) {
+		if a.grant == nil {
+			s.Canceled, giveUp = true, a.giveUp
+		}
 	})
+	if giveUp != nil {
+		giveUp()
+	}
 }
 
 var errNoReturn = errors.New("the call did not return in time")
 
 // Release cancels the acquire, or releases the lease if it was granted. It returns the error of the release,
-// or an error if a call does not return within limit. It must not be called twice.
+// or an error if a call does not return within limit.
 func (a *Acquisition) Release(limit time.Duration) error {
-	a.mu.Lock()
-	a.canceled = true
-	giveUp, waiting := a.giveUp, a.grant == nil
-	a.mu.Unlock()
-	if waiting && giveUp != nil {
-		giveUp()
-	}
-	if !a.d.Until(limit, a.hasReturned) {
+	a.Cancel()
+	if !a.d.Until(limit, func() bool { return a.Status().Phase != Waiting }) {
 		return errNoReturn
 	}
-	g := a.granted()
-	if g == nil {
+	a.Call(history.OpRelease)
+	switch {
+	case !a.d.Until(limit, func() bool { return a.Status().Phase == Done }):
+		return errNoReturn
+	case !a.Granted():
 		return nil
+	case a.Times().Released == 0:
+		return lock.ErrLost // the client crashed
 	}
-	err := lock.ErrLost // guarded by a.mu
-	returned := a.onHolder(limit, g, func(ctx context.Context) {
-		var start, end time.Duration
-		failed := a.task.releaseWith(ctx, g, func(ctx context.Context) error {
-			start = a.d.Now()
-			defer func() { end = a.d.Now() }()
-			return g.lease.Release(ctx)
-		})
-		if timed, ok := g.lease.(subjects.Timed); ok {
-			g.c.ownTimes(timed.ReleaseTimes(), &start, &end)
-		}
-		a.update(func() { a.times.Releasing, a.times.Released, err = start, end, failed })
-	})
-	if !returned {
-		return errNoReturn
-	}
+	return a.Err()
+}
+
+// Call asks for a call on the lease, and returns at once. It does nothing unless the phase is Holding. op is
+// OpRelease, OpAsk (a query), OpExtend, OpReenter, OpLeave, OpDowngrade or OpClose of package history.
+func (a *Acquisition) Call(op history.Op) {
+	first := false
 	a.mu.Lock()
-	defer a.mu.Unlock()
+	if n := len(a.calls); a.status.Phase == Holding && (op != history.OpAsk || n < 2 || a.calls[n-1] != op) {
+		a.calls, first = append(a.calls, op), n == 0
+		if op == history.OpRelease {
+			a.status.Phase = Releasing
+		}
+	}
+	a.mu.Unlock()
+	if first {
+		a.d.run.dispatcher.submit(a.client, a.makeCalls)
+	}
+}
+
+// ReleaseAgain repeats a release that failed for another reason than a loss. It returns at once.
+func (a *Acquisition) ReleaseAgain() {
+	if s, g := a.Status(), a.granted(); s.Released > 0 && s.Err != nil && !errors.Is(s.Err, lock.ErrLost) && !g.c.crashed() {
+		a.d.run.dispatcher.submit(a.client, func(ctx context.Context, _ *client) { _ = g.lease.Release(ctx) })
+	}
+}
+
+// makeCalls runs on a task of the client until no call is left.
+func (a *Acquisition) makeCalls(ctx context.Context, c *client) {
+	for more := true; more; {
+		a.mu.Lock()
+		op, g := a.calls[0], a.grant
+		a.mu.Unlock()
+		var err error
+		if c == g.c { // or it has crashed
+			err = a.makeCall(ctx, op, g)
+		}
+		a.update(func(s *Status) {
+			a.calls = a.calls[1:]
+			more = len(a.calls) > 0
+			if op != history.OpAsk {
+				s.Err = err
+			}
+			if op == history.OpRelease || op == history.OpClose || op == history.OpDowngrade && err != nil {
+				s.Phase = Done
+			}
+		})
+	}
+}
+
+func (a *Acquisition) makeCall(ctx context.Context, op history.Op, g *grant) error {
+	switch op {
+	case history.OpAsk:
+		g.refresh(ctx)
+		return nil
+	case history.OpClose:
+		g.c.newTask().close(ctx)
+		return nil
+	case history.OpRelease:
+		return a.release(ctx, g)
+	}
+	e := history.Event{Client: a.client, Lock: a.name, Grant: g.event.Grant, Op: op, Phase: history.Invoke}
+	g.c.record(e)
+	err := a.changeLease(ctx, op, g)
+	g.poll()
+	switch {
+	case op == history.OpExtend && errors.Is(err, errors.ErrUnsupported): // a Go program declares it before it has a lease
+		a.update(func(s *Status) { s.Renewable = false })
+		e.Phase, err = history.Info, nil
+	case err != nil:
+		e.Phase, e.Detail = history.Fail, err.Error()
+	default:
+		e.Phase = history.OK
+	}
+	g.c.record(e)
 	return err
 }
 
-func (a *Acquisition) hasReturned() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.returned || a.grant != nil
+// changeLease makes one of the calls that have no event of their own outside of probes.
+func (a *Acquisition) changeLease(ctx context.Context, op history.Op, g *grant) error {
+	reentrant, reenters := g.lease.(subjects.Reentrant)
+	_, downgrades := g.lease.(subjects.Downgrader)
+	switch {
+	case op == history.OpExtend:
+		return g.renew(ctx)
+	case op == history.OpReenter && reenters:
+		inner, err := reentrant.Reenter(ctx)
+		if err == nil {
+			a.inner = inner
+		}
+		return err
+	case op == history.OpLeave && a.inner != nil:
+		inner := a.inner
+		a.inner = nil
+		return inner.Release(ctx)
+	case op == history.OpLeave:
+		return nil
+	case op == history.OpDowngrade && downgrades:
+		reader, err := a.task.convertToShared(ctx, g, false)
+		if reader != nil {
+			a.update(func(s *Status) { a.grant, s.Shared = reader, true })
+		}
+		return err
+	}
+	return errors.ErrUnsupported
+}
+
+// release releases the inner lease, if there is one, and then the lease.
+func (a *Acquisition) release(ctx context.Context, g *grant) error {
+	var innerErr error
+	if a.inner != nil {
+		innerErr = a.makeCall(ctx, history.OpLeave, g)
+	}
+	var start, end time.Duration
+	err := a.task.releaseWith(ctx, g, func(ctx context.Context) error {
+		start = a.d.Now()
+		defer func() { end = a.d.Now() }()
+		return g.lease.Release(ctx)
+	})
+	if timed, ok := g.lease.(subjects.Timed); ok {
+		g.c.ownTimes(timed.ReleaseTimes(), &start, &end)
+	}
+	a.update(func(s *Status) { s.Releasing, s.Released = start, end })
+	return cmp.Or(err, innerErr)
+}
+
+// refresh queries the lease, and records what has changed.
+func (g *grant) refresh(ctx context.Context) {
+	if r, ok := g.lease.(subjects.Remote); ok && r.Lost().Err() == nil {
+		_ = r.Check(ctx) // without a response, the previous one counts
+	}
+	if g.poll() {
+		g.queryValidity()
+	}
 }

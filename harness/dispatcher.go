@@ -38,7 +38,7 @@ func (n *notifier) wait(rt lock.Runtime, d time.Duration, done func() bool) bool
 	return done() || rt.Sleep(next, d) == nil || next.Err() != nil
 }
 
-// dispatcher runs functions as tasks of a run's clients. It replaces the random workload in a probe.
+// dispatcher runs functions as tasks of a run's clients. It replaces the random workload in a Script.
 type dispatcher struct {
 	changed notifier
 

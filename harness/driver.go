@@ -5,28 +5,37 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// Driver is a Script's access to its clients and its world. It is safe for concurrent use by the tasks of
-// the script. All times are true times.
+// Driver is the executor of a Script: its access to the clients and the world. It is safe for concurrent
+// use by the tasks of the script. All times are true times.
 type Driver struct {
-	run     *run
-	live    *liveRun // nil in the simulator
-	rt      lock.Runtime
-	ctx     context.Context
-	inject  func(f fault.Fault, fired func()) (end func() error, err error)
-	names   *atomic.Int64
-	server  string
-	changed notifier // after every change of an Acquisition
+	run    *run
+	live   *liveRun   // nil in the simulator
+	sim    *sim.World // nil in the live world
+	rt     lock.Runtime
+	ctx    context.Context
+	lab    *Lab
+	server string
+	// clients is the number of the script's clients. In the simulator, one more runs the script.
+	clients int
+	// failover ends the loss of writes that the Lab has prepared, or is nil.
+	failover func() error
+
+	mu        sync.Mutex
+	firings   []sim.Firing
+	abandoned bool
 }
 
 // Server returns the name and version of the server.
@@ -60,31 +69,20 @@ func (d *Driver) Sleep(t time.Duration) bool {
 }
 
 // Until waits until done returns true, for at most limit, and reports whether it did. done is called again
-// after each change of an Acquisition, and after Notify.
+// after each change of an Acquisition, after Notify, and in a probe after each change of a request.
 func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 	deadline := d.Now() + limit
 	over := func() bool { return d.Err() != nil || done() || d.Now() >= deadline }
-	for !over() && d.changed.wait(d.rt, deadline-d.Now(), over) {
+	for !over() && d.run.changed.wait(d.rt, deadline-d.Now(), over) {
 	}
 	return done()
 }
 
 // Notify makes the calls of Until test their conditions again.
-func (d *Driver) Notify() { d.changed.notify() }
+func (d *Driver) Notify() { d.run.changed.notify() }
 
-// NewLock returns a lock name that the Lab has not used.
-func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.names.Add(1)) }
-
-// Inject starts a fault now, or arms a targeted one, as live.Targets.Inject and sim.World.Inject do. If the
-// fault cannot be injected here, the error says why and wraps errors.ErrUnsupported.
-func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
-	if f.Kind == fault.ClockOffset && d.run.subject.Program != nil {
-		if err := d.live.slots[f.Target].program.clockError(); err != nil {
-			return nil, err
-		}
-	}
-	return d.inject(f, fired)
-}
+// NewLock returns a lock name that the Lab has not used. All have the same length.
+func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.lab.names.Add(1)) }
 
 // LosePackets is like Inject, for packet loss below TCP; see live.Proxy.AddPacketLoss.
 func (d *Driver) LosePackets(client int, perMille int64) (end func() error, err error) {
@@ -108,7 +106,7 @@ func (d *Driver) Disconnect(client int) (end func() error, err error) {
 		next.Selector = fault.Selector{Moment: fault.Sent, Nth: 1}
 		var disarm func() error
 		var arm func()
-		arm = func() { disarm, err = d.inject(next, arm) }
+		arm = func() { disarm, err = d.sim.Inject(next, arm) }
 		arm()
 		return func() error { return disarm() }, err
 	}
@@ -131,7 +129,7 @@ func (d *Driver) Disconnect(client int) (end func() error, err error) {
 // Restart replaces the process of each given client, and warms the new ones up.
 func (d *Driver) Restart(outage time.Duration, clients ...int) error {
 	for _, client := range clients {
-		end, err := d.inject(fault.Fault{Kind: fault.Crash, Target: client}, nil)
+		end, err := d.Inject(fault.Fault{Kind: fault.Crash, Target: client}, nil)
 		if err == nil {
 			err = end()
 		}
@@ -145,9 +143,24 @@ func (d *Driver) Restart(outage time.Duration, clients ...int) error {
 // Requests returns the requests that a client has sent since a time, without those that maintain a connection
 // or wait for a change. In an encrypted or unknown protocol, each write that got a reply is a request.
 func (d *Driver) Requests(client int, since time.Duration) []wire.Request {
-	return slices.DeleteFunc(d.run.requests.Since(since), func(r wire.Request) bool {
+	return slices.DeleteFunc(d.Log(since), func(r wire.Request) bool {
 		return r.Client != client || r.Background || r.Op == "Wait" || r.Opaque && r.Reply == ""
 	})
+}
+
+// Log returns all requests that the clients have sent since a time.
+func (d *Driver) Log(since time.Duration) []wire.Request {
+	return slices.DeleteFunc(d.run.requests.Since(since), func(r wire.Request) bool { return r.Client >= d.clients })
+}
+
+// SendsRequests reports whether the lock has a server.
+func (d *Driver) SendsRequests() bool { return d.run.sendsRequests }
+
+// Abandon keeps the Lab from reusing the clients, which may have calls in progress.
+func (d *Driver) Abandon() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.abandoned = true
 }
 
 // Baseline returns a raw conditional write on a new record, through the proxy of client 0; see
@@ -175,7 +188,7 @@ func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 		return nil, nil, err
 	}
 	return func() error {
-		ctx, cancel := context.WithTimeout(d.ctx, startupTime)
+		ctx, cancel := context.WithTimeout(d.ctx, history.StartupTime)
 		defer cancel()
 		return swap(ctx, []byte("baseline"))
 	}, connection.Close, nil
@@ -215,15 +228,12 @@ func (c *client) flushGrantsOf(locks []string) {
 	}
 }
 
-func (d *Driver) play(script func(*Driver) error) error {
-	if err := d.WarmUp(0, allClients(d.run.scenario)...); err != nil {
-		return err
-	}
-	return script(d)
-}
+// warmUpTime is how long a client may need for its first turn, which includes the start of its process.
+const warmUpTime = 2 * history.StartupTime
 
-// WarmUp lets each given client acquire and release a lock of its own. It fails if one cannot, or bypasses its proxy.
-// outage is for how long faults may keep a client from the server.
+// WarmUp lets each given client acquire and release a lock of its own, so that it is connected and has loaded
+// what it needs. If one cannot, or bypasses its proxy, the error wraps ErrSetup. outage is for how long faults
+// may keep a client from the server.
 func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	from, limit := d.Now(), outage+warmUpTime+time.Duration(len(clients))*time.Second
 	var all []*Acquisition
@@ -231,19 +241,59 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 		all = append(all, d.Acquire(client, d.NewLock()))
 	}
 	for _, a := range all {
-		var err error
-		switch granted := a.Wait(limit); {
-		case d.Err() != nil:
+		err := d.firstTurn(a, limit, outage > 0)
+		if err == nil && d.run.sendsRequests && len(d.Requests(a.client, from)) == 0 {
+			err = ErrBypassed
+		}
+		if d.Err() != nil {
 			return d.Err()
-		case !granted:
-			err = errors.Join(errors.New("a client cannot acquire a free lock"), a.Err())
-		case d.run.sendsRequests && len(d.Requests(a.client, from)) == 0:
-			err = errBypassed
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrSetup, err)
 		}
-		_ = a.Release(limit) // the lease can expire while other processes start
+		d.Note(history.Event{Op: history.OpStart, Phase: history.Info, Client: a.client})
 	}
 	return nil
+}
+
+// ErrBypassed means that a lock does not depend on the requests that pass through its client's proxy.
+var ErrBypassed = errors.New("the lock is granted without the client's proxy, so no fault reaches it; " +
+	"connect only to the server address that the harness gives, or use the backend none")
+
+// firstTurn awaits and releases a. If disturbed is set, the release may fail.
+func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) error {
+	const attempts = 3 // a lease can expire while a process starts
+	for attempt := 1; ; attempt++ {
+		if !a.Wait(limit) {
+			return d.whyNoGrant(a)
+		}
+		switch err := a.Release(limit); {
+		case err == nil || disturbed || attempt == attempts && errors.Is(err, lock.ErrLost): // a script shows what the loss does
+			return nil
+		case errors.Is(err, errNoReturn):
+			return errors.New("a release does not return, even without faults")
+		case attempt == attempts:
+			return fmt.Errorf("every release fails, even without faults: %w", err)
+		}
+		a = d.Acquire(a.client, a.name)
+	}
+}
+
+// whyNoGrant returns the error for a first acquire that failed. A waiting acquire may hide the store's
+// error behind its retries, so it tries once more.
+func (d *Driver) whyNoGrant(a *Acquisition) error {
+	const text = "a single client cannot acquire the lock without faults"
+	err := a.Err()
+	_ = a.Release(history.StartupTime) // the try shows whether it hangs
+	try := d.Start(a.client, a.name, subjects.Options{Try: true})
+	d.Until(history.StartupTime, func() bool { return try.Status().Phase != Waiting })
+	for _, err := range []error{try.Err(), err} {
+		if err != nil && !errors.Is(err, lock.ErrHeld) {
+			return fmt.Errorf("%s: %w", text, err)
+		}
+	}
+	if try.Err() != nil {
+		return errors.New("a lock that nobody has used is refused as held; check that the adapter passes the lock's name to the library")
+	}
+	return errors.New(text)
 }

@@ -38,7 +38,8 @@ type incarnation struct {
 	done       chan struct{} // closed when the loop has returned
 
 	// Guarded by slot.program.mu.
-	process *live.Process // nil unless the subject is a program
+	process *live.Process // nil unless it is a program with a process of its own
+	seat    *seat         // nil unless it is a program in a shared process
 	killed  bool
 
 	mu     sync.Mutex
@@ -139,8 +140,9 @@ func (in *incarnation) end(crashed bool) {
 	if crashed && c != nil {
 		c.crash()
 	}
-	in.killProgram()   // closes its connections as it would without a proxy
-	in.library.close() // first, so that the library cannot log out
+	seat := in.killProgram() // closes its connections as it would without a proxy
+	in.library.close()       // first, so that the library cannot log out
+	seat.Close()
 	in.runtime.Kill(live.ErrKilled)
 	in.store.Kill(live.ErrKilled)
 	in.store.AfterDelayed(in.disconnect)
@@ -168,6 +170,13 @@ func (s *slot) restart() {
 		s.failed = err
 		s.mu.Unlock()
 	}
+}
+
+// failure returns why the slot could not restart, or nil.
+func (s *slot) failure() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failed
 }
 
 // flushGrants records the state of the process's beliefs at the end of the history.
@@ -261,6 +270,9 @@ func (in *incarnation) watch(g *grant) {
 	lost := g.lease.Lost()
 	in.runtime.Go(func() {
 		every := in.slot.run.pollInterval()
+		if _, remote := g.lease.(subjects.Remote); remote && in.slot.run.dispatcher != nil {
+			every = forever // only a message changes it, and a script polls after each call
+		}
 		for in.runtime.Sleep(lost, every) == nil && g.poll() {
 		}
 		g.poll()

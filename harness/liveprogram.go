@@ -120,10 +120,13 @@ type programState struct {
 	// fakeClock is set, before the first launch, if the client will get wall-clock faults. Other
 	// clients run without libfaketime.
 	fakeClock bool
+	// lane says in which shared process the client's next incarnation runs, if it shares one.
+	lane lane
 
 	mu      sync.Mutex
 	process *live.Process // the current one, or the last
 	client  *program.Client
+	earlier []string // see Outcome.Earlier
 	stops   int
 	skew    protocol.ClockSkew
 	wall    *faketime.Clock // nil unless the wall clock is set from outside
@@ -132,6 +135,9 @@ type programState struct {
 
 // launch implements machine.
 func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
+	if in.slot.run.pool != nil {
+		return in.join(env)
+	}
 	described := in.slot.run.subject.Program
 	clockEnv, err := in.slot.program.clockEnv()
 	if err != nil {
@@ -158,16 +164,47 @@ func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
 	return c.Locker(), nil
 }
 
-// killProgram kills the incarnation's process, if it has one, and any that it is launching.
-func (in *incarnation) killProgram() {
+// join is like launch, in a shared process.
+func (in *incarnation) join(env subjects.Env) (subjects.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
-	process := in.process
+	lane := p.lane
+	p.lane.successor = !lane.successor // what a crashed client leaves in its process must not reach the next
+	p.mu.Unlock()
+	s, err := in.slot.run.pool.join(in.slot.run, lane)
+	if err != nil {
+		return nil, err
+	}
+	c := program.Start(env, s, p.described.Can)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if in.killed { // the client crashed meanwhile
+		s.Close()
+		return c.Locker(), nil
+	}
+	in.seat, p.process, p.client, p.wall, p.earlier = s, s.host.Process, c, s.host.wall, s.earlier
+	return c.Locker(), nil
+}
+
+// killProgram kills the incarnation's process, if it has one, and any that it is launching. If it shares
+// one, the caller must close the seat once the connections are cut.
+func (in *incarnation) killProgram() *seat {
+	p := &in.slot.program
+	p.mu.Lock()
+	process, s := in.process, in.seat
 	in.killed = true
 	p.mu.Unlock()
 	if process != nil {
 		process.Kill()
 	}
+	return s
+}
+
+// ownProcess returns the client's current process, or nil.
+func (p *programState) ownProcess() *live.Process {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.process
 }
 
 // stop stops the client's process until resume.
@@ -201,7 +238,8 @@ func (l *liveRun) startPrograms() error {
 	}
 	for _, s := range l.slots {
 		s.program.described = l.subject.Program
-		s.program.fakeClock = slices.Contains(l.skewed, s.index) || skewsWall(l.scenario.Plan, s.index)
+		s.program.lane.client = s.index
+		s.program.fakeClock = s.program.fakeClock || slices.Contains(l.skewed, s.index) || skewsWall(l.scenario.Plan, s.index)
 		s.clock = live.NewClock(l.now, live.ClockConfig{Now: boot, Wall: time.Duration(l.started.UnixNano())})
 		in, err := s.prepareProgram()
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,7 +41,10 @@ type liveRun struct {
 	// logsAtProxies makes the proxies log the requests of a lock that uses a Store, too.
 	logsAtProxies bool
 	// skewed are clients that will get wall-clock faults, besides those of the plan.
-	skewed  []int
+	skewed []int
+	// pool is set if the clients share processes. hosted then counts those that know a proxy's address.
+	pool    *pool
+	hosted  sync.WaitGroup
 	choices *live.SyncChooser
 	started time.Time
 	begun   atomic.Bool // started is final
@@ -135,6 +139,11 @@ func (l *liveRun) startAll(ctx context.Context) error {
 	if err := l.connect(ctx); err != nil {
 		return err
 	}
+	return l.begin()
+}
+
+// begin starts the clients, which must be connected.
+func (l *liveRun) begin() error {
 	l.started = time.Now()
 	l.begun.Store(true)
 	if l.subject.Program != nil {
@@ -260,7 +269,9 @@ func (l *liveRun) shutdown() error {
 			in.end(false)
 			errs = append(errs, in.wait(ctx))
 		}
-		errs = append(errs, s.program.closeClock())
+		if l.pool == nil { // or the clock is that of a shared process
+			errs = append(errs, s.program.closeClock())
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
-
-// startupTime is how long a client may need to start and connect.
-const startupTime = 10 * time.Second
 
 // The stages of an opening, in order.
 const (
@@ -200,7 +198,7 @@ func (t *task) tryAlone(ctx context.Context) *grant {
 }
 
 // acquireTimeout returns how long the opening waits for a lock that is free, or soon will be.
-func (r *run) acquireTimeout() time.Duration { return startupTime + 2*r.scenario.TTL.D() }
+func (r *run) acquireTimeout() time.Duration { return history.StartupTime + 2*r.scenario.TTL.D() }
 
 // acquireFirst makes the first acquire of a run. If that only yields errors, the run fails with the last one.
 func (t *task) acquireFirst(ctx context.Context) *grant {

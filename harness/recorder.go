@@ -179,8 +179,8 @@ func (r *recorder) extract(locks []string) (h history.Events) {
 	return h
 }
 
-// take returns the events since a true time that concern the given locks or a whole client, sorted and
-// with times that count from there. It then starts a new history.
+// take returns the events since a true time that concern the given locks or a whole client, with times that
+// count from there. It then starts a new history.
 func (r *recorder) take(since time.Duration, locks []string) history.Events {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -195,6 +195,5 @@ func (r *recorder) take(since time.Duration, locks []string) history.Events {
 			h[i].Since = max(1, h[i].Since-from)
 		}
 	}
-	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
 	return h
 }

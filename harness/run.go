@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"sync"
@@ -27,7 +28,7 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 		return nil, err
 	}
 	if s.Probe != nil {
-		return runOneProbe(ctx, subject, s, backends)
+		return nil, errProbe
 	}
 	var r *Result
 	var err error
@@ -48,6 +49,8 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	r.Seeded = s.Seeded(subject)
 	return Explain(ctx, subject, r), nil
 }
+
+var errProbe = errors.New("the scenario is a probe, which package probe runs")
 
 // Simulate runs a scenario in the simulator and checks its history. Unlike Run, it neither looks for
 // set-up errors nor explains a violation.
@@ -90,7 +93,7 @@ const (
 // subject. Unlike the function Run, it does not look for set-up errors.
 func (rn *Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (*Result, error) {
 	if s.Probe != nil {
-		return runOneProbe(ctx, subject, s, rn.Backends)
+		return nil, errProbe
 	}
 	if scenario.Simulated(s.Backend) {
 		return rn.simulate(ctx, subject, s, log)
@@ -112,8 +115,10 @@ type run struct {
 	opening  openingState
 	contract contractCheck
 	control  *control // nil unless this is a control run
-	// dispatcher is set if the run plays probes. sendsRequests is false if its lock has no server.
+	// dispatcher is set if the run plays Scripts. changed is then notified after every change of an
+	// Acquisition, and sendsRequests is false if the lock has no server.
 	dispatcher    *dispatcher
+	changed       notifier
 	sendsRequests bool
 
 	mu       sync.Mutex
@@ -141,6 +146,13 @@ func (r *run) fail(err error) {
 	if r.endEarly != nil {
 		r.endEarly()
 	}
+}
+
+// onFailure makes fail call end.
+func (r *run) onFailure(end func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.endEarly = end
 }
 
 func (r *run) failure() error {
@@ -182,8 +194,23 @@ func (r *run) params(end time.Duration) history.Params {
 // check sets the verdict and coverage of result. A promise that cannot be checked in this run is
 // removed from the parameters, and reported with the reason.
 func (r *run) check(ctx context.Context, result *Result, c *linearizability.Checker) {
-	p := &result.Params.Promises
-	var unchecked [][2]string
+	unchecked := r.dropUncheckable(&result.Params.Promises)
+	result.runCheckers(ctx, c)
+	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK &&
+		r.external() && !reportsRenewals(result.History) {
+		unchecked = append(unchecked, [2]string{linearizability.RenewalOff, "the lock reports no renewals"})
+	}
+	if r.subject.UsesOracle {
+		r.contract.addTo(result)
+	}
+	for _, u := range unchecked {
+		result.override(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
+	}
+}
+
+// dropUncheckable removes the promises that cannot be checked in this run. It returns their properties,
+// each with the reason.
+func (r *run) dropUncheckable(p *history.Promises) (unchecked [][2]string) {
 	skip := func(property, why string) { unchecked = append(unchecked, [2]string{property, why}) }
 	late := r.scenario.World != nil && (r.scenario.World.WatchLag > 0 || r.scenario.World.PreemptEvery > 0)
 	if r.service != nil && r.service.WatchLag > 0 {
@@ -208,17 +235,7 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		p.Requests = history.RequestBudget{}
 		skip(linearizability.RequestBudget, "the requests of a library or program are not visible")
 	}
-	result.runCheckers(ctx, c)
-	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK &&
-		r.external() && !reportsRenewals(result.History) {
-		skip(linearizability.RenewalOff, "the lock reports no renewals")
-	}
-	if r.subject.UsesOracle {
-		r.contract.addTo(result)
-	}
-	for _, u := range unchecked {
-		result.override(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
-	}
+	return unchecked
 }
 
 // outsideRecovery reports whether f is not one of the faults that history.Promises.Recovery covers.

@@ -58,6 +58,22 @@ func (w *stallMonitor) addSource(catchUp func()) (remove func()) {
 	}
 }
 
+// include adds the stalls that another monitor measures from now on, until remove is called.
+func (w *stallMonitor) include(other *stallMonitor) (remove func()) {
+	since, shift := other.now(), other.origin().Sub(w.origin())
+	return w.addSource(func() {
+		stalls, lateness := other.result()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.lateness = max(w.lateness, lateness)
+		for _, s := range stalls {
+			if s.To > since {
+				w.stalls = append(w.stalls, history.Stall{From: max(0, s.From+shift), To: s.To + shift})
+			}
+		}
+	})
+}
+
 // origin returns the instant at which the true time was 0. A delay between the two readings of the
 // clock makes an estimate too early, so it takes the latest of several.
 func (w *stallMonitor) origin() (origin time.Time) {
@@ -72,6 +88,9 @@ func (w *stallMonitor) origin() (origin time.Time) {
 // processTick is the interval at which another process's threads are sampled. It affects only the
 // measured length of a stall.
 const processTick = 4 * stallTick
+
+// threadsPerTick bounds the cost of sampling: a process with more threads is sampled that much less often.
+const threadsPerTick = 32
 
 // watchedProcess is a client's process as a program.Transport.
 type watchedProcess struct {
@@ -109,7 +128,7 @@ func (w *stallMonitor) watchProcess(ctx context.Context, start func(func()), p *
 }
 
 // watch samples the process group, because the program may be the child of a wrapper. Listing the
-// group is slow, so it does that at doubling intervals, and when the program has first spoken.
+// group is slow, so it does that at growing intervals, and when the program has first spoken.
 func (p *watchedProcess) watch(ctx context.Context) {
 	defer p.closeMembers()
 	defer p.monitor.addSource(p.sample)()
@@ -118,11 +137,11 @@ func (p *watchedProcess) watch(ctx context.Context) {
 	spoke := false
 	for n, due := 0, 0; ; n++ {
 		if n == due || !spoke && p.spoke.Load() {
-			spoke, due = p.spoke.Load(), 2*n+1
+			spoke, due = p.spoke.Load(), 4*n+4
 			p.findMembers()
 		}
 		// All processes are sampled at the same instants, which wakes this one less often.
-		timer.Reset(processTick - time.Duration(time.Now().UnixNano())%processTick)
+		timer.Reset(time.Duration(p.threadCount()/threadsPerTick)*processTick + processTick - time.Duration(time.Now().UnixNano())%processTick)
 		select {
 		case <-timer.C:
 			p.sample()
@@ -145,6 +164,15 @@ func (p *watchedProcess) findMembers() {
 	}
 }
 
+func (p *watchedProcess) threadCount() (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.members {
+		n += t.count()
+	}
+	return n
+}
+
 func (p *watchedProcess) closeMembers() {
 	for _, t := range p.members {
 		t.close()
@@ -157,7 +185,8 @@ func (p *watchedProcess) sample() {
 	for _, t := range p.members {
 		t.sample(true, func(after time.Time, wait time.Duration) {
 			now := p.monitor.now()
-			p.monitor.recordThreadWait(after.Sub(p.origin), now, wait)
+			// Between rare samples, only the length of a wait is known. It is taken to have just ended.
+			p.monitor.recordThreadWait(max(after.Sub(p.origin), now-2*processTick), now, wait)
 			if wait >= stallThreshold {
 				p.starved.Store(int64(now + starvedFor))
 			}

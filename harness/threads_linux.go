@@ -138,6 +138,8 @@ func (one *thread) read(text []byte) (ran, waited time.Duration, ok bool) {
 	return time.Duration(running), time.Duration(waiting), err1 == nil && err2 == nil
 }
 
+func (t *threads) count() int { return len(t.known) }
+
 func (t *threads) close() {
 	for _, one := range t.known {
 		_ = one.file.Close()

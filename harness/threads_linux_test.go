@@ -60,7 +60,7 @@ func startEcho(t *testing.T) *live.Process {
 
 func echo(t *testing.T, p program.Transport) {
 	t.Helper()
-	if err := p.Send([]byte("hello\n")); err != nil {
+	if err := p.Send([]byte(`{"type":"ok"}` + "\n")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := p.Receive(); err != nil {

@@ -13,3 +13,5 @@ func threadsOf(int) *threads { return &threads{} }
 func (*threads) sample(bool, func(time.Time, time.Duration)) {}
 
 func (*threads) close() {}
+
+func (*threads) count() int { return 0 }

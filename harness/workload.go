@@ -316,12 +316,12 @@ func (t *task) convertToShared(ctx context.Context, g *grant, noRenewal bool) (*
 	}
 	t.nextProcess()
 	o := subjects.Options{Try: true, Shared: true, NoRenewal: noRenewal}
-	a := t.beginAcquire(ctx, g.lock, &o, false)
+	a := t.beginNamedAcquire(ctx, g.event.Lock, &o, false)
 	if a == nil {
 		g.recordRelease(history.Info, byClose, 0)
 		return nil, lock.ErrClosed
 	}
-	a.downgrades = g.event.Token
+	a.lock, a.downgrades = g.lock, g.event.Token
 	lease, err := g.lease.(subjects.Downgrader).Downgrade(a.ctx)
 	if err == nil {
 		g.recordRelease(history.OK, byDowngrade, 0)

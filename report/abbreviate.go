@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/wire"
@@ -88,10 +88,10 @@ func idPrefix(requests []wire.Request, id string) string {
 		}
 		told[q.Client] = told[q.Client] || strings.Contains(q.Reply, id)
 	}
-	if len(authors) != 1 || authors[0] >= scenario.ProbeClients {
+	if len(authors) != 1 || authors[0] >= script.Roles {
 		return "id"
 	}
-	return scenario.RoleName(authors[0])[:3]
+	return script.RoleName(authors[0])[:3]
 }
 
 // names shortens the names of the lock and the namespace, and timestamps.

@@ -71,10 +71,12 @@
 //	interrupted, ttl_ns, trace_hash, wall_seconds
 //	              as above
 //	library       the subject's description of itself
-//	findings[]    id, title, limitation, accepted, advice; probe: the clearest
-//	              probe, which showed the symptom in shown of runs; symptom;
-//	              probes[]: the names of all that showed it; story[]; replay
-//	profile       what was measured without faults (scenario.Profile)
+//	findings[]    id, kind, also[], title, limitation, accepted, advice; probe: the
+//	              clearest probe, which showed the symptom in shown of runs, or
+//	              may need earlier[]; symptom; probes[]: the names of all that
+//	              showed it; story[]; replay
+//	seen[]        harm that was seen, but is no violation
+//	profile       what was measured without faults (history.Profile)
 //	calls[]       step, ops[]: the victim's requests without faults
 //	not_tested[]  what, why
 //	notes[]

@@ -43,26 +43,26 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// script builds histories manually; times are in milliseconds.
-type script struct{ h history.Events }
+// historyBuilder builds histories manually; times are in milliseconds.
+type historyBuilder struct{ h history.Events }
 
-func (s *script) event(ms int64, client int, op history.Op, phase history.Phase, grant int64, token uint64) *history.Event {
+func (s *historyBuilder) event(ms int64, client int, op history.Op, phase history.Phase, grant int64, token uint64) *history.Event {
 	s.h = append(s.h, history.Event{At: ms * 1e6, Client: client, Process: client, Lock: "orders", Op: op, Phase: phase,
 		Grant: grant, Token: token})
 	return &s.h[len(s.h)-1]
 }
 
-func (s *script) acquire(ms int64, client int) {
+func (s *historyBuilder) acquire(ms int64, client int) {
 	s.event(ms, client, history.OpAcquire, history.Invoke, 0, 0)
 }
-func (s *script) grant(ms int64, client int, grant int64, token uint64) {
+func (s *historyBuilder) grant(ms int64, client int, grant int64, token uint64) {
 	s.event(ms, client, history.OpAcquire, history.OK, grant, token)
 }
-func (s *script) renew(ms int64, client int, grant int64, token uint64) {
+func (s *historyBuilder) renew(ms int64, client int, grant int64, token uint64) {
 	s.event(ms, client, history.OpRenew, history.Invoke, grant, token)
 	s.event(ms+8, client, history.OpRenew, history.OK, grant, token)
 }
-func (s *script) release(ms int64, client int, grant int64, token uint64) {
+func (s *historyBuilder) release(ms int64, client int, grant int64, token uint64) {
 	s.event(ms, client, history.OpRelease, history.Invoke, grant, token)
 	s.event(ms+9, client, history.OpRelease, history.OK, grant, token)
 }
@@ -76,7 +76,7 @@ func testScenario(plan fault.Plan) scenario.Scenario {
 // violating returns a run in which a holder is paused past its lease and still believes
 // that it holds the lock.
 func violating() *harness.Result {
-	var s script
+	var s historyBuilder
 	s.acquire(200, 0)
 	s.grant(212, 0, 1, 1)
 	s.acquire(900, 1)
@@ -145,7 +145,7 @@ func violating() *harness.Result {
 
 // passing returns a live run without violations.
 func passing() *harness.Result {
-	var s script
+	var s historyBuilder
 	at, grant := int64(100), int64(1)
 	for range 6 {
 		for c := range 3 {

@@ -92,7 +92,7 @@ func informational() *harness.Result {
 			p.Verdict, p.Lock, p.At, p.Size, p.Events, p.Informational = lin.Violation, "orders", 2e9, 5e8, []int{1, 7}, true
 		}
 	}
-	var other script // a second lock, so that there is a menu of locks
+	var other historyBuilder // a second lock, so that there is a menu of locks
 	other.acquire(50, 0)
 	other.grant(60, 0, 1000, 1)
 	for i := range other.h {
@@ -134,7 +134,7 @@ func TestInformationalViolationIsNotRed(t *testing.T) {
 // longRun returns a history of n events in which the clients hold the lock in turn.
 func longRun(n, clients int) *harness.Result {
 	r := passing()
-	var s script
+	var s historyBuilder
 	for i := int64(0); len(s.h) < n; i++ {
 		c, at := int(i)%clients, i*1300
 		s.acquire(at, c)

@@ -12,6 +12,8 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -73,22 +75,22 @@ func (p Section) probesView() view {
 
 // unsent describes requests that the victim sends without a fault, and did not send before the symptom.
 // A story cannot show what is missing.
-func unsent(calls []probe.Call, r *harness.Result, s *harness.Symptom) string {
+func unsent(calls []probe.Call, r *harness.Result, s *lin.Symptom) string {
 	switch s.Kind {
-	case harness.Stuck:
+	case lin.Stuck:
 		return unsentSuccessor(calls, r, s)
-	case harness.NeverTold:
+	case lin.NeverTold:
 		return unsentRenewals(r, s)
 	}
 	return ""
 }
 
 // unsentRenewals says when a holder that renews fell silent, if it did.
-func unsentRenewals(r *harness.Result, s *harness.Symptom) string {
+func unsentRenewals(r *harness.Result, s *lin.Symptom) string {
 	const missed = 3 // renewals in a row, to tell silence from a backoff
 	every, last := r.Scenario.Probe.Profile.RenewEvery.D(), time.Duration(0)
 	for _, q := range r.Requests {
-		if q.Client == scenario.Victim && !q.Background && q.Sent <= s.At {
+		if q.Client == script.Victim && !q.Background && q.Sent <= s.At {
 			last = max(last, q.Sent)
 		}
 	}
@@ -101,7 +103,7 @@ func unsentRenewals(r *harness.Result, s *harness.Symptom) string {
 
 // unsentSuccessor names the request that follows the faulted one in a run without faults, if the victim
 // never sent it.
-func unsentSuccessor(calls []probe.Call, r *harness.Result, s *harness.Symptom) string {
+func unsentSuccessor(calls []probe.Call, r *harness.Result, s *lin.Symptom) string {
 	point := r.Scenario.Probe.Point
 	i := slices.IndexFunc(calls, func(c probe.Call) bool { return c.Step == point.Step })
 	hit := slices.IndexFunc(r.Requests, func(q wire.Request) bool { return q.Fault != "" })
@@ -109,7 +111,7 @@ func unsentSuccessor(calls []probe.Call, r *harness.Result, s *harness.Symptom) 
 		return ""
 	}
 	next := calls[i].Ops[point.Index]
-	if slices.ContainsFunc(r.Requests[hit+1:], func(q wire.Request) bool { return q.Client == scenario.Victim && q.Op == next && q.Sent <= s.At }) {
+	if slices.ContainsFunc(r.Requests[hit+1:], func(q wire.Request) bool { return q.Client == script.Victim && q.Op == next && q.Sent <= s.At }) {
 		return ""
 	}
 	return "the victim did not send " + next + ", which follows " + r.Requests[hit].Op + " if there is no fault"
@@ -141,11 +143,11 @@ func (p Section) probeRunView() view {
 	return pv.view()
 }
 
-func firstSymptom(r *harness.Result) *harness.Symptom {
-	if len(r.Outcome.Symptoms) == 0 {
+func firstSymptom(r *harness.Result) *lin.Symptom {
+	if len(r.Verdict.Symptoms) == 0 {
 		return nil
 	}
-	return &r.Outcome.Symptoms[0]
+	return &r.Verdict.Symptoms[0]
 }
 
 func (p *probeView) view() view {
@@ -230,15 +232,18 @@ func (p *probeView) counts() string {
 // profileFacts describes the lock as it was measured without faults.
 func (p *probeView) profileFacts() []fact {
 	m := p.Profile
-	if m == (scenario.Profile{}) {
+	if m == (history.Profile{}) {
 		return nil
 	}
 	show := func(d scenario.Duration) string { return humanize.Duration(d.D()) }
 	lease := show(m.Lease)
+	if !m.Deadline { // this may include a delay that the server adds to the lease
+		lease = "outlasts a crash by at least " + lease
+	}
 	switch {
 	case m.Permanent:
 		lease = "was not seen to expire"
-	case m.Lease.D() < p.Scenario.TTL.D()/10:
+	case m.Tied(p.Scenario.TTL.D()):
 		lease = "ends with the holder's process"
 	case m.Session:
 		lease += ", kept by the client's session"
@@ -309,11 +314,11 @@ func (f *findingView) evidence() string {
 	if others := len(f.Probes) - 1; others > 0 {
 		text += " and in " + humanize.Counted(others, "other probe")
 	}
-	return text
+	return text + probe.Needs(f.Earlier)
 }
 
 // symptomText returns the description of a symptom.
-func symptomText(r *harness.Result, s *harness.Symptom) string {
+func symptomText(r *harness.Result, s *lin.Symptom) string {
 	return newAbbreviator(r, probeRequests(r)).text(s.Detail)
 }
 

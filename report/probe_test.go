@@ -15,15 +15,17 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/wire"
 )
 
 // probeScript builds the result of a probe; times are in milliseconds.
 type probeScript struct {
-	script
+	historyBuilder
 	*harness.Result
 }
 
@@ -31,9 +33,9 @@ const probedKey = "lockproof-0123456789abcdef:orders"
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-func newProbeScript(step scenario.Step, index int, f scenario.ProbeFault, status harness.ProbeStatus) *probeScript {
+func newProbeScript(step string, index int, f string, status harness.ProbeStatus) *probeScript {
 	s := scenario.Scenario{Subject: "exec:python3 mylock.py", Backend: "redis", TTL: scenario.Duration(time.Second), Clients: 3, Locks: 2, Processes: true}.WithDefaults()
-	s.Probe = &scenario.Probe{Script: scenario.ScriptTurn, Point: scenario.Point{Step: step, Index: index, Nth: min(index, 1)}, Fault: f}
+	s.Probe = &script.Probe{Script: script.Turn, Point: script.Point{Step: step, Index: index, Nth: min(index, 1)}, Fault: f}
 	params := history.Params{TTL: time.Second, End: 10 * time.Second, Clients: 3}
 	return &probeScript{Result: &harness.Result{Scenario: s, Params: params, Outcome: &harness.Outcome{Status: status}}}
 }
@@ -67,8 +69,8 @@ func (p *probeScript) fire(from, to int64) {
 }
 
 func (p *probeScript) end(ms int64, client int, note, detail string) *harness.Result {
-	p.Outcome.Symptoms = []harness.Symptom{{
-		Kind: harness.TwoHolders, Property: "mutual-exclusion", Client: client, At: millis(ms), Note: note, Detail: detail,
+	p.Verdict.Symptoms = []lin.Symptom{{
+		Kind: lin.TwoHolders, Property: "mutual-exclusion", Client: client, At: millis(ms), Note: note, Detail: detail,
 		Limitation: p.Outcome.Status == harness.ProbeLimitation,
 	}}
 	return p.done()
@@ -83,59 +85,59 @@ func (p *probeScript) done() *harness.Result {
 
 // lateRelease is a release that reads and then deletes, with the delete delayed past the lease.
 func lateRelease() *harness.Result {
-	p := newProbeScript(scenario.StepRelease, 2, scenario.DelayRequest, harness.ProbeViolation)
-	p.request(0, scenario.Victim, "PING", "PONG").Background = true
-	p.take(1, 1, scenario.Victim)
-	p.event(452, scenario.Victim, history.OpRelease, history.Invoke, 1, 0)
-	p.request(452, scenario.Victim, "GET KEY", clientToken(scenario.Victim))
-	q := p.request(453, scenario.Victim, "DEL KEY", "1")
+	p := newProbeScript("release", 2, script.DelayRequest, harness.ProbeViolation)
+	p.request(0, script.Victim, "PING", "PONG").Background = true
+	p.take(1, 1, script.Victim)
+	p.event(452, script.Victim, history.OpRelease, history.Invoke, 1, 0)
+	p.request(452, script.Victim, "GET KEY", clientToken(script.Victim))
+	q := p.request(453, script.Victim, "DEL KEY", "1")
 	q.Fault, q.Delivered, q.Answered = fault.TargetedDelay, millis(1070), millis(1071)
 	p.fire(453, 1070)
-	p.take(460, 1060, scenario.Contender)
-	p.event(1072, scenario.Victim, history.OpRelease, history.OK, 1, 0)
-	p.take(1231, 1231, scenario.Observer)
-	p.request(1300, scenario.Contender, "GET KEY", clientToken(scenario.Observer))
-	return p.end(1233, scenario.Observer, "two holders", "the contender held orders when the observer acquired it")
+	p.take(460, 1060, script.Contender)
+	p.event(1072, script.Victim, history.OpRelease, history.OK, 1, 0)
+	p.take(1231, 1231, script.Observer)
+	p.request(1300, script.Contender, "GET KEY", clientToken(script.Observer))
+	return p.end(1233, script.Observer, "two holders", "the contender held orders when the observer acquired it")
 }
 
 // lostExpiry is an acquire that sets a key and then its expiry, with a crash in between.
 func lostExpiry() *harness.Result {
-	p := newProbeScript(scenario.StepAcquire, 1, scenario.Crash, harness.ProbeViolation)
-	p.acquire(1, scenario.Victim)
-	q := p.request(1, scenario.Victim, "SETNX KEY "+clientToken(scenario.Victim), "1")
+	p := newProbeScript(script.StepAcquire, 1, "crash", harness.ProbeViolation)
+	p.acquire(1, script.Victim)
+	q := p.request(1, script.Victim, "SETNX KEY "+clientToken(script.Victim), "1")
 	q.Fault, q.Answered = fault.TargetedCrash, 0
-	p.event(2, scenario.Victim, history.OpCrash, history.Info, 0, 0)
+	p.event(2, script.Victim, history.OpCrash, history.Info, 0, 0)
 	p.fire(2, 50)
-	p.acquire(60, scenario.Observer)
+	p.acquire(60, script.Observer)
 	for ms := int64(60); ms < 4000; ms += 100 {
-		p.request(ms, scenario.Observer, "SETNX KEY "+clientToken(scenario.Observer), "0")
+		p.request(ms, script.Observer, "SETNX KEY "+clientToken(script.Observer), "0")
 	}
-	r := p.end(4060, scenario.Observer, "nobody holds it: stuck", "the observer was not granted the lock within 4s, though nobody held it")
-	r.Outcome.Symptoms[0].Kind, r.Outcome.Symptoms[0].Property = harness.Stuck, "progress"
+	r := p.end(4060, script.Observer, "nobody holds it: stuck", "the observer was not granted the lock within 4s, though nobody held it")
+	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property = lin.Stuck, "progress"
 	return r
 }
 
 func pausedHolder() *harness.Result {
-	p := newProbeScript(scenario.StepHold, 0, scenario.Pause, harness.ProbeLimitation)
-	p.take(1, 1, scenario.Victim)
+	p := newProbeScript(script.StepHold, 0, "pause", harness.ProbeLimitation)
+	p.take(1, 1, script.Victim)
 	p.fire(10, 1100)
-	p.take(20, 1020, scenario.Contender)
-	return p.end(1022, scenario.Contender, "the victim still believes that it holds it", "the victim's lease had ended without its knowledge")
+	p.take(20, 1020, script.Contender)
+	return p.end(1022, script.Contender, "the victim still believes that it holds it", "the victim's lease had ended without its knowledge")
 }
 
 func probeSummary() *probe.Summary {
 	late, stuck, paused := lateRelease(), lostExpiry(), pausedHolder()
 	plain := newProbeScript("", 0, "", harness.ProbeOK)
-	plain.take(1, 1, scenario.Victim)
-	missed := newProbeScript(scenario.StepAcquire, 2, scenario.LoseReply, harness.ProbeNotReached)
+	plain.take(1, 1, script.Victim)
+	missed := newProbeScript(script.StepAcquire, 2, "lose-reply", harness.ProbeNotReached)
 	missed.Outcome.Reason = "the victim did not send that request"
 	finding := func(id, title string, r *harness.Result) probe.Finding {
-		s := r.Outcome.Symptoms[0]
+		s := r.Verdict.Symptoms[0]
 		return probe.Finding{ID: id, Title: title, Limitation: s.Limitation, Probes: []*harness.Result{r}, Symptom: s, Shown: 3, Runs: 3}
 	}
 	s := &probe.Summary{
 		Scenario: late.Scenario, Library: "mylock 1.0", Server: "Redis 7.0", Planned: 5, Wall: 12 * time.Second,
-		Profile: scenario.Profile{
+		Profile: history.Profile{
 			Lease: scenario.Duration(time.Second), Takeover: scenario.Duration(millis(1060)), PollEvery: scenario.Duration(millis(100)), HandOff: scenario.Duration(millis(50)),
 		},
 		Calls:  []probe.Call{{Step: "acquire", Ops: []string{"SETNX", "PEXPIRE"}}, {Step: "hold"}, {Step: "release", Ops: []string{"GET", "DEL"}}},
@@ -146,6 +148,7 @@ func probeSummary() *probe.Summary {
 			finding("hold/stale-holder", "A holder outlives its lease", paused),
 		},
 		NotTested: []probe.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
+		Seen:      []string{"two holders in 1 probe, as a limitation"},
 		Notes:     []string{"the number of requests of wait varies"},
 	}
 	s.Scenario.Probe, s.Findings[2].Advice = nil, "Finish well within the lease, or use a lock with fencing tokens."
@@ -242,12 +245,12 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 
 func TestStoryKeepsGrantOfLostLease(t *testing.T) {
 	p := newProbeScript("", 0, "", harness.ProbeViolation)
-	p.take(1, 1, scenario.Victim)
+	p.take(1, 1, script.Victim)
 	for ms := int64(10); ms < 200; ms += 10 {
-		p.take(ms, ms, scenario.Contender)
+		p.take(ms, ms, script.Contender)
 	}
-	r := p.end(300, scenario.Victim, "lost, though undisturbed", "")
-	if lines := probeStory(r, firstSymptom(r), storyLimit).lines; !slices.ContainsFunc(lines, func(l storyLine) bool { return l.client == scenario.Victim && l.isGrant() }) {
+	r := p.end(300, script.Victim, "lost, though undisturbed", "")
+	if lines := probeStory(r, firstSymptom(r), storyLimit).lines; !slices.ContainsFunc(lines, func(l storyLine) bool { return l.client == script.Victim && l.isGrant() }) {
 		t.Errorf("got %+v", lines)
 	}
 }
@@ -257,14 +260,14 @@ func TestUnsentRenewals(t *testing.T) {
 		400:  "the victim stopped renewing: it sent nothing after 0.400s, and renews every 300ms if there is no fault",
 		5000: "",
 	} {
-		p := newProbeScript(scenario.StepHold, 0, scenario.Partition, harness.ProbeViolation)
+		p := newProbeScript(script.StepHold, 0, "partition", harness.ProbeViolation)
 		p.Scenario.Probe.Profile.RenewEvery = scenario.Duration(millis(300))
 		for ms := int64(100); ms <= until; ms += 300 {
-			p.request(ms, scenario.Victim, "PEXPIRE KEY 1000", "1")
+			p.request(ms, script.Victim, "PEXPIRE KEY 1000", "1")
 		}
-		p.request(4900, scenario.Victim, "PING", "PONG").Background = true
-		p.request(4900, scenario.Contender, "PEXPIRE KEY 1000", "1")
-		if got := unsent(nil, p.done(), &harness.Symptom{Kind: harness.NeverTold, At: millis(5000)}); got != want {
+		p.request(4900, script.Victim, "PING", "PONG").Background = true
+		p.request(4900, script.Contender, "PEXPIRE KEY 1000", "1")
+		if got := unsent(nil, p.done(), &lin.Symptom{Kind: lin.NeverTold, At: millis(5000)}); got != want {
 			t.Errorf("renewals until %d ms: got %q, want %q", until, got, want)
 		}
 	}
@@ -272,10 +275,11 @@ func TestUnsentRenewals(t *testing.T) {
 
 func TestStoryLabelsReentrantCalls(t *testing.T) {
 	p := newProbeScript("", 0, "", harness.ProbeOK)
-	p.Outcome.Steps = []harness.StepSpan{{Step: scenario.StepReenter, From: millis(10), To: millis(20)}}
-	p.request(10, scenario.Victim, "HINCRBY KEY", "2")
-	p.request(30, scenario.Victim, "PEXPIRE KEY", "1")
-	if lines := probeStory(p.done(), nil, 0).lines; len(lines) != 2 || lines[0].note() != "reentrant acquire" || lines[1].note() != "in background" {
+	p.event(10, script.Victim, history.OpReenter, history.Invoke, 1, 0)
+	p.event(11, script.Victim, history.OpReenter, history.OK, 1, 0)
+	p.request(10, script.Victim, "HINCRBY KEY", "2")
+	p.request(30, script.Victim, "PEXPIRE KEY", "1")
+	if lines := probeStory(p.done(), nil, 0).lines; len(lines) != 2 || lines[0].note() != "reentered" || lines[1].note() != "in background" {
 		t.Errorf("got %+v", lines)
 	}
 }
@@ -284,15 +288,15 @@ func TestStoryLabelsReentrantCalls(t *testing.T) {
 func TestStoryDoesNotLabelRequestsOfConcurrentCalls(t *testing.T) {
 	for name, ops := range map[string][]string{"waiter first": {"SETNX", "DEL"}, "release first": {"DEL", "SETNX"}} {
 		p := newProbeScript("", 0, "", harness.ProbeOK)
-		p.take(1, 1, scenario.Victim)
-		p.acquire(10, scenario.Victim)
+		p.take(1, 1, script.Victim)
+		p.acquire(10, script.Victim)
 		p.h[len(p.h)-1].Process++
-		p.request(10, scenario.Victim, "SETNX KEY", "0")
-		p.event(20, scenario.Victim, history.OpRelease, history.Invoke, 1, 0)
+		p.request(10, script.Victim, "SETNX KEY", "0")
+		p.event(20, script.Victim, history.OpRelease, history.Invoke, 1, 0)
 		for i, op := range ops {
-			p.request(21+int64(i), scenario.Victim, op+" KEY", "1")
+			p.request(21+int64(i), script.Victim, op+" KEY", "1")
 		}
-		p.event(25, scenario.Victim, history.OpRelease, history.OK, 1, 0)
+		p.event(25, script.Victim, history.OpRelease, history.OK, 1, 0)
 
 		lines := probeStory(p.done(), nil, 0).lines
 		for _, l := range lines {
@@ -308,11 +312,11 @@ func TestStoryDoesNotLabelRequestsOfConcurrentCalls(t *testing.T) {
 
 func TestStoryShowsStatementsInsteadOfTransactions(t *testing.T) {
 	p := newProbeScript("", 0, "", harness.ProbeOK)
-	p.acquire(0, scenario.Victim)
+	p.acquire(0, script.Victim)
 	for i, q := range [][2]string{{"COMMIT", "error 40001"}, {"BEGIN READ WRITE", "BEGIN"}, {"UPDATE t", "UPDATE 1"}, {"COMMIT", "COMMIT"}} {
-		p.request(int64(i), scenario.Victim, q[0], q[1])
+		p.request(int64(i), script.Victim, q[0], q[1])
 	}
-	p.grant(5, scenario.Victim, 1, 0)
+	p.grant(5, script.Victim, 1, 0)
 	lines := probeStory(p.done(), nil, storyLimit).lines
 	if len(lines) != 2 || lines[0].reply != "error 40001" || lines[1].text != "UPDATE t" || lines[1].note() != "acquired" {
 		t.Errorf("got %+v", lines)
@@ -324,7 +328,7 @@ func TestStoryShowsStatementsInsteadOfTransactions(t *testing.T) {
 
 func TestStoryAbbreviations(t *testing.T) {
 	p := newProbeScript("", 0, "", harness.ProbeOK)
-	p.acquire(0, scenario.Victim)
+	p.acquire(0, script.Victim)
 	cases := []struct {
 		client     int
 		text, want string
@@ -355,8 +359,8 @@ func TestProbeFolder(t *testing.T) {
 	s := probeSummary()
 	late := s.Findings[0].Probes[0]
 	late.Requests[3].Reply = hostile + secret
-	late.Outcome.Symptoms[0].Detail += secret
-	s.Findings[0].Symptom, s.Notes = late.Outcome.Symptoms[0], []string{secret}
+	late.Verdict.Symptoms[0].Detail += secret
+	s.Findings[0].Symptom, s.Notes = late.Verdict.Symptoms[0], []string{secret}
 	dir := filepath.Join(t.TempDir(), "run")
 	if f, err := WriteProbeFolder(dir, Section{Probes: s}); err != nil || f.Missing != nil {
 		t.Fatal(err, f.Missing)

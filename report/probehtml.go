@@ -9,9 +9,10 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
+	lin "github.com/lockproof/lockproof/linearizability"
 )
 
 // Limits on the lines of a diagram, which keep a page with 400 probes near one megabyte.
@@ -25,6 +26,7 @@ const (
 // probePage is the data of probe.html.tmpl.
 type probePage struct {
 	Title, Counts, Verdict, Reason string
+	Seen                           []string
 	Facts, Profile, Calls          []fact
 	Findings                       []pageFinding
 	// Single is the probe of a page about one run. Such a page has no grid.
@@ -65,7 +67,7 @@ type gridRow struct {
 func (p *probeView) html(w io.Writer) (err error) {
 	page := probePage{
 		Title: p.title(), Counts: p.counts(), Verdict: p.verdict.String(), Reason: redact.String(p.reason),
-		Profile: p.profileFacts(), Calls: p.callFacts(true),
+		Seen: p.Seen, Profile: p.profileFacts(), Calls: p.callFacts(true),
 		Facts: slices.DeleteFunc([]fact{{"subject", p.Scenario.Subject}, {"server", p.Server}, {"ttl", humanize.Duration(p.Scenario.TTL.D())}},
 			func(f fact) bool { return f.Value == "" }),
 	}
@@ -92,7 +94,7 @@ func (page *probePage) addFindings(p *probeView) {
 	for i := range p.findings {
 		f := &p.findings[i]
 		one := pageFinding{
-			Number: f.number, ID: f.ID, Title: f.Title, Kind: "violation", Class: "violation",
+			Number: f.number, ID: strings.Join(append([]string{f.ID}, f.Also...), " "), Title: f.Title, Kind: "violation", Class: "violation",
 			Advice: f.Advice, Unsent: f.unsent, Evidence: f.evidence(), Replay: f.replay,
 			Open: f.fails() && i < maxStories, Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
 		}
@@ -107,10 +109,10 @@ func (page *probePage) addFindings(p *probeView) {
 }
 
 func (page *probePage) addGrid(p *probeView) {
-	var steps []scenario.Step
-	var points []scenario.Point
-	samePoint := func(a scenario.Point) func(scenario.Point) bool {
-		return func(b scenario.Point) bool { return a.Step == b.Step && a.Index == b.Index }
+	var steps []string
+	var points []script.Point
+	samePoint := func(a script.Point) func(script.Point) bool {
+		return func(b script.Point) bool { return a.Step == b.Step && a.Index == b.Index }
 	}
 	for _, r := range p.Probes { // faults at requests come first, because their columns are the full ones
 		if q := r.Scenario.Probe; q.Point.Index > 0 {
@@ -125,7 +127,7 @@ func (page *probePage) addGrid(p *probeView) {
 			}
 		}
 	}
-	slices.SortFunc(points, func(a, b scenario.Point) int {
+	slices.SortFunc(points, func(a, b script.Point) int {
 		return cmp.Or(slices.Index(steps, a.Step)-slices.Index(steps, b.Step), a.Index-b.Index)
 	})
 	for i, point := range points {
@@ -165,7 +167,7 @@ func appendNew[T comparable](all []T, one T) []T {
 }
 
 // pointName names a point within its step.
-func (p *probeView) pointName(point scenario.Point) string {
+func (p *probeView) pointName(point script.Point) string {
 	if point.Index == 0 {
 		return "between requests"
 	}
@@ -193,7 +195,7 @@ func statusStyle(status harness.ProbeStatus) (class, symbol string) {
 	return "na", "?"
 }
 
-func newPageProbe(r *harness.Result, symptom *harness.Symptom, limit int) *pageProbe {
+func newPageProbe(r *harness.Result, symptom *lin.Symptom, limit int) *pageProbe {
 	s := probeStory(r, symptom, limit)
 	p := &pageProbe{Name: probeName(r), Status: string(r.Outcome.Status), Detail: redact.String(r.Outcome.Reason), Omitted: s.omitted}
 	p.Class, p.Symbol = statusStyle(r.Outcome.Status)
@@ -216,14 +218,14 @@ func newPageProbe(r *harness.Result, symptom *harness.Symptom, limit int) *pageP
 func (l *storyLine) classes() string {
 	classes := []string{"s"}
 	if l.client >= 0 {
-		classes[0] = "c" + strconv.Itoa(min(l.client, scenario.Observer))
+		classes[0] = "c" + strconv.Itoa(min(l.client, script.Observer))
 	}
 	for _, c := range []struct {
 		name string
 		set  bool
 	}{
 		{"q", l.isMessage()}, {"u", l.undelivered}, {"w", l.unanswered}, {"d", l.held}, {"f", l.faulted}, {"x", l.symptom},
-		{"h0", l.holders&(1<<scenario.Victim) != 0}, {"h1", l.holders&(1<<scenario.Contender) != 0}, {"h2", l.holders&(1<<scenario.Observer) != 0},
+		{"h0", l.holders&(1<<script.Victim) != 0}, {"h1", l.holders&(1<<script.Contender) != 0}, {"h2", l.holders&(1<<script.Observer) != 0},
 	} {
 		if c.set {
 			classes = append(classes, c.name)

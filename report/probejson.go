@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -38,7 +39,8 @@ type jsonProbeDocument struct {
 type jsonProbing struct {
 	Library   string            `json:"library,omitempty"`
 	Findings  []jsonFinding     `json:"findings"`
-	Profile   scenario.Profile  `json:"profile"`
+	Seen      []string          `json:"seen,omitempty"`
+	Profile   history.Profile   `json:"profile"`
 	Calls     []probe.Call      `json:"calls,omitempty"`
 	NotTested []probe.NotTested `json:"not_tested,omitempty"`
 	Notes     []string          `json:"notes,omitempty"`
@@ -47,25 +49,28 @@ type jsonProbing struct {
 }
 
 type jsonFinding struct {
-	ID         string          `json:"id,omitempty"`
-	Title      string          `json:"title"`
-	Limitation bool            `json:"limitation"`
-	Accepted   bool            `json:"accepted"`
-	Advice     string          `json:"advice,omitempty"`
-	Probe      string          `json:"probe"`
-	Shown      int             `json:"shown"`
-	Runs       int             `json:"runs"`
-	Symptom    harness.Symptom `json:"symptom"`
-	Probes     []string        `json:"probes"`
-	Story      []string        `json:"story"`
-	Replay     string          `json:"replay,omitempty"`
+	ID         string      `json:"id,omitempty"`
+	Kind       string      `json:"kind,omitempty"`
+	Also       []string    `json:"also,omitempty"`
+	Title      string      `json:"title"`
+	Limitation bool        `json:"limitation"`
+	Accepted   bool        `json:"accepted"`
+	Advice     string      `json:"advice,omitempty"`
+	Probe      string      `json:"probe"`
+	Shown      int         `json:"shown"`
+	Runs       int         `json:"runs"`
+	Earlier    []string    `json:"earlier,omitempty"`
+	Symptom    lin.Symptom `json:"symptom"`
+	Probes     []string    `json:"probes"`
+	Story      []string    `json:"story"`
+	Replay     string      `json:"replay,omitempty"`
 }
 
 type jsonProbe struct {
 	Name     string              `json:"name"`
 	Status   harness.ProbeStatus `json:"status"`
 	Reason   string              `json:"reason,omitempty"`
-	Symptoms []harness.Symptom   `json:"symptoms,omitempty"`
+	Symptoms []lin.Symptom       `json:"symptoms,omitempty"`
 }
 
 func (v *view) probeDocument(exitCode int, errs []string) jsonProbeDocument {
@@ -79,6 +84,7 @@ func (v *view) probeDocument(exitCode int, errs []string) jsonProbeDocument {
 func (p *probeView) json() *jsonProbing {
 	secrets := redact.FromProcess()
 	j := &jsonProbing{Library: p.Library, Findings: []jsonFinding{}, Profile: p.Profile, Calls: p.Calls, Planned: p.Planned, Probes: []jsonProbe{}}
+	j.Seen = p.Seen
 	for _, n := range p.NotTested {
 		j.NotTested = append(j.NotTested, probe.NotTested{What: n.What, Why: secrets.String(n.Why)})
 	}
@@ -89,7 +95,7 @@ func (p *probeView) json() *jsonProbing {
 		f := &p.findings[i]
 		one := jsonFinding{
 			ID: f.ID, Title: f.Title, Limitation: f.Limitation, Accepted: f.Accepted, Advice: f.Advice, Probe: f.name(), Shown: f.Shown, Runs: f.Runs,
-			Symptom: f.Symptom, Replay: f.replay, Story: storyText(f.Probes[0], &f.Symptom),
+			Kind: f.Kind, Also: f.Also, Earlier: f.Earlier, Symptom: f.Symptom, Replay: f.replay, Story: storyText(f.Probes[0], &f.Symptom),
 		}
 		one.Symptom.Detail = secrets.String(f.Symptom.Detail)
 		for _, r := range f.Probes {
@@ -98,24 +104,23 @@ func (p *probeView) json() *jsonProbing {
 		j.Findings = append(j.Findings, one)
 	}
 	for _, r := range p.Probes {
-		o := redactOutcome(secrets, r.Outcome)
-		j.Probes = append(j.Probes, jsonProbe{probeName(r), o.Status, o.Reason, o.Symptoms})
+		symptoms := redactSymptoms(secrets, r.Verdict.Symptoms)
+		j.Probes = append(j.Probes, jsonProbe{probeName(r), r.Outcome.Status, secrets.String(r.Outcome.Reason), symptoms})
 	}
 	return j
 }
 
-// redactOutcome returns a copy of an outcome without credentials.
-func redactOutcome(secrets *redact.Redactor, outcome *harness.Outcome) *harness.Outcome {
-	o := *outcome
-	o.Reason, o.Symptoms = secrets.String(o.Reason), slices.Clone(o.Symptoms)
-	for i := range o.Symptoms {
-		o.Symptoms[i].Detail = secrets.String(o.Symptoms[i].Detail)
+// redactSymptoms returns a copy of symptoms without credentials.
+func redactSymptoms(secrets *redact.Redactor, symptoms []lin.Symptom) []lin.Symptom {
+	symptoms = slices.Clone(symptoms)
+	for i := range symptoms {
+		symptoms[i].Detail = secrets.String(symptoms[i].Detail)
 	}
-	return &o
+	return symptoms
 }
 
 // storyText returns the rows of a story as a terminal shows them.
-func storyText(r *harness.Result, symptom *harness.Symptom) []string {
+func storyText(r *harness.Result, symptom *lin.Symptom) []string {
 	t := &terminal{TerminalOptions: TerminalOptions{Width: defaultWidth}}
 	t.probeStory(r, symptom)
 	return strings.Split(strings.TrimSuffix(t.b.String(), "\n"), "\n")

@@ -40,6 +40,9 @@ func (t *terminal) probes(v *view) {
 			t.wrapped(indent, v.headline.lead)
 		}
 	}
+	for _, seen := range p.Seen {
+		t.wrapped(indent, "seen: "+seen)
+	}
 	if p.reason != "" {
 		t.wrapped(indent, redact.String(p.reason))
 	}
@@ -64,8 +67,8 @@ func (t *terminal) probeRun(p *probeView) {
 	}
 	t.line("")
 	t.probeStory(r, firstSymptom(r))
-	for i := range r.Outcome.Symptoms {
-		t.wrapped(findingIndent, symptomText(r, &r.Outcome.Symptoms[i]))
+	for i := range r.Verdict.Symptoms {
+		t.wrapped(findingIndent, symptomText(r, &r.Verdict.Symptoms[i]))
 	}
 }
 
@@ -100,13 +103,16 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 	if f.unsent != "" && withStory {
 		t.wrapped(findingIndent, f.unsent)
 	}
-	if t.Verbose || f.Symptom.Kind != harness.TwoHolders { // which the title and the story say better
+	if t.Verbose || f.Symptom.Kind != lin.TwoHolders { // which the title and the story say better
 		t.wrapped(findingIndent, symptomText(f.Probes[0], &f.Symptom))
 	}
 	if f.Advice != "" {
 		t.wrapped(findingIndent, f.Advice)
 	}
-	t.wrapped(findingIndent, f.evidence()+"; id "+f.ID)
+	t.wrapped(findingIndent, f.evidence())
+	for _, id := range append([]string{f.ID}, f.Also...) {
+		t.line(findingIndent + "id " + humanize.Line(id))
+	}
 	if t.Verbose && len(f.Probes) > 1 {
 		var names []string
 		for _, r := range f.Probes[1:] {
@@ -200,7 +206,7 @@ func (t *terminal) remarks(p *probeView) {
 const noteColumn = 34
 
 // probeStory writes the story of a probe, in full if the output is verbose.
-func (t *terminal) probeStory(r *harness.Result, symptom *harness.Symptom) {
+func (t *terminal) probeStory(r *harness.Result, symptom *lin.Symptom) {
 	limit := storyLimit
 	if t.Verbose {
 		limit = 0

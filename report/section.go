@@ -158,9 +158,6 @@ func (p Section) resultView() view {
 		traceHash: r.TraceHash, interrupted: r.Interrupted, storeBroken: r.Verdict.StoreContractBroken, sample: r,
 	}
 	v.promised, v.vacuous = r.Params.Promises.String(), r.Verdict.Vacuous
-	if r.Scenario.Probe != nil {
-		v.notes = append(v.notes, "This checks only the history of the probe "+probeName(r)+". A replay also applies the probe's own checks.")
-	}
 	if f, found := p.failure(r); found {
 		v.failures = []Failure{f}
 		if f.Verdict == lin.Violation {

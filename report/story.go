@@ -11,8 +11,9 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
+	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -79,7 +80,7 @@ func roleName(client int) string {
 	if client == fault.Store {
 		return "server"
 	}
-	return scenario.RoleName(client)
+	return script.RoleName(client)
 }
 
 // note returns the remarks beside the line.
@@ -93,9 +94,9 @@ func (l *storyLine) note() string {
 
 // probeStory returns the story of a probe in at most limit lines, or in full if limit is 0. If symptom is
 // not nil, the story ends with it.
-func probeStory(r *harness.Result, symptom *harness.Symptom, limit int) story {
+func probeStory(r *harness.Result, symptom *lin.Symptom, limit int) story {
 	requests := probeRequests(r)
-	b := &storyBuilder{Result: r, short: newAbbreviator(r, requests), calls: callsOf(r.History), victim: scenario.Victim}
+	b := &storyBuilder{Result: r, short: newAbbreviator(r, requests), calls: callsOf(r.History), victim: script.Victim}
 	for _, f := range r.Firings {
 		b.faults = append(b.faults, fault.Fault{Target: f.Fault.Target, Start: f.At, Duration: f.Until - f.At})
 	}
@@ -135,14 +136,14 @@ func probeRequests(r *harness.Result) []wire.Request {
 }
 
 // probeLock matches the name of any probe's lock.
-var probeLock = regexp.MustCompile(`lock-\d{5}`)
+var probeLock = regexp.MustCompile(`lock-\d+`)
 
 func sortLines(lines []storyLine) {
 	slices.SortStableFunc(lines, func(a, b storyLine) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.kind, b.kind)) })
 }
 
 // endWith drops what follows a symptom, and notes the symptom on its line.
-func endWith(lines []storyLine, s *harness.Symptom) []storyLine {
+func endWith(lines []storyLine, s *lin.Symptom) []storyLine {
 	lines = slices.DeleteFunc(lines, func(l storyLine) bool { return l.at > s.At || l.at == s.At && l.begins() })
 	for i := len(lines) - 1; i >= 0 && lines[i].at == s.At; i-- {
 		if l := &lines[i]; l.client == s.Client && l.kind == lineEvent {

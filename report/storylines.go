@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -62,7 +63,7 @@ func callsOf(events history.Events) []*storyCall {
 			for _, c := range open {
 				c.abandoned = c.abandoned || c.client == e.Client && c.process == e.Process
 			}
-		case !slices.Contains([]history.Op{history.OpAcquire, history.OpRenew, history.OpRelease, history.OpClose}, e.Op):
+		case !slices.Contains([]history.Op{history.OpAcquire, history.OpRenew, history.OpRelease, history.OpClose, history.OpReenter, history.OpLeave}, e.Op):
 		case e.Phase == history.Invoke:
 			calls[i] = &storyCall{op: e.Op, name: callName(&e), client: e.Client, process: e.Process, from: at, to: math.MaxInt64}
 			open = append(open, calls[i])
@@ -78,8 +79,13 @@ func callsOf(events history.Events) []*storyCall {
 
 func callName(e *history.Event) string {
 	name := e.Op.String()
-	if e.Try {
+	switch {
+	case e.Try:
 		name = "try"
+	case e.Op == history.OpReenter:
+		name = "reentrant acquire"
+	case e.Op == history.OpLeave:
+		name = "inner release"
 	}
 	if e.Op == history.OpAcquire && e.Mode == history.Shared {
 		name = "shared " + name
@@ -115,6 +121,8 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 		l.text, l.brief, l.transition = l.call.starts(), l.call.starts(), false
 	case l.call != nil:
 		b.describeResult(&l, e)
+	case e.Op.OfProbe():
+		return storyLine{} // the lines of faults and requests show it
 	case e.Op == history.OpLost:
 		l.text = withDetail("is told that the lock is lost", b.short.text(e.Detail))
 	case e.Op == history.OpExpire:
@@ -148,7 +156,7 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 func asksAtOnce(events history.Events, i int) bool { return i > 0 && events[i-1].At == events[i].At }
 
 func isSymptom(r *harness.Result, e *history.Event) bool {
-	return slices.ContainsFunc(r.Outcome.Symptoms, func(s harness.Symptom) bool { return s.Client == e.Client && int64(s.At) == e.At })
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s lin.Symptom) bool { return s.Client == e.Client && int64(s.At) == e.At })
 }
 
 // describeResult describes the return of a call. Only a result without an error message has a brief form.
@@ -170,7 +178,10 @@ func (b *storyBuilder) describeResult(l *storyLine, e *history.Event) {
 			l.brief += " (" + strings.Join(numbers, ", ") + ")"
 		}
 	case e.Phase == history.OK:
-		l.brief = map[history.Op]string{history.OpRenew: "renewed", history.OpRelease: "released", history.OpClose: "closed"}[e.Op]
+		l.brief = map[history.Op]string{
+			history.OpRenew: "renewed", history.OpRelease: "released", history.OpClose: "closed",
+			history.OpReenter: "reentered", history.OpLeave: "inner lease released",
+		}[e.Op]
 		l.transition = e.Op != history.OpRenew
 	case l.call.abandoned && e.Client != b.victim:
 		l.text, l.transition = "stops waiting", false
@@ -211,15 +222,6 @@ func faultLines(r *harness.Result) []storyLine {
 		add(from, f.Fault.Target, begins)
 		add(to, f.Fault.Target, ends)
 	}
-	p := r.Scenario.Probe
-	if i := slices.IndexFunc(r.Outcome.Steps, func(s harness.StepSpan) bool { return s.Step == p.Point.Step }); i >= 0 {
-		switch p.Fault {
-		case scenario.ServerClockAhead:
-			add(r.Outcome.Steps[i].From, fault.Store, "wall clock jumps ahead")
-		case scenario.ServerLosesWrites:
-			add(r.Params.HealAt, fault.Store, "fails over to a replica that lacks the latest writes")
-		}
-	}
 	return lines
 }
 
@@ -236,7 +238,9 @@ func faultEnd(r *harness.Result, target int, from, noted time.Duration) time.Dur
 		seen(q.Client, q.Answered)
 	}
 	for i := range r.History {
-		seen(r.History[i].Client, time.Duration(r.History[i].At))
+		if e := &r.History[i]; !e.Op.OfProbe() {
+			seen(e.Client, time.Duration(e.At))
+		}
 	}
 	return end
 }
@@ -265,6 +269,8 @@ func faultTexts(f fault.Fault) (begins, ends string) {
 		return "wall clock jumps " + amount + " " + direction, ""
 	case fault.StoreRestart:
 		return "stops", "is up again"
+	case fault.LostWrite:
+		return "", "fails over to a replica that lacks the latest writes"
 	case fault.StoreFailover:
 		return "fails over to a replica", ""
 	}
@@ -296,7 +302,7 @@ func (b *storyBuilder) requestLines(requests []wire.Request) []storyLine {
 			l.text = "@" + strconv.Itoa(q.Server+1) + " " + l.text
 		}
 		if l.call == nil {
-			l.notes = []string{b.outsideCalls(q)}
+			l.notes = []string{"in background"}
 		}
 		if q.Fault != "" && probe != nil {
 			lines = append(lines, l.hit(q, b.Scenario)...)
@@ -305,20 +311,6 @@ func (b *storyBuilder) requestLines(requests []wire.Request) []storyLine {
 		lines = append(lines, b.plain(l, q))
 	}
 	return lines
-}
-
-// outsideCalls labels a request that belongs to no call of the history, which has no reentrant calls.
-func (b *storyBuilder) outsideCalls(q *wire.Request) string {
-	if q.Client != b.victim {
-		return "in background"
-	}
-	labels := map[scenario.Step]string{scenario.StepReenter: "reentrant acquire", scenario.StepReleaseInner: "inner release"}
-	for _, s := range b.Outcome.Steps {
-		if label, ok := labels[s.Step]; ok && s.From <= q.Sent && q.Sent <= s.To {
-			return label
-		}
-	}
-	return "in background"
 }
 
 // plain completes the line of a request that no probe's fault was aimed at.

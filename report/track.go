@@ -73,6 +73,9 @@ func tracksOf(p history.Params, h history.Events) ([]*track, int64) {
 	end := clampTime(int64(p.End))
 	for i := range h {
 		e := h[i]
+		if e.Op.OfProbe() {
+			continue
+		}
 		e.At = clampTime(e.At)
 		b.add(i, &e)
 		end = max(end, e.At)

@@ -22,7 +22,7 @@ const baselineHeader = `# Known findings of locksim probe, which do not fail a r
 `
 
 // findingID matches a Finding.ID. The slash tells a baseline from a file that was named by mistake.
-var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+$`)
+var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+(:\S*)?$`)
 
 // ReadBaseline returns the IDs in a baseline file, for Config.Accepted. The file has one Finding.ID
 // per line. Empty lines are ignored, and so is everything from a # to the end of its line.
@@ -41,7 +41,7 @@ func readBaseline(path string) (text string, ids []string, err error) {
 		switch id := strings.TrimSpace(line); {
 		case id == "":
 		case !findingID.MatchString(id):
-			return "", nil, fmt.Errorf("%s:%d: want the ID of one finding, such as release/late/two-holders", path, i+1)
+			return "", nil, fmt.Errorf("%s:%d: want the ID of one finding, as locksim probe prints it", path, i+1)
 		default:
 			ids = append(ids, id)
 		}
@@ -67,9 +67,11 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 		text += "\n"
 	}
 	for _, f := range s.Findings {
-		if !f.Limitation && !slices.Contains(known, f.ID) && !slices.Contains(added, f.ID) {
-			added = append(added, f.ID)
-			text += f.ID + "  # " + humanize.Line(f.Title) + "\n"
+		for _, id := range f.ids() {
+			if !f.Limitation && !slices.Contains(known, id) && !slices.Contains(added, id) {
+				added = append(added, id)
+				text += id + "  # " + humanize.Line(f.Title) + "\n"
+			}
 		}
 	}
 	if err := statefile.Replace(path, []byte(text), perm); err != nil {
@@ -77,7 +79,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	}
 	for i := range s.Findings {
 		f := &s.Findings[i]
-		f.Accepted = f.Accepted || slices.Contains(added, f.ID)
+		f.Accepted = f.Accepted || !f.Limitation
 	}
 	return added, nil
 }
@@ -86,9 +88,28 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 // some of the probes were run.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
-		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.ID == id })
+		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.ids(), id) })
 	})
+	for _, f := range s.Findings {
+		if !f.Limitation && !f.Accepted && slices.Contains(stale, f.Kind) {
+			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; list the whole id, or update the baseline")
+		}
+	}
 	if len(stale) > 0 && !s.Interrupted && len(c.Only) == 0 {
 		s.Notes = append(s.Notes, "in the baseline, but not found in this run: "+strings.Join(stale, ", "))
 	}
+}
+
+func (f *Finding) ids() []string { return append([]string{f.ID}, f.Also...) }
+
+// accepts reports whether the baseline has a finding. An entry whose own probe was not decided in this run,
+// for example because Only excludes it, also stands for the other probes of its kind and requests.
+func (e *engine) accepts(id string) bool {
+	return slices.ContainsFunc(e.Accepted, func(known string) bool {
+		a, b := strings.Split(known, ":"), strings.Split(id, ":")
+		if len(a) < 2 || len(b) < 2 || a[0] != b[0] || !slices.Equal(a[2:], b[2:]) {
+			return known == id
+		}
+		return a[1] == b[1] || !slices.ContainsFunc(e.entries, func(x *entry) bool { return x.probe.Name() == a[1] && x.decided() })
+	})
 }

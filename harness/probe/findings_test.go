@@ -1,35 +1,61 @@
 package probe
 
 import (
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// A live symptom that depends on a timeout is a violation only once it was repeated.
+func (e *engine) addFailure(p script.Probe, s linearizability.Symptom) *entry {
+	r := &harness.Result{Scenario: e.scenarioOf(p), Outcome: &harness.Outcome{Status: harness.ProbeViolation}}
+	r.Verdict.Symptoms = []linearizability.Symptom{s}
+	e.entries = append(e.entries, &entry{probe: p, result: r})
+	return e.entries[len(e.entries)-1]
+}
+
+// A live symptom that depends on a timeout is a violation only once it was repeated, but it is never hidden.
 func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
-	stuck := harness.Symptom{Kind: harness.Stuck, Timing: true}
+	stuck := linearizability.Symptom{Kind: linearizability.Stuck, Timing: true}
 	for _, c := range []struct {
-		symptom harness.Symptom
+		symptom linearizability.Symptom
 		runs    int
 		want    linearizability.Status
+		seen    string
 	}{
-		{stuck, 0, linearizability.Unknown},
-		{stuck, 1 + repeats, linearizability.Violation},
-		{harness.Symptom{Kind: harness.TwoHolders}, 0, linearizability.Violation},
+		{stuck, 0, linearizability.Unknown, "stuck in 1 probe, such as turn, but not confirmed"},
+		{stuck, 2, linearizability.Violation, ""},
+		{linearizability.Symptom{Kind: linearizability.TwoHolders}, 0, linearizability.Violation, ""},
 	} {
 		e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: "nats"}, Interrupted: true}}
-		p := scenario.Probe{Script: scenario.ScriptTurn}
-		outcome := &harness.Outcome{Status: harness.ProbeViolation, Symptoms: []harness.Symptom{c.symptom}}
-		e.entries = []*entry{{probe: p, result: &harness.Result{Scenario: e.scenarioOf(p), Outcome: outcome}, runs: c.runs, shown: c.runs}}
+		x := e.addFailure(script.Probe{Script: script.Turn}, c.symptom)
+		x.runs, x.shown = c.runs, c.runs
 		e.summarize()
-		if got, _ := e.Verdict(); got != c.want {
-			t.Errorf("%s after %d runs: %s, want %s", c.symptom.Kind, c.runs, got, c.want)
+		if got, _ := e.Verdict(); got != c.want || strings.Join(e.Seen, "\n") != c.seen {
+			t.Errorf("%s after %d runs: %s, seen %q", c.symptom.Kind, c.runs, got, e.Seen)
 		}
+	}
+}
+
+func TestTwoHoldersAreSeenAfterACleanRepetition(t *testing.T) {
+	e := new(engine)
+	x := e.addFailure(script.Probe{Script: "give-up"}, linearizability.Symptom{Kind: linearizability.TwoHolders, Undecided: true})
+	undecided := x.result
+	undecided.Outcome.Status = harness.ProbeUnknown
+	for _, r := range []*harness.Result{undecided, {Scenario: undecided.Scenario, Outcome: &harness.Outcome{Status: harness.ProbeOK}}} {
+		if err := e.store(x, r, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if e.summarize(); !slices.Equal(e.Seen, []string{"two holders in 1 probe, such as give-up, but not confirmed"}) {
+		t.Errorf("seen %q", e.Seen)
 	}
 }
 
@@ -45,15 +71,42 @@ func TestUnnamedRequestsAreNotTested(t *testing.T) {
 	}
 }
 
-func TestFaultlessFindingAbsorbsAllButClockSkew(t *testing.T) {
+func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
-	for _, f := range []scenario.ProbeFault{"", scenario.Pause, scenario.ClockAhead} {
-		p := scenario.Probe{Script: scenario.ScriptWait, Fault: f}
-		outcome := &harness.Outcome{Status: harness.ProbeViolation, Symptoms: []harness.Symptom{{Kind: harness.TwoHolders}}}
-		e.entries = append(e.entries, &entry{probe: p, result: &harness.Result{Scenario: e.scenarioOf(p), Outcome: outcome}})
+	for _, f := range []string{"", "pause", "clock-ahead"} {
+		e.addFailure(script.Probe{Script: script.Waiter, Fault: f}, linearizability.Symptom{Kind: linearizability.TwoHolders})
 	}
-	e.summarize()
-	if f := e.Findings; len(f) != 2 || f[0].ID != "wait/no-fault/two-holders" || len(f[0].Probes) != 2 || f[1].ID != "lock/clock/two-holders" {
-		t.Errorf("got %+v", f)
+	if e.summarize(); len(e.Findings) != 1 || e.Findings[0].ID != "wait/no-fault/two-holders:wait" || len(e.Findings[0].Probes) != 3 {
+		t.Errorf("got %+v", e.Findings)
+	}
+}
+
+func TestLateGrantIsNotALateRelease(t *testing.T) {
+	for client, want := range map[int]string{script.Victim: "retry/any/two-holders", script.Observer: "release/late/two-holders"} {
+		s := linearizability.Symptom{Kind: linearizability.TwoHolders, Client: client, At: 5}
+		r := new(engine).addFailure(script.Probe{Script: script.Turn, Fault: "server-restart"}, s).result
+		r.Outcome.Steps = []harness.StepSpan{{Step: script.StepRetry, From: 1}, {Step: script.StepLateRelease, From: 2}}
+		if got := mechanismOf(r, s).kind(); got != want {
+			t.Errorf("a grant to the %s: %s, want %s", script.RoleName(client), got, want)
+		}
+	}
+}
+
+func TestStalledSamplesDoNotCount(t *testing.T) {
+	sample := func(stalls ...history.Stall) *harness.Result {
+		return &harness.Result{Params: history.Params{TTL: 3 * time.Second, Stalls: stalls}}
+	}
+	half := func(from time.Duration) history.Stall { return history.Stall{From: from, To: from + time.Second/2 + 1} }
+	calm, stalled := sample(half(0), half(3*time.Second)), sample(half(0), half(2*time.Second))
+	if allStalled([]*harness.Result{stalled, calm}) || !allStalled([]*harness.Result{stalled, stalled}) {
+		t.Error("a sample is stalled if and only if a third of some lease is")
+	}
+}
+
+func TestOpaqueRequestsAreProbedByPosition(t *testing.T) {
+	write := wire.Request{Op: "write", Text: "write 9 bytes", Opaque: true}
+	points, _ := commonPoints(script.Step{Name: "release"}, slices.Repeat([]wire.Request{write}, 6), slices.Repeat([]wire.Request{write}, 5))
+	if len(points) != 5 || points[4] != (script.Point{Step: "release", Index: 5, Op: "write", Nth: 5}) {
+		t.Errorf("got %+v", points)
 	}
 }

@@ -2,92 +2,150 @@ package probe
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// samples returns each script's probe twice, or once in the simulator, where runs do not differ.
-func (e *engine) samples(scripts ...scenario.Script) []scenario.Probe {
-	var probes []scenario.Probe
-	for _, script := range scripts {
-		probes = append(probes, scenario.Probe{Script: script})
+// sample runs each script without a fault: twice, or once in the simulator, where runs do not differ.
+func (e *engine) sample(ctx context.Context, scripts ...string) ([]*harness.Result, error) {
+	var probes []script.Probe
+	for _, name := range scripts {
+		probes = append(probes, script.Probe{Script: name})
 	}
-	if e.simulated() {
-		return probes
+	if !e.simulated() {
+		probes = slices.Concat(probes, probes)
 	}
-	return slices.Concat(probes, probes)
+	results, err := e.playEach(ctx, probes)
+	if err != nil {
+		return nil, err
+	}
+	e.samples, e.Server = append(e.samples, results...), results[0].Server
+	return results, nil
 }
 
-// measure sets the profile. It measures the lease first, because the other scripts are timed by it. A
-// busy host makes every time longer, so of two samples the shorter counts.
-func (e *engine) measure(ctx context.Context) error {
-	promises := e.Scenario.Promises(e.subject)
-	m, err := e.measureExpiry(ctx, promises)
-	if err != nil {
-		return err
-	}
-	e.Profile = m
+func ofScript(results []*harness.Result, name string) []*harness.Result {
+	return filter(results, func(r *harness.Result) bool { return r.Scenario.Probe.Script == name })
+}
 
-	results, err := e.runEach(ctx, append(e.samples(scenario.ScriptHold, scenario.ScriptWait, scenario.ScriptIdle), scenario.Probe{Script: scenario.ScriptThreads}))
-	if err != nil {
-		return err
-	}
-	e.Server, e.idleOps = results[0].Server, map[string]bool{}
-	for _, r := range results {
-		for _, q := range stepRequests(r, scenario.StepIdle) {
-			e.idleOps[q.Op] = false // an opaque ping looks like any other write
+// measure sets the profile. It measures the lease first, because the other scripts are timed by it. A busy
+// host makes every time longer, so of two samples the shorter counts. If stalls may still have made a
+// bound wider, or a renewal late, it measures again.
+func (e *engine) measure(ctx context.Context) error {
+	for range retries {
+		e.Profile, e.Incomplete = history.Profile{}, ""
+		expiries, err := e.measureExpiry(ctx)
+		if err != nil {
+			return err
+		}
+		results, err := e.sample(ctx, script.Hold, script.Waiter, script.Idle, script.Threads)
+		if err != nil {
+			return err
+		}
+		e.measureUse(results)
+		m, ttl := e.Profile, e.Scenario.TTL
+		if (m.Takeover <= ttl*5/4 || !allStalled(expiries)) && (m.Renewed || !allStalled(ofScript(results, script.Hold))) &&
+			(m.HandOff <= ttl/8 || !allStalled(ofScript(results, script.Waiter))) {
+			return nil
 		}
 	}
-	for _, r := range results {
-		switch r.Scenario.Probe.Script {
-		case scenario.ScriptHold:
-			e.measureHold(&m, r)
-		case scenario.ScriptThreads:
-			m.SharedByThreads = slices.ContainsFunc(r.Outcome.Symptoms, func(s harness.Symptom) bool { return s.Kind == harness.SharedByThreads })
-		case scenario.ScriptWait:
-			// A waiter that polls may just have been lucky, so here the longer sample counts.
-			if s, ok := findStep(r, scenario.StepHandOff); ok {
-				m.HandOff = max(m.HandOff, scenario.Duration(s.To-s.From))
-			}
-		}
-	}
-	m.LossSignal = e.subject.LossSignal || promises.LossNotice
-	e.Profile = m
+	e.Incomplete = tooBusy
 	return nil
 }
 
-// measureExpiry returns a profile with the lease. A lock that is not freed in time is probed as if it never
-// expired, which can show bugs, but not that there are none.
-func (e *engine) measureExpiry(ctx context.Context, promises history.Promises) (m scenario.Profile, err error) {
-	permanent := scenario.Profile{Permanent: true, Renewed: true, Lease: e.Scenario.TTL, Takeover: e.Scenario.TTL, Tokens: promises.Tokens}
-	if promises.ShortestLease >= history.Forever {
-		return permanent, nil
-	}
-	results, err := e.runEach(ctx, e.samples(scenario.ScriptExpiry))
-	if long, ok := errors.AsType[*harness.LongLeaseError](err); ok && !long.Known {
-		e.Incomplete = fmt.Sprintf("a crashed holder kept the lock for more than %s, so its expiry was not tested; that would take over %s. "+
-			`Pass the ttl to the library, or give its lease with --ttl, or promise a shortest_lease of "forever"`,
-			long.Lease.Round(time.Second), estimate(long.Lease, typicalProbes, maxWorkers))
-		if e.Notify != nil {
-			e.Notify(e.Incomplete)
-		}
-		return permanent, nil
-	}
+const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
+
+// allStalled reports whether in every run the host stalled for a third of some lease.
+func allStalled(results []*harness.Result) bool {
+	return !slices.ContainsFunc(results, func(r *harness.Result) bool {
+		p := &r.Params
+		return !slices.ContainsFunc(p.Stalls, func(s history.Stall) bool { return p.Stalled(s.From, s.From+p.TTL) > p.TTL/3 })
+	})
+}
+
+// measureExpiry sets the lease in the profile, and returns its samples. A lock that is not freed in time is
+// probed as if it never expired, which can show bugs, but not that there are none.
+func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
+	const forever = `promise a shortest_lease of "forever"`
+	promises, ttl := e.Scenario.Promises(e.subject), e.Scenario.TTL
+	longest := time.Duration(script.LongestTakeover.Times) * time.Millisecond
+	results, err := e.sample(ctx, script.Once)
 	if err != nil {
-		return m, err
+		return nil, err
 	}
-	for _, r := range results {
-		measureLease(&m, r)
+	if lease := results[0].Outcome.Validity; lease > max(longest, history.Profile{}.Timing(ttl.D()).Patience(history.Undisturbed)) {
+		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take about %s; pass the ttl to the library, "+
+			"or accept that time with --ttl %[2]s", harness.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, maxWorkers))
+	}
+	var m history.Profile
+	if promises.ShortestLease < history.Forever {
+		slow := time.AfterFunc(max(history.StartupTime, 2*ttl.D()), func() {
+			e.notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. If the lock never expires, %s.", longest, forever))
+		})
+		results, err = e.sample(ctx, script.Crashed)
+		slow.Stop()
+		for _, r := range results {
+			measureLease(&m, r)
+		}
+	}
+	if err == nil && m.Takeover == 0 && promises.ShortestLease < history.Forever {
+		e.Incomplete = fmt.Sprintf("a crashed holder kept the lock for more than %s, so its expiry was not tested. "+
+			"Pass the ttl to the library, or give its lease with --ttl, or %s", longest, forever)
+		e.notify(e.Incomplete)
+	}
+	if m.Takeover == 0 {
+		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: promises.Tokens}
 	}
 	m.Lease = min(m.Lease, m.Takeover)
-	return m, nil
+	e.Profile = m
+	return results, err
+}
+
+// measureUse completes the profile from runs of the other scripts.
+func (e *engine) measureUse(results []*harness.Result) {
+	m := &e.Profile
+	e.idleOps = map[string]bool{}
+	for _, r := range ofScript(results, script.Idle) {
+		for _, q := range stepLog(r, script.StepIdle) {
+			e.idleOps[q.Op] = true
+		}
+	}
+	for _, r := range ofScript(results, script.Hold) {
+		e.measureHold(m, r)
+	}
+	for _, r := range ofScript(results, script.Waiter) {
+		if s, ok := findStep(r, script.StepHandOff); ok {
+			m.HandOff = shorter(m.HandOff, s.To-s.From)
+		}
+	}
+	m.SharedByThreads = slices.ContainsFunc(results, func(r *harness.Result) bool { return shows(r, linearizability.SharedByThreads) })
+	m.LossSignal = e.subject.LossSignal || e.Scenario.Promises(e.subject).LossNotice
+}
+
+func shows(r *harness.Result, kind linearizability.SymptomKind) bool {
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s linearizability.Symptom) bool { return s.Kind == kind && !s.Undecided })
+}
+
+// noteProfile says what the profile keeps the probes from testing, and what is wrong with it.
+func (e *engine) noteProfile() {
+	m := e.Profile
+	t := m.Timing(e.Scenario.TTL.D())
+	if t.WakeUp >= t.Period {
+		e.noteNotTested(string(linearizability.MissedRelease), "a hand-off takes too much of a lease to tell it from an expiry")
+	}
+	if m.Lease < m.Takeover/4 && !m.Tied(e.Scenario.TTL.D()) && !m.Renewed {
+		e.noteNotTested("early expiry", "a try waits for the lock and is not refused, so the lease could not be measured")
+	}
+	if m.RenewEvery > m.Takeover && !m.Tied(e.Scenario.TTL.D()) && !m.Session {
+		e.note("the holder renews less often than the lock of a crashed one expires")
+	}
 }
 
 // shorter returns the smaller of two durations, where 0 means unknown.
@@ -103,18 +161,18 @@ func isGrant(e history.Event) bool { return e.Op == history.OpAcquire && e.Phase
 // succession returns the victim's first grant and the next grant to another role. ok is false if there
 // are no such two.
 func succession(h history.Events) (first, next history.Event, ok bool) {
-	i := slices.IndexFunc(h, func(e history.Event) bool { return isGrant(e) && e.Client == scenario.Victim })
+	i := slices.IndexFunc(h, func(e history.Event) bool { return isGrant(e) && e.Client == script.Victim })
 	if i < 0 {
 		return first, next, false
 	}
 	j := slices.IndexFunc(h[i:], func(e history.Event) bool {
-		return isGrant(e) && (e.Client == scenario.Contender || e.Client == scenario.Observer)
+		return isGrant(e) && (e.Client == script.Contender || e.Client == script.Observer)
 	})
 	return h[i], h[i+max(0, j)], j > 0
 }
 
-// measureLease adds a run of ScriptExpiry to m.
-func measureLease(m *scenario.Profile, r *harness.Result) {
+// measureLease adds a run of script.Crashed to m.
+func measureLease(m *history.Profile, r *harness.Result) {
 	first, next, ok := succession(r.History)
 	if !ok {
 		return
@@ -125,7 +183,7 @@ func measureLease(m *scenario.Profile, r *harness.Result) {
 	var invoked int64
 	for _, e := range r.History {
 		switch {
-		case m.Deadline || e.Client != scenario.Observer || e.Op != history.OpAcquire || e.At > next.At:
+		case m.Deadline || e.Client != script.Observer || e.Op != history.OpAcquire || e.At > next.At:
 		case e.Phase == history.Invoke:
 			invoked = e.At
 		case e.Held:
@@ -135,28 +193,28 @@ func measureLease(m *scenario.Profile, r *harness.Result) {
 	m.Lease = max(m.Lease, scenario.Duration(lease))
 }
 
-// measureHold adds a run of ScriptHold to m. The lease is renewed if it lasted half as long again as one
+// measureHold adds a run of script.Hold to m. The lease is renewed if it lasted half as long again as one
 // that is not, if a request extended it, or if the lock reports renewals.
-func (e *engine) measureHold(m *scenario.Profile, r *harness.Result) {
+func (e *engine) measureHold(m *history.Profile, r *harness.Result) {
 	first, next, ok := succession(r.History)
-	hold, _ := findStep(r, scenario.StepHold)
+	hold, _ := findStep(r, script.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Renews })
 	lease := max(m.Takeover, e.Scenario.TTL).D()
 	if reports || !ok || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
 		m.Renewed = true
-		if every := e.interval(r, scenario.Victim, hold); every > 0 {
-			m.RenewEvery, e.renewals = shorter(m.RenewEvery, every), stepRequests(r, scenario.StepHold)
+		if every := e.interval(r, script.Victim, hold); every > 0 {
+			m.RenewEvery, e.renewals = shorter(m.RenewEvery, every), stepRequests(r, script.StepHold)
 		}
-		m.Session = m.Session || e.repeatsOnlyIdleOps(stepRequests(r, scenario.StepHold))
+		m.Session = m.Session || e.repeatsOnlyIdleOps(stepLog(r, script.StepHold))
 	}
-	m.PollEvery = shorter(m.PollEvery, e.interval(r, scenario.Contender, hold))
+	m.PollEvery = shorter(m.PollEvery, e.interval(r, script.Contender, hold))
 }
 
 // repeatsOnlyIdleOps reports whether some operations are repeated, and an idle client sends all of those.
 func (e *engine) repeatsOnlyIdleOps(requests []wire.Request) bool {
 	seen, repeats := map[string]bool{}, false
 	for _, q := range requests {
-		if _, idle := e.idleOps[q.Op]; seen[q.Op] && !idle {
+		if seen[q.Op] && !e.idleOps[q.Op] {
 			return false
 		}
 		repeats, seen[q.Op] = repeats || seen[q.Op], true
@@ -168,7 +226,7 @@ func (e *engine) repeatsOnlyIdleOps(requests []wire.Request) bool {
 // a whole lease from its last request. A holder that only watches its lease goes on until that ends.
 func extended(r *harness.Result, first, next history.Event, lease time.Duration) bool {
 	var last time.Duration
-	for _, q := range stepRequests(r, scenario.StepHold) {
+	for _, q := range stepRequests(r, script.StepHold) {
 		if q.Sent < time.Duration(next.At) && q.Answered > 0 && !q.Opaque {
 			last = q.Sent
 		}
@@ -180,17 +238,9 @@ func extended(r *harness.Result, first, next history.Event, lease time.Duration)
 // repeated. Requests in quick succession count as one.
 func (e *engine) interval(r *harness.Result, client int, step harness.StepSpan) time.Duration {
 	requests := filter(r.Requests[step.First:step.End], func(q wire.Request) bool {
-		return q.Client == client && !q.Background && !e.idleOps[q.Op] && q.Op != "Wait" // a watch returns when others write
+		return q.Client == client && !q.Background && q.Op != "Wait" // a watch returns when others write
 	})
-	succession := e.Scenario.TTL.D() / 200
-	gaps := repetitions(requests, succession)
-	if len(gaps) == 0 { // opaque writes may differ in size each time
-		requests = filter(requests, func(q wire.Request) bool { return q.Opaque })
-		for i := range requests {
-			requests[i].Op = ""
-		}
-		gaps = repetitions(requests, succession)
-	}
+	gaps := repetitions(requests, e.Scenario.TTL.D()/200)
 	// A write that conflicts with another client's is retried after a round trip, which has no upper bound
 	// on a busy host. Retries can be most of the gaps, but they take little of the time. So the median is
 	// weighted by length.
@@ -232,7 +282,7 @@ func total(gaps []time.Duration) (sum time.Duration) {
 	return sum
 }
 
-func findStep(r *harness.Result, name scenario.Step) (harness.StepSpan, bool) {
+func findStep(r *harness.Result, name string) (harness.StepSpan, bool) {
 	i := slices.IndexFunc(r.Outcome.Steps, func(s harness.StepSpan) bool { return s.Step == name })
 	if i < 0 {
 		return harness.StepSpan{}, false
@@ -240,8 +290,13 @@ func findStep(r *harness.Result, name scenario.Step) (harness.StepSpan, bool) {
 	return r.Outcome.Steps[i], true
 }
 
-// stepRequests returns the victim's requests in a step, without those in the background.
-func stepRequests(r *harness.Result, name scenario.Step) []wire.Request {
+// stepLog returns the victim's requests in a step.
+func stepLog(r *harness.Result, name string) []wire.Request {
 	s, _ := findStep(r, name)
-	return filter(r.Requests[s.First:s.End], func(q wire.Request) bool { return q.Client == scenario.Victim && !q.Background })
+	return filter(r.Requests[s.First:s.End], func(q wire.Request) bool { return q.Client == script.Victim })
+}
+
+// stepRequests is like stepLog, without the requests in the background.
+func stepRequests(r *harness.Result, name string) []wire.Request {
+	return filter(stepLog(r, name), func(q wire.Request) bool { return !q.Background })
 }

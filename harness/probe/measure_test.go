@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -20,7 +21,7 @@ import (
 func renewalProbes(s *probe.Summary, status harness.ProbeStatus) int {
 	n := 0
 	for _, r := range s.Probes {
-		if p := r.Scenario.Probe.Point; p.Step == scenario.StepHold && p.Index > 0 && r.Outcome.Status == status {
+		if p := r.Scenario.Probe.Point; p.Step == script.StepHold && p.Index > 0 && r.Outcome.Status == status {
 			n++
 		}
 	}

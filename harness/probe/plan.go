@@ -9,165 +9,147 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/drive"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// callKind is the kind of call that a step makes. It decides which faults apply, and is part of the ID
-// of a finding.
-type callKind string
-
-const (
-	acquiring   callKind = "acquire"
-	renewing    callKind = "renewal"
-	releasing   callKind = "release"
-	downgrading callKind = "downgrade"
-	reentering  callKind = "reentry"
-)
-
-// stepPlan says how a step is probed.
-type stepPlan struct {
-	step   scenario.Step
-	script scenario.Script
-	call   callKind
-	// repeats is set if the step lasts for a time, and so has as many requests as fit into it.
-	repeats bool
-	// like lists earlier steps. If this one makes no other requests than they do, it is left out.
-	like []scenario.Step
-	// between are the faults that begin with the step.
-	between []scenario.ProbeFault
-}
-
-var (
-	clockFaults   = []scenario.ProbeFault{scenario.ClockAhead, scenario.ClockBehind}
-	processFaults = []scenario.ProbeFault{scenario.Partition, scenario.Pause, scenario.Crash}
-	serverFaults  = []scenario.ProbeFault{scenario.ServerRestart, scenario.ServerFailover, scenario.ServerClockAhead, scenario.ServerLosesWrites}
-)
-
-var stepPlans = []stepPlan{
-	{step: scenario.StepAcquire, script: scenario.ScriptTurn, call: acquiring, between: clockFaults},
-	{step: scenario.StepHold, script: scenario.ScriptTurn, call: renewing, repeats: true, between: slices.Concat(processFaults, clockFaults, serverFaults)},
-	{step: scenario.StepRenew, script: scenario.ScriptTurn, call: renewing},
-	{step: scenario.StepRelease, script: scenario.ScriptTurn, call: releasing},
-	{step: scenario.StepReacquire, script: scenario.ScriptTurn, call: acquiring, like: []scenario.Step{scenario.StepAcquire}},
-	{step: scenario.StepTry, script: scenario.ScriptWait, call: acquiring},
-	{step: scenario.StepWait, script: scenario.ScriptWait, call: acquiring, repeats: true},
-	{step: scenario.StepWaiting, script: scenario.ScriptWait, call: acquiring,
-		between: slices.Concat(processFaults, clockFaults, []scenario.ProbeFault{scenario.Cancel, scenario.ServerRestart})},
-	{step: scenario.StepHandOff, script: scenario.ScriptWait, call: acquiring, repeats: true},
-	{step: scenario.StepTakeover, script: scenario.ScriptTakeover, call: acquiring, repeats: true,
-		like: []scenario.Step{scenario.StepAcquire, scenario.StepReacquire, scenario.StepWait}},
-	{step: scenario.StepAcquireShared, script: scenario.ScriptShared, call: acquiring},
-	{step: scenario.StepHoldShared, script: scenario.ScriptShared, call: renewing, repeats: true, between: processFaults},
-	{step: scenario.StepReleaseShared, script: scenario.ScriptShared, call: releasing},
-	{step: scenario.StepReleaseOne, script: scenario.ScriptCoReader, call: releasing},
-	{step: scenario.StepDowngrade, script: scenario.ScriptDowngrade, call: downgrading, between: []scenario.ProbeFault{scenario.Pause}},
-	{step: scenario.StepReenter, script: scenario.ScriptReenter, call: reentering},
-	{step: scenario.StepReleaseInner, script: scenario.ScriptReenter, call: reentering},
-}
-
-// variant is a fault with a reaction.
-type variant struct {
-	fault    scenario.ProbeFault
-	reaction scenario.Reaction
-}
-
-// variants returns what is tried at each request of a call.
-func variants(call callKind) []variant {
-	all := []variant{
-		{scenario.Turn, scenario.Stays}, {scenario.Turn, scenario.Leaves},
-		{scenario.DelayRequest, scenario.Stays}, {scenario.DelayRequest, scenario.Leaves}, {scenario.DelayRequest, scenario.Overlaps},
-		{scenario.DelayReply, scenario.Stays}, {scenario.DelayReply, scenario.Leaves},
-	}
-	faults := append([]scenario.ProbeFault{
-		scenario.LoseRequest, scenario.LoseReply, scenario.ResetRequest, scenario.ResetReply, scenario.ErrorReply,
-	}, processFaults...)
-	switch call {
-	case acquiring:
-		faults = append(faults, scenario.CancelRequest, scenario.CancelReply)
-	case renewing:
-		all = append(all, variant{scenario.DelayReply, scenario.Overlaps})
-	}
-	for _, f := range faults {
-		all = append(all, variant{fault: f})
-	}
-	return all
-}
-
-// scripts returns the scripts that the subject's abilities allow.
-func (e *engine) scripts() []scenario.Script {
-	all := []scenario.Script{
-		scenario.ScriptTurn, scenario.ScriptWait, scenario.ScriptTakeover, scenario.ScriptHold, scenario.ScriptLongWait, scenario.ScriptExpiry,
-		scenario.ScriptGiveUp, scenario.ScriptIdle, scenario.ScriptThreads, scenario.ScriptTwoLocks, scenario.ScriptClose,
-	}
-	if e.Profile.Permanent {
-		all = filter(all, func(s scenario.Script) bool { return s != scenario.ScriptTakeover && s != scenario.ScriptExpiry })
-	}
-	if !e.Profile.Renewed {
-		all = append(all, scenario.ScriptExtend)
-	}
-	if e.subject.SharedMode {
-		all = append(all, scenario.ScriptShared, scenario.ScriptReaders, scenario.ScriptCoReader)
-	}
-	if e.subject.Downgrades {
-		all = append(all, scenario.ScriptDowngrade)
-	}
-	if e.subject.Reentrant {
-		all = append(all, scenario.ScriptReenter)
-	}
-	return append(all, scenario.QueueScripts(e.subject.SharedMode)...)
-}
-
 // plan records the requests of the scripts without faults, and lists the probes.
 func (e *engine) plan(ctx context.Context) error {
-	scripts := e.scripts()
-	runs, err := e.runEach(ctx, e.samples(filter(scripts, func(s scenario.Script) bool {
-		return slices.ContainsFunc(stepPlans, func(p stepPlan) bool { return p.script == s })
-	})...))
+	scripts := filter(script.Scripts(), func(s script.Script) bool {
+		return !slices.ContainsFunc(s.Needs, func(c script.Condition) bool { return drive.Has(e.subject, e.Profile, c.State) == c.Negated })
+	})
+	var stepped []string
+	for _, s := range scripts {
+		e.entries = append(e.entries, &entry{probe: script.Probe{Script: s.Name}})
+		if len(s.Steps()) > 0 {
+			stepped = append(stepped, s.Name)
+		}
+	}
+	runs, err := e.sampleCalmly(ctx, stepped)
 	if err != nil {
 		return err
 	}
+	e.noteProfile()
 	e.noteUnnamedRequests(runs)
-	for _, script := range scripts {
-		e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: script}})
-	}
-	for _, p := range stepPlans {
-		reached := filter(runs, func(r *harness.Result) bool {
-			_, ok := findStep(r, p.step)
-			return ok && r.Scenario.Probe.Script == p.script
-		})
-		switch {
-		case len(reached) > 0:
-			e.planStep(p, reached)
-		case slices.Contains(scripts, p.script) && p.step != scenario.StepRenew: // not every lease can be renewed manually
-			e.noteUnreached(p)
+	var acquire []script.Point
+	for _, s := range scripts {
+		for _, step := range s.Steps() {
+			points, complete := e.planStep(s.Name, step, ofScript(runs, s.Name))
+			if step.Name == script.StepAcquire && complete {
+				acquire = points
+			}
 		}
 	}
-	e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: scenario.ScriptBurst}}, &entry{probe: scenario.Probe{Script: scenario.ScriptTryBurst}})
-	if len(e.Only) > 0 {
-		e.entries = filter(e.entries, func(x *entry) bool {
-			return slices.ContainsFunc(e.Only, func(prefix string) bool { return strings.HasPrefix(x.probe.Name(), prefix) })
-		})
+	planned := e.entries
+	if err := e.selectEntries(); err != nil {
+		return err
 	}
-	for _, prefix := range e.Only {
-		unreached := e.Incomplete != "" && len(e.entries) > 0 // the prefix may name such a step, and the verdict is not ok anyway
-		if !unreached && !slices.ContainsFunc(e.entries, func(x *entry) bool { return strings.HasPrefix(x.probe.Name(), prefix) }) {
-			return fmt.Errorf("no probe has a name that begins with %s", prefix)
+	e.adoptSamples(ctx, planned, runs)
+	return e.checkProxied(ctx, acquire)
+}
+
+// sampleCalmly is like sample, but repeats the scripts whose runs have all stalled, and so may lack requests.
+func (e *engine) sampleCalmly(ctx context.Context, scripts []string) (runs []*harness.Result, err error) {
+	for i := 0; i < retries && len(scripts) > 0; i++ {
+		again, err := e.sample(ctx, scripts...)
+		if err != nil {
+			return nil, err
+		}
+		runs = append(filter(runs, func(r *harness.Result) bool { return !slices.Contains(scripts, r.Scenario.Probe.Script) }), again...)
+		scripts = filter(scripts, func(name string) bool { return allStalled(ofScript(again, name)) })
+	}
+	if len(scripts) > 0 {
+		e.Incomplete = cmp.Or(e.Incomplete, tooBusy)
+	}
+	return runs, nil
+}
+
+// adoptSamples makes the final runs without faults the results of their probes. Those made before the profile
+// was known are checked again. Their probes are still run, but a violation in them is not forgotten.
+func (e *engine) adoptSamples(ctx context.Context, planned []*entry, final []*harness.Result) {
+	for _, r := range e.samples {
+		i := slices.IndexFunc(planned, func(x *entry) bool { return x.probe.Name() == r.Scenario.Probe.Script })
+		if i < 0 || planned[i].is(harness.ProbeViolation) {
+			continue
+		}
+		r.Params.Profile = new(e.Profile)
+		judge(ctx, r)
+		switch x, violates := planned[i], r.Outcome.Status == harness.ProbeViolation; {
+		case violates && !slices.Contains(e.entries, x) && e.Seen == nil: // later ones tend to contain the first
+			e.Seen = append(e.Seen, fmt.Sprintf("%s in %s, which ran only to measure the lock", kindText(r.Verdict.Symptoms[0]), x.probe.Name()))
+		case slices.Contains(final, r) && (violates || !x.decided()):
+			x.result = r
+		case violates:
+			x.sample = r
 		}
 	}
+}
+
+// selectEntries keeps the entries that Only selects.
+func (e *engine) selectEntries() error {
+	if len(e.Only) == 0 {
+		return nil
+	}
+	selected := map[*entry]bool{}
+	for _, name := range e.Only {
+		step, rest, _ := strings.Cut(name, "/")
+		_, variant, _ := strings.Cut(rest, "/")
+		// The request that a name refers to may be gone from a version that has been fixed.
+		selectors := []func(p script.Probe) bool{
+			func(p script.Probe) bool { return p.Name() == name },
+			func(p script.Probe) bool { return strings.HasPrefix(p.Name(), name) },
+			func(p script.Probe) bool { return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant) },
+			func(p script.Probe) bool { return isProbeName(step, variant) && p.Script == scriptOf(step) },
+		}
+		for i, selects := range selectors {
+			found := filter(e.entries, func(x *entry) bool { return selects(x.probe) })
+			for _, x := range found {
+				selected[x] = true
+			}
+			if len(found) > 0 && i > 1 {
+				e.note(fmt.Sprintf("this lock has no request for the probe %s, so the nearest ones were run", name))
+			}
+			if len(found) > 0 {
+				break
+			}
+			if i == len(selectors)-1 && e.Incomplete == "" { // or the name may be of a step that was not reached
+				return fmt.Errorf("no probe has a name that begins with %s", name)
+			}
+		}
+	}
+	e.entries = filter(e.entries, func(x *entry) bool { return selected[x] })
 	return nil
 }
 
+// scriptOf returns the name of the script that has a step, or "".
+func scriptOf(step string) string {
+	for _, s := range script.Scripts() {
+		if slices.ContainsFunc(s.Steps(), func(s script.Step) bool { return s.Name == step }) {
+			return s.Name
+		}
+	}
+	return ""
+}
+
+// isProbeName reports whether some lock may have a probe with that step, and that fault and reaction.
+func isProbeName(step, variant string) bool {
+	name, reaction, _ := strings.Cut(variant, "/")
+	p := script.Probe{Script: scriptOf(step), Fault: name, Reaction: script.Reaction(reaction), Point: script.Point{Index: 1, Nth: 1}}
+	return p.Validate() == nil
+}
+
 // noteUnreached lists a step as not tested because its script ended before it, unless Only excludes it.
-func (e *engine) noteUnreached(p stepPlan) {
-	name := string(p.step) + "/"
-	selects := func(prefix string) bool { return strings.HasPrefix(name, prefix) || strings.HasPrefix(prefix, name) }
-	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, selects) {
+func (e *engine) noteUnreached(name string, step script.Step) {
+	prefix := step.Name + "/"
+	selects := func(only string) bool { return strings.HasPrefix(prefix, only) || strings.HasPrefix(only, prefix) }
+	if step.Optional || len(e.Only) > 0 && !slices.ContainsFunc(e.Only, selects) {
 		return
 	}
-	why := fmt.Sprintf("not reached, because the script %s ended early without a fault", p.script)
-	e.noteNotTested(string(p.step), why)
-	e.Incomplete = cmp.Or(e.Incomplete, fmt.Sprintf("the step %s was %s", p.step, why))
+	why := fmt.Sprintf("not reached, because the script %s ended early without a fault", name)
+	e.noteNotTested(step.Name, why)
+	e.Incomplete = cmp.Or(e.Incomplete, fmt.Sprintf("the step %s was %s", step.Name, why))
 }
 
 // noteNotTested adds to NotTested, which has one element for each reason.
@@ -192,116 +174,113 @@ func (e *engine) noteUnnamedRequests(runs []*harness.Result) {
 		}
 	}
 	if sent {
-		e.NotTested = append(e.NotTested, NotTested{What: string(harness.RequestsContinue), Why: "no request shows the name of its lock"})
+		e.noteNotTested(string(linearizability.RequestsContinue), "no request shows the name of its lock")
 	}
 }
 
-// planStep adds the probes of a step, given runs of its script without faults.
-func (e *engine) planStep(p stepPlan, runs []*harness.Result) {
-	add := func(at scenario.Point, v variant) {
-		e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: p.script, Point: at, Fault: v.fault, Reaction: v.reaction}})
+// planStep adds the probes of a step, given runs of its script without faults. It returns the requests that
+// it aims at, and whether the runs had no others.
+func (e *engine) planStep(name string, step script.Step, runs []*harness.Result) (points []script.Point, complete bool) {
+	runs = filter(runs, func(r *harness.Result) bool {
+		_, reached := findStep(r, step.Name)
+		return reached
+	})
+	if len(runs) == 0 {
+		e.noteUnreached(name, step)
+		return nil, false
 	}
-	for _, f := range p.between {
-		add(scenario.Point{Step: p.step}, variant{fault: f})
-		if p.call == renewing && (f == scenario.Pause || f == scenario.Partition) {
-			add(scenario.Point{Step: p.step}, variant{f, scenario.Leaves})
-			add(scenario.Point{Step: p.step}, variant{f, scenario.Lookalike})
-		}
-	}
-	points, requests := e.points(p, runs)
-	call := Call{Step: p.step}
+	e.planPoint(name, step, script.Point{Step: step.Name}, wire.Request{})
+	points, requests, complete := e.points(step, runs)
+	call := Call{Step: step.Name}
 	for _, q := range requests {
 		call.Ops = append(call.Ops, q.Op)
 	}
-	if len(points) == 0 || e.covered(call, p.like) {
-		return
+	if len(points) == 0 || e.covered(call, step) {
+		return points, complete
 	}
 	e.Calls = append(e.Calls, call)
 	for i, at := range points {
-		for _, v := range variants(p.call) {
-			if v.fault == scenario.ErrorReply && requests[i].Opaque {
-				e.unsupported[v.fault] = "the protocol is unknown or encrypted"
+		e.planPoint(name, step, at, requests[i])
+	}
+	return points, complete
+}
+
+// planPoint adds a probe for each fault that can begin at a point, and each of its reactions.
+func (e *engine) planPoint(name string, step script.Step, at script.Point, q wire.Request) {
+	for _, f := range script.Faults() {
+		for _, site := range f.Sites {
+			unanswered := site.Inject.Selector.Moment == fault.Applied && q.Answered == 0
+			if site.AtRequest() != (at.Index > 0) || !site.Selects(step) || unanswered {
+				continue
 			}
-			f, _ := scenario.Probe{Point: at, Fault: v.fault}.Injected(0)
-			if f.Selector.Moment != fault.Applied || requests[i].Answered > 0 { // not every request has a reply
-				add(at, v)
+			if site.Inject.Kind == fault.TargetedReject && q.Opaque {
+				e.unsupported[f.Name] = "the protocol is unknown"
+			}
+			for i := range max(1, len(site.Reactions)) {
+				p := script.Probe{Script: name, Point: at, Fault: f.Name}
+				if site.Reactions != nil {
+					p.Reaction = site.Reactions[i]
+				}
+				e.entries = append(e.entries, &entry{probe: p})
 			}
 		}
 	}
 }
 
-// covered reports whether one of the given steps has the same operations as call.
-func (e *engine) covered(call Call, like []scenario.Step) bool {
-	ops := slices.Compact(slices.Clone(call.Ops))
+// covered reports whether an earlier step like this one has the same operations as call.
+func (e *engine) covered(call Call, step script.Step) bool {
+	distinct := func(ops []string) []string {
+		if step.Repeats {
+			return slices.Compact(slices.Clone(ops))
+		}
+		return ops
+	}
 	return slices.ContainsFunc(e.Calls, func(c Call) bool {
-		return slices.Contains(like, c.Step) && (slices.Equal(c.Ops, call.Ops) || call.Step == scenario.StepTakeover && slices.Equal(slices.Compact(slices.Clone(c.Ops)), ops))
+		return slices.Contains(step.Like, c.Step) && slices.Equal(distinct(c.Ops), distinct(call.Ops))
 	})
 }
 
-// maxRepeats is how many requests with the same operation are probed in a step that polls or renews.
-// The second may differ from the first, such as the check after a subscription; later ones do not.
-const maxRepeats = 2
-
-// points returns the requests of a step that occur in all runs, and notes if others occur in some. If none
-// does, it returns those that any run suggests, so that their probes are either run or listed as not reached.
-func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.Point, requests []wire.Request) {
-	notPing := func(q wire.Request) bool { return !e.idleOps[q.Op] }
-	var samples [][]wire.Request
-	for _, r := range runs {
-		samples = append(samples, filter(stepRequests(r, p.step), notPing))
+// points returns the requests of a step that occur in all runs, and whether there are no others. If none does,
+// it returns those that any run suggests, so that their probes are either run or listed as not reached.
+func (e *engine) points(step script.Step, runs []*harness.Result) (points []script.Point, requests []wire.Request, complete bool) {
+	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
+	points, requests = commonPoints(step, first, last)
+	complete = len(points) == len(first) && len(points) == len(last)
+	if !complete && !step.Repeats {
+		e.note(fmt.Sprintf("the step %s had %d and %d requests; only those that always occur were probed", step.Name, len(first), len(last)))
 	}
-	first, last := samples[0], samples[len(samples)-1]
-	points, requests = e.commonPoints(p, first, last)
-	if len(points) > 0 {
-		if !p.repeats && (len(points) < len(first) || len(points) < len(last)) {
-			e.varying = append(e.varying, fmt.Sprintf("%s (%d and %d)", p.step, len(first), len(last)))
-		}
-		return points, requests
-	}
-	if p.call == renewing && p.repeats {
-		samples = append(samples, filter(e.renewals, notPing))
+	samples := [][]wire.Request{first, last}
+	if step.Call == script.Renewing && step.Repeats {
+		samples = append(samples, e.renewals)
 	}
 	for _, sample := range samples {
-		if len(sample) > 0 {
-			return e.commonPoints(p, sample, sample)
+		if len(points) == 0 {
+			points, requests = commonPoints(step, sample, sample)
 		}
 	}
-	return nil, nil
+	return points, requests, complete
 }
 
+// maxRepeats is how many requests with the same operation are probed in a step that polls or renews. The
+// second may differ from the first, such as the check after a subscription; later ones do not. In an unknown
+// protocol all requests have one operation, and so are known only by their position.
+const maxRepeats, maxOpaqueRepeats = 2, 4
+
 // commonPoints returns the requests that two samples of a step have in common.
-func (e *engine) commonPoints(p stepPlan, first, last []wire.Request) (points []scenario.Point, requests []wire.Request) {
+func commonPoints(step script.Step, first, last []wire.Request) (points []script.Point, requests []wire.Request) {
 	seen, texts := map[string]int{}, map[string]bool{}
 	for _, q := range first {
-		op := q.Op
+		seen[q.Op]++
+		poll := seen[q.Op] > maxRepeats || texts[q.Text] && q.Op == requests[len(requests)-1].Op
 		if q.Opaque {
-			op = ""
+			poll = seen[q.Op] > maxOpaqueRepeats
 		}
-		seen[op]++
-		poll := p.repeats && (op != "" && seen[op] > maxRepeats || seen[op] > maxRepeats*maxRepeats || texts[q.Text] && !q.Opaque && q.Op == requests[len(requests)-1].Op)
-		if seen[op] <= countOp(last, op) && !poll {
+		inLast := len(filter(last, func(other wire.Request) bool { return other.Op == q.Op }))
+		if seen[q.Op] <= inLast && (!poll || !step.Repeats) {
 			texts[q.Text] = true
 			requests = append(requests, q)
-			points = append(points, scenario.Point{Step: p.step, Index: len(requests), Op: op, Nth: seen[op]})
+			points = append(points, script.Point{Step: step.Name, Index: len(requests), Op: q.Op, Nth: seen[q.Op]})
 		}
 	}
 	return points, requests
-}
-
-// countOp counts the requests that a fault aimed at op counts. An empty op selects all.
-func countOp(requests []wire.Request, op string) int {
-	return len(filter(requests, func(q wire.Request) bool { return op == "" || q.Op == op }))
-}
-
-// discountMisaimed marks a probe as not reached if it was aimed by position and a ping came first.
-// The plan does not count pings, but the fault does, so it hit an earlier write than planned.
-func (e *engine) discountMisaimed(r *harness.Result) {
-	p := r.Scenario.Probe.Point
-	if p.Nth == 0 || p.Op != "" || r.Outcome.Status != harness.ProbeOK {
-		return
-	}
-	requests := stepRequests(r, p.Step)
-	if slices.ContainsFunc(requests[:min(p.Nth, len(requests))], func(q wire.Request) bool { return e.idleOps[q.Op] }) {
-		r.Outcome.Status, r.Outcome.Reason = harness.ProbeNotReached, "a ping came before that request"
-	}
 }

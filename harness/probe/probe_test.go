@@ -1,6 +1,7 @@
 package probe_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"runtime"
@@ -14,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -50,7 +52,7 @@ func ids(s *probe.Summary, limitations bool) []string {
 	var all []string
 	for _, f := range s.Findings {
 		if f.Limitation == limitations {
-			all = append(all, f.ID)
+			all = append(all, kinds(f)...)
 		}
 	}
 	return all
@@ -143,7 +145,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "extend/no-fault/two-holders", "extend"},
 		{toy{renews: true, wakeUpIsHandOff: true}, "give-up/no-fault/two-holders", "give-up"},
 		{toy{failsSometimes: true}, "turn/no-fault/call-fails", "turn"},
-		{toy{renews: true, waitFails: true}, "long-wait/no-fault/call-fails", "long-wait"},
+		{toy{renews: true, waitFails: true}, "hold/no-fault/call-fails", "hold"},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {
 		t.Run(c.id, func(t *testing.T) {
@@ -151,14 +153,14 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 			subject := c.toy.subject()
 			s := run(t, subject, watchable, probe.Config{})
 			wantVerdict(t, s, linearizability.Violation)
-			i := slices.IndexFunc(s.Findings, func(f probe.Finding) bool { return f.ID == c.id && !f.Limitation })
+			i := slices.IndexFunc(s.Findings, func(f probe.Finding) bool { return slices.Contains(kinds(f), c.id) && !f.Limitation })
 			if i < 0 {
 				t.Fatalf("found only %q", ids(s, false))
 			}
 			f := s.Findings[i]
 			first := f.Probes[0]
-			if name := first.Scenario.Probe.Name(); c.probe != "" && name != c.probe || f.Shown != 3 || f.Runs != 3 {
-				t.Errorf("shown by %s in %d of %d runs, want %s in 3 of 3", name, f.Shown, f.Runs, c.probe)
+			if name := first.Scenario.Probe.Name(); c.probe != "" && name != c.probe || f.Shown != 2 || f.Runs != 2 {
+				t.Errorf("shown by %s in %d of %d runs, want %s in 2 of 2", name, f.Shown, f.Runs, c.probe)
 			}
 			encoded, err := first.Scenario.Encode()
 			if err != nil {
@@ -168,7 +170,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			again, err := harness.Run(t.Context(), subject, saved)
+			again, err := probe.Replay(t.Context(), subject, saved)
 			if err != nil || again.TraceHash != first.TraceHash || again.Verdict.Verdict != linearizability.Violation {
 				t.Errorf("the replay differs: %v", err)
 			}
@@ -221,7 +223,7 @@ func TestDeclaredLossSignalMustBeGiven(t *testing.T) {
 }
 
 func TestAcceptedFindingsPassAndNewOnesFail(t *testing.T) {
-	c := probe.Config{Accepted: []string{"release/late/two-holders"}, Only: []string{"release"}}
+	c := probe.Config{Accepted: []string{"release/late/two-holders:release/2/delay-request:Get,Remove"}, Only: []string{"release"}}
 	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), linearizability.OK)
 	wantVerdict(t, run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, c), linearizability.Violation)
 }
@@ -264,7 +266,7 @@ func TestInterruptedRunIsNotOK(t *testing.T) {
 
 func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 	result := func(index int, status harness.ProbeStatus) *harness.Result {
-		p := &scenario.Probe{Fault: scenario.Turn, Point: scenario.Point{Step: scenario.StepAcquire, Index: index, Nth: 1}}
+		p := &script.Probe{Fault: script.CutIn, Point: script.Point{Step: script.StepAcquire, Index: index, Nth: 1}}
 		return &harness.Result{Scenario: scenario.Scenario{Probe: p}, Outcome: &harness.Outcome{Status: status}}
 	}
 	ok := result(1, harness.ProbeOK)
@@ -303,8 +305,8 @@ func TestDowngradeMustNotLetGo(t *testing.T) {
 	for name, want := range map[string]bool{"reference/downgrade": false, "downgrade-lets-go": true} {
 		subject := builtIn(t, name)
 		subject.Promises = nil
-		found := ids(run(t, subject, watchable, probe.Config{Only: []string{"downgrade"}}), false)
-		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(harness.WriterInDowngrade)) })
+		found := ids(run(t, subject, watchable, probe.Config{Only: []string{"downgrade/"}}), false)
+		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(linearizability.WriterInDowngrade)) })
 		if gap != want {
 			t.Errorf("%s: found %q", name, found)
 		}
@@ -318,7 +320,7 @@ func TestLiveProbesShareClients(t *testing.T) {
 	if len(s.Findings) > 0 || s.Count(harness.ProbeOK) == 0 {
 		t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(harness.ProbeOK))
 	}
-	if !slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.What, string(scenario.Pause)) }) {
+	if !slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.What, "pause") }) {
 		t.Errorf("a client in this process cannot be paused, but not tested is only %v", s.NotTested)
 	}
 }
@@ -356,5 +358,93 @@ func TestLockThatNeverExpires(t *testing.T) {
 	s := run(t, correct, watchable, probe.Config{})
 	if wantVerdict(t, s, linearizability.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
 		t.Errorf("limitations %q", ids(s, true))
+	}
+}
+
+// kinds returns the kind of a finding, and of those that are folded into it.
+func kinds(f probe.Finding) (all []string) {
+	for _, id := range append([]string{f.ID}, f.Also...) {
+		kind, _, _ := strings.Cut(id, ":")
+		all = append(all, kind)
+	}
+	return all
+}
+
+// All these bugs are of the kind release/late/two-holders.
+func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
+	toys := []toy{{readThenRemove: true}, {releaseAnyLease: true}, {ownerIsClient: true}}
+	only := []string{"release/", "hold/0/"}
+	for i, known := range toys {
+		var accepted []string
+		for _, f := range run(t, known.subject(), watchable, probe.Config{Only: only}).Findings {
+			accepted = append(append(accepted, f.ID), f.Also...)
+		}
+		for j, other := range toys {
+			s := run(t, other.subject(), watchable, probe.Config{Only: only, Accepted: accepted})
+			if verdict, _ := s.Verdict(); (verdict == linearizability.OK) != (i == j) {
+				t.Errorf("the baseline %q gives %+v the verdict %s", accepted, other, verdict)
+			}
+		}
+	}
+}
+
+func TestOnlySelectsByName(t *testing.T) {
+	for name, want := range map[string][]string{
+		"hold":                           {"hold"},
+		"release/2/delay-request":        {"release/2/delay-request"},
+		"release/1/lose":                 {"release/1/lose-request", "release/1/lose-reply"},
+		"release/3/delay-request/leaves": {"release/1/delay-request/leaves", "release/2/delay-request/leaves"},
+	} {
+		var got []string
+		for _, r := range run(t, toy{}.subject(), watchable, probe.Config{Only: []string{name}}).Probes {
+			got = append(got, r.Scenario.Probe.Name())
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s selects %q, want %q", name, got, want)
+		}
+	}
+	// This lock sends no request while it is held.
+	wantVerdict(t, run(t, toy{}.subject(), watchable, probe.Config{Only: []string{"hold/1/lose-reply"}}), linearizability.OK)
+}
+
+func TestViolationWhileMeasuringIsSeen(t *testing.T) {
+	s := run(t, toy{releaseNothing: true}.subject(), watchable, probe.Config{Only: []string{"once"}})
+	if len(s.Seen) == 0 || !strings.Contains(s.Seen[0], "only to measure") {
+		t.Errorf("seen %q", s.Seen)
+	}
+}
+
+// The victim acquires again right after the fault, and that lease is never renewed.
+func TestLeaseAfterTheFaultMustBeKept(t *testing.T) {
+	subject := toy{renews: true, renewerRests: true}.subject()
+	s := run(t, subject, watchable, probe.Config{Only: []string{"hold/0/partition/leaves"}})
+	if got := ids(s, false); !slices.Equal(got, []string{"retry/any/lease-lost"}) {
+		t.Errorf("violations %q", got)
+	}
+}
+
+// The verdict of every probe follows from the history in its folder, and its replay gives the same.
+func TestCheckAgreesWithReplay(t *testing.T) {
+	names := []string{"natslock"}
+	if slow.Enabled() {
+		names = []string{"natslock", "lockgate", "doclock", "dynamolock", "reference"}
+	}
+	for _, name := range names {
+		subject := builtIn(t, name)
+		for _, r := range run(t, subject, scenario.Scenario{}, probe.Config{}).Probes {
+			var file bytes.Buffer
+			if err := history.Write(&file, r.Params, r.History); err != nil {
+				t.Fatal(err)
+			}
+			p, h, err := history.Read(&file)
+			again, replayErr := probe.Replay(t.Context(), subject, r.Scenario)
+			if err := errors.Join(err, replayErr); err != nil {
+				t.Fatal(err)
+			}
+			checked, was := linearizability.Check(t.Context(), p, h).Verdict, r.Verdict.Verdict
+			if checked != was || again.Verdict.Verdict != was || again.TraceHash != r.TraceHash {
+				t.Errorf("%s, %s: %s, checked %s, replayed %s", name, r.Scenario.Probe.Name(), was, checked, again.Verdict.Verdict)
+			}
+		}
 	}
 }

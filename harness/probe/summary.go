@@ -7,6 +7,8 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/wire"
@@ -18,7 +20,7 @@ type Summary struct {
 	Scenario scenario.Scenario
 	// Library is the subject's own description, and Server the name and version of the server.
 	Library, Server string
-	Profile         scenario.Profile
+	Profile         history.Profile
 	// Calls are the victim's requests without faults, in the order of the scripts.
 	Calls []Call
 	// Probes has one run of each probe, in a fixed order. Each has Scenario.Probe and Outcome. For a
@@ -26,6 +28,8 @@ type Summary struct {
 	Probes []*harness.Result
 	// Findings are ordered with violations first.
 	Findings []Finding
+	// Seen has a line for each kind of harm that was seen, but that no violation among Findings shows.
+	Seen []string
 	// NotTested lists what could not be probed.
 	NotTested []NotTested
 	// Notes are remarks on the measurement, such as request counts that vary.
@@ -40,7 +44,7 @@ type Summary struct {
 
 // Call lists the requests of one step of a script.
 type Call struct {
-	Step scenario.Step `json:"step"`
+	Step string `json:"step"`
 	// Ops has the operation of each request; Ops[i] is the request with Point.Index i+1.
 	Ops []string `json:"ops"`
 }
@@ -54,19 +58,26 @@ type NotTested struct {
 
 // Finding is a group of probes that went wrong by the same mechanism.
 type Finding struct {
-	// ID names the mechanism, and is the same in every run, such as "release/late/two-holders".
-	ID string
+	// Kind names the mechanism, such as "release/late/two-holders". The ID of a violation adds what tells it from
+	// other bugs of that kind: its clearest probe, and the requests of the call. An example is
+	// "release/late/two-holders:release/2/delay-request:GET,DEL".
+	Kind, ID string
+	// Also has the IDs of other mechanisms that are taken for the same cause.
+	Also []string
 	// Title describes it in one line of at most 60 characters. Advice says what to do about a
 	// limitation.
 	Title, Advice string
 	Limitation    bool
-	// Accepted reports that Config.Accepted lists the ID. It then does not affect the verdict.
+	// Accepted reports that Config.Accepted lists the ID, and all of Also. It then does not affect the verdict.
 	Accepted bool
 	// Probes are the probes that showed it. The first is the clearest, and Symptom is its symptom.
 	Probes  []*harness.Result
-	Symptom harness.Symptom
+	Symptom linearizability.Symptom
 	// The first probe was run Runs times, and showed the symptom in Shown of them.
+	// All runs but the first were in new processes. If none of those showed it, Earlier names the probes
+	// that the victim's process had served before, and that it may need.
 	Shown, Runs int
+	Earlier     []string
 }
 
 // Count returns the number of probes with the given status.
@@ -91,7 +102,7 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 	case s.Incomplete != "":
 		return linearizability.Unknown, s.Incomplete
 	}
-	reached := map[scenario.Point]bool{}
+	reached := map[script.Point]bool{}
 	for _, r := range s.Probes {
 		p := r.Scenario.Probe
 		if r.Outcome.Status == harness.ProbeUnknown {
@@ -111,10 +122,9 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 }
 
 // mayBePoll reports whether a probe may have missed its request because it repeats an earlier one and was
-// not needed. In a step that does not repeat, an opaque write may instead have been sent with another size.
+// not needed. Opaque writes all look alike, so that holds for them only in a step that repeats.
 func mayBePoll(r *harness.Result) bool {
-	p := r.Scenario.Probe.Point
+	p := r.Scenario.Probe
 	opaque := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Opaque && !q.Background })
-	repeats := slices.ContainsFunc(stepPlans, func(plan stepPlan) bool { return plan.step == p.Step && plan.repeats })
-	return p.Nth > 1 && (repeats || !opaque)
+	return p.Point.Nth > 1 && (p.FindStep().Repeats || !opaque)
 }

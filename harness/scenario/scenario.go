@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -42,22 +44,7 @@ func Simulated(backendName string) bool {
 }
 
 // Duration is a time.Duration that is encoded in JSON as text, such as "10s".
-type Duration time.Duration
-
-// D returns d as a time.Duration.
-func (d Duration) D() time.Duration { return time.Duration(d) }
-
-func (d Duration) String() string { return time.Duration(d).String() }
-
-// MarshalText implements encoding.TextMarshaler.
-func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (d *Duration) UnmarshalText(text []byte) error {
-	v, err := time.ParseDuration(string(text))
-	*d = Duration(v)
-	return err
-}
+type Duration = history.Duration
 
 // Scenario contains everything that a run depends on.
 type Scenario struct {
@@ -98,7 +85,7 @@ type Scenario struct {
 	// have none.
 	World *Variant `json:"world,omitempty"`
 	// Probe, if set, makes the run one probe. The workload, the opening and the plan are not used.
-	Probe *Probe `json:"probe,omitempty"`
+	Probe *script.Probe `json:"probe,omitempty"`
 
 	// Kinds are the kinds of faults from which Plan was drawn. Only Plan has an effect.
 	Kinds []fault.Kind `json:"kinds"`
@@ -459,4 +446,19 @@ func (s Scenario) validateLibrary() error {
 		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
 	}
 	return errors.Join(fault.CheckInjectable(s.Kinds, fault.LiveLibrary), fault.CheckInjectable(s.Plan.Kinds(), fault.LiveLibrary))
+}
+
+func (s Scenario) validateProbe() error {
+	switch {
+	case s.Probe == nil:
+		return nil
+	case s.Clients < script.Roles || s.Locks != 2:
+		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)
+	case len(s.Plan) > 0 || s.Opening != nil:
+		return errors.New("probe: cannot be combined with a plan or an opening")
+	}
+	if err := s.Probe.Validate(); err != nil {
+		return fmt.Errorf("probe: %w", err)
+	}
+	return nil
 }

@@ -37,8 +37,11 @@ var layers = []layer{
 	{dir: "sim/wasi", only: []string{"fault", "sim"}, external: true},
 	{dir: "live", only: []string{"internal", "lock", "fault", "wire", "history", "subjects"}},
 	{dir: "locktest/guest", only: []string{"lock", "history", "subjects", "live", "sim/wasi/network"}},
-	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim"}},
+	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
+	{dir: "harness/script", only: []string{"fault", "history"}},
+	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "harness/script"}},
 	{dir: "harness"},
+	{dir: "harness/drive", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
 	{dir: "harness/search"},
 	{dir: "harness/probe"},
 	{dir: "report", only: []string{"internal", "lock", "fault", "wire", "history", "linearizability", "harness"}, external: true},

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -70,6 +71,7 @@ type probeResult struct {
 
 type finding struct {
 	ID         string   `json:"id"`
+	Also       []string `json:"also,omitempty"`
 	Title      string   `json:"title"`
 	Limitation bool     `json:"limitation"`
 	Advice     string   `json:"advice,omitempty"`
@@ -161,7 +163,7 @@ func (r *row) Limitations() []finding {
 
 // Violations returns the violations that a bug caused.
 func (r *row) Violations(b bug) []finding {
-	return r.findings(func(f finding) bool { return !f.Limitation && slices.Contains(b.Findings, f.ID) })
+	return r.findings(func(f finding) bool { return !f.Limitation && slices.ContainsFunc(b.Findings, f.has) })
 }
 
 // Confirmed returns the bugs that both the probes and their script have shown.
@@ -189,6 +191,17 @@ func (r *row) Unconfirmed() []finding {
 	}
 	confirmed := r.Confirmed()
 	return r.findings(func(f finding) bool {
-		return !f.Limitation && !slices.ContainsFunc(confirmed, func(b bug) bool { return slices.Contains(b.Findings, f.ID) })
+		return !f.Limitation && !slices.ContainsFunc(confirmed, func(b bug) bool { return slices.ContainsFunc(b.Findings, f.has) })
 	})
 }
+
+// kinds returns the kind of f, such as "release/late/two-holders", and of the findings folded into it.
+func (f finding) kinds() (all []string) {
+	for _, id := range append([]string{f.ID}, f.Also...) {
+		kind, _, _ := strings.Cut(id, ":")
+		all = append(all, kind)
+	}
+	return all
+}
+
+func (f finding) has(kind string) bool { return slices.Contains(f.kinds(), kind) }

@@ -7,9 +7,9 @@ type realBug struct {
 	broken, fixed version
 	summary       string
 	reports       []string // URLs
-	// want has the IDs of the findings that are this bug. It is empty if the probes miss it.
+	// want has the kinds of the findings that are this bug. It is empty if the probes miss it.
 	want []string
-	// others explains other findings, by ID, from the library's source.
+	// others explains other findings, by kind, from the library's source.
 	others map[string]string
 	// first is the result of the first run, for a case that was chosen to test the probes. It is never updated.
 	first string
@@ -105,7 +105,7 @@ var cases = []realBug{
 		summary: "If a thread is interrupted while its acquire is in flight, the call fails, but the watchdog renews the lock for ever.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2714"},
 		want:    []string{"acquire/canceled/stuck"},
-		others:  map[string]string{"reuse/any/lease-lost": redissonStaleRenewal},
+		others:  map[string]string{"reuse/any/lease-lost": redissonStaleRenewal, "retry/any/lease-lost": redissonStaleRenewal},
 	},
 	{
 		id: "R7",
@@ -171,7 +171,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.0.0"},
 		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
 		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
-		want:    []string{"long-wait/no-fault/call-fails"},
+		want:    []string{"hold/no-fault/call-fails"},
 		others: map[string]string{
 			"release/late/two-holders": "Real, but the renewal is at fault: `SET ... XX` overwrites the next holder's id, so the late release passes its check.",
 		},

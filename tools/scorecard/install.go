@@ -63,9 +63,9 @@ var (
 		fetch:  fetchJars,
 		build:  []string{"javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", "lib/*", "-d", "classes", "Adapter.java", "Lockproof.java"},
 		command: func(_ context.Context, dir string) ([]string, error) {
-			// The flags save CPU time and memory, since many short-lived processes run at once.
+			// The flags save CPU time and memory, since some processes are short-lived. Others host dozens of clients.
 			return []string{
-				"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx64m", "-Xshare:auto",
+				"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx256m", "-Xshare:auto",
 				"-cp", filepath.Join(dir, "classes") + string(filepath.ListSeparator) + filepath.Join(dir, "lib", "*"), "Adapter",
 			}, nil
 		},

@@ -71,9 +71,9 @@ func (p *probeResult) undecided() error {
 	return errors.New("no verdict: " + p.Message)
 }
 
-// find returns the finding with the given ID, or nil.
-func (p *probeResult) find(id string) *finding {
-	if i := slices.IndexFunc(p.Findings, func(f finding) bool { return f.ID == id }); i >= 0 {
+// find returns the finding with the given kind, or nil.
+func (p *probeResult) find(kind string) *finding {
+	if i := slices.IndexFunc(p.Findings, func(f finding) bool { return f.has(kind) }); i >= 0 {
 		return &p.Findings[i]
 	}
 	return nil
@@ -136,15 +136,24 @@ func (r caseResult) writeSection(b *strings.Builder) {
 		fmt.Fprintf(b, "\nBefore any change: %s\n", r.first)
 	}
 	fmt.Fprintf(b, "\n| finding | probe in %s | probe in %s | cause |\n| --- | --- | --- | --- |\n", r.broken, r.fixed)
-	onlyFixed := slices.DeleteFunc(slices.Clone(r.inFixed.Findings), func(f finding) bool { return r.inBroken.find(f.ID) != nil })
-	for _, f := range slices.Concat(r.inBroken.Findings, onlyFixed) {
-		cause := cmp.Or(r.others[f.ID], "not examined")
-		if slices.Contains(r.want, f.ID) {
-			cause = "**the reported bug**"
-		} else if f.Limitation && r.others[f.ID] == "" {
-			cause = "[by design](../docs/guides/probe.md#results)"
+	var listed []string
+	for _, f := range slices.Concat(r.inBroken.Findings, r.inFixed.Findings) {
+		for i, kind := range f.kinds() {
+			if slices.Contains(listed, kind) {
+				continue
+			}
+			listed = append(listed, kind)
+			cause, title := cmp.Or(r.others[kind], "not examined"), f.Title
+			if slices.Contains(r.want, kind) {
+				cause = "**the reported bug**"
+			} else if f.Limitation && r.others[kind] == "" {
+				cause = "[by design](../docs/guides/probe.md#results)"
+			}
+			if i > 0 {
+				title = "part of the finding above"
+			}
+			fmt.Fprintf(b, "| `%s`: %s | %s | %s | %s |\n", kind, title, r.inBroken.foundBy(kind), r.inFixed.foundBy(kind), cause)
 		}
-		fmt.Fprintf(b, "| `%s`: %s | %s | %s | %s |\n", f.ID, f.Title, r.inBroken.foundBy(f.ID), r.inFixed.foundBy(f.ID), cause)
 	}
 	var untested []string
 	for _, n := range slices.Concat(r.inBroken.NotTested, r.inFixed.NotTested) {

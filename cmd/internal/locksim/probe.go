@@ -63,7 +63,7 @@ ones fail the run.`,
 	fl.BoolVar(&f.strict, "strict", false, "treat limitations as violations")
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
 	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
-	fl.StringSliceVar(&f.only, "only", nil, "run only the probes whose name begins with this `prefix`; may be repeated")
+	fl.StringSliceVar(&f.only, "only", nil, "run only the probe with this `name`, or else those that begin with it; may be repeated")
 	f.output.register(fl)
 	fl.Lookup("out").Usage = "run folder to write (default runs/SUBJECT-BACKEND-probe)"
 	fl.Lookup("verbose").Usage = "print every step of each finding, and the probes that were not reached"

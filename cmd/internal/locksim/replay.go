@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
@@ -84,7 +85,11 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		return err
 	}
 	defer out.close()
-	r, err := harness.Run(cmd.Context(), subject, s, lookup.Backends()...)
+	run := harness.Run
+	if s.Probe != nil {
+		run = probe.Replay
+	}
+	r, err := run(cmd.Context(), subject, s, lookup.Backends()...)
 	if err != nil {
 		sections, err := interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
 		if err != nil {

@@ -48,7 +48,7 @@ func TestProbeFindsGetPutRaceOnNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := probeOn(t, subject, "nats", "acquire/2/turn", "acquire/2/delay-request")
-	if !slices.ContainsFunc(s.Findings, func(f probe.Finding) bool { return f.ID == "acquire/late/two-holders" && !f.Limitation }) {
+	if !slices.ContainsFunc(s.Findings, func(f probe.Finding) bool { return f.Kind == "acquire/late/two-holders" && !f.Limitation }) {
 		t.Errorf("findings: %+v", s.Findings)
 	}
 }

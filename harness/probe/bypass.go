@@ -1,0 +1,75 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// checkProxied returns an error if the lock does not depend on the requests that the proxy sees. While the
+// first of an acquire is held, the lock must be free. Once the last has been applied, it must be taken.
+func (e *engine) checkProxied(ctx context.Context, points []script.Point) error {
+	if len(points) == 0 || e.simulated() || !e.subject.RealServer {
+		return nil
+	}
+	for range retries {
+		results, err := e.playEach(ctx, []script.Probe{
+			{Script: script.Turn, Point: points[0], Fault: script.CutIn},
+			{Script: script.Turn, Point: points[len(points)-1], Fault: script.DelayReply},
+		})
+		if isProgramError(err) || errors.Is(err, errors.ErrUnsupported) {
+			return nil // the probes say so
+		}
+		if err != nil {
+			return err
+		}
+		// After a timeout the victim may have undone its acquire. Only the host excuses a later grant.
+		last := results[1]
+		from, to, overtaken := overtakenUnseen(last)
+		prompt := last.Params.RequestTimeout / 2
+		if takenUnseen(results[0]) || overtaken && to-from < prompt {
+			return fmt.Errorf("%w: %w", harness.ErrSetup, harness.ErrBypassed)
+		}
+		if !overtaken || to-from-last.Params.Stalled(from, to) >= prompt {
+			return nil
+		}
+	}
+	e.Incomplete = cmp.Or(e.Incomplete, tooBusy)
+	return nil
+}
+
+// firstReturn returns the first return of a client's acquire, which is the zero Event if there is none.
+func firstReturn(r *harness.Result, client int) history.Event {
+	for _, e := range r.History {
+		if e.Op == history.OpAcquire && e.Phase != history.Invoke && e.Client == client {
+			return e
+		}
+	}
+	return history.Event{}
+}
+
+// takenUnseen reports whether the contender was refused before a request of the victim had arrived.
+func takenUnseen(r *harness.Result) bool {
+	try := firstReturn(r, script.Contender)
+	return try.Held && r.Outcome.Status != harness.ProbeViolation && !slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
+		return q.Client == script.Victim && !q.Background && q.Delivered > 0 && int64(q.Delivered) <= try.At
+	})
+}
+
+// overtakenUnseen reports whether the contender was granted the lock while the victim's last reply was held,
+// without two holders. It returns the times of the fault and of that grant.
+func overtakenUnseen(r *harness.Result) (from, to time.Duration, ok bool) {
+	rival, own := firstReturn(r, script.Contender), firstReturn(r, script.Victim)
+	if len(r.Firings) == 0 || !isGrant(rival) || r.Outcome.Status == harness.ProbeViolation {
+		return 0, 0, false
+	}
+	return r.Firings[0].At, time.Duration(rival.At), own.At > rival.At
+}

@@ -1,0 +1,172 @@
+package probe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// mechanism is what the probes of a finding have in common: a symptom, and what led to it.
+type mechanism struct {
+	call    string // a script.Call, a step after the fault, a script, or "lock" if the symptom says it all
+	trigger script.Trigger
+	symptom linearizability.SymptomKind
+}
+
+// anyFault is the trigger of a symptom that does not depend on the kind of fault.
+const anyFault script.Trigger = "any"
+
+func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/" + string(m.symptom) }
+
+// harms reports whether a symptom means that a valid lease has ended.
+func harms(k linearizability.SymptomKind) bool {
+	return k == linearizability.TwoHolders || k == linearizability.LeaseLost
+}
+
+// mechanismOf classifies a symptom of r.
+func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
+	p := r.Scenario.Probe
+	m := mechanism{call: string(p.FindStep().Call), trigger: p.FindFault().Trigger, symptom: s.Kind}
+	if p.Fault == "" {
+		m.call = familyOf(p.FindScript())
+	}
+	during := ""
+	for _, step := range r.Outcome.Steps {
+		if step.From <= s.At {
+			during = step.Step
+		}
+	}
+	if during == script.StepLateRelease && s.Kind == linearizability.TwoHolders && s.Client == script.Victim {
+		during = script.StepRetry // whose grant came late
+	}
+	lateRelease := mechanism{string(script.Releasing), script.Late, linearizability.TwoHolders}
+	general := []linearizability.SymptomKind{
+		linearizability.StaleHolder, linearizability.SharedByThreads, linearizability.ExpiredGrant, linearizability.SymptomKind(s.Property),
+	}
+	switch {
+	case m.trigger == script.Breach:
+		return mechanism{"server", script.Trigger(p.Fault), "broken-contract"}
+	case slices.Contains(general, s.Kind):
+		m.call, m.trigger = "lock", anyFault
+	case s.Kind == linearizability.CallHangs && s.Client != script.Victim && p.Fault != "" && m.trigger != script.ServerDown:
+		m.call, m.trigger = "lock", anyFault // no fault hit that call
+	case s.Kind == linearizability.NeverTold:
+		m.call, m.trigger = string(script.Renewing), anyFault
+	case p.Profile.Permanent && p.Fault != "" && (s.Kind == linearizability.Stuck || s.Kind == linearizability.NoRecovery):
+		return mechanism{"lock", anyFault, "no-expiry"}
+	case harms(s.Kind) && followsLateRelease(r.History, s.At):
+		return lateRelease
+	case m.trigger == script.ClockSkew:
+		m.call = "lock"
+	case harms(s.Kind) && during == script.StepLateRelease:
+		return lateRelease
+	case harms(s.Kind) && (during == script.StepRetry || during == script.StepReuse):
+		m.call, m.trigger = during, anyFault
+	}
+	return m
+}
+
+// familyOf returns one name for the scripts with the same title, such as "queue" for "queue-wrw".
+func familyOf(s script.Script) string {
+	family := filter(script.Scripts(), func(other script.Script) bool { return other.Title == s.Title })
+	if len(family) < 2 {
+		return s.Name
+	}
+	name, _, _ := strings.Cut(family[0].Name, "-")
+	return name
+}
+
+// followsLateRelease reports whether, since the holder at a true time was granted the lock, the release
+// of an earlier lease has succeeded, though that lease had expired.
+func followsLateRelease(h history.Events, at time.Duration) bool {
+	var last history.Event // the latest exclusive grant, unless it was released
+	expired, late := map[int64]bool{}, false
+	for _, e := range h {
+		switch {
+		case time.Duration(e.At) >= at:
+		case isGrant(e) && e.Mode == history.Exclusive:
+			last, late = e, false
+		case e.Op == history.OpExpire:
+			expired[e.Grant] = true
+		case e.Op == history.OpRelease && e.Grant == last.Grant:
+			last, late = history.Event{}, false
+		case e.Op == history.OpRelease && e.Phase == history.OK && e.Lock == last.Lock && expired[e.Grant]:
+			late = true
+		}
+	}
+	return late
+}
+
+// title describes the mechanism. It names only what the probe establishes: the disturbed call, and the
+// symptom that did not occur without the fault.
+func (m mechanism) title(p script.Probe) string {
+	if title, ok := titles[m.kind()]; ok {
+		return title
+	}
+	effect, ok := effects[m.symptom]
+	if !ok {
+		return "The lock violates " + string(m.symptom)
+	}
+	cause := map[script.Trigger]string{
+		script.Late: "A late %s", script.Interrupted: "An interrupted %s", script.Canceled: "A canceled %s",
+		script.ServerDown: "A server outage during the %s", script.ClockSkew: "A client's clock skew%.0s",
+		script.NoFault: p.FindScript().Title + "%.0s", anyFault: "The %s after a fault",
+	}[m.trigger]
+	return fmt.Sprintf(cause, m.call) + " " + effect
+}
+
+var titles = map[string]string{
+	"release/late/two-holders":                   "A late release removes the next holder's lock",
+	"retry/any/two-holders":                      "A client that lost the lock takes it from the next holder",
+	"reuse/any/two-holders":                      "After a fault, the client's next lease does not hold",
+	"reuse/any/lease-lost":                       "After a fault, the client loses its next lease",
+	"queue/no-fault/stuck":                       "Queued waiters block each other while the lock is free",
+	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",
+	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
+	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",
+	"lock/any/stale-holder":                      "A holder whose lease has ended goes on believing in it",
+	"lock/any/call-hangs":                        "A call of an undisturbed client never returns",
+	"lock/any/call-fails":                        "A call of an undisturbed client fails",
+	"lock/any/no-expiry":                         "A fault leaves the lock held, since it never expires",
+	"lock/any/shared-by-threads":                 "Threads of one client do not exclude each other",
+	"server/server-clock-ahead/broken-contract":  "If the server's clock jumps, leases end early",
+	"server/server-loses-writes/broken-contract": "If a failover loses a write, the lock is granted twice",
+}
+
+var effects = map[linearizability.SymptomKind]string{
+	linearizability.TwoHolders:        "gives two holders",
+	linearizability.WriterInDowngrade: "lets another writer in",
+	linearizability.LeaseLost:         "ends a valid lease",
+	linearizability.Stuck:             "leaves the lock stuck",
+	linearizability.NoRecovery:        "leaves the client unable to acquire",
+	linearizability.NotFreed:          "keeps a released lock held",
+	linearizability.MissedRelease:     "misses the release",
+	linearizability.CallHangs:         "leaves a call hanging",
+	linearizability.CallFails:         "has a call that fails",
+	linearizability.RequestsContinue:  "leaves requests running",
+}
+
+// advice says what to do about a limitation.
+func (e *engine) advice(m mechanism) string {
+	switch {
+	case m.symptom == linearizability.SharedByThreads:
+		return "Give each thread its own client, or put a local mutex in front of the lock."
+	case e.Profile.Permanent && m.call == "lock":
+		return "Provide a way for an operator to free the lock."
+	case m.call == "server" && m.trigger == script.ServerClockAhead:
+		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
+	case m.call == "server":
+		return "Replicate synchronously, or use a store with consensus."
+	case e.Profile.Tokens:
+		return "Check the fencing token at the protected resource."
+	case !e.Profile.Renewed:
+		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
+	}
+	return "A paused or cut-off holder overlaps the next one. If that is unsafe, use fencing tokens."
+}

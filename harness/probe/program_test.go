@@ -1,0 +1,241 @@
+package probe_test
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// With the argument "adapter", the test binary is an adapter for the lock of serveLocks. The next arguments
+// are its quirk, the server's own address, and a directory in which it leaves a file named after its process.
+func TestMain(m *testing.M) {
+	if len(os.Args) < 5 || os.Args[1] != "adapter" {
+		os.Exit(m.Run())
+	}
+	quirk, direct := os.Args[2], os.Args[3]
+	_ = os.WriteFile(filepath.Join(os.Args[4], fmt.Sprint(os.Getpid())), nil, 0o600)
+	if quirk == "noisy" {
+		fmt.Println("warning: hello")
+	}
+	var lastAddress atomic.Pointer[string]
+	var failures atomic.Int32
+	newAdapter := func() lockproof.Adapter[string] {
+		var address string
+		send := func(words string) (bool, error) {
+			if quirk == "global" {
+				return ask(*lastAddress.Load(), words)
+			}
+			ok, err := ask(address, words)
+			if err != nil && failures.Add(1) > 0 && quirk == "dies" {
+				fmt.Fprintln(os.Stderr, "last words")
+				os.Exit(1)
+			}
+			return ok, err
+		}
+		return lockproof.Adapter[string]{
+			Connect: func(env lockproof.Env) error {
+				address = env.Address
+				lastAddress.Store(&env.Address)
+				return nil
+			},
+			TryAcquire: func(_ context.Context, call *lockproof.Call) (string, error) {
+				call.ValidFor(call.TTL)
+				lease := call.Key + " " + rand.Text()
+				return lease, takeWithQuirk(quirk, direct, "take "+lease, send)
+			},
+			Release: func(_ context.Context, lease string) error {
+				verb := "drop "
+				if quirk == "breaker" && failures.Load() > 1 { // more than one probe causes
+					verb = "wipe "
+				}
+				_, err := send(verb + lease)
+				return err
+			},
+		}
+	}
+	if quirk == "one client" {
+		lockproof.Run(newAdapter())
+	}
+	lockproof.RunMany(newAdapter)
+}
+
+func takeWithQuirk(quirk, direct, take string, send func(string) (bool, error)) (err error) {
+	var granted bool
+	switch quirk {
+	case "decoy first":
+		if _, err = send("ping - -"); err == nil {
+			granted, err = ask(direct, take)
+		}
+	case "decoy last":
+		if granted, err = ask(direct, take); err == nil {
+			_, err = send("ping - -")
+		}
+	default:
+		granted, err = send(take)
+	}
+	if err == nil && !granted {
+		return lockproof.ErrHeld
+	}
+	return err
+}
+
+func ask(address, words string) (bool, error) {
+	const timeout = 500 * time.Millisecond
+	c, err := net.DialTimeout("tcp", address, timeout)
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(timeout))
+	_, _ = fmt.Fprintln(c, words)
+	reply, err := bufio.NewReader(c).ReadString('\n')
+	return reply == "true\n", err
+}
+
+// serveLocks starts a server with an unknown protocol, whose locks expire after a second.
+func serveLocks(t *testing.T) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() })
+	var mu sync.Mutex
+	owners, ends := map[string]string{}, map[string]time.Time{}
+	serve := func(c net.Conn) {
+		defer c.Close()
+		var verb, key, owner string
+		if _, err := fmt.Fscanln(bufio.NewReader(c), &verb, &key, &owner); err != nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		free := time.Now().After(ends[key])
+		if verb == "take" && free {
+			owners[key], ends[key] = owner, time.Now().Add(time.Second)
+		}
+		if verb == "wipe" || verb == "drop" && owners[key] == owner {
+			delete(ends, key)
+		}
+		fmt.Fprintln(c, free)
+	}
+	go func() {
+		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
+			go serve(c)
+		}
+	}()
+	return listener.Addr().String()
+}
+
+// probeProgram probes the adapter, and returns the number of its processes, none of which may be left.
+func probeProgram(ctx context.Context, t *testing.T, quirk string, c probe.Config) (s *probe.Summary, processes int, err error) {
+	slow.Test(t)
+	address, dir := serveLocks(t), t.TempDir()
+	subject, err := harness.Command(t.Context(), "exec:test", os.Args[0], "adapter", quirk, address, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err = probe.Run(ctx, subject, scenario.Scenario{Backend: backend.TCPPrefix + address}, c)
+	files, _ := os.ReadDir(dir)
+	for _, f := range files {
+		var pid int
+		_, _ = fmt.Sscan(f.Name(), &pid)
+		if p, err := os.FindProcess(pid); err == nil && p.Signal(syscall.Signal(0)) == nil {
+			t.Errorf("process %d is left", pid)
+		}
+	}
+	return s, len(files), err
+}
+
+func hasNote(s *probe.Summary, text string) bool {
+	return slices.ContainsFunc(s.Notes, func(note string) bool { return strings.Contains(note, text) })
+}
+
+// A busy host may leave probes undecided, and their repetitions take more processes.
+func TestProgramsShareProcessesIfTheyCan(t *testing.T) {
+	for quirk, c := range map[string]struct {
+		shares bool
+		note   string
+	}{
+		"noisy":      {true, "warning: hello"},
+		"global":     {false, "cannot share a process"},
+		"one client": {false, ""},
+	} {
+		t.Run(quirk, func(t *testing.T) {
+			s, processes, err := probeProgram(t.Context(), t, quirk, probe.Config{Only: []string{"acquire/1/", "release/1/"}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			shared := slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return len(r.Outcome.Earlier) > 0 })
+			if shared != c.shares || !c.shares && processes < len(s.Probes) || c.note != "" && !hasNote(s, c.note) {
+				t.Errorf("%d processes for %d probes; notes %q", processes, len(s.Probes), s.Notes)
+			}
+			if len(s.Findings) > 0 || s.Count(harness.ProbeOK) == 0 {
+				t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(harness.ProbeOK))
+			}
+		})
+	}
+}
+
+func TestProcessThatDiesFailsOnlyItsOwnProbes(t *testing.T) {
+	s, _, err := probeProgram(t.Context(), t, "dies", probe.Config{Only: []string{"release/1/reset-request", "queue-www", "hold", "two-locks"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantVerdict(t, s, linearizability.Unknown)
+	for _, r := range s.Probes {
+		if died := strings.Contains(r.Outcome.Reason, "last words"); died != (r.Scenario.Probe.Fault != "") {
+			t.Errorf("%s: %s %s", r.Scenario.Probe.Name(), r.Outcome.Status, r.Outcome.Reason)
+		}
+	}
+}
+
+func TestFindingThatNeedsEarlierProbesSaysSo(t *testing.T) {
+	s, _, err := probeProgram(t.Context(), t, "breaker", probe.Config{Only: []string{"acquire/1/", "release/1/"}})
+	if err != nil || len(s.Findings) == 0 {
+		t.Fatalf("%v, %+v", err, s)
+	}
+	if f := s.Findings[0]; f.Shown != 1 || f.Runs != 3 || len(f.Earlier) == 0 {
+		t.Errorf("%s was shown in %d of %d runs, after %q", f.ID, f.Shown, f.Runs, f.Earlier)
+	}
+}
+
+func TestLockThatBypassesItsProxyIsNotOK(t *testing.T) {
+	for _, quirk := range []string{"decoy first", "decoy last"} {
+		s, _, err := probeProgram(t.Context(), t, quirk, probe.Config{Only: []string{"once"}})
+		if err == nil && s.Incomplete == "" || err != nil && !errors.Is(err, harness.ErrBypassed) {
+			t.Errorf("%s: got %v", quirk, err)
+		}
+	}
+}
+
+func TestInterruptLeavesNoProcess(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	s, _, err := probeProgram(ctx, t, "", probe.Config{Progress: func(p probe.Progress) {
+		if p.Done > 10 {
+			cancel()
+		}
+	}})
+	if err != nil || !s.Interrupted || len(s.Probes) <= 10 {
+		t.Errorf("%v, %+v", err, s)
+	}
+}
