@@ -19,12 +19,16 @@ const schema = `
 CREATE TABLE IF NOT EXISTS locks (name VARCHAR(255) PRIMARY KEY, record_version_number BIGINT, data BYTEA, owner VARCHAR(255));
 CREATE SEQUENCE IF NOT EXISTS locks_rvn`
 
-var client *pglock.Client
+func main() { lockproof.RunMany(newAdapter) }
 
-func main() {
-	lockproof.Run(lockproof.Adapter[*pglock.Lock]{
-		Name:    "pglock",
-		Connect: connect,
+func newAdapter() lockproof.Adapter[*pglock.Lock] {
+	var client *pglock.Client
+	return lockproof.Adapter[*pglock.Lock]{
+		Name: "pglock",
+		Connect: func(env lockproof.Env) (err error) {
+			client, err = connect(env)
+			return err
+		},
 		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*pglock.Lock, error) {
 			lock, err := client.AcquireContext(ctx, call.Key, pglock.FailIfLocked())
 			if errors.Is(err, pglock.ErrNotAcquired) && ctx.Err() == nil {
@@ -43,17 +47,16 @@ func main() {
 			}
 			return err
 		},
-	})
+	}
 }
 
-func connect(env lockproof.Env) error {
+func connect(env lockproof.Env) (*pglock.Client, error) {
 	db, err := sql.Open("postgres", "postgres://"+url.UserPassword(env.User, env.Password).String()+"@"+env.Address+"/postgres?sslmode=disable")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if _, err := db.Exec(schema); err != nil {
-		return errors.Join(err, db.Close())
+		return nil, errors.Join(err, db.Close())
 	}
-	client, err = pglock.New(db, pglock.WithLeaseDuration(env.TTL), pglock.WithHeartbeatFrequency(env.RenewEvery), pglock.WithOwner(env.Owner))
-	return err
+	return pglock.New(db, pglock.WithLeaseDuration(env.TTL), pglock.WithHeartbeatFrequency(env.RenewEvery), pglock.WithOwner(env.Owner))
 }
