@@ -170,7 +170,7 @@ func (c *probeCheck) leasesKept() {
 		overOnArrival := c.endOf(g) == granted
 		// A loss is dated at the last query before it, so a fault counts until the lease is released.
 		disturbed := slices.ContainsFunc(c.faults, func(f episode) bool {
-			blocked := overOnArrival && f.overlaps(c.lastRequest(client, granted), granted) // as by an open transaction
+			blocked := overOnArrival && c.blockedBy(f, g)
 			return blocked || f.hits(client) && invoked < c.settledAt(f) && f.from <= time.Duration(orNever(g.released))
 		})
 		s := Symptom{Timing: true, Client: client, At: lostAt}
@@ -192,6 +192,14 @@ func (c *probeCheck) leasesKept() {
 		}
 		c.count(s.Undecided, exemptStalled)
 	}
+}
+
+// blockedBy reports whether the acquire of g waited for the end of a fault, as it does behind the victim's open
+// transaction: it was silent for a timeout before that, and was granted soon after. The end is noted late.
+func (c *probeCheck) blockedBy(f episode, g *grant) bool {
+	end := f.to - c.RequestTimeout/2
+	waited := time.Duration(g.invoke) < end && end <= time.Duration(g.ok) && time.Duration(g.ok) < f.to+c.Expiry
+	return waited && c.lastRequest(int(g.client), end) < end-c.RequestTimeout
 }
 
 // lostAt returns when the holder of g learned that it had lost the lock. The expiry of a lease that is

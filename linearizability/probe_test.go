@@ -120,7 +120,11 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant?"},
 	{"deadline; request! c1 1999; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant"},
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; delay! c0 0-1990", ""},
-	{"deadline; request! c1 1999; acquire c1 0-2000; expire c1 2000; delay! c0 0-1990", "expired-grant"},
+	{"deadline; request! c1 1749; request! c1 1995; acquire c1 0-2000; expire c1 2000; delay! c0 0-1990", ""},
+	{"deadline; request! c1 1750; request! c1 1995; acquire c1 0-2000; expire c1 2000; delay! c0 0-1990", "expired-grant"},
+	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; delay! c0 0-480", "expired-grant"},
+	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; delay! c0 0-2081", "expired-grant"},
+	{"deadline; acquire c1 1910-2000; expire c1 2000; delay! c0 0-1990", "expired-grant"},
 	{"deadline; acquire c0 0-1; expire c0 990; lost c0 1100 Since=1", ""},
 	// Loss signals
 	{"renewed signal; End=16020; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000", "(stale-holder)"},
