@@ -41,8 +41,8 @@ func leading(r *harness.Result) (all []linearizability.Symptom) {
 }
 
 // groups returns the mechanisms so far, in the order of their first probe. What a script shows without a
-// fault is not due to one, nor to a longer script that contains it. Every probe contains a turn, a hand-off
-// and a hold.
+// fault is not due to one, nor to a longer script that contains it. Every probe contains a turn, a hand-off,
+// a hold, and a takeover from a holder that has gone.
 func (e *engine) groups() (all []*group) {
 	type occurrence struct {
 		script  string
@@ -52,7 +52,7 @@ func (e *engine) groups() (all []*group) {
 	for _, x := range filter(e.entries, (*entry).decided) {
 		for _, s := range leading(x.result) {
 			m := mechanismOf(x.result, s)
-			for _, name := range []string{x.probe.Script, script.Hold, script.Waiter, script.Turn} {
+			for _, name := range []string{x.probe.Script, script.Crashed, script.Hold, script.Waiter, script.Turn} {
 				if known, ok := faultless[occurrence{name, s.Kind}]; ok && !s.Limitation {
 					m = known
 				}

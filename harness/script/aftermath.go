@@ -84,8 +84,9 @@ func overlap() Action {
 		Do(Release("held").For(Brief), Heal(), settle(), Finish("held"), tryUntilFree("held")).If(Granted.Of("held")),
 		Do(
 			Cancel(OfVictim),
-			Do(Wait(Expiry).Until(Not(Open.Of(OfVictim))), Pick("same", Open.Of(OfVictim))).If(Is(SharedByThreads)),
-			Do(Acquire(Victim, "next").For(NoWait), Wait(Expiry).Until(Not(Waiting.Of("next")))).If(Not(Open.Of("same"))),
+			Do(Wait(ExpiryBound.Times(1)).Until(Not(Open.Of(OfVictim))), Pick("same", Open.Of(OfVictim))).If(Is(SharedByThreads)),
+			Do(Acquire(Victim, "next").For(NoWait), Wait(ExpiryBound.Times(1)).Until(Not(Waiting.Of("next")))).
+				If(Not(Open.Of("same"))),
 			Heal(), settle(),
 		).If(Not(Granted.Of("held"))),
 	)
