@@ -91,7 +91,7 @@ func TestLiveFailureReport(t *testing.T) {
 
 // A lock that sends no request cannot be probed, which is not a pass.
 func TestLiveProbeFails(t *testing.T) {
-	if out := child(t, "live-probe", "-test.run=^TestChild$/^probe$"); !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "granted without a request") {
+	if out := child(t, "live-probe", "-test.run=^TestChild$/^probe$"); !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "granted without the client's proxy") {
 		t.Error(out)
 	}
 }

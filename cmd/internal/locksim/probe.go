@@ -154,7 +154,7 @@ func (f *probeFlags) update(s *probe.Summary, out *output) {
 		out.errs = append(out.errs, "--baseline: "+errorLine(err))
 		return
 	}
-	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "finding")+" to "+f.baseline)
+	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "id")+" to "+f.baseline)
 }
 
 // runProbes probes a subject, and shows progress and messages on standard error: as a bar on a terminal,
