@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -120,11 +121,14 @@ func (p *Process) receive() (message, error) {
 // splitLine separates other output from the message at the end of a line. Either may be absent.
 func splitLine(line []byte) (stray []byte, m message) {
 	var header struct {
-		Type    string
+		Type    protocol.ResponseType
+		ID      any
 		Channel int64
 	}
 	_ = json.Unmarshal(line, &header) // leaves Type empty unless the line is an object that has one
-	if header.Type != "" {
+	// A logger's JSON may have a type too. With an id or a channel, an unknown one is an error of the adapter.
+	known := []protocol.ResponseType{protocol.OK, protocol.Held, protocol.Lost, protocol.Error, protocol.Renewing, protocol.Renewed}
+	if slices.Contains(known, header.Type) || header.Type != "" && (header.ID != nil || header.Channel != 0) {
 		return nil, message{line, header.Channel}
 	}
 	// A log line may end in JSON of its own, so only a valid response counts after other text.
@@ -211,6 +215,11 @@ func (p *Process) Kill() {
 	p.killed = true
 	p.mu.Unlock()
 	p.closing.Do(func() {
+		select {
+		case <-p.done: // its ID may have been reused
+		default:
+			p.groups.Store(new(slices.Concat(p.processGroups(), p.findGroups()))) // it may have started more
+		}
 		p.signal(kill)
 		_ = p.stdin.Close()
 	})

@@ -37,7 +37,7 @@ func expectLine(t *testing.T, from program.Transport, want string) {
 
 func TestStrayLinesAreShownAndSkipped(t *testing.T) {
 	const ok = `{"type":"ok","id":1}`
-	strays := []string{"[warning] no cgroup", `{"level":"info"}`, `["type"]`, `got {"type":"pong"}`}
+	strays := []string{"[warning] no cgroup", `{"level":"info"}`, `{"type":"log"}`, `["type"]`, `got {"type":"pong"}`}
 	p := startShell(t, "cat")
 	sendLine(t, p, "")
 	sendLine(t, p, ok)
