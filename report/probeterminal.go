@@ -16,6 +16,7 @@ import (
 const (
 	storyLimit = 12 // lines
 	maxStories = 5
+	maxIDs     = 2 // of one finding
 	maxCalls   = 4 // steps whose requests are listed
 	// A line of a story takes at most maxRows rows of the terminal, or one more for a fault or the symptom.
 	maxRows = 2
@@ -110,8 +111,12 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 		t.wrapped(findingIndent, f.Advice)
 	}
 	t.wrapped(findingIndent, f.evidence())
-	for _, id := range append([]string{f.ID}, f.Also...) {
-		t.line(findingIndent + "id " + humanize.Line(id))
+	for i, id := range append([]string{f.ID}, f.Also...) {
+		if i == maxIDs && !t.Verbose {
+			t.line(findingIndent + "and " + humanize.Counted(len(f.Also)+1-i, "more id"))
+			break
+		}
+		t.hanging(findingIndent+"id ", len(findingIndent+"id "), id)
 	}
 	if t.Verbose && len(f.Probes) > 1 {
 		var names []string

@@ -18,7 +18,8 @@ import (
 )
 
 // Play runs the probe of s, and returns its unchecked record. Its status is harness.ProbeNotReached if the
-// fault did not fire, and otherwise empty. The errors are those of Lab.Run.
+// fault did not fire, and otherwise empty. The errors are those of Lab.Run; with one, the record
+// is of what happened until then, or nil.
 func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s scenario.Scenario, at harness.Placement) (*harness.Result, error) {
 	s = s.WithVariant(subject)
 	p := &player{
@@ -39,10 +40,7 @@ func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s sce
 		r = p.record(true)
 		r.Stuck, err = err.Error(), nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	return r, nil
+	return r, err
 }
 
 // player runs one probe, on one task. It plays the script until the fault fires, and then the aftermath.

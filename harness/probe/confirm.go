@@ -24,7 +24,7 @@ func (e *engine) confirm(ctx context.Context, final bool) error {
 		e.mu.Lock()
 		groups := filter(e.groups(), func(g *group) bool {
 			confirmed := slices.ContainsFunc(g.entries, func(x *entry) bool { return x.runs > 0 })
-			return !g.limitation && g.entries[0].runs == 0 && (final || !confirmed)
+			return !g.limitation && g.cause == mechanism{} && g.entries[0].runs == 0 && (final || !confirmed)
 		})
 		e.mu.Unlock()
 		if len(groups) == 0 {
@@ -87,11 +87,15 @@ func (x *entry) doubt(s linearizability.Symptom) {
 	}
 }
 
+func (e *engine) confirmed(m mechanism) bool {
+	return slices.ContainsFunc(e.groups(), func(g *group) bool { return g.mechanism == m && g.entries[0].runs > 0 })
+}
+
 // dropUnconfirmed makes the probes unknown whose violation a slow host could have caused, and which an
 // interrupt or an error kept from being repeated.
 func (e *engine) dropUnconfirmed() {
 	for _, g := range e.groups() {
-		if g.limitation || slices.ContainsFunc(g.entries, func(x *entry) bool { return x.runs > 0 }) {
+		if g.limitation || g.cause != (mechanism{}) && e.confirmed(g.cause) || slices.ContainsFunc(g.entries, func(x *entry) bool { return x.runs > 0 }) {
 			continue
 		}
 		for _, x := range g.entries {

@@ -17,8 +17,10 @@ import (
 type group struct {
 	mechanism
 	limitation bool
-	entries    []*entry // the clearest is first
-	symptoms   map[*entry]linearizability.Symptom
+	// cause is a failure without a fault that the entries may only repeat, or the zero value.
+	cause    mechanism
+	entries  []*entry // the clearest is first
+	symptoms map[*entry]linearizability.Symptom
 }
 
 // decided reports whether the probe has run, and its result counts.
@@ -41,8 +43,8 @@ func leading(r *harness.Result) (all []linearizability.Symptom) {
 }
 
 // groups returns the mechanisms so far, in the order of their first probe. What a script shows without a
-// fault is not due to one, nor to a longer script that contains it. Every probe contains a turn, a hand-off,
-// a hold, and a takeover from a holder that has gone.
+// fault is not due to one, nor is what a turn shows. What follows a fault resembles a hand-off, a hold, and a
+// takeover from a holder that has gone. If one of those fails alike, it is the likely cause.
 func (e *engine) groups() (all []*group) {
 	type occurrence struct {
 		script  string
@@ -52,20 +54,25 @@ func (e *engine) groups() (all []*group) {
 	for _, x := range filter(e.entries, (*entry).decided) {
 		for _, s := range leading(x.result) {
 			m := mechanismOf(x.result, s)
-			for _, name := range []string{x.probe.Script, script.Crashed, script.Hold, script.Waiter, script.Turn} {
-				if known, ok := faultless[occurrence{name, s.Kind}]; ok && !s.Limitation {
-					m = known
+			shownBy := func(scripts ...string) (known mechanism) {
+				for _, name := range scripts {
+					if !s.Limitation {
+						known = cmp.Or(known, faultless[occurrence{name, s.Kind}])
+					}
 				}
+				return known
 			}
-			for _, any := range x.result.Verdict.Symptoms {
-				if x.probe.Fault == "" && m.trigger == script.NoFault && s.Violates() && any.Violates() {
-					faultless[occurrence{x.probe.Script, any.Kind}] = m
+			m = cmp.Or(shownBy(script.Turn, x.probe.Script), m)
+			cause := shownBy(script.Waiter, script.Hold, script.Crashed)
+			for _, other := range x.result.Verdict.Symptoms {
+				if x.probe.Fault == "" && m.trigger == script.NoFault && s.Violates() && other.Violates() {
+					faultless[occurrence{x.probe.Script, other.Kind}] = m
 				}
 			}
 			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.limitation == s.Limitation })
 			if i < 0 {
 				i = len(all)
-				all = append(all, &group{mechanism: m, limitation: s.Limitation, symptoms: map[*entry]linearizability.Symptom{}})
+				all = append(all, &group{mechanism: m, cause: cause, limitation: s.Limitation, symptoms: map[*entry]linearizability.Symptom{}})
 			}
 			if _, known := all[i].symptoms[x]; !known {
 				all[i].entries, all[i].symptoms[x] = append(all[i].entries, x), s
@@ -97,19 +104,26 @@ func (g *group) sameCause(o *group) bool {
 	samePoint := slices.ContainsFunc(g.entries, func(x *entry) bool {
 		return slices.ContainsFunc(o.entries, func(y *entry) bool { return x.probe.Fault != "" && x.probe.Point == y.probe.Point })
 	})
-	sameHarm := g.symptom == o.symptom || harms(g.symptom) && harms(o.symptom)
+	lingers := func(g *group) bool {
+		return g.symptom == linearizability.Stuck || g.symptom == linearizability.RequestsContinue
+	}
+	sameHarm := g.symptom == o.symptom || harms(g.symptom) && harms(o.symptom) || lingers(g) && lingers(o)
 	nextLease := func(g *group) bool { return g.call == script.StepRetry || g.call == script.StepReuse }
 	sameCall := g.call == o.call || nextLease(g) && nextLease(o)
+	if g.cause == o.mechanism {
+		return true
+	}
 	return !g.limitation && !o.limitation && sameHarm && (g.seenOnce() || sameCall && (g.trigger == o.trigger || samePoint))
 }
 
 // seenOnce reports whether the clearest probe was repeated in vain.
 func (g *group) seenOnce() bool { return g.entries[0].runs > 0 && g.entries[0].shown == 1 }
 
-// rank orders the groups: two holders, other violations, those that did not recur, and limitations.
+// rank orders the groups: two holders, other violations, those that may have another
+// for their cause, and limitations.
 func (g *group) rank() int {
-	recurs := !g.limitation && !g.seenOnce()
-	return slices.Index([]bool{recurs && g.symptom == linearizability.TwoHolders, recurs, !g.limitation, true}, true)
+	leads := !g.limitation && !g.seenOnce() && g.cause == mechanism{}
+	return slices.Index([]bool{leads && g.symptom == linearizability.TwoHolders, leads, !g.limitation, true}, true)
 }
 
 // id returns the Finding.ID of g.

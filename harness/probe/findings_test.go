@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -108,5 +110,18 @@ func TestOpaqueRequestsAreProbedByPosition(t *testing.T) {
 	points, _ := commonPoints(script.Step{Name: "release"}, slices.Repeat([]wire.Request{write}, 6), slices.Repeat([]wire.Request{write}, 5))
 	if len(points) != 5 || points[4] != (script.Point{Step: "release", Index: 5, Op: "write", Nth: 5}) {
 		t.Errorf("got %+v", points)
+	}
+}
+
+func TestTwoHoldersBeforeAProcessFailsAreNotOK(t *testing.T) {
+	e := new(engine)
+	x := e.addFailure(script.Probe{Script: script.Turn}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+	err := e.store(x, x.result, &program.Error{Reason: errors.New("exited")})
+	for range retries {
+		err = errors.Join(err, e.store(x, &harness.Result{Scenario: x.result.Scenario, Outcome: &harness.Outcome{Status: harness.ProbeOK}}, nil))
+	}
+	e.summarize()
+	if verdict, _ := e.Verdict(); err != nil || verdict != linearizability.Unknown || len(e.Seen) != 1 {
+		t.Errorf("%v, verdict %s, seen %q", err, verdict, e.Seen)
 	}
 }

@@ -82,7 +82,7 @@ func (e *engine) adoptSamples(ctx context.Context, planned []*entry, final []*ha
 		case slices.Contains(final, r) && (violates || !x.decided()):
 			x.result = r
 		case violates:
-			x.sample = r
+			x.standing = r
 		}
 	}
 }
@@ -99,7 +99,7 @@ func (e *engine) selectEntries() error {
 		// The request that a name refers to may be gone from a version that has been fixed.
 		selectors := []func(p script.Probe) bool{
 			func(p script.Probe) bool { return p.Name() == name },
-			func(p script.Probe) bool { return strings.HasPrefix(p.Name(), name) },
+			func(p script.Probe) bool { return strings.HasPrefix(p.Name(), name) || p.Fault == name },
 			func(p script.Probe) bool { return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant) },
 			func(p script.Probe) bool { return isProbeName(step, variant) && p.Script == scriptOf(step) },
 		}

@@ -33,7 +33,8 @@ type Config struct {
 	Strict bool
 	// Accepted lists the IDs of known findings.
 	Accepted []string
-	// Only, if set, selects probes: each element the probe with that name, or else those whose name begins with it.
+	// Only, if set, selects probes: each element the probe with that name, or else those whose name begins
+	// with it, or whose fault has that name.
 	Only []string
 	// Progress, if set, is called after each probe, by one goroutine at a time.
 	Progress func(Progress)
@@ -162,8 +163,9 @@ type engine struct {
 type entry struct {
 	probe  script.Probe
 	result *harness.Result // nil until it has run
-	// sample is a violation from the measurement, which stands if the first run has none.
-	sample *harness.Result
+	// standing replaces the result of a run without a violation. It is a violation from the measurement, for
+	// one run, or a run in which a process failed after two holders.
+	standing *harness.Result
 	// runs and shown are set once the probe was repeated to confirm a violation.
 	runs, shown int
 	// doubted is a symptom that a run showed, but that was undecided or did not recur.
@@ -183,10 +185,10 @@ func (e *engine) scenarioOf(p script.Probe) scenario.Scenario {
 
 func (e *engine) simulated() bool { return scenario.Simulated(e.Scenario.Backend) }
 
-// play runs and checks a probe.
+// play runs and checks a probe. With an error, the result is of what happened until then, or nil.
 func (e *engine) play(ctx context.Context, p script.Probe, at harness.Placement) (*harness.Result, error) {
 	r, err := drive.Play(ctx, e.lab, e.subject, e.scenarioOf(p), at)
-	if err != nil {
+	if r == nil {
 		return nil, err
 	}
 	judge(ctx, r)
@@ -196,7 +198,7 @@ func (e *engine) play(ctx context.Context, p script.Probe, at harness.Placement)
 		e.stray = true
 		e.note("the adapter's standard output has lines that are no messages, such as: " + r.Outcome.Stray)
 	}
-	return r, nil
+	return r, err
 }
 
 func (e *engine) note(text string) {
@@ -214,12 +216,27 @@ func (e *engine) notify(message string) {
 // probe measures the lock, and plans, runs and confirms the probes.
 func (e *engine) probe(ctx context.Context) error {
 	e.progress()
-	for _, phase := range []func(context.Context) error{e.place, e.measure, e.plan, e.runRounds} {
-		if err := phase(ctx); err != nil {
-			return err
-		}
+	if err := e.place(ctx); err != nil {
+		return err
 	}
-	return nil
+	err := e.prepare(ctx)
+	if isProgramError(err) && e.placement == harness.Shared { // for example because of a client that was dropped
+		e.lab.StopIdle()
+		e.placement, e.samples, e.entries, e.Calls, e.NotTested, e.Seen = harness.Reused, nil, nil, nil, nil, nil
+		e.note(cannotShare + err.Error())
+		err = e.prepare(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return e.runRounds(ctx)
+}
+
+func (e *engine) prepare(ctx context.Context) error {
+	if err := e.measure(ctx); err != nil {
+		return err
+	}
+	return e.plan(ctx)
 }
 
 func filter[T any](all []T, keep func(T) bool) []T {

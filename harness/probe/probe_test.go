@@ -448,3 +448,14 @@ func TestCheckAgreesWithReplay(t *testing.T) {
 		}
 	}
 }
+
+// Both bugs give two holders, and are shown as one finding.
+func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
+	known, c := toy{renews: true, noDeadline: true, renewsOnce: true}, probe.Config{Only: []string{"hold", "release/"}}
+	for _, f := range run(t, known.subject(), watchable, c).Findings {
+		c.Accepted = append(append(c.Accepted, f.ID), f.Also...)
+	}
+	wantVerdict(t, run(t, known.subject(), watchable, c), linearizability.OK)
+	known.readThenRemove = true
+	wantVerdict(t, run(t, known.subject(), watchable, c), linearizability.Violation)
+}

@@ -44,11 +44,13 @@ func (e *engine) place(ctx context.Context) error {
 		return err
 	case err != nil && ctx.Err() == nil:
 		reason, _, _ := strings.Cut(err.Error(), "\n")
-		e.note("clients of this adapter cannot share a process, which is slower: " + reason)
+		e.note(cannotShare + reason)
 	}
 	e.lab.StopIdle()
 	return ctx.Err()
 }
+
+const cannotShare = "clients of this adapter cannot share a process, which is slower: "
 
 // A round is a set of probes that can run side by side.
 type round int
@@ -189,8 +191,8 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at h
 			// It is not retried, since a lock that fails only now and then would pass.
 			return fmt.Errorf("a new client failed, although the lock worked at first; if the host is busy, try a longer ttl: %w", err)
 		}
-		if err := e.store(x, r, err); err != nil || r == nil || e.simulated() {
-			return err
+		if stored := e.store(x, r, err); stored != nil || err != nil || e.simulated() {
+			return stored
 		}
 		if r.Outcome.Status == harness.ProbeViolation {
 			return e.confirm(ctx, false)
@@ -210,18 +212,26 @@ func (e *engine) store(x *entry, r *harness.Result, err error) error {
 	switch {
 	case errors.Is(err, errors.ErrUnsupported) && x.probe.Fault != "":
 		e.unsupported[x.probe.Fault] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
-	case isProgramError(err): // says nothing about the lock
+	case isProgramError(err):
+		// That says nothing about the lock. Two holders may be due to the end of the process, or its cause.
 		x.result = &harness.Result{Scenario: e.scenarioOf(x.probe), Outcome: &harness.Outcome{Status: harness.ProbeUnknown, Reason: err.Error()}}
+		if r != nil && shows(r, linearizability.TwoHolders) {
+			x.doubt(linearizability.Symptom{Kind: linearizability.TwoHolders})
+			x.standing = x.result
+		}
 		if !slices.ContainsFunc(e.Notes, func(note string) bool { return strings.HasPrefix(note, processFailed) }) {
 			e.note(processFailed + x.probe.Name() + ", and its probes were repeated: " + err.Error())
 		}
 	case err != nil:
 		return err
 	default:
-		if x.sample != nil && r.Outcome.Status != harness.ProbeViolation {
-			r = x.sample
+		if x.standing != nil && r.Outcome.Status != harness.ProbeViolation {
+			r = x.standing
 		}
-		x.result, x.sample, x.runs = r, nil, 0
+		x.result, x.runs = r, 0
+		if x.is(harness.ProbeViolation) {
+			x.standing = nil
+		}
 		if x.is(harness.ProbeUnknown) && len(r.Verdict.Symptoms) > 0 && r.Verdict.Symptoms[0].Undecided {
 			x.doubt(r.Verdict.Symptoms[0])
 		}
@@ -293,7 +303,7 @@ func (e *engine) discoverLossSignal(ctx context.Context) error {
 	}
 	e.Profile.LossSignal = true
 	return e.runAll(ctx, filter(e.entries, func(x *entry) bool {
-		return x.result != nil && !told(x) && shows(x.result, linearizability.StaleHolder)
+		return x.is(harness.ProbeLimitation) && !told(x) && shows(x.result, linearizability.StaleHolder)
 	}), max(1, e.workers(e.placement)/2), e.placement)
 }
 

@@ -13,7 +13,8 @@ type Fault struct {
 	Trigger Trigger
 	// Sites says where the fault begins, and what the world injects there.
 	Sites []Site
-	// Then is what the clients do once it has fired. It must Heal.
+	// Then is what the clients do once it has fired. It must Heal. Use contend if the fault holds the
+	// victim up, goOn if its call goes on, and cancel to cancel that.
 	Then Action
 }
 
@@ -81,6 +82,7 @@ const clockShift = 60
 // faults lists all faults. Of two that show a bug alike, a report shows the earlier, so those with the
 // shortest story come first.
 func faults() []Fault {
+	// A targeted kind begins when a request is sent, or has been applied; fault.Describe has its moments.
 	sent := func(k fault.Kind) Site {
 		return Site{Inject: fault.Fault{Kind: k, Selector: fault.Selector{Moment: fault.Sent}}}
 	}
