@@ -285,7 +285,7 @@ func (p *probeView) callFacts(all bool) []fact {
 	for _, c := range p.Calls {
 		ops := countRepeats(c.Ops)
 		if all || ops != "" && !slices.ContainsFunc(facts, func(f fact) bool { return f.Value == ops }) {
-			facts = append(facts, fact{string(c.Step), cmp.Or(ops, "no requests")})
+			facts = append(facts, fact{c.Step, cmp.Or(ops, "no requests")})
 		}
 	}
 	return facts

@@ -116,12 +116,12 @@ func (page *probePage) addGrid(p *probeView) {
 	}
 	for _, r := range p.Probes { // faults at requests come first, because their columns are the full ones
 		if q := r.Scenario.Probe; q.Point.Index > 0 {
-			page.Faults = appendNew(page.Faults, string(q.Fault))
+			page.Faults = appendNew(page.Faults, q.Fault)
 		}
 	}
 	for _, r := range p.Probes {
 		if q := r.Scenario.Probe; q.Fault != "" {
-			steps, page.Faults = appendNew(steps, q.Point.Step), appendNew(page.Faults, string(q.Fault))
+			steps, page.Faults = appendNew(steps, q.Point.Step), appendNew(page.Faults, q.Fault)
 			if !slices.ContainsFunc(points, samePoint(q.Point)) {
 				points = append(points, q.Point)
 			}
@@ -133,7 +133,7 @@ func (page *probePage) addGrid(p *probeView) {
 	for i, point := range points {
 		row := gridRow{Point: p.pointName(point), Cells: make([][]*pageProbe, len(page.Faults))}
 		if i == 0 || points[i-1].Step != point.Step {
-			row.Step = string(point.Step)
+			row.Step = point.Step
 		}
 		page.Rows = append(page.Rows, row)
 	}
@@ -149,7 +149,7 @@ func (page *probePage) addGrid(p *probeView) {
 			page.Plain = append(page.Plain, one)
 			continue
 		}
-		cell := &page.Rows[slices.IndexFunc(points, samePoint(q.Point))].Cells[slices.Index(page.Faults, string(q.Fault))]
+		cell := &page.Rows[slices.IndexFunc(points, samePoint(q.Point))].Cells[slices.Index(page.Faults, q.Fault)]
 		*cell = append(*cell, one)
 	}
 	for _, status := range []harness.ProbeStatus{harness.ProbeViolation, harness.ProbeLimitation,

@@ -12,9 +12,11 @@ const rival, stale Handle = "rival", "stale"
 // The steps of an aftermath, by which findings are named.
 const (
 	// StepRetry is an acquire, and StepLateRelease a release, by a victim whose lease has ended.
-	StepRetry, StepLateRelease = "retry", "late-release"
+	StepRetry       = "retry"
+	StepLateRelease = "late-release"
 	// StepRecover tests that the lock is available again, and StepReuse that the victim still works.
-	StepRecover, StepReuse = "recover", "reuse"
+	StepRecover = "recover"
+	StepReuse   = "reuse"
 )
 
 // Aftermath returns what the clients do once f has fired.

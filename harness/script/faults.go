@@ -71,8 +71,11 @@ const (
 
 // The faults that other packages refer to.
 const (
-	CutIn, DelayRequest, DelayReply     = "turn", "delay-request", "delay-reply"
-	ServerClockAhead, ServerLosesWrites = "server-clock-ahead", "server-loses-writes"
+	CutIn             = "turn"
+	DelayRequest      = "delay-request"
+	DelayReply        = "delay-reply"
+	ServerClockAhead  = "server-clock-ahead"
+	ServerLosesWrites = "server-loses-writes"
 )
 
 // clockShift is the size of a client's clock fault, in periods. It exceeds any allowance for skew that is

@@ -53,7 +53,10 @@ func (p Probe) Name() string {
 }
 
 // Scripts and Faults return all scripts and all faults. The lists are built once, and must not be modified.
-var Scripts, Faults = sync.OnceValue(scripts), sync.OnceValue(faults)
+var (
+	Scripts = sync.OnceValue(scripts)
+	Faults  = sync.OnceValue(faults)
+)
 
 // FindScript returns the probe's script, or the zero Script if there is no such one.
 func (p Probe) FindScript() Script {

@@ -16,9 +16,18 @@ type Script struct {
 
 // The scripts and steps from which a lock is measured.
 const (
-	Once, Turn, Hold, Waiter, Crashed, Idle, Threads = "once", "turn", "hold", "wait", "expiry", "idle", "threads"
+	Once    = "once"
+	Turn    = "turn"
+	Hold    = "hold"
+	Waiter  = "wait"
+	Crashed = "expiry"
+	Idle    = "idle"
+	Threads = "threads"
 
-	StepAcquire, StepHold, StepHandOff, StepIdle = "acquire", "hold", "hand-off", "idle"
+	StepAcquire = "acquire"
+	StepHold    = "hold"
+	StepHandOff = "hand-off"
+	StepIdle    = "idle"
 )
 
 // scripts lists all scripts. Of two that fail alike, a report shows the earlier.
