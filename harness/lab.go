@@ -184,7 +184,7 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 	if ended := d.Err(); ended != nil {
 		err = ended // any other error is a consequence
 	}
-	if (err == nil || errors.Is(err, errors.ErrUnsupported)) && s.Placement != Fresh && !d.abandoned {
+	if err == nil && s.Placement != Fresh && !d.abandoned {
 		l.slots[0].crash(nil)
 		lab.mu.Lock()
 		defer lab.mu.Unlock()

@@ -181,6 +181,7 @@ func (p *player) record(stuck bool) *harness.Result {
 	r.Outcome.Steps = p.steps
 	if own := p.handles[script.OfVictim]; len(own) > 0 && !stuck {
 		r.Outcome.Validity = own[0].Status().Validity
+		r.Bypassed = p.SendsRequests() && own[0].Granted() && len(p.requests(script.Victim, p.began)) == 0
 	}
 	if p.probe.Fault != "" && !p.fired() {
 		r.Outcome.Status = harness.ProbeNotReached

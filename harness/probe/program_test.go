@@ -56,7 +56,12 @@ func TestMain(m *testing.M) {
 			Connect: func(env lockproof.Env) error {
 				address = env.Address
 				lastAddress.Store(&env.Address)
-				return nil
+				if quirk != "discovery" {
+					return nil
+				}
+				address = direct
+				_, err := ask(env.Address, "ping - -")
+				return err
 			},
 			TryAcquire: func(_ context.Context, call *lockproof.Call) (string, error) {
 				call.ValidFor(call.TTL)
@@ -220,7 +225,7 @@ func TestFindingThatNeedsEarlierProbesSaysSo(t *testing.T) {
 }
 
 func TestLockThatBypassesItsProxyIsNotOK(t *testing.T) {
-	for _, quirk := range []string{"decoy first", "decoy last"} {
+	for _, quirk := range []string{"decoy first", "decoy last", "discovery"} {
 		s, _, err := probeProgram(t.Context(), t, quirk, probe.Config{Only: []string{"once"}})
 		if err == nil && s.Incomplete == "" || err != nil && !errors.Is(err, harness.ErrBypassed) {
 			t.Errorf("%s: got %v", quirk, err)
