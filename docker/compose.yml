@@ -19,7 +19,7 @@ services:
 
   dynamodb:
     image: amazon/dynamodb-local:2.6.1
-    command: ["-Xmx256m", "-Djava.library.path=DynamoDBLocal_lib", "-jar", "DynamoDBLocal.jar", "-inMemory", "-disableTelemetry"]
+    command: ["-Xmx256m", "-Djava.library.path=DynamoDBLocal_lib", "-jar", "DynamoDBLocal.jar", "-inMemory", "-sharedDb", "-disableTelemetry"]
     ports: ["127.0.0.1:8000:8000"]
     healthcheck:
       # It answers a request that is none with 400, which is an answer.
