@@ -118,6 +118,11 @@ type Subject struct {
 	LossSignal bool
 	// Reentrant means that the lock's leases implement Reentrant.
 	Reentrant bool
+	// ReadInWrite means that the lock's exclusive leases implement ReadReentrant. It needs SharedMode.
+	ReadInWrite bool
+	// Lease says what keeps a lease alive. If it is empty, probes go by what they measure, and so cannot
+	// tell a lock whose renewals fail from one that has none.
+	Lease protocol.LeaseKind
 	// Downgrades means that the lock's exclusive leases implement Downgrader. It needs SharedMode.
 	Downgrades bool
 	// RealServer means that the lock is a client library that opens its own connections through
@@ -266,6 +271,13 @@ type Reentrant interface {
 	// Reenter acquires the same lock again, in the same mode and as the same owner or thread. The
 	// inner lease that it returns is released first, and the lock stays held until the outer one is.
 	Reenter(ctx context.Context) (Lease, error)
+}
+
+// ReadReentrant is an exclusive Lease whose holder can also acquire the lock in shared mode. It is used only
+// if the subject sets Subject.ReadInWrite.
+type ReadReentrant interface {
+	// ReenterShared is like Reentrant.Reenter, for a shared inner lease. It may refuse with lock.ErrHeld.
+	ReenterShared(ctx context.Context) (Lease, error)
 }
 
 // DataCarrier is a Lease whose lock stores data for later holders.

@@ -192,6 +192,19 @@ type Response struct {
 	Wall int64 `json:"wall_ns,omitempty"`
 }
 
+// LeaseKind says what keeps a lease alive.
+type LeaseKind string
+
+// The kinds of leases.
+const (
+	// Fixed leases expire, unless the caller renews them.
+	Fixed LeaseKind = "fixed"
+	// AutoRenewed leases are kept by the library, or by its session, until they are released.
+	AutoRenewed LeaseKind = "renewed"
+	// Tied leases last as long as the holder's connection or process.
+	Tied LeaseKind = "connection"
+)
+
 // Capability is an optional feature of a program.
 type Capability string
 
