@@ -62,6 +62,9 @@ func (c *conn) handshake(t *Termination) (client, server stream, ok bool) {
 		config.NextProtos = hello.SupportedProtos
 		upstream = tls.Client(c.server, config)
 		if err := upstream.Handshake(); err != nil {
+			if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); unverified { // before the client learns of it
+				c.proxy.recordProtocolError(fmt.Errorf("live: the server at %s: %w", c.proxy.upstream, err))
+			}
 			return nil, err
 		}
 		config = t.front.Clone()
@@ -73,10 +76,6 @@ func (c *conn) handshake(t *Termination) (client, server stream, ok bool) {
 	err := front.Handshake() // a reset ends it, by closing both connections
 	if err == nil {
 		return tlsStream{front, c.client}, tlsStream{upstream, c.server}, true
-	}
-	var unverified *tls.CertificateVerificationError
-	if errors.As(err, &unverified) && upstream != nil && !upstream.ConnectionState().HandshakeComplete {
-		c.proxy.recordProtocolError(fmt.Errorf("live: the server at %s: %w", c.proxy.upstream, err))
 	}
 	c.proxy.mu.Lock()
 	defer c.proxy.mu.Unlock()
