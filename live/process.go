@@ -48,6 +48,8 @@ const (
 	// exitTimeout is how long a program may take to exit after its input is closed, before it is
 	// killed.
 	exitTimeout = time.Second
+	// maxStray is how many bytes of a stray line are shown.
+	maxStray = 1000
 )
 
 // StartProcess starts a program, with env added to its environment. The caller must call Close or Kill.
@@ -103,10 +105,10 @@ type message struct {
 func (p *Process) receive() (message, error) {
 	for {
 		line, err := p.lines.Next()
-		if err != nil {
+		stray, m := splitLine(line)
+		if err != nil && len(stray) == 0 { // other output may have any length
 			return message{}, p.readError(err)
 		}
-		stray, m := splitLine(line)
 		p.keepStray(stray)
 		if m.line == nil {
 			continue
@@ -144,6 +146,9 @@ func (p *Process) keepStray(text []byte) {
 	text = bytes.TrimSpace(text)
 	if len(text) == 0 {
 		return
+	}
+	if len(text) > maxStray {
+		text = slices.Concat(text[:maxStray], []byte("..."))
 	}
 	fmt.Fprintf(&p.output, "(stdout) %s\n", text)
 	p.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/subjects/program"
+	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 func startShell(t *testing.T, script string) *Process {
@@ -55,6 +56,19 @@ func TestStrayLinesAreShownAndSkipped(t *testing.T) {
 		if !strings.Contains(p.Output(), want) {
 			t.Errorf("Output = %q, want %q in it", p.Output(), want)
 		}
+	}
+}
+
+func TestOnlyMessagesCanBeTooLong(t *testing.T) {
+	const ok, long = `{"type":"ok","id":1}`, `head -c 3000000 /dev/zero | tr '\0' x; `
+	p := startShell(t, "printf dump; "+long+"echo; "+long+"echo '"+ok+"'; "+
+		`printf '{"type":"error","id":2,"message":"'; `+long+`echo '"}'; cat`)
+	expectLine(t, p, ok)
+	if got := p.Stray(); !strings.HasPrefix(got, "dumpx") || len(got) > 2000 || !strings.Contains(p.Output(), got) {
+		t.Errorf("Stray = %.20q with %d bytes, want the start of the line, also in Output", got, len(got))
+	}
+	if _, err := p.Receive(); !errors.Is(err, protocol.ErrLineTooLong) {
+		t.Errorf("got %.100v for a message that is too long", err)
 	}
 }
 

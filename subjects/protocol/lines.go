@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // ErrLineTooLong is returned for a line that is longer than MaxLine.
@@ -19,17 +20,19 @@ type LineReader struct{ r *bufio.Reader }
 func NewLineReader(r io.Reader) *LineReader { return &LineReader{bufio.NewReaderSize(r, 4096)} }
 
 // Next returns a copy of the next line, without the newline. Text after the last newline is
-// discarded, because the writer may have been killed mid-line.
+// discarded, because the writer may have been killed mid-line. A line that is too long is returned
+// without its middle, and with ErrLineTooLong; the reader remains usable.
 func (l *LineReader) Next() ([]byte, error) {
 	var line []byte
+	var tooLong error
 	for {
 		part, err := l.r.ReadSlice('\n')
-		if len(line)+len(part) > MaxLine {
-			return nil, ErrLineTooLong
-		}
 		line = append(line, part...)
+		if len(line) > MaxLine {
+			line, tooLong = slices.Delete(line, MaxLine/4, len(line)-MaxLine/4), ErrLineTooLong
+		}
 		if err == nil {
-			return line[:len(line)-1], nil
+			return line[:len(line)-1], tooLong
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) {
 			return nil, err

@@ -19,7 +19,7 @@ func TestLineReader(t *testing.T) {
 	if got, err := l.Next(); !errors.Is(err, io.EOF) {
 		t.Errorf("%q, %v: want io.EOF for an unterminated line", got, err)
 	}
-	if _, err := NewLineReader(strings.NewReader(long + "xx")).Next(); !errors.Is(err, ErrLineTooLong) {
+	if _, err := NewLineReader(strings.NewReader(long + "x\n")).Next(); !errors.Is(err, ErrLineTooLong) {
 		t.Error(err)
 	}
 }
