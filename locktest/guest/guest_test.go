@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -199,6 +200,38 @@ func TestServeReenterAndRetriedRelease(t *testing.T) {
 	c.expect(5, `"type":"release","lease":3`, protocol.OK)
 	c.expect(6, `"type":"check","lease":2`, protocol.OK)
 	c.expect(7, `"type":"reenter","lease":3`, protocol.Lost)
+}
+
+// stuck is a lock whose writers can read, and whose other calls last until they are cancelled.
+type stuck struct{ nested }
+
+func (s *stuck) Acquire(context.Context, string, Options) (Lease, error) { return s, nil }
+func (*stuck) ReenterShared(context.Context) (Lease, error)              { return &nested{depth: 7}, nil }
+func (s *stuck) Renew(ctx context.Context) error                         { return s.Release(ctx) }
+
+func (*stuck) Release(ctx context.Context) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestServeReadInWriteAndCancelledRelease(t *testing.T) {
+	c := converseWith(t, subjects.Subject{
+		SharedMode: true, ReadInWrite: true, Lease: protocol.Fixed, New: func(Env) (Locker, error) { return new(stuck), nil },
+	})
+	a := c.expect(9, `"type":"describe","settings":{}`, protocol.OK)
+	if a.LeaseKind != protocol.Fixed || !slices.Contains(a.Can, protocol.CanReadInWrite) {
+		t.Errorf("the description is %+v", a)
+	}
+	c.send(initLine)
+	c.receive(1)
+	c.expect(2, `"type":"acquire","lock":"a"`, protocol.OK)
+	if a := c.expect(3, `"type":"reenter","lease":2,"shared":true`, protocol.OK); a.Token != 7 {
+		t.Fatalf("%+v is not the read lease", a)
+	}
+	c.send(`{"type":"renew","id":4,"lease":2}`)
+	c.expect(4, `"type":"cancel"`, protocol.Error)
+	c.send(`{"type":"release","id":5,"lease":2}`)
+	c.expect(5, `"type":"cancel"`, protocol.Error)
 }
 
 func TestServeInvalidInput(t *testing.T) {

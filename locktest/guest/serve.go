@@ -34,9 +34,15 @@ type server struct {
 	locker subjects.Locker
 
 	mu      sync.Mutex
-	calls   map[int64]context.CancelFunc // acquires in progress
+	calls   map[int64]call // in progress
 	leases  map[int64]*heldLease
 	openErr error // of the last attempt to open the lock
+}
+
+// call is a request that can be canceled.
+type call struct {
+	kind   protocol.RequestType
+	cancel context.CancelFunc
 }
 
 // serve handles requests until in is closed. Its goroutines run until the process exits.
@@ -45,7 +51,7 @@ func serve(subject subjects.Subject, in io.Reader, out io.Writer) error {
 	reading, shared := protocol.Monotonic()
 	s := &server{
 		subject: subject, out: out, opened: make(chan struct{}),
-		calls: map[int64]context.CancelFunc{}, leases: map[int64]*heldLease{},
+		calls: map[int64]call{}, leases: map[int64]*heldLease{},
 	}
 	now := func() time.Duration {
 		if shared {
@@ -101,21 +107,19 @@ func (s *server) handle(r protocol.Request) {
 		s.send(s.check(r))
 	case protocol.Cancel:
 		s.mu.Lock()
-		cancel := s.calls[r.ID]
+		cancel := s.calls[r.ID].cancel
 		s.mu.Unlock()
 		if cancel != nil {
 			cancel()
 		}
 	case protocol.Acquire, protocol.Reenter, protocol.Downgrade:
-		ctx, cancel := context.WithCancel(context.Background())
-		s.mu.Lock()
-		s.calls[r.ID] = cancel
-		s.mu.Unlock()
-		go s.acquire(ctx, r)
+		go s.acquire(s.beginCall(r), r)
 	case protocol.Renew:
-		go func() { s.send(s.renew(r)) }()
+		ctx := s.beginCall(r)
+		go func() { s.send(s.renew(ctx, r)) }()
 	case protocol.Release:
-		go func() { s.send(s.release(r)) }()
+		ctx := s.beginCall(r)
+		go func() { s.send(s.release(ctx, r)) }()
 	case protocol.Close:
 		go func() { s.send(s.close(r)) }()
 	default:
@@ -138,6 +142,7 @@ func (s *server) describe(r protocol.Request) protocol.Response {
 	}{
 		{s.subject.SharedMode, protocol.CanShare}, {!s.subject.RealServer, protocol.CanSetClock}, {s.subject.BucketTTL, protocol.NeedsExpiry},
 		{s.subject.LossSignal, protocol.CanSignalLoss}, {s.subject.Reentrant, protocol.CanReenter}, {s.subject.Downgrades, protocol.CanDowngrade},
+		{s.subject.ReadInWrite, protocol.CanReadInWrite},
 	} {
 		if c.has {
 			can = append(can, c.Capability)
@@ -145,6 +150,7 @@ func (s *server) describe(r protocol.Request) protocol.Response {
 	}
 	a := protocol.Response{
 		Type: protocol.OK, ID: r.ID, Protocol: protocol.Version, Name: s.subject.Name, Promises: promises, Can: can,
+		LeaseKind: s.subject.Lease,
 	}
 	if s.readsHostWall() {
 		a.Wall = int64(hostWall())
@@ -327,7 +333,10 @@ func (s *server) obtain(ctx context.Context, r protocol.Request) (subjects.Lease
 	if h == nil {
 		return nil, lock.ErrLost
 	}
-	if outer, ok := h.Lease.(subjects.Reentrant); ok && r.Type == protocol.Reenter {
+	if outer, ok := h.Lease.(subjects.ReadReentrant); ok && r.Type == protocol.Reenter && r.Shared {
+		return outer.ReenterShared(ctx)
+	}
+	if outer, ok := h.Lease.(subjects.Reentrant); ok && r.Type == protocol.Reenter && !r.Shared {
 		return outer.Reenter(ctx)
 	}
 	if writer, ok := h.Lease.(subjects.Downgrader); ok && r.Type == protocol.Downgrade {
@@ -344,11 +353,20 @@ func (s *server) forget(id int64) {
 	delete(s.leases, id)
 }
 
-// endCall cancels and unregisters an acquire.
+// beginCall registers a call, and returns its context.
+func (s *server) beginCall(r protocol.Request) context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls[r.ID] = call{r.Type, cancel}
+	return ctx
+}
+
+// endCall cancels and unregisters a call.
 func (s *server) endCall(id int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.calls[id]()
+	s.calls[id].cancel()
 	delete(s.calls, id)
 }
 
@@ -430,7 +448,8 @@ func (s *server) check(r protocol.Request) protocol.Response {
 	return a
 }
 
-func (s *server) renew(r protocol.Request) protocol.Response {
+func (s *server) renew(ctx context.Context, r protocol.Request) protocol.Response {
+	defer s.endCall(r.ID)
 	h := s.lease(r.Lease)
 	if h == nil {
 		return s.timestamp(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
@@ -439,19 +458,20 @@ func (s *server) renew(r protocol.Request) protocol.Response {
 	if !ok {
 		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "this lock has no explicit renewal", Definite: true, Unsupported: true}
 	}
-	if err := renewer.Renew(context.Background()); err != nil {
+	if err := renewer.Renew(ctx); err != nil {
 		return errorResponse(r.ID, err)
 	}
 	return s.check(r)
 }
 
-func (s *server) release(r protocol.Request) protocol.Response {
+func (s *server) release(ctx context.Context, r protocol.Request) protocol.Response {
+	defer s.endCall(r.ID)
 	h := s.lease(r.Lease)
 	if h == nil {
 		return s.timestamp(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
 	}
 	started := callTime()
-	err := h.Release(context.Background())
+	err := h.Release(ctx)
 	ended := callTime()
 	if err == nil || errors.Is(err, lock.ErrLost) {
 		s.forget(r.Lease)
@@ -475,8 +495,10 @@ func (s *server) close(r protocol.Request) protocol.Response {
 			leases = append(leases, h)
 		}
 	}
-	for _, cancel := range s.calls {
-		cancel()
+	for _, c := range s.calls {
+		if c.kind.Grants() {
+			c.cancel()
+		}
 	}
 	s.mu.Unlock()
 	select {

@@ -73,8 +73,9 @@ func newClient(env subjects.Env, transport Transport) *Client {
 func (c *Client) supports(a protocol.Capability) bool { return slices.Contains(c.can, a) }
 
 // roundTrip sends a request and waits for the response. If prompt is set, the program must respond
-// without blocking. When ctx is done, a request for a lease is canceled and its response still awaited;
-// any other call is abandoned.
+// without blocking. When ctx is done, a request that grants, renews or releases a lease is canceled and
+// its response still awaited; any other call is abandoned. A renewal or release may ignore that, so its
+// wait ends only with the response or the client.
 func (c *Client) roundTrip(ctx context.Context, r protocol.Request, prompt bool) (*call, error) {
 	k, err := c.call(r)
 	if k == nil {
@@ -82,11 +83,12 @@ func (c *Client) roundTrip(ctx context.Context, r protocol.Request, prompt bool)
 	}
 	// If the send failed, the read loop will soon report why.
 	err = c.wait(ctx, k, prompt || err != nil)
-	if err != nil && r.Type.Grants() && ctx.Err() != nil {
+	cancelable := r.Type.Grants() || r.Type == protocol.Renew || r.Type == protocol.Release
+	if err != nil && cancelable && ctx.Err() != nil {
 		if err := c.send(protocol.Request{Type: protocol.Cancel, ID: k.request.ID}); err != nil {
 			return nil, err
 		}
-		err = c.wait(context.WithoutCancel(ctx), k, true)
+		err = c.wait(context.WithoutCancel(ctx), k, r.Type.Grants())
 	}
 	return k, err
 }

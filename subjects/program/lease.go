@@ -32,12 +32,13 @@ type lease struct {
 }
 
 var (
-	_ subjects.Remote     = (*lease)(nil)
-	_ subjects.Timed      = (*lease)(nil)
-	_ subjects.Reentrant  = (*lease)(nil)
-	_ subjects.Renewer    = renewable{}
-	_ subjects.Downgrader = downgradable{}
-	_ subjects.Downgrader = renewableDowngradable{}
+	_ subjects.Remote        = (*lease)(nil)
+	_ subjects.Timed         = (*lease)(nil)
+	_ subjects.Reentrant     = (*lease)(nil)
+	_ subjects.ReadReentrant = (*lease)(nil)
+	_ subjects.Renewer       = renewable{}
+	_ subjects.Downgrader    = downgradable{}
+	_ subjects.Downgrader    = renewableDowngradable{}
 )
 
 // The workload uses the optional interfaces that a lease implements, so each combination is a type.
@@ -51,7 +52,7 @@ type (
 func (c *Client) grant(k *call, a protocol.Response, now instant) *lease {
 	l := &lease{client: c, id: k.request.ID, token: a.Token, last: k.sent, name: k.request.Lock, shared: k.request.Shared}
 	if from := c.leases[k.request.Lease]; from != nil {
-		l.name, l.shared = from.name, from.shared || k.request.Type == protocol.Downgrade
+		l.name, l.shared = from.name, l.shared || from.shared || k.request.Type == protocol.Downgrade
 	}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	l.acquired = callTimes(a.Started, cmp.Or(a.Ended, a.At), k.sent, now)
@@ -161,7 +162,9 @@ func (l *lease) Release(ctx context.Context) error {
 	l.mu.Lock()
 	l.released = callTimes(k.response.Started, k.response.Ended, k.sent, k.received)
 	l.mu.Unlock()
-	l.lose(lock.ErrReleased)
+	if k.response.Type != protocol.Error { // or the lock may still report a loss
+		l.lose(lock.ErrReleased)
+	}
 	return responseError(*k.response)
 }
 
@@ -176,10 +179,20 @@ func (l renewable) Renew(ctx context.Context) error {
 
 // Reenter implements subjects.Reentrant.
 func (l *lease) Reenter(ctx context.Context) (subjects.Lease, error) {
-	if !l.client.supports(protocol.CanReenter) {
-		return nil, fmt.Errorf("the program does not declare %q: %w", protocol.CanReenter, errors.ErrUnsupported)
+	return l.reenter(ctx, protocol.CanReenter)
+}
+
+// ReenterShared implements subjects.ReadReentrant.
+func (l *lease) ReenterShared(ctx context.Context) (subjects.Lease, error) {
+	return l.reenter(ctx, protocol.CanReadInWrite)
+}
+
+func (l *lease) reenter(ctx context.Context, how protocol.Capability) (subjects.Lease, error) {
+	if !l.client.supports(how) {
+		return nil, fmt.Errorf("the program does not declare %q: %w", how, errors.ErrUnsupported)
 	}
-	return l.client.obtain(ctx, l.name, protocol.Request{Type: protocol.Reenter, Lease: l.id})
+	r := protocol.Request{Type: protocol.Reenter, Lease: l.id, Shared: how == protocol.CanReadInWrite}
+	return l.client.obtain(ctx, l.name, r)
 }
 
 // Downgrade implements subjects.Downgrader.

@@ -47,6 +47,7 @@ type Description struct {
 	Name     string
 	Promises history.Promises
 	Can      []protocol.Capability
+	Lease    protocol.LeaseKind
 	// Wall is the program's wall clock when it responded, or zero if it did not say.
 	Wall time.Time
 }
@@ -55,7 +56,11 @@ type Description struct {
 var capabilities = []protocol.Capability{
 	protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry,
 	protocol.CanSignalLoss, protocol.CanReenter, protocol.CanDowngrade, protocol.CanSetWallClock, protocol.CanHostMany,
+	protocol.CanReadInWrite,
 }
+
+// leaseKinds are the valid values of Description.Lease, if it is set.
+var leaseKinds = []protocol.LeaseKind{protocol.Fixed, protocol.AutoRenewed, protocol.Tied}
 
 // Subject returns a subject with the given name and the program's capabilities. The caller sets its
 // promises, which depend on the settings, and how it is started.
@@ -65,6 +70,7 @@ func (d Description) Subject(name string) subjects.Subject {
 		Name: name, Summary: d.Name, Source: name,
 		SharedMode: can(protocol.CanShare), BucketTTL: can(protocol.NeedsExpiry), Reentrant: can(protocol.CanReenter),
 		Downgrades: can(protocol.CanDowngrade), LossSignal: can(protocol.CanSignalLoss) || d.Promises.LossNotice,
+		ReadInWrite: can(protocol.CanReadInWrite), Lease: d.Lease,
 	}
 }
 
@@ -86,7 +92,7 @@ func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subje
 
 // description validates and converts the response to Describe.
 func description(a protocol.Response) (Description, error) {
-	d := Description{Name: a.Name, Can: a.Can}
+	d := Description{Name: a.Name, Can: a.Can, Lease: a.LeaseKind}
 	if a.Wall != 0 {
 		d.Wall = time.Unix(0, a.Wall)
 	}
@@ -100,8 +106,14 @@ func description(a protocol.Response) (Description, error) {
 			return Description{}, &Error{fmt.Errorf("declares invalid promises: %w", err)}
 		}
 	}
-	if slices.Contains(a.Can, protocol.CanDowngrade) && !slices.Contains(a.Can, protocol.CanShare) {
-		return Description{}, &Error{fmt.Errorf("declares %q without %q", protocol.CanDowngrade, protocol.CanShare)}
+	if d.Lease != "" && !slices.Contains(leaseKinds, d.Lease) {
+		err := fmt.Errorf("declares the unknown kind of lease %q; valid kinds are %v", d.Lease, leaseKinds)
+		return Description{}, &Error{err}
+	}
+	for _, can := range []protocol.Capability{protocol.CanDowngrade, protocol.CanReadInWrite} {
+		if slices.Contains(a.Can, can) && !slices.Contains(a.Can, protocol.CanShare) {
+			return Description{}, &Error{fmt.Errorf("declares %q without %q", can, protocol.CanShare)}
+		}
 	}
 	if a.Permits == 0 {
 		return d, nil

@@ -273,6 +273,56 @@ func TestCancelWaitsForResponse(t *testing.T) {
 	}
 }
 
+// A release or renewal may ignore its cancellation for any time, but ends with the client.
+func TestCancelReleaseAndRenew(t *testing.T) {
+	var sent []string
+	failed := play(t, func(r protocol.Request) []string {
+		sent = append(sent, fmt.Sprint(r.Type, " ", r.ID))
+		if r.ID > 2 {
+			return nil
+		}
+		return respondWith(`{"type":"ok","id":ID}`)(r)
+	}, func(t *testing.T, c *program.Client, s *script) {
+		l, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		for i, step := range []struct {
+			call         func(context.Context) error
+			answer, want string
+		}{
+			{l.(subjects.Renewer).Renew, `{"type":"error","id":ID,"message":"gave up"}`, "gave up"},
+			{l.Release, `{"type":"error","id":ID,"message":"gave up"}`, "gave up"},
+			{l.Release, "exit", "the program exited unexpectedly"},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			time.AfterFunc(time.Minute, func() { s.say(step.answer, int64(3+i)) })
+			if err := step.call(ctx); fmt.Sprint(err) != step.want {
+				t.Errorf("call %d: %v, want %s", i, err, step.want)
+			}
+			cancel()
+		}
+	})
+	want := "init 1, acquire 2, renew 3, cancel 3, release 4, cancel 4, release 5, cancel 5"
+	if got := strings.Join(sent, ", "); got != want {
+		t.Errorf("sent %s (%v), want %s", got, failed, want)
+	}
+}
+
+func TestLossAfterFailedRelease(t *testing.T) {
+	_ = play(t, func(r protocol.Request) []string {
+		if r.Type == protocol.Release {
+			return []string{`{"type":"error","id":ID}`}
+		}
+		return respondWith(`{"type":"ok","id":ID}`)(r)
+	}, func(t *testing.T, c *program.Client, s *script) {
+		l, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		_ = l.Release(t.Context())
+		s.say(`{"type":"lost","lease":2}`, 0)
+		synctest.Wait()
+		if cause := context.Cause(l.Lost()); !errors.Is(cause, lock.ErrLost) {
+			t.Errorf("the lease ended with %v", cause)
+		}
+	})
+}
+
 func TestLossUsesProgramTimestamp(t *testing.T) {
 	failed := play(t, respondWith(`{"type":"ok","id":ID,"at_ns":NOW,"valid_ns":5000000000}`), func(t *testing.T, c *program.Client, s *script) {
 		l, err := c.Acquire(t.Context(), "a", subjects.Options{})
@@ -395,6 +445,27 @@ func TestReenterAndDowngrade(t *testing.T) {
 	}
 }
 
+func TestReenterShared(t *testing.T) {
+	var last protocol.Request
+	can := []protocol.Capability{protocol.CanReadInWrite, protocol.CanDowngrade}
+	_ = playWith(t, can, func(r protocol.Request) []string {
+		last = r
+		return respondWith(`{"type":"ok","id":ID}`)(r)
+	}, func(t *testing.T, c *program.Client, _ *script) {
+		outer, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		writer, ok := outer.(subjects.ReadReentrant)
+		if !ok {
+			t.Error("the lease is no ReadReentrant")
+			return
+		}
+		inner, err := writer.ReenterShared(t.Context())
+		_, exclusive := inner.(subjects.Downgrader)
+		if err != nil || exclusive || last != (protocol.Request{Type: protocol.Reenter, ID: 3, Lease: 2, Shared: true}) {
+			t.Errorf("sent %+v, and got %v, exclusive %t", last, err, exclusive)
+		}
+	})
+}
+
 func TestFailedReenterIsNoLossSignal(t *testing.T) {
 	_ = playWith(t, []protocol.Capability{protocol.CanReenter}, func(r protocol.Request) []string {
 		if r.Type == protocol.Reenter {
@@ -435,10 +506,15 @@ func TestDescribe(t *testing.T) {
 		}
 		for text, want := range map[string]string{
 			`{},"can":["downgrade"]`: `without "shared"`, `{"holders":2},"permits":3`: "3 permits, but promises 2", `{},"permits":-1`: "-1 permits",
+			`{},"can":["read_in_write"]`: `without "shared"`, `{},"lease_kind":"renew"`: `unknown kind of lease "renew"`,
 		} {
 			if _, err := describe(text); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v, want %q", text, err, want)
 			}
+		}
+		d, err = describe(`{},"can":["shared","read_in_write"],"lease_kind":"connection"`)
+		if s := d.Subject("x"); err != nil || !s.ReadInWrite || s.Lease != protocol.Tied {
+			t.Errorf("%+v, %v; want a read inside a write, and the kind of lease", d, err)
 		}
 		for text, want := range map[string]string{
 			`{}`:                     "0 false false false",

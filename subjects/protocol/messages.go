@@ -15,13 +15,13 @@ const (
 	Init RequestType = "init"
 	// Acquire acquires a lock. The ID of this request identifies the lease.
 	Acquire RequestType = "acquire"
-	// Reenter acquires the lock of a lease again, as the same owner. Downgrade ends an exclusive lease
-	// and grants a shared one, with no other writer in between. The ID of either request identifies
-	// the new lease.
+	// Reenter acquires the lock of a lease again, as the same owner; with Request.Shared, in shared mode
+	// inside an exclusive lease. Downgrade ends an exclusive lease and grants a shared one, with no other
+	// writer in between. The ID of either request identifies the new lease.
 	Reenter   RequestType = "reenter"
 	Downgrade RequestType = "downgrade"
-	// Cancel cancels the Acquire, Reenter or Downgrade with the same ID, which must then get a prompt
-	// response. Cancel itself gets none.
+	// Cancel cancels the request with the same ID. An Acquire, Reenter or Downgrade must then get a prompt
+	// response; a Release or Renew may go on. Cancel itself gets no response.
 	Cancel RequestType = "cancel"
 	// Check asks for the state of a lease. The harness accesses the protected resource when the
 	// response arrives, whatever it says, like a holder that was paused between checking its lease
@@ -61,7 +61,7 @@ type Request struct {
 	// Clock:
 	Clock *ClockSkew `json:"clock,omitempty"`
 
-	// Acquire, as in subjects.Options. WaitLimit is in nanoseconds.
+	// Acquire, as in subjects.Options. WaitLimit is in nanoseconds. Shared also applies to Reenter.
 	Lock      string `json:"lock,omitempty"`
 	Try       bool   `json:"try,omitempty"`
 	Shared    bool   `json:"shared,omitempty"`
@@ -185,6 +185,8 @@ type Response struct {
 	Name     string          `json:"name,omitempty"`
 	Promises json.RawMessage `json:"promises,omitempty"`
 	Can      []Capability    `json:"can,omitempty"`
+	// LeaseKind is optional.
+	LeaseKind LeaseKind `json:"lease_kind,omitempty"`
 	// Permits is the number of permits of a semaphore. It is short for the promise "holders".
 	Permits int `json:"permits,omitempty"`
 	// Wall is the program's wall clock, in nanoseconds since 1970. It is optional, and lets the harness
@@ -216,6 +218,8 @@ const (
 	CanSetClock  Capability = "clock"     // Clock: the lock reads a clock that can be set
 	CanReenter   Capability = "reentrant" // Reenter
 	CanDowngrade Capability = "downgrade" // Downgrade; needs CanShare
+	// CanReadInWrite is Reenter with Request.Shared, on an exclusive lease. It needs CanShare.
+	CanReadInWrite Capability = "read_in_write"
 	// CanSetWallClock is the part of CanSetClock that offsets the wall clock. ClockSkew.RatePPM is ignored.
 	CanSetWallClock Capability = "wall_clock"
 	// CanSignalLoss means that the lock has some way to tell a holder of a loss.
