@@ -82,10 +82,17 @@ public abstract class Lockproof<L> {
 
   /** The library and its version, for reports. */
   protected String name = getClass().getSimpleName();
+  /**
+   * What keeps a lease alive: "fixed" if it expires, "renewed" if it is renewed in the background, or
+   * "connection" if it lasts as long as the holder's connection or process.
+   */
+  protected String lease;
   /** Set it if the library calls back on a loss, and have it call {@link Call#lost}. */
   protected boolean lossCallback;
   /** Set it if the library has read locks, and look at {@link Call#shared}. */
   protected boolean shared;
+  /** With shared and reenter, a writer's thread also calls tryAcquire for the read lock. Clear it if it must not. */
+  protected boolean readInWrite = true;
   /** The number of holders that a semaphore admits. */
   protected int permits = 1;
   /** Set it if the server must remove keys that have not been written for {@code env.ttl}. */
@@ -101,12 +108,15 @@ public abstract class Lockproof<L> {
   /** Tries once to acquire {@code call.key}. Returns the lock, or null if another client holds it. */
   protected abstract L tryAcquire(Call call) throws Exception;
 
-  /** Releases a lock. Throws {@link Lost} if the library says that it was no longer held. */
+  /**
+   * Releases a lock. Throws {@link Lost} if the library says that it was no longer held. The thread is
+   * interrupted when the caller gives up.
+   */
   protected abstract void release(L lock) throws Exception;
 
   /**
    * Like {@link #tryAcquire}, but waits in the library's own way. Without it, the kit polls tryAcquire. The
-   * thread is interrupted when the caller gives up. After null it is called again.
+   * thread is interrupted when the caller gives up. Null means that the library stopped waiting.
    */
   protected L acquire(Call call) throws Exception {
     throw new UnsupportedOperationException();
@@ -226,13 +236,16 @@ public abstract class Lockproof<L> {
     public final boolean renew;
 
     private final Server server;
-    private final BlockingQueue<Action> jobs = new LinkedBlockingQueue<>();
-    private final List<Lease> leases = new ArrayList<>();
+    // These two belong to the thread, which a read inside a write shares with the outer call.
+    private final BlockingQueue<Action> jobs;
+    private final List<Lease> leases;
     private volatile Long began, until, ifGranted;
     private boolean lost;
 
-    private Call(Server server, Json request) {
+    private Call(Server server, Json request, Call outer) {
       this.server = server;
+      jobs = outer == null ? new LinkedBlockingQueue<>() : outer.jobs;
+      leases = outer == null ? new ArrayList<>() : outer.leases;
       name = request.text("lock");
       key = env.namespace.isEmpty() ? name : env.namespace + "-" + name;
       shared = request.is("shared");
@@ -273,7 +286,7 @@ public abstract class Lockproof<L> {
     final long id;
     final Call call;
     final L lock;
-    volatile boolean ending; // its release has begun, so a loss is no news
+    volatile boolean ending; // its release has begun, so isValid is not asked
 
     Lease(long id, Call call, L lock) {
       this.id = id;
@@ -286,6 +299,7 @@ public abstract class Lockproof<L> {
   private static final class Waiter {
     private final CountDownLatch cancelled = new CountDownLatch(1);
     private Thread thread; // while it may be interrupted
+    private volatile boolean releases;
 
     synchronized void cancel() {
       cancelled.countDown();
@@ -306,7 +320,7 @@ public abstract class Lockproof<L> {
       }
     }
 
-    /** Keeps an interrupt that came too late from failing the release. */
+    /** Keeps an interrupt that came too late from failing the next call. */
     synchronized void forbidInterrupt() {
       thread = null;
       Thread.interrupted();
@@ -563,6 +577,7 @@ public abstract class Lockproof<L> {
 
     Waiter cancellable(Json request) {
       var waiter = new Waiter();
+      waiter.releases = request.text("type").equals("release");
       waiters.put(request.number("id"), waiter);
       return waiter;
     }
@@ -601,10 +616,11 @@ public abstract class Lockproof<L> {
       }
       Json can = new Json().with("shared", shared).with("loss", lossCallback || overridden.contains("isValid"))
           .with("reentrant", overridden.contains("reenter")).with("downgrade", overridden.contains("downgrade"))
-          .with("close", overridden.contains("close")).with("expiry", needsExpiry).with("many_clients", many);
+          .with("close", overridden.contains("close")).with("expiry", needsExpiry).with("many_clients", many)
+          .with("read_in_write", readInWrite && shared && overridden.contains("reenter"));
       can.values().removeAll(List.of(false));
       answer(request, "ok", new Json().with("protocol", 1).with("name", name).with("promises", promises())
-          .with("can", can.keySet()).with("permits", permits == 1 ? null : permits)
+          .with("can", can.keySet()).with("permits", permits == 1 ? null : permits).with("lease_kind", lease)
           .with("wall_ns", System.currentTimeMillis() * 1_000_000));
     }
 
@@ -670,7 +686,7 @@ public abstract class Lockproof<L> {
       boolean waits = overridden.contains("acquire") && !request.is("try");
       Call call = null;
       for (long pause = 0; !waiter.await(pause); pause = env.pollEvery.toNanos()) {
-        call = new Call(this, request);
+        call = new Call(this, request, null);
         L lock;
         try {
           if (waits) {
@@ -691,7 +707,7 @@ public abstract class Lockproof<L> {
           grant(request, call, lock);
           return call;
         }
-        if (request.is("try")) {
+        if (request.is("try") || waits && !waiter.await(0)) {
           answer(request, "held", new Json());
           return null;
         }
@@ -732,11 +748,9 @@ public abstract class Lockproof<L> {
     }
 
     synchronized void lose(Call call) {
-      List<Lease> holding = new ArrayList<>(call.leases);
-      holding.removeIf(lease -> lease.ending);
-      if (!call.lost && (call.leases.isEmpty() || !holding.isEmpty())) {
+      if (!call.lost) {
         call.lost = true;
-        holding.forEach(this::sendLost);
+        call.leases.stream().filter(lease -> lease.call == call).forEach(this::sendLost);
       }
     }
 
@@ -791,8 +805,8 @@ public abstract class Lockproof<L> {
       lease.call.jobs.add(() -> {
         if (!leases.containsKey(lease.id)) {
           fail(request, new Lost());
-        } else if (request.text("type").equals("release")) {
-          end(request, lease);
+        } else if (waiter.releases) {
+          end(request, lease, waiter);
         } else {
           derive(request, lease, waiter);
         }
@@ -804,9 +818,10 @@ public abstract class Lockproof<L> {
       lease.call.leases.remove(lease);
     }
 
-    void end(Json request, Lease lease) {
+    void end(Json request, Lease lease, Waiter waiter) {
       lease.ending = true;
       try {
+        waiter.allowInterrupt();
         timed(request, () -> {
           release(lease.lock);
           return null;
@@ -818,24 +833,31 @@ public abstract class Lockproof<L> {
           forget(lease);
         }
         fail(request, e);
+      } finally {
+        waiter.forbidInterrupt();
       }
     }
 
     /** Answers a reenter or a downgrade. */
     void derive(Json request, Lease lease, Waiter waiter) {
       boolean downgrades = request.text("type").equals("downgrade");
+      boolean reads = request.is("shared");
+      Call call = lease.call;
+      if (reads) {
+        call = new Call(this, request.with("lock", call.name).with("no_renewal", !call.renew), call);
+      }
       L lock = null;
       Exception error = null;
       try {
         waiter.allowInterrupt();
-        lease.call.began = System.nanoTime();
-        lease.call.ifGranted = null;
-        lock = downgrades ? downgrade(lease.lock, lease.call) : reenter(lease.lock, lease.call);
+        call.began = System.nanoTime();
+        call.ifGranted = null;
+        lock = downgrades ? downgrade(lease.lock, call) : reads ? tryAcquire(call) : reenter(lease.lock, call);
       } catch (Exception e) {
         error = e;
       }
       waiter.forbidInterrupt();
-      lease.call.began = null;
+      call.began = null;
       if (downgrades && lock == null) {
         error = error != null ? error : new IllegalStateException("downgrade returned no lock");
         lease.ending = true;
@@ -846,20 +868,23 @@ public abstract class Lockproof<L> {
         }
       }
       if (downgrades) {
-        forget(lease);
+        synchronized (this) {
+          forget(lease);
+          call.lost = false; // a loss until now was the writer's
+        }
       }
       if (error != null) {
         fail(request, error);
       } else if (lock == null) {
         answer(request, "held", new Json());
       } else {
-        grant(request, lease.call, lock);
+        grant(request, call, lock);
       }
     }
 
     void closeAll(Json request) {
       leases.values().forEach(lease -> lease.ending = true);
-      waiters.values().forEach(this::cancel);
+      waiters.values().stream().filter(waiter -> !waiter.releases).forEach(this::cancel);
       try {
         if (connected) {
           close();

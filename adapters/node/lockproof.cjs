@@ -6,6 +6,7 @@
 //
 //   let redis
 //   run({
+//     lease: 'renewed',
 //     lossCallback: true,
 //     connect(env) { redis = new Redis(env.port, env.host) },
 //     async tryAcquire(call) {
@@ -36,13 +37,16 @@ const { pathToFileURL } = require('node:url')
  * @template Lock whatever tryAcquire or acquire returns
  * @typedef {object} Adapter
  * @property {string} [name] The library and its version, for reports.
+ * @property {'fixed' | 'renewed' | 'connection'} [lease] What keeps a lease alive: nothing, so that it expires;
+ *   renewals in the background; or the holder's connection or process.
  * @property {(env: Env) => unknown} [connect] Connects to the server. It is called again until it succeeds.
  * @property {(call: Call) => Lock | Promise<Lock>} tryAcquire Tries once to acquire call.key. Returns the
  *   lock, or null, undefined or false if another client holds it.
  * @property {(lock: Lock) => unknown} release Throws Lost if the library says that the lock was no longer held.
+ *   If the library's release can be cancelled, keep the call beside the lock, and use call.signal here.
  * @property {(call: Call) => Promise<Lock>} [acquire] Like tryAcquire, but waits in the library's own way.
  *   Without it, the kit polls tryAcquire. It must settle soon after call.signal aborts. If it returns no lock,
- *   it is called again.
+ *   the library has stopped waiting.
  * @property {boolean} [lossCallback] Set it if the library calls back on a loss, and pass it call.lost.
  * @property {(lock: Lock) => boolean | Promise<boolean>} [isValid] The library's "do I still hold it?". A holder
  *   that gets an exception or no answer does not use the lock.
@@ -51,6 +55,8 @@ const { pathToFileURL } = require('node:url')
  * @property {boolean} [shared] Set it if the library has read locks, and look at call.shared.
  * @property {(lock: Lock, call: Call) => Lock | Promise<Lock>} [reenter] Acquires the lock again as its holder.
  *   Returns the inner lock, or none if it is refused.
+ * @property {boolean} [readInWrite] With shared and reenter, a writer also calls tryAcquire for the read lock. Set it
+ *   to false if it must not.
  * @property {(lock: Lock, call: Call) => Lock | Promise<Lock>} [downgrade] Turns an exclusive lock into a shared
  *   one and returns that. After an exception, lock is released.
  * @property {number} [permits] The number of holders that a semaphore admits.
@@ -135,7 +141,7 @@ class Call {
     this.renew = !request.no_renewal
   }
 
-  /** @returns {AbortSignal} Aborts when the caller gives up. */
+  /** @returns {AbortSignal} Aborts when the caller gives up. Each release has a new one. */
   get signal() {
     return this.#hold.signal
   }
@@ -162,11 +168,11 @@ class Call {
 
 /** The kit's side of a Call. */
 class Hold {
-  leases = new Set()
   lost = false
-  turn = Promise.resolve() // the last release, reenter or downgrade
 
-  constructor(server, request) {
+  constructor(server, request, outer) {
+    // A read inside a write has the holder of the outer call. turn is its last release, reenter or downgrade.
+    this.holder = outer?.holder ?? { leases: new Set(), turn: Promise.resolve() }
     this.call = new Call(server, request, this)
   }
 
@@ -216,8 +222,8 @@ class Server {
   async drop() {
     this.dropped = true
     for (const waiter of this.waiters.values()) waiter.abort()
-    const holds = new Set([...this.leases.values()].map(lease => lease.hold))
-    const ending = [...this.running, ...[...holds].map(hold => hold.turn.then(() => this.abandon(hold)))]
+    const holders = new Set([...this.leases.values()].map(lease => lease.hold.holder))
+    const ending = [...this.running, ...[...holders].map(holder => holder.turn.then(() => this.abandon(holder)))]
     if (this.connected && !this.closed) ending.push(quietly(() => this.adapter.close?.()))
     await within(DROP_GRACE, Promise.allSettled(ending))
     this.gone = true
@@ -225,10 +231,10 @@ class Server {
   }
 
   /** Releases the leases of a dropped client, innermost first. */
-  async abandon(hold) {
-    const leases = [...hold.leases].reverse()
+  async abandon(holder) {
+    const leases = [...holder.leases].reverse()
     for (const lease of leases) this.forget(lease)
-    for (const lease of leases) await quietly(() => this.adapter.release(lease.lock))
+    for (const lease of leases) await quietly(() => this.unlock(lease))
   }
 
   answer(request, type, fields) {
@@ -242,7 +248,7 @@ class Server {
   }
 
   cancellable(request) {
-    const controller = new AbortController()
+    const controller = Object.assign(new AbortController(), { type: request.type })
     this.waiters.set(request.id, controller)
     return controller.signal
   }
@@ -277,10 +283,12 @@ class Server {
     const can = {
       shared: a.shared, loss: a.lossCallback || a.isValid, reentrant: a.reenter,
       downgrade: a.downgrade, close: a.close, expiry: a.needsExpiry, many_clients: await canHostMany(a),
+      read_in_write: a.readInWrite !== false && a.shared && a.reenter,
     }
     this.answer(request, 'ok', {
       protocol: 1, name: a.name ?? 'a lock in Node', promises: a.promises?.(new Env(request)),
       can: Object.keys(can).filter(c => can[c]), permits: a.permits, wall_ns: Date.now() * 1e6,
+      lease_kind: typeof a.lease === 'function' ? undefined : a.lease?.toString(),
     })
   }
 
@@ -328,21 +336,21 @@ class Server {
         return this.fail(request, error)
       }
       if (lock !== undefined) return this.grant(request, hold, lock)
-      if (request.try) return this.answer(request, 'held')
+      if (request.try || (waits && !signal.aborted)) return this.answer(request, 'held')
       await sleep(this.env.pollEvery, signal)
     }
     this.answer(request, 'error', { message: 'the caller gave up', definite: !(waits && hold) })
   }
 
   grant(request, hold, lock) {
-    const lease = { id: request.id, hold, lock, ending: false } // once it is ending, a loss is no news
+    const lease = { id: request.id, hold, lock, ending: false } // once it is ending, isValid is not asked
     this.leases.set(lease.id, lease)
-    hold.leases.add(lease)
+    hold.holder.leases.add(lease)
     hold.until = hold.ifGranted ?? hold.until
     const token = this.adapter.token && BigInt(this.adapter.token(lock))
     this.answer(request, 'ok', { token, ...this.validity(lease, now()) })
     if (hold.lost) this.send({ type: 'lost', lease: lease.id, at_ns: now() })
-    if (this.dropped) return this.abandon(hold)
+    if (this.dropped) return this.abandon(hold.holder)
   }
 
   validity({ hold, lock }, at) {
@@ -351,9 +359,9 @@ class Server {
   }
 
   lose(hold) {
-    const holding = [...hold.leases].filter(lease => !lease.ending)
-    if (hold.lost || (hold.leases.size && !holding.length)) return
+    if (hold.lost) return
     hold.lost = true
+    const holding = [...hold.holder.leases].filter(lease => lease.hold === hold)
     for (const lease of holding) this.send({ type: 'lost', lease: lease.id, at_ns: now() })
   }
 
@@ -379,21 +387,27 @@ class Server {
   enqueue(request, signal) {
     const lease = this.leases.get(request.lease)
     if (!lease) return this.fail(request, new Lost())
-    return (lease.hold.turn = lease.hold.turn.then(() => {
+    const { holder } = lease.hold
+    return (holder.turn = holder.turn.then(() => {
       if (!this.leases.has(lease.id)) return this.fail(request, new Lost())
-      return request.type === 'release' ? this.release(request, lease) : this.derive(request, lease, signal)
+      return request.type === 'release' ? this.release(request, lease, signal) : this.derive(request, lease, signal)
     }))
   }
 
   forget(lease) {
     this.leases.delete(lease.id)
-    lease.hold.leases.delete(lease)
+    lease.hold.holder.leases.delete(lease)
   }
 
-  async release(request, lease) {
+  /** Calls release, which only signal can cancel. */
+  unlock(lease, signal = new AbortController().signal) {
     lease.ending = true
+    return lease.hold.attempt(signal, true, () => this.adapter.release(lease.lock))
+  }
+
+  async release(request, lease, signal) {
     try {
-      await timed(request, () => this.adapter.release(lease.lock))
+      await timed(request, () => this.unlock(lease, signal))
     } catch (error) {
       if (error instanceof Lost) this.forget(lease)
       return this.fail(request, error)
@@ -405,27 +419,28 @@ class Server {
   /** Answers a reenter or a downgrade. */
   async derive(request, lease, signal) {
     const downgrades = request.type === 'downgrade'
+    const { name, renew } = lease.hold.call
+    const hold = request.shared ? new Hold(this, { ...request, lock: name, no_renewal: !renew }, lease.hold) : lease.hold
     let lock
     try {
-      lock = await lease.hold.attempt(signal, false, call => this.adapter[request.type](lease.lock, call))
+      lock = await hold.attempt(signal, false, call =>
+        request.shared ? this.adapter.tryAcquire(call) : this.adapter[request.type](lease.lock, call))
       if (downgrades && lock === undefined) throw new Error('downgrade returned no lock')
     } catch (error) {
-      if (downgrades) {
-        lease.ending = true
-        await (async () => this.adapter.release(lease.lock))().catch(console.error)
-      }
+      if (downgrades) await this.unlock(lease).catch(console.error)
       return this.fail(request, error)
     } finally {
       if (downgrades) this.forget(lease)
     }
+    if (downgrades) hold.lost = false // a loss until now was the writer's
     if (lock === undefined) this.answer(request, 'held')
-    else await this.grant(request, lease.hold, lock)
+    else await this.grant(request, hold, lock)
   }
 
   async close(request) {
     this.closed = true
     for (const lease of this.leases.values()) lease.ending = true
-    for (const waiter of this.waiters.values()) waiter.abort()
+    for (const waiter of this.waiters.values()) if (waiter.type !== 'release') waiter.abort()
     try {
       if (this.connected) await this.adapter.close()
     } catch (error) {

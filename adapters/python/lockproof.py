@@ -3,6 +3,8 @@
     import lockproof, redis
 
     class RedisLock(lockproof.Adapter):
+        lease = "fixed"
+
         def connect(self):
             self.redis = redis.Redis(self.env.host, self.env.port)
 
@@ -66,7 +68,8 @@ class Adapter:
 
     acquire(call)
         Like try_acquire, but waits in the library's own way. Without it, the kit polls try_acquire. It must
-        return or raise soon after call.cancelled is set: see Call.on_cancel. After None it is called again.
+        return or raise soon after call.cancelled is set: see Call.on_cancel. None means that the library
+        stopped waiting.
     is_valid(lock)
         The library's "do I still hold it?". A holder that gets an exception or no answer does not use the lock.
     remaining(lock)
@@ -86,10 +89,15 @@ class Adapter:
 
     name = None
     """The library and its version, for reports. The default is the name of the class."""
+    lease = None
+    """What keeps a lease alive: "fixed" if it expires, "renewed" if it is renewed in the background, or
+    "connection" if it lasts as long as the holder's connection or process."""
     loss_callback = False
     """Set it if the library calls back on a loss, and pass it call.lost."""
     shared = False
     """Set it if the library has read locks, and look at call.shared."""
+    read_in_write = True
+    """With shared and reenter, a writer's thread also calls try_acquire for the read lock. Clear it if it must not."""
     permits = 1
     """The number of holders that a semaphore admits."""
     needs_expiry = False
@@ -107,7 +115,10 @@ class Adapter:
         raise NotImplementedError("the adapter has no try_acquire")
 
     def release(self, lock):
-        """Releases a lock. Raises Lost if the library says that it was no longer held."""
+        """Releases a lock. Raises Lost if the library says that it was no longer held.
+
+        If the library's release can be cancelled, keep the call beside the lock, and use call.on_cancel here.
+        """
         raise NotImplementedError("the adapter has no release")
 
     def promises(self):
@@ -154,19 +165,21 @@ class Call:
 
     name: the lock's name. key: the name within env.namespace; use it unless the namespace is a table or bucket.
     shared: a read lock is wanted. renew: false if the lease should not be renewed in the background.
-    cancelled: a threading.Event that is set when the caller gives up.
+    cancelled: a threading.Event that is set when the caller gives up. Each release has a new one.
     """
 
-    def __init__(self, client, request):
+    def __init__(self, client, request, outer=None):
         namespace = client.adapter.env.namespace
         self.name = request["lock"]
         self.key = f"{namespace}-{self.name}" if namespace else self.name
         self.shared, self.renew = request.get("shared", False), not request.get("no_renewal")
         self.cancelled = self._waiter = self._began = self._until = self._if_granted = None
-        self._client, self._lost, self._leases, self._jobs = client, False, {}, queue.SimpleQueue()
+        self._client, self._lost = client, False
+        # These belong to the thread, which a read inside a write shares with the outer call.
+        self._leases, self._jobs = (outer._leases, outer._jobs) if outer else ({}, queue.SimpleQueue())
 
     def on_cancel(self, function):
-        """Has function called on another thread when the caller gives up, and again until acquire returns."""
+        """Has function called on another thread when the caller gives up, and again until acquire or release ends."""
         self._waiter.on_cancel = function
         self._waiter.interrupt()
 
@@ -205,8 +218,8 @@ class Call:
 class _Waiter:
     """A request that can be cancelled."""
 
-    def __init__(self, client):
-        self.client, self.cancelled, self.on_cancel = client, threading.Event(), None
+    def __init__(self, client, kind):
+        self.client, self.kind, self.cancelled, self.on_cancel = client, kind, threading.Event(), None
         self.done, self.insisting = False, threading.Lock()
 
     def cancel(self):
@@ -227,7 +240,7 @@ class _Waiter:
 class _Lease:
     def __init__(self, id, call, lock):
         self.id, self.call, self.lock = id, call, lock
-        self.ending = False  # its release has begun, so a loss is no news
+        self.ending = False  # its release has begun, so is_valid is not asked
 
 
 class _Process:
@@ -400,7 +413,7 @@ class _Client:
             self.initialize(request)
             self.start(self.connect)
         elif kind == "acquire":
-            self.waiters[request["id"]] = waiter = _Waiter(self)
+            self.waiters[request["id"]] = waiter = _Waiter(self, kind)
             self.start(self.hold, request, waiter)
         elif kind == "cancel":
             if waiter := self.waiters.get(request["id"]):
@@ -425,12 +438,13 @@ class _Client:
         can = {
             "shared": a.shared, "loss": a.loss_callback or self.has("is_valid"), "reentrant": self.has("reenter"),
             "downgrade": self.has("downgrade"), "close": self.has("close"), "expiry": a.needs_expiry,
-            "many_clients": many_clients,
+            "read_in_write": a.read_in_write and a.shared and self.has("reenter"), "many_clients": many_clients,
         }
         permits = {} if a.permits == 1 else {"permits": a.permits}
+        lease = {} if a.lease is None or self.has("lease") else {"lease_kind": str(a.lease)}
         name = a.name or type(a).__name__
         self.answer(request, protocol=1, name=name, promises=a.promises(), can=[c for c in can if can[c]],
-                    wall_ns=int(time.time() * 1e9), **permits)
+                    wall_ns=int(time.time() * 1e9), **permits, **lease)
 
     def connect(self):
         while True:
@@ -459,7 +473,7 @@ class _Client:
         while call and (call._leases or not call._jobs.empty()) and not self.dropped.is_set():
             call._jobs.get()()
         for lease in reversed(list(call._leases.values()) if call else []):  # left by a drop
-            self.attempt(self.adapter.release, lease.lock)
+            self.attempt(self.unlock, lease)
 
     def acquire(self, request, waiter):
         """Answers an acquire, and returns its call if it was granted."""
@@ -474,7 +488,7 @@ class _Client:
             if lock is not None:
                 self.grant(request, call, lock)
                 return call
-            if request.get("try"):
+            if request.get("try") or waits and not waiter.cancelled.is_set():
                 return self.answer(request, "held")
             waiter.cancelled.wait(self.adapter.env.poll_every)
         return self.answer(request, "error", message="the caller gave up", definite=not (waits and asked))
@@ -497,12 +511,12 @@ class _Client:
 
     def lose(self, call):
         with self.mutex:
-            holding = [lease for lease in call._leases.values() if not lease.ending]
-            if call._lost or call._leases and not holding:
+            if call._lost:
                 return
             call._lost = True
-            for lease in holding:
-                self.send({"type": "lost", "lease": lease.id, "at_ns": time.monotonic_ns()})
+            for lease in call._leases.values():
+                if lease.call is call:
+                    self.send({"type": "lost", "lease": lease.id, "at_ns": time.monotonic_ns()})
 
     def check(self, request):
         at, once = time.monotonic_ns(), threading.Lock()
@@ -537,13 +551,13 @@ class _Client:
 
     def enqueue(self, request):
         """Hands a release, reenter or downgrade to the thread of its lease."""
-        self.waiters[request["id"]] = waiter = _Waiter(self)
+        self.waiters[request["id"]] = waiter = _Waiter(self, request["type"])
 
         def job():
             if lease.id not in self.leases:
                 self.fail(request, Lost())
             elif request["type"] == "release":
-                self.release(request, lease)
+                self.release(request, lease, waiter)
             else:
                 self.derive(request, lease, waiter)
 
@@ -557,10 +571,14 @@ class _Client:
         with self.mutex:
             del self.leases[lease.id], lease.call._leases[lease.id]
 
-    def release(self, request, lease):
+    def unlock(self, lease, waiter=None):
+        """Calls release, which only waiter can cancel."""
         lease.ending = True
+        lease.call._attempt(waiter or _Waiter(self, "release"), lambda _: self.adapter.release(lease.lock), waits=True)
+
+    def release(self, request, lease, waiter):
         try:
-            _timed(request, self.adapter.release, lease.lock)
+            _timed(request, self.unlock, lease, waiter)
         except BaseException as e:
             if isinstance(e, Lost):
                 self.forget(lease)
@@ -570,28 +588,34 @@ class _Client:
 
     def derive(self, request, lease, waiter):
         """Answers a reenter or a downgrade."""
-        downgrades, lock, error = request["type"] == "downgrade", None, None
+        downgrades, call, lock, error = request["type"] == "downgrade", lease.call, None, None
         try:
-            lock = lease.call._attempt(waiter, getattr(self.adapter, request["type"]), lease.lock)
+            if request.get("shared"):
+                call = Call(self, {"lock": call.name, "shared": True, "no_renewal": not call.renew}, call)
+                lock = call._attempt(waiter, self.adapter.try_acquire)
+            else:
+                lock = call._attempt(waiter, getattr(self.adapter, request["type"]), lease.lock)
         except BaseException as e:
             error = e
         if downgrades and lock is None:
-            error, lease.ending = error or RuntimeError("downgrade returned no lock"), True
-            self.attempt(self.adapter.release, lease.lock)
+            error = error or RuntimeError("downgrade returned no lock")
+            self.attempt(self.unlock, lease)
         if downgrades:
-            self.forget(lease)
+            with self.mutex:
+                self.forget(lease)
+                call._lost = False  # a loss until now was the writer's
         if error:
             self.fail(request, error)
         elif lock is None:
             self.answer(request, "held")
         else:
-            self.grant(request, lease.call, lock)
+            self.grant(request, call, lock)
 
     def close(self, request):
         with self.mutex:
             for lease in self.leases.values():
                 lease.ending = True
-            self.cancel(*self.waiters.values())
+            self.cancel(*[waiter for waiter in self.waiters.values() if waiter.kind != "release"])
         try:
             if self.connected:
                 self.adapter.close()

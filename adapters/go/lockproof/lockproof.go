@@ -3,6 +3,7 @@
 //	func main() {
 //		var client *redis.Client
 //		lockproof.Run(lockproof.Adapter[*redislock.Lock]{
+//			Lease: "fixed",
 //			Connect: func(env lockproof.Env) error {
 //				client = redis.NewClient(&redis.Options{Addr: env.Address})
 //				return nil
@@ -47,16 +48,20 @@ import (
 type Adapter[L any] struct {
 	// Name is the library and its version, for reports.
 	Name string
+	// Lease says what keeps a lease alive: "fixed" if it expires, "renewed" if it is renewed in the
+	// background, or "connection" if it lasts as long as the holder's connection or process.
+	Lease string
 	// Connect connects to the server. It is called again until it succeeds.
 	Connect func(Env) error
 	// TryAcquire tries once to acquire call.Key, and returns ErrHeld if another client holds it. The
 	// context ends only if the caller gives up or is gone, so a library may tie its renewals to it.
 	TryAcquire func(context.Context, *Call) (L, error)
-	// Release returns ErrLost if the library says that the lock was no longer held.
+	// Release returns ErrLost if the library says that the lock was no longer held. The context ends
+	// if the caller gives up or is gone.
 	Release func(context.Context, L) error
 
 	// Acquire is like TryAcquire, but waits in the library's own way. Without it, the kit polls
-	// TryAcquire. After ErrHeld it is called again.
+	// TryAcquire. ErrHeld means that the library stopped waiting.
 	Acquire func(context.Context, *Call) (L, error)
 	// LossCallback says that the library reports a loss, and that the adapter then calls Call.Lost.
 	LossCallback bool
@@ -71,6 +76,9 @@ type Adapter[L any] struct {
 	Shared bool
 	// Reenter acquires the lock again as its holder. It returns the inner lock, or ErrHeld.
 	Reenter func(context.Context, L, *Call) (L, error)
+	// NoReadInWrite says that a writer must not ask for the read lock too. Otherwise, with Shared and
+	// Reenter, it does so through TryAcquire.
+	NoReadInWrite bool
 	// Downgrade turns an exclusive lock into a shared one. After an error, the lock is released.
 	Downgrade func(context.Context, L, *Call) (L, error)
 	// Permits is the number of holders that a semaphore admits.
@@ -143,12 +151,17 @@ type Call struct {
 	Shared, Renew bool
 
 	session *session
-	turn    sync.Mutex // held by a release, reenter or downgrade
+	*holder
 
 	// Guarded by session.mu:
 	began, until, ifGranted time.Time // zero if unknown
 	lost                    bool
-	leases                  []*lease
+}
+
+// holder is what a read inside a write shares with the outer call.
+type holder struct {
+	turn   sync.Mutex // held by a release, reenter or downgrade
+	leases []*lease   // guarded by session.mu
 }
 
 // Lost is to be called, from any goroutine, when the library reports a loss. If the library cancels a
@@ -248,7 +261,7 @@ func newServer[L any](a Adapter[L], out *os.File, channel int64) *server[L] {
 	}
 	s := &session{
 		channel: channel, lossCallback: a.LossCallback, out: json.NewEncoder(out),
-		cancels: map[int64]context.CancelFunc{}, leases: map[int64]*lease{},
+		waiters: map[int64]waiter{}, leases: map[int64]*lease{},
 		connectError: errors.New("no answer yet"), attempted: make(chan struct{}), connectEnded: make(chan struct{}),
 	}
 	s.alive, s.markDropped = context.WithCancel(context.Background())
@@ -283,11 +296,17 @@ func (r *request) timed(f func()) {
 
 type message = map[string]any
 
+// waiter is a request that can be cancelled.
+type waiter struct {
+	kind   string
+	cancel context.CancelFunc
+}
+
 type lease struct {
 	id     int64
 	call   *Call
 	lock   any  // an L
-	ending bool // its release has begun, so a loss is no news. Guarded by session.mu
+	ending bool // its release has begun, so IsValid is not asked. Guarded by session.mu
 }
 
 // session is the part of the server that does not depend on the type of the lock.
@@ -303,7 +322,7 @@ type session struct {
 
 	mu           sync.Mutex // also orders the messages
 	out          *json.Encoder
-	cancels      map[int64]context.CancelFunc // of the requests in progress
+	waiters      map[int64]waiter // the requests in progress
 	leases       map[int64]*lease
 	connectError error         // nil once connected
 	failures     int           // to connect
@@ -347,7 +366,7 @@ func (s *session) send(m message) {
 
 // answerLocked answers r. s.mu must be held.
 func (s *session) answerLocked(r request, kind string, m message) {
-	delete(s.cancels, r.ID)
+	delete(s.waiters, r.ID)
 	m["type"], m["id"] = kind, r.ID
 	if r.started != 0 {
 		m["started_ns"], m["ended_ns"] = r.started, r.ended
@@ -387,14 +406,15 @@ func (s *session) cancellable(r request) context.Context {
 	ctx, cancel := context.WithCancel(parent)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cancels[r.ID] = cancel
+	s.waiters[r.ID] = waiter{r.Type, cancel}
 	return ctx
 }
 
 func (s *session) cancel(id int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cancel := s.cancels[id]; cancel != nil {
+	cancel := s.waiters[id].cancel
+	if cancel != nil {
 		cancel()
 	}
 }
@@ -402,14 +422,12 @@ func (s *session) cancel(id int64) {
 func (s *session) lose(c *Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	holding := slices.DeleteFunc(slices.Clone(c.leases), func(l *lease) bool { return l.ending })
-	if c.lost || len(c.leases) > 0 && len(holding) == 0 {
-		return
+	for _, l := range c.leases {
+		if l.call == c && !c.lost {
+			s.send(message{"type": "lost", "lease": l.id, "at_ns": nanotime()})
+		}
 	}
 	c.lost = true
-	for _, l := range holding {
-		s.send(message{"type": "lost", "lease": l.id, "at_ns": nanotime()})
-	}
 }
 
 // find returns a lease, or nil if it was released. active means that it is neither lost nor ending.
@@ -489,7 +507,7 @@ func (s *server[L]) describe(r request, many bool) {
 	for ability, has := range map[string]bool{
 		"shared": s.Shared, "loss": s.LossCallback || s.IsValid != nil, "reentrant": s.Reenter != nil,
 		"downgrade": s.Downgrade != nil, "close": s.Close != nil, "expiry": s.NeedsExpiry, "wall_clock": s.SetWallOffset != nil,
-		"many_clients": many,
+		"read_in_write": s.Shared && s.Reenter != nil && !s.NoReadInWrite, "many_clients": many,
 	} {
 		if has {
 			can = append(can, ability)
@@ -497,6 +515,9 @@ func (s *server[L]) describe(r request, many bool) {
 	}
 	slices.Sort(can)
 	m := message{"protocol": 1, "name": cmp.Or(s.Name, "a lock in Go"), "can": can, "permits": s.Permits, "wall_ns": time.Now().UnixNano()}
+	if s.Lease != "" {
+		m["lease_kind"] = s.Lease
+	}
 	if s.Promises != nil {
 		m["promises"] = s.Promises(r.Env)
 	}
@@ -526,18 +547,22 @@ func (s *server[L]) connect() {
 	}
 }
 
+func (s *session) newCall(r request, h *holder) *Call {
+	key := r.Lock
+	if s.env.Namespace != "" {
+		key = s.env.Namespace + "-" + r.Lock
+	}
+	return &Call{Env: s.env, Name: r.Lock, Key: key, Shared: r.Shared, Renew: !r.NoRenewal, session: s, holder: h}
+}
+
 func (s *server[L]) acquire(ctx context.Context, r request) {
 	if err := s.awaitConnection(ctx); err != nil {
 		s.refuse(r, "cannot connect: "+err.Error(), true)
 		return
 	}
-	key := r.Lock
-	if s.env.Namespace != "" {
-		key = s.env.Namespace + "-" + r.Lock
-	}
 	waits, asked := s.Acquire != nil && !r.Try, false
 	for ; ctx.Err() == nil; sleep(ctx, s.env.PollEvery) {
-		call := &Call{Env: s.env, Name: r.Lock, Key: key, Shared: r.Shared, Renew: !r.NoRenewal, session: s.session}
+		call := s.newCall(r, new(holder))
 		attempt := s.Acquire
 		if !waits {
 			attempt, call.began = s.TryAcquire, time.Now()
@@ -550,7 +575,7 @@ func (s *server[L]) acquire(ctx context.Context, r request) {
 			s.grant(r, call, lock)
 			return
 		}
-		if r.Try || !errors.Is(err, ErrHeld) {
+		if r.Try || waits && ctx.Err() == nil || !errors.Is(err, ErrHeld) {
 			s.finish(r, err)
 			return
 		}
@@ -648,7 +673,7 @@ func (s *server[L]) takeTurn(ctx context.Context, r request) {
 	case l == nil:
 		s.finish(r, ErrLost)
 	case r.Type == "release":
-		err := s.release(&r, l)
+		err := s.release(ctx, &r, l)
 		if err == nil || errors.Is(err, ErrLost) {
 			s.forget(l)
 		}
@@ -658,34 +683,40 @@ func (s *server[L]) takeTurn(ctx context.Context, r request) {
 	}
 }
 
-func (s *server[L]) release(r *request, l *lease) (err error) {
+func (s *server[L]) release(ctx context.Context, r *request, l *lease) (err error) {
 	s.mu.Lock()
 	l.ending = true
 	s.mu.Unlock()
-	r.timed(func() { err = s.Release(s.alive, s.lockOf(l)) })
+	r.timed(func() { err = s.Release(ctx, s.lockOf(l)) })
 	return err
 }
 
 // derive answers a reenter or a downgrade.
 func (s *server[L]) derive(ctx context.Context, r request, l *lease) {
-	attempt := s.Reenter
+	attempt, call := s.Reenter, l.call
 	if r.Type == "downgrade" {
 		attempt = s.Downgrade
+	} else if r.Shared {
+		call = s.newCall(request{Lock: call.Name, Shared: true, NoRenewal: !call.Renew}, call.holder)
+		attempt = func(ctx context.Context, _ L, c *Call) (L, error) { return s.TryAcquire(ctx, c) }
 	}
-	l.call.beginAttempt()
-	lock, err := attempt(ctx, s.lockOf(l), l.call)
-	l.call.endAttempt(err)
+	call.beginAttempt()
+	lock, err := attempt(ctx, s.lockOf(l), call)
+	call.endAttempt(err)
 	if r.Type == "downgrade" {
 		if err != nil {
-			_ = s.release(new(request), l) // err already leaves the outcome open
+			_ = s.release(s.alive, new(request), l) // err already leaves the outcome open
 		}
+		s.mu.Lock()
+		call.lost = false // a loss until now was the writer's
+		s.mu.Unlock()
 		s.forget(l)
 	}
 	if err != nil {
 		s.finish(r, err)
 		return
 	}
-	s.grant(r, l.call, lock)
+	s.grant(r, call, lock)
 }
 
 func (s *server[L]) close(r request) {
@@ -693,8 +724,10 @@ func (s *server[L]) close(r request) {
 	for _, l := range s.leases {
 		l.ending = true
 	}
-	for _, cancel := range s.cancels {
-		cancel()
+	for _, w := range s.waiters {
+		if w.kind != "release" {
+			w.cancel()
+		}
 	}
 	connected := s.connectError == nil
 	s.mu.Unlock()
@@ -741,7 +774,7 @@ func (s *server[L]) abandon(c *Call) {
 	s.mu.Unlock()
 	slices.Reverse(leases)
 	for _, l := range leases {
-		_ = s.release(new(request), l) // its context has ended, so that it does not retry
+		_ = s.release(s.alive, new(request), l) // its context has ended, so that it does not retry
 	}
 }
 

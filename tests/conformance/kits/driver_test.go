@@ -301,3 +301,12 @@ func (h hook) on(thread string) hook {
 	}
 	return h
 }
+
+// uncancelled requires that the call has not been cancelled.
+func (h hook) uncancelled() hook {
+	h.Helper()
+	if h.order("cancelled") != "false" {
+		h.Error("the call is cancelled")
+	}
+	return h
+}

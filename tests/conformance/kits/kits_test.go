@@ -26,6 +26,7 @@ func TestKits(t *testing.T) {
 				"deadline": deadline, "release": release, "loss callback": lossCallback, "validity": validity,
 				"silent validity": silentValidity, "reentrancy": reentrancy, "downgrade": downgrade, "close": closing,
 				"call times": callTimes, "misuse": misuse, "end": end, "channels": channels,
+				"read in write": readInWrite, "cancelled release": cancelledRelease,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, p) })
 			}
@@ -39,12 +40,13 @@ func describe(t *testing.T, p program) {
 		can      []protocol.Capability
 		permits  int
 		promises history.Promises
+		lease    protocol.LeaseKind
 	}{
 		"plain":  {can: []protocol.Capability{"many_clients"}},
-		"asking": {can: []protocol.Capability{"loss"}},
+		"asking": {can: []protocol.Capability{"loss", "read_in_write", "reentrant", "shared"}},
 		"full": {
 			[]protocol.Capability{"close", "downgrade", "expiry", "loss", "many_clients", "reentrant", "shared"}, 3,
-			history.Promises{ShortestLease: ttl, Tokens: true},
+			history.Promises{ShortestLease: ttl, Tokens: true}, protocol.AutoRenewed,
 		},
 	} {
 		d := p.start(t, variant)
@@ -58,7 +60,8 @@ func describe(t *testing.T, p program) {
 			must(t, promises.UnmarshalJSON(a.Promises))
 		}
 		slices.Sort(a.Can)
-		if a.Name != "toy" || a.Protocol != 1 || !slices.Equal(a.Can, want.can) || a.Permits != want.permits || promises != want.promises {
+		if a.Name != "toy" || a.Protocol != 1 || !slices.Equal(a.Can, want.can) || a.Permits != want.permits ||
+			promises != want.promises || a.LeaseKind != want.lease {
 			t.Errorf("%s: got %+v with %+v, want %+v", variant, a, promises, want)
 		}
 	}
@@ -140,17 +143,21 @@ func polling(t *testing.T, p program) {
 // A library that can wait does, and is told of a cancellation.
 func waiting(t *testing.T, p program) {
 	d := p.connect(t, "full")
+	id := d.acquire("a")
+	d.hook("acquire ns-a").end("held") // the library's own limit
+	d.expect(id, protocol.Held)
+
 	cancelled := func(last string) (int64, string) {
 		id := d.acquire("a")
-		d.hook("acquire ns-a").end("held") // the library's own limit
 		h := d.hook("acquire ns-a")
+		h.order("keep a")
 		h.end("await-cancel")
 		d.cancel(id)
 		h.line()
 		h.end(last)
 		return id, h.thread
 	}
-	id, _ := cancelled("fail interrupted")
+	id, _ = cancelled("fail interrupted")
 	d.expectError(id, "interrupted", false)
 	id, _ = cancelled("held")
 	d.expectError(id, "gave up", false)
@@ -159,7 +166,7 @@ func waiting(t *testing.T, p program) {
 	d.expect(lease, protocol.OK)
 	d.cancel(lease) // too late
 	id = d.on(lease, protocol.Release)
-	d.hook("release a").on(thread).end("return")
+	d.hook("release a").on(thread).uncancelled().end("return")
 	d.expect(id, protocol.OK)
 }
 
@@ -287,17 +294,41 @@ func release(t *testing.T, p program) {
 	d.expect(d.on(b, protocol.Release), protocol.Lost)
 }
 
+// Each release has its own cancellation, which the library may ignore.
+func cancelledRelease(t *testing.T, p program) {
+	d := p.connect(t, "asking")
+	lease, thread := d.hold("a")
+	release := func(last string) int64 {
+		id := d.on(lease, protocol.Release)
+		h := d.hook("release a").on(thread).uncancelled()
+		h.end("await-cancel")
+		d.cancel(id)
+		h.line()
+		h.end(last)
+		return id
+	}
+	d.expectError(release("fail interrupted"), "interrupted", false)
+	d.expect(release("return"), protocol.OK)
+}
+
 func lossCallback(t *testing.T, p program) {
 	d := p.connect(t, "full")
 	a, thread := d.hold("a")
 	b, _ := d.hold("b")
+	failed, _ := d.hold("failed")
+	id := d.on(failed, protocol.Release)
+	d.hook("release failed").end("fail reset")
+	d.expect(id, protocol.Error)
 
-	// The callback comes from another thread, twice. That of a release is no loss.
-	id := d.on(b, protocol.Release)
+	// The callback comes from another thread, twice. It counts until a release has succeeded.
+	id = d.on(b, protocol.Release)
 	h := d.hook("release b")
 	h.order("lose b")
+	h.order("lose failed")
 	h.order("lose a")
 	h.order("lose a")
+	d.expectLoss(b)
+	d.expectLoss(failed)
 	d.expectLoss(a)
 	h.end("return")
 	d.expect(id, protocol.OK)
@@ -312,6 +343,8 @@ func lossCallback(t *testing.T, p program) {
 		h = d.hook("acquire ns-c")
 		h.order("keep first")
 		h.end("held")
+		d.expect(id, protocol.Held)
+		id = d.acquire("c")
 		h = d.hook("acquire ns-c")
 		h.order("keep second")
 		h.order("lose " + lost)
@@ -388,6 +421,7 @@ func reentrancy(t *testing.T, p program) {
 		if lost {
 			h.order("lose a")
 			d.expectLoss(outer)
+			d.expectLoss(inner)
 			want = protocol.Lost
 		}
 		h.end("return")
@@ -399,11 +433,54 @@ func reentrancy(t *testing.T, p program) {
 	d.expect(id, protocol.OK)
 }
 
+// A read inside a write is an ordinary try on the writer's thread, with a call of its own.
+func readInWrite(t *testing.T, p program) {
+	d := p.connect(t, "asking")
+	outer, thread := d.hold("a")
+	read := func(last string, want protocol.ResponseType) int64 {
+		id := d.send(protocol.Request{Type: protocol.Reenter, Lease: outer, Shared: true})
+		h := d.hook("try ns-a").on(thread)
+		if got := h.order("tell"); !strings.HasPrefix(got, "a true true ") {
+			t.Errorf("the adapter sees %q, want a shared call that is renewed", got)
+		}
+		h.order("keep inner")
+		h.order("valid-for")
+		h.end(last)
+		d.expect(id, want)
+		return id
+	}
+	read("held", protocol.Held)
+	read("fail timeout", protocol.Error)
+	inner := read("return inner", protocol.OK)
+
+	id := d.on(inner, protocol.Check)
+	d.hook("valid inner").on(thread).end("held")
+	d.expectLoss(inner)
+	d.expect(id, protocol.Lost)
+	id = d.on(inner, protocol.Release)
+	h := d.hook("release inner").on(thread)
+	h.end("await-cancel")
+	d.cancel(id)
+	h.line()
+	h.end("return")
+	d.expect(id, protocol.OK)
+
+	id = d.on(outer, protocol.Check)
+	d.hook("valid a").on(thread).end("return yes")
+	d.expect(id, protocol.OK)
+	id = d.on(outer, protocol.Release)
+	d.hook("release a").on(thread).uncancelled().end("return")
+	d.expect(id, protocol.OK)
+}
+
 func downgrade(t *testing.T, p program) {
 	d := p.connect(t, "full")
 	writer, thread := d.hold("a")
 	reader := d.on(writer, protocol.Downgrade)
-	d.hook("downgrade a").on(thread).end("return reader")
+	h := d.hook("downgrade a").on(thread)
+	h.order("lose a") // not the reader's
+	d.expectLoss(writer)
+	h.end("return reader")
 	d.expect(reader, protocol.OK)
 	d.expect(d.on(writer, protocol.Check), protocol.Lost)
 	d.expect(d.on(reader, protocol.Check), protocol.OK)
@@ -421,10 +498,13 @@ func downgrade(t *testing.T, p program) {
 	}
 }
 
-// Close cancels the acquires, and leaves the leases to the library.
+// Close cancels the acquires but no release, and leaves the leases to the library.
 func closing(t *testing.T, p program) {
 	d := p.connect(t, "full")
-	d.hold("a")
+	a, _ := d.hold("a")
+	c, _ := d.hold("c")
+	d.on(c, protocol.Release)
+	releasing := d.hook("release c")
 	waiter := d.acquire("b")
 	h := d.hook("acquire ns-b")
 	id := d.send(protocol.Request{Type: protocol.Close})
@@ -432,7 +512,9 @@ func closing(t *testing.T, p program) {
 	h.end("fail closed")
 	d.expectError(waiter, "closed", false)
 	h = d.hook("close -")
+	releasing.uncancelled()
 	h.order("lose a")
+	d.expectLoss(a)
 	h.end("return")
 	d.expect(id, protocol.OK)
 }

@@ -26,13 +26,14 @@ import (
 //	valid-for     declare a lease of one ttl
 //	valid-since   the same, counted from now
 //	await-cancel  wait for the language's cancellation signal
+//	cancelled     report whether that signal has come
 //	misbehave     do what libraries do: print, or leave a rejection unhandled
 //	throw         in Node, throw an exception that nobody catches
 //	tell          report the call and the environment
 //
 // The adapter is "plain", with nothing optional; "asking", with a test of validity and the library's
-// deadline, and a process for each client; or "full", with everything else. Only Go has "skewed", which
-// prints its wall-clock offset.
+// deadline, a read inside a write, and a process for each client; or "full", with everything else. Only Go
+// has "skewed", which prints its wall-clock offset.
 type toy struct {
 	env   lockproof.Env
 	calls sync.Map
@@ -81,6 +82,8 @@ func (y *toy) obey(ctx context.Context, order, argument string, call *lockproof.
 		call.ValidSince(time.Now(), call.TTL)
 	case "await-cancel":
 		<-ctx.Done()
+	case "cancelled":
+		return fmt.Sprint(ctx.Err() != nil)
 	case "misbehave":
 		fmt.Println("noise")
 	case "tell":
@@ -112,12 +115,13 @@ func (y *toy) adapter(variant string) lockproof.Adapter[string] {
 		TryAcquire: func(ctx context.Context, c call) (string, error) { return y.ask(ctx, "try", c.Key, c) },
 		Release:    func(ctx context.Context, lock string) error { return ask(ctx, "release", lock) },
 	}
+	reenter := func(ctx context.Context, lock string, c call) (string, error) { return y.ask(ctx, "reenter", lock, c) }
 	switch variant {
 	case "full":
 		a.LossCallback, a.Shared, a.NeedsExpiry, a.Permits = true, true, true, 3
 		a.Acquire = func(ctx context.Context, c call) (string, error) { return y.ask(ctx, "acquire", c.Key, c) }
 		a.Token = func(string) uint64 { return 1<<53 + 1 }
-		a.Reenter = func(ctx context.Context, lock string, c call) (string, error) { return y.ask(ctx, "reenter", lock, c) }
+		a.Lease, a.Reenter, a.NoReadInWrite = "renewed", reenter, true
 		a.Downgrade = func(ctx context.Context, lock string, c call) (string, error) {
 			return y.ask(ctx, "downgrade", lock, c)
 		}
@@ -129,6 +133,7 @@ func (y *toy) adapter(variant string) lockproof.Adapter[string] {
 	case "skewed":
 		a.SetWallOffset = func(offset time.Duration) { fmt.Println("offset", offset) }
 	case "asking":
+		a.Shared, a.Reenter = true, reenter
 		a.Remaining = func(string) time.Duration { return 7 * time.Second }
 		a.IsValid = func(ctx context.Context, lock string) (bool, error) {
 			err := ask(ctx, "valid", lock)

@@ -41,6 +41,7 @@ public class Adapter extends Lockproof<String> {
       case "lose": calls.get(argument).lost(); break;
       case "valid-for": call.validFor(env.ttl); break;
       case "valid-since": call.validFor(env.ttl, System.nanoTime()); break;
+      case "cancelled": return String.valueOf(Thread.currentThread().isInterrupted());
       case "misbehave": System.out.println("noise"); break;
       case "await-cancel":
         while (!Thread.currentThread().isInterrupted()) {
@@ -63,6 +64,8 @@ public class Adapter extends Lockproof<String> {
     Full() {
       lossCallback = shared = needsExpiry = true;
       permits = 3;
+      lease = "renewed";
+      readInWrite = false;
     }
     @Override protected String acquire(Call call) throws Exception { return ask("acquire", call.key, call); }
     @Override protected long token(String lock) { return (1L << 53) + 1; }
@@ -74,7 +77,11 @@ public class Adapter extends Lockproof<String> {
   }
 
   static class Asking extends Adapter {
-    Asking() { manyClients = false; }
+    Asking() {
+      manyClients = false;
+      shared = true;
+    }
+    @Override protected String reenter(String lock, Call call) throws Exception { return ask("reenter", lock, call); }
     @Override protected boolean isValid(String lock) throws Exception { return ask("valid", lock, null) != null; }
     @Override protected Duration remaining(String lock) { return Duration.ofSeconds(7); }
   }

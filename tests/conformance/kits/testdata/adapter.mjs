@@ -20,6 +20,7 @@ const orders = {
   'valid-for': call => call.validFor(env.ttl),
   'valid-since': call => call.validFor(env.ttl, process.hrtime.bigint()),
   'await-cancel': async ({ signal }) => void (signal.aborted || (await once(signal, 'abort'))),
+  cancelled: call => call.signal.aborted,
   misbehave() {
     console.log('noise')
     Promise.reject(new Error('nobody handles this'))
@@ -47,11 +48,11 @@ const plain = {
     return ask('connect')
   },
   tryAcquire: call => ask('try', call.key, call),
-  release: lock => ask('release', lock),
+  release: lock => ask('release', lock, calls[lock]),
 }
 
 const full = {
-  ...plain, lossCallback: true, shared: true, needsExpiry: true, permits: 3,
+  ...plain, lossCallback: true, shared: true, needsExpiry: true, permits: 3, lease: 'renewed', readInWrite: false,
   acquire: call => ask('acquire', call.key, call),
   token: () => 2n ** 53n + 1n,
   reenter: (lock, call) => ask('reenter', lock, call),
@@ -62,7 +63,7 @@ const full = {
 }
 
 const asking = {
-  ...plain, manyClients: false,
+  ...plain, manyClients: false, shared: true, reenter: full.reenter,
   isValid: async lock => (await ask('valid', lock)) !== null,
   remaining: () => 7000,
 }

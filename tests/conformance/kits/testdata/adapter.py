@@ -46,6 +46,8 @@ class Plain(lockproof.Adapter):
             woken = threading.Event()
             call.on_cancel(woken.set)
             woken.wait()
+        elif order == "cancelled":
+            return str(call.cancelled.is_set()).lower()
         elif order == "misbehave":
             print("noise", flush=True)
             os.write(1, b"noise\n")
@@ -61,12 +63,12 @@ class Plain(lockproof.Adapter):
         return self.ask("try", call.key, call)
 
     def release(self, lock):
-        self.ask("release", lock)
+        self.ask("release", lock, calls.get(lock))
 
 
 class Full(Plain):
     loss_callback = shared = needs_expiry = True
-    permits = 3
+    permits, lease, read_in_write = 3, "renewed", False
 
     def acquire(self, call):
         return self.ask("acquire", call.key, call)
@@ -91,7 +93,7 @@ class Full(Plain):
 
 
 class Asking(Plain):
-    many_clients = False
+    many_clients, shared, reenter = False, True, Full.reenter
 
     def is_valid(self, lock):
         return self.ask("valid", lock) is not None
