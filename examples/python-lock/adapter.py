@@ -11,6 +11,7 @@ import redislock
 
 class RedisLock(lockproof.Adapter):
     name = "python-lock"
+    lease = "renewed"
     loss_callback = True
 
     def promises(self):

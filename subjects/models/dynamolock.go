@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // DynamoLock returns a model of dynamolock.
@@ -21,7 +22,8 @@ func DynamoLock() subjects.Subject {
 		Source:          "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
 		Breaks:          "mutual-exclusion", // if a holder is suspended
 		ValueConditions: true, Promises: dynamoLockPromises,
-		New: func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },
+		Lease: protocol.AutoRenewed,
+		New:   func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },
 	}
 }
 

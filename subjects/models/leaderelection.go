@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // LeaderElection returns a model of client-go's leader election on a Kubernetes Lease.
@@ -19,6 +20,7 @@ func LeaderElection() subjects.Subject {
 		Source:     "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
 		Breaks:     "lock-linearizability", // if a leader was paused or partitioned
 		LossSignal: true,
+		Lease:      protocol.AutoRenewed,
 		Promises:   leaderElectionPromises,
 		New:        func(env subjects.Env) (subjects.Locker, error) { return newElectorLocker(env), nil },
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // NATSLock returns a model of natslock.
@@ -19,6 +20,7 @@ func NATSLock() subjects.Subject {
 		Breaks:     "mutual-exclusion",
 		BucketTTL:  true,
 		LossSignal: true,
+		Lease:      protocol.AutoRenewed,
 		Raw:        true,
 		Promises:   natslockPromises,
 		New:        func(env subjects.Env) (subjects.Locker, error) { return newNATSLock(env), nil },

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // Mutants returns variants of the reference lock with one injected bug each. Some bugs are inside
@@ -145,6 +146,7 @@ func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Loc
 	return subjects.Subject{
 		Name: name, Summary: "mutant: " + summary, Source: "lock/, with one rule broken",
 		Mutant: true, Breaks: breaks, Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true, New: build,
+		Lease: protocol.AutoRenewed,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // semaphoreHolders is the number of permits.
@@ -17,7 +18,8 @@ func Semaphore() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
 		Promises: semaphorePromises, Preemptible: true, LossSignal: true,
-		New: func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
+		Lease: protocol.AutoRenewed,
+		New:   func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
 	}
 }
 

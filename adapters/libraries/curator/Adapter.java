@@ -74,6 +74,7 @@ public class Adapter extends Lockproof<Adapter.Held> {
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "Curator";
+    adapter.lease = "renewed";
     adapter.lossCallback = true;
     adapter.run();
   }

@@ -76,6 +76,7 @@ public class Adapter extends Lockproof<LockItem> {
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "DynamoDB Lock Client";
+    adapter.lease = "renewed";
     adapter.lossCallback = true;
     adapter.run();
   }

@@ -10,6 +10,7 @@ import filelock
 
 class FileLock(lockproof.Adapter):
     name = f"filelock {filelock.__version__}"
+    lease = "connection"
     locks = {}
 
     def try_acquire(self, call):

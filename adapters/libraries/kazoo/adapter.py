@@ -8,6 +8,7 @@ from kazoo.version import __version__
 
 class Kazoo(lockproof.Adapter):
     name = f"kazoo {__version__}"
+    lease = "renewed"
     shared = loss_callback = True
 
     def connect(self):

@@ -21,6 +21,7 @@ def run(coroutine):
 
 class NatsSemaphore(lockproof.Adapter):
     name = "nats-semaphore"
+    lease = "renewed"
 
     def connect(self):
         self.connection = run(nats.connect(f"nats://{self.env.address}"))

@@ -24,7 +24,7 @@ func main() { lockproof.RunMany(newAdapter) }
 func newAdapter() lockproof.Adapter[*pglock.Lock] {
 	var client *pglock.Client
 	return lockproof.Adapter[*pglock.Lock]{
-		Name: "pglock",
+		Name: "pglock", Lease: "renewed",
 		Connect: func(env lockproof.Env) (err error) {
 			client, err = connect(env)
 			return err

@@ -9,6 +9,7 @@ from redis.lock import Lock
 
 class RedisPy(lockproof.Adapter):
     name = f"redis-py {redis.__version__}"
+    lease = "fixed"
 
     def connect(self):
         self.redis = redis.StrictRedis(self.env.host, self.env.port, password=self.env.password)

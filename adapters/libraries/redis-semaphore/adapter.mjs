@@ -20,6 +20,7 @@ async function acquire(call, options, signal) {
 
 run({
   name: 'redis-semaphore',
+  lease: 'renewed',
   lossCallback: true,
 
   connect({ host, port, password }) {

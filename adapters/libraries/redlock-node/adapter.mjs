@@ -14,6 +14,7 @@ function refused(error) {
 
 run({
   name: 'redlock (Node)',
+  lease: 'fixed',
 
   connect({ addresses, password }) {
     servers = addresses.map(a => new Redis(`redis://${a}`, { password }).on('error', e => console.error(e.message)))

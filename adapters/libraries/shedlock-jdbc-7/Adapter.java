@@ -47,6 +47,7 @@ public class Adapter extends Lockproof<SimpleLock> {
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "ShedLock (JDBC)";
+    adapter.lease = "fixed";
     adapter.run();
   }
 }

@@ -35,6 +35,7 @@ public class Adapter extends Lockproof<SimpleLock> {
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "ShedLock (JDBC)";
+    adapter.lease = "fixed";
     adapter.usingDbTime = java.util.List.of(args).contains("usingDbTime");
     adapter.run();
   }

@@ -45,6 +45,7 @@ public class Adapter extends Lockproof<SimpleLock> {
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "ShedLock (Redis)";
+    adapter.lease = "fixed";
     adapter.safeUpdate = java.util.List.of(args).contains("safeUpdate");
     adapter.run();
   }

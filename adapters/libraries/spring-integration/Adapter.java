@@ -48,6 +48,7 @@ public class Adapter extends Lockproof<Lock> {
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "Spring Integration";
+    adapter.lease = "fixed";
     adapter.run();
   }
 }

@@ -7,6 +7,7 @@ import walrus
 
 class Walrus(lockproof.Adapter):
     name = f"walrus {walrus.__version__}"
+    lease = "fixed"
 
     def open(self):
         return walrus.Database(self.env.host, self.env.port, password=self.env.password)

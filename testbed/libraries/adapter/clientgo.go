@@ -41,7 +41,7 @@ type elector struct {
 func clientGoAdapter() lockproof.Adapter[elector] {
 	c := new(electionClient)
 	return lockproof.Adapter[elector]{
-		Name: "client-go leader election", LossCallback: true, Connect: c.connect,
+		Name: "client-go leader election", Lease: "renewed", LossCallback: true, Connect: c.connect,
 		SetWallOffset: func(offset time.Duration) { c.offset.Store(int64(offset)) },
 		TryAcquire: func(ctx context.Context, call *lockproof.Call) (elector, error) {
 			ctx, cancel := context.WithTimeout(ctx, call.TTL) // an elector retries after errors
@@ -86,9 +86,14 @@ func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try
 	}, &c.offset})
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	leads := make(chan struct{})
 	config.Callbacks.OnStartedLeading = func(leading context.Context) {
-		context.AfterFunc(leading, call.Lost)
+		context.AfterFunc(leading, func() {
+			if running.Err() == nil { // or the release has ended it
+				call.Lost()
+			}
+		})
 		close(leads)
 	}
 	config.Callbacks.OnNewLeader = func(leader string) {
@@ -98,9 +103,9 @@ func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try
 	}
 	le, err := leaderelection.NewLeaderElector(config)
 	if err != nil {
+		stop()
 		return elector{}, err
 	}
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	e := elector{stop, make(chan struct{})}
 	go func() {
 		defer close(e.done)

@@ -20,7 +20,7 @@ import (
 func etcdMutexAdapter() lockproof.Adapter[*etcdLock] {
 	c := new(etcdClient)
 	return lockproof.Adapter[*etcdLock]{
-		Name: "etcd concurrency.Mutex", LossCallback: true, Connect: c.connect,
+		Name: "etcd concurrency.Mutex", Lease: "renewed", LossCallback: true, Connect: c.connect,
 		Disconnect: func() { _ = c.client.Close() },
 		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*etcdLock, error) {
 			return c.acquire(ctx, call, (*concurrency.Mutex).TryLock)

@@ -21,7 +21,7 @@ import (
 func pgAdvisoryAdapter() lockproof.Adapter[func() error] {
 	var pool *pgxpool.Pool
 	return lockproof.Adapter[func() error]{
-		Name: "pg_advisory_lock with pgx", LossCallback: true,
+		Name: "pg_advisory_lock with pgx", Lease: "connection", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
 			pool, err = connectPostgres(env)
 			return err

@@ -55,7 +55,7 @@ func redislockAdapter() lockproof.Adapter[redislockLock] {
 		})}, nil
 	}
 	return lockproof.Adapter[redislockLock]{
-		Name: "redislock", LossCallback: true,
+		Name: "redislock", Lease: "renewed", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
 			client, err = connectRedis(env)
 			if err == nil {

@@ -27,7 +27,7 @@ func redsyncAdapter() lockproof.Adapter[*redsyncLock] {
 		return func(ctx context.Context, call *lockproof.Call) (*redsyncLock, error) {
 			l := &redsyncLock{mutex: locks.NewMutex(redisKey(call), redsync.WithExpiry(call.TTL), redsync.WithRetryDelay(call.PollEvery))}
 			if err := lock(l.mutex, ctx); redsyncTaken(err) {
-				return nil, lockproof.ErrHeld // also after Lock's 32 tries; the kit then calls it again
+				return nil, lockproof.ErrHeld // also after Lock's 32 tries
 			} else if err != nil {
 				return nil, err
 			}
@@ -37,7 +37,7 @@ func redsyncAdapter() lockproof.Adapter[*redsyncLock] {
 		}
 	}
 	return lockproof.Adapter[*redsyncLock]{
-		Name: "redsync", LossCallback: true,
+		Name: "redsync", Lease: "renewed", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
 			client, err = connectRedis(env)
 			if err == nil {
