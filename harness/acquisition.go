@@ -28,7 +28,15 @@ type Acquisition struct {
 	persist bool
 	grant   *grant         // nil unless it was granted
 	inner   subjects.Lease // from Reenter
-	calls   []history.Op   // that have not returned; the first is in progress
+	calls   []leaseCall    // that have not returned; the first is in progress
+	// interrupt cancels the call on the lease that is in progress, or is nil.
+	interrupt func()
+}
+
+// leaseCall is a call on a lease. shared is the mode of a reentry.
+type leaseCall struct {
+	op     history.Op
+	shared bool
 }
 
 // Phase is the stage of an Acquisition.
@@ -61,6 +69,8 @@ type Status struct {
 	// Believed reports that it is Holding, and that the holder knows of no expiry or loss.
 	Believed, Expired bool
 	Shared, Canceled  bool
+	// Reentered reports that the lease has an inner one, and Unreleased that its release failed and may be repeated.
+	Reentered, Unreleased bool
 	// Renewable reports that the lease has a manual renewal, and Closable that its client can be closed.
 	Renewable, Closable bool
 }
@@ -122,7 +132,8 @@ func (a *Acquisition) acquire(ctx context.Context, c *client) {
 	// goesOn ends the acquire with err, unless it is to be repeated.
 	goesOn := func(err error) (again bool) {
 		a.update(func(s *Status) {
-			again = a.persist && ctx.Err() == nil
+			// A library may limit a wait, and its caller then waits again.
+			again = (a.persist || !a.options.Try && errors.Is(err, lock.ErrHeld)) && ctx.Err() == nil
 			if !s.Canceled {
 				s.Err = err
 			}
@@ -199,7 +210,8 @@ func (c *client) ownTimes(own subjects.CallTimes, start, end *time.Duration) boo
 func (a *Acquisition) Status() Status {
 	a.mu.Lock()
 	s, t, g := a.status, a.task, a.grant
-	s.Busy = s.Phase == Waiting || slices.ContainsFunc(a.calls, func(op history.Op) bool { return op != history.OpAsk })
+	s.Busy = s.Phase == Waiting || slices.ContainsFunc(a.calls, func(k leaseCall) bool { return k.op != history.OpAsk })
+	s.Reentered = a.inner != nil
 	a.mu.Unlock()
 	if t == nil {
 		return s
@@ -207,7 +219,7 @@ func (a *Acquisition) Status() Status {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
 	if t.c.dead {
-		s.Phase, s.Busy = Done, false
+		s.Phase, s.Busy, s.Unreleased = Done, false, false
 	}
 	if g != nil {
 		s.Believed, s.Expired = s.Phase == Holding && !g.ended && !g.expired, g.expired
@@ -286,6 +298,17 @@ func (a *Acquisition) Cancel() {
 	}
 }
 
+// Interrupt is like Cancel, but also cancels a call on the lease.
+func (a *Acquisition) Interrupt() {
+	a.Cancel()
+	a.mu.Lock()
+	interrupt := a.interrupt
+	a.mu.Unlock()
+	if interrupt != nil {
+		interrupt()
+	}
+}
+
 var errNoReturn = errors.New("the call did not return in time")
 
 // Release cancels the acquire, or releases the lease if it was granted. It returns the error of the release,
@@ -307,55 +330,73 @@ func (a *Acquisition) Release(limit time.Duration) error {
 	return a.Err()
 }
 
-// Call asks for a call on the lease, and returns at once. It does nothing unless the phase is Holding. op is
-// OpRelease, OpAsk (a query), OpExtend, OpReenter, OpLeave, OpDowngrade or OpClose of package history.
-func (a *Acquisition) Call(op history.Op) {
-	first := false
+// Call asks for a call on the lease, and returns at once. op is OpRelease, OpAsk (a query), OpExtend, OpReenter,
+// OpLeave, OpDowngrade or OpClose of package history, which do nothing unless the phase is Holding; or OpRepeat,
+// which does nothing unless the lease is Unreleased.
+func (a *Acquisition) Call(op history.Op) { a.call(leaseCall{op: op}) }
+
+// ReenterShared is like Call with OpReenter, for a shared inner lease.
+func (a *Acquisition) ReenterShared() { a.call(leaseCall{history.OpReenter, true}) }
+
+func (a *Acquisition) call(k leaseCall) {
 	a.mu.Lock()
-	if n := len(a.calls); a.status.Phase == Holding && (op != history.OpAsk || n < 2 || a.calls[n-1] != op) {
-		a.calls, first = append(a.calls, op), n == 0
-		if op == history.OpRelease {
-			a.status.Phase = Releasing
-		}
+	n, s := len(a.calls), &a.status
+	made := s.Phase == Holding && (k.op != history.OpAsk || n < 2 || a.calls[n-1] != k)
+	if k.op == history.OpRepeat {
+		made, s.Unreleased = s.Unreleased, false
+	}
+	if made {
+		a.calls = append(a.calls, k)
+	}
+	if made && k.op == history.OpRelease {
+		s.Phase = Releasing
 	}
 	a.mu.Unlock()
-	if first {
+	if made && n == 0 {
 		a.d.run.dispatcher.submit(a.client, a.makeCalls)
-	}
-}
-
-// ReleaseAgain repeats a release that failed for another reason than a loss. It returns at once.
-func (a *Acquisition) ReleaseAgain() {
-	if s, g := a.Status(), a.granted(); s.Released > 0 && s.Err != nil && !errors.Is(s.Err, lock.ErrLost) && !g.c.crashed() {
-		a.d.run.dispatcher.submit(a.client, func(ctx context.Context, _ *client) { _ = g.lease.Release(ctx) })
 	}
 }
 
 // makeCalls runs on a task of the client until no call is left.
 func (a *Acquisition) makeCalls(ctx context.Context, c *client) {
 	for more := true; more; {
+		ctx, cancel := context.WithCancel(ctx)
 		a.mu.Lock()
-		op, g := a.calls[0], a.grant
+		k, g := a.calls[0], a.grant
+		if k.op != history.OpAsk {
+			a.interrupt = func() {
+				c.record(g.callEvent(history.OpCancel, history.Info))
+				cancel()
+			}
+		}
 		a.mu.Unlock()
 		var err error
 		if c == g.c { // or it has crashed
-			err = a.makeCall(ctx, op, g)
+			err = a.makeCall(ctx, k, g)
 		}
+		cancel()
 		a.update(func(s *Status) {
-			a.calls = a.calls[1:]
+			a.calls, a.interrupt = a.calls[1:], nil
 			more = len(a.calls) > 0
-			if op != history.OpAsk {
+			if k.op != history.OpAsk {
 				s.Err = err
 			}
-			if op == history.OpRelease || op == history.OpClose || op == history.OpDowngrade && err != nil {
+			if k.op == history.OpRelease || k.op == history.OpClose || k.op == history.OpDowngrade && err != nil {
 				s.Phase = Done
+			}
+			if k.op == history.OpRelease || k.op == history.OpRepeat {
+				s.Unreleased = err != nil && !errors.Is(err, lock.ErrLost)
 			}
 		})
 	}
 }
 
-func (a *Acquisition) makeCall(ctx context.Context, op history.Op, g *grant) error {
-	switch op {
+func (g *grant) callEvent(op history.Op, phase history.Phase) history.Event {
+	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
+}
+
+func (a *Acquisition) makeCall(ctx context.Context, k leaseCall, g *grant) error {
+	switch k.op {
 	case history.OpAsk:
 		g.refresh(ctx)
 		return nil
@@ -365,57 +406,72 @@ func (a *Acquisition) makeCall(ctx context.Context, op history.Op, g *grant) err
 	case history.OpRelease:
 		return a.release(ctx, g)
 	}
-	e := history.Event{Client: a.client, Lock: a.name, Grant: g.event.Grant, Op: op, Phase: history.Invoke}
+	e := g.callEvent(k.op, history.Invoke)
+	if k.shared {
+		e.Mode = history.Shared
+	}
 	g.c.record(e)
-	err := a.changeLease(ctx, op, g)
+	err := a.changeLease(ctx, k, g)
 	g.poll()
 	switch {
-	case op == history.OpExtend && errors.Is(err, errors.ErrUnsupported): // a Go program declares it before it has a lease
+	case err == nil:
+		e.Phase = history.OK
+	case k.op == history.OpExtend && errors.Is(err, errors.ErrUnsupported): // a Go program declares it before it has a lease
 		a.update(func(s *Status) { s.Renewable = false })
 		e.Phase, err = history.Info, nil
-	case err != nil:
-		e.Phase, e.Detail = history.Fail, err.Error()
+	case k.shared && errors.Is(err, lock.ErrHeld): // not every lock allows it
+		e.Phase, err = history.Info, nil
+	case k.op == history.OpRepeat && !errors.Is(err, lock.ErrLost):
+		e.Phase, e.Detail = history.Info, err.Error()
 	default:
-		e.Phase = history.OK
+		e.Phase, e.Detail = history.Fail, err.Error()
 	}
 	g.c.record(e)
 	return err
 }
 
 // changeLease makes one of the calls that have no event of their own outside of probes.
-func (a *Acquisition) changeLease(ctx context.Context, op history.Op, g *grant) error {
-	reentrant, reenters := g.lease.(subjects.Reentrant)
-	_, downgrades := g.lease.(subjects.Downgrader)
-	switch {
-	case op == history.OpExtend:
+func (a *Acquisition) changeLease(ctx context.Context, k leaseCall, g *grant) error {
+	var inner subjects.Lease
+	err := errors.ErrUnsupported
+	switch k.op {
+	case history.OpExtend:
 		return g.renew(ctx)
-	case op == history.OpReenter && reenters:
-		inner, err := reentrant.Reenter(ctx)
-		if err == nil {
-			a.inner = inner
+	case history.OpRepeat:
+		return g.lease.Release(ctx)
+	case history.OpLeave:
+		a.update(func(*Status) { inner, a.inner = a.inner, nil })
+		if inner == nil {
+			return nil
 		}
-		return err
-	case op == history.OpLeave && a.inner != nil:
-		inner := a.inner
-		a.inner = nil
 		return inner.Release(ctx)
-	case op == history.OpLeave:
-		return nil
-	case op == history.OpDowngrade && downgrades:
+	case history.OpDowngrade:
+		if _, ok := g.lease.(subjects.Downgrader); !ok {
+			return err
+		}
 		reader, err := a.task.convertToShared(ctx, g, false)
 		if reader != nil {
 			a.update(func(s *Status) { a.grant, s.Shared = reader, true })
 		}
 		return err
 	}
-	return errors.ErrUnsupported
+	if l, ok := g.lease.(subjects.Reentrant); ok && !k.shared {
+		inner, err = l.Reenter(ctx)
+	}
+	if l, ok := g.lease.(subjects.ReadReentrant); ok && k.shared {
+		inner, err = l.ReenterShared(ctx)
+	}
+	if err == nil {
+		a.update(func(*Status) { a.inner = inner })
+	}
+	return err
 }
 
 // release releases the inner lease, if there is one, and then the lease.
 func (a *Acquisition) release(ctx context.Context, g *grant) error {
 	var innerErr error
 	if a.inner != nil {
-		innerErr = a.makeCall(ctx, history.OpLeave, g)
+		innerErr = a.makeCall(ctx, leaseCall{op: history.OpLeave}, g)
 	}
 	var start, end time.Duration
 	err := a.task.releaseWith(ctx, g, func(ctx context.Context) error {

@@ -28,12 +28,21 @@ func (unsupported) Unwrap() error { return errors.ErrUnsupported }
 func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
 	firing := -1 // guarded by d.mu
 	event := history.Event{Op: faultOp(f), Phase: history.Invoke, Client: max(0, f.Target)}
+	ended := sync.OnceFunc(func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.firings[firing].Until = d.Now()
+		d.Note(history.Event{Op: event.Op, Phase: history.OK, Client: event.Client})
+	})
 	stop, err := d.inject(f, func() {
 		d.mu.Lock()
 		firing = len(d.firings)
 		d.firings = append(d.firings, sim.Firing{Fault: f, At: d.Now()})
 		d.mu.Unlock()
 		d.Note(event)
+		if isInstant(f) {
+			ended()
+		}
 		if fired != nil {
 			fired()
 		}
@@ -44,13 +53,18 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	return sync.OnceValue(func() error {
 		err := stop()
 		d.mu.Lock()
-		defer d.mu.Unlock()
-		if firing >= 0 {
-			d.firings[firing].Until = d.Now()
-			d.Note(history.Event{Op: event.Op, Phase: history.OK, Client: event.Client})
+		hasFired := firing >= 0
+		d.mu.Unlock()
+		if hasFired {
+			ended()
 		}
 		return err
 	}), nil
+}
+
+// isInstant reports whether f is over once it has fired.
+func isInstant(f fault.Fault) bool {
+	return f.Kind == fault.TargetedReset || f.Kind == fault.TargetedReject
 }
 
 // faultOp returns the operation that records f. A crash has none: the client records it.

@@ -67,12 +67,14 @@ type Script struct {
 	Skewed []int
 	// Fault, if set, is a fault of client 0 or of the server that Play may inject, and that the Lab prepares.
 	Fault fault.Fault
+	// KeepsVictim lets client 0 come from, and go on to, other such scripts. They must not disturb it.
+	KeepsVictim bool
 	// Play makes the calls, after each client has acquired and released a lock. It may block only in the
 	// Driver's methods, since it may run in the simulator, and must wait for the tasks that it starts.
 	Play func(*Driver) error
 }
 
-// Placement says where the clients of a live script come from. Client 0 is always new.
+// Placement says where the clients of a live script come from. Client 0 is new, unless KeepsVictim is set.
 type Placement int
 
 // The placements, from the most to the least expensive.
@@ -103,7 +105,7 @@ func (lab *Lab) Run(ctx context.Context, s Script) error {
 	return lab.secrets.Error(lab.runLive(ctx, s))
 }
 
-// Memory returns the most memory, in bytes, that a client with a process of its own was seen to use.
+// Memory returns the memory, in bytes, that the process of the first client used after its first turn.
 func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
 
 // Close stops all clients and closes the backend, if one is open. No Run may be in progress.
@@ -185,7 +187,10 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 		err = ended // any other error is a consequence
 	}
 	if err == nil && s.Placement != Fresh && !d.abandoned {
-		l.slots[0].crash(nil)
+		l.keptVictim = s.KeepsVictim
+		if !l.keptVictim {
+			l.slots[0].crash(nil)
+		}
 		lab.mu.Lock()
 		defer lab.mu.Unlock()
 		lab.idle = append(lab.idle, l)
@@ -196,7 +201,7 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 
 // playLive plays a script whose clients are ready.
 func (d *Driver) playLive(s Script) (err error) {
-	if process := d.live.slots[0].program.ownProcess(); process != nil && d.live.pool == nil && d.lab.Memory() == 0 {
+	if process := d.live.slots[0].program.ownProcess(); process != nil && d.lab.Memory() == 0 {
 		d.lab.memory.Store(process.Memory())
 	}
 	if s.Fault.Kind == fault.LostWrite {
@@ -233,6 +238,13 @@ func (lab *Lab) prepare(ctx context.Context, s Script) (l *liveRun, cold []int, 
 		for i := 1; i < s.Scenario.Clients; i++ {
 			cold = append(cold, i)
 		}
+	}
+	if l.keptVictim && s.KeepsVictim {
+		l.slots[0].program.serve(s)
+		return l, []int{0}, nil // its turn holds up the start of further scripts while the host is busy
+	}
+	if l.keptVictim {
+		l.slots[0].crash(nil)
 	}
 	err = l.slots[0].placeFor(s)
 	if l.begun.Load() {
@@ -288,6 +300,15 @@ func (s *slot) placeFor(script Script) error {
 		p.lane.probe = script.Scenario.Probe.Name()
 	}
 	return err
+}
+
+// serve notes that the client goes on to another script.
+func (p *programState) serve(s Script) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s.Scenario.Probe != nil {
+		p.earlier, p.lane.probe = append(p.earlier, p.lane.probe), s.Scenario.Probe.Name()
+	}
 }
 
 // stop stops the clients of a world. A shared process may go on connecting to their proxies, which must

@@ -169,7 +169,7 @@ func (in *incarnation) join(env subjects.Env) (subjects.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
-	p.lane.successor = !lane.successor // what a crashed client leaves in its process must not reach the next
+	p.lane.successor = !lane.successor && lane.client == 0 // what a crashed client leaves in its process must not reach the next
 	p.mu.Unlock()
 	s, err := in.slot.run.pool.join(in.slot.run, lane)
 	if err != nil {

@@ -32,7 +32,9 @@ const liveNoticeSlack = 500 * time.Millisecond
 // liveRun is one run against a real server.
 type liveRun struct {
 	*run
-	instance backend.Instance
+	// keptVictim is set if client 0 has outlasted its script.
+	keptVictim bool
+	instance   backend.Instance
 	// secrets redacts messages from the server, its client library and the subject.
 	secrets *redact.Redactor
 	// namespace holds the run's data.

@@ -1,6 +1,10 @@
 package harness
 
-import "time"
+import (
+	"time"
+
+	"github.com/lockproof/lockproof/harness/script"
+)
 
 // ProbeStatus is the result of one probe.
 type ProbeStatus string
@@ -12,6 +16,8 @@ const (
 	// ProbeLimitation means that the victim went on believing in a lease that had ended, in a lock
 	// that offers nothing against that, or that the server broke its contract.
 	ProbeLimitation ProbeStatus = "limitation"
+	// ProbeWarning means that a brief fault cost a lease or blocked the lock, and nobody was misled.
+	ProbeWarning ProbeStatus = "warning"
 	// ProbeNotReached means that the fault did not fire.
 	ProbeNotReached ProbeStatus = "not reached"
 	// ProbeUnknown means that the run decides nothing, for example because the host stalled.
@@ -25,6 +31,10 @@ type Outcome struct {
 	Reason string `json:"reason,omitempty"`
 	// Validity is how long the first grant was valid for its holder, or 0 if the lock has no deadline.
 	Validity time.Duration `json:"validity_ns,omitempty"`
+	// Manual and Closes are as in history.Profile, for the first grant.
+	Manual, Closes bool `json:"-"`
+	// Situation is the state in which the fault left the clients, if a continuation can follow.
+	Situation *script.Situation `json:"-"`
 	// Steps are the parts of the script that were run, in order.
 	Steps []StepSpan `json:"steps,omitempty"`
 	// Stray is a line that a program wrote among the messages of the protocol, or "".

@@ -91,6 +91,10 @@ const (
 	OpReenter
 	OpLeave
 	OpDowngrade
+	// OpRepeat repeats the failed release of Grant: invoke, then ok, fail or info, as for OpRelease.
+	OpRepeat
+	// OpCancel (info) records that the caller canceled its call on Grant.
+	OpCancel
 	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
 	OpSkip
 )
@@ -101,7 +105,7 @@ func (o Op) OfProbe() bool { return OpDelay <= o && o <= OpSkip }
 var opNames = [...]string{"invalid", "acquire", "renew", "release", "expire", "lost", "crash", "read", "write",
 	"resume", "give-up", "ask", "inspect", "tamper", "close", "tasks", "load", "store",
 	"delay", "cut", "pause", "skew", "outage", "breach", "stall", "start", "request", "extend", "reenter", "leave",
-	"downgrade", "skip"}
+	"downgrade", "repeat", "cancel", "skip"}
 
 func (o Op) String() string {
 	if int(o) < len(opNames) {
@@ -384,13 +388,13 @@ func (e *Event) checkPhase() error {
 			return fmt.Errorf("acquire %v with grant %d: grant must be set on the ok, and only there", e.Phase, e.Grant)
 		}
 		return nil
-	case OpRenew, OpRelease, OpExtend, OpReenter, OpLeave, OpDowngrade:
+	case OpRenew, OpRelease, OpExtend, OpReenter, OpLeave, OpDowngrade, OpRepeat:
 	case OpDelay, OpCut, OpPause, OpSkew, OpOutage, OpBreach, OpStall:
 		if e.Phase != Invoke && e.Phase != OK {
 			return fmt.Errorf("%v %v: phase must be invoke or ok", e.Op, e.Phase)
 		}
 		return e.checkNoGrant()
-	case OpExpire, OpLost, OpResume:
+	case OpExpire, OpLost, OpResume, OpCancel:
 		if e.Phase != Info {
 			return fmt.Errorf("%v %v: phase must be info", e.Op, e.Phase)
 		}

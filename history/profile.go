@@ -22,6 +22,9 @@ type Profile struct {
 	Permanent bool `json:"permanent,omitempty"`
 	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`
+	// Manual reports that a lease can be renewed manually, and Closes that a client can be closed.
+	Manual bool `json:"manual,omitempty"`
+	Closes bool `json:"closes,omitempty"`
 	// PollEvery is the interval between a waiter's requests, or 0 if it does not poll.
 	PollEvery Duration `json:"poll_every,omitzero"`
 	// HandOff is the time from a release to the grant to a waiter.
@@ -48,6 +51,15 @@ func (m Profile) Validate() error {
 // Tied reports whether the lock ends with its holder's connection or process, and not by expiry.
 func (m Profile) Tied(ttl time.Duration) bool { return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4 }
 
+// TakeoverLimit returns how long to wait for the lock of a crashed holder, while it is being measured. Unless
+// the holder has reported its lease, that covers those of libraries that ignore the ttl, which last up to a minute.
+func (m Profile) TakeoverLimit(ttl time.Duration) time.Duration {
+	if m.Deadline {
+		return m.Timing(max(ttl, m.Lease.D())).Patience(Hit)
+	}
+	return 70 * time.Second
+}
+
 // StartupTime is how long a client may need to start and connect, or to reconnect after a fault.
 const StartupTime = 10 * time.Second
 
@@ -67,6 +79,8 @@ type Timing struct {
 	WakeUp time.Duration
 	// Silence is how long a client may go on sending requests for a lock that it has given up.
 	Silence time.Duration
+	// Brief is the length of a fault that leaves a holder time to renew, and so should cost nothing.
+	Brief time.Duration
 	// patience is the result of Patience for an undisturbed client.
 	patience time.Duration
 }
@@ -87,6 +101,8 @@ func (m Profile) Timing(ttl time.Duration) Timing {
 		WakeUp:  period/4 + 2*handOff + min(m.PollEvery, m.Takeover/4).D(),
 		// A release may be retried, but that is pointless once the lease has expired.
 		Silence: 3 * period,
+		// At least as much time is left as the fault took.
+		Brief: min(ttl/4, (period-m.RenewEvery.D())/2),
 		// A write in doubt may cost one lease, and its retry another. This allows for twice that.
 		patience: 4*period + notice,
 	}

@@ -16,7 +16,7 @@ type episode struct {
 	client   int
 	lock     string
 	from, to time.Duration // to is forever if it did not end
-	// gaveUp is when the caller of an acquire gave up, or forever.
+	// gaveUp is when the caller gave up, or forever.
 	gaveUp time.Duration
 	try    bool
 	// result is the event that ended it: a return, a crash, or the zero Event.
@@ -35,7 +35,7 @@ func (e *episode) hits(client int) bool {
 func (e *episode) succeeded() bool { return e.result.Phase == history.OK }
 func (e *episode) refused() bool   { return e.result.Held || e.result.Limit }
 func (e *episode) failed() bool {
-	unsupported := e.op == history.OpExtend && e.result.Phase == history.Info
+	unsupported := (e.op == history.OpExtend || e.op == history.OpReenter) && e.result.Phase == history.Info
 	return e.result.Op == e.op && !e.succeeded() && !e.refused() && !unsupported
 }
 
@@ -78,7 +78,8 @@ func newProbeCheck(x *index, p *history.Params) *probeCheck {
 			p := &all[i]
 			same := p.client == e.Client && p.lock == e.Lock && (p.op.OfProbe() || processes[i] == e.Process)
 			closes := e.Op == history.OpClose && p.op == history.OpAcquire && p.client == e.Client
-			if closes || e.Op == history.OpGiveUp && same {
+			cancels := e.Op == history.OpCancel && p.grant == e.Grant
+			if closes || cancels || e.Op == history.OpGiveUp && same {
 				p.gaveUp = min(p.gaveUp, at)
 			}
 			returns := same && e.Op == p.op && e.Phase != history.Invoke && p.op != history.OpCrash
@@ -119,7 +120,8 @@ func newProbeCheck(x *index, p *history.Params) *probeCheck {
 // callNames names the calls that a script makes.
 var callNames = [...]string{
 	history.OpAcquire: "acquire", history.OpRelease: "release", history.OpClose: "close", history.OpExtend: "renewal",
-	history.OpReenter: "reentrant acquire", history.OpLeave: "inner release", history.OpDowngrade: "downgrade", history.OpSkip: "",
+	history.OpReenter: "reentrant acquire", history.OpLeave: "inner release", history.OpDowngrade: "downgrade",
+	history.OpRepeat: "repeated release", history.OpSkip: "",
 }
 
 func isCall(op history.Op) bool { return callNames[op] != "" }
@@ -176,6 +178,17 @@ func (c *probeCheck) exposure(client int, at time.Duration) (e history.Exposure,
 	return e, calmSince
 }
 
+// brief reports whether a fault ended with time left to renew. After an outage or a pause, a client may need
+// longer than that.
+func (c *probeCheck) brief(f episode) bool {
+	return (f.op == history.OpCut || f.op == history.OpDelay) && f.to-f.from <= c.Brief
+}
+
+// briefOnly reports whether there has been a fault by a time, and each was brief.
+func (c *probeCheck) briefOnly(at time.Duration) bool {
+	return len(c.faults) > 0 && c.faults[0].from <= at && !slices.ContainsFunc(c.faults, func(f episode) bool { return f.from <= at && !c.brief(f) })
+}
+
 // settledAt returns when a fault can no longer end the new leases of a client that it hit. A session that
 // missed heartbeats may yet expire, and after an outage a pool may have broken connections.
 func (c *probeCheck) settledAt(f episode) time.Duration {
@@ -195,13 +208,25 @@ func (c *probeCheck) freeSince(lock string, at time.Duration) (since time.Durati
 	for i := range c.x.grants {
 		switch g := &c.x.grants[i]; {
 		case c.x.locks[g.lock].name != lock || time.Duration(g.ok) >= at:
-		case c.endOf(g) > at:
+		case min(c.endOf(g), c.supersededAt(g)) > at:
 			holders++
 		default:
-			since = max(since, c.endOf(g))
+			since = max(since, min(c.endOf(g), c.supersededAt(g)))
 		}
 	}
 	return since, holders < max(1, c.Promises.Holders)
+}
+
+// supersededAt returns when another client was granted the lock in place of g, or forever. From then on,
+// the holder of g has no right to keep others waiting, whatever it believes.
+func (c *probeCheck) supersededAt(g *grant) time.Duration {
+	for _, h := range c.holds {
+		conflicts := h.mode == history.Exclusive || g.mode == history.Exclusive
+		if conflicts && h.grant.lock == g.lock && h.client != int(g.client) && h.invoke > g.ok && c.Promises.Holders <= 1 {
+			return h.from
+		}
+	}
+	return forever
 }
 
 // endOf returns when the holder of g certainly knew that its last belief had ended, or forever.

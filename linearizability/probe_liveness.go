@@ -8,10 +8,10 @@ import (
 )
 
 // waitersGranted checks that a waiter is granted a lock that nobody holds. A client that acquires again
-// after each error is one waiter.
+// after each error, or tries again after each refusal, is one waiter.
 func (c *probeCheck) waitersGranted() {
 	for i, k := range c.calls {
-		if !k.waits() || slices.ContainsFunc(c.calls[i+1:], func(next episode) bool { return c.retries(next, k) }) {
+		if k.op != history.OpAcquire || slices.ContainsFunc(c.calls[i+1:], func(next episode) bool { return c.retries(next, k) }) {
 			continue
 		}
 		first, lastError := k, ""
@@ -23,8 +23,14 @@ func (c *probeCheck) waitersGranted() {
 				lastError = detailSuffix(before.result.Detail)
 			}
 		}
+		if k.try && first.from == k.from {
+			continue
+		}
 		to := min(k.to, k.gaveUp, c.end)
-		if k.to < c.end && k.gaveUp == forever && !k.succeeded() && c.end-k.to < c.PollEvery+c.Release {
+		if k.try && k.result.Op != k.op { // whether it returns is another check
+			to = k.from
+		}
+		if k.waits() && k.to < c.end && k.gaveUp == forever && !k.succeeded() && c.end-k.to < c.PollEvery+c.Release {
 			to = c.end // it was about to try again
 		}
 		free, isFree := c.freeSince(k.lock, to)
@@ -35,6 +41,7 @@ func (c *probeCheck) waitersGranted() {
 		from := max(first.from, free, calm)
 		s, late := c.overdue(from, to, c.Patience(e))
 		if !late {
+			c.unblocked(k, from, to)
 			continue
 		}
 		s.Kind, s.Client, s.Note = Stuck, k.client, "nobody holds it: stuck"
@@ -46,11 +53,32 @@ func (c *probeCheck) waitersGranted() {
 	}
 }
 
+// unblocked checks that after a brief fault, a waiter need not wait for an expiry. That is in order if a lease
+// has ended otherwise than by its release, or a failed release was not repeated.
+func (c *probeCheck) unblocked(k episode, from, to time.Duration) {
+	if !c.briefOnly(to) || c.exempt(slices.ContainsFunc(c.x.grants, func(g grant) bool {
+		repeated := slices.ContainsFunc(c.calls, func(r episode) bool { return r.op == history.OpRepeat && r.grant == g.id && r.to <= to })
+		released := g.endOp == history.OpRelease && (g.releasePhase == history.OK || repeated)
+		return time.Duration(g.ok) < to && !released && min(c.endOf(&g), c.supersededAt(&g)) > from-c.Expiry
+	}), exemptUnknownOutcome) {
+		return
+	}
+	for _, r := range c.calls {
+		if (r.op == history.OpRepeat || r.op == history.OpRelease) && r.from <= to {
+			from = max(from, min(r.to, to))
+		}
+	}
+	if s, late := c.overdue(from, to, c.WakeUp+c.Release); late {
+		s.Kind, s.Warning, s.Client, s.Note = Blocked, true, k.client, "had to wait, though nobody held it"
+		c.add(s, "waited for %s after a brief fault, though nobody held the lock", since(from, to))
+	}
+}
+
 // retries reports whether an acquire repeats one that has just failed.
 func (c *probeCheck) retries(next, k episode) bool {
-	failed := k.waits() && k.result.Op == k.op && !k.succeeded() && k.gaveUp == forever
+	failed := k.op == history.OpAcquire && k.result.Op == k.op && !k.succeeded() && k.gaveUp == forever
 	soon := next.from >= k.to && next.from > k.from && next.from-k.to-c.Stalled(k.to, next.from) < c.PollEvery+c.Release
-	return failed && soon && next.waits() && next.client == k.client && next.lock == k.lock
+	return failed && soon && next.op == history.OpAcquire && next.client == k.client && next.lock == k.lock
 }
 
 // callsReturn checks that a call returns, unless it waits for the lock.
@@ -100,6 +128,49 @@ func (c *probeCheck) callsSucceed() {
 		c.count(s.Undecided, exemptStalled)
 		c.add(s, "got an error from its %s, though nothing was disturbed%s", callNames[k.op], detailSuffix(k.result.Detail))
 	}
+}
+
+// acquiresWait checks that a blocking acquire does not give up at once. A lock may limit a wait, but a limit
+// is of no use unless it lets the lock ask again.
+func (c *probeCheck) acquiresWait() {
+	for _, k := range c.calls {
+		if e, _ := c.exposure(k.client, k.to); !k.waits() || !k.refused() || k.gaveUp != forever || e != history.Undisturbed {
+			continue
+		}
+		c.count(false, notExempt)
+		if k.to-k.from < c.PollEvery/2 {
+			s := Symptom{Kind: NoWait, Client: k.client, At: k.to, Note: "gives up at once"}
+			c.add(s, "was refused by a blocking acquire after only %s", since(k.from, k.to))
+		}
+	}
+}
+
+// repeatsFree checks that a release which was canceled can be repeated: if that succeeds, or reports that
+// the lease is over, the lock must be free.
+func (c *probeCheck) repeatsFree() {
+	for _, r := range c.calls {
+		canceled := slices.ContainsFunc(c.calls, func(k episode) bool { return k.op == history.OpRelease && k.grant == r.grant && k.gaveUp != forever })
+		if r.op != history.OpRepeat || !canceled || r.result.Op != r.op || r.result.Phase == history.Info {
+			continue
+		}
+		for _, k := range c.calls {
+			free, isFree := c.freeSince(r.lock, k.to)
+			if !k.try || !k.refused() || k.lock != r.lock || k.from < r.to || !isFree || free > r.from || c.exempt(c.contested(k, r.from), exemptMayBeHeld) {
+				continue
+			}
+			if s, late := c.overdue(r.to, k.from, c.Release); late {
+				s.Kind, s.Client, s.At, s.Note = NotFreed, k.client, k.to, "refused: still held"
+				c.add(s, "was refused %s after c%d had repeated its canceled release", since(r.to, k.from), r.client)
+			}
+		}
+	}
+}
+
+// contested reports whether another client has asked for the lock between a time and the end of a try.
+func (c *probeCheck) contested(k episode, from time.Duration) bool {
+	return slices.ContainsFunc(c.calls, func(o episode) bool {
+		return o.op == history.OpAcquire && o.lock == k.lock && o.client != k.client && o.overlaps(from, k.to) && !(o.try && o.to <= k.from)
+	})
 }
 
 // outlived reports whether k is a call on a lease that may have ended. If it should not have, leasesKept
@@ -153,9 +224,7 @@ func (c *probeCheck) releasesFree() {
 			continue
 		}
 		r, stalled, ok := c.lastRelease(k.lock, k.from)
-		if !ok || c.exempt(slices.ContainsFunc(c.calls, func(o episode) bool {
-			return o.op == history.OpAcquire && o.lock == k.lock && o.client != k.client && o.overlaps(r.from, k.to) && !(o.try && o.to <= k.from)
-		}), exemptMayBeHeld) {
+		if !ok || c.exempt(c.contested(k, r.from), exemptMayBeHeld) {
 			continue
 		}
 		if k.succeeded() {

@@ -24,6 +24,7 @@ func (c *probeCheck) exclusion() {
 			continue
 		}
 		first := rivals[0]
+		c.tokensFence(first, h)
 		rivals = slices.DeleteFunc(rivals, func(b tenure) bool {
 			stale[b.grant] = stale[b.grant] || c.mayHaveExpired(b.grant, h.from)
 			stale[h.grant] = stale[h.grant] || c.mayHaveExpired(h.grant, b.from)
@@ -41,6 +42,37 @@ func (c *probeCheck) exclusion() {
 		s.Undecided = s.Timing && c.missedRenewal(h.from)
 		c.exempt(s.Undecided, exemptStalled)
 		c.add(s, "had the lock while c%d still held it", first.client)
+	}
+}
+
+// tokensFence checks that of two holders, the one whose lease has ended does not have the higher token.
+func (c *probeCheck) tokensFence(first, second tenure) {
+	old, valid := first, second
+	if c.mayHaveExpired(second.grant, first.from) {
+		old, valid = second, first
+	}
+	if old.token > valid.token && valid.token > 0 && c.Promises.Holders <= 1 && c.mayHaveExpired(old.grant, valid.from) {
+		s := Symptom{Kind: StaleToken, Client: second.client, At: second.from, Note: "the stale holder has the higher token"}
+		c.add(s, "is one of two holders; the lease of c%d has ended, but its token %d fences off the valid %d", old.client, old.token, valid.token)
+	}
+}
+
+// reentries checks that a holder which knows that its lease has ended cannot reenter it beside another.
+func (c *probeCheck) reentries() {
+	for _, k := range c.calls {
+		at, known := c.x.byGrant.get(k.grant)
+		if k.op != history.OpReenter || !k.succeeded() || !known {
+			continue
+		}
+		g := &c.x.grants[at]
+		c.count(false, notExempt)
+		rivals := slices.DeleteFunc(slices.Clone(c.holds), func(h tenure) bool {
+			return h.lock != k.lock || h.client == k.client || h.from > k.from || h.to <= k.to || h.mode == history.Shared && g.mode == history.Shared
+		})
+		if c.endOf(g) <= k.from && c.full(rivals) {
+			s := Symptom{Kind: TwoHolders, Client: k.client, At: k.to, Note: "two holders"}
+			c.add(s, "reentered a lease that had ended, while c%d held the lock", rivals[0].client)
+		}
 	}
 }
 
@@ -83,8 +115,8 @@ func (c *probeCheck) full(holds []tenure) bool {
 }
 
 // mayHaveExpired reports whether the lease of g can have ended by a time, without a bug in the lock and
-// without its holder's knowledge. A fault explains that only for two expiries after its end: one for the
-// lease, and one for a session that outlived it.
+// without its holder's knowledge. A fault explains that only if it left no time to renew, and only for two
+// expiries after its end: one for the lease, and one for a session that outlived it.
 func (c *probeCheck) mayHaveExpired(g *grant, at time.Duration) bool {
 	m := c.Profile
 	if m.Deadline || m.Permanent {
@@ -99,6 +131,8 @@ func (c *probeCheck) mayHaveExpired(g *grant, at time.Duration) bool {
 		case !f.hits(int(g.client)) || f.op == history.OpSkew || f.op == history.OpCrash:
 			return false
 		case at < f.from || at-f.to-c.Stalled(f.to, at) > 2*c.Expiry:
+			return false
+		case c.brief(f) && !m.Tied(c.TTL):
 			return false
 		case invoked > f.to:
 			return m.Session && invoked < f.to+c.Expiry && at >= time.Duration(g.ok) // the fault may have doomed its session
@@ -175,6 +209,9 @@ func (c *probeCheck) leasesKept() {
 		})
 		s := Symptom{Timing: true, Client: client, At: lostAt}
 		switch {
+		case lost && disturbed && !overOnArrival && c.briefOnly(time.Duration(orNever(g.released))) && c.Profile.Renewed && !c.Profile.Tied(c.TTL):
+			s.Kind, s.Note, s.Warning, s.Undecided = LeaseDropped, "lost after a brief fault", true, c.missedRenewal(lostAt)
+			c.add(s, "lost the lock to a fault that left time to renew it")
 		case c.exempt(shared, exemptOwnLease), c.exempt(disturbed, exemptDisturbed):
 			continue
 		case overOnArrival && g.endOp == history.OpExpire:
@@ -227,7 +264,11 @@ func (c *probeCheck) lossesSignaled() {
 			return conflicts && r.lock == h.lock && r.client != h.client && r.ok > h.ok && r.from < to
 		})
 		e, calm := c.exposure(h.client, to)
-		if next < 0 || c.Promises.Holders > 1 && e != history.Hit || c.exempt(calm > to, exemptDisturbed) {
+		if next < 0 || c.Promises.Holders > 1 && e != history.Hit {
+			continue
+		}
+		c.toldInTime(h, c.holds[next].from, to)
+		if c.exempt(calm > to, exemptDisturbed) {
 			continue
 		}
 		from := max(calm, c.holds[next].from)
@@ -235,5 +276,19 @@ func (c *probeCheck) lossesSignaled() {
 			s.Kind, s.Client, s.Note = NeverTold, h.client, "still believes that it holds the lock"
 			c.add(s, "got no loss signal within %s, though another client had been granted the lock", since(from, to))
 		}
+	}
+}
+
+// toldInTime checks that a holder is told within a lease after its own has ended, at the latest. That needs a
+// clock, and no server. Only a pause keeps it from knowing.
+func (c *probeCheck) toldInTime(h tenure, ended, to time.Duration) {
+	for _, f := range c.faults {
+		if f.op == history.OpPause && f.hits(h.client) && f.from < to {
+			ended = max(ended, min(f.to, to))
+		}
+	}
+	if s, late := c.overdue(ended, to, c.Period); late {
+		s.Kind, s.Client, s.Note = ToldLate, h.client, "still believes that it holds the lock"
+		c.add(s, "had no loss signal %s after another client was granted the lock", since(ended, to))
 	}
 }

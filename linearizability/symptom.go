@@ -14,6 +14,8 @@ type Symptom struct {
 	Kind SymptomKind `json:"kind"`
 	// Limitation reports that no lock with this API could have avoided it, so that it is no violation.
 	Limitation bool `json:"limitation,omitempty"`
+	// Warning reports that a brief fault had a cost, though nobody was misled. That is no violation either.
+	Warning bool `json:"warning,omitempty"`
 	// Undecided reports that a stall of the host or the server may explain it.
 	Undecided bool `json:"undecided,omitempty"`
 	// Timing reports that a stall that went unnoticed could have caused it, so that it must be repeated.
@@ -30,7 +32,7 @@ type Symptom struct {
 }
 
 // Violates reports whether the symptom makes the verdict a violation.
-func (s Symptom) Violates() bool { return !s.Limitation && !s.Undecided }
+func (s Symptom) Violates() bool { return !s.Limitation && !s.Warning && !s.Undecided }
 
 // SymptomKind classifies symptoms. The kind of a broken promise is the name of its property.
 type SymptomKind string
@@ -43,6 +45,10 @@ const (
 	StaleHolder SymptomKind = "stale-holder"
 	// NeverTold means that such a holder got no loss signal after the fault, though the lock has one.
 	NeverTold SymptomKind = "never-told"
+	// ToldLate means that the signal stayed silent for a lease after that had ended, though the holder was running.
+	ToldLate SymptomKind = "told-late"
+	// StaleToken means that such a holder has a higher fencing token than the one whose lease is valid.
+	StaleToken SymptomKind = "stale-token"
 	// SharedByThreads means that two threads of one client held the lock at once.
 	SharedByThreads SymptomKind = "shared-by-threads"
 	// WriterInDowngrade means that a downgrade succeeded, though another writer held the lock meanwhile.
@@ -59,6 +65,11 @@ const (
 	NotFreed SymptomKind = "not-freed"
 	// MissedRelease means that a waiter slept on while the lock was free.
 	MissedRelease SymptomKind = "missed-release"
+	// LeaseDropped and Blocked are warnings: a brief fault cost the lease, or kept the lock from everybody.
+	LeaseDropped SymptomKind = "lease-dropped"
+	Blocked      SymptomKind = "blocked"
+	// NoWait means that a blocking acquire gave up at once.
+	NoWait SymptomKind = "no-wait"
 	// CallHangs means that a call did not return, and CallFails that it failed without a fault.
 	CallHangs SymptomKind = "call-hangs"
 	CallFails SymptomKind = "call-fails"
@@ -73,12 +84,15 @@ var obligations = [...]struct {
 }{
 	{MutualExclusion, (*probeCheck).exclusion},
 	{MutualExclusion, (*probeCheck).downgrades},
+	{MutualExclusion, (*probeCheck).reentries},
 	{LeaseKept, (*probeCheck).leasesKept},
 	{LossNotice, (*probeCheck).lossesSignaled},
 	{Progress, (*probeCheck).waitersGranted},
 	{CallReturns, (*probeCheck).callsReturn},
 	{CallReturns, (*probeCheck).callsSucceed},
+	{CallReturns, (*probeCheck).acquiresWait},
 	{NoSpuriousRefusal, (*probeCheck).releasesFree},
+	{NoSpuriousRefusal, (*probeCheck).repeatsFree},
 	{HandOff, (*probeCheck).waitersWake},
 	{NoTaskLeak, (*probeCheck).requestsEnd},
 }
@@ -132,6 +146,9 @@ func (c *probeCheck) adopt(p *Property) {
 // client, and goes on with the formatted text.
 func (c *probeCheck) add(s Symptom, format string, args ...any) {
 	s.Property, s.Detail = c.property, fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
+	if s.Warning && s.Undecided && !c.Strict { // it could not change the verdict
+		return
+	}
 	if s.Undecided {
 		s.Detail += ", but the host or the server stalled"
 	}
@@ -149,16 +166,17 @@ func (c *probeCheck) conclude(v *Verdict) {
 		unavoidable := neverFreed || breached && s.Property != Recovery
 		s.Undecided = s.Undecided && !unavoidable
 		s.Limitation = !c.Strict && (s.Limitation || unavoidable)
+		s.Warning = s.Warning && !c.Strict && !s.Limitation
 	}
 	slices.SortStableFunc(c.symptoms, func(a, b Symptom) int { return cmp.Or(a.rank()-b.rank(), cmp.Compare(a.At, b.At)) })
 	v.Symptoms, v.Verdict, v.Vacuous = c.symptoms, OK, ""
 	for _, s := range slices.Backward(c.symptoms) {
 		p := v.find(s.Property)
-		p.Verdict, p.Informational, p.Detail, p.At = Violation, s.Limitation, s.Detail, int64(s.At)
+		p.Verdict, p.Informational, p.Detail, p.At = Violation, s.Limitation || s.Warning, s.Detail, int64(s.At)
 		if s.Undecided {
 			p.Verdict = Unknown
 		}
-		if !s.Limitation {
+		if !p.Informational {
 			v.Verdict = Worst(v.Verdict, p.Verdict)
 		}
 	}
@@ -170,7 +188,7 @@ func (c *probeCheck) conclude(v *Verdict) {
 // skipped returns why the script could not test what it was meant to, unless it stopped at a symptom.
 func (c *probeCheck) skipped() string {
 	for _, e := range c.x.h {
-		explains := func(s Symptom) bool { return s.Timing && int64(s.At) >= e.At }
+		explains := func(s Symptom) bool { return s.Timing && !s.Warning && int64(s.At) >= e.At }
 		if e.Op == history.OpSkip && !slices.ContainsFunc(c.symptoms, explains) {
 			return cmp.Or(e.Detail, "a part of the script was skipped")
 		}
@@ -178,12 +196,14 @@ func (c *probeCheck) skipped() string {
 	return ""
 }
 
-// rank orders symptoms: violations, then those that are undecided, then limitations. Two holders are
+// rank orders symptoms: violations, then those that are undecided, warnings and limitations. Two holders are
 // the gravest, and requests that continue tend to accompany another symptom.
 func (s Symptom) rank() int {
-	rank := map[SymptomKind]int{TwoHolders: -1, RequestsContinue: 1}[s.Kind]
+	rank := map[SymptomKind]int{TwoHolders: -1, RequestsContinue: 1, ToldLate: 1}[s.Kind]
 	switch {
 	case s.Limitation:
+		return rank + 9
+	case s.Warning:
 		return rank + 6
 	case s.Undecided:
 		return rank + 3

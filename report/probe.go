@@ -41,9 +41,6 @@ type findingView struct {
 	replay string
 }
 
-// fails reports whether the finding makes the verdict a violation.
-func (f *findingView) fails() bool { return !f.Limitation && !f.Accepted }
-
 func (f *findingView) name() string { return probeName(f.Probes[0]) }
 
 func probeName(r *harness.Result) string { return r.Scenario.Probe.Name() }
@@ -130,11 +127,12 @@ func (p Section) probeRunView() view {
 		pv.verdict = lin.Violation
 	case r.Interrupted:
 		pv.verdict, pv.reason = lin.Unknown, "interrupted"
-	case status != harness.ProbeOK && status != harness.ProbeLimitation:
+	case status == harness.ProbeUnknown || status == harness.ProbeNotReached:
 		pv.verdict, pv.reason = lin.Unknown, withDetail(string(status), r.Outcome.Reason)
 	}
 	if symptom := firstSymptom(r); symptom != nil && pv.verdict != lin.Unknown {
-		f := probe.Finding{Title: symptom.Note, Limitation: pv.verdict == lin.OK, Probes: s.Probes, Symptom: *symptom, Shown: 1, Runs: 1}
+		f := probe.Finding{Title: symptom.Note, Probes: s.Probes, Symptom: *symptom, Shown: 1, Runs: 1}
+		f.Grade = map[harness.ProbeStatus]probe.Grade{harness.ProbeWarning: probe.Warning, harness.ProbeLimitation: probe.Limitation}[r.Outcome.Status]
 		pv.findings = []findingView{{Finding: f, number: 1}}
 		if dir, ok := p.Folders[r.Scenario.Seed]; ok {
 			pv.findings[0].replay = replayFolderLine(dir, r.Scenario)
@@ -159,7 +157,7 @@ func (p *probeView) view() view {
 		v.headline.found = p.reason
 	}
 	for i := range p.findings {
-		if f := &p.findings[i]; f.fails() {
+		if f := &p.findings[i]; f.Fails() {
 			if len(v.failures) == 0 {
 				v.headline.found = headline{v.headline.found, f.Title}.String()
 			}
@@ -188,20 +186,20 @@ func (p *probeView) counts() string {
 	if p.single {
 		return "probe " + probeName(p.Probes[0])
 	}
-	var failing []*harness.Result
-	var findings, limitations, accepted int
+	failing := map[*harness.Result]bool{}
+	var findings, warnings, limitations, accepted int
 	for i := range p.findings {
 		switch f := &p.findings[i]; {
-		case f.Limitation:
+		case f.Grade == probe.Limitation:
 			limitations++
+		case f.Grade == probe.Warning:
+			warnings++
 		case f.Accepted:
 			accepted++
 		default:
 			findings++
 			for _, r := range f.Probes {
-				if !slices.Contains(failing, r) {
-					failing = append(failing, r)
-				}
+				failing[r] = true
 			}
 		}
 	}
@@ -218,7 +216,7 @@ func (p *probeView) counts() string {
 		n         int
 		one, many string
 	}{
-		{accepted, "accepted", "accepted"}, {limitations, "limitation", "limitations"},
+		{accepted, "accepted", "accepted"}, {warnings, "warning", "warnings"}, {limitations, "limitation", "limitations"},
 		{p.Count(harness.ProbeNotReached), "not reached", "not reached"}, {p.Count(harness.ProbeUnknown), "unknown", "unknown"},
 		{p.Planned - len(p.Probes), "not run", "not run"},
 	} {
@@ -314,7 +312,28 @@ func (f *findingView) evidence() string {
 	if others := len(f.Probes) - 1; others > 0 {
 		text += " and in " + humanize.Counted(others, "other probe")
 	}
+	if f.Skipped > 0 {
+		text += "; " + plural(f.Skipped, "probe contains", "probes contain") + " this script, and did not run"
+	}
 	return text + probe.Needs(f.Earlier)
+}
+
+// callLines lists the calls of a finding's generated script or continuation, as pairs of a holder and its call.
+func (f *findingView) callLines() (lines []fact) {
+	p := f.Probes[0].Scenario.Probe
+	calls, err := script.Parse(p.Name())
+	if p.Then != "" {
+		calls, err = script.Parse(p.Then)
+		lines = append(lines, fact{"", "after the fault:"})
+	}
+	if err != nil {
+		return nil
+	}
+	for _, c := range calls {
+		who, what := c.Text()
+		lines = append(lines, fact{who, what})
+	}
+	return lines
 }
 
 // symptomText returns the description of a symptom.

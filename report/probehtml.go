@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -96,11 +97,11 @@ func (page *probePage) addFindings(p *probeView) {
 		one := pageFinding{
 			Number: f.number, ID: strings.Join(append([]string{f.ID}, f.Also...), " "), Title: f.Title, Kind: "violation", Class: "violation",
 			Advice: f.Advice, Unsent: f.unsent, Evidence: f.evidence(), Replay: f.replay,
-			Open: f.fails() && i < maxStories, Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
+			Open: f.Fails() && i < maxStories, Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
 		}
 		switch {
-		case f.Limitation:
-			one.Kind, one.Class = "limitation", "unknown"
+		case f.Grade != probe.Violation:
+			one.Kind, one.Class = f.Grade.String(), "unknown"
 		case f.Accepted:
 			one.Kind, one.Class = "accepted", "na"
 		}

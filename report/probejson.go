@@ -40,6 +40,7 @@ type jsonProbing struct {
 	Library   string            `json:"library,omitempty"`
 	Findings  []jsonFinding     `json:"findings"`
 	Seen      []string          `json:"seen,omitempty"`
+	Coverage  probe.Coverage    `json:"coverage,omitzero"`
 	Profile   history.Profile   `json:"profile"`
 	Calls     []probe.Call      `json:"calls,omitempty"`
 	NotTested []probe.NotTested `json:"not_tested,omitempty"`
@@ -54,11 +55,13 @@ type jsonFinding struct {
 	Also       []string    `json:"also,omitempty"`
 	Title      string      `json:"title"`
 	Limitation bool        `json:"limitation"`
+	Warning    bool        `json:"warning,omitempty"`
 	Accepted   bool        `json:"accepted"`
 	Advice     string      `json:"advice,omitempty"`
 	Probe      string      `json:"probe"`
 	Shown      int         `json:"shown"`
 	Runs       int         `json:"runs"`
+	Skipped    int         `json:"skipped,omitempty"`
 	Earlier    []string    `json:"earlier,omitempty"`
 	Symptom    lin.Symptom `json:"symptom"`
 	Probes     []string    `json:"probes"`
@@ -84,7 +87,7 @@ func (v *view) probeDocument(exitCode int, errs []string) jsonProbeDocument {
 func (p *probeView) json() *jsonProbing {
 	secrets := redact.FromProcess()
 	j := &jsonProbing{Library: p.Library, Findings: []jsonFinding{}, Profile: p.Profile, Calls: p.Calls, Planned: p.Planned, Probes: []jsonProbe{}}
-	j.Seen = p.Seen
+	j.Seen, j.Coverage = p.Seen, p.Coverage
 	for _, n := range p.NotTested {
 		j.NotTested = append(j.NotTested, probe.NotTested{What: n.What, Why: secrets.String(n.Why)})
 	}
@@ -94,7 +97,8 @@ func (p *probeView) json() *jsonProbing {
 	for i := range p.findings {
 		f := &p.findings[i]
 		one := jsonFinding{
-			ID: f.ID, Title: f.Title, Limitation: f.Limitation, Accepted: f.Accepted, Advice: f.Advice, Probe: f.name(), Shown: f.Shown, Runs: f.Runs,
+			ID: f.ID, Title: f.Title, Limitation: f.Grade == probe.Limitation, Warning: f.Grade == probe.Warning, Accepted: f.Accepted,
+			Advice: f.Advice, Probe: f.name(), Shown: f.Shown, Runs: f.Runs, Skipped: f.Skipped,
 			Kind: f.Kind, Also: f.Also, Earlier: f.Earlier, Symptom: f.Symptom, Replay: f.replay, Story: storyText(f.Probes[0], &f.Symptom),
 		}
 		one.Symptom.Detail = secrets.String(f.Symptom.Detail)
@@ -156,10 +160,10 @@ func (p *probeView) junit(v *view) junitSuite {
 		t.finding(f, true)
 		c := junitCase{Name: cmp.Or(f.ID, f.name()), Class: class + ".findings", Time: junitTime(0)}
 		switch {
-		case f.fails():
+		case f.Fails():
 			c.Failure = &junitMessage{Message: f.Title, Type: "violation", Text: t.b.String()}
-		case f.Limitation:
-			c.Skipped, c.Out = &junitMessage{Message: "limitation: " + f.Title}, t.b.String()
+		case f.Grade != probe.Violation:
+			c.Skipped, c.Out = &junitMessage{Message: f.Grade.String() + ": " + f.Title}, t.b.String()
 		default:
 			c.Skipped, c.Out = &junitMessage{Message: "accepted: " + f.Title}, t.b.String()
 		}

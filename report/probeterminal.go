@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -54,6 +55,10 @@ func (t *terminal) probes(v *view) {
 		t.profile(p)
 		t.remarks(p)
 	}
+	if covered := p.Coverage.String(); covered != "" {
+		t.line("")
+		t.hanging("covered: ", len("covered: "), covered)
+	}
 	if v.reportPath != "" {
 		t.line("")
 		t.line("report: " + humanize.Line(v.reportPath))
@@ -66,6 +71,9 @@ func (t *terminal) probeRun(p *probeView) {
 	if r.Outcome.Status == harness.ProbeLimitation {
 		t.wrapped(indent, "This is a limitation, not a violation: the lock offers nothing against it, or the server broke its contract.")
 	}
+	if r.Outcome.Status == harness.ProbeWarning {
+		t.wrapped(indent, "This is a warning, not a violation: a brief fault had a cost, but nobody was misled.")
+	}
 	t.line("")
 	t.probeStory(r, firstSymptom(r))
 	for i := range r.Verdict.Symptoms {
@@ -76,7 +84,7 @@ func (t *terminal) probeRun(p *probeView) {
 func (t *terminal) findings(p *probeView) {
 	told := 0
 	for i := range p.findings {
-		if f := &p.findings[i]; f.fails() || t.Verbose {
+		if f := &p.findings[i]; f.Fails() || t.Verbose {
 			told++
 			t.line("")
 			t.finding(f, t.Verbose || told <= maxStories)
@@ -85,19 +93,23 @@ func (t *terminal) findings(p *probeView) {
 	if t.Verbose {
 		return
 	}
-	t.briefFindings(p, "accepted in the baseline", func(f *findingView) bool { return f.Accepted && !f.Limitation })
-	t.briefFindings(p, "limitations, which do not fail the run", func(f *findingView) bool { return f.Limitation })
+	t.briefFindings(p, "accepted in the baseline", func(f *findingView) bool { return f.Accepted && f.Grade == probe.Violation })
+	t.briefFindings(p, "warnings, which fail the run only with --strict", func(f *findingView) bool { return f.Grade == probe.Warning })
+	t.briefFindings(p, "limitations, which do not fail the run", func(f *findingView) bool { return f.Grade == probe.Limitation })
 }
 
 func (t *terminal) finding(f *findingView, withStory bool) {
 	title := strconv.Itoa(f.number) + ". " + f.Title
 	switch {
-	case f.Limitation:
-		title += " (limitation)"
+	case f.Grade != probe.Violation:
+		title += " (" + f.Grade.String() + ")"
 	case f.Accepted:
 		title += " (accepted)"
 	}
 	t.spread(title, f.name(), t.bold)
+	for _, c := range f.callLines() {
+		t.line(fmt.Sprintf("%s  %-2s %s", findingIndent, c.Name, c.Value))
+	}
 	if withStory {
 		t.probeStory(f.Probes[0], &f.Symptom)
 	}

@@ -63,7 +63,7 @@ func callsOf(events history.Events) []*storyCall {
 			for _, c := range open {
 				c.abandoned = c.abandoned || c.client == e.Client && c.process == e.Process
 			}
-		case !slices.Contains([]history.Op{history.OpAcquire, history.OpRenew, history.OpRelease, history.OpClose, history.OpReenter, history.OpLeave}, e.Op):
+		case !slices.Contains([]history.Op{history.OpAcquire, history.OpRenew, history.OpRelease, history.OpClose, history.OpReenter, history.OpLeave, history.OpRepeat}, e.Op):
 		case e.Phase == history.Invoke:
 			calls[i] = &storyCall{op: e.Op, name: callName(&e), client: e.Client, process: e.Process, from: at, to: math.MaxInt64}
 			open = append(open, calls[i])
@@ -86,8 +86,10 @@ func callName(e *history.Event) string {
 		name = "reentrant acquire"
 	case e.Op == history.OpLeave:
 		name = "inner release"
+	case e.Op == history.OpRepeat:
+		name = "repeated release"
 	}
-	if e.Op == history.OpAcquire && e.Mode == history.Shared {
+	if (e.Op == history.OpAcquire || e.Op == history.OpReenter) && e.Mode == history.Shared {
 		name = "shared " + name
 	}
 	return name
@@ -121,6 +123,8 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 		l.text, l.brief, l.transition = l.call.starts(), l.call.starts(), false
 	case l.call != nil:
 		b.describeResult(&l, e)
+	case e.Op == history.OpCancel:
+		l.text = "cancels its call"
 	case e.Op.OfProbe():
 		return storyLine{} // the lines of faults and requests show it
 	case e.Op == history.OpLost:
@@ -180,7 +184,7 @@ func (b *storyBuilder) describeResult(l *storyLine, e *history.Event) {
 	case e.Phase == history.OK:
 		l.brief = map[history.Op]string{
 			history.OpRenew: "renewed", history.OpRelease: "released", history.OpClose: "closed",
-			history.OpReenter: "reentered", history.OpLeave: "inner lease released",
+			history.OpReenter: "reentered", history.OpLeave: "inner lease released", history.OpRepeat: "released",
 		}[e.Op]
 		l.transition = e.Op != history.OpRenew
 	case l.call.abandoned && e.Client != b.victim:

@@ -28,7 +28,7 @@ func (p *player) do(a script.Action) {
 	switch {
 	case p.halted():
 	case a.Step.Name != "":
-		p.step(a)
+		p.runStep(a)
 	default:
 		p.act(a)
 	}
@@ -63,17 +63,22 @@ func (p *player) act(a script.Action) {
 	case script.VerbFinish:
 		p.finish(set, a.Limit)
 	case script.VerbCancel:
-		each(set, (*harness.Acquisition).Cancel)
+		each(set, (*harness.Acquisition).Interrupt)
 	case script.VerbRelease:
 		p.release(set, a.Limit)
 	case script.VerbReleaseAgain:
-		each(set, (*harness.Acquisition).ReleaseAgain)
+		each(set, func(k *harness.Acquisition) { k.Call(history.OpRepeat) })
 	case script.VerbCall:
-		p.call(set, a.Op, a.Limit)
+		if a.Shared {
+			each(set, (*harness.Acquisition).ReenterShared)
+			p.finish(set, a.Limit)
+		} else {
+			p.call(set, a.Op, a.Limit)
+		}
 	case script.VerbCrash:
-		p.crash()
+		p.crash(a.Role)
 	case script.VerbHeal:
-		p.heal()
+		p.heal(p.fault)
 	case script.VerbFill:
 		p.fill()
 	case script.VerbBurst, script.VerbTryBurst:
@@ -132,7 +137,7 @@ func (p *player) finish(set []*harness.Acquisition, limit script.Span) {
 	idle := func() bool {
 		return !slices.ContainsFunc(set, func(k *harness.Acquisition) bool { return k.Status().Busy })
 	}
-	if limit == (script.Span{}) && p.stage == inAftermath && p.endFault != nil {
+	if limit == (script.Span{}) && p.stage == inAftermath && p.fault.end != nil {
 		limit = script.ExpiryBound.Times(1)
 	}
 	if limit != (script.Span{}) {
@@ -175,13 +180,17 @@ func (p *player) enqueue(k *harness.Acquisition) {
 	})
 }
 
-func (p *player) crash() {
-	end, err := p.Inject(fault.Fault{Kind: fault.Crash, Target: script.Victim}, nil)
+func (p *player) crash(role int) {
+	end, err := p.Inject(fault.Fault{Kind: fault.Crash, Target: role}, nil)
 	if err == nil {
 		err = end()
 	}
 	p.fail(err)
-	p.crashed, p.cold = true, true
+	if role == script.Victim {
+		p.crashed, p.cold = true, true
+	} else {
+		p.fail(p.WarmUp(0, role))
+	}
 }
 
 // fill lets the clients without a role hold all permits of a semaphore but one, so that the scripts can

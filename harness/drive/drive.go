@@ -3,6 +3,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -18,15 +19,22 @@ import (
 )
 
 // Play runs the probe of s, and returns its unchecked record. Its status is harness.ProbeNotReached if the
-// fault did not fire, and otherwise empty. The errors are those of Lab.Run; with one, the record
+// fault did not fire, and otherwise empty. If measures is set, the victim is new even without a fault. The errors are those of Lab.Run; with one, the record
 // is of what happened until then, or nil.
-func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s scenario.Scenario, at harness.Placement) (*harness.Result, error) {
+func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s scenario.Scenario, at harness.Placement, measures bool) (*harness.Result, error) {
 	s = s.WithVariant(subject)
 	p := &player{
-		Timing: s.Probe.Profile.Timing(s.TTL.D()), probe: *s.Probe, scenario: s, subject: subject,
+		Timing: s.Probe.Profile.Timing(s.TTL.D()), probe: *s.Probe, step: s.Probe.FindStep(), scenario: s, subject: subject,
 		handles: map[script.Handle][]*harness.Acquisition{},
 	}
-	p.fault, _ = p.probe.Injected(s.TTL.D())
+	p.first.Fault, _ = p.probe.Injected(s.TTL.D())
+	p.second.Fault, _ = script.Probe{Point: p.probe.Second.Point, Fault: p.probe.Second.Fault}.Injected(s.TTL.D())
+	p.fault = &p.first
+	if p.probe.Fault == script.LongPartition {
+		at = harness.Fresh
+	}
+	// Runs that show the victim's requests need a new one, like those with a fault.
+	keeps := p.probe.Fault == "" && at != harness.Fresh && !measures && !p.probe.Calls().EndsClient()
 	var r *harness.Result
 	play := func(d *harness.Driver) error {
 		p.Driver, p.began, p.locks = d, d.Now(), []string{d.NewLock(), d.NewLock()}
@@ -34,7 +42,7 @@ func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s sce
 		r = p.record(false)
 		return p.err
 	}
-	err := lab.Run(ctx, harness.Script{Subject: subject, Scenario: s, Placement: at, Fault: p.fault, Play: play})
+	err := lab.Run(ctx, harness.Script{Subject: subject, Scenario: s, Placement: at, Fault: p.first.Fault, KeepsVictim: keeps, Play: play})
 	if errors.Is(err, sim.ErrStuck) && p.Driver != nil {
 		p.skip("the subject loops forever, or blocks outside of its Runtime and Store")
 		r = p.record(true)
@@ -48,7 +56,7 @@ type player struct {
 	*harness.Driver
 	history.Timing
 	probe    script.Probe
-	fault    fault.Fault
+	step     script.Step // in which the fault begins
 	scenario scenario.Scenario
 	subject  subjects.Subject
 	locks    []string
@@ -64,11 +72,22 @@ type player struct {
 	grants    int
 	nextQuery time.Duration
 
-	firedAt  atomic.Int64 // 0 until the fault fires
-	endFault func() error // set while the fault is armed or active
-	healedAt time.Duration
-	err      error
+	// fault is first, or second once the aftermath of that has begun.
+	fault         *injection
+	first, second injection
+	situation     *script.Situation
+	err           error
 }
+
+// An injection is a fault of a probe.
+type injection struct {
+	fault.Fault
+	firedAt  atomic.Int64 // 0 until it fires
+	end      func() error // set while it is armed or active
+	healedAt time.Duration
+}
+
+func (f *injection) fired() bool { return f.firedAt.Load() != 0 }
 
 // stage is how far a probe has got.
 type stage int
@@ -88,10 +107,11 @@ const (
 
 // halted reports whether actions and waits do nothing.
 func (p *player) halted() bool {
-	return p.stage == aborted || p.stage == ended || p.stage == inScript && p.fired() || p.Err() != nil
+	overtaken := p.stage == inScript && p.first.fired() || p.fault == &p.first && p.second.fired()
+	return p.stage == aborted || p.stage == ended || overtaken || p.Err() != nil
 }
 
-func (p *player) fired() bool { return p.firedAt.Load() != 0 }
+func (p *player) fired() bool { return p.first.fired() }
 
 func (p *player) play() {
 	p.fill()
@@ -100,10 +120,37 @@ func (p *player) play() {
 		p.stage = inAftermath
 	}
 	if p.fired() {
-		p.do(p.probe.FindFault().Aftermath())
+		during, after := p.probe.Aftermath()
+		p.do(during)
+		p.noteSituation()
+		p.do(after)
 	}
-	p.heal()
+	p.heal(&p.first)
+	if p.second.fired() {
+		p.fault = &p.second
+		p.do(p.probe.SecondAftermath())
+	}
+	p.heal(&p.second)
 	p.release(p.all, script.Span{})
+}
+
+// noteSituation records the state of the holders A and B, for which a continuation is generated.
+func (p *player) noteSituation() {
+	lease := func(h script.Holder) (l script.Lease) {
+		set := p.handles[script.Handle(h.String())]
+		for phase, state := range [...]script.State{
+			script.PhaseWaiting: script.Waiting, script.PhaseHolding: script.Holding,
+			script.PhaseStale: script.Stale, script.PhaseUnreleased: script.Unreleased,
+		} {
+			if p.any(set, state) {
+				l = script.Lease{Phase: script.Phase(phase), Shared: p.any(set, script.Reading)}
+			}
+		}
+		return l
+	}
+	if !p.halted() && !p.crashed {
+		p.situation = &script.Situation{Victim: lease(script.A), Contender: lease(script.B)}
+	}
 }
 
 // abort ends the probe, and records why it tested less than it should.
@@ -127,49 +174,51 @@ func (p *player) fail(err error) {
 	}
 }
 
-// step runs an action as a step. If that is the fault's, it arms the fault.
-func (p *player) step(a script.Action) {
-	i, at := len(p.steps), p.probe.Point.Step
+// runStep runs an action as a step. If that is the fault's, it arms the fault.
+func (p *player) runStep(a script.Action) {
+	i := len(p.steps)
 	p.steps = append(p.steps, harness.StepSpan{Step: a.Step.Name, From: p.Now() - p.began, First: len(p.Log(p.began))})
-	if a.Step.Call != "" && a.Step.Name == at && p.stage == inScript {
+	if a.Step.Call != "" && p.probe.Fault != "" && p.stage == inScript {
 		p.stage = arming
-		p.arm()
+		p.arm(&p.second)
+		p.arm(&p.first)
 	}
 	p.act(a)
 	if p.stage == arming {
 		p.stage = inScript
 	}
 	p.steps[i].To, p.steps[i].End = p.Now()-p.began, len(p.Log(p.began))
-	if last := p.probe.FindStep().ArmedUntil; !p.fired() && (a.Step.Name == last || a.Step.Name == at && last == "") {
-		p.heal()
+	if p.fault.end != nil && !p.fired() && a.Step.Name == cmp.Or(p.step.ArmedUntil, p.step.Name) {
+		p.heal(&p.second)
+		p.heal(&p.first)
+		if !p.fired() {
+			p.stage = ended
+		}
 	}
 }
 
-func (p *player) arm() {
-	fire := func() {
-		p.firedAt.Store(int64(max(1, p.Now())))
-		p.Notify()
-	}
-	if p.fault.Kind == "" {
-		p.endFault = func() error { return nil }
-		fire()
+func (p *player) arm(f *injection) {
+	if f.Kind == "" {
 		return
 	}
-	end, err := p.Inject(p.fault, fire)
-	p.endFault = end
+	end, err := p.Inject(f.Fault, func() {
+		f.firedAt.Store(int64(max(1, p.Now())))
+		p.Notify()
+	})
+	f.end = end
 	p.fail(err)
 }
 
-// heal ends or disarms the fault.
-func (p *player) heal() {
-	end := p.endFault
+// heal ends or disarms a fault.
+func (p *player) heal(f *injection) {
+	end := f.end
 	if end == nil {
 		return
 	}
-	p.endFault = nil
+	f.end = nil
 	p.fail(end())
-	p.healedAt = p.Now()
-	if p.fired() && (p.fault.Kind == fault.Crash || p.fault.Kind == fault.TargetedCrash) {
+	f.healedAt = p.Now()
+	if f.fired() && (f.Kind == fault.Crash || f.Kind == fault.TargetedCrash) {
 		p.crashed, p.cold = true, true
 	}
 }
@@ -178,12 +227,13 @@ func (p *player) heal() {
 func (p *player) record(stuck bool) *harness.Result {
 	r := p.Record(p.began, p.locks, stuck)
 	r.Scenario, r.Params.Profile, r.Params.Strict = p.scenario, &p.scenario.Probe.Profile, p.probe.Strict
-	r.Outcome.Steps = p.steps
+	r.Outcome.Steps, r.Outcome.Situation = p.steps, p.situation
 	if own := p.handles[script.OfVictim]; len(own) > 0 && !stuck {
-		r.Outcome.Validity = own[0].Status().Validity
+		s := own[0].Status()
+		r.Outcome.Validity, r.Outcome.Manual, r.Outcome.Closes = s.Validity, s.Renewable, s.Closable
 		r.Bypassed = p.SendsRequests() && own[0].Granted() && len(p.requests(script.Victim, p.began)) == 0
 	}
-	if p.probe.Fault != "" && !p.fired() {
+	if p.probe.Fault != "" && !p.fired() || p.probe.Second.Fault != "" && !p.second.fired() {
 		r.Outcome.Status = harness.ProbeNotReached
 	}
 	return r

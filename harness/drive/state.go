@@ -40,12 +40,14 @@ func (p *player) in(s harness.Status, state script.State) bool {
 		return s.Phase == harness.Holding
 	case script.Open:
 		return s.Phase != harness.Done
+	case script.Busy:
+		return s.Busy
 	case script.Granted:
 		return granted
 	case script.Released:
 		return s.Released > 0 && s.Err == nil
-	case script.Failed:
-		return s.Err != nil
+	case script.Unreleased:
+		return s.Unreleased
 	case script.Believed:
 		return s.Believed
 	case script.Superseded:
@@ -61,10 +63,19 @@ func (p *player) in(s harness.Status, state script.State) bool {
 		return s.Validity > 0 && s.Validity < p.Lease/2
 	case script.Reading:
 		return s.Shared
-	case script.Renewable:
-		return s.Renewable
+	case script.Stale:
+		return s.Phase == harness.Holding && (p.in(s, script.Superseded) || fixed && p.Now()-s.Granted > p.Lease)
+	case script.Current:
+		return s.Phase == harness.Holding && s.Lock == p.locks[0] && !p.in(s, script.Stale)
+	case script.Newest:
+		return s.Phase == harness.Holding && !slices.ContainsFunc(p.handles[script.OfAll], func(k *harness.Acquisition) bool {
+			o := k.Status()
+			return o.Phase == harness.Holding && o.Granted > s.Granted
+		})
+	case script.Reentered:
+		return s.Reentered
 	}
-	return state == script.Closable && s.Closable
+	return state == script.Renewable && s.Renewable
 }
 
 // Has reports whether a lock is in a state that its declared abilities or its profile decide.
@@ -72,10 +83,6 @@ func Has(subject subjects.Subject, m history.Profile, state script.State) bool {
 	switch state {
 	case script.SharedMode:
 		return subject.SharedMode
-	case script.Downgrades:
-		return subject.Downgrades
-	case script.Reentrant:
-		return subject.Reentrant
 	case script.Measured:
 		return m.Takeover > 0
 	case script.Permanent:
@@ -85,7 +92,7 @@ func Has(subject subjects.Subject, m history.Profile, state script.State) bool {
 	case script.SendsRenewals:
 		return m.RenewEvery > 0
 	}
-	return state == script.SharedByThreads && m.SharedByThreads
+	return state == script.ThreadsExclude && !m.SharedByThreads
 }
 
 // is reports whether the lock or the probe is in a state.
@@ -96,15 +103,13 @@ func (p *player) is(state script.State) bool {
 	case script.Faultless:
 		return p.probe.Fault == ""
 	case script.Armed:
-		return p.endFault != nil
+		return p.fault.end != nil
+	case script.Disturbed:
+		return p.fired()
+	case script.Starved:
+		return p.Stalled(p.began) > p.Lease/3
 	case script.Leaving:
-		return p.probe.Reaction == script.Leaves
-	case script.Resembling:
-		return p.probe.Reaction == script.Lookalike
-	case script.Overlapping:
-		return p.probe.Reaction == script.Overlaps
-	case script.Sent:
-		return len(p.requests(script.Victim, p.began+p.steps[len(p.steps)-1].From+1)) > 0
+		return p.probe.Reaction == script.Leaves && p.fault == &p.first
 	case script.Silent:
 		recent := p.requests(script.Victim, p.Now()-p.unit(script.Gap)+1)
 		return !slices.ContainsFunc(recent, func(q wire.Request) bool { return strings.Contains(q.Text, p.locks[0]) })
@@ -118,7 +123,7 @@ func (p *player) is(state script.State) bool {
 }
 
 func (p *player) settled() bool {
-	since := max(time.Duration(p.firedAt.Load()), p.healedAt)
+	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
 	busy := func(k *harness.Acquisition) bool {
 		s := k.Status()
 		return s.Busy && (s.Phase != harness.Waiting || !p.polled(script.Victim, since))

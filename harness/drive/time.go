@@ -37,13 +37,15 @@ func (p *player) unit(u script.Unit) time.Duration {
 		}
 		return min(3*m.PollEvery.D()/2, p.length(script.Brief))
 	case script.RestOfPeriod:
-		return time.Duration(p.firedAt.Load()) + p.Period - p.Now()
+		return time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now()
 	case script.RestOfDoubt:
 		// A session that missed heartbeats may expire later, and take new leases with it.
 		if !m.Session || !p.fired() || p.crashed || p.fault.Kind == fault.ClockOffset && p.fault.Target != fault.Store {
 			return 0
 		}
-		return p.healedAt + p.Expiry - p.Now()
+		return p.fault.healedAt + p.Expiry - p.Now()
+	case script.TakeoverLimit:
+		return m.TakeoverLimit(p.scenario.TTL.D())
 	}
 	return time.Millisecond
 }

@@ -68,7 +68,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	}
 	for _, f := range s.Findings {
 		for _, id := range f.ids() {
-			if !f.Limitation && !slices.Contains(known, id) && !slices.Contains(added, id) {
+			if f.Grade == Violation && !slices.Contains(known, id) && !slices.Contains(added, id) {
 				added = append(added, id)
 				text += id + "  # " + humanize.Line(f.Title) + "\n"
 			}
@@ -79,7 +79,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	}
 	for i := range s.Findings {
 		f := &s.Findings[i]
-		f.Accepted = f.Accepted || !f.Limitation
+		f.Accepted = f.Accepted || f.Grade == Violation
 	}
 	return added, nil
 }
@@ -91,7 +91,7 @@ func (s *Summary) NoteStale(c Config) {
 		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.ids(), id) })
 	})
 	for _, f := range s.Findings {
-		if !f.Limitation && !f.Accepted && slices.Contains(stale, f.Kind) {
+		if f.Fails() && slices.Contains(stale, f.Kind) {
 			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; list the whole id, or update the baseline")
 		}
 	}

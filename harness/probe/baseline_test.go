@@ -23,7 +23,7 @@ func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
 	const before = "# ours\r\n\n a/gone # see issue 7\na/known"
 	path := writeBaseline(t, before)
 	s := &probe.Summary{Findings: []probe.Finding{
-		{ID: "a/new", Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Limitation: true},
+		{ID: "a/new", Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Grade: probe.Limitation},
 	}}
 	added, err := probe.UpdateBaseline(path, s)
 	if err != nil || !slices.Equal(added, []string{"a/new"}) {

@@ -16,14 +16,14 @@ import (
 
 // checkProxied returns an error if the lock does not depend on the requests that the proxy sees. While the
 // first of an acquire is held, the lock must be free. Once the last has been applied, it must be taken.
-func (e *engine) checkProxied(ctx context.Context, points []script.Point) error {
+func (e *engine) checkProxied(ctx context.Context, name string, points []script.Point) error {
 	if len(points) == 0 || e.simulated() || !e.subject.RealServer {
 		return nil
 	}
 	for range retries {
 		results, err := e.playEach(ctx, []script.Probe{
-			{Script: script.Turn, Point: points[0], Fault: script.CutIn},
-			{Script: script.Turn, Point: points[len(points)-1], Fault: script.DelayReply},
+			{Script: name, Point: points[0], Fault: script.CutIn},
+			{Script: name, Point: points[len(points)-1], Fault: script.DelayReply},
 		})
 		if isProgramError(err) || errors.Is(err, errors.ErrUnsupported) {
 			return nil // the probes say so

@@ -9,12 +9,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// repeats is how often a violation is run again, until it recurs.
+// repeats is how often a finding is run again, until it recurs.
 const repeats = 2
 
-// confirm repeats a probe of each new violation in new processes. A symptom that a slow host could have
+// confirm repeats a probe of each new finding in new processes. A symptom that a slow host could have
 // caused must recur; if it does not, the next probe of its group is tried. While probes run, confirm returns
-// at once if another call is at work. Afterwards, final makes it confirm the clearest probe of each group.
+// at once if another call is at work. Afterwards, final makes it confirm the clearest probe of each violation.
+// That a server which breaks its contract breaks the lock needs no confirmation.
 func (e *engine) confirm(ctx context.Context, final bool) error {
 	if !e.confirming.TryLock() {
 		return nil
@@ -23,50 +24,76 @@ func (e *engine) confirm(ctx context.Context, final bool) error {
 	for {
 		e.mu.Lock()
 		groups := filter(e.groups(), func(g *group) bool {
-			confirmed := slices.ContainsFunc(g.entries, func(x *entry) bool { return x.runs > 0 })
-			return !g.limitation && g.cause == mechanism{} && g.entries[0].runs == 0 && (final || !confirmed)
+			return g.cause == mechanism{} && g.call != serverCall && g.entries[0].runs == 0 && (!g.confirmed() || final && g.grade == Violation)
 		})
 		e.mu.Unlock()
 		if len(groups) == 0 {
 			return nil
 		}
-		if err := e.repeat(ctx, groups[0].entries[0], groups[0].symptoms[groups[0].entries[0]]); err != nil {
+		if err := e.repeat(ctx, slices.MinFunc(groups, func(a, b *group) int { return int(a.grade - b.grade) }).entries[0]); err != nil {
 			return err
 		}
 	}
 }
 
-// repeat runs an entry that showed s again, and updates it.
-func (e *engine) repeat(ctx context.Context, x *entry, s linearizability.Symptom) error {
+// repeat runs an entry again until its gravest symptom recurs, and updates it.
+func (e *engine) repeat(ctx context.Context, x *entry) error {
+	e.mu.Lock()
+	first := x.result
+	e.mu.Unlock()
 	var clean *harness.Result
-	runs, shown := 1, 1
-	for ; runs <= repeats && shown == 1; runs++ {
+	s, runs, recurred := first.Verdict.Symptoms[0], 1, map[linearizability.SymptomKind]int{}
+	for ; runs <= repeats && recurred[s.Kind] == 0; runs++ {
 		r, err := e.play(ctx, x.probe, harness.Fresh)
-		switch {
-		case isProgramError(err):
-		case err != nil:
+		if isProgramError(err) {
+			continue
+		}
+		if err != nil {
 			return err
-		case slices.ContainsFunc(r.Verdict.Symptoms, func(o linearizability.Symptom) bool { return o.Kind == s.Kind && o.Violates() }):
-			shown++
-		case r.Outcome.Status == harness.ProbeOK || r.Outcome.Status == harness.ProbeLimitation:
+		}
+		for _, o := range r.Verdict.Symptoms {
+			if !o.Undecided && gradeOf(o) <= max(gradeOf(s), gradeOfKind(first, o.Kind)) {
+				recurred[o.Kind]++
+			}
+		}
+		if r.Verdict.Verdict == linearizability.OK && r.Outcome.Status != harness.ProbeNotReached {
 			clean = r
 		}
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	first := x.result
-	x.runs, x.shown = runs, shown
+	x.runs, x.recurred = runs, recurred
 	switch {
-	case shown > 1 || !s.Timing:
-	case clean != nil && first.Params.Stalled(0, s.At) > first.Params.RequestTimeout: // that explains the symptom
+	case recurred[s.Kind] > 0:
+		e.noteFailure(x, s)
+	case !s.Timing || s.Limitation:
+	case clean != nil && (s.Warning || first.Params.Stalled(0, s.At) > first.Params.RequestTimeout): // that explains the symptom
 		x.doubt(s)
 		x.result = clean
-	default:
+	case !s.Warning:
 		x.doubt(s)
 		first.Outcome.Status = harness.ProbeUnknown
 		first.Outcome.Reason = fmt.Sprintf("in 1 of %d runs, %s%s", runs, s.Detail, Needs(first.Outcome.Earlier))
 	}
 	return nil
+}
+
+// gradeOfKind returns the grade of a kind of symptom in r, or Violation if it has none.
+func gradeOfKind(r *harness.Result, kind linearizability.SymptomKind) Grade {
+	for _, s := range r.Verdict.Symptoms {
+		if s.Kind == kind {
+			return gradeOf(s)
+		}
+	}
+	return Violation
+}
+
+// noteFailure keeps the probes from being run that contain a confirmed failure: they would only repeat it.
+func (e *engine) noteFailure(x *entry, s linearizability.Symptom) {
+	f := failureOf(x, s)
+	if s.Violates() && f.generated && f.hides() && !f.inReuse && !e.Exhaustive && len(e.Accepted) == 0 {
+		e.failed = append(e.failed, x.calls)
+	}
 }
 
 // Needs returns the end of a sentence about a symptom that did not recur in new processes, given the probes
@@ -88,14 +115,14 @@ func (x *entry) doubt(s linearizability.Symptom) {
 }
 
 func (e *engine) confirmed(m mechanism) bool {
-	return slices.ContainsFunc(e.groups(), func(g *group) bool { return g.mechanism == m && g.entries[0].runs > 0 })
+	return slices.ContainsFunc(e.groups(), func(g *group) bool { return g.mechanism == m && g.confirmed() })
 }
 
 // dropUnconfirmed makes the probes unknown whose violation a slow host could have caused, and which an
 // interrupt or an error kept from being repeated.
 func (e *engine) dropUnconfirmed() {
 	for _, g := range e.groups() {
-		if g.limitation || g.cause != (mechanism{}) && e.confirmed(g.cause) || slices.ContainsFunc(g.entries, func(x *entry) bool { return x.runs > 0 }) {
+		if g.grade != Violation || g.cause != (mechanism{}) && e.confirmed(g.cause) || g.confirmed() {
 			continue
 		}
 		for _, x := range g.entries {

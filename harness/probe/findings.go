@@ -16,11 +16,16 @@ import (
 // group is the entries that show one mechanism.
 type group struct {
 	mechanism
-	limitation bool
+	grade Grade
 	// cause is a failure without a fault that the entries may only repeat, or the zero value.
 	cause    mechanism
 	entries  []*entry // the clearest is first
 	symptoms map[*entry]linearizability.Symptom
+}
+
+// confirmed reports whether a probe of g was repeated.
+func (g *group) confirmed() bool {
+	return slices.ContainsFunc(g.entries, func(x *entry) bool { return x.runs > 0 })
 }
 
 // decided reports whether the probe has run, and its result counts.
@@ -28,8 +33,8 @@ func (x *entry) decided() bool {
 	return x.result != nil && !x.is(harness.ProbeUnknown) && !x.is(harness.ProbeNotReached)
 }
 
-// leading returns the symptoms of r that count for findings. Of the violations that is only the gravest,
-// since the others tend to follow from it. An expired grant does not depend on the fault, and hides none.
+// leading returns the symptoms of r that count for findings. Of the violations and warnings that is only the
+// gravest, since the others tend to follow from it. An expired grant does not depend on the fault, and hides none.
 func leading(r *harness.Result) (all []linearizability.Symptom) {
 	violated := false
 	for _, s := range r.Verdict.Symptoms {
@@ -42,37 +47,71 @@ func leading(r *harness.Result) (all []linearizability.Symptom) {
 	return all
 }
 
-// groups returns the mechanisms so far, in the order of their first probe. What a script shows without a
-// fault is not due to one, nor is what a turn shows. What follows a fault resembles a hand-off, a hold, and a
-// takeover from a holder that has gone. If one of those fails alike, it is the likely cause.
-func (e *engine) groups() (all []*group) {
-	type occurrence struct {
-		script  string
-		symptom linearizability.SymptomKind
+// A failure is a symptom with the calls that led to it: those of a script without faults, or of a continuation.
+type failure struct {
+	mechanism
+	calls script.Sequence
+	// generated is set for a generated script without a fault, and inReuse if the symptom came after its last release.
+	generated, inReuse bool
+}
+
+func failureOf(x *entry, s linearizability.Symptom) failure {
+	_, err := script.Parse(x.probe.Name())
+	return failure{mechanismOf(x.result, s), x.calls, err == nil, stepAt(x.result, s.At) == script.StepReuse}
+}
+
+// hides reports whether longer scripts are folded under f. A symptom that says it all has a finding of its own.
+func (f failure) hides() bool { return f.call != lockCall }
+
+// explains reports whether g is only a longer form of f. A generated script may then fail in any way.
+func (f failure) explains(g failure) bool {
+	return g.hides() && (g.inReuse || !f.inReuse) && (f.generated && g.generated || sameHarm(f.symptom, g.symptom)) && g.calls.Contains(f.calls)
+}
+
+// A folder folds each failure under the first that explains it.
+type folder struct{ scripts, continuations []failure }
+
+// fold returns the mechanism that a symptom is counted for. What follows a fault resembles a basic script, so
+// one of those that fails alike is the likely cause.
+func (d *folder) fold(x *entry, s linearizability.Symptom) (m, cause mechanism) {
+	f, p := failureOf(x, s), x.probe
+	if gradeOf(s) != Violation {
+		return f.mechanism, cause
 	}
-	faultless := map[occurrence]mechanism{}
-	for _, x := range filter(e.entries, (*entry).decided) {
+	for _, known := range d.scripts {
+		if (known.generated || p.Fault == "") && known.explains(f) {
+			return known.mechanism, mechanism{}
+		}
+		if p.Fault != "" && known.generated && !known.inReuse && known.calls.Basic() && known.symptom == s.Kind && known.mechanism != f.mechanism {
+			cause = cmp.Or(cause, known.mechanism)
+		}
+	}
+	if p.Fault == "" && f.hides() {
+		d.scripts = append(d.scripts, f)
+	}
+	if f.trigger == afterFault {
+		f.calls, f.inReuse = f.calls[len(f.calls)-1-strings.Count(p.Then, "+"):], false
+		if i := slices.IndexFunc(d.continuations, func(known failure) bool { return known.explains(f) }); i >= 0 {
+			return d.continuations[i].mechanism, cause
+		}
+		d.continuations = append(d.continuations, f)
+	}
+	return f.mechanism, cause
+}
+
+// groups returns the mechanisms so far, in the order of their first probe.
+func (e *engine) groups() (all []*group) {
+	var d folder
+	for _, x := range e.entries {
+		if !x.decided() {
+			continue
+		}
 		for _, s := range leading(x.result) {
-			m := mechanismOf(x.result, s)
-			shownBy := func(scripts ...string) (known mechanism) {
-				for _, name := range scripts {
-					if !s.Limitation {
-						known = cmp.Or(known, faultless[occurrence{name, s.Kind}])
-					}
-				}
-				return known
-			}
-			m = cmp.Or(shownBy(script.Turn, x.probe.Script), m)
-			cause := shownBy(script.Waiter, script.Hold, script.Crashed)
-			for _, other := range x.result.Verdict.Symptoms {
-				if x.probe.Fault == "" && m.trigger == script.NoFault && s.Violates() && other.Violates() {
-					faultless[occurrence{x.probe.Script, other.Kind}] = m
-				}
-			}
-			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.limitation == s.Limitation })
+			m, cause := d.fold(x, s)
+			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.grade == gradeOf(s) })
 			if i < 0 {
 				i = len(all)
-				all = append(all, &group{mechanism: m, cause: cause, limitation: s.Limitation, symptoms: map[*entry]linearizability.Symptom{}})
+				all = append(all, &group{mechanism: m, cause: cause, grade: gradeOf(s), symptoms: map[*entry]linearizability.Symptom{}})
 			}
 			if _, known := all[i].symptoms[x]; !known {
 				all[i].entries, all[i].symptoms[x] = append(all[i].entries, x), s
@@ -80,7 +119,11 @@ func (e *engine) groups() (all []*group) {
 		}
 	}
 	for _, g := range all {
-		slices.SortStableFunc(g.entries, func(a, b *entry) int { return slices.Compare(g.obscurity(a), g.obscurity(b)) })
+		ranks := map[*entry][]int{}
+		for _, x := range g.entries {
+			ranks[x] = g.obscurity(x)
+		}
+		slices.SortStableFunc(g.entries, func(a, b *entry) int { return slices.Compare(ranks[a], ranks[b]) })
 	}
 	return all
 }
@@ -90,51 +133,67 @@ func (e *engine) groups() (all []*group) {
 func (g *group) obscurity(x *entry) (rank []int) {
 	p := x.probe
 	for _, obscure := range []bool{
-		g.symptoms[x].Kind != g.symptom, p.Fault != "" && string(p.FindStep().Call) != g.call, p.Fault != "", p.Reaction != script.Stays,
+		g.grade != Violation && x.runs == 0, g.symptoms[x].Kind != g.symptom, p.Second.Fault != "", p.Then != "",
+		p.Fault != "" && string(p.FindStep().Call) != g.call, p.Fault != "", p.Reaction != script.Stays,
 	} {
 		rank = append(rank, map[bool]int{true: 1}[obscure])
 	}
-	return append(rank, p.FaultIndex())
+	return append(rank, strings.Count(p.Then, "+"), p.FaultIndex())
 }
 
-// sameCause reports whether two violations are taken for one bug: the same harm after faults in the same
-// kind of call, if they are disturbed alike or at the same point. If g did not recur, its fault may not be
-// its cause, and the same harm is enough.
+// sameHarm reports whether two symptoms tend to be two faces of one bug.
+func sameHarm(a, b linearizability.SymptomKind) bool {
+	lingers := func(k linearizability.SymptomKind) bool {
+		return k == linearizability.Stuck || k == linearizability.RequestsContinue
+	}
+	silent := func(k linearizability.SymptomKind) bool {
+		return k == linearizability.NeverTold || k == linearizability.ToldLate
+	}
+	return a == b || harms(a) && harms(b) || lingers(a) && lingers(b) || silent(a) && silent(b)
+}
+
+// sameCause reports whether two violations are taken for one bug. They must do the same harm: in scripts
+// with the same calls, or after faults in the same kind of call, if they are disturbed alike or at the same
+// point. If g did not recur, or needs more than one fault and its aftermath, the same harm is enough.
 func (g *group) sameCause(o *group) bool {
 	samePoint := slices.ContainsFunc(g.entries, func(x *entry) bool {
 		return slices.ContainsFunc(o.entries, func(y *entry) bool { return x.probe.Fault != "" && x.probe.Point == y.probe.Point })
 	})
-	lingers := func(g *group) bool {
-		return g.symptom == linearizability.Stuck || g.symptom == linearizability.RequestsContinue
-	}
-	sameHarm := g.symptom == o.symptom || harms(g.symptom) && harms(o.symptom) || lingers(g) && lingers(o)
 	nextLease := func(g *group) bool { return g.call == script.StepRetry || g.call == script.StepReuse }
 	sameCall := g.call == o.call || nextLease(g) && nextLease(o)
+	sameScript := g.trigger == script.NoFault && o.trigger == script.NoFault && g.entries[0].calls.Resembles(o.entries[0].calls)
 	if g.cause == o.mechanism {
 		return true
 	}
-	return !g.limitation && !o.limitation && sameHarm && (g.seenOnce() || sameCall && (g.trigger == o.trigger || samePoint))
+	return g.grade == Violation && o.grade == Violation && sameHarm(g.symptom, o.symptom) &&
+		(g.seenOnce() || g.followsUp() || sameScript || sameCall && (g.trigger == o.trigger || samePoint))
+}
+
+// followsUp reports whether only continuations or second faults show g.
+func (g *group) followsUp() bool {
+	return g.entries[0].probe.Then != "" || g.entries[0].probe.Second.Fault != ""
 }
 
 // seenOnce reports whether the clearest probe was repeated in vain.
-func (g *group) seenOnce() bool { return g.entries[0].runs > 0 && g.entries[0].shown == 1 }
+func (g *group) seenOnce() bool { return g.entries[0].runs > 0 && g.shown() == 1 }
 
-// rank orders the groups: two holders, other violations, those that may have another
-// for their cause, and limitations.
+// shown returns in how many runs the clearest probe showed its symptom.
+func (g *group) shown() int { return 1 + g.entries[0].recurred[g.symptoms[g.entries[0]].Kind] }
+
+// rank orders the groups: two holders, other violations, those that may have another for their cause,
+// warnings, and limitations.
 func (g *group) rank() int {
-	leads := !g.limitation && !g.seenOnce() && g.cause == mechanism{}
-	return slices.Index([]bool{leads && g.symptom == linearizability.TwoHolders, leads, !g.limitation, true}, true)
+	leads := g.grade == Violation && !g.seenOnce() && !g.followsUp() && g.cause == mechanism{}
+	return slices.Index([]bool{leads && g.symptom == linearizability.TwoHolders, leads, g.grade == Violation, g.grade == Warning, true}, true)
 }
 
 // id returns the Finding.ID of g.
 func (e *engine) id(g *group) string {
-	if g.limitation {
+	if g.grade != Violation || g.trigger == script.NoFault && g.call == g.entries[0].probe.Name() {
 		return g.kind()
 	}
 	id := g.kind() + ":" + g.entries[0].probe.Name()
-	i := slices.IndexFunc(e.Calls, func(c Call) bool {
-		return string(script.Probe{Script: scriptOf(c.Step), Point: script.Point{Step: c.Step}}.FindStep().Call) == g.call
-	})
+	i := slices.IndexFunc(e.Calls, func(c Call) bool { return string(c.step.Call) == g.call })
 	if i < 0 {
 		return id
 	}
@@ -164,22 +223,27 @@ func (e *engine) summarize() {
 	groups := e.groups()
 	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(a.rank(), b.rank()) })
 	var leads []*group // of the findings
+	var listed []map[*entry]bool
 	for _, g := range groups {
 		i := slices.IndexFunc(leads, g.sameCause)
 		if i < 0 {
 			i, leads, e.Findings = len(leads), append(leads, g), append(e.Findings, e.finding(g))
+			listed = append(listed, map[*entry]bool{})
 		} else {
 			e.Findings[i].Also = append(e.Findings[i].Also, e.id(g))
 		}
 		f := &e.Findings[i]
 		f.Accepted = !slices.ContainsFunc(f.ids(), func(id string) bool { return !e.accepts(id) })
 		for _, x := range g.entries {
-			if !slices.Contains(f.Probes, x.result) {
-				f.Probes = append(f.Probes, x.result)
+			if !listed[i][x] {
+				listed[i][x], f.Probes = true, append(f.Probes, x.result)
 			}
 		}
 	}
 	e.noteSeen()
+	if e.Interrupted || len(e.failed) > 0 || len(e.Only) > 0 || e.Incomplete != "" {
+		e.Coverage.Partial = true
+	}
 	for _, f := range slices.Sorted(maps.Keys(e.unsupported)) {
 		e.noteNotTested(f, e.unsupported[f])
 	}
@@ -188,11 +252,11 @@ func (e *engine) summarize() {
 func (e *engine) finding(g *group) Finding {
 	x := g.entries[0]
 	f := Finding{
-		Kind: g.kind(), ID: e.id(g), Title: g.title(x.probe), Limitation: g.limitation,
-		Symptom: g.symptoms[x], Shown: max(1, x.shown), Runs: max(1, x.runs),
+		Kind: g.kind(), ID: e.id(g), Title: g.title(x.probe), Grade: g.grade, Advice: e.advice(g),
+		Symptom: g.symptoms[x], Shown: g.shown(), Runs: max(1, x.runs),
 	}
-	if g.limitation {
-		f.Advice = e.advice(g.mechanism)
+	if slices.ContainsFunc(e.failed, x.calls.Contains) {
+		f.Skipped = len(filter(e.entries, func(y *entry) bool { return y.skipped && !e.cannotInject(y) && y.calls.Contains(x.calls) }))
 	}
 	if g.seenOnce() {
 		f.Earlier = x.result.Outcome.Earlier

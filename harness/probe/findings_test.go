@@ -37,8 +37,8 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 		{linearizability.Symptom{Kind: linearizability.TwoHolders}, 0, linearizability.Violation, ""},
 	} {
 		e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: "nats"}, Interrupted: true}}
-		x := e.addFailure(script.Probe{Script: script.Turn}, c.symptom)
-		x.runs, x.shown = c.runs, c.runs
+		x := e.addFailure(script.Probe{Script: "A.acquire"}, c.symptom)
+		x.runs, x.recurred = c.runs, map[linearizability.SymptomKind]int{}
 		e.summarize()
 		if got, _ := e.Verdict(); got != c.want || strings.Join(e.Seen, "\n") != c.seen {
 			t.Errorf("%s after %d runs: %s, seen %q", c.symptom.Kind, c.runs, got, e.Seen)
@@ -86,7 +86,7 @@ func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 func TestLateGrantIsNotALateRelease(t *testing.T) {
 	for client, want := range map[int]string{script.Victim: "retry/any/two-holders", script.Observer: "release/late/two-holders"} {
 		s := linearizability.Symptom{Kind: linearizability.TwoHolders, Client: client, At: 5}
-		r := new(engine).addFailure(script.Probe{Script: script.Turn, Fault: "server-restart"}, s).result
+		r := new(engine).addFailure(script.Probe{Script: "A.acquire", Fault: "server-restart"}, s).result
 		r.Outcome.Steps = []harness.StepSpan{{Step: script.StepRetry, From: 1}, {Step: script.StepLateRelease, From: 2}}
 		if got := mechanismOf(r, s).kind(); got != want {
 			t.Errorf("a grant to the %s: %s, want %s", script.RoleName(client), got, want)
@@ -115,7 +115,7 @@ func TestOpaqueRequestsAreProbedByPosition(t *testing.T) {
 
 func TestTwoHoldersBeforeAProcessFailsAreNotOK(t *testing.T) {
 	e := new(engine)
-	x := e.addFailure(script.Probe{Script: script.Turn}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
 	err := e.store(x, x.result, &program.Error{Reason: errors.New("exited")})
 	for range retries {
 		err = errors.Join(err, e.store(x, &harness.Result{Scenario: x.result.Scenario, Outcome: &harness.Outcome{Status: harness.ProbeOK}}, nil))

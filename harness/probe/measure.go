@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -75,7 +76,7 @@ func allStalled(results []*harness.Result) bool {
 func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 	const forever = `promise a shortest_lease of "forever"`
 	promises, ttl := e.Scenario.Promises(e.subject), e.Scenario.TTL
-	longest := time.Duration(script.LongestTakeover.Times) * time.Millisecond
+	longest := history.Profile{}.TakeoverLimit(ttl.D())
 	results, err := e.sample(ctx, script.Once)
 	if err != nil {
 		return nil, err
@@ -87,7 +88,9 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take about %s; pass the ttl to the library, "+
 			"or accept that time with --ttl %[2]s", harness.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, maxWorkers))
 	}
-	var m history.Profile
+	once := results[0].Outcome
+	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
+	e.Profile, longest = m, m.TakeoverLimit(ttl.D())
 	if promises.ShortestLease < history.Forever {
 		slow := time.AfterFunc(max(history.StartupTime, 2*ttl.D()), func() {
 			e.notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. If the lock never expires, %s.", longest, forever))
@@ -98,6 +101,9 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 			measureLease(&m, r)
 		}
 	}
+	if m.Takeover == 0 && promises.ShortestLease < history.Forever && m.Deadline { // the lock itself says that it expires
+		m.Takeover = max(ttl, m.Lease)
+	}
 	if err == nil && m.Takeover == 0 && promises.ShortestLease < history.Forever {
 		e.Incomplete = fmt.Sprintf("a crashed holder kept the lock for more than %s, so its expiry was not tested. "+
 			"Pass the ttl to the library, or give its lease with --ttl, or %s", longest, forever)
@@ -106,7 +112,8 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 	if m.Takeover == 0 {
 		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: promises.Tokens}
 	}
-	m.Lease = min(m.Lease, m.Takeover)
+	m.Lease, m.Manual, m.Closes = min(m.Lease, m.Takeover), once.Manual, once.Closes
+	m.Renewed = m.Renewed || e.subject.Lease == protocol.AutoRenewed || e.subject.Lease == protocol.Tied
 	e.Profile = m
 	return results, err
 }
@@ -145,6 +152,9 @@ func (e *engine) noteProfile() {
 	}
 	if m.Lease < m.Takeover/4 && !m.Tied(e.Scenario.TTL.D()) && !m.Renewed {
 		e.noteNotTested("early expiry", "a try waits for the lock and is not refused, so the lease could not be measured")
+	}
+	if e.subject.Lease == "" && e.subject.Program != nil && !m.Renewed {
+		e.note(`the adapter does not state its kind of lease, and it was not seen to be renewed; if it should be, declare the lease "renewed"`)
 	}
 	if m.RenewEvery > m.Takeover && !m.Tied(e.Scenario.TTL.D()) && !m.Session {
 		e.note("the holder renews less often than the lock of a crashed one expires")
@@ -203,7 +213,7 @@ func (e *engine) measureHold(m *history.Profile, r *harness.Result) {
 	hold, _ := findStep(r, script.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Renews })
 	lease := max(m.Takeover, e.Scenario.TTL).D()
-	if reports || !ok || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
+	if reports || !ok || e.subject.Lease == protocol.AutoRenewed || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {
 			m.RenewEvery, e.renewals = shorter(m.RenewEvery, every), stepRequests(r, script.StepHold)

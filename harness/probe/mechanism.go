@@ -10,17 +10,29 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // mechanism is what the probes of a finding have in common: a symptom, and what led to it.
 type mechanism struct {
-	call    string // a script.Call, a step after the fault, a script, or "lock" if the symptom says it all
+	call    string // a script.CallKind, a step after the fault, a script, or lockCall if the symptom says it all
 	trigger script.Trigger
 	symptom linearizability.SymptomKind
 }
 
-// anyFault is the trigger of a symptom that does not depend on the kind of fault.
-const anyFault script.Trigger = "any"
+const (
+	// anyFault is the trigger of a symptom that does not depend on the kind of fault.
+	anyFault script.Trigger = "any"
+	// afterFault is that of a symptom which needs a continuation. The call is then its name.
+	afterFault script.Trigger = "after-fault"
+)
+
+// The calls of the mechanisms that are not named after one of the victim's.
+const (
+	lockCall   = "lock"
+	serverCall = "server"
+	secondCall = "second-fault"
+)
 
 func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/" + string(m.symptom) }
 
@@ -33,52 +45,55 @@ func harms(k linearizability.SymptomKind) bool {
 func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 	p := r.Scenario.Probe
 	m := mechanism{call: string(p.FindStep().Call), trigger: p.FindFault().Trigger, symptom: s.Kind}
-	if p.Fault == "" {
-		m.call = familyOf(p.FindScript())
+	switch {
+	case p.Fault == "":
+		m.call = strings.TrimPrefix(p.Script, "try-")
+	case p.Then != "":
+		m.call, m.trigger = p.Then, afterFault
+	case p.Second.Fault != "":
+		m.call, m.trigger = secondCall, script.Probe{Fault: p.Second.Fault}.FindFault().Trigger
 	}
-	during := ""
-	for _, step := range r.Outcome.Steps {
-		if step.From <= s.At {
-			during = step.Step
-		}
-	}
+	during := stepAt(r, s.At)
 	if during == script.StepLateRelease && s.Kind == linearizability.TwoHolders && s.Client == script.Victim {
 		during = script.StepRetry // whose grant came late
 	}
 	lateRelease := mechanism{string(script.Releasing), script.Late, linearizability.TwoHolders}
 	general := []linearizability.SymptomKind{
-		linearizability.StaleHolder, linearizability.SharedByThreads, linearizability.ExpiredGrant, linearizability.SymptomKind(s.Property),
+		linearizability.StaleHolder, linearizability.SharedByThreads, linearizability.ExpiredGrant, linearizability.StaleToken,
+		linearizability.NoWait, linearizability.LeaseDropped, linearizability.SymptomKind(s.Property),
 	}
 	switch {
 	case m.trigger == script.Breach:
-		return mechanism{"server", script.Trigger(p.Fault), "broken-contract"}
+		return mechanism{serverCall, script.Trigger(p.Fault), "broken-contract"}
 	case slices.Contains(general, s.Kind):
-		m.call, m.trigger = "lock", anyFault
+		m.call, m.trigger = lockCall, anyFault
 	case s.Kind == linearizability.CallHangs && s.Client != script.Victim && p.Fault != "" && m.trigger != script.ServerDown:
-		m.call, m.trigger = "lock", anyFault // no fault hit that call
-	case s.Kind == linearizability.NeverTold:
+		m.call, m.trigger = lockCall, anyFault // no fault hit that call
+	case s.Kind == linearizability.Blocked:
+		m.call, m.trigger = string(p.FindStep().Call), anyFault
+	case s.Kind == linearizability.NeverTold || s.Kind == linearizability.ToldLate:
 		m.call, m.trigger = string(script.Renewing), anyFault
 	case p.Profile.Permanent && p.Fault != "" && (s.Kind == linearizability.Stuck || s.Kind == linearizability.NoRecovery):
-		return mechanism{"lock", anyFault, "no-expiry"}
+		return mechanism{lockCall, anyFault, "no-expiry"}
 	case harms(s.Kind) && followsLateRelease(r.History, s.At):
 		return lateRelease
 	case m.trigger == script.ClockSkew:
-		m.call = "lock"
+		m.call = lockCall
 	case harms(s.Kind) && during == script.StepLateRelease:
 		return lateRelease
-	case harms(s.Kind) && (during == script.StepRetry || during == script.StepReuse):
+	case harms(s.Kind) && p.Fault != "" && (during == script.StepRetry || during == script.StepReuse):
 		m.call, m.trigger = during, anyFault
 	}
 	return m
 }
 
-// familyOf returns one name for the scripts with the same title, such as "queue" for "queue-wrw".
-func familyOf(s script.Script) string {
-	family := filter(script.Scripts(), func(other script.Script) bool { return other.Title == s.Title })
-	if len(family) < 2 {
-		return s.Name
+// stepAt returns the last step that had begun by a true time.
+func stepAt(r *harness.Result, at time.Duration) (name string) {
+	for _, step := range r.Outcome.Steps {
+		if step.From <= at {
+			name = step.Step
+		}
 	}
-	name, _, _ := strings.Cut(family[0].Name, "-")
 	return name
 }
 
@@ -109,16 +124,27 @@ func (m mechanism) title(p script.Probe) string {
 	if title, ok := titles[m.kind()]; ok {
 		return title
 	}
+	if m.symptom == linearizability.Blocked {
+		return "A brief fault in the " + m.call + " blocks the lock for a lease"
+	}
 	effect, ok := effects[m.symptom]
 	if !ok {
 		return "The lock violates " + string(m.symptom)
+	}
+	switch {
+	case m.trigger == script.NoFault && p.FindScript().Title == "":
+		return effect.noun + ", without any fault"
+	case m.trigger == afterFault:
+		return effect.noun + ", in the calls after a fault"
+	case m.call == secondCall:
+		return effect.noun + ", after a second fault"
 	}
 	cause := map[script.Trigger]string{
 		script.Late: "A late %s", script.Interrupted: "An interrupted %s", script.Canceled: "A canceled %s",
 		script.ServerDown: "A server outage during the %s", script.ClockSkew: "A client's clock skew%.0s",
 		script.NoFault: p.FindScript().Title + "%.0s", anyFault: "The %s after a fault",
 	}[m.trigger]
-	return fmt.Sprintf(cause, m.call) + " " + effect
+	return fmt.Sprintf(cause, m.call) + " " + effect.verb
 }
 
 var titles = map[string]string{
@@ -126,7 +152,10 @@ var titles = map[string]string{
 	"retry/any/two-holders":                      "A client that lost the lock takes it from the next holder",
 	"reuse/any/two-holders":                      "After a fault, the client's next lease does not hold",
 	"reuse/any/lease-lost":                       "After a fault, the client loses its next lease",
-	"queue/no-fault/stuck":                       "Queued waiters block each other while the lock is free",
+	"renewal/any/told-late":                      "A holder is told of its loss more than a lease too late",
+	"lock/any/stale-token":                       "A holder whose lease has ended has the higher token",
+	"lock/any/no-wait":                           "A blocking acquire gives up at once",
+	"lock/any/lease-dropped":                     "A brief fault costs the holder its lease",
 	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",
 	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
 	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",
@@ -139,29 +168,44 @@ var titles = map[string]string{
 	"server/server-loses-writes/broken-contract": "If a failover loses a write, the lock is granted twice",
 }
 
-var effects = map[linearizability.SymptomKind]string{
-	linearizability.TwoHolders:        "gives two holders",
-	linearizability.WriterInDowngrade: "lets another writer in",
-	linearizability.LeaseLost:         "ends a valid lease",
-	linearizability.Stuck:             "leaves the lock stuck",
-	linearizability.NoRecovery:        "leaves the client unable to acquire",
-	linearizability.NotFreed:          "keeps a released lock held",
-	linearizability.MissedRelease:     "misses the release",
-	linearizability.CallHangs:         "leaves a call hanging",
-	linearizability.CallFails:         "has a call that fails",
-	linearizability.RequestsContinue:  "leaves requests running",
+var effects = map[linearizability.SymptomKind]struct{ verb, noun string }{
+	linearizability.TwoHolders:        {"gives two holders", "Two holders"},
+	linearizability.WriterInDowngrade: {"lets another writer in", "A writer within a downgrade"},
+	linearizability.LeaseLost:         {"ends a valid lease", "A valid lease ends"},
+	linearizability.Stuck:             {"leaves the lock stuck", "The lock is stuck"},
+	linearizability.NoRecovery:        {"leaves the client unable to acquire", "A client cannot acquire"},
+	linearizability.NotFreed:          {"keeps a released lock held", "A released lock stays held"},
+	linearizability.MissedRelease:     {"misses the release", "A waiter misses the release"},
+	linearizability.CallHangs:         {"leaves a call hanging", "A call hangs"},
+	linearizability.CallFails:         {"has a call that fails", "A call fails"},
+	linearizability.RequestsContinue:  {"leaves requests running", "Requests go on for a released lock"},
 }
 
-// advice says what to do about a limitation.
-func (e *engine) advice(m mechanism) string {
+// optional names the ability that lets a script make a call which a correct library may not allow.
+var optional = map[string]protocol.Capability{
+	"reenter": protocol.CanReenter, script.VerbReadInWrite: "read_in_write", "downgrade": protocol.CanDowngrade,
+}
+
+// advice says what to do about a finding, unless that is to fix the lock.
+func (e *engine) advice(g *group) string {
+	m, x := g.mechanism, g.entries[0]
+	ability := optional[x.calls[len(x.calls)-1].Verb()]
 	switch {
+	case g.grade == Violation && ability != "" && m.trigger == script.NoFault && (m.symptom == linearizability.CallFails || m.symptom == linearizability.CallHangs):
+		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.", ability)
+	case g.grade == Violation:
+		return ""
+	case m.symptom == linearizability.LeaseDropped:
+		return "Retry a renewal that fails, until the lease ends."
+	case m.symptom == linearizability.Blocked:
+		return "After an error, find out whether the request was applied, and finish or undo it."
 	case m.symptom == linearizability.SharedByThreads:
 		return "Give each thread its own client, or put a local mutex in front of the lock."
-	case e.Profile.Permanent && m.call == "lock":
+	case e.Profile.Permanent && m.call == lockCall:
 		return "Provide a way for an operator to free the lock."
-	case m.call == "server" && m.trigger == script.ServerClockAhead:
+	case m.call == serverCall && m.trigger == script.ServerClockAhead:
 		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
-	case m.call == "server":
+	case m.call == serverCall:
 		return "Replicate synchronously, or use a store with consensus."
 	case e.Profile.Tokens:
 		return "Check the fencing token at the protected resource."

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -11,35 +12,71 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/drive"
 	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// plan records the requests of the scripts without faults, and lists the probes.
-func (e *engine) plan(ctx context.Context) error {
-	scripts := filter(script.Scripts(), func(s script.Script) bool {
-		return !slices.ContainsFunc(s.Needs, func(c script.Condition) bool { return drive.Has(e.subject, e.Profile, c.State) == c.Negated })
-	})
-	var stepped []string
-	for _, s := range scripts {
-		e.entries = append(e.entries, &entry{probe: script.Probe{Script: s.Name}})
-		if len(s.Steps()) > 0 {
-			stepped = append(stepped, s.Name)
+// abilities returns what scripts are generated from.
+func (e *engine) abilities() script.Abilities {
+	s, m := e.subject, e.Profile
+	return script.Abilities{
+		Shared: s.SharedMode, Downgrades: s.Downgrades, Reentrant: s.Reentrant, ReadInWrite: s.ReadInWrite,
+		Manual: m.Manual, Closes: m.Closes, Threads: !m.SharedByThreads, Fixed: !m.Renewed, Permanent: m.Permanent,
+	}
+}
+
+// add plans a probe, unless it is planned already.
+func (e *engine) add(p script.Probe) {
+	if name := p.Name(); !e.named[name] {
+		e.named[name] = true
+		e.entries = append(e.entries, &entry{probe: p, calls: p.Calls(), round: e.roundOf(p)})
+	}
+}
+
+// planScripts lists the probes without faults, shortest first, and returns the scripts in which faults begin.
+func (e *engine) planScripts() (sites []string) {
+	generated := script.Generate(e.abilities())
+	for _, s := range script.Sites(e.abilities()) {
+		sites, generated = append(sites, s.String()), append(generated, s)
+	}
+	for _, name := range e.Only { // a run with a budget may have shown it
+		if s, err := script.Parse(name); err == nil && s.Legal(e.abilities()) {
+			generated = append(generated, s)
 		}
 	}
-	runs, err := e.sampleCalmly(ctx, stepped)
+	slices.SortStableFunc(generated, func(a, b script.Sequence) int { return len(a) - len(b) })
+	for _, s := range generated {
+		e.add(script.Probe{Script: s.String()})
+	}
+	for _, s := range script.Scripts() {
+		p := script.Probe{Script: s.Name}
+		if slices.ContainsFunc(s.Needs, func(c script.Condition) bool { return drive.Has(e.subject, e.Profile, c.State) == c.Negated }) {
+			continue
+		}
+		e.add(p)
+		if p.FindStep().Call != "" {
+			sites = append(sites, s.Name)
+		}
+	}
+	return sites
+}
+
+// plan records the requests of the scripts without faults, and lists the probes.
+func (e *engine) plan(ctx context.Context) error {
+	e.named, e.scriptOf = map[string]bool{}, map[string]string{}
+	sites := e.planScripts()
+	runs, err := e.sampleCalmly(ctx, sites)
 	if err != nil {
 		return err
 	}
 	e.noteProfile()
 	e.noteUnnamedRequests(runs)
+	e.noteRefusedCalls(runs)
 	var acquire []script.Point
-	for _, s := range scripts {
-		for _, step := range s.Steps() {
-			points, complete := e.planStep(s.Name, step, ofScript(runs, s.Name))
-			if step.Name == script.StepAcquire && complete {
-				acquire = points
-			}
+	for i, name := range sites {
+		if points, complete := e.planStep(name, ofScript(runs, name)); i == 0 && complete {
+			acquire = points
 		}
 	}
 	planned := e.entries
@@ -47,7 +84,7 @@ func (e *engine) plan(ctx context.Context) error {
 		return err
 	}
 	e.adoptSamples(ctx, planned, runs)
-	return e.checkProxied(ctx, acquire)
+	return e.checkProxied(ctx, sites[0], acquire)
 }
 
 // sampleCalmly is like sample, but repeats the scripts whose runs have all stalled, and so may lack requests.
@@ -87,69 +124,24 @@ func (e *engine) adoptSamples(ctx context.Context, planned []*entry, final []*ha
 	}
 }
 
-// selectEntries keeps the entries that Only selects.
-func (e *engine) selectEntries() error {
-	if len(e.Only) == 0 {
-		return nil
-	}
-	selected := map[*entry]bool{}
-	for _, name := range e.Only {
-		step, rest, _ := strings.Cut(name, "/")
-		_, variant, _ := strings.Cut(rest, "/")
-		// The request that a name refers to may be gone from a version that has been fixed.
-		selectors := []func(p script.Probe) bool{
-			func(p script.Probe) bool { return p.Name() == name },
-			func(p script.Probe) bool { return strings.HasPrefix(p.Name(), name) || p.Fault == name },
-			func(p script.Probe) bool { return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant) },
-			func(p script.Probe) bool { return isProbeName(step, variant) && p.Script == scriptOf(step) },
-		}
-		for i, selects := range selectors {
-			found := filter(e.entries, func(x *entry) bool { return selects(x.probe) })
-			for _, x := range found {
-				selected[x] = true
-			}
-			if len(found) > 0 && i > 1 {
-				e.note(fmt.Sprintf("this lock has no request for the probe %s, so the nearest ones were run", name))
-			}
-			if len(found) > 0 {
-				break
-			}
-			if i == len(selectors)-1 && e.Incomplete == "" { // or the name may be of a step that was not reached
-				return fmt.Errorf("no probe has a name that begins with %s", name)
-			}
-		}
-	}
-	e.entries = filter(e.entries, func(x *entry) bool { return selected[x] })
-	return nil
-}
-
-// scriptOf returns the name of the script that has a step, or "".
-func scriptOf(step string) string {
-	for _, s := range script.Scripts() {
-		if slices.ContainsFunc(s.Steps(), func(s script.Step) bool { return s.Name == step }) {
-			return s.Name
-		}
-	}
-	return ""
-}
-
-// isProbeName reports whether some lock may have a probe with that step, and that fault and reaction.
-func isProbeName(step, variant string) bool {
-	name, reaction, _ := strings.Cut(variant, "/")
-	p := script.Probe{Script: scriptOf(step), Fault: name, Reaction: script.Reaction(reaction), Point: script.Point{Index: 1, Nth: 1}}
-	return p.Validate() == nil
-}
-
 // noteUnreached lists a step as not tested because its script ended before it, unless Only excludes it.
-func (e *engine) noteUnreached(name string, step script.Step) {
-	prefix := step.Name + "/"
+func (e *engine) noteUnreached(name, step string) {
+	prefix := step + "/"
 	selects := func(only string) bool { return strings.HasPrefix(prefix, only) || strings.HasPrefix(only, prefix) }
-	if step.Optional || len(e.Only) > 0 && !slices.ContainsFunc(e.Only, selects) {
+	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, selects) {
 		return
 	}
 	why := fmt.Sprintf("not reached, because the script %s ended early without a fault", name)
-	e.noteNotTested(step.Name, why)
-	e.Incomplete = cmp.Or(e.Incomplete, fmt.Sprintf("the step %s was %s", step.Name, why))
+	e.noteNotTested(step, why)
+	e.Incomplete = cmp.Or(e.Incomplete, fmt.Sprintf("the step %s was %s", step, why))
+}
+
+// noteRefusedCalls lists a read inside a write as not tested if the lock refuses it, as it may.
+func (e *engine) noteRefusedCalls(runs []*harness.Result) {
+	refused := func(ev history.Event) bool { return ev.Op == history.OpReenter && ev.Phase == history.Info }
+	if slices.ContainsFunc(runs, func(r *harness.Result) bool { return slices.ContainsFunc(r.History, refused) }) {
+		e.noteNotTested(script.VerbReadInWrite, "the lock refuses a read inside a write; clear the adapter's ability read_in_write to save time")
+	}
 }
 
 // noteNotTested adds to NotTested, which has one element for each reason.
@@ -178,66 +170,84 @@ func (e *engine) noteUnnamedRequests(runs []*harness.Result) {
 	}
 }
 
-// planStep adds the probes of a step, given runs of its script without faults. It returns the requests that
-// it aims at, and whether the runs had no others.
-func (e *engine) planStep(name string, step script.Step, runs []*harness.Result) (points []script.Point, complete bool) {
+// planStep adds the probes of a script's step, given runs without faults. It returns the requests of the step,
+// and whether the runs had no others.
+func (e *engine) planStep(name string, runs []*harness.Result) (points []script.Point, complete bool) {
+	step := script.Probe{Script: name}.FindStep()
+	call := Call{Step: step.Name, step: step}
+	first := e.scriptOf[step.Name] == ""
+	if !first {
+		call.Step = name
+	}
+	e.scriptOf[call.Step] = name
 	runs = filter(runs, func(r *harness.Result) bool {
 		_, reached := findStep(r, step.Name)
 		return reached
 	})
 	if len(runs) == 0 {
-		e.noteUnreached(name, step)
+		e.noteUnreached(name, call.Step)
 		return nil, false
 	}
-	e.planPoint(name, step, script.Point{Step: step.Name}, wire.Request{})
+	if first {
+		e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step}}, wire.Request{})
+	}
 	points, requests, complete := e.points(step, runs)
-	call := Call{Step: step.Name}
 	for _, q := range requests {
 		call.Ops = append(call.Ops, q.Op)
 	}
-	if len(points) == 0 || e.covered(call, step) {
-		return points, complete
-	}
-	e.Calls = append(e.Calls, call)
+	onlyNew := step.Secondary || !first && step.Repeats
+	aimed := e.Coverage.Requests
 	for i, at := range points {
-		e.planPoint(name, step, at, requests[i])
+		if slices.ContainsFunc(e.Calls, func(c Call) bool {
+			return onlyNew && c.step.Call == step.Call && slices.Contains(c.Ops, at.Op) || c.step.Name == step.Name && slices.Equal(c.Ops, call.Ops)
+		}) {
+			continue
+		}
+		at.Step = call.Step
+		e.planPoint(script.Probe{Script: name, Point: at}, requests[i])
+		e.Coverage.Requests++
+	}
+	if e.Coverage.Requests > aimed {
+		e.Calls = append(e.Calls, call)
+	}
+	if !complete && !step.Repeats && e.Coverage.Requests > aimed {
+		e.note(fmt.Sprintf("the requests of the step %s vary; only those that always occur were probed", call.Step))
 	}
 	return points, complete
 }
 
-// planPoint adds a probe for each fault that can begin at a point, and each of its reactions.
-func (e *engine) planPoint(name string, step script.Step, at script.Point, q wire.Request) {
-	for _, f := range script.Faults() {
-		for _, site := range f.Sites {
-			unanswered := site.Inject.Selector.Moment == fault.Applied && q.Answered == 0
-			if site.AtRequest() != (at.Index > 0) || !site.Selects(step) || unanswered {
-				continue
+// planPoint adds a probe for each fault that can begin at the point of p, and each of its reactions.
+func (e *engine) planPoint(p script.Probe, q wire.Request) {
+	for f, site := range e.faultsAt(p.FindStep(), p.Point, q) {
+		p.Fault = f.Name
+		for i := range max(1, len(site.Reactions)) {
+			p.Reaction = script.Stays
+			if site.Reactions != nil {
+				p.Reaction = site.Reactions[i]
 			}
-			if site.Inject.Kind == fault.TargetedReject && q.Opaque {
-				e.unsupported[f.Name] = "the protocol is unknown"
-			}
-			for i := range max(1, len(site.Reactions)) {
-				p := script.Probe{Script: name, Point: at, Fault: f.Name}
-				if site.Reactions != nil {
-					p.Reaction = site.Reactions[i]
-				}
-				e.entries = append(e.entries, &entry{probe: p})
-			}
+			e.add(p)
 		}
 	}
 }
 
-// covered reports whether an earlier step like this one has the same operations as call.
-func (e *engine) covered(call Call, step script.Step) bool {
-	distinct := func(ops []string) []string {
-		if step.Repeats {
-			return slices.Compact(slices.Clone(ops))
+// faultsAt yields the faults that can begin at a point of a step, where the request is q.
+func (e *engine) faultsAt(step script.Step, at script.Point, q wire.Request) iter.Seq2[script.Fault, script.Site] {
+	return func(yield func(script.Fault, script.Site) bool) {
+		for _, f := range script.Faults() {
+			for _, site := range f.Sites {
+				unanswered := site.Inject.Selector.Moment == fault.Applied && q.Answered == 0
+				if site.AtRequest() != (at.Index > 0) || !site.Selects(step) || unanswered {
+					continue
+				}
+				if site.Answers() && q.Opaque {
+					e.unsupported[f.Name] = "the protocol is unknown"
+				}
+				if !yield(f, site) {
+					return
+				}
+			}
 		}
-		return ops
 	}
-	return slices.ContainsFunc(e.Calls, func(c Call) bool {
-		return slices.Contains(step.Like, c.Step) && slices.Equal(distinct(c.Ops), distinct(call.Ops))
-	})
 }
 
 // points returns the requests of a step that occur in all runs, and whether there are no others. If none does,
@@ -246,16 +256,18 @@ func (e *engine) points(step script.Step, runs []*harness.Result) (points []scri
 	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
 	points, requests = commonPoints(step, first, last)
 	complete = len(points) == len(first) && len(points) == len(last)
-	if !complete && !step.Repeats {
-		e.note(fmt.Sprintf("the step %s had %d and %d requests; only those that always occur were probed", step.Name, len(first), len(last)))
-	}
-	samples := [][]wire.Request{first, last}
-	if step.Call == script.Renewing && step.Repeats {
-		samples = append(samples, e.renewals)
-	}
-	for _, sample := range samples {
-		if len(points) == 0 {
+	for _, sample := range [][]wire.Request{first, last} {
+		if len(points) == 0 && !step.Secondary {
 			points, requests = commonPoints(step, sample, sample)
+		}
+	}
+	if step.Name == script.StepHold { // a later renewal may differ
+		later, laterRequests := commonPoints(step, e.renewals, e.renewals)
+		for i, at := range later {
+			if !slices.ContainsFunc(points, func(known script.Point) bool { return known.Op == at.Op }) {
+				at.Index = len(points) + 1
+				points, requests = append(points, at), append(requests, laterRequests[i])
+			}
 		}
 	}
 	return points, requests, complete

@@ -1,6 +1,6 @@
-// Package probe tests a lock by systematic fault injection. It measures the lock and records the requests of
-// each script without faults, runs each script once for every request and fault, confirms what fails, and
-// groups that into findings.
+// Package probe tests a lock by bounded exhaustive testing. It measures the lock, and runs every short sequence
+// of its calls. It injects every fault at each of their requests, and follows that with every short sequence
+// and with second faults. It confirms what fails, and groups that into findings.
 //
 //	script.Probe -> drive.Play -> history -> linearizability.Check -> Summary
 package probe
@@ -29,10 +29,15 @@ import (
 type Config struct {
 	// Backends must contain the scenario's backend, unless that is scenario.BackendSim.
 	Backends []backend.Kind
-	// Strict makes every limitation a violation.
+	// Strict makes every limitation and warning a violation.
 	Strict bool
 	// Accepted lists the IDs of known findings.
 	Accepted []string
+	// Exhaustive also runs the probes that contain a script which has failed, as a baseline needs. It is implied
+	// by Accepted.
+	Exhaustive bool
+	// Budget, if the default probes leave some of it, is spent on longer scripts and more continuations.
+	Budget time.Duration
 	// Only, if set, selects probes: each element the probe with that name, or else those whose name begins
 	// with it, or whose fault has that name.
 	Only []string
@@ -52,8 +57,7 @@ type Progress struct {
 // those that are zero; the default ttl is 1 s. If ctx ends first, the summary has Interrupted set. If
 // the lock does not work without faults, the error wraps harness.ErrSetup.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
-	began := time.Now()
-	e := &engine{Config: c, subject: subject, lab: &harness.Lab{Backends: c.Backends}, unsupported: map[string]string{}}
+	e := &engine{began: time.Now(), Config: c, subject: subject, lab: &harness.Lab{Backends: c.Backends}, unsupported: map[string]string{}}
 	e.Scenario, e.Library = baseScenario(subject, s), subject.Name
 	if subject.Source == subject.Name {
 		e.Library = cmp.Or(subject.Summary, subject.Name) // a program describes itself
@@ -71,7 +75,7 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 		e.note(e.Incomplete)
 	}
 	e.summarize()
-	e.Wall = time.Since(began)
+	e.Wall = time.Since(e.began)
 	return &e.Summary, nil
 }
 
@@ -79,7 +83,7 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 // backend, unless that is scenario.BackendSim.
 func Replay(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind) (*harness.Result, error) {
 	lab := &harness.Lab{Backends: backends}
-	r, err := drive.Play(ctx, lab, subject, s, harness.Fresh)
+	r, err := drive.Play(ctx, lab, subject, s, harness.Fresh, false)
 	if err := errors.Join(err, lab.Close()); err != nil {
 		return nil, err
 	}
@@ -104,6 +108,8 @@ func judge(ctx context.Context, r *harness.Result) {
 		o.Status, o.Reason = harness.ProbeUnknown, v.Symptoms[0].Detail
 	case v.Verdict == linearizability.Unknown:
 		o.Status, o.Reason = harness.ProbeUnknown, cmp.Or(v.Vacuous, "malformed history: "+v.Malformed)
+	case len(v.Symptoms) > 0 && v.Symptoms[0].Warning:
+		o.Status = harness.ProbeWarning
 	case len(v.Symptoms) > 0:
 		o.Status = harness.ProbeLimitation
 	default:
@@ -149,6 +155,15 @@ type engine struct {
 	idleOps map[string]bool
 	// renewals are the requests of a long hold, if a holder repeats any.
 	renewals []wire.Request
+	// named has the names of all probes that were planned, and scriptOf the script of each step.
+	named    map[string]bool
+	scriptOf map[string]string
+	// followed are the elements of Only that select probes with a continuation or a second fault.
+	followed []string
+	// running is set once the lock is measured, and the first probes are planned.
+	running bool
+	// began is the start of the run. After deadline, if that is set, no new probe starts.
+	began, deadline time.Time
 	// confirming is held while findings are confirmed.
 	confirming sync.Mutex
 
@@ -157,17 +172,28 @@ type engine struct {
 	entries     []*entry
 	unsupported map[string]string // the faults that cannot be injected, with the reason
 	stray       bool              // stray output has been noted
+	// failed has the confirmed failures without a fault. A probe that contains one is not run.
+	failed []script.Sequence
+	state  Progress
 }
 
 // entry is one planned probe.
 type entry struct {
 	probe  script.Probe
+	calls  script.Sequence
+	round  round
 	result *harness.Result // nil until it has run
+	// skipped is set if it is not run, because it contains a failure or its fault cannot be injected.
+	skipped bool
+	// retried counts the repetitions of a run that decided nothing.
+	retried int
 	// standing replaces the result of a run without a violation. It is a violation from the measurement, for
 	// one run, or a run in which a process failed after two holders.
 	standing *harness.Result
-	// runs and shown are set once the probe was repeated to confirm a violation.
-	runs, shown int
+	// runs is set once the probe was repeated to confirm a finding. recurred counts the repetitions that showed
+	// each symptom.
+	runs     int
+	recurred map[linearizability.SymptomKind]int
 	// doubted is a symptom that a run showed, but that was undecided or did not recur.
 	doubted *linearizability.Symptom
 }
@@ -187,7 +213,7 @@ func (e *engine) simulated() bool { return scenario.Simulated(e.Scenario.Backend
 
 // play runs and checks a probe. With an error, the result is of what happened until then, or nil.
 func (e *engine) play(ctx context.Context, p script.Probe, at harness.Placement) (*harness.Result, error) {
-	r, err := drive.Play(ctx, e.lab, e.subject, e.scenarioOf(p), at)
+	r, err := drive.Play(ctx, e.lab, e.subject, e.scenarioOf(p), at, !e.running)
 	if r == nil {
 		return nil, err
 	}
@@ -223,13 +249,14 @@ func (e *engine) probe(ctx context.Context) error {
 	if isProgramError(err) && e.placement == harness.Shared { // for example because of a client that was dropped
 		e.lab.StopIdle()
 		e.placement, e.samples, e.entries, e.Calls, e.NotTested, e.Seen = harness.Reused, nil, nil, nil, nil, nil
+		e.Coverage = Coverage{}
 		e.note(cannotShare + err.Error())
 		err = e.prepare(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	return e.runRounds(ctx)
+	return e.runPlan(ctx)
 }
 
 func (e *engine) prepare(ctx context.Context) error {

@@ -51,7 +51,7 @@ func builtIn(t *testing.T, name string) subjects.Subject {
 func ids(s *probe.Summary, limitations bool) []string {
 	var all []string
 	for _, f := range s.Findings {
-		if f.Limitation == limitations {
+		if (f.Grade == probe.Limitation) == limitations && f.Grade != probe.Warning {
 			all = append(all, kinds(f)...)
 		}
 	}
@@ -153,7 +153,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 			subject := c.toy.subject()
 			s := run(t, subject, watchable, probe.Config{})
 			wantVerdict(t, s, linearizability.Violation)
-			i := slices.IndexFunc(s.Findings, func(f probe.Finding) bool { return slices.Contains(kinds(f), c.id) && !f.Limitation })
+			i := slices.IndexFunc(s.Findings, func(f probe.Finding) bool { return slices.Contains(kinds(f), c.id) && f.Grade == probe.Violation })
 			if i < 0 {
 				t.Fatalf("found only %q", ids(s, false))
 			}

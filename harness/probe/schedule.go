@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,11 +56,12 @@ const cannotShare = "clients of this adapter cannot share a process, which is sl
 // A round is a set of probes that can run side by side.
 type round int
 
-// The rounds. The first three run at the same time.
+// The rounds.
 const (
 	mainRound   round = iota
 	pauseRound        // needs a process for each victim
 	clockRound        // likewise, under libfaketime
+	longRound         // lasts about as long as the rounds above, and their follow-ups
 	burstRound        // takes all the CPU time that it can get
 	serverRound       // disturbs every client, so the Lab runs its probes one at a time
 )
@@ -68,70 +70,119 @@ func (e *engine) roundOf(p script.Probe) round {
 	f, _ := p.Injected(0)
 	bursts := func(a script.Action) bool { return a.Verb == script.VerbBurst || a.Verb == script.VerbTryBurst }
 	switch {
-	case slices.ContainsFunc(p.FindScript().Actions, bursts):
+	case p.Script == script.Marathon:
+		return longRound
+	case slices.ContainsFunc(script.Scripts(), func(s script.Script) bool { return s.Name == p.Script && slices.ContainsFunc(s.Actions, bursts) }):
 		return burstRound
 	case f.Target == fault.Store:
 		return serverRound
 	case e.placement != harness.Shared:
 	case f.Kind == fault.ClockOffset:
 		return clockRound
-	case f.Kind == fault.Pause || f.Kind == fault.TargetedPause:
+	case needsOwn(p):
 		return pauseRound
 	}
 	return mainRound
 }
 
-// runRounds runs the planned probes.
-func (e *engine) runRounds(ctx context.Context) error {
+// runPlan runs the planned probes, and those that follow from them.
+func (e *engine) runPlan(ctx context.Context) error {
 	e.announce()
-	e.progress()
-	for _, together := range [][]round{{mainRound, pauseRound, clockRound}, {burstRound}, {serverRound}} {
-		err := forEach(ctx, len(together), len(together), func(ctx context.Context, i int) error {
-			workers := e.workers(e.placement)
-			if together[i] == pauseRound || together[i] == clockRound {
-				workers = max(1, e.workers(e.placement)/clientsPerProcess)
-			}
-			entries := filter(e.entries, func(x *entry) bool { return e.roundOf(x.probe) == together[i] && x.result == nil })
-			return e.runAll(ctx, entries, workers, e.placement)
-		})
-		entries := filter(e.entries, func(x *entry) bool { return slices.Contains(together, e.roundOf(x.probe)) })
-		if err != nil {
+	e.running = true
+	for _, x := range e.entries {
+		e.count(x, 1)
+	}
+	if err := e.confirm(ctx, false); err != nil { // what has failed already need not be run in longer scripts
+		return err
+	}
+	long := e.pending(longRound, pauseRound, clockRound)
+	err := forEach(ctx, 2, 2, func(ctx context.Context, i int) error {
+		if i == 0 {
+			return e.runSideBySide(ctx, long)
+		}
+		if err := e.runRounds(ctx, mainRound); err != nil {
 			return err
 		}
-		if err := errors.Join(e.discoverLossSignal(ctx), e.retryUndecided(ctx, entries), e.confirm(ctx, true)); err != nil {
-			return err
+		e.mu.Lock()
+		e.planSecondFaults()
+		e.planContinuations(false)
+		e.mu.Unlock()
+		return e.runSideBySide(ctx, e.pending(mainRound))
+	})
+	for _, rounds := range [][]round{{mainRound, pauseRound, clockRound, longRound}, {burstRound}, {serverRound}} {
+		if err == nil {
+			err = errors.Join(e.runRounds(ctx, rounds...), e.discoverLossSignal(ctx), e.confirm(ctx, true))
 		}
 		e.lab.StopIdle()
+	}
+	if err != nil || len(e.Only) > 0 {
+		return err
+	}
+	e.Coverage.Depth, e.Coverage.Reach = script.Depth, script.Reach
+	if e.Budget > 0 {
+		return errors.Join(e.spendBudget(ctx), e.confirm(ctx, true))
 	}
 	return nil
 }
 
+// inRounds returns the entries of some rounds.
+func (e *engine) inRounds(rounds ...round) []*entry {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.state.Planned = len(filter(e.entries, func(x *entry) bool { return !x.skipped }))
+	return filter(e.entries, func(x *entry) bool { return slices.Contains(rounds, x.round) })
+}
+
+// pending is like inRounds, for those that have not run.
+func (e *engine) pending(rounds ...round) []*entry {
+	entries := e.inRounds(rounds...)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return filter(entries, func(x *entry) bool { return x.result == nil && !x.skipped })
+}
+
+// runRounds runs the probes of some rounds, and repeats those that decided nothing.
+func (e *engine) runRounds(ctx context.Context, rounds ...round) error {
+	if err := e.runSideBySide(ctx, e.pending(rounds...)); err != nil {
+		return err
+	}
+	return e.retryUndecided(ctx, e.inRounds(rounds...))
+}
+
+// runSideBySide runs entries, with workers for each of their rounds.
+func (e *engine) runSideBySide(ctx context.Context, entries []*entry) error {
+	const rounds = int(serverRound) + 1
+	return forEach(ctx, rounds, rounds, func(ctx context.Context, i int) error {
+		workers := e.workers(e.placement)
+		if round(i) == pauseRound || round(i) == clockRound {
+			workers = max(1, e.workers(harness.Reused)/2)
+		}
+		return e.runAll(ctx, filter(entries, func(x *entry) bool { return x.round == round(i) }), workers, e.placement)
+	})
+}
+
 const (
 	// workersPerCPU is how many live probes with a lease of one second run per CPU, if their clients have
-	// processes of their own. They mostly wait. Twice as many run if the processes are shared.
+	// processes of their own. They mostly wait.
 	workersPerCPU = 8
 	// maxWorkers bounds the connections to the server.
-	maxWorkers = 48
+	maxWorkers = 96
 	// maxMemory is how many bytes the processes of clients that do not share one may use together.
 	maxMemory = 1500 << 20
-	// clientsPerProcess is the ratio of the probes that share processes to those that need one, which are
-	// about that much rarer.
-	clientsPerProcess = 16
 )
 
-// workers returns how many probes run side by side.
+// workers returns how many probes run side by side. Those without processes of their own are limited by the
+// rate at which the Lab starts them.
 func (e *engine) workers(at harness.Placement) int {
 	cpus := runtime.GOMAXPROCS(0)
-	n := workersPerCPU * cpus * int(max(1, e.Profile.Takeover.D()/time.Second))
-	switch each := e.lab.Memory() * script.Roles; {
+	switch {
 	case e.simulated():
 		return cpus
-	case at == harness.Shared:
-		n *= 2
-	case each > 0:
-		n = min(n, int(max(1, maxMemory/each)))
+	case at == harness.Shared || e.subject.Program == nil:
+		return maxWorkers
 	}
-	return min(n, maxWorkers)
+	n := workersPerCPU * cpus * int(max(1, e.Profile.Takeover.D()/time.Second))
+	return min(n, maxWorkers, int(max(1, maxMemory/max(1, e.lab.Memory()*script.Roles))))
 }
 
 // errOverloaded is returned to forEach by a call that may have suffered from the load of the others.
@@ -177,10 +228,7 @@ func (e *engine) playEach(ctx context.Context, probes []script.Probe) ([]*harnes
 func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at harness.Placement) error {
 	return forEach(ctx, len(entries), workers, func(ctx context.Context, i int) error {
 		x := entries[i]
-		e.mu.Lock()
-		_, skip := e.unsupported[x.probe.Fault]
-		e.mu.Unlock()
-		if skip {
+		if e.skips(x) {
 			return nil
 		}
 		r, err := e.play(ctx, x.probe, at)
@@ -191,27 +239,44 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at h
 			// It is not retried, since a lock that fails only now and then would pass.
 			return fmt.Errorf("a new client failed, although the lock worked at first; if the host is busy, try a longer ttl: %w", err)
 		}
-		if stored := e.store(x, r, err); stored != nil || err != nil || e.simulated() {
+		if stored := e.store(x, r, err); stored != nil || err != nil {
 			return stored
 		}
-		if r.Outcome.Status == harness.ProbeViolation {
-			return e.confirm(ctx, false)
-		}
-		if r.Outcome.Status == harness.ProbeUnknown {
+		if r.Outcome.Status == harness.ProbeUnknown && !e.simulated() {
 			return errOverloaded
+		}
+		if len(r.Verdict.Symptoms) > 0 && !e.simulated() {
+			return e.confirm(ctx, false)
 		}
 		return nil
 	})
+}
+
+// skips reports whether a probe that has not run is left out.
+func (e *engine) skips(x *entry) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if x.result == nil && (e.cannotInject(x) || slices.ContainsFunc(e.failed, x.calls.Contains)) {
+		x.skipped = true
+		e.state.Planned = max(e.state.Done, e.state.Planned-1)
+	}
+	return x.skipped || x.result == nil && !e.deadline.IsZero() && time.Now().After(e.deadline)
+}
+
+func (e *engine) cannotInject(x *entry) bool {
+	return e.unsupported[x.probe.Fault] != "" || e.unsupported[x.probe.Second.Fault] != ""
 }
 
 // store records the result of a probe, or its error if that concerns only this probe.
 func (e *engine) store(x *entry, r *harness.Result, err error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.count(x, -1)
 	defer e.progress()
+	defer e.count(x, 1)
 	switch {
 	case errors.Is(err, errors.ErrUnsupported) && x.probe.Fault != "":
-		e.unsupported[x.probe.Fault] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
+		e.unsupported[cmp.Or(x.probe.Second.Fault, x.probe.Fault)] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
 	case isProgramError(err):
 		// That says nothing about the lock. Two holders may be due to the end of the process, or its cause.
 		x.result = &harness.Result{Scenario: e.scenarioOf(x.probe), Outcome: &harness.Outcome{Status: harness.ProbeUnknown, Reason: err.Error()}}
@@ -248,27 +313,23 @@ const processFailed = "a process of the adapter failed during "
 
 // planned returns the entries that have run or will.
 func (e *engine) planned() []*entry {
-	return filter(e.entries, func(x *entry) bool {
-		_, skip := e.unsupported[x.probe.Fault]
-		return x.result != nil || !skip
-	})
+	return filter(e.entries, func(x *entry) bool { return x.result != nil || !x.skipped && !e.cannotInject(x) })
+}
+
+// count adds the result of x to the progress, n times.
+func (e *engine) count(x *entry, n int) {
+	if x.result != nil {
+		e.state.Done += n
+	}
+	if x.is(harness.ProbeViolation) {
+		e.state.Violations += n
+	}
 }
 
 func (e *engine) progress() {
-	if e.Config.Progress == nil {
-		return
+	if e.Config.Progress != nil {
+		e.Config.Progress(e.state)
 	}
-	var p Progress
-	for _, x := range e.planned() {
-		p.Planned++
-		if x.result != nil {
-			p.Done++
-		}
-		if x.is(harness.ProbeViolation) {
-			p.Violations++
-		}
-	}
-	e.Config.Progress(p)
 }
 
 // retries is how often a live probe that decided nothing is run again.
@@ -280,7 +341,14 @@ func (e *engine) retryUndecided(ctx context.Context, entries []*entry) error {
 	at := e.placement
 	for i := 0; i < retries && !e.simulated(); i++ {
 		before := len(entries)
-		entries = filter(entries, func(x *entry) bool { return x.is(harness.ProbeUnknown) || i == 0 && x.is(harness.ProbeNotReached) })
+		e.mu.Lock()
+		entries = filter(entries, func(x *entry) bool {
+			return x.retried < retries && x.is(harness.ProbeUnknown) || x.retried == 0 && x.is(harness.ProbeNotReached) && x.probe.Second.Fault == ""
+		})
+		for _, x := range entries {
+			x.retried++
+		}
+		e.mu.Unlock()
 		if i > 1 && len(entries) > max(before/2, e.workers(at)) {
 			return nil // the load is not ours, and fewer workers would only take longer
 		}
@@ -302,16 +370,16 @@ func (e *engine) discoverLossSignal(ctx context.Context) error {
 		return nil
 	}
 	e.Profile.LossSignal = true
-	return e.runAll(ctx, filter(e.entries, func(x *entry) bool {
+	return e.runSideBySide(ctx, filter(e.entries, func(x *entry) bool {
 		return x.is(harness.ProbeLimitation) && !told(x) && shows(x.result, linearizability.StaleHolder)
-	}), max(1, e.workers(e.placement)/2), e.placement)
+	}))
 }
 
 const (
 	// leasesPerProbe is about how long a probe takes.
 	leasesPerProbe = 4
 	// typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
-	typicalProbes = 200
+	typicalProbes = 600
 )
 
 // announce says how long the probes will take, if a long lease makes that long.

@@ -28,6 +28,8 @@ type Summary struct {
 	Probes []*harness.Result
 	// Findings are ordered with violations first.
 	Findings []Finding
+	// Coverage says how deep the probes went.
+	Coverage Coverage
 	// Seen has a line for each kind of harm that was seen, but that no violation among Findings shows.
 	Seen []string
 	// NotTested lists what could not be probed.
@@ -46,7 +48,68 @@ type Summary struct {
 type Call struct {
 	Step string `json:"step"`
 	// Ops has the operation of each request; Ops[i] is the request with Point.Index i+1.
-	Ops []string `json:"ops"`
+	Ops  []string `json:"ops"`
+	step script.Step
+}
+
+// Coverage is the bounds up to which a run was exhaustive.
+type Coverage struct {
+	// All scripts of up to Depth calls were run, and up to Reach calls one for each call in each state.
+	Depth int `json:"depth"`
+	Reach int `json:"reach"`
+	// Every fault was injected at Requests requests, and at Second more that followed a fault.
+	Requests int `json:"requests"`
+	Second   int `json:"second_requests"`
+	// All sequences of up to Continued calls followed each situation that a fault left, or else every fault.
+	Continued           int  `json:"continued"`
+	EveryFaultContinued bool `json:"every_fault_continued,omitempty"`
+	// Partial reports that probes were left out, so that none of this is claimed.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// String describes c in one sentence. It is empty if nothing is claimed.
+func (c Coverage) String() string {
+	if c.Partial || c.Depth == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("all scripts of up to %d calls", c.Depth)
+	if c.Reach > c.Depth {
+		text += fmt.Sprintf(", and each call in each state up to %d", c.Reach)
+	}
+	text += "; every fault at " + humanize.Counted(c.Requests, "request")
+	if c.EveryFaultContinued {
+		text += fmt.Sprintf(", then %d calls", c.Continued)
+	} else if c.Continued > 0 {
+		text += fmt.Sprintf(", then %d calls from each outcome", c.Continued)
+	}
+	if c.Second > 0 {
+		text += fmt.Sprintf("; a second fault at %d more", c.Second)
+	}
+	return text
+}
+
+// Grade says how grave a finding is.
+type Grade int
+
+// The grades, from the gravest. Only a violation fails a run.
+const (
+	Violation Grade = iota
+	// Warning means that a brief fault cost a lease or blocked the lock, and nobody was misled.
+	Warning
+	// Limitation means harm that no lock with this API could have avoided.
+	Limitation
+)
+
+func (g Grade) String() string { return [...]string{"violation", "warning", "limitation"}[g] }
+
+func gradeOf(s linearizability.Symptom) Grade {
+	switch {
+	case s.Limitation:
+		return Limitation
+	case s.Warning:
+		return Warning
+	}
+	return Violation
 }
 
 // NotTested is a fault or script that was left out.
@@ -64,10 +127,9 @@ type Finding struct {
 	Kind, ID string
 	// Also has the IDs of other mechanisms that are taken for the same cause.
 	Also []string
-	// Title describes it in one line of at most 60 characters. Advice says what to do about a
-	// limitation.
+	// Title describes it in one line of at most 60 characters. Advice, if set, says what to do about it.
 	Title, Advice string
-	Limitation    bool
+	Grade         Grade
 	// Accepted reports that Config.Accepted lists the ID, and all of Also. It then does not affect the verdict.
 	Accepted bool
 	// Probes are the probes that showed it. The first is the clearest, and Symptom is its symptom.
@@ -78,7 +140,12 @@ type Finding struct {
 	// that the victim's process had served before, and that it may need.
 	Shown, Runs int
 	Earlier     []string
+	// Skipped is the number of probes that were not run because they contain the first one's script.
+	Skipped int
 }
+
+// Fails reports whether the finding makes the verdict a violation.
+func (f Finding) Fails() bool { return f.Grade == Violation && !f.Accepted }
 
 // Count returns the number of probes with the given status.
 func (s *Summary) Count(status harness.ProbeStatus) int {
@@ -91,11 +158,11 @@ func (s *Summary) Count(status harness.ProbeStatus) int {
 	return n
 }
 
-// Verdict returns Violation if a finding is neither a limitation nor accepted. Otherwise it returns
+// Verdict returns Violation if a finding fails. Otherwise it returns
 // OK, or Unknown with the reason if too little was tested.
 func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 	switch {
-	case slices.ContainsFunc(s.Findings, func(f Finding) bool { return !f.Limitation && !f.Accepted }):
+	case slices.ContainsFunc(s.Findings, Finding.Fails):
 		return linearizability.Violation, ""
 	case s.Interrupted:
 		return linearizability.Unknown, "interrupted"
@@ -108,7 +175,7 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 		if r.Outcome.Status == harness.ProbeUnknown {
 			return linearizability.Unknown, fmt.Sprintf("%s undecided; %s: %s", humanize.Counted(s.Count(harness.ProbeUnknown), "probe"), p.Name(), r.Outcome.Reason)
 		}
-		reached[p.Point] = reached[p.Point] || r.Outcome.Status != harness.ProbeNotReached
+		reached[p.Point] = reached[p.Point] || p.Second.Fault != "" || r.Outcome.Status != harness.ProbeNotReached
 	}
 	for _, r := range s.Probes {
 		if p := r.Scenario.Probe.Point; !reached[p] && !mayBePoll(r) {

@@ -1,8 +1,14 @@
-// Package script defines probes as data: the scripts (scripts.go), the faults (faults.go), and what the
-// clients do after a fault (aftermath.go). Package drive plays them. They only act: whatever they
-// provoke is found in the history, by package linearizability.
+// Package script defines probes as data. Package drive plays them. They only act: whatever they provoke is
+// found in the history, by package linearizability.
 //
-// To add a script, add a value to the list in scripts.go, and likewise a fault in faults.go.
+//	calls.go      the calls, and the model that says when each is legal
+//	generate.go   their sequences: scripts, the sites of faults, and continuations
+//	sequence.go   the actions of a sequence, with its ending
+//	scripts.go    the few scripts that are not generated
+//	faults.go     the faults
+//	aftermath.go  what the clients do after a fault
+//
+// To add a call, a script or a fault, add a value to the list in its file.
 package script
 
 import (
@@ -32,10 +38,11 @@ func RoleName(client int) string {
 // one acquire. A handle that was never given is empty.
 type Handle string
 
-// These handles name all acquires that the victim, the contender or any role has made.
+// These handles name all acquires that the a role, or any role, has made.
 const (
 	OfVictim    Handle = "victim"
 	OfContender Handle = "contender"
+	OfObserver  Handle = "observer"
 	OfAll       Handle = "all"
 )
 
@@ -44,7 +51,7 @@ type Action struct {
 	Verb Verb
 	// Op is the call that VerbCall makes on a lease.
 	Op history.Op
-	// Role makes an acquire, of lock 0 or 1. Handle is what the action creates or acts on.
+	// Role crashes, or makes an acquire of lock 0 or 1. Handle is what the action creates or acts on.
 	Role   int
 	Lock   int
 	Shared bool
@@ -122,7 +129,7 @@ func Await(h Handle) Action { return Action{Verb: VerbAwait, Handle: h} }
 // Finish waits until all calls have returned.
 func Finish(h Handle) Action { return Action{Verb: VerbFinish, Handle: h} }
 
-// Cancel cancels the acquires that have not returned, and does not wait for them.
+// Cancel cancels the calls that have not returned, and does not wait for them.
 func Cancel(h Handle) Action { return Action{Verb: VerbCancel, Handle: h} }
 
 // Release cancels an acquire that has not returned, and releases a lease with any inner one.
@@ -146,8 +153,8 @@ func Downgrade(h Handle) Action { return Action{Verb: VerbCall, Op: history.OpDo
 // Close closes the client that holds a lease.
 func Close(h Handle) Action { return Action{Verb: VerbCall, Op: history.OpClose, Handle: h} }
 
-// Crash replaces the victim's process.
-func Crash() Action { return Action{Verb: VerbCrash} }
+// Crash replaces the process of a role.
+func Crash(role int) Action { return Action{Verb: VerbCrash, Role: role} }
 
 // Heal ends the probe's fault.
 func Heal() Action { return Action{Verb: VerbHeal} }
@@ -161,7 +168,7 @@ func Burst() Action { return Action{Verb: VerbBurst} }
 // TryBurst is like Burst, by tries.
 func TryBurst() Action { return Action{Verb: VerbTryBurst} }
 
-// Read makes an acquire shared.
+// Read makes an acquire or a reentry shared.
 func (a Action) Read() Action {
 	a.Shared = true
 	return a
@@ -198,29 +205,27 @@ func (a Action) As(s Step) Action {
 }
 
 // A Step is a named part of a script. If it has a Call, each of the victim's requests in it gets every
-// fault, and its name must be unique among such steps.
+// fault. A script has at most one such step.
 type Step struct {
 	Name string
-	Call Call
+	Call CallKind
 	// Repeats is set if the step lasts for a time, and so has as many requests as fit into it.
 	Repeats bool
-	// Like lists earlier steps. If this one makes no other requests than they do, it is left out.
-	Like []string
+	// Secondary is set if only the requests that no earlier step of its kind has are probed.
+	Secondary bool
 	// ArmedUntil is the later step at whose end a fault is disarmed. The default is this one.
 	ArmedUntil string
-	// Optional is set if a correct lock may not reach the step.
-	Optional bool
 }
 
-// Call is the kind of call that a step makes. It decides which faults apply, and is part of the ID of a
+// CallKind is the kind of call that a step makes. It decides which faults apply, and is part of the ID of a
 // finding.
-type Call string
+type CallKind string
 
 // The kinds of calls.
 const (
-	Acquiring   Call = "acquire"
-	Renewing    Call = "renewal"
-	Releasing   Call = "release"
-	Downgrading Call = "downgrade"
-	Reentering  Call = "reentry"
+	Acquiring   CallKind = "acquire"
+	Renewing    CallKind = "renewal"
+	Releasing   CallKind = "release"
+	Downgrading CallKind = "downgrade"
+	Reentering  CallKind = "reentry"
 )

@@ -2,15 +2,18 @@ package script
 
 // An aftermath replaces the rest of a script once its fault has fired. It is the same for every script:
 //
-//	victim     --call--X fault ............| settle | retry, release |         | reuse
-//	contender          |-- acquires --|== stays, or leaves ==========|
-//	observer                                        try             try  acquire
+//	victim     --call--X fault ............| continuation | retry, release |         | reuse
+//	contender          |-- acquires --|== stays, or leaves ================|
+//	observer                                              try             try  acquire
 
 // rival is the contender's acquire during the fault, and stale the victim's lease that another has replaced.
-const rival, stale Handle = "rival", "stale"
+// The rival is also the acquire of the holder B.
+const rival, stale Handle = "B", "stale"
 
 // The steps of an aftermath, by which findings are named.
 const (
+	// StepContinue makes the calls of a continuation.
+	StepContinue = "continue"
 	// StepRetry is an acquire, and StepLateRelease a release, by a victim whose lease has ended.
 	StepRetry       = "retry"
 	StepLateRelease = "late-release"
@@ -19,9 +22,34 @@ const (
 	StepReuse   = "reuse"
 )
 
-// Aftermath returns what the clients do once f has fired.
-func (f Fault) Aftermath() Action {
-	return Do(f.Then.If(Not(Is(Overlapping))), overlap().If(Is(Overlapping)), resolve(), reuse())
+// Aftermath returns what the clients do once the probe's fault has fired: while it lasts, and afterwards.
+func (p Probe) Aftermath() (during, after Action) {
+	during, after = p.FindFault().Then, Do(resolve(), reuse())
+	if p.Reaction == Overlaps {
+		during = overlap()
+	}
+	if then, err := Parse(p.Then); err == nil {
+		after = Do(continuation(then), after)
+	}
+	return during, after
+}
+
+// SecondAftermath returns what replaces the rest of the aftermath once the probe's second fault has fired.
+func (p Probe) SecondAftermath() Action {
+	during, after := Probe{Fault: p.Second.Fault}.Aftermath()
+	return Do(Release(OfObserver).For(Brief), during, after)
+}
+
+// continuation makes the calls of s. If nobody then has the lock, or should have, the observer must get it.
+func continuation(s Sequence) Action {
+	return Do(
+		Do(Wait(RestOfDoubt.Times(1)), Fill().If(Not(Is(Renewed)), Not(Holding.Of(rival)))).As(Step{Name: StepContinue}),
+		Do(s.actions(Step{})...),
+		tryFor(Beyond(ReleaseBound)).If(Not(Open.Of(OfAll))),
+		Do(Acquire(Observer, "next").For(Beyond(PatienceBound)), Release("next")).
+			If(Stale.Of(OfVictim), Not(Current.Of(OfAll)), Not(Waiting.Of(OfAll))),
+		Pick("again", Current.Of(OfVictim)), keep("again").If(Current.Of("again"), Stale.Of(OfVictim)),
+	)
 }
 
 // contend lets the contender acquire the lock during a fault that holds the victim up, and ends the fault.
@@ -52,8 +80,7 @@ func cutIn() Action {
 
 // leave releases the contender's lease, unless it stays.
 func leave(then ...Action) Action {
-	leaves := Do(Release(rival), Do(then...)).If(Holding.Of(rival))
-	return Do(Do(leaves).If(Is(Leaving)), Do(leaves).If(Is(Resembling)))
+	return Do(Release(rival), Do(then...)).If(Holding.Of(rival), Is(Leaving))
 }
 
 // unblock ends the fault. A request that waited for the victim's open transaction may then get a lease
@@ -73,9 +100,19 @@ func settle() Action {
 	)
 }
 
-// cancel cancels the victim's acquire while its message is in flight.
-func cancel() Action {
-	return Do(Cancel(OfVictim), Wait(Brief).Until(Not(Waiting.Of(OfVictim))), Heal(), settle(), Finish(OfVictim))
+// cancel cancels the victim's call while its message is in flight, and lets that arrive once the call has
+// returned, or after s.
+func cancel(s Span) Action {
+	return Do(Cancel(OfVictim), Wait(s).Until(Not(Busy.Of(OfVictim))), Heal(), settle(), Finish(OfVictim))
+}
+
+// outlast cuts the victim off until its lease has ended, and for another lease if it has not been told. The
+// contender asks only then, and so has made as few attempts as the victim.
+func outlast() Action {
+	return Do(
+		Wait(Overstay), Acquire(Contender, rival).For(Expiry),
+		Wait(Beyond(PeriodBound)).Until(Not(Believed.Of(OfVictim))).If(Is(OwesLossSignal)), unblock(),
+	)
 }
 
 // overlap makes the victim's next call while its request is in flight: a release if it holds the lock, and
@@ -83,10 +120,11 @@ func cancel() Action {
 func overlap() Action {
 	return Do(
 		Release(OfContender), Pick("held", Holding.Of(OfVictim)),
-		Do(Release("held").For(Brief), Heal(), settle(), Finish("held"), tryUntilFree("held")).If(Granted.Of("held")),
+		Do(Release("held").For(Brief), Heal(), settle(), Finish("held")).If(Granted.Of("held")),
+		tryFor(Beyond(ReleaseBound)).If(Released.Of("held")),
 		Do(
 			Cancel(OfVictim),
-			Do(Wait(ExpiryBound.Times(1)).Until(Not(Open.Of(OfVictim))), Pick("same", Open.Of(OfVictim))).If(Is(SharedByThreads)),
+			Do(Wait(ExpiryBound.Times(1)).Until(Not(Open.Of(OfVictim))), Pick("same", Open.Of(OfVictim))).If(Not(Is(ThreadsExclude))),
 			Do(Acquire(Victim, "next").For(NoWait), Wait(ExpiryBound.Times(1)).Until(Not(Waiting.Of("next")))).
 				If(Not(Open.Of("same"))),
 			Heal(), settle(),
@@ -113,14 +151,6 @@ func releaseStale() Action {
 	retry, lateRelease := Step{Name: StepRetry}, Step{Name: StepLateRelease}
 	return Do(
 		Finish(stale), awaitLossSignal(stale),
-		// A client may refuse a lock that it has not released.
-		Do(
-			Wait(RestOfDoubt.Times(1)), Fill(),
-			Try(Contender, "twin").Read().For(Brief).As(retry).If(Reading.Of(stale)),
-			Try(Victim, "twin").For(Brief).As(retry).If(Not(Reading.Of(stale)), Not(Is(SharedByThreads))),
-			Do(Release(stale).As(lateRelease), challenge("twin")).If(Holding.Of("twin")),
-			Release("twin"),
-		).If(Is(Resembling), Not(Holding.Of(rival))),
 		Do(
 			Try(Victim, "again").As(retry), keep("again").If(Holding.Of("again")),
 		).If(Is(Leaving), Not(Holding.Of(rival))),

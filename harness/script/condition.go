@@ -24,12 +24,13 @@ const (
 	Holding
 	// Open: it is waiting or holding, or its release has not returned.
 	Open
+	// Busy: one of its calls has not returned.
+	Busy
 	// Granted: it was granted at some time.
 	Granted
-	// Released: its release has succeeded.
+	// Released: its release has succeeded. Unreleased: it has failed, and may be repeated.
 	Released
-	// Failed: its last call has returned an error.
-	Failed
+	Unreleased
 	// Believed: it is holding, and its holder knows of no expiry or loss.
 	Believed
 	// Superseded: it is of the first lock, which another role has been granted since, in a conflicting mode.
@@ -42,35 +43,40 @@ const (
 	ShortLived
 	// Reading: it is shared.
 	Reading
-	// Renewable and Closable: its lease can be renewed manually, and its client can be closed.
+	// Stale: it is holding, and superseded or as old as a lease that is not renewed.
+	Stale
+	// Current: it is holding the first lock, and not stale.
+	Current
+	// Newest: it is holding, and no other that is was granted later.
+	Newest
+	// Reentered: it has an inner lease.
+	Reentered
+	// Renewable: its lease can be renewed manually.
 	Renewable
-	Closable
 )
 
 // The states of the lock and of the probe.
 const (
-	// SharedMode, Downgrades and Reentrant are what the subject declares.
+	// SharedMode is what the subject declares.
 	SharedMode State = iota + 100
-	Downgrades
-	Reentrant
 	// These are as in history.Profile. Measured means that the takeover time is known, and SendsRenewals
 	// that a holder repeats a request.
 	Measured
 	Permanent
 	Renewed
 	SendsRenewals
-	SharedByThreads
+	// ThreadsExclude: the lock is not shared by the threads of a client.
+	ThreadsExclude
 	// OwesLossSignal: the lock has a loss signal, and another client's grant proves a loss.
 	OwesLossSignal
-	// Faultless: the probe has no fault. Armed: it has one in the current step.
+	// Faultless: the probe has no fault. Armed: it has one in the current step. Disturbed: one has fired.
 	Faultless
 	Armed
-	// Leaving, Resembling and Overlapping: the probe's reaction is Leaves, Lookalike or Overlaps.
+	Disturbed
+	// Starved: the host has stalled for a third of a lease.
+	Starved
+	// Leaving: the probe's reaction is Leaves.
 	Leaving
-	Resembling
-	Overlapping
-	// Sent: the victim has sent a request in the current step.
-	Sent
 	// Silent: the victim has sent no request that names the first lock for a Gap.
 	Silent
 	// Settled: the victim has acted on the start or the end of the fault, whichever was last. A delayed request
@@ -116,6 +122,8 @@ const (
 	RestOfPeriod
 	// RestOfDoubt is how much longer the victim is InDoubt.
 	RestOfDoubt
+	// TakeoverLimit is how long a lock that is being measured may stay with a crashed holder.
+	TakeoverLimit
 )
 
 // Margin is the factor by which a script outwaits a bound, so that the history shows it exceeded.
@@ -132,12 +140,12 @@ var (
 	Brief = Span{Unit: LeaseBound, Times: 1.0 / 6}
 	// LongHold shows a lock that fails to renew in the second lease, and one that renews only once in the third.
 	LongHold = Span{Unit: PeriodBound, Times: 3}
+	// LongestHold shows a lock that counts its renewals, or whose credit runs out.
+	LongestHold = Span{Unit: PeriodBound, Times: 25}
 	// Overstay outlasts a lease that is not renewed.
 	Overstay = Span{Unit: PeriodBound, Times: 1.5}
 	// Expiry lets a waiter take over from a holder that does not renew.
 	Expiry = Span{Unit: ExpiryBound, Times: 1, Elastic: true}
-	// LongestTakeover covers the fixed leases of libraries that ignore the ttl, which last up to a minute.
-	LongestTakeover = Span{Unit: Millisecond, Times: 70_000}
 )
 
 // Beyond returns a span that exceeds a bound.

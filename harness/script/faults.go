@@ -23,7 +23,7 @@ type Site struct {
 	// Inject has no Kind if the world has nothing to do. The Amount of a clock offset is in periods.
 	Inject fault.Fault
 	// Calls and Steps, if set, select steps by their kind of call and by name.
-	Calls []Call
+	Calls []CallKind
 	Steps []string
 	// Reactions are the variants of the probe. The default is Stays.
 	Reactions []Reaction
@@ -31,6 +31,9 @@ type Site struct {
 
 // AtRequest reports whether the fault is aimed at a request.
 func (s Site) AtRequest() bool { return s.Inject.Selector.Moment != "" }
+
+// Answers reports whether the world replies in place of the server, for which it must know the protocol.
+func (s Site) Answers() bool { return s.Inject.Kind == fault.TargetedReject }
 
 // Selects reports whether the site is in a step.
 func (s Site) Selects(step Step) bool {
@@ -62,21 +65,22 @@ const (
 	// Leaves means that the contender has come and gone by then. The victim acquires again before it
 	// releases.
 	Leaves Reaction = "leaves"
-	// Lookalike is like Leaves, but the victim releases while the lock has a lease that resembles its
-	// stale one: another reader's, or its own next one.
-	Lookalike Reaction = "lookalike"
 	// Overlaps means that the victim makes its next call while the request is in flight.
 	Overlaps Reaction = "overlaps"
 )
 
 // The faults that other packages refer to.
 const (
-	CutIn             = "turn"
-	DelayRequest      = "delay-request"
-	DelayReply        = "delay-reply"
+	CutIn        = "turn"
+	DelayRequest = "delay-request"
+	DelayReply   = "delay-reply"
+	// LongPartition is run in new processes, so that owner IDs that are not unique collide.
+	LongPartition     = "long-partition"
 	ServerClockAhead  = "server-clock-ahead"
 	ServerLosesWrites = "server-loses-writes"
 )
+
+const holdShared = StepHold + sharedSuffix
 
 // clockShift is the size of a client's clock fault, in periods. It exceeds any allowance for skew that is
 // proportional to the lease, and any wait of a script.
@@ -99,16 +103,19 @@ func faults() []Fault {
 		return Site{Inject: fault.Fault{Kind: k, Target: fault.Store, Amount: amount}, Steps: steps}
 	}
 	holding := func(k fault.Kind) Site {
-		return client(k, 0, StepHold, "hold-shared").with(Stays, Leaves, Lookalike)
+		return client(k, 0, StepHold, holdShared).with(Stays, Leaves)
 	}
+	calls := []CallKind{Acquiring, Releasing, Reentering, Downgrading}
+	beforeTimeout, afterTimeout := LeaseBound.Times(Brief.Times/4), LeaseBound.Times(2*Brief.Times)
 	return []Fault{
 		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}, contend()},
 		{"crash", Interrupted, []Site{
-			applied(fault.TargetedCrash), client(fault.Crash, 0, StepHold, "hold-shared", "waiting"),
+			applied(fault.TargetedCrash), client(fault.Crash, 0, StepHold, holdShared, StepWaiting),
 		}, Do(Heal(), contend())},
-		{"cancel-reply", Canceled, []Site{applied(fault.TargetedDelay).in(Acquiring)}, cancel()},
-		{"cancel-request", Canceled, []Site{sent(fault.TargetedDelay).in(Acquiring)}, cancel()},
-		{"cancel", Canceled, []Site{client("", 0, "waiting")}, cancel()},
+		{"cancel-early", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}, cancel(beforeTimeout)},
+		{"cancel-reply", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}, cancel(afterTimeout)},
+		{"cancel-request", Canceled, []Site{sent(fault.TargetedDelay).in(calls...)}, cancel(afterTimeout)},
+		{"cancel-unsent", Canceled, []Site{sent(fault.TargetedLoseRequest).in(calls...)}, cancel(beforeTimeout)},
 		{CutIn, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves)}, cutIn()},
 		{DelayReply, Late, []Site{
 			applied(fault.TargetedDelay).with(Stays, Leaves), applied(fault.TargetedDelay).in(Renewing).with(Overlaps),
@@ -119,14 +126,17 @@ func faults() []Fault {
 		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
 		{"error-reply", Interrupted, []Site{sent(fault.TargetedReject)}, goOn()},
 		{"partition", Interrupted, []Site{
-			applied(fault.TargetedPartition), holding(fault.Partition), client(fault.Partition, 0, "waiting"),
+			applied(fault.TargetedPartition), holding(fault.Partition), client(fault.Partition, 0, StepWaiting),
 		}, contend()},
+		{"lose-push", Interrupted, []Site{client(fault.Partition, 0, StepWaiting)}, Do(Release(OfContender), Wait(Brief), Heal(), settle())},
+		{LongPartition, Interrupted, []Site{client(fault.Partition, 0, StepHold)}, outlast()},
 		{"pause", Late, []Site{
-			applied(fault.TargetedPause), holding(fault.Pause), client(fault.Pause, 0, "waiting", "downgrade"),
+			applied(fault.TargetedPause), holding(fault.Pause), client(fault.Pause, 0, StepWaiting, "downgrade"),
 		}, contend()},
-		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, "waiting")}, goOn()},
-		{"clock-behind", ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, "waiting")}, goOn()},
-		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold, "waiting")}, Do(Heal(), goOn())},
+		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
+		{"clock-behind", ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
+		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold)}, Do(Heal(), goOn())},
+		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepWaiting)}, Do(Wait(Expiry), Heal(), goOn())},
 		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}, Do(Heal(), goOn())},
 		{ServerClockAhead, Breach, []Site{server(fault.ClockOffset, 2, StepHold)}, goOn()},
 		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepHold)}, Do(Heal(), goOn())},
@@ -138,7 +148,7 @@ func (s Site) with(reactions ...Reaction) Site {
 	return s
 }
 
-func (s Site) in(calls ...Call) Site {
+func (s Site) in(calls ...CallKind) Site {
 	s.Calls = calls
 	return s
 }

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,9 +13,9 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Probe is one run of a script, with at most one fault.
+// Probe is one run of a script, with up to two faults.
 type Probe struct {
-	// Script is the name of the script.
+	// Script is the name of a script or of a Sequence.
 	Script string `json:"script"`
 	// Point is where in the script the fault begins.
 	Point Point `json:"point,omitzero"`
@@ -22,14 +23,26 @@ type Probe struct {
 	Fault string `json:"fault,omitempty"`
 	// Reaction is what the other clients do during the fault, and the victim after it.
 	Reaction Reaction `json:"reaction,omitempty"`
-	// Strict makes every limitation a violation.
+	// Then, if set, is the name of the Sequence that follows the fault.
+	Then string `json:"then,omitempty"`
+	// Second is a fault at a request that the first one has caused.
+	Second Second `json:"second,omitzero"`
+	// Strict makes every limitation and warning a violation.
 	Strict bool `json:"strict,omitempty"`
 	// Profile is what was measured about the lock. Scripts take their timing from it.
 	Profile history.Profile `json:"profile,omitzero"`
 }
 
+// Second is a second fault. The Index of its point counts the new requests, and Nth all since the start of
+// the first fault's step.
+type Second struct {
+	Point Point  `json:"point"`
+	Fault string `json:"fault"`
+}
+
 // Point is a request of the victim, or the start of a step.
 type Point struct {
+	// Step is the name of the step, or that of its script if an earlier script has a step of that name.
 	Step string `json:"step"`
 	// Index is the request's position in the step in a run without faults, from 1. It is 0 for a
 	// fault that begins between requests.
@@ -49,10 +62,16 @@ func (p Probe) Name() string {
 	if p.Reaction != Stays {
 		name += "/" + string(p.Reaction)
 	}
+	if p.Then != "" {
+		name += "/" + p.Then
+	}
+	if p.Second.Fault != "" {
+		name += "/then/" + strconv.Itoa(p.Second.Point.Index) + "/" + p.Second.Fault
+	}
 	return name
 }
 
-// Scripts and Faults return all scripts and all faults. The lists are built once, and must not be modified.
+// Scripts and Faults return the scripts that are not generated, and all faults. The lists are built once, and must not be modified.
 var (
 	Scripts = sync.OnceValue(scripts)
 	Faults  = sync.OnceValue(faults)
@@ -63,7 +82,20 @@ func (p Probe) FindScript() Script {
 	if i := slices.IndexFunc(Scripts(), func(s Script) bool { return s.Name == p.Script }); i >= 0 {
 		return Scripts()[i]
 	}
+	if s, err := Parse(p.Script); err == nil {
+		return s.Script()
+	}
 	return Script{}
+}
+
+// Calls returns the calls of the probe's script, and those of its continuation.
+func (p Probe) Calls() Sequence {
+	s, err := Parse(p.Script)
+	if err != nil {
+		s = p.FindScript().Calls
+	}
+	then, _ := Parse(p.Then) // it may have none
+	return slices.Concat(s, then)
 }
 
 // FindFault returns the probe's fault. If there is none, it has only the trigger NoFault.
@@ -79,25 +111,22 @@ func (p Probe) FaultIndex() int {
 	return slices.IndexFunc(Faults(), func(f Fault) bool { return f.Name == p.Fault })
 }
 
-// FindStep returns the step in which the probe's fault begins, or the zero Step.
+// FindStep returns the step of the probe's script in which faults begin, or the zero Step.
 func (p Probe) FindStep() Step {
-	for _, step := range p.FindScript().Steps() {
-		if step.Name == p.Point.Step {
-			return step
-		}
+	if s, err := Parse(p.Script); err == nil {
+		return s.step()
 	}
-	return Step{}
+	return faultStep(p.FindScript().Actions)
 }
 
-// Steps returns the steps of s in which faults can begin.
-func (s Script) Steps() (steps []Step) {
-	for _, a := range s.Actions {
+func faultStep(actions []Action) (step Step) {
+	for _, a := range actions {
 		if a.Step.Call != "" {
-			steps = append(steps, a.Step)
+			return a.Step
 		}
-		steps = append(steps, Script{Actions: a.Body}.Steps()...)
+		step = cmp.Or(step, faultStep(a.Body))
 	}
-	return steps
+	return step
 }
 
 // Injected returns the fault that a world injects for the probe, given the ttl. ok is false if its fault
@@ -119,14 +148,20 @@ func (p Probe) Injected(ttl time.Duration) (f fault.Fault, ok bool) {
 // Validate returns an error if p cannot be run.
 func (p Probe) Validate() error {
 	_, injected := p.Injected(0)
+	_, thenErr := Parse(p.Then)
+	second := Probe{Script: p.Script, Point: p.Second.Point, Fault: p.Second.Fault}
 	switch {
+	case p.Then != "" && thenErr != nil:
+		return thenErr
+	case p.Second != Second{} && (second.Validate() != nil || second.Point.Index == 0):
+		return fmt.Errorf("there is no second fault %q at request %d", second.Fault, second.Point.Index)
 	case p.FindScript().Name == "":
 		return fmt.Errorf("unknown script %q", p.Script)
 	case !injected && (p.Fault != "" || p.Point.Index != 0):
 		return fmt.Errorf("there is no fault %q at request %d", p.Fault, p.Point.Index)
 	case p.Point.Index < 0 || p.Point.Index > 0 && p.Point.Nth < 1:
 		return errors.New("index and nth of a request count from 1")
-	case !slices.Contains([]Reaction{Stays, Leaves, Lookalike, Overlaps}, p.Reaction):
+	case !slices.Contains([]Reaction{Stays, Leaves, Overlaps}, p.Reaction):
 		return fmt.Errorf("unknown reaction %q", p.Reaction)
 	}
 	return p.Profile.Validate()

@@ -116,7 +116,7 @@ func (s *scriptState) defaults(e history.Event) history.Event {
 	case history.OpAcquire, history.OpRenew, history.OpRelease, history.OpInspect:
 		e.Requests = 1
 	case history.OpExpire, history.OpLost, history.OpResume, history.OpCrash, history.OpGiveUp, history.OpTamper,
-		history.OpStart, history.OpRequest, history.OpSkip:
+		history.OpStart, history.OpRequest, history.OpCancel, history.OpSkip:
 		e.Phase = history.Info
 	}
 	switch e.Op {

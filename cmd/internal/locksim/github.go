@@ -51,7 +51,7 @@ func (g *gate) annotate(w io.Writer, errs []string, sections []report.Section) {
 			continue
 		}
 		for _, f := range s.Probes.Findings {
-			if !f.Limitation && !f.Accepted {
+			if f.Fails() {
 				failures++
 				title := s.Probes.Scenario.Subject + " failed probe " + f.Probes[0].Scenario.Probe.Name()
 				fmt.Fprintln(w, annotation("error", title, humanize.Line(f.Title)+"\nid "+f.ID))

@@ -24,7 +24,7 @@ import (
 // probeFlags are the flags of locksim probe.
 type probeFlags struct {
 	subject, backend string
-	ttl              time.Duration
+	ttl, budget      time.Duration
 	processes        bool
 	strict           bool
 	baseline         string
@@ -38,13 +38,14 @@ func probeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "probe",
 		Short: "Try every fault at every request of a lock",
-		Long: `Probe measures a lock without faults, and then runs short scripts once for each
-of their requests and each fault: a delay, a lost reply, a pause, a crash, a
-clock jump and others. It needs no promises from the lock. Each finding is
-shown as the requests that led to it.
+		Long: `Probe runs every short sequence of a lock's calls. It then injects each fault at
+each of their requests: a delay, a lost reply, a pause, a crash, a clock jump
+and others, followed by further calls. It needs no promises from the lock. Each
+finding is shown as the requests that led to it.
 
-A limitation is a failure that the lock's design cannot prevent, such as a
-paused holder outliving its lease. It is reported, but does not fail the run.
+A limitation is harm that no lock with this API could avoid, such as a paused
+holder outliving its lease. A warning is a brief fault that costs a lease or
+blocks the lock. Both are reported, but do not fail the run.
 
 A baseline lists the IDs of known findings, one per line, so that only new
 ones fail the run.`,
@@ -60,7 +61,8 @@ ones fail the run.`,
 	fl.StringVar(&f.backend, "backend", scenario.BackendSim, backendUsage)
 	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request")
 	registerProcesses(fl, &f.processes)
-	fl.BoolVar(&f.strict, "strict", false, "treat limitations as violations")
+	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
+	fl.DurationVar(&f.budget, "budget", 0, "run for this long, with longer scripts once the default probes are done")
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
 	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
 	fl.StringSliceVar(&f.only, "only", nil, "run only the probe with this `name`, or else those that begin with it; may be repeated")
@@ -76,6 +78,10 @@ func (f *probeFlags) validate() error {
 	switch {
 	case f.ttl <= 0:
 		return fmt.Errorf("--ttl is %s and must be more than 0", f.ttl)
+	case f.budget < 0:
+		return fmt.Errorf("--budget is %s and must not be negative", f.budget)
+	case f.budget > 0 && len(f.only) > 0:
+		return errors.New("--budget adds probes and --only selects some; give one of them")
 	case f.updateBaseline && f.baseline == "":
 		return errors.New("--update-baseline needs --baseline FILE")
 	case f.processes && scenario.Simulated(f.backend):
@@ -85,7 +91,7 @@ func (f *probeFlags) validate() error {
 }
 
 func (f *probeFlags) config() (c probe.Config, err error) {
-	c = probe.Config{Backends: lookup.Backends(), Strict: f.strict, Only: f.only}
+	c = probe.Config{Backends: lookup.Backends(), Strict: f.strict, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
 	if f.baseline == "" {
 		return c, nil
 	}

@@ -1,0 +1,129 @@
+package probe
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// followsUp reports whether further probes are derived from x: it has one fault, which needs no process or
+// server of its own, and the lock has withstood that.
+func (x *entry) followsUp() bool {
+	p := x.probe
+	return p.Point.Step != "" && p.Then == "" && p.Second.Fault == "" && p.Reaction != script.Overlaps && !needsOwn(p) &&
+		x.decided() && !x.is(harness.ProbeViolation)
+}
+
+// needsOwn reports whether the fault of p needs a process or the server to itself.
+func needsOwn(p script.Probe) bool {
+	f, _ := p.Injected(0)
+	return f.Target == fault.Store || f.Kind == fault.ClockOffset || f.Kind == fault.Pause || f.Kind == fault.TargetedPause ||
+		p.Fault == script.LongPartition
+}
+
+// planContinuations adds every continuation of each situation that a kind of fault has led to. It takes the
+// first probe that did so, or all of them.
+func (e *engine) planContinuations(all bool) {
+	type outcome struct {
+		trigger script.Trigger
+		script.Situation
+	}
+	seen := map[outcome]bool{}
+	for _, x := range filter(e.entries, (*entry).followsUp) {
+		s, p := x.result.Outcome.Situation, x.probe
+		if s == nil || seen[outcome{p.FindFault().Trigger, *s}] && !all {
+			continue
+		}
+		seen[outcome{p.FindFault().Trigger, *s}] = true
+		for _, then := range script.Continuations(e.abilities(), *s) {
+			p.Then = then.String()
+			if e.selectsFollowUp(p) {
+				e.add(p)
+				e.Coverage.Continued = script.Continued
+			}
+		}
+	}
+}
+
+// planSecondFaults adds every fault at each request that only a fault has led to: a retry, or one with an
+// operation that the victim never sends without a fault.
+func (e *engine) planSecondFaults() {
+	seen := map[string]bool{}
+	for _, r := range e.samples {
+		for _, q := range r.Requests {
+			seen[q.Op] = true
+		}
+	}
+	for _, x := range filter(e.entries, (*entry).followsUp) {
+		p, step, count, index := x.probe, x.probe.FindStep(), map[string]int{}, 0
+		span, _ := findStep(x.result, step.Name)
+		var previous wire.Request
+		for _, q := range filter(x.result.Requests[span.First:], func(q wire.Request) bool { return q.Client == script.Victim && !q.Background }) {
+			count[q.Op]++
+			site := q.Op
+			if previous.Fault != "" && previous.Text == q.Text && !step.Repeats {
+				site = "retry of " + q.Op + " in " + step.Name
+			}
+			previous = q
+			if seen[site] || q.Delivered == 0 || q.Opaque || q.Fault != "" || q.Sent < x.result.Firings[0].At {
+				continue
+			}
+			seen[site], index = true, index+1
+			p.Second.Point = script.Point{Index: index, Op: q.Op, Nth: count[q.Op]}
+			planned := len(e.entries)
+			for f := range e.faultsAt(step, p.Second.Point, q) {
+				p.Second.Fault = f.Name
+				if !needsOwn(script.Probe{Point: p.Second.Point, Fault: f.Name}) && e.selectsFollowUp(p) {
+					e.add(p)
+				}
+			}
+			e.Coverage.Second += min(1, len(e.entries)-planned)
+		}
+	}
+}
+
+// batch is how many scripts are planned at a time, once a budget makes them too many to list.
+const batch = 5000
+
+// spendBudget goes deeper until the budget ends: to all scripts of one more call, to the continuations of every
+// fault, and then to ever longer scripts.
+func (e *engine) spendBudget(ctx context.Context) error {
+	e.deadline = e.began.Add(e.Budget)
+	for n := script.Depth + 1; ; n++ {
+		planned := len(e.entries)
+		for s := range script.Sequences(e.abilities(), n) {
+			e.add(script.Probe{Script: s.String()})
+			if len(e.entries)-planned < batch {
+				continue
+			}
+			if done, err := e.runInTime(ctx); !done {
+				return err
+			}
+			planned = len(e.entries)
+		}
+		if done, err := e.runInTime(ctx); !done {
+			return err
+		}
+		e.Coverage.Depth = n
+		if !e.Coverage.EveryFaultContinued {
+			e.planContinuations(true)
+			if done, err := e.runInTime(ctx); !done {
+				return err
+			}
+			e.Coverage.EveryFaultContinued = true
+		}
+	}
+}
+
+// runInTime runs the probes that are left, drops those for which the budget is too short, and reports whether
+// there is time for more.
+func (e *engine) runInTime(ctx context.Context) (bool, error) {
+	err := e.runRounds(ctx, mainRound)
+	e.entries = slices.DeleteFunc(e.entries, func(x *entry) bool { return x.result == nil && !x.skipped })
+	return err == nil && time.Now().Before(e.deadline), err
+}

@@ -1,0 +1,76 @@
+package probe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/harness/script"
+)
+
+// selectEntries keeps the entries that Only selects, and those that it needs for their follow-ups.
+func (e *engine) selectEntries() error {
+	if len(e.Only) == 0 {
+		return nil
+	}
+	selected := map[*entry]bool{}
+	for _, name := range e.Only {
+		found, exact := e.lookUp(parentName(name))
+		switch {
+		case len(found) == 0 && e.Incomplete == "": // or the name may be of a step that was not reached
+			return fmt.Errorf("no probe has a name that begins with %s", name)
+		case name != parentName(name) || !exact:
+			e.followed = append(e.followed, name)
+		}
+		for _, x := range found {
+			selected[x] = true
+		}
+	}
+	e.entries = filter(e.entries, func(x *entry) bool { return selected[x] })
+	return nil
+}
+
+// lookUp returns the entries that a name selects, and whether it is the name of one.
+func (e *engine) lookUp(name string) (found []*entry, exact bool) {
+	step, rest, _ := strings.Cut(name, "/")
+	_, variant, _ := strings.Cut(rest, "/")
+	fault, _, _ := strings.Cut(variant, "/")
+	// The request that a name refers to may be gone from a version that has been fixed.
+	for i, selects := range []func(p script.Probe) bool{
+		func(p script.Probe) bool { return p.Name() == name },
+		func(p script.Probe) bool { return strings.HasPrefix(p.Name(), name) || p.Fault == name },
+		func(p script.Probe) bool { return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant) },
+		func(p script.Probe) bool {
+			return p.Name() == e.scriptOf[step] && script.Probe{Fault: fault}.FaultIndex() >= 0
+		},
+	} {
+		found = filter(e.entries, func(x *entry) bool { return selects(x.probe) })
+		if len(found) > 0 && i > 1 {
+			e.note(fmt.Sprintf("this lock has no request for the probe %s, so the nearest ones were run", name))
+		}
+		if len(found) > 0 {
+			return found, i == 0
+		}
+	}
+	return nil, false
+}
+
+// parentName returns the name of a probe without its continuation or its second fault.
+func parentName(name string) string {
+	name, _, _ = strings.Cut(name, "/then/")
+	i := strings.LastIndex(name, "/")
+	if _, err := script.Parse(name[i+1:]); err == nil && i > 0 {
+		return name[:i]
+	}
+	return name
+}
+
+// selectsFollowUp reports whether Only selects a probe with a continuation or a second fault.
+func (e *engine) selectsFollowUp(p script.Probe) bool {
+	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {
+		if name != parentName(name) {
+			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, parentName(name)))
+		}
+		return strings.HasPrefix(p.Name(), name) || p.Fault == name
+	})
+}
