@@ -97,12 +97,19 @@ func (d *Driver) addWorld(r *Result, since time.Duration) {
 	}
 	p.Lateness, p.NoticeSlack = lateness, liveNoticeSlack
 	r.History = append(r.History, serverStalls(r, d.run.external())...)
+	redacted := map[string]string{"": ""} // polls, renewals and replies repeat, and redacting is slow
+	redact := func(text *string) {
+		if _, known := redacted[*text]; !known {
+			redacted[*text] = d.live.secrets.String(*text)
+		}
+		*text = redacted[*text]
+	}
 	for i := range r.History {
-		r.History[i].Detail = d.live.secrets.String(r.History[i].Detail)
+		redact(&r.History[i].Detail)
 	}
 	for i := range r.Requests {
-		q := &r.Requests[i]
-		q.Text, q.Reply = d.live.secrets.String(q.Text), d.live.secrets.String(q.Reply)
+		redact(&r.Requests[i].Text)
+		redact(&r.Requests[i].Reply)
 	}
 	for _, s := range slices.Backward(d.live.slots) { // the victim is last
 		s.program.mu.Lock()

@@ -63,13 +63,12 @@ func (w *stallMonitor) include(other *stallMonitor) (remove func()) {
 	since, shift := other.now(), other.origin().Sub(w.origin())
 	return w.addSource(func() {
 		stalls, lateness := other.result()
+		first, _ := slices.BinarySearchFunc(stalls, since, func(s history.Stall, at time.Duration) int { return cmp.Compare(s.To, at+1) })
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.lateness = max(w.lateness, lateness)
-		for _, s := range stalls {
-			if s.To > since {
-				w.stalls = append(w.stalls, history.Stall{From: max(0, s.From+shift), To: s.To + shift})
-			}
+		for _, s := range stalls[first:] {
+			w.stalls = append(w.stalls, history.Stall{From: max(0, s.From+shift), To: s.To + shift})
 		}
 	})
 }
@@ -89,8 +88,12 @@ func (w *stallMonitor) origin() (origin time.Time) {
 // measured length of a stall.
 const processTick = 4 * stallTick
 
-// threadsPerTick bounds the cost of sampling: a process with more threads is sampled that much less often.
-const threadsPerTick = 32
+// threadsPerTick bounds the cost of sampling: a process with more threads is sampled that much less often,
+// but at least every maxProcessTick.
+const (
+	threadsPerTick = 16
+	maxProcessTick = 10 * processTick
+)
 
 // watchedProcess is a client's process as a program.Transport.
 type watchedProcess struct {
@@ -131,7 +134,7 @@ func (w *stallMonitor) watchProcess(ctx context.Context, start func(func()), p *
 // group is slow, so it does that at growing intervals, and when the program has first spoken.
 func (p *watchedProcess) watch(ctx context.Context) {
 	defer p.closeMembers()
-	defer p.monitor.addSource(p.sample)()
+	defer p.monitor.addSource(p.catchUp)()
 	timer := time.NewTimer(processTick)
 	defer timer.Stop()
 	spoke := false
@@ -141,7 +144,7 @@ func (p *watchedProcess) watch(ctx context.Context) {
 			p.findMembers()
 		}
 		// All processes are sampled at the same instants, which wakes this one less often.
-		timer.Reset(time.Duration(p.threadCount()/threadsPerTick)*processTick + processTick - time.Duration(time.Now().UnixNano())%processTick)
+		timer.Reset(p.extraDelay() + processTick - time.Duration(time.Now().UnixNano())%processTick)
 		select {
 		case <-timer.C:
 			p.sample()
@@ -164,13 +167,23 @@ func (p *watchedProcess) findMembers() {
 	}
 }
 
-func (p *watchedProcess) threadCount() (n int) {
+// extraDelay returns by how much the process's threads make its samples rarer.
+func (p *watchedProcess) extraDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	n := 0
 	for _, t := range p.members {
 		n += t.count()
 	}
-	return n
+	return min(time.Duration(n/threadsPerTick)*processTick, maxProcessTick)
+}
+
+// catchUp samples the process. One with many threads has many clients, which would all ask for that; they get
+// its last sample.
+func (p *watchedProcess) catchUp() {
+	if p.extraDelay() <= processTick {
+		p.sample()
+	}
 }
 
 func (p *watchedProcess) closeMembers() {

@@ -183,7 +183,7 @@ var effects = map[linearizability.SymptomKind]struct{ verb, noun string }{
 
 // optional names the ability that lets a script make a call which a correct library may not allow.
 var optional = map[string]protocol.Capability{
-	"reenter": protocol.CanReenter, script.VerbReadInWrite: "read_in_write", "downgrade": protocol.CanDowngrade,
+	"reenter": protocol.CanReenter, script.VerbReadInWrite: protocol.CanReadInWrite, "downgrade": protocol.CanDowngrade,
 }
 
 // advice says what to do about a finding, unless that is to fix the lock.

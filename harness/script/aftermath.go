@@ -206,10 +206,10 @@ func reuse() Action {
 	).As(Step{Name: StepReuse})
 }
 
-// keep challenges a lease and releases it. One that is renewed is first held until it would have expired.
+// keep challenges a lease and releases it. One that is renewed is challenged again when it would have expired.
 func keep(h Handle) Action {
 	outlast := PeriodBound.Times(1 + Brief.Times)
-	return Do(challenge(h), Do(holdAgainstObserver(h, outlast), Release("next")).If(Is(SendsRenewals)), Release(h))
+	return Do(challenge(h), Do(Wait(outlast), challenge("")).If(Is(SendsRenewals)), Release(h))
 }
 
 // holdAgainstObserver holds the lock while the observer waits, and then hands it over. The lease is not
