@@ -21,7 +21,7 @@ func (p *player) do(a script.Action) {
 		return
 	}
 	acquires := a.Verb == script.VerbAcquire || a.Verb == script.VerbEnqueue || a.Verb == script.VerbTry
-	if acquires && a.Role == script.Victim && p.cold {
+	if p.cold && (acquires && a.Role == script.Victim || a.Step.Call != "") { // or its turn would meet the step's fault
 		p.cold = false
 		p.fail(p.WarmUp(0, script.Victim))
 	}
