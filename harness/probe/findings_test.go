@@ -19,7 +19,7 @@ import (
 func (e *engine) addFailure(p script.Probe, s linearizability.Symptom) *entry {
 	r := &harness.Result{Scenario: e.scenarioOf(p), Outcome: &harness.Outcome{Status: harness.ProbeViolation}}
 	r.Verdict.Symptoms = []linearizability.Symptom{s}
-	e.entries = append(e.entries, &entry{probe: p, result: r})
+	e.entries = append(e.entries, &entry{probe: p, calls: p.Calls(), result: r})
 	return e.entries[len(e.entries)-1]
 }
 
@@ -32,7 +32,7 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 		want    linearizability.Status
 		seen    string
 	}{
-		{stuck, 0, linearizability.Unknown, "stuck in 1 probe, such as turn, but not confirmed"},
+		{stuck, 0, linearizability.Unknown, "stuck in 1 probe, such as A.acquire, but not confirmed"},
 		{stuck, 2, linearizability.Violation, ""},
 		{linearizability.Symptom{Kind: linearizability.TwoHolders}, 0, linearizability.Violation, ""},
 	} {
@@ -48,7 +48,7 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 
 func TestTwoHoldersAreSeenAfterACleanRepetition(t *testing.T) {
 	e := new(engine)
-	x := e.addFailure(script.Probe{Script: "give-up"}, linearizability.Symptom{Kind: linearizability.TwoHolders, Undecided: true})
+	x := e.addFailure(script.Probe{Script: script.Threads}, linearizability.Symptom{Kind: linearizability.TwoHolders, Undecided: true})
 	undecided := x.result
 	undecided.Outcome.Status = harness.ProbeUnknown
 	for _, r := range []*harness.Result{undecided, {Scenario: undecided.Scenario, Outcome: &harness.Outcome{Status: harness.ProbeOK}}} {
@@ -56,7 +56,7 @@ func TestTwoHoldersAreSeenAfterACleanRepetition(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if e.summarize(); !slices.Equal(e.Seen, []string{"two holders in 1 probe, such as give-up, but not confirmed"}) {
+	if e.summarize(); !slices.Equal(e.Seen, []string{"two holders in 1 probe, such as threads, but not confirmed"}) {
 		t.Errorf("seen %q", e.Seen)
 	}
 }
