@@ -17,8 +17,8 @@ func validEvents() map[string]history.Event {
 		"acquire renew release inspect close tasks": {history.Invoke, history.OK, history.Fail, history.Info},
 		"expire lost resume crash give-up tamper":   {history.Info},
 		"delay cut pause skew outage breach stall":  {history.Invoke, history.OK},
-		"extend reenter leave downgrade":            {history.Invoke, history.OK, history.Fail, history.Info},
-		"start request skip":                        {history.Info},
+		"extend reenter leave downgrade repeat":     {history.Invoke, history.OK, history.Fail, history.Info},
+		"start request cancel skip":                 {history.Info},
 		"ask load":                                  {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
 	} {
 		for _, name := range strings.Fields(ops) {
@@ -55,7 +55,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		return strings.ReplaceAll("acquire P,renew P,release P,inspect P,close P,", "P", phase)
 	}
 	for fields, allowed := range map[string]string{
-		"Lock=":          "crash,close,tasks,extend,reenter,leave,downgrade," + strings.ReplaceAll(ofWorld, " ", ","),
+		"Lock=":          "crash,close,tasks,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
 		"Holder=1":       "acquire fail,inspect ok",
 		"Since=1":        "acquire ok,renew ok,ask,lost",
 		"Until=1":        "acquire info,renew info,release info",
@@ -133,7 +133,7 @@ func TestEventString(t *testing.T) {
 
 func TestConstantStrings(t *testing.T) {
 	got := fmt.Sprint(history.OpSkip, history.OpSkip+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
-	if want := "skip op(32) info phase(5) exclusive shared held proof(3)"; got != want {
+	if want := "skip op(34) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

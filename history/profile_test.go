@@ -1,0 +1,50 @@
+package history_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+const second = history.Duration(time.Second)
+
+func TestBriefFaultLeavesTimeToRenew(t *testing.T) {
+	for m, want := range map[history.Profile]time.Duration{
+		{Takeover: 8 * second}:                           2 * time.Second,
+		{Takeover: 8 * second, RenewEvery: 4 * second}:   2 * time.Second,
+		{Takeover: 8 * second, RenewEvery: 6 * second}:   time.Second,
+		{Takeover: 8 * second, RenewEvery: 8 * second}:   0,
+		{Takeover: 30 * second, RenewEvery: 10 * second}: 2 * time.Second,
+	} {
+		if got := m.Timing(8 * time.Second).Brief; got != want {
+			t.Errorf("%+v: got %v, want %v", m, got, want)
+		}
+	}
+}
+
+func TestTakeoverLimit(t *testing.T) {
+	for m, want := range map[history.Profile]time.Duration{
+		{}:                                   70 * time.Second,
+		{Lease: second}:                      70 * time.Second,
+		{Deadline: true, Lease: second}:      18 * time.Second,
+		{Deadline: true, Lease: 30 * second}: 165 * time.Second,
+	} {
+		if got := m.TakeoverLimit(2 * time.Second); got != want {
+			t.Errorf("%+v: got %v, want %v", m, got, want)
+		}
+	}
+}
+
+func TestProfileSurvivesItsFile(t *testing.T) {
+	for _, m := range []history.Profile{{Lease: second}, {Manual: true}, {Closes: true}} {
+		p, h := historytest.Parse("TTL=100; acquire c0 0-1")
+		p.Profile = &m
+		got, _, err := history.Read(strings.NewReader(historytest.Encode(p, h)))
+		if err != nil || got.Profile == nil || *got.Profile != m {
+			t.Errorf("got %+v, %v, want %+v", got.Profile, err, m)
+		}
+	}
+}
