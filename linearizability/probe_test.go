@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,8 +15,8 @@ import (
 
 // probeHistory parses a history in milliseconds. Before the first ";" are the words that describe its lock.
 // The ttl and the takeover time are 1000, the timeout 160, and a hand-off takes 10. So these are the bounds:
-// 900 for the shortest lease, 1520 for an expiry, 250 for a release, 270 for a wake-up, 3000 for silence,
-// and for patience 4020, 5540 near a fault, and 14020 after one.
+// 900 for the shortest lease, 1520 for an expiry, 250 for a release or a brief fault, 270 for a wake-up, 3000
+// for silence, and for patience 4020, 5540 near a fault, and 14020 after one.
 func probeHistory(text string) (history.Params, history.Events) {
 	const ms = time.Millisecond
 	traits, text, _ := strings.Cut(text, ";")
@@ -33,14 +34,17 @@ func probeHistory(text string) (history.Params, history.Events) {
 		Lease: lease, Takeover: lease, HandOff: history.Duration(10 * ms), Renewed: has("renewed"), Session: has("session"),
 		Deadline: has("deadline"), LossSignal: has("signal"), Permanent: has("permanent"),
 	}
+	if has("lazy") { // a brief fault then lasts up to 100
+		p.Profile.RenewEvery = history.Duration(800 * ms)
+	}
 	if has("tied") {
 		p.Profile.Lease, p.Profile.Takeover = 0, history.Duration(ms)
 	}
 	return p, h
 }
 
-// probeCases has both sides of each bound and exemption. A limitation is in parentheses, and a symptom that
-// is undecided ends with "?". A lone "?" is an unknown verdict without a symptom.
+// probeCases has both sides of each bound and exemption. A limitation is in parentheses, a warning in
+// brackets, and a symptom that is undecided ends with "?". A lone "?" is an unknown verdict without a symptom.
 var probeCases = []struct{ history, want string }{
 	// Exclusion
 	{"fixed; acquire c0 0-1; release c0 5-6; acquire c1 2-7", ""},
@@ -64,7 +68,7 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; request! c0 1990; acquire c0 0-2000; acquire c1 2001-2790", "(stale-holder)"},
 	{"fixed; request! c0 0; acquire c0 0-2000; acquire c1 2001-2299", "two-holders"},
 	{"fixed; request! c0 0; acquire c0 0-2000; acquire c1 2001-2300", "(stale-holder)"},
-	{"fixed; delay! c0 1-1500; acquire c1 2-1000; acquire c0 0-1501", "(stale-holder)"},
+	{"fixed; delay! c0 1-1500; acquire c1 2-1000 Token=2; acquire c0 0-1501 Token=1", "(stale-holder)"},
 	{"fixed; delay! c0 1-1500; acquire c1 2-800; acquire c0 0-1501", "two-holders"},
 	{"fixed; acquire c0 0-1; extend! c0 500-501; acquire c1 2-1399", "two-holders"},
 	{"fixed; acquire c0 0-1; extend! c0 500-501; acquire c1 2-1400", "(stale-holder)"},
@@ -78,12 +82,12 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; cut! c2 10-1600; acquire c1 2-1000", "two-holders"},
 	{"renewed; acquire c0 0-1; skew! c0 10-1600; acquire c1 2-1000", "two-holders"},
 	{"renewed; acquire c0 0-1; outage! c2 10-1600; acquire c1 2-1700", "(stale-holder)"},
-	{"renewed; acquire c0 0-1; cut! c0 10-20; acquire c1 2-3060", "(stale-holder)"},
-	{"renewed; acquire c0 0-1; cut! c0 10-20; acquire c1 2-3061", "two-holders"},
-	{"renewed; acquire c0 0-1; cut! c0 10-20; acquire c1 2-1000; release c1 1001-1002; acquire c2 5000-5001", "(stale-holder)"},
-	{"renewed; cut! c0 0-10; acquire c0 11-12; acquire c1 13-1100", "two-holders"},
-	{"renewed session; cut! c0 0-10; acquire c0 1529-1530; acquire c1 1531-1540", "(stale-holder)"},
-	{"renewed session; cut! c0 0-10; acquire c0 1530-1531; acquire c1 1532-1540", "two-holders"},
+	{"renewed; acquire c0 0-1; cut! c0 10-320; acquire c1 2-3360", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-320; acquire c1 2-3361", "two-holders"},
+	{"renewed; acquire c0 0-1; cut! c0 10-320; acquire c1 2-1000; release c1 1001-1002; acquire c2 5000-5001", "(stale-holder)"},
+	{"renewed; cut! c0 0-300; acquire c0 301-302; acquire c1 303-1400", "two-holders"},
+	{"renewed session; cut! c0 0-300; acquire c0 1819-1820; acquire c1 1821-1830", "(stale-holder)"},
+	{"renewed session; cut! c0 0-300; acquire c0 1820-1821; acquire c1 1822-1830", "two-holders"},
 	{"renewed tied; acquire c0 0-1; cut! c0 10-20; acquire c1 2-11", "(stale-holder)"},
 	{"renewed tied; acquire c0 0-1; delay! c0 10-20; acquire c1 2-11", "two-holders"},
 	{"renewed; acquire c0 0-1; stall c-1 600-934; acquire c1 2-1500", "two-holders?"},
@@ -93,6 +97,36 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; stall c-1 0-900; acquire c1 2-900", "two-holders"},
 	{"renewed deadline; acquire c0 0-1; stall c-1 600-1400; acquire c1 2-1500", "two-holders"},
 	{"deadline; acquire c0 0-1; breach! c0 2-9; acquire c1 3-4; skip! c0 5", "(two-holders)"},
+	// A cut or a delay that leaves time to renew excuses nothing.
+	{"renewed; acquire c0 0-1; cut! c0 10-260; acquire c1 2-1000", "two-holders"},
+	{"renewed; acquire c0 0-1; cut! c0 10-261; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; delay! c0 10-260; acquire c1 2-1000", "two-holders"},
+	{"renewed; acquire c0 0-1; delay! c0 10-261; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed lazy; acquire c0 0-1; cut! c0 10-110; acquire c1 2-1000", "two-holders"},
+	{"renewed lazy; acquire c0 0-1; cut! c0 10-111; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; pause! c0 10-20; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; outage! c0 10-20; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-20; cut! c0 30-900; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-20; stall c-1 600-934; acquire c1 2-1000", "two-holders?"},
+	{"renewed session; cut! c0 0-250; acquire c0 251-252; acquire c1 253-1300", "two-holders"},
+	{"renewed session; cut! c0 0-251; acquire c0 252-253; acquire c1 254-1300", "(stale-holder)"},
+	// A stale holder has the lower token, whichever was told of its grant first.
+	{"fixed; acquire c0 0-1 Token=3; acquire c1 2-900 Token=2", "stale-token (stale-holder)"},
+	{"fixed; acquire c0 0-1 Token=2; acquire c1 2-900 Token=2", "(stale-holder)"},
+	{"fixed; acquire c0 0-1 Token=3; acquire c1 2-900 Token=0", "(stale-holder)"},
+	{"fixed; acquire c0 0-1 Token=3; acquire c1 2-899 Token=2", "two-holders"},
+	{"fixed; delay! c0 1-1500; acquire c1 2-1000 Token=2; acquire c0 0-1501 Token=3", "stale-token (stale-holder)"},
+	{"fixed; Holders=2; acquire c0 0-1 Token=3; acquire c1 2-800 Token=1; acquire c2 3-900 Token=2", "(stale-holder)"},
+	// Reentries
+	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", "two-holders"},
+	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101 fail", ""},
+	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101; release c1 1101-1102", ""},
+	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000 Lock=b; reenter! c0 1100-1101", ""},
+	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000 shared; reenter! c0 1100-1101", "two-holders"},
+	{"deadline; acquire c0 0-1 shared; expire c0 990; acquire c1 2-1000 shared; reenter! c0 1100-1101", ""},
+	{"deadline; Holders=2; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", ""},
+	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1100; reenter! c0 1100-1101", "two-holders (stale-holder)"},
+	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1101; reenter! c0 1100-1101", "(stale-holder)"},
 	// Downgrades
 	{"deadline; acquire c0 0-1; downgrade! c0 2-900; release c0 2-900; acquire c1 3-899", "writer-in-downgrade"},
 	{"deadline; acquire c0 0-1; downgrade! c0 2-1500; release c0 2-1500; acquire c1 3-900", ""},
@@ -107,12 +141,12 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; expire c0 500", ""},
 	{"fixed; acquire c0 0-1; lost c0 899", "lease-lost"},
 	{"fixed; acquire c0 0-1; lost c0 900", ""},
-	{"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000", ""},
+	{"renewed; acquire c0 0-1; cut! c0 5-256; lost c0 2000", ""},
 	{"renewed; acquire c0 0-1; cut! c1 5-6; lost c0 2000", "lease-lost"},
-	{"renewed; acquire c0 0-1; lost c0 20; cut! c0 25-26; release c0 30-31", ""},
-	{"renewed; acquire c0 0-1; lost c0 20; release c0 21-22; cut! c0 25-26", "lease-lost"},
-	{"renewed; cut! c0 0-10; acquire c0 11-12; lost c0 1100", "lease-lost"},
-	{"renewed session; cut! c0 0-10; acquire c0 11-12; lost c0 1100", ""},
+	{"renewed; acquire c0 0-1; lost c0 20; cut! c0 25-326; release c0 330-331", ""},
+	{"renewed; acquire c0 0-1; lost c0 20; release c0 21-22; cut! c0 25-326", "lease-lost"},
+	{"renewed; cut! c0 0-300; acquire c0 301-302; lost c0 1400", "lease-lost"},
+	{"renewed session; cut! c0 0-300; acquire c0 301-302; lost c0 1400", ""},
 	{"renewed session; cut! c0 0-10; acquire c0 1530-1531; lost c0 2600", "lease-lost"},
 	{"renewed; outage! c0 0-10; acquire c1 10009-10010; lost c1 11000", ""},
 	{"renewed; outage! c0 0-10; acquire c1 10010-10011; lost c1 11000", "lease-lost"},
@@ -126,14 +160,36 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; delay! c0 0-2081", "expired-grant"},
 	{"deadline; acquire c1 1910-2000; expire c1 2000; delay! c0 0-1990", "expired-grant"},
 	{"deadline; acquire c0 0-1; expire c0 990; lost c0 1100 Since=1", ""},
+	// A brief fault that costs the lease is a warning if the holder is told in time.
+	{"renewed; acquire c0 0-1; cut! c0 5-255; lost c0 2000", "[lease-dropped]"},
+	{"renewed strict; acquire c0 0-1; cut! c0 5-255; lost c0 2000", "lease-dropped"},
+	{"renewed signal; acquire c0 0-1; cut! c0 5-6; lost c0 999; acquire c1 7-1000", "[lease-dropped]"},
+	{"renewed signal; acquire c0 0-1; cut! c0 5-6; lost c0 1001; acquire c1 7-1000", "two-holders [lease-dropped]"},
+	{"renewed deadline; acquire c0 0-1; cut! c0 5-6; expire c0 990; acquire c1 7-1000", "[lease-dropped]"},
+	{"renewed session; cut! c0 0-10; acquire c0 11-12; lost c0 1100", "[lease-dropped]"},
+	{"renewed; cut! c0 0-10; acquire c0 11-12; lost c0 1100", "lease-lost"},
+	{"renewed; acquire c0 0-1; cut! c0 5-6; pause! c0 7-8; lost c0 2000", ""},
+	{"renewed tied; acquire c0 0-1; cut! c0 5-6; lost c0 7", ""},
+	{"fixed; acquire c0 0-1; cut! c0 5-6; lost c0 900", ""},
+	{"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000; stall c-1 1500-1833", "[lease-dropped]"},
+	{"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000; stall c-1 1500-1834", ""},
+	{"renewed strict; acquire c0 0-1; cut! c0 5-6; lost c0 2000; stall c-1 1500-1834", "lease-dropped?"},
+	{"renewed; acquire c0 0-1; cut! c0 5-6; skip! c0 7; lost c0 2000", "[lease-dropped] ?"},
 	// Loss signals
-	{"renewed signal; End=16020; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000", "(stale-holder)"},
-	{"renewed signal; End=16021; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000", "never-told (stale-holder)"},
-	{"renewed signal; End=16021; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000; stall c-1 9000-9001", "never-told? (stale-holder)"},
-	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000; lost c0 2100", "(stale-holder)"},
-	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-; acquire c1 6-1000", "(stale-holder)"},
+	{"renewed signal; End=16020; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000", "told-late (stale-holder)"},
+	{"renewed signal; End=16021; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000", "never-told told-late (stale-holder)"},
+	{"renewed signal; End=16021; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000; stall c-1 9000-9001", "told-late never-told? (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000; lost c0 2000", "(stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000; lost c0 2001", "told-late (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000; lost c0 2001; stall c-1 1500-1501", "told-late? (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; pause! c0 5-2000; acquire c1 6-1000; lost c0 3000", "(stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; pause! c0 5-2000; acquire c1 6-1000; lost c0 3001", "told-late (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-2000; pause! c2 5-2000; acquire c1 6-1000; lost c0 2001", "told-late (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-; acquire c1 6-1000", "told-late (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; pause! c0 5-; acquire c1 6-1000", "(stale-holder)"},
 	{"renewed; End=20000; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000", "(stale-holder)"},
-	{"fixed signal; End=5021; acquire c0 0-1; acquire c1 6-1000", "never-told (stale-holder)"},
+	{"fixed signal; End=5020; acquire c0 0-1; acquire c1 6-1000", "told-late (stale-holder)"},
+	{"fixed signal; End=5021; acquire c0 0-1; acquire c1 6-1000", "never-told told-late (stale-holder)"},
 	{"fixed signal; End=9000 Holders=2; acquire c0 0-1; acquire c1 6-1000", ""},
 	{"renewed signal; End=9000 Holders=2; acquire c0 0-1; acquire c1 6-1000", ""},
 	{"renewed signal; End=9000; acquire c0 0-1 shared; acquire c1 6-1000 shared", ""},
@@ -151,11 +207,43 @@ var probeCases = []struct{ history, want string }{
 	{"renewed permanent; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; skip! c0 8999", "(stuck)"},
 	{"renewed permanent; End=9000; acquire c0 2-", "stuck"},
 	{"fixed; End=9000; acquire c0 0-; cut! c1 1-", ""},
-	{"fixed; End=14030; acquire c0 0-; cut! c0 1-10", ""},
-	{"fixed; End=14031; acquire c0 0-; cut! c0 1-10", "stuck"},
+	{"fixed; End=14330; acquire c0 0-; cut! c0 1-310", ""},
+	{"fixed; End=14331; acquire c0 0-; cut! c0 1-310", "stuck"},
 	{"fixed; End=15000; acquire c0 0-; cut! c0 1-10; acquire c1 11-12; release c1 13-14", "no-recovery"},
-	{"fixed; End=6000; cut! c1 0-1; acquire c0 2-3000 fail; acquire c0 3349-5900 fail", "stuck"},
-	{"fixed; End=6000; cut! c1 0-1; acquire c0 2-3000 fail; acquire c0 3350-5900 fail", ""},
+	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3349-5900 fail", "stuck"},
+	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3350-5900 fail", ""},
+	// A holder that was replaced keeps nobody waiting, whatever it believes.
+	{"fixed; End=5120; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "(stale-holder)"},
+	{"fixed; End=5121; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "stuck (stale-holder)"},
+	{"fixed; End=9000; acquire c0 0-1 shared; acquire c1 2-3 shared; release c1 4-5; acquire c2 6-", ""},
+	// Tries that follow each other are one waiter.
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4019-4020 fail Held Try", ""},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4020-4021 fail Held Try", "stuck"},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4349-4350 fail Held Try", "stuck"},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4350-4351 fail Held Try", ""},
+	{"fixed; acquire c0 0-4021 fail Held Try", ""},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c1 4020-4021 fail Held Try", ""},
+	{"fixed; End=9000; acquire c0 0-4000 fail Held Try; acquire c0 4020- Try", ""},
+	{"renewed; acquire c1 0-1; acquire c0 2-5500 fail Held Try; acquire c0 5550-5551 fail Held Try", ""},
+	{"renewed; acquire c1 0-1; crash c1 10; acquire c0 2-5500 fail Held Try; acquire c0 5549-5550 fail Held Try", ""},
+	{"renewed; acquire c1 0-1; crash c1 10; acquire c0 2-5500 fail Held Try; acquire c0 5550-5551 fail Held Try", "stuck"},
+	// A brief fault that blocks the lock is a warning, unless a lease was left to expire.
+	{"fixed; acquire c0 0-771; cut! c0 1-251", ""},
+	{"fixed; acquire c0 0-772; cut! c0 1-251", "[blocked]"},
+	{"fixed; acquire c0 0-2000; cut! c0 1-252", ""},
+	{"fixed strict; acquire c0 0-772; cut! c0 1-251", "blocked"},
+	{"fixed; acquire c0 0-772; cut! c0 1-251; stall c-1 300-301", ""},
+	{"fixed; acquire c0 0-772; cut! c0 773-774", ""},
+	{"fixed; End=14030; acquire c0 0-; cut! c0 1-10", "[blocked]"},
+	{"fixed; End=14031; acquire c0 0-; cut! c0 1-10", "stuck"},
+	{"fixed; cut! c1 0-1; acquire c0 2-3 fail Held Try; acquire c0 300-301 fail Held Try; acquire c0 600-601 Try", "[blocked]"},
+	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10; acquire c1 5-530", ""},
+	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10; acquire c1 5-531", "[blocked]"},
+	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 5-1000", ""},
+	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; repeat! c0 20-30; acquire c1 5-550", ""},
+	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; repeat! c0 20-30; acquire c1 5-551", "[blocked]"},
+	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 1521-3000", ""},
+	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 1522-3000", "[blocked]"},
 	// Calls return and succeed
 	{"renewed; End=10002; acquire c0 0-1; release c0 2-", ""},
 	{"renewed; End=10003; acquire c0 0-1; release c0 2-", "call-hangs"},
@@ -176,6 +264,19 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-100 info; acquire c1 50-80", "call-fails"},
 	{"fixed; acquire c0 0-1; extend! c0 2-899 fail", "call-fails"},
 	{"fixed; acquire c0 0-1; extend! c0 2-900 fail", ""},
+	{"fixed; acquire c0 0-1; reenter! c0 2-3 fail", "call-fails"},
+	{"fixed; acquire c0 0-1; reenter! c0 2-3 info", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info", "call-fails"},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5", ""},
+	{"fixed; End=10020; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-", ""},
+	{"fixed; End=10021; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-", "call-hangs"},
+	// A blocking acquire waits
+	{"fixed; acquire c1 0-1; acquire c0 2-51 fail Held", "no-wait"},
+	{"fixed; acquire c1 0-1; acquire c0 2-52 fail Held", ""},
+	{"fixed; acquire c1 0-1; acquire c0 2-3 fail Limit", "no-wait"},
+	{"fixed; acquire c1 0-1; acquire c0 2-3 fail Held Try", ""},
+	{"fixed; acquire c1 0-1; acquire c0 2-4 fail Held; give-up c0 3", ""},
+	{"fixed; acquire c1 0-1; acquire c0 2-5 fail Held; cut! c0 3-4", ""},
 	// Releases free the lock
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 260-261 fail Held Try", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 261-262 fail Held Try", "not-freed"},
@@ -188,6 +289,16 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; delay! c0 1-161; stall c-1 5-6", "not-freed?"},
 	{"fixed; cut! c0 0-1; acquire c0 1520-1521; release c0 1521-1530; acquire c1 2000-2001 fail Held Try", ""},
 	{"fixed; cut! c0 0-1; acquire c0 1520-1521; release c0 1522-1530; acquire c1 2000-2001 fail Held Try", "not-freed"},
+	// So does a canceled release that is repeated, even if that finds no lease.
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 280-281 fail Held Try", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try", "not-freed"},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; stall c-1 40-41", "not-freed?"},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; delay! c0 3-11; repeat! c0 20-30 fail; acquire c1 281-282 fail Held Try", "not-freed"},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; delay! c0 3-11; repeat! c0 20-30 info; acquire c1 281-282 fail Held Try", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; acquire c2 200-300", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; acquire c2 11-12", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; acquire c2 11-12; crash c2 13", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cut! c0 3-4; repeat! c0 20-30; acquire c1 281-282 fail Held Try", ""},
 	// Waiters wake up
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 280-281 Try", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282 Try", "missed-release"},
@@ -218,6 +329,8 @@ func TestProbeSymptoms(t *testing.T) {
 			switch {
 			case s.Limitation:
 				got = append(got, "("+string(s.Kind)+")")
+			case s.Warning:
+				got = append(got, "["+string(s.Kind)+"]")
 			case s.Undecided:
 				got, want = append(got, string(s.Kind)+"?"), Worst(want, Unknown)
 			default:
@@ -230,8 +343,34 @@ func TestProbeSymptoms(t *testing.T) {
 		if text := strings.Join(got, " "); text != c.want || v.Verdict != want {
 			t.Errorf("%s\n\tgot %q and the verdict %v %s, want %q", c.history, text, v.Verdict, v.Malformed, c.want)
 		}
+		if slices.ContainsFunc(v.Symptoms, Symptom.Violates) != (want == Violation) {
+			t.Errorf("%s\n\tViolates disagrees with the verdict", c.history)
+		}
 		if _, explained := Decisive(v.Properties, v.Verdict); v.Verdict == Violation && !explained {
 			t.Errorf("%s\n\tno property is violated", c.history)
+		}
+	}
+}
+
+// A renewal that ends is never less grave for a holder that is not told of it.
+func TestProbeHidingDoesNotPay(t *testing.T) {
+	for fault, wants := range map[string][2]Status{
+		"":                  {Violation, Violation},
+		"; cut! c2 5-900":   {Violation, Violation},
+		"; cut! c0 5-255":   {OK, Violation},
+		"; delay! c0 5-255": {OK, Violation},
+		"; cut! c0 5-256":   {OK, OK},
+	} {
+		for lock, want := range map[string]Status{
+			"renewed signal; acquire c0 0-1; lost c0 990":     wants[0],
+			"renewed deadline; acquire c0 0-1; expire c0 990": wants[0],
+			"renewed; acquire c0 0-1":                         wants[1],
+		} {
+			text := lock + "; acquire c1 2-1000" + fault
+			p, h := probeHistory(text)
+			if got := Check(t.Context(), p, h).Verdict; got != want {
+				t.Errorf("%s: got %v, want %v", text, got, want)
+			}
 		}
 	}
 }
@@ -255,15 +394,18 @@ func TestProbeVerdictFollowsFromItsFile(t *testing.T) {
 
 func TestProbeExemptionsAreCounted(t *testing.T) {
 	for text, want := range map[string][2]string{
-		"fixed; acquire c0 0-1; acquire c1 2-900":                      {MutualExclusion, "checked 1; exempted 1 may-have-expired"},
-		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":           {LeaseKept, "checked 0; exempted 1 disturbed"},
-		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                {Progress, "checked 0; exempted 1 stalled"},
-		"renewed; End=9000; acquire c1 0-1; acquire c0 2-":             {Progress, "checked 1; exempted 1 may-be-held"},
-		"fixed; cut! c1 0-1; acquire c0 2-100 info":                    {CallReturns, "checked 0; exempted 1 disturbed"},
-		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":     {NoTaskLeak, "checked 1"},
-		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try": {NoSpuriousRefusal, "checked 1"},
-		"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10":    {HandOff, "checked 0; exempted 1 may-be-held"},
-		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000": {LossNotice, "checked 1"},
+		"fixed; acquire c0 0-1; acquire c1 2-900":                                     {MutualExclusion, "checked 1; exempted 1 may-have-expired"},
+		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":                          {LeaseKept, "checked 1"},
+		"renewed; acquire c0 0-1; cut! c0 5-256; lost c0 2000":                        {LeaseKept, "checked 0; exempted 1 disturbed"},
+		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                               {Progress, "checked 0; exempted 1 stalled"},
+		"renewed; End=9000; acquire c1 0-1; acquire c0 2-":                            {Progress, "checked 1; exempted 1 may-be-held"},
+		"fixed; cut! c1 0-1; acquire c0 2-100 info":                                   {CallReturns, "checked 0; exempted 1 disturbed"},
+		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {NoTaskLeak, "checked 1"},
+		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try":                {NoSpuriousRefusal, "checked 1"},
+		"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10":                   {HandOff, "checked 0; exempted 1 may-be-held"},
+		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000":                {LossNotice, "checked 2"}, // told-late and never-told
+		"renewed signal; End=999; acquire c0 0-1; cut! c0 5-; acquire c1 6-950":       {LossNotice, "checked 1; exempted 1 disturbed"},
+		"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 5-1000": {Progress, "checked 2; exempted 1 unknown-outcome"},
 	} {
 		p, h := probeHistory(text)
 		v := Check(t.Context(), p, h)
@@ -281,6 +423,9 @@ func TestProbeSymptomsOfTiming(t *testing.T) {
 		"renewed deadline; acquire c0 0-1; acquire c1 2-1500": false,
 		"renewed; acquire c0 0-1; lost c0 20":                 true,
 		"fixed; End=4021; acquire c0 0-":                      true,
+		"fixed; acquire c0 0-772; cut! c0 1-251":              true,
+		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 20":    true,
+		"fixed; acquire c1 0-1; acquire c0 2-3 fail Held":     false,
 	} {
 		p, h := probeHistory(text)
 		if got := Check(t.Context(), p, h).Symptoms; len(got) != 1 || got[0].Timing != want {
