@@ -51,7 +51,9 @@ func (c *probeCheck) tokensFence(first, second tenure) {
 	if c.mayHaveExpired(second.grant, first.from) {
 		old, valid = second, first
 	}
-	if old.token > valid.token && valid.token > 0 && c.Promises.Holders <= 1 && c.mayHaveExpired(old.grant, valid.from) {
+	inverted := old.token > valid.token && valid.token > 0 && c.Promises.Holders <= 1 && c.mayHaveExpired(old.grant, valid.from)
+	// If the first lease has ended too, the second may have been granted after it.
+	if inverted && !c.exempt(valid == first && c.mayHaveExpired(first.grant, second.from), exemptMayHaveExpired) {
 		s := Symptom{Kind: StaleToken, Client: second.client, At: second.from, Note: "the stale holder has the higher token"}
 		c.add(s, "is one of two holders; the lease of c%d has ended, but its token %d fences off the valid %d", old.client, old.token, valid.token)
 	}

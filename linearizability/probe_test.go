@@ -117,6 +117,8 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1 Token=3; acquire c1 2-899 Token=2", "two-holders"},
 	{"fixed; delay! c0 1-1500; acquire c1 2-1000 Token=2; acquire c0 0-1501 Token=3", "stale-token (stale-holder)"},
 	{"fixed; Holders=2; acquire c0 0-1 Token=3; acquire c1 2-800 Token=1; acquire c2 3-900 Token=2", "(stale-holder)"},
+	{"fixed; delay! c0 1-1700; acquire c1 2-1000 Token=2; acquire c0 0-1799 Token=3", "stale-token (stale-holder)"},
+	{"fixed; delay! c0 1-1700; acquire c1 2-1000 Token=2; acquire c0 0-1800 Token=3", "(stale-holder)"},
 	// Reentries
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", "two-holders"},
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101 fail", ""},
