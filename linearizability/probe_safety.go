@@ -71,7 +71,11 @@ func (c *probeCheck) reentries() {
 		rivals := slices.DeleteFunc(slices.Clone(c.holds), func(h tenure) bool {
 			return h.lock != k.lock || h.client == k.client || h.from > k.from || h.to <= k.to || h.mode == history.Shared && g.mode == history.Shared
 		})
-		if c.endOf(g) <= k.from && c.full(rivals) {
+		if c.endOf(g) > k.from || !c.full(rivals) {
+			continue
+		}
+		rivals = slices.DeleteFunc(rivals, func(h tenure) bool { return c.mayHaveExpired(h.grant, k.to) })
+		if !c.exempt(!c.full(rivals), exemptMayHaveExpired) {
 			s := Symptom{Kind: TwoHolders, Client: k.client, At: k.to, Note: "two holders"}
 			c.add(s, "reentered a lease that had ended, while c%d held the lock", rivals[0].client)
 		}

@@ -129,6 +129,8 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; Holders=2; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", ""},
 	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1100; reenter! c0 1100-1101", "two-holders (stale-holder)"},
 	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1101; reenter! c0 1100-1101", "(stale-holder)"},
+	{"fixed; acquire c0 0-1; lost c0 950; acquire c1 999-1000; reenter! c0 1897-1898", "two-holders"},
+	{"fixed; acquire c0 0-1; lost c0 950; acquire c1 999-1000; reenter! c0 1898-1899", ""},
 	// Downgrades
 	{"deadline; acquire c0 0-1; downgrade! c0 2-900; release c0 2-900; acquire c1 3-899", "writer-in-downgrade"},
 	{"deadline; acquire c0 0-1; downgrade! c0 2-1500; release c0 2-1500; acquire c1 3-900", ""},
