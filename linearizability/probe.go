@@ -84,7 +84,8 @@ func newProbeCheck(x *index, p *history.Params) *probeCheck {
 			}
 			returns := same && e.Op == p.op && e.Phase != history.Invoke && p.op != history.OpCrash
 			crashes := e.Op == history.OpCrash && p.client == e.Client && isCall(p.op)
-			if returns || crashes || same && e.Op == history.OpStart && p.op == history.OpCrash {
+			restarts := e.Op == history.OpStart && p.client == e.Client && p.op == history.OpCrash
+			if returns || crashes || restarts {
 				p.to, p.result = at, e
 			}
 			return p.to != forever
