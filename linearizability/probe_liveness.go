@@ -149,14 +149,16 @@ func (c *probeCheck) acquiresWait() {
 // the lease is over, the lock must be free.
 func (c *probeCheck) repeatsFree() {
 	for _, r := range c.calls {
-		crashed := slices.ContainsFunc(c.faults, func(f episode) bool { return f.op == history.OpCrash })
 		canceled := slices.ContainsFunc(c.calls, func(k episode) bool { return k.op == history.OpRelease && k.grant == r.grant && k.gaveUp != forever })
 		if r.op != history.OpRepeat || !canceled || r.result.Op != r.op || r.result.Phase == history.Info {
 			continue
 		}
 		for _, k := range c.calls {
 			free, isFree := c.freeSince(r.lock, k.to)
-			if !k.try || !k.refused() || k.lock != r.lock || k.from < r.to || !isFree || free > r.from || c.exempt(crashed || c.contested(k, r.from), exemptMayBeHeld) {
+			if !k.try || !k.refused() || k.lock != r.lock || k.from < r.to || !isFree || free > r.from {
+				continue
+			}
+			if c.exempt(c.contested(k, r.from) || c.orphaned(r.lock, r.from-c.Expiry, k.to), exemptMayBeHeld) {
 				continue
 			}
 			if s, late := c.overdue(r.to, k.from, c.Release); late {
@@ -165,6 +167,14 @@ func (c *probeCheck) repeatsFree() {
 			}
 		}
 	}
+}
+
+// orphaned reports whether a crash or a failed acquire between two times may have left a lease behind.
+func (c *probeCheck) orphaned(lock string, from, to time.Duration) bool {
+	crashed := slices.ContainsFunc(c.faults, func(f episode) bool { return f.op == history.OpCrash && f.overlaps(from, to) })
+	return crashed || slices.ContainsFunc(c.calls, func(k episode) bool {
+		return k.op == history.OpAcquire && k.lock == lock && k.failed() && k.overlaps(from, to)
+	})
 }
 
 // contested reports whether another client has asked for the lock between a time and the end of a try.

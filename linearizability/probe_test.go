@@ -306,6 +306,12 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; acquire c2 11-12", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; acquire c2 11-12; crash c2 13", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cut! c0 3-4; repeat! c0 20-30; acquire c1 281-282 fail Held Try", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; crash c2 282", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; crash c2 283", "not-freed"},
+	{"fixed; acquire c2 0-1; crash c2 2; start! c2 500; acquire c0 2000-2001; release c0 2002-2010 info; cancel! c0 2005; repeat! c0 2020-2030; acquire c1 2281-2282 fail Held Try", ""},
+	{"fixed; acquire c2 0-1; crash c2 2; start! c2 499; acquire c0 2000-2001; release c0 2002-2010 info; cancel! c0 2005; repeat! c0 2020-2030; acquire c1 2281-2282 fail Held Try", "not-freed"},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; cut! c0 41-42; acquire c0 40-50 info Try", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; cut! c0 41-42; acquire c0 40-50 fail Held Try", "not-freed"},
 	// Waiters wake up
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 280-281 Try", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282 Try", "missed-release"},
