@@ -405,6 +405,10 @@ func (a *Acquisition) makeCall(ctx context.Context, k leaseCall, g *grant) error
 		return nil
 	case history.OpRelease:
 		return a.release(ctx, g)
+	case history.OpReenter:
+		if a.inner != nil { // a reentry that was canceled has succeeded
+			return nil
+		}
 	}
 	e := g.callEvent(k.op, history.Invoke)
 	if k.shared {

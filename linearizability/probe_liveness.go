@@ -123,6 +123,9 @@ func (c *probeCheck) callsSucceed() {
 		if c.exempt(e != history.Undisturbed, exemptDisturbed) || c.exempt(contended, exemptMayBeHeld) || c.exempt(c.outlived(k), exemptMayHaveExpired) {
 			continue
 		}
+		if c.exempt(k.op == history.OpRelease && c.sharedByThreads(), exemptOwnLease) {
+			continue
+		}
 		s := Symptom{Kind: CallFails, Timing: true, Client: k.client, At: k.to, Note: callNames[k.op] + " fails"}
 		s.Undecided = c.starved(max(k.from, k.to-c.Period), k.to, c.RequestTimeout/2)
 		c.count(s.Undecided, exemptStalled)
@@ -180,7 +183,8 @@ func (c *probeCheck) orphaned(lock string, from, to time.Duration) bool {
 // contested reports whether another client has asked for the lock between a time and the end of a try.
 func (c *probeCheck) contested(k episode, from time.Duration) bool {
 	return slices.ContainsFunc(c.calls, func(o episode) bool {
-		return o.op == history.OpAcquire && o.lock == k.lock && o.client != k.client && o.overlaps(from, k.to) && !(o.try && o.to <= k.from)
+		over := o.try && (o.to < k.from || o.to == k.from && !o.succeeded())
+		return o.op == history.OpAcquire && o.lock == k.lock && o.client != k.client && o.overlaps(from, k.to) && !over
 	})
 }
 

@@ -202,7 +202,7 @@ func (c *probeCheck) downgrades() {
 
 // leasesKept checks that an undisturbed client is granted a valid lease, and keeps it.
 func (c *probeCheck) leasesKept() {
-	shared := slices.ContainsFunc(c.symptoms, func(s Symptom) bool { return s.Kind == SharedByThreads })
+	shared := c.sharedByThreads()
 	for i := range c.x.grants {
 		g := &c.x.grants[i]
 		client, invoked, granted := int(g.client), time.Duration(g.invoke), time.Duration(g.ok)
@@ -235,6 +235,11 @@ func (c *probeCheck) leasesKept() {
 		}
 		c.count(s.Undecided, exemptStalled)
 	}
+}
+
+// sharedByThreads reports whether two threads were granted one lease, which the release of either may end.
+func (c *probeCheck) sharedByThreads() bool {
+	return slices.ContainsFunc(c.symptoms, func(s Symptom) bool { return s.Kind == SharedByThreads })
 }
 
 // blockedBy reports whether the acquire of g waited for the end of a fault, as it does behind the victim's open

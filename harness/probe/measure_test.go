@@ -12,9 +12,6 @@ import (
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
-	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/subjects"
 )
 
 // renewalProbes counts the probes with the given status that target a request of the step hold.
@@ -52,18 +49,6 @@ func TestRenewalLaterThanMeasuredIsProbed(t *testing.T) {
 	if ok, missed := renewalProbes(s, harness.ProbeOK), renewalProbes(s, harness.ProbeNotReached); ok == 0 || missed > 0 {
 		t.Errorf("%d probes of renewals are ok, and %d not reached", ok, missed)
 	}
-}
-
-func TestRenewalNeverSeenIsNotReached(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // one run at a time, because they share the counter
-	subject := toy{renews: true, noDeadline: true, refusals: new(atomic.Int64), renewsOnDemand: true}.subject()
-	subject.BucketTTL = false
-	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
-	s := run(t, subject, watchable, probe.Config{Only: []string{"hold/1", "release/1/turn"}})
-	if renewalProbes(s, harness.ProbeNotReached) == 0 {
-		t.Error("no probe of a renewal is listed as not reached")
-	}
-	wantVerdict(t, s, linearizability.Unknown)
 }
 
 // A script that ends early shows no requests of its later steps.

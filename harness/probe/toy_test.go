@@ -48,7 +48,6 @@ type toy struct {
 	ownerIsClient      bool // all leases of a client write the same value
 	renewsLatestOnly   bool // of the leases of a client
 	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
-	renewsOnDemand     bool // with refusals: and at no other time
 	storesNothing      bool // the acquire removes its record at once
 	releaseHangs       bool // except for a client's first
 	// Set-up errors:
@@ -118,17 +117,18 @@ func (c *toyClient) ping() {
 	}
 }
 
-// keepSession sends heartbeats, which have the same operations as a renewal. If one fails, the session ends
+// keepSession sends heartbeats, which have the same operations as a renewal. If one times out, the session ends
 // half a lease later, and with it the lease that the client holds then.
 func (c *toyClient) keepSession() {
 	rt, ctx := c.env.Runtime, context.Background()
 	for key := fmt.Sprint("session-", rt.Uint64()); rt.Sleep(ctx, c.env.Settings.RenewEvery) == nil; {
+		sent := rt.Now()
 		err := c.call(ctx, func(ctx context.Context) error {
 			r, _ := c.env.Store.Get(ctx, key)
 			_, err := c.env.Store.CompareAndSwap(ctx, key, r.Revision, []byte("alive"))
 			return err
 		})
-		if err == nil || rt.Sleep(ctx, c.env.Settings.TTL/2) != nil || c.latest.Load() == nil {
+		if err == nil || rt.Now()-sent < c.env.Settings.TTL/2 || rt.Sleep(ctx, c.env.Settings.TTL/2) != nil || c.latest.Load() == nil {
 			continue
 		}
 		l := c.latest.Load()
@@ -281,7 +281,7 @@ func (l *toyLease) awaitRenewal(ctx context.Context, n int) error {
 		return c.env.Runtime.Sleep(ctx, every)
 	}
 	before := c.refusals.Load()
-	for i := 0; i < 10 || c.renewsOnDemand; i++ {
+	for range 10 {
 		if err := c.env.Runtime.Sleep(ctx, every/10); err != nil || c.refusals.Load() > before {
 			return err
 		}

@@ -49,6 +49,7 @@ func continuation(s Sequence) Action {
 		Do(Acquire(Observer, "next").For(Beyond(PatienceBound)), Release("next")).
 			If(Stale.Of(OfVictim), Not(Current.Of(OfAll)), Not(Waiting.Of(OfAll))),
 		Pick("again", Current.Of(OfVictim)), keep("again").If(Current.Of("again"), Stale.Of(OfVictim)),
+		Release(rival).If(Aging.Of(rival)),
 	)
 }
 

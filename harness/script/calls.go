@@ -152,7 +152,7 @@ const (
 	verbClose   = "close"
 	verbPass    = "pass"
 	// VerbReadInWrite acquires the lock in shared mode, on the thread that holds it exclusively.
-	VerbReadInWrite = "reenter-shared"
+	VerbReadInWrite = "read-in-write"
 
 	sharedSuffix = "-shared"
 )

@@ -220,7 +220,7 @@ func Continuations(a Abilities, s Situation) (all []Sequence) {
 // the victim, with and without a contender, and on a new and a used lock.
 func Sites(a Abilities) (scripts []Sequence) {
 	type site struct {
-		step, verb               string
+		step, verb, inner        string
 		contended, used, crashed bool
 	}
 	seen := map[site]bool{}
@@ -228,7 +228,10 @@ func Sites(a Abilities) (scripts []Sequence) {
 		for s := range (model{Abilities: a}).all(n) {
 			t, _ := model{Abilities: a}.last(s)
 			used := t.call.acquires() && slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A && c.Verb() == verbRelease })
-			at := site{s.step().Name, t.call.Verb(), t.from.leases[B].Phase != PhaseIdle, used, t.from.orphan}
+			at := site{s.step().Name, t.call.Verb(), "", t.from.leases[B].Phase != PhaseIdle, used, t.from.orphan}
+			if t.call.verb.kind == Reentering {
+				at.inner = t.from.leases[A].inner
+			}
 			if at.step != "" && !seen[at] {
 				seen[at], scripts = true, append(scripts, s)
 			}

@@ -153,6 +153,8 @@ func (p Probe) Validate() error {
 	switch {
 	case p.Then != "" && thenErr != nil:
 		return thenErr
+	case p.Fault == "" && (p.Then != "" || p.Second != Second{}):
+		return errors.New("a continuation or a second fault needs a first fault")
 	case p.Second != Second{} && (second.Validate() != nil || second.Point.Index == 0):
 		return fmt.Errorf("there is no second fault %q at request %d", second.Fault, second.Point.Index)
 	case p.FindScript().Name == "":

@@ -102,7 +102,7 @@ func TestLegal(t *testing.T) {
 		"B.acquire+B.renew":                 false,
 		"B.acquire+A.try+A.release":         false,
 		"A.acquire-shared+A.downgrade":      false,
-		"A.acquire-shared+A.reenter-shared": false,
+		"A.acquire-shared+A.read-in-write": false,
 		"A.acquire-shared+B.acquire-shared": true,
 		"A.acquire+A.crash+B.acquire":       true,
 
@@ -128,7 +128,7 @@ func TestAbilitiesGateCalls(t *testing.T) {
 		{"A.acquire+B.wait-shared", Abilities{Shared: true}, Abilities{}},
 		{"A.acquire+A.downgrade", Abilities{Shared: true, Downgrades: true}, Abilities{Shared: true}},
 		{"A.acquire+A.reenter", Abilities{Reentrant: true}, Abilities{ReadInWrite: true}},
-		{"A.acquire+A.reenter-shared", Abilities{ReadInWrite: true}, Abilities{Shared: true, Reentrant: true}},
+		{"A.acquire+A.read-in-write", Abilities{ReadInWrite: true}, Abilities{Shared: true, Reentrant: true}},
 		{"A.acquire+A.renew", Abilities{Manual: true}, Abilities{Fixed: true}},
 		{"A.acquire+A.close", Abilities{Closes: true}, Abilities{}},
 		{"A.acquire+A2.try", Abilities{Threads: true}, Abilities{}},
@@ -148,7 +148,7 @@ func TestAbilitiesGateCalls(t *testing.T) {
 // The ending of each script holds its leases for longer than one lasts, and then releases them.
 func TestKnownBugsHaveScripts(t *testing.T) {
 	for bug, script := range map[string]string{
-		"leaving a read inside a write ends both (redisson#891)": "A.acquire+A.reenter-shared+A.leave",
+		"leaving a read inside a write ends both (redisson#891)": "A.acquire+A.read-in-write+A.leave",
 		"a late reader's release ends both (redisson#1604)":      "A.acquire-shared+pass+B.acquire-shared+B.release",
 		"a reader is not renewed once another has left":          "A.acquire-shared+A2.acquire-shared+A.release",
 		"the release of one lock stops the renewal of another":   "A.acquire+A.acquire-other+A.release-other",
@@ -211,7 +211,7 @@ func TestContainsAndResembles(t *testing.T) {
 		{"A.acquire+B.wait-shared", "A.acquire-shared", true, true},
 		{"A.acquire", "A.try", false, true},
 		{"A.acquire-shared", "A.acquire", false, true},
-		{"A.acquire+A.reenter-shared", "A.acquire+A.reenter", false, false},
+		{"A.acquire+A.read-in-write", "A.acquire+A.reenter", false, false},
 		// Holders
 		{"B.acquire+pass+A.wait+B.release", "A.acquire+pass+B.wait+A.release", true, true},
 		{"A.acquire+B.wait+A.release+B.release", "A.acquire+B.wait+B.release", true, true},
