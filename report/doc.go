@@ -71,16 +71,18 @@
 //	interrupted, ttl_ns, trace_hash, wall_seconds
 //	              as above
 //	library       the subject's description of itself
-//	findings[]    id, kind, also[], title, limitation, accepted, advice; probe: the
-//	              clearest probe, which showed the symptom in shown of runs, or
-//	              may need earlier[]; symptom; probes[]: the names of all that
+//	findings[]    id, kind, also[], title, limitation, warning, accepted, advice;
+//	              probe: the clearest probe, which showed the symptom in shown of
+//	              runs, or may need earlier[]; skipped: how many probes contain its
+//	              script and were not run; symptom; probes[]: the names of all that
 //	              showed it; story[]; replay
 //	seen[]        harm that was seen, but is no violation
+//	coverage      the bounds up to which the run was exhaustive (probe.Coverage)
 //	profile       what was measured without faults (history.Profile)
 //	calls[]       step, ops[]: the victim's requests without faults
 //	not_tested[]  what, why
 //	notes[]
 //	planned       the number of probes, including those that were not run
-//	probes[]      name; status: "ok", "violation", "limitation", "not reached"
-//	              or "unknown"; reason; symptoms[]
+//	probes[]      name; status: "ok", "violation", "warning", "limitation",
+//	              "not reached" or "unknown"; reason; symptoms[]
 package report

@@ -61,8 +61,8 @@ type junitMessage struct {
 // get their own test case with an error: "not-vacuous", "not-interrupted", "as-recorded",
 // "could-be-run". errs are reported in the suite "outputs".
 //
-// The suite for probes has a test case for each finding, which fails unless it is a limitation or
-// accepted, and one for each probe.
+// The suite for probes has a test case for each finding, which fails unless it is a warning, a limitation
+// or accepted, and one for each probe.
 func JUnit(w io.Writer, errs []string, sections ...Section) error {
 	all := junitSuites{Name: "lockproof"}
 	seconds := 0.0

@@ -38,6 +38,8 @@ type findingView struct {
 	number int
 	// unsent says which requests the fault prevented, if any.
 	unsent string
+	// calls tell the finding if its probe is a generated script without a fault.
+	calls  []callLine
 	replay string
 }
 
@@ -59,6 +61,7 @@ func (p Section) probesView() view {
 	}
 	for i, f := range p.Probes.Findings {
 		fv := findingView{Finding: f, number: i + 1, unsent: unsent(p.Probes.Calls, f.Probes[0], &f.Symptom)}
+		fv.calls = callLines(f.Probes[0], &f.Symptom)
 		if p.ProbeFolder != "" {
 			fv.replay = replayFolderLine(findingFolder(p.ProbeFolder, fv.number), f.Probes[0].Scenario)
 		}
@@ -78,6 +81,10 @@ func unsent(calls []probe.Call, r *harness.Result, s *lin.Symptom) string {
 		return unsentSuccessor(calls, r, s)
 	case lin.NeverTold:
 		return unsentRenewals(r, s)
+	case lin.TwoHolders:
+		if r.Scenario.Probe.Fault == "" && s.Client != script.Victim && probeStory(r, s, 1).lines[0].holders&(1<<script.Victim) != 0 {
+			return unsentRenewals(r, s)
+		}
 	}
 	return ""
 }
@@ -94,7 +101,7 @@ func unsentRenewals(r *harness.Result, s *lin.Symptom) string {
 	if every == 0 || s.At-last < missed*every {
 		return ""
 	}
-	return fmt.Sprintf("the victim stopped renewing: it sent nothing after %ss, and renews every %s if there is no fault",
+	return fmt.Sprintf("the victim stopped renewing: it sent nothing after %ss, though it usually renews every %s",
 		formatTime(int64(last), false), humanize.Duration(every))
 }
 
@@ -181,12 +188,11 @@ func (p *probeView) lock() string {
 
 func (p *probeView) title() string { return p.lock() + " on " + worldName(p.Scenario.Backend) }
 
-// counts returns the answer in a few words, such as "2 findings, 3 of 84 probes".
+// counts returns the answer in a few words, such as "2 findings in 84 probes".
 func (p *probeView) counts() string {
 	if p.single {
 		return "probe " + probeName(p.Probes[0])
 	}
-	failing := map[*harness.Result]bool{}
 	var findings, warnings, limitations, accepted int
 	for i := range p.findings {
 		switch f := &p.findings[i]; {
@@ -198,16 +204,13 @@ func (p *probeView) counts() string {
 			accepted++
 		default:
 			findings++
-			for _, r := range f.Probes {
-				failing[r] = true
-			}
 		}
 	}
 	probes := humanize.Counted(len(p.Probes), "probe")
 	text := "no violation in " + probes
 	switch {
 	case findings > 0:
-		text = fmt.Sprintf("%s, %d of %s", humanize.Counted(findings, "finding"), len(failing), probes)
+		text = humanize.Counted(findings, "finding") + " in " + probes
 	case accepted > 0:
 		text = "no new violation in " + probes
 	}
@@ -277,12 +280,14 @@ func (p *probeView) profileFacts() []fact {
 	}
 }
 
-// callFacts lists the requests of each step. Unless all is set, it omits steps that repeat an earlier one.
+// callFacts lists the requests of each step. Unless all is set, it omits steps that repeat an earlier one, or
+// are named after a generated script.
 func (p *probeView) callFacts(all bool) []fact {
 	var facts []fact
 	for _, c := range p.Calls {
 		ops := countRepeats(c.Ops)
-		if all || ops != "" && !slices.ContainsFunc(facts, func(f fact) bool { return f.Value == ops }) {
+		_, err := script.Parse(c.Step)
+		if all || ops != "" && err != nil && !slices.ContainsFunc(facts, func(f fact) bool { return f.Value == ops }) {
 			facts = append(facts, fact{c.Step, cmp.Or(ops, "no requests")})
 		}
 	}
@@ -306,34 +311,48 @@ func countRepeats(words []string) string {
 	return strings.Join(parts, ", ")
 }
 
-// evidence says how often a finding showed.
-func (f *findingView) evidence() string {
-	text := fmt.Sprintf("seen in %d of %s", f.Shown, humanize.Counted(f.Runs, "run"))
-	if others := len(f.Probes) - 1; others > 0 {
-		text += " and in " + humanize.Counted(others, "other probe")
+// label returns what a finding counts as: its grade, or "accepted".
+func (f *findingView) label() string {
+	if f.Grade == probe.Violation && f.Accepted {
+		return "accepted"
 	}
-	if f.Skipped > 0 {
-		text += "; " + plural(f.Skipped, "probe contains", "probes contain") + " this script, and did not run"
-	}
-	return text + probe.Needs(f.Earlier)
+	return f.Grade.String()
 }
 
-// callLines lists the calls of a finding's generated script or continuation, as pairs of a holder and its call.
-func (f *findingView) callLines() (lines []fact) {
-	p := f.Probes[0].Scenario.Probe
-	calls, err := script.Parse(p.Name())
-	if p.Then != "" {
-		calls, err = script.Parse(p.Then)
-		lines = append(lines, fact{"", "after the fault:"})
+// evidence says how often a finding showed.
+func (f *findingView) evidence() string {
+	longer, n := 0, len(f.Probes[0].Scenario.Probe.Calls())
+	for _, r := range f.Probes[1:] {
+		if p := r.Scenario.Probe; f.calls != nil && p.Fault == "" && len(p.Calls()) > n {
+			longer++
+		}
 	}
-	if err != nil {
-		return nil
+	var alike []string
+	if longer > 0 {
+		alike = append(alike, humanize.Counted(longer, "longer script"))
 	}
-	for _, c := range calls {
-		who, what := c.Text()
-		lines = append(lines, fact{who, what})
+	if others := len(f.Probes) - 1 - longer; others > 0 {
+		alike = append(alike, humanize.Counted(others, "other probe"))
 	}
-	return lines
+	text := fmt.Sprintf("seen in %d of %s", f.Shown, humanize.Counted(f.Runs, "run")) + probe.Needs(f.Earlier)
+	switch {
+	case len(f.Probes) == 2:
+		text += "; " + alike[0] + " fails in the same way"
+	case len(alike) > 0:
+		text += "; " + strings.Join(alike, " and ") + " fail in the same way"
+	}
+	if f.Skipped > 0 {
+		text += "; skipped " + humanize.Counted(f.Skipped, "probe") + " with these calls"
+	}
+	return text
+}
+
+// continuation describes the calls that follow the fault of a finding, if it needs any.
+func (f *findingView) continuation() string {
+	if then := f.Probes[0].Scenario.Probe.Then; then != "" {
+		return "after the fault: " + sequenceText(then) + " (A is the victim, B the contender)"
+	}
+	return ""
 }
 
 // symptomText returns the description of a symptom.
@@ -341,10 +360,25 @@ func symptomText(r *harness.Result, s *lin.Symptom) string {
 	return newAbbreviator(r, probeRequests(r)).text(s.Detail)
 }
 
-// statusText returns the status of a probe with its reason or its first symptom.
-func statusText(r *harness.Result) string {
-	if s := firstSymptom(r); s != nil {
-		return withDetail(string(r.Outcome.Status), symptomText(r, s))
+// statusText returns the status of a probe with its reason or the kind of its first symptom. It is cheap
+// enough for every probe of a run.
+func statusText(secrets *redact.Redactor, r *harness.Result) string {
+	if s := firstSymptom(r); s != nil && r.Outcome.Reason == "" {
+		return withDetail(string(r.Outcome.Status), string(s.Kind))
 	}
-	return withDetail(string(r.Outcome.Status), redact.String(r.Outcome.Reason))
+	return withDetail(string(r.Outcome.Status), secrets.String(r.Outcome.Reason))
+}
+
+// untested lists what was left out, and up to limit probes with one of the given statuses.
+func (p *probeView) untested(limit int, statuses ...harness.ProbeStatus) (lines []string) {
+	secrets, n := redact.FromProcess(), 0
+	for _, left := range p.NotTested {
+		lines = append(lines, secrets.String(left.What+": "+left.Why))
+	}
+	for _, r := range p.Probes {
+		if n < limit && slices.Contains(statuses, r.Outcome.Status) {
+			lines, n = append(lines, probeName(r)+": "+statusText(secrets, r)), n+1
+		}
+	}
+	return lines
 }

@@ -35,7 +35,7 @@ func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 
 func newProbeScript(step string, index int, f string, status harness.ProbeStatus) *probeScript {
 	s := scenario.Scenario{Subject: "exec:python3 mylock.py", Backend: "redis", TTL: scenario.Duration(time.Second), Clients: 3, Locks: 2, Processes: true}.WithDefaults()
-	s.Probe = &script.Probe{Script: script.Turn, Point: script.Point{Step: step, Index: index, Nth: min(index, 1)}, Fault: f}
+	s.Probe = &script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: step, Index: index, Nth: min(index, 1)}, Fault: f}
 	params := history.Params{TTL: time.Second, End: 10 * time.Second, Clients: 3}
 	return &probeScript{Result: &harness.Result{Scenario: s, Params: params, Outcome: &harness.Outcome{Status: status}}}
 }
@@ -125,33 +125,69 @@ func pausedHolder() *harness.Result {
 	return p.end(1022, script.Contender, "the victim still believes that it holds it", "the victim's lease had ended without its knowledge")
 }
 
+// generated returns the builder of a script without a fault.
+func generated(name string, status harness.ProbeStatus) *probeScript {
+	p := newProbeScript("", 0, "", status)
+	p.Scenario.Probe.Script = name
+	return p
+}
+
+// stoppedRenewal is a holder that no longer renews once it has released an inner lease.
+func stoppedRenewal() *harness.Result {
+	p := generated("A.acquire+A.reenter-shared+A.leave", harness.ProbeViolation)
+	p.Scenario.Probe.Profile.RenewEvery = scenario.Duration(millis(300))
+	p.take(1, 1, script.Victim)
+	p.Outcome.Steps = []harness.StepSpan{{Step: script.StepEnding, From: millis(10), To: millis(2000)}}
+	p.take(1500, 1500, script.Observer)
+	return p.end(1502, script.Observer, "two holders", "the victim held orders when the observer acquired it")
+}
+
+// droppedLease is a holder that gives up its lease after one failed renewal.
+func droppedLease() *harness.Result {
+	p := newProbeScript(script.StepHold, 1, "reset-request", harness.ProbeWarning)
+	p.Scenario.Probe.Point.Op = "PEXPIRE"
+	p.take(1, 1, script.Victim)
+	q := p.request(300, script.Victim, "PEXPIRE KEY 1000", "")
+	q.Fault, q.Delivered, q.Answered = fault.TargetedReset, 0, 0
+	p.event(302, script.Victim, history.OpLost, history.Info, 1, 0)
+	r := p.end(302, script.Victim, "after a brief fault", "the victim lost its lease")
+	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property, r.Verdict.Symptoms[0].Warning = lin.LeaseDropped, "progress", true
+	return r
+}
+
 func probeSummary() *probe.Summary {
-	late, stuck, paused := lateRelease(), lostExpiry(), pausedHolder()
+	late, stuck, paused, stopped, dropped := lateRelease(), lostExpiry(), pausedHolder(), stoppedRenewal(), droppedLease()
+	longer := stoppedRenewal()
+	longer.Scenario.Probe.Script += "+B.wait"
 	plain := newProbeScript("", 0, "", harness.ProbeOK)
 	plain.take(1, 1, script.Victim)
 	missed := newProbeScript(script.StepAcquire, 2, "lose-reply", harness.ProbeNotReached)
 	missed.Outcome.Reason = "the victim did not send that request"
 	finding := func(id, title string, r *harness.Result) probe.Finding {
-		s := r.Verdict.Symptoms[0]
-		return probe.Finding{ID: id, Title: title, Limitation: s.Limitation, Probes: []*harness.Result{r}, Symptom: s, Shown: 3, Runs: 3}
+		grade := map[harness.ProbeStatus]probe.Grade{harness.ProbeWarning: probe.Warning, harness.ProbeLimitation: probe.Limitation}[r.Outcome.Status]
+		return probe.Finding{ID: id, Title: title, Grade: grade, Probes: []*harness.Result{r}, Symptom: r.Verdict.Symptoms[0], Shown: 3, Runs: 3}
 	}
 	s := &probe.Summary{
-		Scenario: late.Scenario, Library: "mylock 1.0", Server: "Redis 7.0", Planned: 5, Wall: 12 * time.Second,
+		Scenario: late.Scenario, Library: "mylock 1.0", Server: "Redis 7.0", Planned: 8, Wall: 12 * time.Second,
+		Coverage: probe.Coverage{Depth: 3, Reach: 3, Requests: 4, Continued: 2, EveryFaultContinued: true},
 		Profile: history.Profile{
 			Lease: scenario.Duration(time.Second), Takeover: scenario.Duration(millis(1060)), PollEvery: scenario.Duration(millis(100)), HandOff: scenario.Duration(millis(50)),
 		},
 		Calls:  []probe.Call{{Step: "acquire", Ops: []string{"SETNX", "PEXPIRE"}}, {Step: "hold"}, {Step: "release", Ops: []string{"GET", "DEL"}}},
-		Probes: []*harness.Result{plain.done(), stuck, missed.done(), paused, late},
+		Probes: []*harness.Result{plain.done(), stopped, longer, stuck, missed.done(), paused, dropped, late},
 		Findings: []probe.Finding{
 			finding("release/late/two-holders", "A late release removes the next holder's lock", late),
 			finding("acquire/crash/stuck", "A crash during acquire leaves the lock held for ever", stuck),
+			finding(probeName(stopped)+"/no-fault/two-holders", "Two holders, without any fault", stopped),
+			finding("lock/any/lease-dropped", "A brief fault costs the holder its lease", dropped),
 			finding("hold/stale-holder", "A holder outlives its lease", paused),
 		},
 		NotTested: []probe.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
 		Seen:      []string{"two holders in 1 probe, as a limitation"},
 		Notes:     []string{"the number of requests of wait varies"},
 	}
-	s.Scenario.Probe, s.Findings[2].Advice = nil, "Finish well within the lease, or use a lock with fencing tokens."
+	s.Findings[2].Probes, s.Findings[2].Skipped = append(s.Findings[2].Probes, longer), 1200
+	s.Scenario.Probe, s.Findings[4].Advice = nil, "Finish well within the lease, or use a lock with fencing tokens."
 	return s
 }
 
@@ -183,7 +219,7 @@ func TestProbesExitCode(t *testing.T) {
 		return Section{Result: r}
 	}
 	accepted, interrupted, mismatch := probeSummary(), probeSummary(), one(harness.ProbeOK)
-	accepted.Findings[0].Accepted, accepted.Findings[1].Accepted = true, true
+	accepted.Findings[0].Accepted, accepted.Findings[1].Accepted, accepted.Findings[2].Accepted = true, true, true
 	accepted.Probes = slices.DeleteFunc(accepted.Probes, func(r *harness.Result) bool { return r.Outcome.Status == harness.ProbeNotReached })
 	accepted.Planned = len(accepted.Probes)
 	interrupted.Findings, interrupted.Interrupted, interrupted.Planned = nil, true, 80
@@ -195,9 +231,11 @@ func TestProbesExitCode(t *testing.T) {
 		code    int
 		text    string
 	}{
-		{Section{Probes: probeSummary()}, ExitViolation, "2 findings, 2 of 5 probes; 1 limitation, 1 not reached"},
-		{Section{Probes: accepted}, ExitOK, "no new violation in 4 probes; 2 accepted, 1 limitation"},
-		{Section{Probes: interrupted}, ExitUnknown, "75 not run"},
+		{Section{Probes: probeSummary()}, ExitViolation, "3 findings in 8 probes; 1 warning, 1 limitation, 1 not reached"},
+		{Section{Probes: accepted}, ExitOK, "no new violation in 7 probes; 3 accepted, 1 warning, 1 limitation"},
+		{Section{Probes: accepted}, ExitOK, "4. A brief fault costs the holder its lease (warning)"},
+		{Section{Result: droppedLease()}, ExitOK, "This is a warning"},
+		{Section{Probes: interrupted}, ExitUnknown, "72 not run"},
 		{Section{Probes: partial}, ExitViolation, "interrupted"},
 		{one(harness.ProbeViolation), ExitViolation, "probe hold/0/pause"},
 		{one(harness.ProbeLimitation), ExitOK, "This is a limitation"},
@@ -230,7 +268,7 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 	if s := probeStory(r, firstSymptom(r), storyLimit); len(s.lines) != storyLimit || s.omitted != 38 {
 		t.Errorf("%d lines, %d omitted", len(s.lines), s.omitted)
 	}
-	rows := storyText(r, firstSymptom(r))
+	rows := storyText(&findingView{Finding: probe.Finding{Probes: []*harness.Result{r}, Symptom: *firstSymptom(r)}})
 	for _, want := range []string{"GET lock -> vic1", "delayed", "arrives", "acquired: two holders", "38 lines omitted"} {
 		if text := strings.Join(rows, "\n"); !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
@@ -257,7 +295,7 @@ func TestStoryKeepsGrantOfLostLease(t *testing.T) {
 
 func TestUnsentRenewals(t *testing.T) {
 	for until, want := range map[int64]string{
-		400:  "the victim stopped renewing: it sent nothing after 0.400s, and renews every 300ms if there is no fault",
+		400:  "the victim stopped renewing: it sent nothing after 0.400s, though it usually renews every 300ms",
 		5000: "",
 	} {
 		p := newProbeScript(script.StepHold, 0, "partition", harness.ProbeViolation)
@@ -381,13 +419,84 @@ func TestProbeFolder(t *testing.T) {
 			t.Errorf("%s has a credential or unescaped text", name)
 		}
 	}
-	for i, r := range s.Probes {
-		cell := fmt.Sprintf(`popovertarget="p%d" title="%[2]s" aria-label="%[2]s: %s"`, i, probeName(r), r.Outcome.Status)
-		if page := texts[ReportFile]; !strings.Contains(page, cell) || !strings.Contains(page, fmt.Sprintf(`<div id="p%d" popover>`, i)) {
-			t.Errorf("the page has no cell or no diagram for %s", probeName(r))
-		}
-	}
 	if _, err := WriteProbeFolder(dir, Section{Probes: s}); !errors.Is(err, ErrOtherRun) {
 		t.Errorf("a second live run into the folder: got %v, want ErrOtherRun", err)
+	}
+}
+
+func TestCallLinesNameThreadsInTheEnding(t *testing.T) {
+	p := generated("A.acquire+A2.wait", harness.ProbeViolation)
+	p.take(1, 1, script.Victim)
+	p.acquire(5, script.Victim)
+	p.h[len(p.h)-1].Process = 7
+	p.Outcome.Steps = []harness.StepSpan{{Step: script.StepEnding, From: millis(10)}}
+	p.release(1510, script.Victim, 1, 0)
+	p.event(1520, script.Victim, history.OpAcquire, history.Fail, 0, 0).Process = 7
+	r := p.end(1520, script.Victim, "acquire fails", "")
+	want := []callLine{
+		{"A", "acquires exclusive", ""}, {"A2", "waits for exclusive", "a second thread of A"}, {"", "1.5 leases pass", ""},
+		{"A", "releases", ""}, {"A2", "does not get exclusive", "acquire fails"},
+	}
+	if got := callLines(r, firstSymptom(r)); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func probePageText(t *testing.T, s *probe.Summary) string {
+	t.Helper()
+	var b strings.Builder
+	if err := (Section{Probes: s}).view().probes.html(&b); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
+func TestPageCountsProbesInTreeAndGrid(t *testing.T) {
+	s := probeSummary()
+	continued, second := newProbeScript("release", 2, script.DelayRequest, harness.ProbeOK), newProbeScript("release", 2, script.DelayRequest, harness.ProbeOK)
+	continued.Scenario.Probe.Then, second.Scenario.Probe.Second.Fault = "A.try", "crash"
+	s.Probes = append(s.Probes, continued.done(), second.done(), generated("B.try+A.wait", harness.ProbeOK).done())
+	page := probePageText(t, s)
+	for _, want := range []string{
+		`<details open><summary>A acquires exclusive <a class="status violation" href="#f3" title="violation: 2, ok: 1">✕ 2/3</a>`,
+		`<details><summary><b title="violation">A releases the inner lease</b>`,
+		`<details><summary>B tries exclusive <a class="status ok">✓</a>`,
+		`<td><a class="status violation" href="#f1" title="violation: 1, ok: 2">✕ 1/3</a>`,
+		`<td><a class="status unknown" href="#f4">!</a>`,
+		`<div id="f4">`, `<a href="4/report.html">`, "Covered: all scripts of up to 3 calls",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s", want)
+		}
+	}
+}
+
+func TestPageOfManyProbesIsSmall(t *testing.T) {
+	const probes, findings, maxSize = 10_000, 100, 700_000
+	s := probeSummary()
+	all := script.Abilities{Shared: true, Downgrades: true, Reentrant: true, Manual: true, Closes: true, Threads: true}
+	for n := 1; len(s.Probes) < probes*3/4; n++ {
+		for calls := range script.Sequences(all, n) {
+			if len(s.Probes) == probes*3/4 {
+				break
+			}
+			s.Probes = append(s.Probes, generated(calls.String(), harness.ProbeOK).Result)
+		}
+	}
+	failed := lateRelease()
+	for i := 0; len(s.Probes) < probes; i++ {
+		r, p := *failed, *failed.Scenario.Probe
+		p.Point.Index, p.Fault, r.Scenario.Probe = 1+i%41, script.Faults()[i%len(script.Faults())].Name, &p
+		s.Probes = append(s.Probes, &r)
+		if len(s.Findings) < findings {
+			s.Findings = append(s.Findings, probe.Finding{Title: "A late release", Probes: []*harness.Result{&r}, Symptom: *firstSymptom(&r)})
+		}
+	}
+	page := probePageText(t, s)
+	if diagrams := strings.Count(page, `<div class="seq">`); len(page) > maxSize || diagrams != maxDiagrams {
+		t.Errorf("%d bytes and %d diagrams, want at most %d and %d", len(page), diagrams, maxSize, maxDiagrams)
+	}
+	if n := strings.Count(page, `<details class="finding"`); n != findings {
+		t.Errorf("%d findings, want %d", n, findings)
 	}
 }

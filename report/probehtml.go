@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"html/template"
 	"io"
 	"slices"
@@ -9,83 +8,165 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// Limits on the lines of a diagram, which keep a page with 400 probes near one megabyte.
+// Limits that keep the page small, however many probes there are. The folder of a finding has its full diagram.
 const (
+	maxDiagrams         = 20
 	findingDiagramLines = 16
-	failedDiagramLines  = 30
-	passedDiagramLines  = 14
+	failedDiagramLines  = 30 // of a random run
 	singleDiagramLines  = 200
+	maxUndecided        = 20 // probes that are listed with their reason
 )
 
 // probePage is the data of probe.html.tmpl.
 type probePage struct {
-	Title, Counts, Verdict, Reason string
-	Seen                           []string
-	Facts, Profile, Calls          []fact
-	Findings                       []pageFinding
-	// Single is the probe of a page about one run. Such a page has no grid.
-	Single         *pageProbe
-	Replay         string
+	Title, Counts, Verdict, Reason, Covered string
+	Seen                                    []string
+	Facts, Profile                          []fact
+	Findings                                []pageFinding
+	// Single is the probe of a page about one run. Such a page has no tree and no grid.
+	Single *pageProbe
+	Replay string
+	// Tree has the generated scripts, and Written the others.
+	Tree, Written  scriptNode
 	Faults         []string
-	Rows           []gridRow
-	Plain, Probes  []*pageProbe // Plain have no fault
-	Key            []pageProbe
+	Rows           []*gridRow
+	Key            []statusStyle
 	Untested, Note []string
 	CSS            template.CSS
 }
 
 type pageFinding struct {
-	Number                                                   int
-	ID, Title, Kind, Class, Advice, Unsent, Evidence, Replay string
-	Open                                                     bool
-	Probe                                                    *pageProbe
+	Number                                                  int
+	ID, Title, Label, Class, Name, Advice, Evidence, Replay string
+	Remarks                                                 []string
+	Open                                                    bool
+	Calls                                                   []callLine
+	Probe                                                   *pageProbe // nil beyond maxDiagrams
 }
 
 // pageProbe is a probe with its sequence diagram.
 type pageProbe struct {
-	ID, Name, Status, Class, Symbol, Detail string
-	Lines                                   []diagramLine
-	Omitted                                 int
+	statusStyle
+	Detail  string
+	Lines   []diagramLine
+	Omitted int
 }
 
 type diagramLine struct{ Class, Time, Who, Starts, Text, Reply, Note string }
 
-// gridRow has the probes of one point, for each fault. Step is set in the first row of a step.
-type gridRow struct {
-	Step, Point string
-	Cells       [][]*pageProbe
+// A statusStyle has the CSS class of a status, and a symbol for readers who cannot tell colors apart.
+type statusStyle struct {
+	Status        harness.ProbeStatus
+	Class, Symbol string
 }
 
-// html writes the page: the findings, and a grid of points and faults whose cells open sequence diagrams.
-// It needs no script.
+// statusStyles is ordered from the gravest status.
+var statusStyles = [...]statusStyle{
+	{harness.ProbeViolation, "violation", "✕"}, {harness.ProbeWarning, "unknown", "!"}, {harness.ProbeUnknown, "unknown", "?"},
+	{harness.ProbeLimitation, "noted", "~"}, {harness.ProbeOK, "ok", "✓"}, {harness.ProbeNotReached, "na", "–"},
+}
+
+// gravity returns the index of a status in statusStyles. Any other word has the last, neutral style.
+func gravity(status harness.ProbeStatus) int {
+	i := 0
+	for i < len(statusStyles)-1 && statusStyles[i].Status != status {
+		i++
+	}
+	return i
+}
+
+// A tally counts probes. It is shown with the style of the gravest.
+type tally struct {
+	statusStyle
+	// Worst of all Total probes have the gravest status. Finding is the number of the first one's finding, or 0.
+	Worst, Total, Finding int
+	counts                [len(statusStyles)]int
+}
+
+func (t *tally) add(r *harness.Result, finding int) {
+	i := gravity(r.Outcome.Status)
+	if t.Total == 0 || i < gravity(t.Status) {
+		t.statusStyle, t.Finding = statusStyles[i], finding
+	}
+	t.counts[i]++
+	t.Worst, t.Total = t.counts[gravity(t.Status)], t.Total+1
+}
+
+// Text lists the counts, as in "violation: 2, ok: 17".
+func (t *tally) Text() string {
+	var parts []string
+	for i, n := range t.counts {
+		if n > 0 {
+			parts = append(parts, string(statusStyles[i].Status)+": "+strconv.Itoa(n))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// A scriptNode is a call in the prefix tree of scripts. Its tally has the scripts that begin with the calls up to it.
+type scriptNode struct {
+	tally
+	Call string
+	// Own is the status of the script that ends here, if that was run.
+	Own      harness.ProbeStatus
+	Open     bool
+	Children []*scriptNode
+}
+
+// Fails reports whether the script that ends at n was run, and was not ok.
+func (n *scriptNode) Fails() bool { return n.Own != "" && n.Own != harness.ProbeOK }
+
+// insert adds a script below n. If lead is set, it opens the way there. Beyond the default depth, only that way
+// has nodes, so that the size of the tree does not depend on the budget.
+func (n *scriptNode) insert(calls []string, r *harness.Result, finding int, lead bool) {
+	n.add(r, finding)
+	for depth, call := range calls {
+		i := slices.IndexFunc(n.Children, func(child *scriptNode) bool { return child.Call == call })
+		if i < 0 && depth >= script.Reach && !lead {
+			return
+		}
+		if i < 0 {
+			i, n.Children = len(n.Children), append(n.Children, &scriptNode{Call: call})
+		}
+		n.Open, n = n.Open || lead, n.Children[i]
+		n.add(r, finding)
+	}
+	n.Own = r.Outcome.Status
+}
+
+// A gridRow has the probes of one point, by fault. Step is set in the first row of a step.
+type gridRow struct {
+	Step    string
+	Point   script.Point
+	ByFault map[string]*tally
+}
+
+// html writes the page: the findings, the tree of scripts, and the grid of requests and faults. It needs no script.
 func (p *probeView) html(w io.Writer) (err error) {
-	page := probePage{
+	page := &probePage{
 		Title: p.title(), Counts: p.counts(), Verdict: p.verdict.String(), Reason: redact.String(p.reason),
-		Seen: p.Seen, Profile: p.profileFacts(), Calls: p.callFacts(true),
+		Seen: p.Seen, Profile: p.profileFacts(), Covered: p.Coverage.String(), Key: statusStyles[:],
 		Facts: slices.DeleteFunc([]fact{{"subject", p.Scenario.Subject}, {"server", p.Server}, {"ttl", humanize.Duration(p.Scenario.TTL.D())}},
 			func(f fact) bool { return f.Value == "" }),
 	}
 	if p.single {
-		page.Single = newPageProbe(p.Probes[0], firstSymptom(p.Probes[0]), singleDiagramLines)
-		page.Replay = p.replay
+		page.Single, page.Replay = newPageProbe(p.Probes[0], firstSymptom(p.Probes[0]), singleDiagramLines), p.replay
 	} else {
 		page.addFindings(p)
-		page.addGrid(p)
-	}
-	for _, n := range p.NotTested {
-		page.Untested = append(page.Untested, redact.String(n.What+": "+n.Why))
+		page.addProbes(p)
+		page.Untested = p.untested(maxUndecided, harness.ProbeUnknown)
 	}
 	for _, note := range p.Notes {
 		page.Note = append(page.Note, redact.String(note))
 	}
-	if page.CSS, err = styles("report.css", "probe.css"); err != nil {
+	page.CSS, err = styles("report.css", "probe.css")
+	if err != nil {
 		return err
 	}
 	return execute(w, "probe.html.tmpl", page)
@@ -95,69 +176,68 @@ func (page *probePage) addFindings(p *probeView) {
 	for i := range p.findings {
 		f := &p.findings[i]
 		one := pageFinding{
-			Number: f.number, ID: strings.Join(append([]string{f.ID}, f.Also...), " "), Title: f.Title, Kind: "violation", Class: "violation",
-			Advice: f.Advice, Unsent: f.unsent, Evidence: f.evidence(), Replay: f.replay,
-			Open: f.Fails() && i < maxStories, Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
+			Number: f.number, ID: strings.Join(append([]string{f.ID}, f.Also...), " "), Title: f.Title, Name: f.name(), Label: f.label(),
+			Advice: f.Advice, Evidence: f.evidence(), Replay: f.replay, Calls: f.calls, Open: f.Fails() && i < maxStories,
+			Remarks: []string{symptomText(f.Probes[0], &f.Symptom), f.unsent, f.continuation()},
 		}
-		switch {
-		case f.Grade != probe.Violation:
-			one.Kind, one.Class = f.Grade.String(), "unknown"
-		case f.Accepted:
-			one.Kind, one.Class = "accepted", "na"
+		one.Class = statusStyles[gravity(harness.ProbeStatus(one.Label))].Class
+		if i < maxDiagrams {
+			one.Probe = newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines)
 		}
 		page.Findings = append(page.Findings, one)
 	}
 }
 
-func (page *probePage) addGrid(p *probeView) {
-	var steps []string
-	var points []script.Point
-	samePoint := func(a script.Point) func(script.Point) bool {
-		return func(b script.Point) bool { return a.Step == b.Step && a.Index == b.Index }
-	}
-	for _, r := range p.Probes { // faults at requests come first, because their columns are the full ones
-		if q := r.Scenario.Probe; q.Point.Index > 0 {
-			page.Faults = appendNew(page.Faults, q.Fault)
+// addProbes counts each probe in the tree if it has no fault, and otherwise in the cell of its first fault.
+func (page *probePage) addProbes(p *probeView) {
+	findingOf, leads := map[*harness.Result]int{}, map[*harness.Result]bool{}
+	for _, f := range slices.Backward(p.findings) {
+		leads[f.Probes[0]] = true
+		for _, r := range f.Probes {
+			findingOf[r] = f.number
 		}
 	}
 	for _, r := range p.Probes {
-		if q := r.Scenario.Probe; q.Fault != "" {
-			steps, page.Faults = appendNew(steps, q.Point.Step), appendNew(page.Faults, q.Fault)
-			if !slices.ContainsFunc(points, samePoint(q.Point)) {
-				points = append(points, q.Point)
+		q := r.Scenario.Probe
+		if q.Fault != "" {
+			page.cell(q).add(r, findingOf[r])
+			continue
+		}
+		calls, err := script.Parse(q.Script)
+		if err != nil {
+			page.Written.insert([]string{q.Script}, r, findingOf[r], false)
+			continue
+		}
+		var path []string
+		for _, c := range calls {
+			path = append(path, callText(c))
+		}
+		page.Tree.insert(path, r, findingOf[r], leads[r])
+	}
+	// Faults at requests come first, because their columns are the full ones.
+	for _, atRequest := range []bool{true, false} {
+		for _, f := range script.Faults() {
+			if slices.ContainsFunc(page.Rows, func(row *gridRow) bool { return row.ByFault[f.Name] != nil && row.Point.Index > 0 == atRequest }) {
+				page.Faults = appendNew(page.Faults, f.Name)
 			}
 		}
 	}
-	slices.SortFunc(points, func(a, b script.Point) int {
-		return cmp.Or(slices.Index(steps, a.Step)-slices.Index(steps, b.Step), a.Index-b.Index)
-	})
-	for i, point := range points {
-		row := gridRow{Point: p.pointName(point), Cells: make([][]*pageProbe, len(page.Faults))}
-		if i == 0 || points[i-1].Step != point.Step {
-			row.Step = point.Step
+}
+
+// cell returns the cell of a probe's first fault. Probes are ordered by their points, so a new row is the last.
+func (page *probePage) cell(q *script.Probe) *tally {
+	i := slices.IndexFunc(page.Rows, func(row *gridRow) bool { return row.Point == q.Point })
+	if i < 0 {
+		i, page.Rows = len(page.Rows), append(page.Rows, &gridRow{Point: q.Point, ByFault: map[string]*tally{}})
+		if i == 0 || page.Rows[i-1].Point.Step != q.Point.Step {
+			page.Rows[i].Step = sequenceText(q.Point.Step)
 		}
-		page.Rows = append(page.Rows, row)
 	}
-	for i, r := range p.Probes {
-		limit := passedDiagramLines
-		if firstSymptom(r) != nil {
-			limit = failedDiagramLines
-		}
-		one, q := newPageProbe(r, firstSymptom(r), limit), r.Scenario.Probe
-		one.ID = "p" + strconv.Itoa(i)
-		page.Probes = append(page.Probes, one)
-		if q.Fault == "" {
-			page.Plain = append(page.Plain, one)
-			continue
-		}
-		cell := &page.Rows[slices.IndexFunc(points, samePoint(q.Point))].Cells[slices.Index(page.Faults, q.Fault)]
-		*cell = append(*cell, one)
+	cells := page.Rows[i].ByFault
+	if cells[q.Fault] == nil {
+		cells[q.Fault] = &tally{}
 	}
-	for _, status := range []harness.ProbeStatus{harness.ProbeViolation, harness.ProbeLimitation,
-		harness.ProbeOK, harness.ProbeNotReached, harness.ProbeUnknown} {
-		class, symbol := statusStyle(status)
-		page.Key = append(page.Key, pageProbe{Status: string(status) + " (" + strconv.Itoa(p.Count(status)) + ")", Class: class, Symbol: symbol})
-	}
+	return cells[q.Fault]
 }
 
 func appendNew[T comparable](all []T, one T) []T {
@@ -167,39 +247,9 @@ func appendNew[T comparable](all []T, one T) []T {
 	return append(all, one)
 }
 
-// pointName names a point within its step.
-func (p *probeView) pointName(point script.Point) string {
-	if point.Index == 0 {
-		return "between requests"
-	}
-	op := point.Op
-	for _, c := range p.Calls {
-		if c.Step == point.Step && point.Index <= len(c.Ops) {
-			op = cmp.Or(op, c.Ops[point.Index-1])
-		}
-	}
-	return strconv.Itoa(point.Index) + " " + op
-}
-
-// statusStyle returns the CSS class of a status, and a symbol for readers who cannot tell colors apart.
-func statusStyle(status harness.ProbeStatus) (class, symbol string) {
-	switch status {
-	case harness.ProbeOK:
-		return "ok", "✓"
-	case harness.ProbeViolation:
-		return "violation", "✕"
-	case harness.ProbeLimitation:
-		return "unknown", "!"
-	case harness.ProbeNotReached:
-		return "na", "–"
-	}
-	return "na", "?"
-}
-
 func newPageProbe(r *harness.Result, symptom *lin.Symptom, limit int) *pageProbe {
 	s := probeStory(r, symptom, limit)
-	p := &pageProbe{Name: probeName(r), Status: string(r.Outcome.Status), Detail: redact.String(r.Outcome.Reason), Omitted: s.omitted}
-	p.Class, p.Symbol = statusStyle(r.Outcome.Status)
+	p := &pageProbe{statusStyle: statusStyles[gravity(r.Outcome.Status)], Detail: redact.String(r.Outcome.Reason), Omitted: s.omitted}
 	if symptom != nil {
 		p.Detail = symptomText(r, symptom)
 	}
@@ -214,8 +264,7 @@ func newPageProbe(r *harness.Result, symptom *lin.Symptom, limit int) *pageProbe
 	return p
 }
 
-// classes returns the CSS classes that draw a line; probe.css explains them. They are short because a page
-// has thousands of lines.
+// classes returns the CSS classes that draw a line; probe.css explains them.
 func (l *storyLine) classes() string {
 	classes := []string{"s"}
 	if l.client >= 0 {

@@ -55,7 +55,7 @@ type jsonFinding struct {
 	Also       []string    `json:"also,omitempty"`
 	Title      string      `json:"title"`
 	Limitation bool        `json:"limitation"`
-	Warning    bool        `json:"warning,omitempty"`
+	Warning    bool        `json:"warning"`
 	Accepted   bool        `json:"accepted"`
 	Advice     string      `json:"advice,omitempty"`
 	Probe      string      `json:"probe"`
@@ -99,7 +99,7 @@ func (p *probeView) json() *jsonProbing {
 		one := jsonFinding{
 			ID: f.ID, Title: f.Title, Limitation: f.Grade == probe.Limitation, Warning: f.Grade == probe.Warning, Accepted: f.Accepted,
 			Advice: f.Advice, Probe: f.name(), Shown: f.Shown, Runs: f.Runs, Skipped: f.Skipped,
-			Kind: f.Kind, Also: f.Also, Earlier: f.Earlier, Symptom: f.Symptom, Replay: f.replay, Story: storyText(f.Probes[0], &f.Symptom),
+			Kind: f.Kind, Also: f.Also, Earlier: f.Earlier, Symptom: f.Symptom, Replay: f.replay, Story: storyText(f),
 		}
 		one.Symptom.Detail = secrets.String(f.Symptom.Detail)
 		for _, r := range f.Probes {
@@ -123,10 +123,10 @@ func redactSymptoms(secrets *redact.Redactor, symptoms []lin.Symptom) []lin.Symp
 	return symptoms
 }
 
-// storyText returns the rows of a story as a terminal shows them.
-func storyText(r *harness.Result, symptom *lin.Symptom) []string {
+// storyText returns the rows of a finding's story as a terminal shows them.
+func storyText(f *findingView) []string {
 	t := &terminal{TerminalOptions: TerminalOptions{Width: defaultWidth}}
-	t.probeStory(r, symptom)
+	t.findingStory(f, true)
 	return strings.Split(strings.TrimSuffix(t.b.String(), "\n"), "\n")
 }
 
@@ -159,20 +159,18 @@ func (p *probeView) junit(v *view) junitSuite {
 		t := &terminal{TerminalOptions: TerminalOptions{Width: defaultWidth}}
 		t.finding(f, true)
 		c := junitCase{Name: cmp.Or(f.ID, f.name()), Class: class + ".findings", Time: junitTime(0)}
-		switch {
-		case f.Fails():
+		if f.Fails() {
 			c.Failure = &junitMessage{Message: f.Title, Type: "violation", Text: t.b.String()}
-		case f.Grade != probe.Violation:
-			c.Skipped, c.Out = &junitMessage{Message: f.Grade.String() + ": " + f.Title}, t.b.String()
-		default:
-			c.Skipped, c.Out = &junitMessage{Message: "accepted: " + f.Title}, t.b.String()
+		} else {
+			c.Skipped, c.Out = &junitMessage{Message: f.label() + ": " + f.Title}, t.b.String()
 		}
 		s.add(c)
 	}
+	secrets := redact.FromProcess()
 	for _, r := range p.Probes {
 		c := junitCase{Name: probeName(r), Class: class + ".probes", Time: junitTime(r.Counters.Wall.Seconds())}
 		if r.Outcome.Status != harness.ProbeOK {
-			c.Skipped = &junitMessage{Message: statusText(r)}
+			c.Skipped = &junitMessage{Message: statusText(secrets, r)}
 		}
 		s.add(c)
 	}

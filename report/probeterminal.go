@@ -52,12 +52,12 @@ func (t *terminal) probes(v *view) {
 		t.probeRun(p)
 	} else {
 		t.findings(p)
+		if covered := p.Coverage.String(); covered != "" {
+			t.line("")
+			t.hanging("covered: ", len("covered: "), covered)
+		}
 		t.profile(p)
 		t.remarks(p)
-	}
-	if covered := p.Coverage.String(); covered != "" {
-		t.line("")
-		t.hanging("covered: ", len("covered: "), covered)
 	}
 	if v.reportPath != "" {
 		t.line("")
@@ -81,48 +81,57 @@ func (t *terminal) probeRun(p *probeView) {
 	}
 }
 
+// findings tells the violations, or the warnings if there is none, and lists the other findings.
 func (t *terminal) findings(p *probeView) {
+	gravest := probe.Violation.String()
+	if p.verdict != lin.Violation {
+		gravest = probe.Warning.String()
+	}
 	told := 0
 	for i := range p.findings {
-		if f := &p.findings[i]; f.Fails() || t.Verbose {
+		if f := &p.findings[i]; f.label() == gravest || t.Verbose {
 			told++
 			t.line("")
 			t.finding(f, t.Verbose || told <= maxStories)
 		}
 	}
-	if t.Verbose {
-		return
+	for _, group := range []struct{ label, heading string }{
+		{"accepted", "accepted in the baseline"},
+		{probe.Warning.String(), "warnings, which fail the run only with --strict"},
+		{probe.Limitation.String(), "limitations, which do not fail the run"},
+	} {
+		if group.label != gravest && !t.Verbose {
+			t.briefFindings(p, group.heading, group.label)
+		}
 	}
-	t.briefFindings(p, "accepted in the baseline", func(f *findingView) bool { return f.Accepted && f.Grade == probe.Violation })
-	t.briefFindings(p, "warnings, which fail the run only with --strict", func(f *findingView) bool { return f.Grade == probe.Warning })
-	t.briefFindings(p, "limitations, which do not fail the run", func(f *findingView) bool { return f.Grade == probe.Limitation })
 }
 
 func (t *terminal) finding(f *findingView, withStory bool) {
 	title := strconv.Itoa(f.number) + ". " + f.Title
-	switch {
-	case f.Grade != probe.Violation:
-		title += " (" + f.Grade.String() + ")"
-	case f.Accepted:
-		title += " (accepted)"
+	if !f.Fails() {
+		title += " (" + f.label() + ")"
 	}
-	t.spread(title, f.name(), t.bold)
-	for _, c := range f.callLines() {
-		t.line(fmt.Sprintf("%s  %-2s %s", findingIndent, c.Name, c.Value))
+	if f.calls != nil {
+		t.line(t.bold(humanize.Line(title)))
+	} else {
+		t.spread(title, f.name(), t.bold)
 	}
-	if withStory {
-		t.probeStory(f.Probes[0], &f.Symptom)
-	}
-	if f.unsent != "" && withStory {
-		t.wrapped(findingIndent, f.unsent)
-	}
+	t.findingStory(f, withStory)
+	remarks := []string{f.continuation(), f.unsent, "", f.Advice, f.evidence()}
 	if t.Verbose || f.Symptom.Kind != lin.TwoHolders { // which the title and the story say better
-		t.wrapped(findingIndent, symptomText(f.Probes[0], &f.Symptom))
+		remarks[2] = symptomText(f.Probes[0], &f.Symptom)
 	}
-	if f.Advice != "" {
-		t.wrapped(findingIndent, f.Advice)
+	if f.Grade == probe.Warning {
+		remarks = append(remarks, "a warning fails the run only with --strict")
 	}
-	t.wrapped(findingIndent, f.evidence())
+	for _, text := range remarks {
+		if f.calls != nil {
+			text = holderNames.Replace(text)
+		}
+		if text != "" {
+			t.wrapped(findingIndent, text)
+		}
+	}
 	for i, id := range append([]string{f.ID}, f.Also...) {
 		if i == maxIDs && !t.Verbose {
 			t.line(findingIndent + "and " + humanize.Counted(len(f.Also)+1-i, "more id"))
@@ -142,6 +151,20 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 	}
 }
 
+// findingStory writes the calls of a generated script. It writes the requests of any other probe if withStory
+// is set, and of all if the output is verbose.
+func (t *terminal) findingStory(f *findingView, withStory bool) {
+	for i, c := range f.calls {
+		if i == len(f.calls)-1 {
+			c.Note = t.colored(lin.Violation, humanize.Line(c.Note))
+		}
+		t.line(fmt.Sprintf("%s  %-2s %-28s %s", findingIndent, c.Who, c.What, c.Note))
+	}
+	if withStory && f.calls == nil || t.Verbose {
+		t.probeStory(f.Probes[0], &f.Symptom)
+	}
+}
+
 // spread writes left and right at the two ends of a line, or on two lines if they do not fit.
 func (t *terminal) spread(left, right string, style func(string) string) {
 	left, right = humanize.Line(left), humanize.Line(right)
@@ -155,8 +178,8 @@ func (t *terminal) spread(left, right string, style func(string) string) {
 }
 
 // briefFindings lists findings without their stories. Advice follows the last finding that it applies to.
-func (t *terminal) briefFindings(p *probeView, heading string, selected func(*findingView) bool) {
-	findings := slices.DeleteFunc(slices.Clone(p.findings), func(f findingView) bool { return !selected(&f) })
+func (t *terminal) briefFindings(p *probeView, heading, label string) {
+	findings := slices.DeleteFunc(slices.Clone(p.findings), func(f findingView) bool { return f.label() != label })
 	if len(findings) == 0 {
 		return
 	}
@@ -196,19 +219,14 @@ func (t *terminal) profile(p *probeView) {
 
 // remarks writes what was not tested, and the notes.
 func (t *terminal) remarks(p *probeView) {
-	var untested, undecided []string
-	for _, n := range p.NotTested {
-		untested = append(untested, n.What+": "+n.Why)
-	}
-	for _, r := range p.Probes {
-		if s := r.Outcome.Status; s == harness.ProbeUnknown && (t.Verbose || len(undecided) == 0) || s == harness.ProbeNotReached && t.Verbose {
-			undecided = append(undecided, probeName(r)+": "+statusText(r))
-		}
+	untested := p.untested(1, harness.ProbeUnknown)
+	if t.Verbose {
+		untested = p.untested(len(p.Probes), harness.ProbeUnknown, harness.ProbeNotReached)
 	}
 	for _, list := range []struct {
 		heading string
 		items   []string
-	}{{"not tested", append(untested, undecided...)}, {"notes", p.Notes}} {
+	}{{"not tested", untested}, {"notes", p.Notes}} {
 		if len(list.items) > 0 {
 			t.line("")
 			t.line(t.bold(list.heading))
