@@ -319,6 +319,14 @@ func (f *findingView) label() string {
 	return f.Grade.String()
 }
 
+// gravest returns the label of the findings that are told in full: violations, or warnings if there is none.
+func (p *probeView) gravest() string {
+	if p.verdict == lin.Violation {
+		return probe.Violation.String()
+	}
+	return probe.Warning.String()
+}
+
 // evidence says how often a finding showed.
 func (f *findingView) evidence() string {
 	longer, n := 0, len(f.Probes[0].Scenario.Probe.Calls())

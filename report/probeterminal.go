@@ -81,13 +81,9 @@ func (t *terminal) probeRun(p *probeView) {
 	}
 }
 
-// findings tells the violations, or the warnings if there is none, and lists the other findings.
+// findings tells the gravest findings, and lists the others.
 func (t *terminal) findings(p *probeView) {
-	gravest := probe.Violation.String()
-	if p.verdict != lin.Violation {
-		gravest = probe.Warning.String()
-	}
-	told := 0
+	gravest, told := p.gravest(), 0
 	for i := range p.findings {
 		if f := &p.findings[i]; f.label() == gravest || t.Verbose {
 			told++
