@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -55,6 +56,9 @@ func (g *gate) annotate(w io.Writer, errs []string, sections []report.Section) {
 				failures++
 				title := s.Probes.Scenario.Subject + " failed probe " + f.Probes[0].Scenario.Probe.Name()
 				fmt.Fprintln(w, annotation("error", title, humanize.Line(f.Title)+"\nid "+f.ID))
+			} else if f.Grade == probe.Warning && !f.Accepted {
+				title := s.Probes.Scenario.Subject + " has a warning in probe " + f.Probes[0].Scenario.Probe.Name()
+				fmt.Fprintln(w, annotation("warning", title, humanize.Line(f.Title)+"\nid "+f.ID))
 			}
 		}
 	}
