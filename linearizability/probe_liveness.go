@@ -101,7 +101,7 @@ func (c *probeCheck) callsReturn() {
 }
 
 // callsSucceed checks that no call fails before the first fault. A lock may limit a wait, but must then say
-// that it is held. A call may lose a conflict with another client's, and one on a lease that has
+// that it is held. A call may lose a conflict with another, and one on a lease that has
 // expired may say so.
 func (c *probeCheck) callsSucceed() {
 	for _, k := range c.calls {
@@ -118,7 +118,7 @@ func (c *probeCheck) callsSucceed() {
 				return o.client == k.client && k.op != history.OpClose && o.overlaps(k.to, k.to)
 			}
 			// The other call may have returned first, but not by more than a round trip.
-			return o.client != k.client && o.lock == k.lock && o.from < k.to && o.to > max(k.from, k.to-c.RequestTimeout/8)
+			return o != k && o.lock == k.lock && o.from < k.to && o.to > max(k.from, k.to-c.RequestTimeout/8)
 		})
 		if c.exempt(e != history.Undisturbed, exemptDisturbed) || c.exempt(contended, exemptMayBeHeld) || c.exempt(c.outlived(k), exemptMayHaveExpired) {
 			continue

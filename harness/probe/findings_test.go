@@ -76,9 +76,9 @@ func TestUnnamedRequestsAreNotTested(t *testing.T) {
 func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
 	for _, f := range []string{"", "pause", "clock-ahead"} {
-		e.addFailure(script.Probe{Script: script.Waiter, Fault: f}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+		e.addFailure(script.Probe{Script: "A.acquire", Fault: f}, linearizability.Symptom{Kind: linearizability.TwoHolders})
 	}
-	if e.summarize(); len(e.Findings) != 1 || e.Findings[0].ID != "wait/no-fault/two-holders:wait" || len(e.Findings[0].Probes) != 3 {
+	if e.summarize(); len(e.Findings) != 1 || e.Findings[0].ID != "A.acquire/no-fault/two-holders" || len(e.Findings[0].Probes) != 3 {
 		t.Errorf("got %+v", e.Findings)
 	}
 }

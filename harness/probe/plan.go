@@ -261,7 +261,7 @@ func (e *engine) points(step script.Step, runs []*harness.Result) (points []scri
 			points, requests = commonPoints(step, sample, sample)
 		}
 	}
-	if step.Name == script.StepHold { // a later renewal may differ
+	if step.Name == script.StepHold && runs[0].Scenario.Probe.Calls().Contains(script.Probe{Script: script.Hold}.Calls()) { // a later renewal may differ
 		later, laterRequests := commonPoints(step, e.renewals, e.renewals)
 		for i, at := range later {
 			if !slices.ContainsFunc(points, func(known script.Point) bool { return known.Op == at.Op }) {
