@@ -101,6 +101,9 @@ const (
 	TargetedReset Kind = "targeted-reset"
 	// TargetedReject answers one request with a transient error. The request is not applied.
 	TargetedReject Kind = "targeted-reject"
+	// TargetedConflict answers one request with its protocol's retriable error for contention, such
+	// as a serialization failure. The request is not applied, and an SQL transaction fails with it.
+	TargetedConflict Kind = "targeted-conflict"
 )
 
 // Store is the Target of faults that affect the store. Any other Target is a client index.

@@ -151,6 +151,7 @@ var table = [...]Info{
 	{TargetedLoseReply, Targeted, "one reply is lost after its request was applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Applied}},
 	{TargetedReset, Targeted, "the connection is reset at one request, or at its reply", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent, Applied}},
 	{TargetedReject, Targeted, "one request gets a transient error and is not applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent}},
+	{TargetedConflict, Targeted, "one request gets its protocol's error for contention, such as SQLSTATE 40001, and is not applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent}},
 }
 
 // Kinds returns every kind, always in the same order.
@@ -217,8 +218,8 @@ const (
 //
 // "all" and the groups select only the kinds that a lock's promises cover. Others must be named, as
 // in "all,lost-write", so that users do not see violations that no lock could avoid.
-// [TargetedReset] and [TargetedReject] must be named too: selecting them would change the plan of
-// every seed.
+// [TargetedReset], [TargetedReject] and [TargetedConflict] must be named too: selecting them would
+// change the plan of every seed.
 func ParseKinds(s string) ([]Kind, error) {
 	if strings.TrimSpace(s) == wordNone {
 		return nil, nil
@@ -256,7 +257,7 @@ func (i Info) matches(word string) bool {
 
 // InAll reports whether "all" and the name of its group select the kind; see [ParseKinds].
 func (i Info) InAll() bool {
-	return i.Covered && i.Kind != TargetedReset && i.Kind != TargetedReject
+	return i.Covered && i.Kind != TargetedReset && i.Kind != TargetedReject && i.Kind != TargetedConflict
 }
 
 // vocabulary returns every word that ParseKinds accepts.

@@ -27,6 +27,9 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 	if Describe(k).Kind == "" {
 		return false, fmt.Sprintf("unknown fault %q", k)
 	}
+	if k == TargetedConflict && (w == Sim || w == SimPrograms) {
+		return false, "only the proxy of a real server answers with a protocol's error for contention"
+	}
 	switch w {
 	case Sim:
 		return true, ""

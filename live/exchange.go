@@ -120,10 +120,10 @@ func (x *exchange) request(frame wire.Frame) (passed, answer []byte) {
 // dropsReply draws whether a frame from the server is lost.
 func (x *exchange) dropsReply(frame wire.Frame) bool {
 	switch {
+	case frame.Duplicate:
+		return x == nil || x.protocol != NATS // the client would take it for the reply to its next request
 	case x == nil:
 		return false
-	case frame.Duplicate:
-		return x.protocol == HTTP1 // the client would take it for the reply to its next request
 	case frame.Continues != 0:
 		return frame.Continues == x.lost
 	case x.disturbs(frame.ID) && x.faults.happens("lose-reply", x.faults.loseReply.Load(), &x.faults.lostReplies):

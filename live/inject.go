@@ -24,6 +24,7 @@ import (
 //	crash, partition      it never arrives; only the partition at Answered begins after it
 //	reset                 its connection is reset instead
 //	reject                it gets a transient error; if its protocol has none, the fault does not fire
+//	conflict              likewise, with the error for contention; see [wire.Conn.Conflict]
 //
 // Before is the same as Sent, and Answered otherwise the same as Applied. Background requests do not
 // count. A store call whose request or reply is dropped blocks until its context ends.

@@ -204,6 +204,10 @@ func (c Client) missing(f fault.Fault) string {
 		if c.Stop == nil || c.Continue == nil {
 			return "the client's process cannot be stopped"
 		}
+	case fault.TargetedConflict:
+		if c.storeLogs() {
+			return "a store call has no retriable error for contention"
+		}
 	case fault.Crash, fault.TargetedCrash:
 		if c.Crash == nil || c.Restart == nil {
 			return "the client cannot be killed and restarted"

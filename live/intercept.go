@@ -42,8 +42,12 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 		at = fault.Applied
 	}
 	var rejection []byte
-	reject := func() (ok bool) {
-		if len(next.bytes) > 0 { // or else a random fault has taken the request
+	reject := func(k fault.Kind) (ok bool) {
+		switch {
+		case len(next.bytes) == 0: // a random fault has taken the request
+		case k == fault.TargetedConflict:
+			rejection, ok = c.decoder.Conflict(next.id)
+		default:
 			rejection, ok = c.decoder.Reject(next.id)
 		}
 		return ok
@@ -63,7 +67,7 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 			return false
 		case fault.TargetedReset:
 			next.bytes, next.end = nil, aborted
-		case fault.TargetedReject:
+		case fault.TargetedReject, fault.TargetedConflict:
 			c.respond(next.id, rejection)
 			next.bytes, next.id = c.decoder.Withdraw(next.bytes), 0
 		case fault.TargetedCrash:

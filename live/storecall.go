@@ -112,7 +112,7 @@ func (s *Store) intercept(ctx context.Context, id wire.ID, at fault.Moment) (hel
 	if f.partitions.Load() > 0 {
 		return nil, s.unanswered(ctx, lost)
 	}
-	for _, t := range f.triggers.reach(id, at, func() bool { return true }) {
+	for _, t := range f.triggers.reach(id, at, func(fault.Kind) bool { return true }) {
 		switch t.fault.Kind {
 		case fault.TargetedDelay, fault.TargetedPause:
 			held = append(held, t)

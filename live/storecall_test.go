@@ -180,3 +180,10 @@ func TestInjectorTargetedFaults(t *testing.T) {
 		}
 	})
 }
+
+func TestStoreHasNoConflict(t *testing.T) {
+	_, err := newLoggedRig().targets.Inject(fault.Fault{Kind: fault.TargetedConflict, Selector: first(fault.Sent)}, nil)
+	if !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -65,8 +65,8 @@ func (c Client) arm(f fault.Fault, fired func()) *trigger {
 }
 
 // reach fires the fault if it waits for request id to reach the moment at, which is Sent or Applied.
-// reject prepares the reply of a TargetedReject, and reports whether there is one.
-func (t *trigger) reach(id wire.ID, at fault.Moment, reject func() bool) (fired bool) {
+// reject prepares the reply of a TargetedReject or TargetedConflict, and reports whether there is one.
+func (t *trigger) reach(id wire.ID, at fault.Moment, reject func(fault.Kind) bool) (fired bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.state != pending || at != observable(t.fault.Selector.Moment) {
@@ -81,11 +81,11 @@ func (t *trigger) reach(id wire.ID, at fault.Moment, reject func() bool) (fired 
 			}
 		}
 	}
-	switch {
+	switch k := t.fault.Kind; {
 	case t.nth == 0 || id < t.nth:
 	case t.fault.Amount > 0 && t.selects(id):
 		t.fireAfter(time.Duration(t.fault.Amount))
-	case id == t.nth && (t.fault.Kind != fault.TargetedReject || reject()):
+	case id == t.nth && (k != fault.TargetedReject && k != fault.TargetedConflict || reject(k)):
 		t.fire(id)
 		return true
 	}
@@ -193,7 +193,7 @@ func (s *triggers) remove(t *trigger) {
 }
 
 // reach calls reach of each trigger, and returns those that fired. id may be 0.
-func (s *triggers) reach(id wire.ID, at fault.Moment, reject func() bool) (fired []*trigger) {
+func (s *triggers) reach(id wire.ID, at fault.Moment, reject func(fault.Kind) bool) (fired []*trigger) {
 	if id == 0 {
 		return nil
 	}

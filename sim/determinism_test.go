@@ -18,7 +18,7 @@ func allFaults(seed uint64) fault.Plan {
 	r := sim.NewRandom(seed)
 	var p fault.Plan
 	for _, k := range fault.Kinds() {
-		if k == fault.TargetedReset || k == fault.TargetedReject {
+		if k == fault.TargetedReset || k == fault.TargetedReject || k == fault.TargetedConflict {
 			continue
 		}
 		info := fault.Describe(k)

@@ -79,7 +79,7 @@ func (w *World) whyNotInjectable(f fault.Fault) string {
 		return "it can fire only at the instant at which a request is sent or applied"
 	case targeted(f.Kind) && w.log == nil && len(w.nodes[f.Target].conns) > 0:
 		return "the client connected before LogRequests was called"
-	case servers > 0:
+	case servers > 0 || f.Kind == fault.TargetedConflict:
 		_, reason := fault.Injectable(f.Kind, fault.SimPrograms)
 		return reason
 	}

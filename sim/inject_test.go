@@ -164,6 +164,7 @@ func TestInjectUnsupported(t *testing.T) {
 		{Kind: fault.StoreFailover, Target: fault.Store},
 		{Kind: fault.Throttle, Target: fault.Store, Amount: 1},
 		{Kind: fault.TargetedPause, Selector: fault.Selector{Moment: fault.Before, Nth: 1}},
+		{Kind: fault.TargetedConflict, Selector: fault.Selector{Moment: fault.Sent, Nth: 1}},
 	} {
 		if _, err := w.Inject(f, nil); !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("%s: %v", f, err)

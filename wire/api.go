@@ -17,7 +17,8 @@ type api interface {
 	request(r *http.Request, body []byte) Request
 	reply(status int, header http.Header, body []byte) string
 	// rejection returns a response that says that the request was not applied and may be retried.
-	rejection() (status int, contentType, body string)
+	// conflict selects the one for contention. The status is 0 if the request cannot have it.
+	rejection(conflict bool) (status int, contentType, body string)
 }
 
 func apiOf(r *http.Request) api {
@@ -27,13 +28,21 @@ func apiOf(r *http.Request) api {
 	if path := kubernetesPath().FindStringSubmatch(r.URL.Path); path != nil {
 		return kubernetes{resource: path[1] + path[3], name: path[2]}
 	}
-	return plainHTTP{consul: consulPath().MatchString(r.URL.Path)}
+	return plainHTTP{
+		consul: consulPath().MatchString(r.URL.Path), s3: isS3(r),
+		conditionalWrite: r.Method != http.MethodGet && r.Method != http.MethodHead && r.Header.Get("If-Match")+r.Header.Get("If-None-Match") != "",
+	}
+}
+
+func isS3(r *http.Request) bool {
+	return r.Header.Get("X-Amz-Content-Sha256") != "" || r.URL.Query().Has("X-Amz-Signature")
 }
 
 // plainHTTP is any other service, such as S3 or Consul. The operation has the names of the query's
 // parameters and of the conditional headers (RFC 9110, section 13.1).
 type plainHTTP struct {
-	consul bool // the request is for one of Consul's keys or sessions
+	consul               bool // the request is for one of Consul's keys or sessions
+	s3, conditionalWrite bool
 }
 
 var (
@@ -76,7 +85,7 @@ func pathPattern(r *http.Request) string {
 	if strings.HasPrefix(r.URL.Path, "/v1/kv/") {
 		return "/v1/kv/*"
 	}
-	if r.Header.Get("X-Amz-Content-Sha256") != "" || r.URL.Query().Has("X-Amz-Signature") {
+	if isS3(r) {
 		return "/*" // a bucket and a key of S3
 	}
 	segments := strings.Split(r.URL.Path, "/")
@@ -112,8 +121,16 @@ func (p plainHTTP) reply(status int, header http.Header, body []byte) string {
 	return tidy(words(statusText(status), tag, p.fields(body)), maxLine)
 }
 
-func (plainHTTP) rejection() (status int, contentType, body string) {
-	return http.StatusServiceUnavailable, "text/plain", ""
+func (p plainHTTP) rejection(conflict bool) (status int, contentType, body string) {
+	switch {
+	case !conflict:
+		return http.StatusServiceUnavailable, "text/plain", ""
+	case !p.s3:
+		return http.StatusTooManyRequests, "text/plain", ""
+	case p.conditionalWrite:
+		return http.StatusConflict, "application/xml", "<Error><Code>ConditionalRequestConflict</Code></Error>"
+	}
+	return http.StatusServiceUnavailable, "application/xml", "<Error><Code>SlowDown</Code></Error>"
 }
 
 // dynamoDB is an operation of Amazon DynamoDB's low-level API.
@@ -184,7 +201,14 @@ func (d dynamoDB) reply(status int, _ http.Header, body []byte) string {
 	return words("OK", r.Attributes.String())
 }
 
-func (dynamoDB) rejection() (status int, contentType, body string) {
+func (d dynamoDB) rejection(conflict bool) (status int, contentType, body string) {
+	if conflict {
+		if !slices.Contains([]string{"PutItem", "UpdateItem", "DeleteItem"}, d.op) {
+			return 0, "", ""
+		}
+		return http.StatusBadRequest, "application/x-amz-json-1.0",
+			`{"__type":"com.amazonaws.dynamodb.v20120810#TransactionConflictException","message":"Transaction is ongoing for the item"}`
+	}
 	return http.StatusBadRequest, "application/x-amz-json-1.0",
 		`{"__type":"com.amazonaws.dynamodb.v20120810#ThrottlingException","message":"Rate of requests exceeds the allowed throughput."}`
 }
@@ -292,7 +316,11 @@ func (kubernetes) reply(status int, _ http.Header, body []byte) string {
 	return words(statusText(status), labeled("version ", o.Metadata.ResourceVersion), o.holder())
 }
 
-func (kubernetes) rejection() (status int, contentType, body string) {
+func (kubernetes) rejection(conflict bool) (status int, contentType, body string) {
+	if conflict {
+		return http.StatusTooManyRequests, "application/json",
+			`{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure","message":"too many requests","reason":"TooManyRequests","details":{"retryAfterSeconds":1},"code":429}`
+	}
 	return http.StatusServiceUnavailable, "application/json",
 		`{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure","message":"the server is currently unable to handle the request","reason":"ServiceUnavailable","code":503}`
 }

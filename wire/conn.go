@@ -22,7 +22,8 @@ type Frame struct {
 	ID ID
 	// Continues is set in a later part of a streamed reply, to the request that it answers.
 	Continues ID
-	// Duplicate reports that the frame answers a copy of a request (see Conn.Repeat). It has no ID.
+	// Duplicate reports that the frame answers a copy of a request (see Conn.Repeat) or its substitute
+	// (see Conn.Withdraw). It has no ID, and is not for the client.
 	Duplicate bool
 }
 
@@ -39,6 +40,9 @@ type Conn struct {
 	decoder  decoder // nil until the protocol is recognized
 	up, down stream
 	pending  []call // unanswered requests, oldest first
+	// substitute is what the server must get in place of the request that was rejected last. It makes
+	// the server's transaction fail as the client was told.
+	substitute []byte
 }
 
 // stream is the state of one direction.
@@ -70,8 +74,9 @@ type decoder interface {
 
 // A rejecter is a decoder whose protocol has a transient error.
 type rejecter interface {
-	// reject returns the reply to c.pending[i] and its text, or nil.
-	reject(c *Conn, i int) (reply []byte, text string)
+	// reject returns the reply to c.pending[i] and its text, or nil. conflict selects the error for
+	// contention. It may set c.substitute.
+	reject(c *Conn, i int, conflict bool) (reply []byte, text string)
 }
 
 // message is a frame without its bytes.
@@ -173,7 +178,13 @@ func (s *stream) take(frames []Frame, m message) []Frame {
 // Reject returns a transient error reply to request id, to be sent to the client instead of
 // forwarding the request, and logs it. ok is false if the protocol has none, if the request is part of
 // a transaction, or if replies to earlier requests are outstanding and must come first.
-func (c *Conn) Reject(id ID) (reply []byte, ok bool) {
+func (c *Conn) Reject(id ID) (reply []byte, ok bool) { return c.reject(id, false) }
+
+// Conflict is like Reject, with the protocol's retriable error for contention. ok is false for a request
+// that cannot have it. It also works in an SQL transaction, if the server gets the result of Withdraw.
+func (c *Conn) Conflict(id ID) (reply []byte, ok bool) { return c.reject(id, true) }
+
+func (c *Conn) reject(id ID, conflict bool) (reply []byte, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r, ok := c.decoder.(rejecter)
@@ -181,23 +192,28 @@ func (c *Conn) Reject(id ID) (reply []byte, ok bool) {
 	if !ok || i < 0 || c.pending[i].committed {
 		return nil, false
 	}
-	reply, text := r.reject(c, i)
+	reply, text := r.reject(c, i, conflict)
 	if reply == nil {
 		return nil, false
 	}
 	c.answer(i, text)
+	if c.substitute != nil {
+		c.pending = slices.Insert(c.pending, i, call{id: duplicate})
+	}
 	return reply, true
 }
 
 // Withdraw returns what the server must get in place of the frame of a rejected request. That is
-// nothing, except in HTTP/2.
+// nothing, except in HTTP/2 and after a conflict in SQL.
 func (c *Conn) Withdraw(frame []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, ok := c.decoder.(*http2); !ok {
-		return nil
+	if _, ok := c.decoder.(*http2); ok {
+		return withdrawHTTP2(frame)
 	}
-	return withdrawHTTP2(frame)
+	substitute := c.substitute
+	c.substitute = nil
+	return substitute
 }
 
 // Separable reports whether request id awaits a reply, and is all in one frame and outside of any

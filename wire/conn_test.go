@@ -262,6 +262,63 @@ func TestReject(t *testing.T) {
 	}
 }
 
+func TestConflict(t *testing.T) {
+	const (
+		serialization = "error 40001 could not serialize access due to concurrent update"
+		deadlock      = "error 1213 Deadlock found when trying to get lock; try restarting transaction"
+		s3            = "PUT /b/k HTTP/1.1\r\nX-Amz-Content-Sha256: x\r\n"
+	)
+	query := func(sql string) turn { return up(pg('Q', sql+"\x00")) }
+	after := func(status, sql string) []turn {
+		return afterLogin(query("BEGIN"), down(pg('C', "BEGIN\x00"), pg('Z', status)), query(sql))
+	}
+	for _, c := range []struct {
+		name  string
+		turns []turn // the last request gets the error
+		want  string // its logged reply, if that is possible
+		// The reply contains part, and what the server gets contains instead.
+		part, instead string
+	}{
+		{"RESP", []turn{up(cmd("DEL", "k"))}, "error LOADING", "-LOADING ", ""},
+		{"PostgreSQL", afterLogin(query("DELETE FROM t")), serialization, pg('Z', "I"), ""},
+		{"PostgreSQL transaction", after("T", "DELETE FROM t"), serialization, pg('Z', "E"), "RAISE"},
+		{"PostgreSQL commit", after("T", "commit"), serialization, pg('Z', "I"), "ROLLBACK"},
+		{"PostgreSQL begin", afterLogin(query("BEGIN")), "", "", ""},
+		{"PostgreSQL rollback", after("T", "ROLLBACK"), "", "", ""},
+		{"PostgreSQL failed transaction", after("E", "COMMIT"), "", "", ""},
+		{"MySQL", upTo("mariadb-pymysql", "UPDATE", 1), deadlock, "#40001", "ROLLBACK"},
+		{"MySQL named lock", upTo("mysql-connector-j", "GET_LOCK(held", 1), "", "", ""},
+		{"DynamoDB", []turn{up(dynamoRequest("PutItem", "{}"))}, "error TransactionConflictException", " 400 ", ""},
+		{"DynamoDB read", []turn{up(dynamoRequest("GetItem", "{}"))}, "", "", ""},
+		{"Kubernetes", []turn{up(httpRequest("GET "+leases+"/a", ""))}, "error TooManyRequests", "Retry-After: 1", ""},
+		{"HTTP", []turn{up(httpRequest("GET /", ""))}, "429 Too Many Requests", "Retry-After: 1", ""},
+		{"S3", []turn{up(s3, "\r\n")}, "error SlowDown", " 503 ", ""},
+		{"S3 condition", []turn{up(s3, "If-None-Match: *\r\n\r\n")}, "error ConditionalRequestConflict", " 409 ", ""},
+		{"MongoDB", upTo("mongodb-pymongo", "findAndModify", 1), "error WriteConflict", "code\x00\x70", ""},
+		{"MongoDB read", []turn{up(opMsg("\x0afind\x00"))}, "", "", ""},
+		{"ZooKeeper", upTo("zookeeper-kazoo", "create /leader", 1), "", "", ""},
+		{"NATS", []turn{up(`CONNECT {"no_responders":true}`, "\r\nSUB > 1\r\nPUB a in.1 0\r\n\r\n")}, "", "", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSession(c.turns...)
+			id := ID(len(s.requests()))
+			reply, ok := s.Conflict(id)
+			if got := s.log.Get(id).Reply; got != c.want || ok != (c.want != "") || !bytes.Contains(reply, []byte(c.part)) {
+				t.Fatalf("Conflict = %q, %v and logged %q, want %q", reply, ok, got, c.want)
+			}
+			if got := string(s.Withdraw(nil)); !strings.Contains(got, c.instead) || (got == "") != (c.instead == "") {
+				t.Errorf("the server gets %q, want %q", got, c.instead)
+			}
+			if frames := newSession(c.turns...).feed(false, bytes.Clone(reply)); ok && (len(frames) != 1 || frames[0].ID != id) {
+				t.Errorf("the error is not one reply to its request: %v", frames)
+			}
+			if c.instead != "" && !s.feed(false, reply)[0].Duplicate {
+				t.Error("the server's reply would reach the client too")
+			}
+		})
+	}
+}
+
 // FuzzConn splits its input into turns at each separator, and alternates between the sides.
 func FuzzConn(f *testing.F) {
 	const separator = "\xfe\xfe"

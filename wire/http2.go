@@ -246,19 +246,25 @@ func (d *http2) close(c *Conn, s *http2Stream) {
 	delete(d.streams, s.number)
 }
 
-func (d *http2) reject(c *Conn, i int) (reply []byte, text string) {
+func (d *http2) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	s, ok := c.pending[i].detail.(*http2Stream)
 	if !ok || s.method != "" || !d.answered {
 		return nil, ""
 	}
-	delete(d.streams, s.number)
 	call := s.response.call
-	status, contentType, body := call.api.rejection()
+	status, contentType, body := call.api.rejection(conflict)
+	if status == 0 {
+		return nil, ""
+	}
+	delete(d.streams, s.number)
 	text = call.api.reply(status, nil, []byte(body))
 	if call.method == http.MethodHead {
 		body = ""
 	}
 	fields := literalField(":status", strconv.Itoa(status)) + literalField("content-type", contentType)
+	if status == http.StatusTooManyRequests {
+		fields += literalField("retry-after", "1")
+	}
 	head := http2Frame{http2Headers, http2EndHeaders, s.number, []byte(fields)}
 	data := http2Frame{http2Data, http2EndStream, s.number, []byte(body)}
 	return append(head.bytes(), data.bytes()...), text

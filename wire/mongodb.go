@@ -158,19 +158,25 @@ func mongoResult(op string, reply bsonFields) string {
 }
 
 // reject answers with an error that the specification of retryable reads lists, and after which a
-// driver keeps its connection.
-func (mongoDB) reject(c *Conn, i int) (reply []byte, text string) {
-	const fields = "\x10ok\x00\x00\x00\x00\x00" + "\x10code\x00\x06\x01\x00\x00" +
-		"\x02codeName\x00\x12\x00\x00\x00ExceededTimeLimit\x00" + "\x02errmsg\x00\x0a\x00\x00\x00timed out\x00" + "\x00"
+// driver keeps its connection. Only a write can have a conflict.
+func (mongoDB) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
+	text, fields := "error ExceededTimeLimit", "\x10code\x00\x06\x01\x00\x00"+
+		"\x02codeName\x00\x12\x00\x00\x00ExceededTimeLimit\x00"+"\x02errmsg\x00\x0a\x00\x00\x00timed out\x00"
 	id, ok := c.pending[i].detail.(uint64)
+	if conflict {
+		text, fields = "error WriteConflict", "\x10code\x00\x70\x00\x00\x00"+
+			"\x02codeName\x00\x0e\x00\x00\x00WriteConflict\x00"+"\x02errmsg\x00\x0f\x00\x00\x00write conflict\x00"
+		ok = ok && slices.Contains([]string{"insert", "update", "delete", "findandmodify"}, strings.ToLower(c.pending[i].op))
+	}
 	if !ok || i > 0 {
 		return nil, ""
 	}
+	fields = "\x10ok\x00\x00\x00\x00\x00" + fields + "\x00"
 	body := binary.LittleEndian.AppendUint32([]byte{0, 0, 0, 0, mongoBodySection}, uint32(4+len(fields)))
 	body = append(body, fields...)
 	header := []uint32{uint32(mongoHeader + len(body)), 0, uint32(id), mongoMsg}
 	reply, _ = binary.Append(nil, binary.LittleEndian, header)
-	return append(reply, body...), "error ExceededTimeLimit"
+	return append(reply, body...), text
 }
 
 // The types of BSON (bsonspec.org/spec.html) that are not deprecated, except for code.

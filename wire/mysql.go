@@ -455,11 +455,23 @@ func (s *myStatement) readRow(b reader) (values []string) {
 }
 
 // reject answers with ER_LOCK_WAIT_TIMEOUT. It undoes only its statement, so a transaction goes on.
-func (*mySQL) reject(c *Conn, i int) (reply []byte, text string) {
-	const body = "\xff\xb5\x04#HY000Lock wait timeout exceeded; try restarting transaction"
+// A conflict is ER_LOCK_DEADLOCK, which rolls the transaction back.
+func (d *mySQL) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
+	body := "\xff\xb5\x04#HY000Lock wait timeout exceeded; try restarting transaction"
 	s, ok := c.pending[i].detail.(*myStatement)
 	if !ok || i > 0 || slices.Contains([]string{"Prepare", "BEGIN", "START", "COMMIT", "ROLLBACK"}, c.pending[i].op) {
 		return nil, ""
+	}
+	if conflict {
+		if !slices.Contains(dataVerbs, c.pending[i].op) {
+			return nil, ""
+		}
+		body = "\xff\xbd\x04#40001Deadlock found when trying to get lock; try restarting transaction"
+		query := "ROLLBACK"
+		if d.capabilities&myQueryAttributes != 0 {
+			query = "\x00\x01" + query // one set of no attributes
+		}
+		c.substitute = append([]byte{byte(1 + len(query)), 0, 0, 0, myQuery}, query...)
 	}
 	return append([]byte{byte(len(body)), 0, 0, 1}, body...), myError(reader(body), s)
 }

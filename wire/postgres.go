@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -20,6 +21,8 @@ const (
 	// The authentication messages after which the server goes on without waiting for the client.
 	pgAuthenticationOK = 0
 	pgSASLFinal        = 12
+	// The statuses in ReadyForQuery.
+	pgIdle, pgInTransaction, pgFailed = 'I', 'T', 'E'
 )
 
 // postgres decodes version 3 of PostgreSQL's frontend/backend protocol. A request is a simple query, or
@@ -27,7 +30,7 @@ const (
 // followed by Flush runs without Sync, so it is a request too, whose detail is its number of results.
 type postgres struct {
 	started    bool              // the client has sent StartupMessage
-	idle       bool              // the server's last status was "not in a transaction"
+	status     byte              // of the transaction, as the server last reported it
 	statements map[string]string // the SQL of prepared statements, by name
 	portals    map[string]statement
 
@@ -288,7 +291,7 @@ func (d *postgres) readReply(kind byte, body reader) {
 			result += " " + tidy(fields['M'], maxPart)
 		}
 	case 'Z':
-		d.idle = body.int(1) == 'I'
+		d.status = byte(body.int(1))
 	}
 	if result != "" && len(d.results) < maxItems {
 		d.results = append(d.results, result)
@@ -306,13 +309,34 @@ func pgFields(body reader) map[byte]string {
 	return fields
 }
 
-// reject fails a request as if its first message had. Within a transaction it does not, because the
-// server would not know that the transaction is aborted.
-func (d *postgres) reject(_ *Conn, i int) (reply []byte, text string) {
-	const fields = "SERROR\x00VERROR\x00C53200\x00Mout of memory\x00\x00"
-	if i > 0 || !d.idle {
-		return nil, ""
+// reject fails a request as if its first message had. Within a transaction only a conflict does.
+func (d *postgres) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
+	const serialization, concurrent = "40001", "could not serialize access due to concurrent update"
+	op := c.pending[i].op
+	commits := op == "COMMIT" || op == "END"
+	switch {
+	case i > 0:
+	case !conflict && d.status == pgIdle:
+		return pgError("53200", "out of memory", pgIdle)
+	case !conflict:
+	case d.status == pgIdle && slices.Contains(dataVerbs, op):
+		return pgError(serialization, concurrent, pgIdle)
+	case d.status == pgInTransaction && slices.Contains(dataVerbs, op):
+		c.substitute = pgMessage('Q', "DO 'BEGIN RAISE serialization_failure; END'\x00")
+		return pgError(serialization, concurrent, pgFailed)
+	case d.status == pgInTransaction && commits:
+		c.substitute = pgMessage('Q', "ROLLBACK\x00")
+		return pgError(serialization, concurrent, pgIdle)
 	}
-	reply = binary.BigEndian.AppendUint32([]byte("E"), uint32(pgHeader-1+len(fields)))
-	return append(reply, fields+"Z\x00\x00\x00\x05I"...), "error 53200 out of memory"
+	return nil, ""
+}
+
+// pgError returns a reply that is an error, and its text.
+func pgError(code, description string, status byte) (reply []byte, text string) {
+	reply = pgMessage('E', "SERROR\x00VERROR\x00C"+code+"\x00M"+description+"\x00\x00")
+	return append(reply, pgMessage('Z', string(status))...), words("error", code, description)
+}
+
+func pgMessage(kind byte, body string) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{kind}, uint32(pgHeader-1+len(body))), body...)
 }

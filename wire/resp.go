@@ -233,10 +233,13 @@ func (d *resp) unsolicited(c *Conn, v respValue) bool {
 	return false
 }
 
-func (*resp) reject(_ *Conn, i int) (reply []byte, text string) {
+func (*resp) reject(_ *Conn, i int, conflict bool) (reply []byte, text string) {
 	const busy = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
 	if i > 0 {
 		return nil, ""
+	}
+	if conflict { // Redis has no contention, and this is its other error that clients retry
+		return []byte("-LOADING Redis is loading the dataset in memory\r\n"), "error LOADING"
 	}
 	return []byte("-" + busy + "\r\n"), "error BUSY"
 }

@@ -24,6 +24,9 @@ func plainSQL(sql string) string {
 // setupVerbs begin the statements that only set up a session.
 var setupVerbs = []string{"", "SET", "SHOW", "RESET", "DEALLOCATE", "USE"}
 
+// dataVerbs begin the statements that can conflict with another transaction.
+var dataVerbs = []string{"SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE", "WITH", "CALL"}
+
 // sqlRequest describes statements that are sent together. It is named after the first that does more
 // than to set up the session or to begin a transaction.
 func sqlRequest(executed []statement) Request {

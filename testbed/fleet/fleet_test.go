@@ -3,6 +3,7 @@ package fleet
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -57,7 +58,8 @@ func shortSweep(t *testing.T, subject string, seeds int) search.Sweep {
 	if err != nil {
 		t.Fatal(err)
 	}
-	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: fault.Kinds(), Duration: scenario.Duration(10 * time.Second)}
+	kinds := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k == fault.TargetedConflict })
+	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: kinds, Duration: scenario.Duration(10 * time.Second)}
 	return search.Sweep{Subject: lock, Base: base.WithDefaults(), First: 1, Seeds: seeds}
 }
 

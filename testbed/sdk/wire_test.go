@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
@@ -33,7 +35,8 @@ func TestRequestsAreDecoded(t *testing.T) {
 		"etcd":     {`(?s)KV/Txn .* -> \d+ bytes.*KV/Txn .* -> \d+ bytes.*KV/Range .* -> \d+ bytes`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			store, log, proxy := loggedStore(t, name)
+			conn, log, proxy := logged(t, name)
+			store := conn.Store
 			if _, err := store.CompareAndSwap(t.Context(), "key", "", []byte("first")); err != nil {
 				t.Fatal(err)
 			}
@@ -61,8 +64,43 @@ func TestRequestsAreDecoded(t *testing.T) {
 	}
 }
 
-// loggedStore connects to a new server through a proxy that logs the requests.
-func loggedStore(t *testing.T, name string) (lock.Store, *wire.Log, *live.Proxy) {
+// A transaction that gets a conflict fails on the server too, and can be repeated on its connection.
+func TestPostgresConflict(t *testing.T) {
+	slow.Test(t)
+	c, _, p := logged(t, "postgres")
+	url := fmt.Sprintf("postgres://%s:%s@%s/postgres?sslmode=disable", c.Access.User, c.Access.Password, p.Addr())
+	targets := live.Targets{Clients: []live.Client{{Proxies: []*live.Proxy{p}}}}
+	// The second mode is that of lib/pq.
+	for _, mode := range []string{"simple_protocol", "describe_exec", "cache_statement", "exec"} {
+		for _, op := range []string{"INSERT", "COMMIT"} {
+			t.Run(mode+"/"+op, func(t *testing.T) {
+				ctx := t.Context()
+				conn, err := pgx.Connect(ctx, url+"&default_query_exec_mode="+mode)
+				must(t, err)
+				defer conn.Close(ctx)
+				exec := func(sql string, args ...any) error { _, err := conn.Exec(ctx, sql, args...); return err }
+				attempt := func() error {
+					return errors.Join(exec("BEGIN"), exec("UPDATE t SET n = n + 1"), exec("INSERT INTO t VALUES ($1)", 10), exec("COMMIT"))
+				}
+				must(t, exec("CREATE TEMPORARY TABLE t AS SELECT 0 AS n"))
+				end, err := targets.Inject(fault.Fault{Kind: fault.TargetedConflict, Selector: fault.Selector{Op: op, Moment: fault.Sent, Nth: 1}}, nil)
+				must(t, err)
+				if err := attempt(); !strings.Contains(fmt.Sprint(err), "SQLSTATE 40001") || conn.PgConn().TxStatus() != 'I' {
+					t.Errorf("got %v and status %c", err, conn.PgConn().TxStatus())
+				}
+				must(t, errors.Join(end(), attempt()))
+				var sum int
+				must(t, conn.QueryRow(ctx, "SELECT sum(n) FROM t").Scan(&sum))
+				if sum != 11 {
+					t.Errorf("the sum is %d, which is not that of one transaction", sum)
+				}
+			})
+		}
+	}
+}
+
+// logged connects to a new server through a proxy that logs the requests.
+func logged(t *testing.T, name string) (*backend.Connection, *wire.Log, *live.Proxy) {
 	t.Helper()
 	k, err := backend.Find(sdk.All(), name)
 	if err != nil {
@@ -80,7 +118,7 @@ func loggedStore(t *testing.T, name string) (lock.Store, *wire.Log, *live.Proxy)
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return c.Store, log, p
+	return c, log, p
 }
 
 // rejectRead checks that a rejected read returns without a deadline, and that the next one works.
