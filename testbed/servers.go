@@ -126,5 +126,6 @@ func openRedisReplica(ctx context.Context, o backend.Options) (backend.Instance,
 		Failover:   func() (func() error, error) { return restore, pair.Promote(ctx) },
 		LoseWrites: func() (func() error, error) { return failover, pair.Detach(ctx) },
 	}
-	return &backend.Servers{Description: pair.Describe(), HostPorts: []string{pair.Address()}, Inject: faults, Stop: pair.Stop}, nil
+	addresses := []string{pair.Address(), pair.ReplicaAddress()}
+	return &backend.Servers{Description: pair.Describe(), HostPorts: addresses, Inject: faults, Stop: pair.Stop}, nil
 }

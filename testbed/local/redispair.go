@@ -12,12 +12,13 @@ import (
 
 // RedisPair is a Redis primary with one asynchronous replica, both child processes without
 // persistence. The primary is always at the same address, because a promoted replica takes over its
-// port. That needs Redis 7 or later. It is safe for concurrent use.
+// port, and so is the replica. That needs Redis 7 or later. It is safe for concurrent use.
 type RedisPair struct {
-	port        int
-	description string
+	port, replicaPort int
+	description       string
 
 	mu       sync.Mutex
+	ports    reservation
 	primary  *Process
 	replica  *Process // nil between Promote and Restore
 	detached bool     // the replica no longer follows the primary
@@ -38,7 +39,11 @@ func StartRedisPair(ctx context.Context) (*RedisPair, error) {
 	if err := redisOK(ctx, primary, "CONFIG", "SET", "port", strconv.Itoa(p.port)); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w; a failover needs Redis 7 or later", err), p.Stop())
 	}
-	if err := p.Restore(ctx); err != nil {
+	p.replicaPort, err = p.ports.reserve()
+	if err == nil {
+		err = p.Restore(ctx)
+	}
+	if err != nil {
 		return nil, errors.Join(err, p.Stop())
 	}
 	return p, nil
@@ -49,6 +54,9 @@ func (p *RedisPair) Describe() string { return p.description }
 
 // Address returns the primary's host:port.
 func (p *RedisPair) Address() string { return loopback(p.port) }
+
+// ReplicaAddress returns the replica's host:port. Nothing listens there between Promote and Restore.
+func (p *RedisPair) ReplicaAddress() string { return loopback(p.replicaPort) }
 
 // Detach stops the replication, after the replica has received every write acknowledged so far. The
 // primary goes on accepting writes, which the next Promote loses.
@@ -73,11 +81,7 @@ func (p *RedisPair) Promote(ctx context.Context) error {
 		old := p.primary
 		old.Kill()
 		p.primary, p.replica, p.detached = p.replica, nil, false
-		err := redisOK(ctx, p.primary, "CONFIG", "SET", "port", strconv.Itoa(p.port))
-		if err == nil {
-			p.primary.port.Store(int64(p.port))
-		}
-		return errors.Join(err, old.Stop())
+		return errors.Join(moveRedis(ctx, p.primary, p.port), old.Stop())
 	})
 }
 
@@ -107,6 +111,9 @@ func (p *RedisPair) restore(ctx context.Context) error {
 		return err
 	}
 	p.replica = replica
+	if err := moveRedis(ctx, replica, p.replicaPort); err != nil {
+		return err
+	}
 	if err := redisOK(ctx, replica, "REPLICAOF", "127.0.0.1", strconv.Itoa(p.port)); err != nil {
 		return err
 	}
@@ -162,6 +169,16 @@ func (p *RedisPair) Stop() error {
 		}
 	}
 	p.primary, p.replica = nil, nil
+	p.ports.release()
+	return err
+}
+
+// moveRedis makes a server listen on another port.
+func moveRedis(ctx context.Context, server *Process, port int) error {
+	err := redisOK(ctx, server, "CONFIG", "SET", "port", strconv.Itoa(port))
+	if err == nil {
+		server.port.Store(int64(port))
+	}
 	return err
 }
 

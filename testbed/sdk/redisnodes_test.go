@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -92,6 +93,32 @@ func TestRedisFailoverKeepsAcknowledgedWrites(t *testing.T) {
 		if round > 0 { // a failover may begin before the last has ended
 			must(t, restore())
 		}
+	}
+}
+
+// WAIT counts the replica unless it is detached, and each new replica is at the second address.
+func TestRedisReplicaAddress(t *testing.T) {
+	slow.Test(t)
+	opened := open(t, sdk.Backend(t, "redis-replica"))
+	addresses := backend.Addresses(opened, 0)
+	if len(addresses) != 2 {
+		t.Fatalf("addresses %v", addresses)
+	}
+	write := func(value string, replicas int64, timeout time.Duration) {
+		t.Helper()
+		client := redisClient(t, addresses[0])
+		must(t, client.Set(t.Context(), "k", value, 0).Err())
+		if n, err := client.Wait(t.Context(), 1, timeout).Result(); n != replicas || err != nil {
+			t.Fatalf("%s: WAIT returned %d, %v", value, n, err)
+		}
+	}
+	for _, kept := range []string{"first", "second", "third"} {
+		write(kept, 1, recoveryTimeout)
+		failover, err := opened.Faults().LoseWrites()
+		must(t, err)
+		write("lost", 0, 50*time.Millisecond)
+		wantRedisValue(t, addresses[1], kept)
+		must(t, failover())
 	}
 }
 
