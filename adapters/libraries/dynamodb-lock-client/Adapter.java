@@ -14,10 +14,13 @@ import software.amazon.awssdk.http.apache.ApacheHttpClient;
 import software.amazon.awssdk.regions.Region;
 import software.amazon.awssdk.services.dynamodb.DynamoDbClient;
 
-/** Amazon's DynamoDB Lock Client, with heartbeats in the background and a session monitor. */
+/**
+ * Amazon's DynamoDB Lock Client, with heartbeats in the background and a session monitor. With the argument
+ * "try" it never blocks, so the kit polls.
+ */
 public class Adapter extends Lockproof<LockItem> {
   private DynamoDbClient dynamo;
-  private AmazonDynamoDBLockClient client;
+  AmazonDynamoDBLockClient client;
 
   @Override
   protected void connect() {
@@ -31,7 +34,7 @@ public class Adapter extends Lockproof<LockItem> {
         .withCreateHeartbeatBackgroundThread(true).build());
   }
 
-  private AcquireLockOptions.AcquireLockOptionsBuilder options(Call call) {
+  AcquireLockOptions.AcquireLockOptionsBuilder options(Call call) {
     return AcquireLockOptions.builder(call.name).withTimeUnit(MILLISECONDS).withRefreshPeriod(env.pollEvery.toMillis())
         .withSessionMonitor(env.ttl.toMillis() * 9 / 10, Optional.of(call::lost));
   }
@@ -43,11 +46,6 @@ public class Adapter extends Lockproof<LockItem> {
     } catch (LockCurrentlyUnavailableException e) {
       return null;
     }
-  }
-
-  @Override
-  protected LockItem acquire(Call call) throws InterruptedException {
-    return client.acquireLock(options(call).withAdditionalTimeToWaitForLock(Duration.ofDays(1).toMillis()).build());
   }
 
   /** The time until isExpired, which the documentation says to call before each operation. */
@@ -73,8 +71,15 @@ public class Adapter extends Lockproof<LockItem> {
     dynamo.close();
   }
 
+  static class Blocking extends Adapter {
+    @Override
+    protected LockItem acquire(Call call) throws InterruptedException {
+      return client.acquireLock(options(call).withAdditionalTimeToWaitForLock(Duration.ofDays(1).toMillis()).build());
+    }
+  }
+
   public static void main(String[] args) {
-    var adapter = new Adapter();
+    var adapter = java.util.List.of(args).contains("try") ? new Adapter() : new Blocking();
     adapter.name = "DynamoDB Lock Client";
     adapter.lease = "renewed";
     adapter.lossCallback = true;
