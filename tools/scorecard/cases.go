@@ -1,12 +1,13 @@
 package main
 
-// A realBug is a bug that somebody reported, with a version that has it and one that does not.
+// A realBug is a bug of a library, with a version that has it and one that does not. fixed is zero if there
+// is none.
 type realBug struct {
 	id            string
 	library       library
 	broken, fixed version
 	summary       string
-	reports       []string // URLs
+	reports       []string // URLs; none if the bug has not been reported
 	// want has the kinds of the findings that are this bug. It is empty if the probes miss it.
 	want []string
 	// others explains other findings, by kind, from the library's source.
@@ -22,6 +23,10 @@ var (
 	}
 	redisClient = []string{"redis==3.5.3"}
 	six         = []string{"six==1.16.0"}
+	boto3       = []string{
+		"boto3==1.45.8", "botocore==1.45.8", "jmespath==1.1.0", "python-dateutil==4.0.0", "s3transfer==0.19.5", "tzdata==2026.6", "urllib3==2.8.1",
+	}
+	pglock = library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock", requires: []string{"github.com/lib/pq@v1.10.5"}, backend: "postgres"}
 )
 
 // Explanations that apply to several findings.
@@ -108,9 +113,8 @@ var cases = []realBug{
 		others:  map[string]string{"reuse/any/lease-lost": redissonStaleRenewal, "retry/any/lease-lost": redissonStaleRenewal},
 	},
 	{
-		id: "R7",
-		library: library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock",
-			requires: []string{"github.com/lib/pq@v1.10.5"}, backend: "postgres"},
+		id:      "R7",
+		library: pglock,
 		broken:  version{number: "v1.8.0"},
 		fixed:   version{number: "v1.9.0"},
 		summary: "A failed heartbeat ends the heartbeats, but IsReleased stays false, so the holder never learns of the loss.",
@@ -213,5 +217,89 @@ var cases = []realBug{
 		want:    []string{"reuse/any/lease-lost"},
 		others:  map[string]string{"acquire/canceled/stuck": "Real: the bug of R6, which was fixed later."},
 		first:   "at 59d5ab25 the run ended without a result, because the check of the server's clock failed. Only probes of the hold were run.",
+	},
+	{
+		id:      "R16",
+		library: library{adapter: "redisson-2", registry: maven, name: "org.redisson:redisson", backend: "redis"},
+		broken:  version{number: "2.9.2"},
+		fixed:   version{number: "2.9.3", option: "redis://"},
+		summary: "Releasing a read lock that was taken inside the write lock deletes both.",
+		reports: []string{"https://github.com/redisson/redisson/issues/891"},
+	},
+	{
+		id:      "R17",
+		library: redisson,
+		broken:  version{number: "3.8.0", option: "read-write", standIn: "URIBuilder.java"},
+		fixed:   version{number: "3.8.1", option: "read-write", standIn: "URIBuilder.java"},
+		summary: "The release of a later reader deletes the lock of an earlier one that has been renewed.",
+		reports: []string{"https://github.com/redisson/redisson/issues/1604"},
+	},
+	{
+		id:      "R18",
+		library: redisson,
+		broken:  version{number: "3.13.6"},
+		fixed:   version{number: "3.14.0"},
+		summary: "After a renewal has failed, the client's next lease of that name is never renewed.",
+		reports: []string{"https://github.com/redisson/redisson/issues/3194"},
+	},
+	{
+		id:      "R19",
+		library: dynamoDBLockClient,
+		broken:  version{number: "1.2.0", option: "try"},
+		fixed:   version{number: "1.3.0", option: "try"},
+		summary: "A client that only tries never takes over from a holder that has died.",
+		reports: []string{"https://github.com/awslabs/amazon-dynamodb-lock-client/issues/44"},
+	},
+	{
+		id:      "R20",
+		library: library{adapter: "redis-py-asyncio", registry: pyPI, name: "redis", backend: "redis"},
+		broken:  version{number: "7.1.0"},
+		fixed:   version{number: "7.2.0"},
+		summary: "A release that is canceled forgets its token, so it cannot be repeated.",
+		reports: []string{"https://github.com/redis/redis-py/issues/3900"},
+	},
+	{
+		id:      "R21",
+		library: pglock,
+		broken:  version{number: "v1.12.0"},
+		fixed:   version{number: "v1.13.0"},
+		summary: "One serialization failure of a heartbeat ends the lease, although it may be retried.",
+		reports: []string{"https://github.com/cirello-io/pglock/issues/40"},
+	},
+	{
+		id:      "R22",
+		library: library{adapter: "redisson", registry: maven, name: "org.redisson:redisson", backend: "redis-replica"},
+		broken:  version{number: "3.16.6", option: "replica"},
+		fixed:   version{number: "3.16.7", option: "replica"},
+		summary: "An acquire waits for the replica, but succeeds even if none has acknowledged it.",
+		reports: []string{"https://github.com/redisson/redisson/issues/3994"},
+	},
+	{
+		id:      "R23",
+		library: library{adapter: "curator-latch", registry: maven, name: "org.apache.curator:curator-recipes", backend: "zookeeper"},
+		broken:  version{number: "5.6.0"},
+		fixed:   version{number: "5.7.0"},
+		summary: "After an outage that is longer than its session, a LeaderLatch leads on the node of its old session.",
+		reports: []string{"https://github.com/apache/curator/issues/1211"},
+	},
+	{
+		id:      "R24",
+		library: library{adapter: "consul", registry: goModules, name: "github.com/hashicorp/consul/api", backend: "consul"},
+		broken:  version{number: "v1.34.5"},
+		summary: "A holder that is cut off is not told of the loss for minutes.",
+		reports: []string{"https://github.com/hashicorp/consul/issues/18271"},
+	},
+	{
+		id:      "R25",
+		library: library{adapter: "git-remote-s3", registry: pyPI, name: "git-remote-s3", requires: boto3, backend: "s3"},
+		broken:  version{number: "0.4.2"},
+		summary: "A put that is repeated is refused by its own lock, which then stays for a lease.",
+		reports: []string{"https://github.com/awslabs/git-remote-s3/pull/67"},
+	},
+	{
+		id:      "R26",
+		library: redisson,
+		broken:  version{number: "4.8.0", option: "read-write"},
+		summary: "Releasing a read lock that was taken inside the write lock stops the renewal of the write lock.",
 	},
 }

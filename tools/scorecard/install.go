@@ -66,6 +66,7 @@ var (
 			// The flags save CPU time and memory, since some processes are short-lived. Others host dozens of clients.
 			return []string{
 				"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx256m", "-Xshare:auto",
+				"--add-opens=java.base/java.net=ALL-UNNAMED", // for Redisson 2
 				"-cp", filepath.Join(dir, "classes") + string(filepath.ListSeparator) + filepath.Join(dir, "lib", "*"), "Adapter",
 			}, nil
 		},
@@ -125,7 +126,7 @@ func (w *workspace) install(ctx context.Context, l library, v version) (string, 
 	if err != nil {
 		return "", err
 	}
-	if err := w.build(ctx, l, dir); err != nil {
+	if err := w.build(ctx, l, v, dir); err != nil {
 		return "", err
 	}
 	words, err := l.registry.command(ctx, dir)
@@ -156,20 +157,23 @@ func (l library) adapterFile() string {
 }
 
 // build copies the kit and the adapter to dir, and compiles them.
-func (w *workspace) build(ctx context.Context, l library, dir string) error {
-	r := l.registry
+func (w *workspace) build(ctx context.Context, l library, v version, dir string) error {
+	r, build := l.registry, l.registry.build
+	if v.standIn != "" {
+		build = append(slices.Clip(build), filepath.Join(w.root, filepath.Dir(l.adapterFile()), v.standIn))
+	}
 	kit, err1 := os.ReadFile(filepath.Join(w.root, "adapters", r.kit))
 	adapter, err2 := os.ReadFile(filepath.Join(w.root, l.adapterFile()))
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	return unlessDone(filepath.Join(dir, ".built"), fmt.Sprintf("%x %x %q\n", sha256.Sum256(kit), sha256.Sum256(adapter), r.build), func() error {
+	return unlessDone(filepath.Join(dir, ".built"), fmt.Sprintf("%x %x %q\n", sha256.Sum256(kit), sha256.Sum256(adapter), build), func() error {
 		_, name, _ := strings.Cut(r.kit, "/")
 		file := filepath.Join(dir, name)
 		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, kit, 0o644),
 			os.WriteFile(filepath.Join(dir, r.adapter), adapter, 0o644))
-		if err == nil && r.build != nil {
-			_, err = output(ctx, dir, r.build...)
+		if err == nil && build != nil {
+			_, err = output(ctx, dir, build...)
 		}
 		return err
 	})

@@ -19,6 +19,7 @@ type version struct {
 	number   string
 	option   string   // arguments of the adapter
 	requires []string // pinned packages that only this version needs
+	standIn  string   // a Java file beside the adapter that replaces a class which no longer loads
 }
 
 func (v version) String() string { return strings.TrimSpace(v.number + " " + v.option) }

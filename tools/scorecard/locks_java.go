@@ -1,6 +1,9 @@
 package main
 
-var redisson = library{adapter: "redisson", registry: maven, name: "org.redisson:redisson", backend: "redis"}
+var (
+	redisson           = library{adapter: "redisson", registry: maven, name: "org.redisson:redisson", backend: "redis"}
+	dynamoDBLockClient = library{adapter: "dynamodb-lock-client", registry: maven, name: "com.amazonaws:dynamodb-lock-client", backend: "dynamodb"}
+)
 
 var javaLocks = []lock{
 	{
@@ -21,9 +24,7 @@ var javaLocks = []lock{
 	},
 	{
 		id: "dynamodb-lock-client", title: "Amazon DynamoDB Lock Client",
-		library: library{
-			adapter: "dynamodb-lock-client", registry: maven, name: "com.amazonaws:dynamodb-lock-client", backend: "dynamodb",
-		},
+		library: dynamoDBLockClient,
 		version: version{number: "1.4.0"},
 		usage: "Heartbeats in the background, a session monitor as the loss signal, and the deadline that `isExpired` uses. " +
 			"A try sets `shouldSkipBlockingWait`.",

@@ -43,14 +43,20 @@ func (w *workspace) runCases(ctx context.Context, ids []string, out string) erro
 	return errors.Join(problems...)
 }
 
+// locks returns the broken version, and the fixed one if there is one.
+func (b realBug) locks() []lock {
+	versions := []lock{{id: b.id + "-broken", library: b.library, version: b.broken}}
+	if b.fixed.number != "" {
+		versions = append(versions, lock{id: b.id + "-fixed", library: b.library, version: b.fixed})
+	}
+	return versions
+}
+
 // runCase probes both versions. A run without a verdict is an error, since the absence of a finding
 // would mean nothing.
 func (w *workspace) runCase(ctx context.Context, b realBug) caseResult {
-	var runs []*probeResult
-	for _, l := range []lock{
-		{id: b.id + "-broken", library: b.library, version: b.broken},
-		{id: b.id + "-fixed", library: b.library, version: b.fixed},
-	} {
+	runs := [2]*probeResult{1: {}} // a version that does not exist has no findings
+	for i, l := range b.locks() {
 		p, err := w.probe(ctx, l)
 		if err == nil {
 			err = p.undecided()
@@ -58,7 +64,7 @@ func (w *workspace) runCase(ctx context.Context, b realBug) caseResult {
 		if err != nil {
 			return caseResult{realBug: b, err: fmt.Errorf("%s: %w", l.id, err)}
 		}
-		runs = append(runs, p)
+		runs[i] = p
 	}
 	return caseResult{realBug: b, inBroken: runs[0], inFixed: runs[1]}
 }
@@ -111,7 +117,7 @@ func casesPage(results []caseResult, s stamp) string {
 	var table, sections strings.Builder
 	fmt.Fprintf(&table, casesHeader, "`go run ./tools/scorecard -real-bugs`", s.Date, s.Commit, runtime.NumCPU())
 	for _, r := range results {
-		fmt.Fprintf(&table, "| %s | %s | %s | %s | ", r.id, r.library.adapter, r.broken, r.fixed)
+		fmt.Fprintf(&table, "| %s | %s | %s | %s | ", r.id, r.library.adapter, r.broken, cmp.Or(r.fixed.String(), "none"))
 		if r.err != nil {
 			table.WriteString("| **not run** |\n")
 			continue
@@ -121,6 +127,8 @@ func casesPage(results []caseResult, s stamp) string {
 			verdict = "**missed**"
 		} else if r.check() != nil {
 			verdict = "**not as expected**"
+		} else if r.fixed.number == "" {
+			verdict = "found"
 		}
 		fmt.Fprintf(&table, "%.0f | %s |\n", r.inBroken.Seconds, verdict)
 		r.writeSection(&sections)
@@ -131,11 +139,14 @@ func casesPage(results []caseResult, s stamp) string {
 // writeSection describes a case, with all findings of both versions and what was not tested.
 func (r caseResult) writeSection(b *strings.Builder) {
 	fmt.Fprintf(b, "\n## %s: %s (%s), backend %s\n\n", r.id, r.library.name, r.library.registry.name, r.library.backend)
-	fmt.Fprintf(b, "%s\n\nReported in <%s>.\n", r.summary, strings.Join(r.reports, "> and <"))
+	fmt.Fprintln(b, r.summary)
+	if len(r.reports) > 0 {
+		fmt.Fprintf(b, "\nReported in <%s>.\n", strings.Join(r.reports, "> and <"))
+	}
 	if r.first != "" {
 		fmt.Fprintf(b, "\nBefore any change: %s\n", r.first)
 	}
-	fmt.Fprintf(b, "\n| finding | probe in %s | probe in %s | cause |\n| --- | --- | --- | --- |\n", r.broken, r.fixed)
+	fmt.Fprintf(b, "\n| finding | probe in %s | probe in %s | cause |\n| --- | --- | --- | --- |\n", r.broken, cmp.Or(r.fixed.String(), "no fixed version"))
 	var listed []string
 	for _, f := range slices.Concat(r.inBroken.Findings, r.inFixed.Findings) {
 		for i, kind := range f.kinds() {
@@ -152,7 +163,11 @@ func (r caseResult) writeSection(b *strings.Builder) {
 			if i > 0 {
 				title = "part of the finding above"
 			}
-			fmt.Fprintf(b, "| `%s`: %s | %s | %s | %s |\n", kind, title, r.inBroken.foundBy(kind), r.inFixed.foundBy(kind), cause)
+			inFixed := "-"
+			if r.fixed.number != "" {
+				inFixed = r.inFixed.foundBy(kind)
+			}
+			fmt.Fprintf(b, "| `%s`: %s | %s | %s | %s |\n", kind, title, r.inBroken.foundBy(kind), inFixed, cause)
 		}
 	}
 	var untested []string

@@ -52,6 +52,14 @@ func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
 	}
 }
 
+func TestCaseWithoutFix(t *testing.T) {
+	r := caseResult{realBug: realBug{id: "R0", library: redisson, broken: version{number: "1"}, want: []string{"a"}}, inBroken: runWith("a"), inFixed: runWith()}
+	page := casesPage([]caseResult{r}, stamp{})
+	if len(r.locks()) != 1 || !strings.Contains(page, "| 1 | none | 12 | found |") || !strings.Contains(page, "| `probe-of-a` | - |") || strings.Contains(page, "Reported in") {
+		t.Errorf("%d versions are probed for:\n%s", len(r.locks()), page)
+	}
+}
+
 func TestCaseNeedsVerdict(t *testing.T) {
 	for verdict, ok := range map[string]bool{"ok": true, "violation": true, "unknown": false, "": false} {
 		if err := (&probeResult{Verdict: verdict}).undecided(); (err == nil) != ok {
@@ -62,7 +70,7 @@ func TestCaseNeedsVerdict(t *testing.T) {
 
 func TestCasesAreComplete(t *testing.T) {
 	for i, b := range cases {
-		if b.id != fmt.Sprint("R", i+1) || len(b.reports) == 0 || b.broken.String() == b.fixed.String() {
+		if b.id != fmt.Sprint("R", i+1) || len(b.reports) == 0 && b.fixed.number != "" || b.broken.String() == b.fixed.String() {
 			t.Errorf("case %d is out of order, or lacks a report or a fixed version: %+v", i+1, b)
 		}
 		if _, err := os.Stat(filepath.Join(root, b.library.adapterFile())); err != nil {
