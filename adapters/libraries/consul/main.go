@@ -21,7 +21,7 @@ func main() { lockproof.RunMany(newAdapter) }
 func newAdapter() lockproof.Adapter[*api.Lock] {
 	var client *api.Client
 	return lockproof.Adapter[*api.Lock]{
-		Name: "Consul api.Lock", LossCallback: true,
+		Name: "Consul api.Lock", Lease: "renewed", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
 			client, err = api.NewClient(&api.Config{Address: env.Address})
 			return err

@@ -61,6 +61,7 @@ public class Adapter extends Lockproof<LeaderLatch> {
   public static void main(String[] args) {
     var adapter = new Adapter();
     adapter.name = "Curator LeaderLatch";
+    adapter.lease = "renewed";
     adapter.run();
   }
 }

@@ -9,6 +9,7 @@ from git_remote_s3.remote import S3Remote
 
 class GitRemoteS3(lockproof.Adapter):
     name = "git-remote-s3"
+    lease = "fixed"
     many_clients = False  # the library reads its settings from the environment
 
     def connect(self):

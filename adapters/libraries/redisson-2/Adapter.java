@@ -71,6 +71,7 @@ public class Adapter extends Lockproof<RLock> {
     var adapter = new Adapter();
     adapter.scheme = String.join("", args);
     adapter.name = "Redisson";
+    adapter.lease = "fixed";
     adapter.shared = true;
     adapter.run();
   }
