@@ -26,7 +26,7 @@ var (
 	boto3       = []string{
 		"boto3==1.45.8", "botocore==1.45.8", "jmespath==1.1.0", "python-dateutil==4.0.0", "s3transfer==0.19.5", "tzdata==2026.6", "urllib3==2.8.1",
 	}
-	pglock = library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock", requires: []string{"github.com/lib/pq@v1.10.5"}, backend: "postgres"}
+	pglock = library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock", requires: []string{"github.com/lib/pq@v1.10.7"}, backend: "postgres"}
 )
 
 // Explanations that apply to several findings.
