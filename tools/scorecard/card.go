@@ -42,6 +42,9 @@ type row struct {
 	Reproduced map[string]string `json:"reproduced,omitempty"`
 	Acquire    *timing           `json:"acquire,omitempty"`
 	Failover   *timing           `json:"failover,omitempty"`
+
+	// current is the digest of the lock as it is now.
+	current string
 }
 
 // A stamp says when a step was run.
@@ -91,7 +94,7 @@ type timing struct {
 }
 
 // load returns a card with a row for each lock. It keeps the results in results/scorecard.json that
-// have the same digest.
+// are for the same release and backend, with the digest that they were measured with.
 func load(root string, locks []lock) (*card, error) {
 	var old card
 	text, err := os.ReadFile(filepath.Join(root, "results", "scorecard.json"))
@@ -107,16 +110,27 @@ func load(root string, locks []lock) (*card, error) {
 			ID: l.id, Title: l.title, Package: l.library.name, Version: l.version.number, Language: l.library.registry.language,
 			Backend: l.library.backend, Adapter: l.adapterPath(), Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
 		}
-		r.Digest, err = l.digest(root)
+		r.current, err = l.digest(root)
 		if err != nil {
 			return nil, err
 		}
-		if o := old.row(l.id); o != nil && o.Digest == r.Digest {
-			r.Probe, r.Reproduced, r.Acquire, r.Failover = o.Probe, o.Reproduced, o.Acquire, o.Failover
+		o := old.row(l.id)
+		if o != nil && o.Package == r.Package && o.Version == r.Version && o.Backend == r.Backend {
+			r.Digest, r.Probe, r.Reproduced, r.Acquire, r.Failover = o.Digest, o.Probe, o.Reproduced, o.Acquire, o.Failover
 		}
 		c.Rows = append(c.Rows, r)
 	}
 	return c, nil
+}
+
+// begin returns the steps to run if the given ones are asked for. If the lock has changed since it was
+// measured, it drops the results and returns all steps, so that a row never mixes two adapters.
+func (r *row) begin(stepNames []string) []string {
+	if len(stepNames) == 0 || r.Digest == r.current {
+		return stepNames
+	}
+	r.Digest, r.Probe, r.Reproduced, r.Acquire, r.Failover = r.current, nil, nil, nil, nil
+	return allSteps
 }
 
 func (l lock) digest(root string) (_ string, err error) {

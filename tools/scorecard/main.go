@@ -12,6 +12,9 @@
 //	confirm  the scripts in confirm/, which show each bug with the library alone
 //	bench    lockbench acquire and lockbench failover
 //
+// A row keeps its results when its adapter changes, and the pages name the commit that they are from. Its
+// next run then has all steps.
+//
 // The libraries are installed from their registries into the user's cache directory, where the run
 // folders are too. That needs pip, npm, a JDK 17 and Maven. The servers are those of locksim servers
 // get.
@@ -50,7 +53,7 @@ import (
 var errUnexpected = errors.New("unexpected findings")
 
 func main() {
-	steps := flag.String("steps", "probe,confirm,bench", "the `steps` to run for each row")
+	steps := flag.String("steps", strings.Join(allSteps, ","), "the `steps` to run for each row")
 	realBugs := flag.Bool("real-bugs", false, "probe the reported bugs, and not the rows")
 	out := flag.String("out", "", "the `file` to which -real-bugs also writes its page")
 	flag.Parse()
@@ -88,7 +91,7 @@ func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error 
 	var problems []error
 	for _, l := range selected {
 		r := card.row(l.id)
-		for _, name := range stepNames {
+		for _, name := range r.begin(stepNames) {
 			fmt.Fprintf(os.Stderr, "%s: %s\n", l.id, name)
 			if err := steps[name](w, ctx, l, r); err != nil {
 				problems = append(problems, fmt.Errorf("%s: %s: %w", l.id, name, err))

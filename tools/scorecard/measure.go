@@ -23,6 +23,8 @@ var steps = map[string]func(*workspace, context.Context, lock, *row) error{
 	"probe": (*workspace).probeRow, "confirm": (*workspace).confirm, "bench": (*workspace).bench,
 }
 
+var allSteps = []string{"probe", "confirm", "bench"}
+
 // The benchmarks, which are the same for every row.
 var (
 	acquireArguments  = []string{"acquire", "--cases", "uncontended", "--duration", "10s"}

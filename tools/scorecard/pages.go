@@ -121,7 +121,8 @@ func (c *card) ByStore() []*group {
 func (*card) Method() []string {
 	return []string{
 		"Each library is used as its documentation advises, through a small adapter that adds no protection. `locksim probe` then " +
-			"tries every fault at every request, one fault at a time. A pass is not a proof: a bug may need two faults, or a feature that the adapter does not use.",
+			"tries every fault at every request, one fault at a time. A pass is not a proof: a bug may need two faults, or a feature that the adapter does not use. " +
+			"Each row names the commit at which it was probed; its adapter and the probes may have changed since.",
 		"A violation is harm that a lock must prevent, such as two holders within a lease, or a lock that nobody can acquire after the fault has ended. " +
 			"Violations are counted by cause, and only if a script shows the same harm with the library alone. " +
 			"Documented means that the library's documentation warns of it, reported that its issue tracker has it, and undocumented that we found it in neither. " +

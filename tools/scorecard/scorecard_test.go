@@ -92,6 +92,25 @@ func TestLoadDropsResultsOfAnotherVersion(t *testing.T) {
 	}
 }
 
+func TestChangedAdapterIsMeasuredAgain(t *testing.T) {
+	changed := locks[0]
+	changed.version.option = "changed"
+	c, err := load(root, []lock{changed})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := c.Rows[0]
+	if got := r.begin(nil); len(got) != 0 || r.Probe == nil || r.Digest == r.current {
+		t.Errorf("writing the pages runs %v, and leaves %+v", got, r)
+	}
+	if got := r.begin([]string{"bench"}); len(got) != len(steps) || r.Probe != nil {
+		t.Errorf("the next run has %v, and keeps %+v", got, r.Probe)
+	}
+	if got := r.begin([]string{"bench"}); len(got) != 1 {
+		t.Errorf("the run after that has %v", got)
+	}
+}
+
 func TestParseProbeNeedsCompleteRun(t *testing.T) {
 	const one = `{"probes": [{"status": "ok"}], `
 	for text, ok := range map[string]bool{
