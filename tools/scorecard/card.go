@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -77,6 +78,7 @@ type finding struct {
 	Also       []string `json:"also,omitempty"`
 	Title      string   `json:"title"`
 	Limitation bool     `json:"limitation"`
+	Warning    bool     `json:"warning,omitempty"`
 	Advice     string   `json:"advice,omitempty"`
 	Probe      string   `json:"probe"`
 	Story      []string `json:"story,omitempty"`
@@ -175,9 +177,14 @@ func (r *row) Limitations() []finding {
 	return r.findings(func(f finding) bool { return f.Limitation })
 }
 
+// Warnings returns the findings that are warnings.
+func (r *row) Warnings() []finding {
+	return r.findings(func(f finding) bool { return f.Warning })
+}
+
 // Violations returns the violations that a bug caused.
 func (r *row) Violations(b bug) []finding {
-	return r.findings(func(f finding) bool { return !f.Limitation && slices.ContainsFunc(b.Findings, f.has) })
+	return r.findings(func(f finding) bool { return f.violates() && slices.ContainsFunc(b.Findings, f.has) })
 }
 
 // Confirmed returns the bugs that both the probes and their script have shown.
@@ -195,7 +202,7 @@ func (r *row) Model() bool { return r.Backend == simulator }
 
 // InModel returns the violations of a model.
 func (r *row) InModel() []finding {
-	return r.findings(func(f finding) bool { return r.Model() && !f.Limitation })
+	return r.findings(func(f finding) bool { return r.Model() && f.violates() })
 }
 
 // Unconfirmed returns the violations of a library that no confirmed bug explains.
@@ -205,7 +212,7 @@ func (r *row) Unconfirmed() []finding {
 	}
 	confirmed := r.Confirmed()
 	return r.findings(func(f finding) bool {
-		return !f.Limitation && !slices.ContainsFunc(confirmed, func(b bug) bool { return slices.ContainsFunc(b.Findings, f.has) })
+		return f.violates() && !slices.ContainsFunc(confirmed, func(b bug) bool { return slices.ContainsFunc(b.Findings, f.has) })
 	})
 }
 
@@ -218,4 +225,15 @@ func (f finding) kinds() (all []string) {
 	return all
 }
 
-func (f finding) has(kind string) bool { return slices.Contains(f.kinds(), kind) }
+// has reports whether a pattern matches one of the kinds of f.
+func (f finding) has(pattern string) bool {
+	return slices.ContainsFunc(f.kinds(), func(kind string) bool { return matches(pattern, kind) })
+}
+
+// matches reports whether a regular expression matches all of a kind. Findings are named after their shortest
+// script, so a pattern should name only the calls that a bug needs.
+func matches(pattern, kind string) bool {
+	return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(kind)
+}
+
+func (f finding) violates() bool { return !f.Limitation && !f.Warning }

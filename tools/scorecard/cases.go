@@ -8,8 +8,10 @@ type realBug struct {
 	broken, fixed version
 	summary       string
 	reports       []string // URLs; none if the bug has not been reported
-	// want has the kinds of the findings that are this bug. It is empty if the probes miss it.
-	want []string
+	// want has a pattern for the kind of each finding that is this bug. It is empty if the probes miss it.
+	// The findings must be violations, or with warning at least warnings.
+	want    []string
+	warning bool
 	// others explains other findings, by kind, from the library's source.
 	others map[string]string
 	// first is the result of the first run, for a case that was chosen to test the probes. It is never updated.
@@ -28,6 +30,9 @@ var (
 	}
 	pglock = library{adapter: "pglock", registry: goModules, name: "cirello.io/pglock", requires: []string{"github.com/lib/pq@v1.10.7"}, backend: "postgres"}
 )
+
+// harm is a pattern for the two faces of a lease that ends early.
+const harm = "(two-holders|lease-lost)"
 
 // Explanations that apply to several findings.
 const (
@@ -145,7 +150,7 @@ var cases = []realBug{
 		fixed:   version{number: "2.9.0", requires: six},
 		summary: "A reader waits for a writer that came later and that waits for the reader.",
 		reports: []string{"https://github.com/python-zk/kazoo/issues/649"},
-		want:    []string{"queue/no-fault/stuck"},
+		want:    []string{".*wait-shared.*/no-fault/stuck"},
 		others:  map[string]string{"acquire/late/stuck": kazooCleanup, "acquire/interrupted/stuck": kazooCleanup},
 	},
 	{
@@ -164,7 +169,7 @@ var cases = []realBug{
 		fixed:   version{number: "0.8.1"},
 		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
 		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
-		want:    []string{"expiry/no-fault/stuck"},
+		want:    []string{".*(expiry|pass|crash).*/no-fault/stuck"},
 		others:  map[string]string{"acquire/canceled/stuck": "Real, and the same bug: the lock of the canceled acquire expires, and the waiter sleeps on."},
 		first:   "at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.",
 	},
@@ -175,7 +180,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.0.0"},
 		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
 		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
-		want:    []string{"hold/no-fault/call-fails"},
+		want:    []string{"lock/any/no-wait|.*(hold|wait).*/no-fault/call-fails"},
 		others: map[string]string{
 			"release/late/two-holders": "Real, but the renewal is at fault: `SET ... XX` overwrites the next holder's id, so the late release passes its check.",
 		},
@@ -198,7 +203,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.17.1", option: "read-write"},
 		summary: "Releasing the write lock in a downgrade also stops the renewal of the read lock.",
 		reports: []string{"https://github.com/redisson/redisson/issues/4217"},
-		want:    []string{"downgrade/no-fault/lease-lost"},
+		want:    []string{".*downgrade.*/no-fault/" + harm},
 		others: map[string]string{
 			"reuse/any/lease-lost": redissonRenewsReleased, "lock/clock/lease-lost": redissonRenewsReleased,
 			"reentry/late/stuck": redissonCountsTwice, "reentry/interrupted/stuck": redissonCountsTwice,
@@ -214,7 +219,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.12.1"},
 		summary: "After one renewal has failed, the client never again renews a lock of that name.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2515"},
-		want:    []string{"reuse/any/lease-lost"},
+		want:    []string{"(reuse|retry)/any/" + harm},
 		others:  map[string]string{"acquire/canceled/stuck": "Real: the bug of R6, which was fixed later."},
 		first:   "at 59d5ab25 the run ended without a result, because the check of the server's clock failed. Only probes of the hold were run.",
 	},
@@ -225,6 +230,7 @@ var cases = []realBug{
 		fixed:   version{number: "2.9.3", option: "redis://"},
 		summary: "Releasing a read lock that was taken inside the write lock deletes both.",
 		reports: []string{"https://github.com/redisson/redisson/issues/891"},
+		want:    []string{".*reenter-shared.*/no-fault/" + harm},
 	},
 	{
 		id:      "R17",
@@ -233,6 +239,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.8.1", option: "read-write", standIn: "URIBuilder.java"},
 		summary: "The release of a later reader deletes the lock of an earlier one that has been renewed.",
 		reports: []string{"https://github.com/redisson/redisson/issues/1604"},
+		want:    []string{".*-shared.*-shared.*/no-fault/" + harm},
 	},
 	{
 		id:      "R18",
@@ -241,6 +248,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.14.0"},
 		summary: "After a renewal has failed, the client's next lease of that name is never renewed.",
 		reports: []string{"https://github.com/redisson/redisson/issues/3194"},
+		want:    []string{"(reuse|retry)/any/" + harm},
 	},
 	{
 		id:      "R19",
@@ -249,6 +257,7 @@ var cases = []realBug{
 		fixed:   version{number: "1.3.0", option: "try"},
 		summary: "A client that only tries never takes over from a holder that has died.",
 		reports: []string{"https://github.com/awslabs/amazon-dynamodb-lock-client/issues/44"},
+		want:    []string{".*crash.*/no-fault/(stuck|no-recovery|not-freed)"},
 	},
 	{
 		id:      "R20",
@@ -257,6 +266,7 @@ var cases = []realBug{
 		fixed:   version{number: "7.2.0"},
 		summary: "A release that is canceled forgets its token, so it cannot be repeated.",
 		reports: []string{"https://github.com/redis/redis-py/issues/3900"},
+		want:    []string{"(release/canceled|.*release.*/after-fault)/(not-freed|stuck|call-fails)"},
 	},
 	{
 		id:      "R21",
@@ -265,6 +275,8 @@ var cases = []realBug{
 		fixed:   version{number: "v1.13.0"},
 		summary: "One serialization failure of a heartbeat ends the lease, although it may be retried.",
 		reports: []string{"https://github.com/cirello-io/pglock/issues/40"},
+		want:    []string{"lock/any/lease-dropped"},
+		warning: true,
 	},
 	{
 		id:      "R22",
@@ -273,6 +285,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.16.7", option: "replica"},
 		summary: "An acquire waits for the replica, but succeeds even if none has acknowledged it.",
 		reports: []string{"https://github.com/redisson/redisson/issues/3994"},
+		want:    []string{"server/server-loses-writes/broken-contract"},
 	},
 	{
 		id:      "R23",
@@ -281,6 +294,7 @@ var cases = []realBug{
 		fixed:   version{number: "5.7.0"},
 		summary: "After an outage that is longer than its session, a LeaderLatch leads on the node of its old session.",
 		reports: []string{"https://github.com/apache/curator/issues/1211"},
+		want:    []string{"acquire/server/two-holders"},
 	},
 	{
 		id:      "R24",
@@ -288,6 +302,7 @@ var cases = []realBug{
 		broken:  version{number: "v1.34.5"},
 		summary: "A holder that is cut off is not told of the loss for minutes.",
 		reports: []string{"https://github.com/hashicorp/consul/issues/18271"},
+		want:    []string{"renewal/any/(never-told|told-late)"},
 	},
 	{
 		id:      "R25",
@@ -295,11 +310,14 @@ var cases = []realBug{
 		broken:  version{number: "0.4.2"},
 		summary: "A put that is repeated is refused by its own lock, which then stays for a lease.",
 		reports: []string{"https://github.com/awslabs/git-remote-s3/pull/67"},
+		want:    []string{"acquire/any/blocked"},
+		warning: true,
 	},
 	{
 		id:      "R26",
 		library: redisson,
 		broken:  version{number: "4.8.0", option: "read-write"},
 		summary: "Releasing a read lock that was taken inside the write lock stops the renewal of the write lock.",
+		want:    []string{".*reenter-shared.*/no-fault/" + harm},
 	},
 }

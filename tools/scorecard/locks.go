@@ -43,8 +43,8 @@ type lock struct {
 // A bug is the cause of one or more violations. Text may have `code` in backquotes.
 type bug struct {
 	Title string `json:"title"`
-	// Findings are the kinds of the violations that it causes. A bug that no probe reports as a violation has
-	// none. It is counted separately.
+	// Findings are patterns for the kinds of the violations that it causes. A bug that no probe reports as a
+	// violation has none. It is counted separately.
 	Findings []string `json:"findings,omitempty"`
 	Cause    string   `json:"cause"`
 	// Script is a file in confirm/ID.

@@ -77,13 +77,8 @@ func (p *probeResult) undecided() error {
 	return errors.New("no verdict: " + p.Message)
 }
 
-// find returns the finding with the given kind, or nil.
-func (p *probeResult) find(kind string) *finding {
-	if i := slices.IndexFunc(p.Findings, func(f finding) bool { return f.has(kind) }); i >= 0 {
-		return &p.Findings[i]
-	}
-	return nil
-}
+// counts reports whether a finding is grave enough to be the bug.
+func (b realBug) counts(f finding) bool { return f.violates() || f.Warning && b.warning }
 
 // check returns an error unless the broken version has every expected finding, and the fixed one none.
 func (r caseResult) check() error {
@@ -92,10 +87,11 @@ func (r caseResult) check() error {
 	}
 	var problems []error
 	for _, id := range r.want {
-		if r.inBroken.find(id) == nil {
+		shows := func(f finding) bool { return r.counts(f) && f.has(id) }
+		if !slices.ContainsFunc(r.inBroken.Findings, shows) {
 			problems = append(problems, fmt.Errorf("%s: %w: %s is not in the broken version", r.id, errUnexpected, id))
 		}
-		if r.inFixed.find(id) != nil {
+		if slices.ContainsFunc(r.inFixed.Findings, shows) {
 			problems = append(problems, fmt.Errorf("%s: %w: %s is in the fixed version", r.id, errUnexpected, id))
 		}
 	}
@@ -106,7 +102,8 @@ const casesHeader = `# Reported bugs in real lock libraries
 
 %s wrote this on %s at commit %s, on %d cores. Each version is installed from its registry and
 probed once through an [adapter](../adapters/libraries) that declares no promises, with no flag but the backend and the subject.
-R1 to R10 were known when the probes were designed. The later cases were chosen to test them, and each has the result of its first run.
+R1 to R10 were known when the probes were designed. The later cases were chosen to test them, and R11 to R15 have the result of their first run.
+R16 to R25 were missed at first, and the probes were then widened. R26 was found by a generated script.
 
 | case | library | broken | fixed | seconds | result |
 | --- | --- | --- | --- | --- | --- |
@@ -155,7 +152,7 @@ func (r caseResult) writeSection(b *strings.Builder) {
 			}
 			listed = append(listed, kind)
 			cause, title := cmp.Or(r.others[kind], "not examined"), f.Title
-			if slices.Contains(r.want, kind) {
+			if r.counts(f) && slices.ContainsFunc(r.want, func(pattern string) bool { return matches(pattern, kind) }) {
 				cause = "**the reported bug**"
 			} else if f.Limitation && r.others[kind] == "" {
 				cause = "[by design](../docs/guides/probe.md#results)"
@@ -181,11 +178,15 @@ func (r caseResult) writeSection(b *strings.Builder) {
 }
 
 // foundBy names the probe that showed a finding, for a table.
-func (p *probeResult) foundBy(id string) string {
-	f := p.find(id)
-	switch {
-	case f == nil:
+func (p *probeResult) foundBy(kind string) string {
+	i := slices.IndexFunc(p.Findings, func(f finding) bool { return slices.Contains(f.kinds(), kind) })
+	if i < 0 {
 		return "not found"
+	}
+	f := p.Findings[i]
+	switch {
+	case f.Warning:
+		return "`" + f.Probe + "` (warning)"
 	case f.Limitation:
 		return "`" + f.Probe + "` (limitation)"
 	}

@@ -31,6 +31,27 @@ func TestCaseCheck(t *testing.T) {
 	}
 }
 
+func TestCaseNeedsPatternAndGrade(t *testing.T) {
+	const id = "A.acquire+A.downgrade/no-fault/stuck"
+	for _, c := range []struct {
+		f           finding
+		warning, ok bool
+	}{
+		{finding{ID: id}, false, true},
+		{finding{ID: "a", Also: []string{id + ":probe"}}, false, true},
+		{finding{ID: id + "-not"}, false, false},
+		{finding{ID: id, Warning: true}, false, false},
+		{finding{ID: id, Warning: true}, true, true},
+		{finding{ID: id, Limitation: true}, true, false},
+	} {
+		b := realBug{want: []string{".*downgrade/no-fault/stuck"}, warning: c.warning}
+		err := caseResult{realBug: b, inBroken: &probeResult{Findings: []finding{c.f}}, inFixed: runWith()}.check()
+		if (err == nil) != c.ok {
+			t.Errorf("%+v: got error %v", c, err)
+		}
+	}
+}
+
 func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
 	found := caseResult{realBug: cases[0], inBroken: runWith("a", "b"), inFixed: runWith("b", "c")}
 	found.want, found.others = []string{"a"}, map[string]string{"b": "it is real"}
@@ -72,6 +93,11 @@ func TestCasesAreComplete(t *testing.T) {
 	for i, b := range cases {
 		if b.id != fmt.Sprint("R", i+1) || len(b.reports) == 0 && b.fixed.number != "" || b.broken.String() == b.fixed.String() {
 			t.Errorf("case %d is out of order, or lacks a report or a fixed version: %+v", i+1, b)
+		}
+		for _, pattern := range b.want {
+			if matches(pattern, "") {
+				t.Errorf("%s: %q matches nothing in particular", b.id, pattern)
+			}
 		}
 		if _, err := os.Stat(filepath.Join(root, b.library.adapterFile())); err != nil {
 			t.Errorf("%s: %v", b.id, err)

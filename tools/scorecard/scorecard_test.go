@@ -52,7 +52,7 @@ func TestBugsHaveEvidence(t *testing.T) {
 }
 
 func TestVerdict(t *testing.T) {
-	violation := &probeResult{Verdict: "violation", Findings: []finding{{ID: "a"}, {ID: "b"}, {ID: "c", Limitation: true}}}
+	violation := &probeResult{Verdict: "violation", Findings: []finding{{ID: "a"}, {ID: "b"}, {ID: "c", Limitation: true}, {ID: "d", Warning: true}}}
 	both := []bug{{Findings: []string{"a", "b"}, Script: "s", Status: reported}}
 	seen := map[string]string{"s": "two holders"}
 	for want, r := range map[string]row{
