@@ -64,7 +64,7 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 
 // isInstant reports whether f is over once it has fired.
 func isInstant(f fault.Fault) bool {
-	return f.Kind == fault.TargetedReset || f.Kind == fault.TargetedReject
+	return f.Kind == fault.TargetedReset || f.Kind == fault.TargetedReject || f.Kind == fault.TargetedConflict
 }
 
 // faultOp returns the operation that records f. A crash has none: the client records it.

@@ -350,7 +350,7 @@ func (l storyLine) hit(q *wire.Request, s scenario.Scenario) []storyLine {
 	first, second := l, l
 	first.notes = append(slices.Clip(l.notes), hitNote(q.Fault, before))
 	switch {
-	case q.Fault == fault.TargetedReject:
+	case q.Fault == fault.TargetedReject || q.Fault == fault.TargetedConflict:
 		return []storyLine{first}
 	case before:
 		first.at, first.reply, first.answered, first.undelivered, first.unanswered = q.Sent, "", 0, true, true
@@ -377,6 +377,7 @@ func hitNote(k fault.Kind, before bool) string {
 		fault.TargetedLoseReply:   {"applied, reply lost", "applied, reply lost"},
 		fault.TargetedReset:       {"not delivered: connection reset", "applied, then connection reset"},
 		fault.TargetedReject:      {"injected error", "injected error"},
+		fault.TargetedConflict:    {"injected error", "injected error"},
 		fault.TargetedPartition:   {"not delivered: cut off", "applied, then cut off"},
 		fault.TargetedPause:       {"paused before sending", "applied, then paused"},
 		fault.TargetedCrash:       {"never sent", "applied"},

@@ -17,7 +17,7 @@ type api interface {
 	request(r *http.Request, body []byte) Request
 	reply(status int, header http.Header, body []byte) string
 	// rejection returns a response that says that the request was not applied and may be retried.
-	// conflict selects the one for contention. The status is 0 if the request cannot have it.
+	// conflict selects the one for contention.
 	rejection(conflict bool) (status int, contentType, body string)
 }
 
@@ -32,6 +32,12 @@ func apiOf(r *http.Request) api {
 		consul: consulPath().MatchString(r.URL.Path), s3: isS3(r),
 		conditionalWrite: r.Method != http.MethodGet && r.Method != http.MethodHead && r.Header.Get("If-Match")+r.Header.Get("If-None-Match") != "",
 	}
+}
+
+// hasConflict reports whether a request can get an error for contention. In DynamoDB only a write can.
+func hasConflict(a api) bool {
+	d, ok := a.(dynamoDB)
+	return !ok || slices.Contains([]string{"PutItem", "UpdateItem", "DeleteItem"}, d.op)
 }
 
 func isS3(r *http.Request) bool {
@@ -203,9 +209,6 @@ func (d dynamoDB) reply(status int, _ http.Header, body []byte) string {
 
 func (d dynamoDB) rejection(conflict bool) (status int, contentType, body string) {
 	if conflict {
-		if !slices.Contains([]string{"PutItem", "UpdateItem", "DeleteItem"}, d.op) {
-			return 0, "", ""
-		}
 		return http.StatusBadRequest, "application/x-amz-json-1.0",
 			`{"__type":"com.amazonaws.dynamodb.v20120810#TransactionConflictException","message":"Transaction is ongoing for the item"}`
 	}

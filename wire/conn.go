@@ -79,6 +79,17 @@ type rejecter interface {
 	reject(c *Conn, i int, conflict bool) (reply []byte, text string)
 }
 
+// A conflicter is a rejecter whose protocol has an error for contention.
+type conflicter interface {
+	// conflicts reports whether a request can get that error.
+	conflicts(op string, detail any) bool
+}
+
+func (c *Conn) conflicts(op string, detail any) bool {
+	d, ok := c.decoder.(conflicter)
+	return ok && d.conflicts(op, detail)
+}
+
 // message is a frame without its bytes.
 type message struct {
 	size          int // or incomplete, or invalid
@@ -189,7 +200,7 @@ func (c *Conn) reject(id ID, conflict bool) (reply []byte, ok bool) {
 	defer c.mu.Unlock()
 	r, ok := c.decoder.(rejecter)
 	i := c.index(id)
-	if !ok || i < 0 || c.pending[i].committed {
+	if !ok || i < 0 || c.pending[i].committed || conflict && !c.conflicts(c.pending[i].op, c.pending[i].detail) {
 		return nil, false
 	}
 	reply, text := r.reject(c, i, conflict)
@@ -275,6 +286,7 @@ func (c *Conn) tell(r Request) ID {
 
 // ask logs a request and adds it to those that await a reply.
 func (c *Conn) ask(r Request, detail any) ID {
+	r.Conflicts = c.conflicts(r.Op, detail)
 	id := c.tell(r)
 	if len(c.pending) >= maxPending {
 		// Forgetting one would shift all later replies.

@@ -306,6 +306,9 @@ func TestConflict(t *testing.T) {
 			if got := s.log.Get(id).Reply; got != c.want || ok != (c.want != "") || !bytes.Contains(reply, []byte(c.part)) {
 				t.Fatalf("Conflict = %q, %v and logged %q, want %q", reply, ok, got, c.want)
 			}
+			if got := s.log.Get(id).Conflicts; got != ok {
+				t.Errorf("Conflicts = %v, want %v", got, ok)
+			}
 			if got := string(s.Withdraw(nil)); !strings.Contains(got, c.instead) || (got == "") != (c.instead == "") {
 				t.Errorf("the server gets %q, want %q", got, c.instead)
 			}

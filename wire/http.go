@@ -204,15 +204,17 @@ func (d *http1) continueBody(c *Conn, b []byte) message {
 	return message{size: size, continues: body.id}
 }
 
+func (*http1) conflicts(_ string, detail any) bool {
+	call, ok := detail.(httpCall)
+	return ok && hasConflict(call.api)
+}
+
 func (d *http1) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	call, ok := c.pending[i].detail.(httpCall)
 	if !ok || i > 0 || d.body != nil {
 		return nil, ""
 	}
 	status, contentType, body := call.api.rejection(conflict)
-	if status == 0 {
-		return nil, ""
-	}
 	reply = fmt.Appendf(nil, "HTTP/1.1 %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n", statusText(status), contentType, len(body))
 	if status == http.StatusTooManyRequests {
 		reply = append(reply, "Retry-After: 1\r\n"...)

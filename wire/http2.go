@@ -246,17 +246,19 @@ func (d *http2) close(c *Conn, s *http2Stream) {
 	delete(d.streams, s.number)
 }
 
+func (*http2) conflicts(_ string, detail any) bool {
+	s, ok := detail.(*http2Stream)
+	return ok && s.method == "" && hasConflict(apiOf(s.request))
+}
+
 func (d *http2) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	s, ok := c.pending[i].detail.(*http2Stream)
 	if !ok || s.method != "" || !d.answered {
 		return nil, ""
 	}
+	delete(d.streams, s.number)
 	call := s.response.call
 	status, contentType, body := call.api.rejection(conflict)
-	if status == 0 {
-		return nil, ""
-	}
-	delete(d.streams, s.number)
 	text = call.api.reply(status, nil, []byte(body))
 	if call.method == http.MethodHead {
 		body = ""

@@ -27,6 +27,8 @@ type Request struct {
 	Reply string `json:"reply,omitempty"`
 	// Opaque reports that the protocol is unknown or encrypted.
 	Opaque bool `json:"opaque,omitempty"`
+	// Conflicts reports that the request can get its protocol's error for contention; see [Conn.Conflict].
+	Conflicts bool `json:"-"`
 	// Background reports that the request only sets up or maintains its connection: a handshake, a
 	// login or a ping. A targeted fault never counts it.
 	Background bool `json:"background,omitempty"`

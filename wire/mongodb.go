@@ -157,8 +157,12 @@ func mongoResult(op string, reply bsonFields) string {
 	return cmp.Or(strings.Replace(result.String(), "lastErrorObject: ", "", 1), "OK")
 }
 
+func (mongoDB) conflicts(op string, _ any) bool {
+	return slices.Contains([]string{"insert", "update", "delete", "findandmodify"}, strings.ToLower(op))
+}
+
 // reject answers with an error that the specification of retryable reads lists, and after which a
-// driver keeps its connection. Only a write can have a conflict.
+// driver keeps its connection.
 func (mongoDB) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	text, fields := "error ExceededTimeLimit", "\x10code\x00\x06\x01\x00\x00"+
 		"\x02codeName\x00\x12\x00\x00\x00ExceededTimeLimit\x00"+"\x02errmsg\x00\x0a\x00\x00\x00timed out\x00"
@@ -166,7 +170,6 @@ func (mongoDB) reject(c *Conn, i int, conflict bool) (reply []byte, text string)
 	if conflict {
 		text, fields = "error WriteConflict", "\x10code\x00\x70\x00\x00\x00"+
 			"\x02codeName\x00\x0e\x00\x00\x00WriteConflict\x00"+"\x02errmsg\x00\x0f\x00\x00\x00write conflict\x00"
-		ok = ok && slices.Contains([]string{"insert", "update", "delete", "findandmodify"}, strings.ToLower(c.pending[i].op))
 	}
 	if !ok || i > 0 {
 		return nil, ""

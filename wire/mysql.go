@@ -454,6 +454,8 @@ func (s *myStatement) readRow(b reader) (values []string) {
 	return values
 }
 
+func (*mySQL) conflicts(op string, _ any) bool { return slices.Contains(dataVerbs, op) }
+
 // reject answers with ER_LOCK_WAIT_TIMEOUT. It undoes only its statement, so a transaction goes on.
 // A conflict is ER_LOCK_DEADLOCK, which rolls the transaction back.
 func (d *mySQL) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
@@ -463,9 +465,6 @@ func (d *mySQL) reject(c *Conn, i int, conflict bool) (reply []byte, text string
 		return nil, ""
 	}
 	if conflict {
-		if !slices.Contains(dataVerbs, c.pending[i].op) {
-			return nil, ""
-		}
 		body = "\xff\xbd\x04#40001Deadlock found when trying to get lock; try restarting transaction"
 		query := "ROLLBACK"
 		if d.capabilities&myQueryAttributes != 0 {

@@ -227,11 +227,11 @@ func natsEntry(revision string, m natsMessage) string {
 }
 
 // reject answers as the server does while a stream has no leader.
-func (d *nats) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
+func (d *nats) reject(c *Conn, i int, _ bool) (reply []byte, text string) {
 	const status = "NATS/1.0 503\r\n\r\n"
 	to, ok := c.pending[i].detail.(inbox)
 	at := slices.IndexFunc(d.subscriptions, func(s subscription) bool { return s.matches(string(to)) })
-	if !ok || conflict || !d.noResponders || at < 0 {
+	if !ok || !d.noResponders || at < 0 {
 		return nil, ""
 	}
 	reply = fmt.Appendf(nil, "HMSG %s %s %d %[3]d\r\n%s\r\n", to, d.subscriptions[at].sid, len(status), status)

@@ -309,22 +309,24 @@ func pgFields(body reader) map[byte]string {
 	return fields
 }
 
+func (d *postgres) conflicts(op string, _ any) bool {
+	return slices.Contains(dataVerbs, op) || d.status == pgInTransaction && (op == "COMMIT" || op == "END")
+}
+
 // reject fails a request as if its first message had. Within a transaction only a conflict does.
 func (d *postgres) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	const serialization, concurrent = "40001", "could not serialize access due to concurrent update"
-	op := c.pending[i].op
-	commits := op == "COMMIT" || op == "END"
 	switch {
 	case i > 0:
 	case !conflict && d.status == pgIdle:
 		return pgError("53200", "out of memory", pgIdle)
 	case !conflict:
-	case d.status == pgIdle && slices.Contains(dataVerbs, op):
+	case d.status == pgIdle:
 		return pgError(serialization, concurrent, pgIdle)
-	case d.status == pgInTransaction && slices.Contains(dataVerbs, op):
+	case d.status == pgInTransaction && slices.Contains(dataVerbs, c.pending[i].op):
 		c.substitute = pgMessage('Q', "DO 'BEGIN RAISE serialization_failure; END'\x00")
 		return pgError(serialization, concurrent, pgFailed)
-	case d.status == pgInTransaction && commits:
+	case d.status == pgInTransaction:
 		c.substitute = pgMessage('Q', "ROLLBACK\x00")
 		return pgError(serialization, concurrent, pgIdle)
 	}

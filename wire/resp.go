@@ -233,6 +233,8 @@ func (d *resp) unsolicited(c *Conn, v respValue) bool {
 	return false
 }
 
+func (*resp) conflicts(string, any) bool { return true }
+
 func (*resp) reject(_ *Conn, i int, conflict bool) (reply []byte, text string) {
 	const busy = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
 	if i > 0 {

@@ -217,9 +217,9 @@ func zkStat(b *reader) string {
 	return fmt.Sprint("version ", b.int(4))
 }
 
-func (*zooKeeper) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
+func (*zooKeeper) reject(c *Conn, i int, _ bool) (reply []byte, text string) {
 	xid, ok := c.pending[i].detail.(int64)
-	if !ok || conflict || slices.ContainsFunc(c.pending[:i], func(p call) bool { return p.op != "ping" }) {
+	if !ok || slices.ContainsFunc(c.pending[:i], func(p call) bool { return p.op != "ping" }) {
 		return nil, ""
 	}
 	// The zxid is 0, which clients ignore.

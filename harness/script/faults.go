@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // A Fault is one way to disturb the victim.
@@ -34,6 +35,11 @@ func (s Site) AtRequest() bool { return s.Inject.Selector.Moment != "" }
 
 // Answers reports whether the world replies in place of the server, for which it must know the protocol.
 func (s Site) Answers() bool { return s.Inject.Kind == fault.TargetedReject }
+
+// Fits reports whether the fault can fire at a request. Only some have an error for contention.
+func (s Site) Fits(q wire.Request) bool {
+	return s.Inject.Kind != fault.TargetedConflict || q.Conflicts
+}
 
 // Selects reports whether the site is in a step.
 func (s Site) Selects(step Step) bool {
@@ -125,6 +131,7 @@ func faults() []Fault {
 		{"reset-request", Interrupted, []Site{sent(fault.TargetedReset)}, goOn()},
 		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
 		{"error-reply", Interrupted, []Site{sent(fault.TargetedReject)}, goOn()},
+		{"conflict-reply", Interrupted, []Site{sent(fault.TargetedConflict)}, goOn()},
 		{"partition", Interrupted, []Site{
 			applied(fault.TargetedPartition), holding(fault.Partition), client(fault.Partition, 0, StepWaiting),
 		}, contend()},
