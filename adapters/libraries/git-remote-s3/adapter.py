@@ -1,6 +1,7 @@
 """The lock that git-remote-s3 takes on a ref: an object in S3 with a fixed lease."""
 import lockproof
 
+import math
 import os
 
 import botocore.exceptions
@@ -15,7 +16,7 @@ class GitRemoteS3(lockproof.Adapter):
     def connect(self):
         os.environ.update(AWS_ENDPOINT_URL="http://" + self.env.address, AWS_DEFAULT_REGION="us-east-1",
                           AWS_ACCESS_KEY_ID=self.env.user, AWS_SECRET_ACCESS_KEY=self.env.password,
-                          GIT_REMOTE_S3_LOCK_TTL_SECONDS=str(int(self.env.ttl)))
+                          GIT_REMOTE_S3_LOCK_TTL_SECONDS=str(math.ceil(self.env.ttl) + 1))  # S3 rounds an object's time down
         self.remote = S3Remote("s3", None, self.env.namespace, "repo")
 
     def try_acquire(self, call):
