@@ -189,7 +189,8 @@ func (g *group) rank() int {
 
 // id returns the Finding.ID of g.
 func (e *engine) id(g *group) string {
-	if g.grade != Violation || g.trigger == script.NoFault && g.call == g.entries[0].probe.Name() {
+	// Which probe is followed up may vary between runs.
+	if g.grade != Violation || g.followsUp() || g.trigger == script.NoFault && g.call == g.entries[0].probe.Name() {
 		return g.kind()
 	}
 	id := g.kind() + ":" + g.entries[0].probe.Name()

@@ -54,8 +54,8 @@ func TestRenewalLaterThanMeasuredIsProbed(t *testing.T) {
 // A script that ends early shows no requests of its later steps.
 func TestStepNeverSeenIsNotReached(t *testing.T) {
 	subject := toy{releaseHangs: true}.subject()
-	s := run(t, subject, watchable, probe.Config{Only: []string{"acquire/1/crash", "release/"}})
-	if !slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.What, "release/") }) || s.Incomplete == "" {
+	s := run(t, subject, watchable, probe.Config{Only: []string{"acquire/1/crash", "A.acquire+A.release+A.acquire/"}})
+	if !slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.What, "A.acquire+A.release+A.acquire") }) || s.Incomplete == "" {
 		t.Errorf("not tested: %v; incomplete: %q", s.NotTested, s.Incomplete)
 	}
 	if s = run(t, subject, watchable, probe.Config{Only: []string{"acquire/1/crash"}}); s.Incomplete != "" {

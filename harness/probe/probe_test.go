@@ -124,13 +124,13 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{readThenRemove: true, noDeadline: true}, "release/late/two-holders", ""},
 		{toy{ownerIsClient: true}, "release/late/two-holders", ""},
 		{toy{ownerIsClient: true, noDeadline: true}, "release/late/two-holders", ""},
-		{toy{renews: true, renewsLatestOnly: true}, "two-locks/no-fault/lease-lost", "two-locks"},
-		{toy{renews: true, noDeadline: true, renewsLatestOnly: true}, "two-locks/no-fault/two-holders", "two-locks"},
-		{toy{releaseNothing: true}, "turn/no-fault/not-freed", "turn"},
+		{toy{renews: true, renewsLatestOnly: true}, "A.acquire+A.acquire-other/no-fault/lease-lost", ""},
+		{toy{renews: true, noDeadline: true, renewsLatestOnly: true}, "A.acquire+A.acquire-other/no-fault/two-holders", ""},
+		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
-		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/cancel-reply"},
-		{toy{renews: true, renewsAfterRelease: true}, "turn/no-fault/requests-continue", "turn"},
+		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/cancel-early"},
+		{toy{renews: true, renewsAfterRelease: true}, "A.acquire/no-fault/requests-continue", ""},
 		{toy{renews: true, noDeadline: true, renewerDies: true}, "reuse/any/two-holders", ""},
 		{toy{renews: true, renewerDies: true}, "reuse/any/lease-lost", ""},
 		{toy{renews: true, renewerDies: true, session: true}, "reuse/any/lease-lost", ""},
@@ -139,13 +139,13 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{watches: true, watchesTooLate: true}, "acquire/late/missed-release", "wait/2/turn/leaves"},
 		{toy{hangsAfterError: true}, "release/interrupted/call-hangs", ""},
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
-		{toy{reentrant: true, innerReleaseFrees: true}, "reenter/no-fault/two-holders", "reenter"},
-		{toy{renews: true, noDeadline: true, renewsOnce: true}, "hold/no-fault/two-holders", "hold"},
-		{toy{manual: true, renewalOnlyReads: true}, "extend/no-fault/two-holders", "extend"},
-		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "extend/no-fault/two-holders", "extend"},
-		{toy{renews: true, wakeUpIsHandOff: true}, "give-up/no-fault/two-holders", "give-up"},
-		{toy{failsSometimes: true}, "turn/no-fault/call-fails", "turn"},
-		{toy{renews: true, waitFails: true}, "hold/no-fault/call-fails", "hold"},
+		{toy{reentrant: true, innerReleaseFrees: true}, "A.acquire+A.reenter/no-fault/two-holders", ""},
+		{toy{renews: true, noDeadline: true, renewsOnce: true}, "A.acquire/no-fault/two-holders", ""},
+		{toy{manual: true, renewalOnlyReads: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},
+		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},
+		{toy{renews: true, wakeUpIsHandOff: true}, "A.acquire+B.wait+C.wait+C.cancel/no-fault/two-holders", ""},
+		{toy{failsSometimes: true}, "A.acquire/no-fault/call-fails", ""},
+		{toy{renews: true, waitFails: true}, "B.acquire+A.wait/no-fault/call-fails", ""},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {
 		t.Run(c.id, func(t *testing.T) {
@@ -186,7 +186,7 @@ func TestSessionExcusesOnlyItsOwnExpiry(t *testing.T) {
 	}{
 		{toy{sessionEndsUnseen: true}, "renewal/any/never-told", "acquire/1/partition"},
 		{toy{renewerDies: true}, "reuse/any/two-holders", "hold/0/partition"},
-		{toy{ownerIsClient: true}, "release/late/two-holders", "hold/0/partition/lookalike"},
+		{toy{ownerIsClient: true}, "release/late/two-holders", "hold/0/partition/l"},
 	} {
 		c.toy.session, c.toy.renews, c.toy.noDeadline, c.toy.signals = true, true, true, true
 		subject := c.toy.subject()
@@ -201,8 +201,8 @@ func TestSessionExcusesOnlyItsOwnExpiry(t *testing.T) {
 // The release is also late after a clock fault, which is then not the cause.
 func TestOneBugIsOneFinding(t *testing.T) {
 	s := run(t, toy{releaseAnyLease: true}.subject(), watchable, probe.Config{})
-	if got := ids(s, false); !slices.Equal(got, []string{"release/late/two-holders"}) {
-		t.Errorf("violations %q", got)
+	if s.Findings[0].Kind != "release/late/two-holders" || slices.ContainsFunc(s.Findings[1:], probe.Finding.Fails) {
+		t.Errorf("violations %q", ids(s, false))
 	}
 }
 
@@ -246,7 +246,7 @@ func TestSetupErrors(t *testing.T) {
 			t.Errorf("got %v, want a set-up error with %q", err, want)
 		}
 	}
-	if _, err := probe.Run(t.Context(), toy{}.subject(), watchable, probe.Config{Only: []string{"turn", "relaese"}}); err == nil {
+	if _, err := probe.Run(t.Context(), toy{}.subject(), watchable, probe.Config{Only: []string{"once", "relaese"}}); err == nil {
 		t.Error("a prefix that selects nothing was accepted")
 	}
 }
@@ -254,7 +254,7 @@ func TestSetupErrors(t *testing.T) {
 func TestInterruptedRunIsNotOK(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	s, err := probe.Run(ctx, toy{}.subject(), watchable, probe.Config{Progress: func(p probe.Progress) {
-		if p.Done == 5 {
+		if p.Done >= 50 {
 			cancel()
 		}
 	}})
@@ -315,7 +315,7 @@ func TestDowngradeMustNotLetGo(t *testing.T) {
 
 func TestLiveProbesShareClients(t *testing.T) {
 	slow.Test(t)
-	c := probe.Config{Backends: []backend.Kind{backend.Memory()}, Only: []string{"release", "turn"}}
+	c := probe.Config{Backends: []backend.Kind{backend.Memory()}, Only: []string{"release/1/turn", "release/1/pause", "release/1/reset-reply", "once"}}
 	s := run(t, builtIn(t, "reference"), scenario.Scenario{Backend: "memory"}, c)
 	if len(s.Findings) > 0 || s.Count(harness.ProbeOK) == 0 {
 		t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(harness.ProbeOK))
@@ -397,7 +397,9 @@ func TestOnlySelectsByName(t *testing.T) {
 	} {
 		var got []string
 		for _, r := range run(t, toy{}.subject(), watchable, probe.Config{Only: []string{name}}).Probes {
-			got = append(got, r.Scenario.Probe.Name())
+			if p := r.Scenario.Probe; p.Then == "" && p.Second.Fault == "" {
+				got = append(got, p.Name())
+			}
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s selects %q, want %q", name, got, want)

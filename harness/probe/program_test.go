@@ -171,6 +171,16 @@ func probeProgram(ctx context.Context, t *testing.T, quirk string, c probe.Confi
 	return s, len(files), err
 }
 
+// firstRequests selects some faults at the first requests, without their continuations.
+var firstRequests = func() (names []string) {
+	for _, step := range []string{"acquire", "release"} {
+		for _, f := range []string{"delay-request", "turn", "delay-reply", "lose-request", "lose-reply", "reset-request", "reset-reply", "partition"} {
+			names = append(names, step+"/1/"+f)
+		}
+	}
+	return names
+}()
+
 func hasNote(s *probe.Summary, text string) bool {
 	return slices.ContainsFunc(s.Notes, func(note string) bool { return strings.Contains(note, text) })
 }
@@ -186,7 +196,7 @@ func TestProgramsShareProcessesIfTheyCan(t *testing.T) {
 		"one client": {false, ""},
 	} {
 		t.Run(quirk, func(t *testing.T) {
-			s, processes, err := probeProgram(t.Context(), t, quirk, probe.Config{Only: []string{"acquire/1/", "release/1/"}})
+			s, processes, err := probeProgram(t.Context(), t, quirk, probe.Config{Only: firstRequests})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -202,7 +212,7 @@ func TestProgramsShareProcessesIfTheyCan(t *testing.T) {
 }
 
 func TestProcessThatDiesFailsOnlyItsOwnProbes(t *testing.T) {
-	s, _, err := probeProgram(t.Context(), t, "dies", probe.Config{Only: []string{"release/1/reset-request", "queue-www", "hold", "two-locks"}})
+	s, _, err := probeProgram(t.Context(), t, "dies", probe.Config{Only: []string{"release/1/reset-request", "A.acquire+B.wait+C.wait", "hold", "A.acquire+A.acquire-other"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +225,7 @@ func TestProcessThatDiesFailsOnlyItsOwnProbes(t *testing.T) {
 }
 
 func TestFindingThatNeedsEarlierProbesSaysSo(t *testing.T) {
-	s, _, err := probeProgram(t.Context(), t, "breaker", probe.Config{Only: []string{"acquire/1/", "release/1/"}})
+	s, _, err := probeProgram(t.Context(), t, "breaker", probe.Config{Only: firstRequests})
 	if err != nil || len(s.Findings) == 0 {
 		t.Fatalf("%v, %+v", err, s)
 	}

@@ -230,7 +230,7 @@ var cases = []realBug{
 		fixed:   version{number: "2.9.3", option: "redis://"},
 		summary: "Releasing a read lock that was taken inside the write lock deletes both.",
 		reports: []string{"https://github.com/redisson/redisson/issues/891"},
-		want:    []string{".*reenter-shared.*/no-fault/" + harm},
+		want:    []string{".*read-in-write.*/no-fault/" + harm},
 	},
 	{
 		id:      "R17",
@@ -318,6 +318,6 @@ var cases = []realBug{
 		library: redisson,
 		broken:  version{number: "4.8.0", option: "read-write"},
 		summary: "Releasing a read lock that was taken inside the write lock stops the renewal of the write lock.",
-		want:    []string{".*reenter-shared.*/no-fault/" + harm},
+		want:    []string{".*read-in-write.*/no-fault/" + harm},
 	},
 }
