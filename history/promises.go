@@ -93,6 +93,9 @@ type Promises struct {
 	// store, even if that has crashed or given up. A client then counts as waiting only if its tries
 	// are at most a TTL apart, and an acquire with a wait limit may take over ahead of the queue.
 	HandsOver bool
+	// Replicated promises that the lock is granted only once a replica of the server has the grant, so that a
+	// failover does not lose it. Only probes check it.
+	Replicated bool
 	// RenewalOff promises that a lease can be acquired without automatic renewal, and then
 	// expires by its holder's clock. Without it, the workload lets no lease expire.
 	RenewalOff bool
@@ -231,6 +234,7 @@ type promisesJSON struct {
 	FairAfter      Duration     `json:"fair_after,omitzero"`
 	FairPerClient  bool         `json:"fair_per_client,omitempty"`
 	HandsOver      bool         `json:"hands_over,omitempty"`
+	Replicated     bool         `json:"replicated,omitempty"`
 	RenewalOff     bool         `json:"renewal_off,omitempty"`
 	FencedOnly     bool         `json:"fenced_only,omitempty"`
 	Requests       *budgetJSON  `json:"requests,omitempty"`
@@ -265,7 +269,7 @@ func (p Promises) toJSON() *promisesJSON {
 		FairAfter: Duration(p.FairAfter), HandOff: Duration(p.HandOff), TasksEnd: Duration(p.TasksEnd), Exact: p.Exact,
 		FairPerClient: p.FairPerClient, Recovery: Duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
 		MaxRoundTrip: Duration(p.MaxRoundTrip), MaxQuietRoundTrip: Duration(p.MaxQuietRoundTrip),
-		MaxOutage: Duration(p.MaxOutage), HandsOver: p.HandsOver,
+		MaxOutage: Duration(p.MaxOutage), HandsOver: p.HandsOver, Replicated: p.Replicated,
 	}
 	if p.Requests != (RequestBudget{}) {
 		b := budgetJSON(p.Requests)
@@ -283,7 +287,7 @@ func (j *promisesJSON) promises() Promises {
 		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), TasksEnd: time.Duration(j.TasksEnd), Exact: j.Exact,
 		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery), WaitRoundTrips: j.WaitRoundTrips,
 		MaxRoundTrip: time.Duration(j.MaxRoundTrip), MaxQuietRoundTrip: time.Duration(j.MaxQuietRoundTrip),
-		MaxOutage: time.Duration(j.MaxOutage), HandsOver: j.HandsOver,
+		MaxOutage: time.Duration(j.MaxOutage), HandsOver: j.HandsOver, Replicated: j.Replicated,
 	}
 	if j.Requests != nil {
 		p.Requests = RequestBudget(*j.Requests)
@@ -357,6 +361,7 @@ func (p Promises) String() string {
 	add(p.FairPerClient, "one place in that order per client")
 	add(p.HandsOver, "hand-over to waiters that may be dead")
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
+	add(p.Replicated, "no grant before a replica has it")
 	add(p.Exact, "exact answers about leases")
 	add(p.TasksEnd > 0, "no leaked task %s after a close", humanize.Time(int64(p.TasksEnd)))
 	add(p.Recovery > 0, "recovery from a lost write within %s", humanize.Time(int64(p.Recovery)))

@@ -82,6 +82,22 @@ func (c *probeCheck) reentries() {
 	}
 }
 
+// grantsReplicated checks the promise Replicated. A breach that ends with lost writes is a replica that lags.
+func (c *probeCheck) grantsReplicated() {
+	for _, f := range c.faults {
+		if f.op != history.OpBreach || !c.Promises.Replicated || len(c.LostWrites) == 0 {
+			continue
+		}
+		c.count(false, notExempt)
+		for _, k := range c.calls {
+			if k.op == history.OpAcquire && k.succeeded() && f.from <= k.from && k.to < f.to {
+				s := Symptom{Kind: Unreplicated, Timing: true, Client: k.client, At: k.to, Note: "no replica has it"}
+				c.add(s, "was granted the lock while the replica received no writes")
+			}
+		}
+	}
+}
+
 func clientName(client int) string { return "c" + humanize.Count(int64(client)) }
 
 func since(from, to time.Duration) string { return humanize.Time(int64(to - from)) }

@@ -97,6 +97,10 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; stall c-1 0-900; acquire c1 2-900", "two-holders"},
 	{"renewed deadline; acquire c0 0-1; stall c-1 600-1400; acquire c1 2-1500", "two-holders"},
 	{"deadline; acquire c0 0-1; breach! c0 2-9; acquire c1 3-4; skip! c0 5", "(two-holders)"},
+	{"deadline; Replicated; breach! c0 2-9; acquire c1 3-4; lost-writes c-1 9-9", "unreplicated"},
+	{"deadline; Replicated; breach! c0 2-9; acquire c1 3-9; lost-writes c-1 9-9", ""},
+	{"deadline; Replicated; breach! c0 2-9; acquire c1 3-4", ""},
+	{"deadline; breach! c0 2-9; acquire c1 3-4; lost-writes c-1 9-9", ""},
 	// A cut or a delay that leaves time to renew excuses nothing.
 	{"renewed; acquire c0 0-1; cut! c0 10-260; acquire c1 2-1000", "two-holders"},
 	{"renewed; acquire c0 0-1; cut! c0 10-261; acquire c1 2-1000", "(stale-holder)"},

@@ -49,6 +49,8 @@ const (
 	ToldLate SymptomKind = "told-late"
 	// StaleToken means that such a holder has a higher fencing token than the one whose lease is valid.
 	StaleToken SymptomKind = "stale-token"
+	// Unreplicated means that a lock which promises to wait for a replica was granted while that got no writes.
+	Unreplicated SymptomKind = "unreplicated"
 	// SharedByThreads means that two threads of one client held the lock at once.
 	SharedByThreads SymptomKind = "shared-by-threads"
 	// WriterInDowngrade means that a downgrade succeeded, though another writer held the lock meanwhile.
@@ -85,6 +87,7 @@ var obligations = [...]struct {
 	{MutualExclusion, (*probeCheck).exclusion},
 	{MutualExclusion, (*probeCheck).downgrades},
 	{MutualExclusion, (*probeCheck).reentries},
+	{Recovery, (*probeCheck).grantsReplicated},
 	{LeaseKept, (*probeCheck).leasesKept},
 	{LossNotice, (*probeCheck).lossesSignaled},
 	{Progress, (*probeCheck).waitersGranted},

@@ -60,10 +60,10 @@ func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 	lateRelease := mechanism{string(script.Releasing), script.Late, linearizability.TwoHolders}
 	general := []linearizability.SymptomKind{
 		linearizability.StaleHolder, linearizability.SharedByThreads, linearizability.ExpiredGrant, linearizability.StaleToken,
-		linearizability.NoWait, linearizability.LeaseDropped, linearizability.SymptomKind(s.Property),
+		linearizability.NoWait, linearizability.LeaseDropped, linearizability.Unreplicated, linearizability.SymptomKind(s.Property),
 	}
 	switch {
-	case m.trigger == script.Breach:
+	case m.trigger == script.Breach && s.Kind != linearizability.Unreplicated:
 		return mechanism{serverCall, script.Trigger(p.Fault), "broken-contract"}
 	case slices.Contains(general, s.Kind):
 		m.call, m.trigger = lockCall, anyFault
@@ -154,6 +154,7 @@ var titles = map[string]string{
 	"reuse/any/lease-lost":                       "After a fault, the client loses its next lease",
 	"renewal/any/told-late":                      "A holder is told of its loss more than a lease too late",
 	"lock/any/stale-token":                       "A holder whose lease has ended has the higher token",
+	"lock/any/unreplicated":                      "The lock is granted before a replica has it",
 	"lock/any/no-wait":                           "A blocking acquire gives up at once",
 	"lock/any/lease-dropped":                     "A brief fault costs the holder its lease",
 	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",

@@ -129,6 +129,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	}{
 		{&a.NoRetake, b.NoRetake}, {&a.EndIsFinal, b.EndIsFinal}, {&a.LossNotice, b.LossNotice}, {&a.Tokens, b.Tokens},
 		{&a.KeepsTrying, b.KeepsTrying}, {&a.GrantsFree, b.GrantsFree}, {&a.RenewalOff, b.RenewalOff}, {&a.Exact, b.Exact},
+		{&a.Replicated, b.Replicated},
 	} {
 		*both.a = *both.a && both.b
 	}

@@ -146,7 +146,7 @@ func faults() []Fault {
 		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepWaiting)}, Do(Wait(Expiry), Heal(), goOn())},
 		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}, Do(Heal(), goOn())},
 		{ServerClockAhead, Breach, []Site{server(fault.ClockOffset, 2, StepHold)}, goOn()},
-		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepHold)}, Do(Heal(), goOn())},
+		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepAcquire)}, Do(Finish(OfVictim), Heal(), goOn())},
 	}
 }
 

@@ -102,7 +102,7 @@ func TestLegal(t *testing.T) {
 		"B.acquire+B.renew":                 false,
 		"B.acquire+A.try+A.release":         false,
 		"A.acquire-shared+A.downgrade":      false,
-		"A.acquire-shared+A.read-in-write": false,
+		"A.acquire-shared+A.read-in-write":  false,
 		"A.acquire-shared+B.acquire-shared": true,
 		"A.acquire+A.crash+B.acquire":       true,
 

@@ -285,7 +285,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.16.7", option: "replica"},
 		summary: "An acquire waits for the replica, but succeeds even if none has acknowledged it.",
 		reports: []string{"https://github.com/redisson/redisson/issues/3994"},
-		want:    []string{"server/server-loses-writes/broken-contract"},
+		want:    []string{"lock/any/unreplicated"},
 	},
 	{
 		id:      "R23",
