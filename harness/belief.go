@@ -325,11 +325,11 @@ func (c *client) crash() {
 }
 
 // afterCrash adjusts v for a holder that has crashed and cannot be queried again. A program whose
-// lease has no expiry may have known of a loss and had no chance to report it. So if there was a later
-// grant, its belief is certain only up to its last response.
+// lease has no expiry may have known of a loss and had no chance to report it. So if its lock was
+// granted again, its belief is certain only up to its last response.
 func (g *grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
-	if v.remote && !v.bounded && !v.lost && r.rec.grantedAfter(g.event.Grant) && v.now-v.heldUntil >= r.promises.ShortestBelief {
+	if v.remote && !v.bounded && !v.lost && r.rec.grantedAfter(g.event) && v.now-v.heldUntil >= r.promises.ShortestBelief {
 		v.lost, v.notifiedBy = true, v.now
 	}
 	return v

@@ -55,11 +55,11 @@ func (r *recorder) newGrant() int64 {
 	return r.grants
 }
 
-// grantedAfter reports whether there is a later grant than the one with the given number.
-func (r *recorder) grantedAfter(grant int64) bool {
+// grantedAfter reports whether the lock of a grant has a later one.
+func (r *recorder) grantedAfter(grant history.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.grants > grant
+	return slices.ContainsFunc(r.history, func(e history.Event) bool { return e.Lock == grant.Lock && e.Grant > grant.Grant })
 }
 
 // newProcess returns a new process number.

@@ -125,3 +125,13 @@ func TestTwoHoldersBeforeAProcessFailsAreNotOK(t *testing.T) {
 		t.Errorf("%v, verdict %s, seen %q", err, verdict, e.Seen)
 	}
 }
+
+func TestLossAtACrashIsNoLossSignal(t *testing.T) {
+	lost := history.Event{At: 5, Op: history.OpLost}
+	if signalsLoss(history.Events{lost, {At: 5, Op: history.OpCrash}}) {
+		t.Error("a loss that the crash made the harness presume counts as a signal")
+	}
+	if !signalsLoss(history.Events{lost, {At: 6, Op: history.OpCrash}}) {
+		t.Error("a loss before a crash does not count as a signal")
+	}
+}

@@ -363,9 +363,7 @@ func (e *engine) retryUndecided(ctx context.Context, entries []*entry) error {
 // discoverLossSignal notices a loss signal that the subject did not declare, and then repeats the probes
 // in which it should have been given.
 func (e *engine) discoverLossSignal(ctx context.Context) error {
-	told := func(x *entry) bool {
-		return x.result != nil && slices.ContainsFunc(x.result.History, func(ev history.Event) bool { return ev.Op == history.OpLost })
-	}
+	told := func(x *entry) bool { return x.result != nil && signalsLoss(x.result.History) }
 	if e.Profile.LossSignal || !slices.ContainsFunc(e.entries, told) {
 		return nil
 	}
@@ -373,6 +371,14 @@ func (e *engine) discoverLossSignal(ctx context.Context) error {
 	return e.runSideBySide(ctx, filter(e.entries, func(x *entry) bool {
 		return x.is(harness.ProbeLimitation) && !told(x) && shows(x.result, linearizability.StaleHolder)
 	}))
+}
+
+// signalsLoss reports whether a holder was told of a loss. One at the instant of its crash is only presumed.
+func signalsLoss(h history.Events) bool {
+	return slices.ContainsFunc(h, func(lost history.Event) bool {
+		crash := func(e history.Event) bool { return e.Op == history.OpCrash && e.Client == lost.Client && e.At == lost.At }
+		return lost.Op == history.OpLost && !slices.ContainsFunc(h, crash)
+	})
 }
 
 const (

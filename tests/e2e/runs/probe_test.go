@@ -31,7 +31,7 @@ func TestProbeReferenceHasNoViolation(t *testing.T) {
 		t.Run(backend, func(t *testing.T) {
 			s := probeOn(t, reference.Subject(), backend, "turn", "hold/0/", "release/1/")
 			for _, f := range s.Findings {
-				if !f.Limitation {
+				if f.Grade != probe.Limitation {
 					t.Errorf("%s in %s: %s", f.ID, f.Probes[0].Scenario.Probe.Name(), f.Symptom.Detail)
 				}
 			}
@@ -48,7 +48,7 @@ func TestProbeFindsGetPutRaceOnNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := probeOn(t, subject, "nats", "acquire/2/turn", "acquire/2/delay-request")
-	if !slices.ContainsFunc(s.Findings, func(f probe.Finding) bool { return f.Kind == "acquire/late/two-holders" && !f.Limitation }) {
+	if !slices.ContainsFunc(s.Findings, func(f probe.Finding) bool { return f.Kind == "acquire/late/two-holders" && f.Grade == probe.Violation }) {
 		t.Errorf("findings: %+v", s.Findings)
 	}
 }
