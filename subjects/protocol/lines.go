@@ -13,6 +13,9 @@ import (
 // ErrLineTooLong is returned for a line that is longer than MaxLine.
 var ErrLineTooLong = fmt.Errorf("a line is longer than %d bytes", MaxLine)
 
+// endless is the length from which a line is taken to have no end.
+const endless = 64 * MaxLine
+
 // LineReader reads newline-terminated lines.
 type LineReader struct{ r *bufio.Reader }
 
@@ -21,12 +24,14 @@ func NewLineReader(r io.Reader) *LineReader { return &LineReader{bufio.NewReader
 
 // Next returns a copy of the next line, without the newline. Text after the last newline is
 // discarded, because the writer may have been killed mid-line. A line that is too long is returned
-// without its middle, and with ErrLineTooLong; the reader remains usable.
+// without its middle, and with ErrLineTooLong; the reader remains usable. Of one that does not end,
+// nothing is returned but that error.
 func (l *LineReader) Next() ([]byte, error) {
 	var line []byte
 	var tooLong error
-	for {
+	for read := 0; read < endless; {
 		part, err := l.r.ReadSlice('\n')
+		read += len(part)
 		line = append(line, part...)
 		if len(line) > MaxLine {
 			line, tooLong = slices.Delete(line, MaxLine/4, len(line)-MaxLine/4), ErrLineTooLong
@@ -38,6 +43,7 @@ func (l *LineReader) Next() ([]byte, error) {
 			return nil, err
 		}
 	}
+	return nil, ErrLineTooLong
 }
 
 // Encode returns m as a newline-terminated line.
