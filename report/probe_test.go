@@ -134,7 +134,7 @@ func generated(name string, status harness.ProbeStatus) *probeScript {
 
 // stoppedRenewal is a holder that no longer renews once it has released an inner lease.
 func stoppedRenewal() *harness.Result {
-	p := generated("A.acquire+A.reenter-shared+A.leave", harness.ProbeViolation)
+	p := generated("A.acquire+A.read-in-write+A.leave", harness.ProbeViolation)
 	p.Scenario.Probe.Profile.RenewEvery = scenario.Duration(millis(300))
 	p.take(1, 1, script.Victim)
 	p.Outcome.Steps = []harness.StepSpan{{Step: script.StepEnding, From: millis(10), To: millis(2000)}}

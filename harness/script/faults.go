@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/wire"
 )
 
 // A Fault is one way to disturb the victim.
@@ -36,10 +35,8 @@ func (s Site) AtRequest() bool { return s.Inject.Selector.Moment != "" }
 // Answers reports whether the world replies in place of the server, for which it must know the protocol.
 func (s Site) Answers() bool { return s.Inject.Kind == fault.TargetedReject }
 
-// Fits reports whether the fault can fire at a request. Only some have an error for contention.
-func (s Site) Fits(q wire.Request) bool {
-	return s.Inject.Kind != fault.TargetedConflict || q.Conflicts
-}
+// NeedsConflict reports whether the fault fires only at requests that have an error for contention.
+func (s Site) NeedsConflict() bool { return s.Inject.Kind == fault.TargetedConflict }
 
 // Selects reports whether the site is in a step.
 func (s Site) Selects(step Step) bool {
