@@ -253,6 +253,11 @@ func (e *engine) interval(r *harness.Result, client int, step harness.StepSpan) 
 	requests := filter(r.Requests[step.First:step.End], func(q wire.Request) bool {
 		return q.Client == client && !q.Background && q.Op != "Wait" // a watch returns when others write
 	})
+	for i, q := range requests {
+		if client == script.Victim && !e.idleOps[q.Op] { // a holder's renewals need not all be alike
+			requests[i].Op = ""
+		}
+	}
 	gaps := repetitions(requests, e.Scenario.TTL.D()/200)
 	// A write that conflicts with another client's is retried after a round trip, which has no upper bound
 	// on a busy host. Retries can be most of the gaps, but they take little of the time. So the median is

@@ -54,11 +54,20 @@ func continuation(s Sequence) Action {
 }
 
 // contend lets the contender acquire the lock during a fault that holds the victim up, and ends the fault.
-func contend() Action {
+// otherwise is what happens first if the contender is still waiting.
+func contend(otherwise ...Action) Action {
 	return Do(
-		Release(OfContender), Acquire(Contender, rival).For(Expiry),
+		Release(OfContender), Acquire(Contender, rival).For(Expiry), Do(otherwise...).If(Waiting.Of(rival)),
 		// The victim's message is late even if the lock was free.
 		leave(Wait(RestOfPeriod.Times(1))), unblock(),
+	)
+}
+
+// overtake is like contend, but the lock changes hands even if the victim has got around its delayed request.
+func overtake() Action {
+	return contend(
+		Pick("held", Holding.Of(OfVictim)), Finish("held").For(Brief),
+		Do(Release("held").For(Brief), Await(rival).For(Expiry)).If(Holding.Of("held"), Not(Busy.Of("held"))),
 	)
 }
 

@@ -111,7 +111,7 @@ func faults() []Fault {
 	calls := []CallKind{Acquiring, Releasing, Reentering, Downgrading}
 	beforeTimeout, afterTimeout := LeaseBound.Times(Brief.Times/4), LeaseBound.Times(2*Brief.Times)
 	return []Fault{
-		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}, contend()},
+		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}, overtake()},
 		{"crash", Interrupted, []Site{
 			applied(fault.TargetedCrash), client(fault.Crash, 0, StepHold, holdShared, StepWaiting),
 		}, Do(Heal(), contend())},
