@@ -105,6 +105,9 @@ func (p *player) repeat(a script.Action, ends func() bool) {
 
 // start begins the acquire of an action, and returns the set that its handle now names.
 func (p *player) start(a script.Action) []*harness.Acquisition {
+	for len(p.locks) <= a.Lock {
+		p.locks = append(p.locks, p.NewLock())
+	}
 	k := p.Start(a.Role, p.locks[a.Lock], subjects.Options{Try: a.Verb == script.VerbTry, Shared: a.Shared})
 	p.all = append(p.all, k)
 	if a.Role < script.Roles {

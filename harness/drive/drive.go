@@ -37,7 +37,7 @@ func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s sce
 	keeps := p.probe.Fault == "" && at != harness.Fresh && !measures && !p.probe.Calls().EndsClient()
 	var r *harness.Result
 	play := func(d *harness.Driver) error {
-		p.Driver, p.began, p.locks = d, d.Now(), []string{d.NewLock(), d.NewLock()}
+		p.Driver, p.began, p.locks = d, d.Now(), []string{d.NewLock()}
 		p.play()
 		r = p.record(false)
 		return p.err

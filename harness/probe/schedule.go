@@ -68,11 +68,10 @@ const (
 
 func (e *engine) roundOf(p script.Probe) round {
 	f, _ := p.Injected(0)
-	bursts := func(a script.Action) bool { return a.Verb == script.VerbBurst || a.Verb == script.VerbTryBurst }
 	switch {
 	case p.Script == script.Marathon:
 		return longRound
-	case slices.ContainsFunc(script.Scripts(), func(s script.Script) bool { return s.Name == p.Script && slices.ContainsFunc(s.Actions, bursts) }):
+	case strings.HasSuffix(p.Script, "burst"):
 		return burstRound
 	case f.Target == fault.Store:
 		return serverRound

@@ -76,7 +76,10 @@ func (c Coverage) String() string {
 	if c.Reach > c.Depth {
 		text += fmt.Sprintf(", and each call in each state up to %d", c.Reach)
 	}
-	text += "; every fault at " + humanize.Counted(c.Requests, "request")
+	text += "; every fault"
+	if c.Requests > 0 {
+		text += " at " + humanize.Counted(c.Requests, "request")
+	}
 	if c.EveryFaultContinued {
 		text += fmt.Sprintf(", then %d calls", c.Continued)
 	} else if c.Continued > 0 {

@@ -51,7 +51,7 @@ type Action struct {
 	Verb Verb
 	// Op is the call that VerbCall makes on a lease.
 	Op history.Op
-	// Role crashes, or makes an acquire of lock 0 or 1. Handle is what the action creates or acts on.
+	// Role crashes, or makes an acquire of Lock. Handle is what the action creates or acts on.
 	Role   int
 	Lock   int
 	Shared bool
@@ -174,9 +174,9 @@ func (a Action) Read() Action {
 	return a
 }
 
-// OtherLock makes an acquire ask for the second lock.
-func (a Action) OtherLock() Action {
-	a.Lock = 1
+// OnLock makes an acquire ask for the lock with an index. The default is 0.
+func (a Action) OnLock(i int) Action {
+	a.Lock = i
 	return a
 }
 

@@ -261,7 +261,7 @@ func clientVerbs() []verb {
 		func(m *model, h Holder) bool {
 			return h == A && !m.other && !m.recovering && m.hasRoom() && m.count(PhaseIdle) < int(holders)
 		},
-		toggle, func(role int, _ Handle) Action { return Acquire(role, other).OtherLock() },
+		toggle, func(role int, _ Handle) Action { return Acquire(role, other).OnLock(1) },
 	}, {
 		"release-other", "releases the second lock", "",
 		func(m *model, h Holder) bool { return h == A && m.other },

@@ -83,7 +83,22 @@ func scripts() []Script {
 		// These find the races that have no request to aim at.
 		{Name: "burst", Title: "Plain contention", Calls: contended, Actions: []Action{Burst(), Acquire(Observer, "a")}},
 		{Name: "try-burst", Title: "Plain contention", Calls: contended, Actions: []Action{TryBurst(), Acquire(Observer, "a")}},
+		{Name: "takeover-burst", Title: "A contended takeover", Calls: calls("A.acquire+A.crash+B.acquire+A.try"), Needs: []Condition{Not(Is(Permanent))}, Actions: takeOverTogether()},
 	}
+}
+
+// takeOverTogether lets all roles try the lock of a crashed holder at the same instant. Each lock is one chance
+// to hit a race, and their leases expire side by side.
+func takeOverTogether() []Action {
+	const locks = 24
+	var takes, tries []Action
+	for i := range locks {
+		takes = append(takes, Acquire(Victim, "a").OnLock(i))
+		for role := range Roles {
+			tries = append(tries, Try(role, "b").OnLock(i).For(NoWait))
+		}
+	}
+	return []Action{Do(takes...), Crash(Victim), Wait(Expiry), Do(tries...), Finish(OfAll)}
 }
 
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"

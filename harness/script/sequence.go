@@ -74,7 +74,7 @@ func challengeAll() Action {
 		Do(Try(Observer, try), Release(try)).If(Current.Of(OfAll)),
 		Pick("writer", Current.Of(OfAll)),
 		Do(Try(Observer, try).Read(), Release(try)).If(Is(SharedMode), Current.Of("writer"), Not(Reading.Of("writer"))),
-		Do(Try(Observer, try).OtherLock(), Release(try)).If(Holding.Of(other), Not(Stale.Of(other))),
+		Do(Try(Observer, try).OnLock(1), Release(try)).If(Holding.Of(other), Not(Stale.Of(other))),
 	).If(Not(Open.Of(OfObserver)))
 }
 
