@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -133,5 +134,19 @@ func TestLossAtACrashIsNoLossSignal(t *testing.T) {
 	}
 	if !signalsLoss(history.Events{lost, {At: 6, Op: history.OpCrash}}) {
 		t.Error("a loss before a crash does not count as a signal")
+	}
+}
+
+// A second fault there would meet the turn with which the new process warms up, and nothing would end it.
+func TestNoSecondFaultFollowsACrash(t *testing.T) {
+	for first, want := range map[string]bool{"reset-request": true, script.VictimCrash: false} {
+		e := &engine{named: map[string]bool{}}
+		x := e.addFailure(script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: first}, linearizability.Symptom{})
+		x.result.Outcome.Status, x.result.Firings = harness.ProbeOK, []sim.Firing{{At: 1}}
+		x.result.Requests = []wire.Request{{Op: "VERSION", Sent: 2, Delivered: 2, Answered: 3}}
+		e.planSecondFaults()
+		if got := len(e.entries) > 1; got != want {
+			t.Errorf("after %s, second faults are planned: %t", first, got)
+		}
 	}
 }

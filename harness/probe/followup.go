@@ -51,7 +51,7 @@ func (e *engine) planContinuations(all bool) {
 }
 
 // planSecondFaults adds every fault at each request that only a fault has led to: a retry, or one with an
-// operation that the victim never sends without a fault.
+// operation that the victim never sends without a fault. After a crash, those are of a new process starting.
 func (e *engine) planSecondFaults() {
 	seen := map[string]bool{}
 	for _, r := range e.samples {
@@ -59,7 +59,7 @@ func (e *engine) planSecondFaults() {
 			seen[q.Op] = true
 		}
 	}
-	for _, x := range filter(e.entries, (*entry).followsUp) {
+	for _, x := range filter(e.entries, func(x *entry) bool { return x.followsUp() && x.probe.Fault != script.VictimCrash }) {
 		p, step, count, index := x.probe, x.probe.FindStep(), map[string]int{}, 0
 		span, _ := findStep(x.result, step.Name)
 		var previous wire.Request

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -460,4 +461,34 @@ func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 	wantVerdict(t, run(t, known.subject(), watchable, c), linearizability.OK)
 	known.readThenRemove = true
 	wantVerdict(t, run(t, known.subject(), watchable, c), linearizability.Violation)
+}
+
+// Our lock repeats a renewal that is delayed, and so keeps its lease.
+func TestDelayedRequestMeetsTheNextHolder(t *testing.T) {
+	h := run(t, builtIn(t, "reference"), watchable, probe.Config{Only: []string{"hold/1/delay-request"}}).Probes[0].History
+	granted := slices.IndexFunc(h, func(e history.Event) bool {
+		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client == script.Contender
+	})
+	arrived := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpDelay && e.Phase == history.OK })
+	if granted < 0 || granted > arrived {
+		t.Errorf("the contender's grant is event %d, and the end of the delay %d", granted, arrived)
+	}
+}
+
+func TestTakeoversAreContended(t *testing.T) {
+	r := run(t, toy{}.subject(), watchable, probe.Config{Only: []string{"takeover-burst"}}).Probes[0]
+	crash := slices.IndexFunc(r.History, func(e history.Event) bool { return e.Op == history.OpCrash })
+	open, contended := map[string]int{}, map[string]bool{}
+	for _, e := range r.History[crash:] {
+		if e.Op == history.OpAcquire && e.Phase == history.Invoke {
+			open[e.Lock]++
+		} else if e.Op == history.OpAcquire {
+			contended[e.Lock] = contended[e.Lock] || open[e.Lock] == script.Roles
+			open[e.Lock]--
+		}
+	}
+	maps.DeleteFunc(contended, func(_ string, all bool) bool { return !all })
+	if len(contended) < 10 || r.Outcome.Status != harness.ProbeOK {
+		t.Errorf("all roles tried %d locks at once; the probe is %s", len(contended), r.Outcome.Status)
+	}
 }

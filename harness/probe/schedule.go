@@ -375,7 +375,9 @@ func (e *engine) discoverLossSignal(ctx context.Context) error {
 // signalsLoss reports whether a holder was told of a loss. One at the instant of its crash is only presumed.
 func signalsLoss(h history.Events) bool {
 	return slices.ContainsFunc(h, func(lost history.Event) bool {
-		crash := func(e history.Event) bool { return e.Op == history.OpCrash && e.Client == lost.Client && e.At == lost.At }
+		crash := func(e history.Event) bool {
+			return e.Op == history.OpCrash && e.Client == lost.Client && e.At == lost.At
+		}
 		return lost.Op == history.OpLost && !slices.ContainsFunc(h, crash)
 	})
 }

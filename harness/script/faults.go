@@ -74,6 +74,7 @@ const (
 
 // The faults that other packages refer to.
 const (
+	VictimCrash  = "crash"
 	CutIn        = "turn"
 	DelayRequest = "delay-request"
 	DelayReply   = "delay-reply"
@@ -112,7 +113,7 @@ func faults() []Fault {
 	beforeTimeout, afterTimeout := LeaseBound.Times(Brief.Times/4), LeaseBound.Times(2*Brief.Times)
 	return []Fault{
 		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}, overtake()},
-		{"crash", Interrupted, []Site{
+		{VictimCrash, Interrupted, []Site{
 			applied(fault.TargetedCrash), client(fault.Crash, 0, StepHold, holdShared, StepWaiting),
 		}, Do(Heal(), contend())},
 		{"cancel-early", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}, cancel(beforeTimeout)},
