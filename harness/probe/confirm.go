@@ -91,9 +91,16 @@ func gradeOfKind(r *harness.Result, kind linearizability.SymptomKind) Grade {
 // noteFailure keeps the probes from being run that contain a confirmed failure: they would only repeat it.
 func (e *engine) noteFailure(x *entry, s linearizability.Symptom) {
 	f := failureOf(x, s)
-	if s.Violates() && f.generated && f.hides() && !f.inReuse && !e.Exhaustive && len(e.Accepted) == 0 {
+	if s.Violates() && f.generated && f.hides() && !f.inReuse && !e.exhaustive() {
 		e.failed = append(e.failed, x.calls)
 	}
+}
+
+func (e *engine) exhaustive() bool { return e.Exhaustive || len(e.Accepted) > 0 }
+
+// hasFailed reports whether a violation has recurred, so that no further probe can change the verdict.
+func (e *engine) hasFailed() bool {
+	return !e.exhaustive() && slices.ContainsFunc(e.groups(), func(g *group) bool { return g.grade == Violation && g.shown() > 1 })
 }
 
 // Needs returns the end of a sentence about a symptom that did not recur in new processes, given the probes

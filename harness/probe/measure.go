@@ -63,13 +63,13 @@ func (e *engine) measure(ctx context.Context) error {
 
 const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
 
-// allStalled reports whether in every run the host stalled for a third of some lease.
-func allStalled(results []*harness.Result) bool {
-	return !slices.ContainsFunc(results, func(r *harness.Result) bool {
-		p := &r.Params
-		return !slices.ContainsFunc(p.Stalls, func(s history.Stall) bool { return p.Stalled(s.From, s.From+p.TTL) > p.TTL/3 })
-	})
+// stalled reports whether the host stalled for a third of some lease in a run.
+func stalled(r *harness.Result) bool {
+	p := &r.Params
+	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool { return p.Stalled(s.From, s.From+p.TTL) > p.TTL/3 })
 }
+
+func allStalled(results []*harness.Result) bool { return len(filter(results, stalled)) == len(results) }
 
 // measureExpiry sets the lease in the profile, and returns its samples. A lock that is not freed in time is
 // probed as if it never expired, which can show bugs, but not that there are none.

@@ -241,7 +241,7 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at h
 		if stored := e.store(x, r, err); stored != nil || err != nil {
 			return stored
 		}
-		if r.Outcome.Status == harness.ProbeUnknown && !e.simulated() {
+		if r.Outcome.Status == harness.ProbeUnknown && stalled(r) {
 			return errOverloaded
 		}
 		if len(r.Verdict.Symptoms) > 0 && !e.simulated() {
@@ -335,7 +335,8 @@ func (e *engine) progress() {
 const retries = 3
 
 // retryUndecided runs the probes again that were not reached or have an unknown result, with less load each
-// time. From the second time on they share no process, so one that kills its own harms no other.
+// time. From the second time on they share no process, so one that kills its own harms no other. That
+// is slow, and not done for a lock that has failed anyway.
 func (e *engine) retryUndecided(ctx context.Context, entries []*entry) error {
 	at := e.placement
 	for i := 0; i < retries && !e.simulated(); i++ {
@@ -347,7 +348,11 @@ func (e *engine) retryUndecided(ctx context.Context, entries []*entry) error {
 		for _, x := range entries {
 			x.retried++
 		}
+		settled := e.hasFailed()
 		e.mu.Unlock()
+		if i > 0 && settled {
+			return nil
+		}
 		if i > 1 && len(entries) > max(before/2, e.workers(at)) {
 			return nil // the load is not ours, and fewer workers would only take longer
 		}
