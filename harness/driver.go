@@ -264,7 +264,8 @@ var ErrBypassed = errors.New("the lock is granted without the client's proxy, so
 func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) error {
 	const attempts = 3 // a lease can expire while a process starts
 	for attempt := 1; ; attempt++ {
-		if !a.Wait(limit) {
+		// A process that starts on a busy host gets the time back for which it was stalled.
+		if from := d.Now(); !a.Wait(limit) && !a.Wait(d.Stalled(from)) {
 			return d.whyNoGrant(a)
 		}
 		switch err := a.Release(limit); {

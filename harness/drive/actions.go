@@ -156,7 +156,8 @@ func (p *player) call(set []*harness.Acquisition, op history.Op, limit script.Sp
 }
 
 // release ends the acquires one after another. A lease is queried first: a process that is stopped
-// releases nothing, and its holder may know of a loss.
+// releases nothing, and its holder may know of a loss. But the requests of that query must not pass for those of
+// a step.
 func (p *player) release(set []*harness.Acquisition, limit script.Span) {
 	for _, k := range set {
 		one := []*harness.Acquisition{k}
@@ -165,7 +166,9 @@ func (p *player) release(set []*harness.Acquisition, limit script.Span) {
 			p.finish(one, limit)
 		}
 		if !p.halted() && k.Status().Phase != harness.Done {
-			k.Call(history.OpAsk)
+			if !p.inStep || p.fired() {
+				k.Call(history.OpAsk)
+			}
 			p.call(one, history.OpRelease, limit)
 		}
 	}

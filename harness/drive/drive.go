@@ -66,6 +66,8 @@ type player struct {
 	handles map[script.Handle][]*harness.Acquisition
 	all     []*harness.Acquisition // in the order of their start
 	steps   []harness.StepSpan
+	// inStep is set during the step in which faults begin, also in a run without one.
+	inStep bool
 	// crashed is set once the victim has crashed, and cold until its new process has taken a turn.
 	crashed, cold bool
 	// grants is the number of grants when the leases were last queried, and nextQuery when they are again.
@@ -183,7 +185,10 @@ func (p *player) runStep(a script.Action) {
 		p.arm(&p.second)
 		p.arm(&p.first)
 	}
+	outer := p.inStep
+	p.inStep = outer || a.Step.Call != ""
 	p.act(a)
+	p.inStep = outer
 	if p.stage == arming {
 		p.stage = inScript
 	}

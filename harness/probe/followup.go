@@ -32,14 +32,21 @@ func (e *engine) planContinuations(all bool) {
 	type outcome struct {
 		trigger script.Trigger
 		script.Situation
+		// pending is set if a release has failed before it reached the server, where the lease thus lives on.
+		pending bool
 	}
 	seen := map[outcome]bool{}
 	for _, x := range filter(e.entries, (*entry).followsUp) {
 		s, p := x.result.Outcome.Situation, x.probe
-		if s == nil || seen[outcome{p.FindFault().Trigger, *s}] && !all {
+		if s == nil {
 			continue
 		}
-		seen[outcome{p.FindFault().Trigger, *s}] = true
+		lost := slices.ContainsFunc(x.result.Requests, func(q wire.Request) bool { return q.Fault != "" && q.Delivered == 0 })
+		o := outcome{p.FindFault().Trigger, *s, lost && s.Victim.Phase == script.PhaseUnreleased}
+		if seen[o] && !all {
+			continue
+		}
+		seen[o] = true
 		for _, then := range script.Continuations(e.abilities(), *s) {
 			p.Then = then.String()
 			if e.selectsFollowUp(p) {

@@ -147,6 +147,8 @@ func resolve() Action {
 	return Do(
 		// The end of the fault may just have freed the lock. Canceling the wait then would be a second fault.
 		Wait(Brief).Until(Not(Waiting.Of(rival))), Release(rival).If(Waiting.Of(rival)),
+		// A long fault or a slow victim may have used up a fixed lease. Only a stall makes that worth repeating.
+		Release(rival).If(Outlived.Of(rival), Not(Is(Renewed)), Not(Is(Starved))),
 		Pick(rival, Holding.Of(rival)), challenge(rival),
 		Pick(stale, Holding.Of(OfVictim)), Pick(stale, Superseded.Of(stale)), releaseStale().If(Holding.Of(stale)),
 		Do(
