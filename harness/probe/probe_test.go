@@ -492,3 +492,23 @@ func TestTakeoversAreContended(t *testing.T) {
 		t.Errorf("all roles tried %d locks at once; the probe is %s", len(contended), r.Outcome.Status)
 	}
 }
+
+// The release is one request, so only a fault that keeps it from the server leaves something to repeat.
+func TestReleaseThatNeverArrivedIsRepeated(t *testing.T) {
+	for _, once := range []bool{true, false} {
+		s := run(t, toy{releaseAnyLease: true, releasesOnce: once}.subject(), watchable, probe.Config{Only: []string{"release/1/cancel"}})
+		if found := slices.Contains(ids(s, false), "A.release/after-fault/not-freed"); found != once {
+			t.Errorf("with releasesOnce %t, found %q", once, ids(s, false))
+		}
+	}
+}
+
+// The contender's lease ends while the script waits for the victim's loss signal.
+func TestFixedLeaseThatOutlastsTheFaultIsDecided(t *testing.T) {
+	subject := toy{noDeadline: true}.subject()
+	subject.LossSignal = true
+	r := run(t, subject, watchable, probe.Config{Only: []string{"hold/0/long-partition"}}).Probes[0]
+	if slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpSkip }) {
+		t.Errorf("the probe was cut short: %s", r.Outcome.Reason)
+	}
+}

@@ -48,6 +48,7 @@ type toy struct {
 	ownerIsClient      bool // all leases of a client write the same value
 	renewsLatestOnly   bool // of the leases of a client
 	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
+	releasesOnce       bool // a repeated release reports a loss, and sends nothing
 	storesNothing      bool // the acquire removes its record at once
 	releaseHangs       bool // except for a client's first
 	// Set-up errors:
@@ -345,6 +346,9 @@ func (l *toyLease) Release(ctx context.Context) error {
 	c := l.c
 	if l.depth.Load() > 0 {
 		return nil
+	}
+	if c.releasesOnce && l.lost.Err() != nil {
+		return lock.ErrLost
 	}
 	if c.releaseFails {
 		return errors.New("timeout")
