@@ -65,6 +65,8 @@ func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 	switch {
 	case m.trigger == script.Breach && s.Kind != linearizability.Unreplicated:
 		return mechanism{serverCall, script.Trigger(p.Fault), "broken-contract"}
+	case s.Kind == linearizability.LeaseDropped && p.Fault == script.ConflictReply: // a library may retry these errors alone
+		m.call, m.trigger = lockCall, script.ConflictReply
 	case slices.Contains(general, s.Kind):
 		m.call, m.trigger = lockCall, anyFault
 	case s.Kind == linearizability.CallHangs && s.Client != script.Victim && p.Fault != "" && m.trigger != script.ServerDown:
@@ -157,6 +159,7 @@ var titles = map[string]string{
 	"lock/any/unreplicated":                      "The lock is granted before a replica has it",
 	"lock/any/no-wait":                           "A blocking acquire gives up at once",
 	"lock/any/lease-dropped":                     "A brief fault costs the holder its lease",
+	"lock/conflict-reply/lease-dropped":          "A retriable error costs the holder its lease",
 	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",
 	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
 	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",

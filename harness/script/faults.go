@@ -78,6 +78,8 @@ const (
 	CutIn        = "turn"
 	DelayRequest = "delay-request"
 	DelayReply   = "delay-reply"
+	// ConflictReply is an error with which the server asks for a retry.
+	ConflictReply = "conflict-reply"
 	// LongPartition is run in new processes, so that owner IDs that are not unique collide.
 	LongPartition     = "long-partition"
 	ServerClockAhead  = "server-clock-ahead"
@@ -129,7 +131,7 @@ func faults() []Fault {
 		{"reset-request", Interrupted, []Site{sent(fault.TargetedReset)}, goOn()},
 		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
 		{"error-reply", Interrupted, []Site{sent(fault.TargetedReject)}, goOn()},
-		{"conflict-reply", Interrupted, []Site{sent(fault.TargetedConflict)}, goOn()},
+		{ConflictReply, Interrupted, []Site{sent(fault.TargetedConflict)}, goOn()},
 		{"partition", Interrupted, []Site{
 			applied(fault.TargetedPartition), holding(fault.Partition), client(fault.Partition, 0, StepWaiting),
 		}, contend()},

@@ -275,7 +275,7 @@ var cases = []realBug{
 		fixed:   version{number: "v1.13.0"},
 		summary: "One serialization failure of a heartbeat ends the lease, although it may be retried.",
 		reports: []string{"https://github.com/cirello-io/pglock/issues/40"},
-		want:    []string{"lock/any/lease-dropped"},
+		want:    []string{"lock/conflict-reply/lease-dropped"},
 		warning: true,
 	},
 	{
