@@ -22,15 +22,17 @@ func (e *engine) confirm(ctx context.Context, final bool) error {
 	}
 	defer e.confirming.Unlock()
 	for {
+		var entries []*entry
 		e.mu.Lock()
-		groups := filter(e.groups(), func(g *group) bool {
-			return g.cause == mechanism{} && g.call != serverCall && g.entries[0].runs == 0 && (!g.confirmed() || final && g.grade == Violation)
-		})
-		e.mu.Unlock()
-		if len(groups) == 0 {
-			return nil
+		for _, g := range e.groups() {
+			x, due := g.entries[0], !g.confirmed() || final && g.grade == Violation
+			if due && g.cause == (mechanism{}) && g.call != serverCall && x.runs == 0 && !slices.Contains(entries, x) {
+				entries = append(entries, x)
+			}
 		}
-		if err := e.repeat(ctx, slices.MinFunc(groups, func(a, b *group) int { return int(a.grade - b.grade) }).entries[0]); err != nil {
+		e.mu.Unlock()
+		err := forEach(ctx, len(entries), e.ownProcesses(), func(ctx context.Context, i int) error { return e.repeat(ctx, entries[i]) })
+		if err != nil || len(entries) == 0 {
 			return err
 		}
 	}

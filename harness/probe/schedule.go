@@ -154,7 +154,7 @@ func (e *engine) runSideBySide(ctx context.Context, entries []*entry) error {
 	return forEach(ctx, rounds, rounds, func(ctx context.Context, i int) error {
 		workers := e.workers(e.placement)
 		if round(i) == pauseRound || round(i) == clockRound {
-			workers = max(1, e.workers(harness.Reused)/2)
+			workers = e.ownProcesses()
 		}
 		return e.runAll(ctx, filter(entries, func(x *entry) bool { return x.round == round(i) }), workers, e.placement)
 	})
@@ -183,6 +183,9 @@ func (e *engine) workers(at harness.Placement) int {
 	n := workersPerCPU * cpus * int(max(1, e.Profile.Takeover.D()/time.Second))
 	return min(n, maxWorkers, int(max(1, maxMemory/max(1, e.lab.Memory()*script.Roles))))
 }
+
+// ownProcesses is like workers, for probes that need processes of their own and run beside the others.
+func (e *engine) ownProcesses() int { return max(1, e.workers(harness.Reused)/2) }
 
 // errOverloaded is returned to forEach by a call that may have suffered from the load of the others.
 var errOverloaded = errors.New("overloaded")
