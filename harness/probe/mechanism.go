@@ -83,7 +83,7 @@ func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 		m.call = lockCall
 	case harms(s.Kind) && during == script.StepLateRelease:
 		return lateRelease
-	case harms(s.Kind) && p.Fault != "" && (during == script.StepRetry || during == script.StepReuse):
+	case harms(s.Kind) && p.Fault != "" && m.call != secondCall && (during == script.StepRetry || during == script.StepReuse):
 		m.call, m.trigger = during, anyFault
 	}
 	return m
