@@ -308,11 +308,9 @@ func TestInjectPause(t *testing.T) {
 	c.command("SET a")
 	n.servers[0].expect(t, "a")
 	n.expectProcess("stop")
-	c.expectNothing()
-	expectFate(t, n.log.Get(2), "targeted-pause delivered replied")
+	c.expectReply("a") // it is in the socket when the process continues
 	in.end()
 	n.expectProcess("continue")
-	c.expectReply("a")
 }
 
 func TestInjectDropsMessage(t *testing.T) {

@@ -11,6 +11,10 @@ import (
 // may abandon the requests of a closed connection.
 const lingerTime = 100 * time.Millisecond
 
+// stopTime is how long a process may need to stop. After that, the reply to a paused client waits in its
+// socket, and not in the proxy, where it would race with the client's timeout once the pause ends.
+const stopTime = 100 * time.Millisecond
+
 // frames logs the requests or replies in the next bytes of one direction, and returns those that are
 // complete. If the stream is over it also returns the rest. Without a log, b is one frame.
 func (c *conn) frames(dir Direction, b []byte, over bool) (frames []wire.Frame) {
@@ -87,7 +91,7 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 	return true
 }
 
-// hold waits until the fault t ends. It returns false if the chunk that it held is lost after all.
+// hold waits until the fault t ends, or has paused the receiver. It returns false if the chunk that it held is lost after all.
 func (c *conn) hold(dir Direction, t *trigger) bool {
 	if dir == Requests {
 		c.proxy.mu.Lock()
@@ -95,8 +99,13 @@ func (c *conn) hold(dir Direction, t *trigger) bool {
 		c.proxy.mu.Unlock()
 		defer func() { c.lingerUntil = time.Now().Add(lingerTime) }()
 	}
+	var stopped <-chan time.Time
+	if dir == Replies && t.fault.Kind == fault.TargetedPause {
+		stopped = time.After(stopTime)
+	}
 	select {
 	case <-t.ended:
+	case <-stopped:
 	case <-c.ctx.Done():
 	}
 	return c.arrive(dir, time.Time{})
