@@ -150,3 +150,28 @@ func TestNoSecondFaultFollowsACrash(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowFollowsTheLoad(t *testing.T) {
+	result := func(status harness.ProbeStatus, stall time.Duration) *harness.Result {
+		p := history.Params{TTL: time.Second, Stalls: []history.Stall{{To: stall}}}
+		return &harness.Result{Params: p, Outcome: &harness.Outcome{Status: status}}
+	}
+	for name, c := range map[string]struct {
+		result *harness.Result
+		want   int
+	}{
+		"calm":                  {result(harness.ProbeOK, 0), maxWorkers},
+		"stalled, but decided":  {result(harness.ProbeOK, time.Second), 2 * workersPerCPU},
+		"undecided for a bug":   {result(harness.ProbeUnknown, 0), 2 * workersPerCPU},
+		"undecided for a stall": {result(harness.ProbeUnknown, time.Second), 2},
+	} {
+		w := newWindow(1)
+		for range 2 * maxWorkers {
+			w.enter()
+			w.leave(c.result)
+		}
+		if int(w.size) != c.want {
+			t.Errorf("%s: the window has %v places, want %d", name, w.size, c.want)
+		}
+	}
+}

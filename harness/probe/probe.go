@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -58,6 +59,7 @@ type Progress struct {
 // the lock does not work without faults, the error wraps harness.ErrSetup.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
 	e := &engine{began: time.Now(), Config: c, subject: subject, lab: &harness.Lab{Backends: c.Backends}, unsupported: map[string]string{}}
+	e.window = newWindow(runtime.GOMAXPROCS(0))
 	e.Scenario, e.Library = baseScenario(subject, s), subject.Name
 	if subject.Source == subject.Name {
 		e.Library = cmp.Or(subject.Summary, subject.Name) // a program describes itself
@@ -164,6 +166,7 @@ type engine struct {
 	running bool
 	// began is the start of the run. After deadline, if that is set, no new probe starts.
 	began, deadline time.Time
+	window          *window
 	// confirming is held while findings are confirmed.
 	confirming sync.Mutex
 

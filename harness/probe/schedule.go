@@ -187,26 +187,16 @@ func (e *engine) workers(at harness.Placement) int {
 // ownProcesses is like workers, for probes that need processes of their own and run beside the others.
 func (e *engine) ownProcesses() int { return max(1, e.workers(harness.Reused)/2) }
 
-// errOverloaded is returned to forEach by a call that may have suffered from the load of the others.
-var errOverloaded = errors.New("overloaded")
-
-// forEach calls f for 0 to n-1 on at most workers goroutines, until a call fails. Each errOverloaded ends
-// one of them instead, down to two for each CPU.
+// forEach calls f for 0 to n-1 on at most workers goroutines, until a call fails.
 func forEach(ctx context.Context, n, workers int, f func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var next, spare atomic.Int64
-	spare.Store(int64(min(n, workers) - 2*runtime.GOMAXPROCS(0)))
+	var next atomic.Int64
 	var all sync.WaitGroup
 	for range min(n, workers) {
 		all.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				switch err := f(ctx, i); {
-				case errors.Is(err, errOverloaded):
-					if spare.Add(-1) >= 0 {
-						return
-					}
-				case err != nil:
+				if err := f(ctx, i); err != nil {
 					cancel(err)
 				}
 			}
@@ -230,10 +220,13 @@ func (e *engine) playEach(ctx context.Context, probes []script.Probe) ([]*harnes
 func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at harness.Placement) error {
 	return forEach(ctx, len(entries), workers, func(ctx context.Context, i int) error {
 		x := entries[i]
-		if e.skips(x) {
+		e.window.enter()
+		if ctx.Err() != nil || e.skips(x) {
+			e.window.leave(nil)
 			return nil
 		}
 		r, err := e.play(ctx, x.probe, at)
+		e.window.leave(r)
 		switch {
 		case ctx.Err() != nil && err != nil:
 			return nil
@@ -243,9 +236,6 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at h
 		}
 		if stored := e.store(x, r, err); stored != nil || err != nil {
 			return stored
-		}
-		if r.Outcome.Status == harness.ProbeUnknown && stalled(r) {
-			return errOverloaded
 		}
 		if len(r.Verdict.Symptoms) > 0 && !e.simulated() {
 			return e.confirm(ctx, false)

@@ -47,7 +47,7 @@ func StartPostgres(ctx context.Context) (*Process, error) {
 		name:   "PostgreSQL", dir: dir, now: postgresTime, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
 		command: func(port int) (*exec.Cmd, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),
-				"-c", "unix_socket_directories=", "-c", "max_connections=500", "-c", "shared_buffers=32MB")
+				"-c", "unix_socket_directories=", "-c", "max_connections=1000", "-c", "shared_buffers=32MB")
 			err := withoutRoot(cmd, dir.Path(), "postgres", "nobody")
 			child.SetParentDeathSignal(cmd, syscall.SIGQUIT) // SIGKILL would leak its shared memory
 			return cmd, err
