@@ -17,7 +17,8 @@ func (s Sequence) actions(last Step) (all []Action) {
 	for i, c := range s {
 		call := Do(c.verb.act(c.Holder.role(), c.Holder.handle()), awaitNext())
 		if i == len(s)-1 && last.Name != "" {
-			call = Do(call, Wait(Brief).If(Is(Armed), Waiting.Of(OfVictim))).As(last)
+			// The request that the fault is aimed at may follow the call's return.
+			call = Do(call, Wait(Brief).If(Is(Armed))).As(last)
 		}
 		all = append(all, call, challengeAll())
 		passed = passed || c.Verb() == verbPass
