@@ -25,6 +25,9 @@ func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Set
 
 func (p *Process) findGroups() []int {
 	groups := []int{p.PID()}
+	if child.Alone(p.PID()) {
+		return groups
+	}
 	for _, id := range child.Tree(p.PID()) {
 		if group, err := syscall.Getpgid(id); err == nil && group != syscall.Getpgrp() && !slices.Contains(groups, group) {
 			groups = append(groups, group)

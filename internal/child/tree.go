@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,4 +41,14 @@ func Tree(root int) []int {
 		}
 	}
 	return tree
+}
+
+// Alone reports whether a process is running and has no children. It is much faster than Tree, and returns false
+// if the system cannot tell.
+func Alone(pid int) bool {
+	lists, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/children") // the pattern is valid
+	return len(lists) > 0 && !slices.ContainsFunc(lists, func(name string) bool {
+		children, err := os.ReadFile(name)
+		return err != nil || len(children) > 0
+	})
 }
