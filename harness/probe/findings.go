@@ -34,11 +34,13 @@ func (x *entry) decided() bool {
 }
 
 // leading returns the symptoms of r that count for findings. Of the violations and warnings that is only the
-// gravest, since the others tend to follow from it. An expired grant does not depend on the fault, and hides none.
+// gravest, since the others tend to follow from it. An expired grant does not depend on the fault, and a lock
+// that was blocked has recovered: these stand apart.
 func leading(r *harness.Result) (all []linearizability.Symptom) {
 	violated := false
+	apart := []linearizability.SymptomKind{linearizability.ExpiredGrant, linearizability.StaleHolder, linearizability.Blocked}
 	for _, s := range r.Verdict.Symptoms {
-		independent := s.Limitation || s.Kind == linearizability.ExpiredGrant || s.Kind == linearizability.StaleHolder
+		independent := s.Limitation || slices.Contains(apart, s.Kind)
 		if !s.Undecided && (independent || !violated) {
 			all = append(all, s)
 			violated = violated || !independent

@@ -78,7 +78,9 @@ func (p *probeResult) undecided() error {
 }
 
 // counts reports whether a finding is grave enough to be the bug.
-func (b realBug) counts(f finding) bool { return f.violates() || f.Warning && b.warning }
+func (b realBug) counts(f finding) bool {
+	return f.violates() || f.Warning && b.warning || b.limitation
+}
 
 // check returns an error unless the broken version has every expected finding, and the fixed one none.
 func (r caseResult) check() error {
