@@ -69,12 +69,7 @@ func (p *player) act(a script.Action) {
 	case script.VerbReleaseAgain:
 		each(set, func(k *harness.Acquisition) { k.Call(history.OpRepeat) })
 	case script.VerbCall:
-		if a.Shared {
-			each(set, (*harness.Acquisition).ReenterShared)
-			p.finish(set, a.Limit)
-		} else {
-			p.call(set, a.Op, a.Limit)
-		}
+		p.callOnLeases(a)
 	case script.VerbCrash:
 		p.crash(a.Role)
 	case script.VerbHeal:
@@ -147,6 +142,17 @@ func (p *player) finish(set []*harness.Acquisition, limit script.Span) {
 		p.wait(limit, idle)
 	} else if !p.outwait(p.CallLimit(p.exposure(set)), idle) {
 		p.abort("a call did not return in time")
+	}
+}
+
+// callOnLeases makes the call of an action. After a fault, an acquire may still wait where the model has a lease.
+func (p *player) callOnLeases(a script.Action) {
+	held := p.selected(script.Holding.Of(a.Handle))
+	if a.Shared {
+		each(held, (*harness.Acquisition).ReenterShared)
+		p.finish(held, a.Limit)
+	} else {
+		p.call(held, a.Op, a.Limit)
 	}
 }
 
