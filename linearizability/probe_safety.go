@@ -11,16 +11,13 @@ import (
 // exclusion checks that no more clients believe in a lock than it allows. It tells the overlaps that no
 // lock without a deadline can avoid from those that are bugs.
 func (c *probeCheck) exclusion() {
-	if c.Promises.FencedOnly {
-		return
-	}
 	stale := map[*grant]bool{}
 	var believers []tenure
 	for _, h := range c.holds {
 		believers = slices.DeleteFunc(believers, func(b tenure) bool { return b.lock != h.lock || b.to <= h.from })
 		rivals := slices.DeleteFunc(slices.Clone(believers), func(b tenure) bool { return !c.conflicts(b, h) })
 		believers = append(believers, h)
-		if !c.full(rivals) {
+		if !c.full(rivals) || c.Promises.FencedOnly { // conflicts has noted threads that share a lease
 			continue
 		}
 		first := rivals[0]

@@ -512,3 +512,12 @@ func TestFixedLeaseThatOutlastsTheFaultIsDecided(t *testing.T) {
 		t.Errorf("the probe was cut short: %s", r.Outcome.Reason)
 	}
 }
+
+// Otherwise scripts would use two threads, and accuse the lock of what follows from that.
+func TestSharingByThreadsIsMeasuredOfAFencedLock(t *testing.T) {
+	subject := toy{sharedByThreads: true}.subject()
+	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
+	if s := run(t, subject, watchable, probe.Config{Only: []string{script.Once}}); !s.Profile.SharedByThreads {
+		t.Errorf("the profile is %+v", s.Profile)
+	}
+}
