@@ -42,6 +42,11 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	}
 	sum.NoteStale(config)
 	reportProbes(t, sum)
+	for _, f := range sum.Findings {
+		if c.baseline != "" && f.Fails() {
+			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, strings.Join(append([]string{f.ID}, f.Also...), "\n"))
+		}
+	}
 }
 
 func reportProbes(t *testing.T, sum *probe.Summary) {
