@@ -122,11 +122,12 @@ func casesPage(results []caseResult, s stamp) string {
 			continue
 		}
 		verdict := "found in the broken version alone"
-		if len(r.want) == 0 {
+		switch {
+		case len(r.want) == 0:
 			verdict = "**missed**"
-		} else if r.check() != nil {
+		case r.check() != nil:
 			verdict = "**not as expected**"
-		} else if r.fixed.number == "" {
+		case r.fixed.number == "":
 			verdict = "found"
 		}
 		fmt.Fprintf(&table, "%.0f | %s |\n", r.inBroken.Seconds, verdict)
