@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -15,6 +16,7 @@ const repeats = 2
 // confirm repeats a probe of each new finding in new processes. A symptom that a slow host could have
 // caused must recur; if it does not, the next probe of its group is tried. While probes run, confirm returns
 // at once if another call is at work. Afterwards, final makes it confirm the clearest probe of each violation.
+// One that an overload could cause again waits for that to end.
 // That a server which breaks its contract breaks the lock needs no confirmation.
 func (e *engine) confirm(ctx context.Context, final bool) error {
 	if !e.confirming.TryLock() {
@@ -26,6 +28,7 @@ func (e *engine) confirm(ctx context.Context, final bool) error {
 		e.mu.Lock()
 		for _, g := range e.groups() {
 			x, due := g.entries[0], !g.confirmed() || final && g.grade == Violation
+			due = due && (!g.symptoms[x].Timing || !e.window.overloaded())
 			if due && g.cause == (mechanism{}) && g.call != serverCall && x.runs == 0 && !slices.Contains(entries, x) {
 				entries = append(entries, x)
 			}
@@ -47,7 +50,7 @@ func (e *engine) repeat(ctx context.Context, x *entry) error {
 	s, runs, recurred := first.Verdict.Symptoms[0], 1, map[linearizability.SymptomKind]int{}
 	for ; runs <= repeats && recurred[s.Kind] == 0; runs++ {
 		r, err := e.play(ctx, x.probe, harness.Fresh)
-		if isProgramError(err) {
+		if isProgramError(err) || errors.Is(err, harness.ErrSetup) && e.window.overloaded() {
 			continue
 		}
 		if err != nil {
@@ -64,6 +67,9 @@ func (e *engine) repeat(ctx context.Context, x *entry) error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if s.Timing && e.window.overloaded() { // it began meanwhile
+		return nil
+	}
 	x.runs, x.recurred = runs, recurred
 	switch {
 	case recurred[s.Kind] > 0:

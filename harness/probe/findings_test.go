@@ -175,3 +175,21 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 		}
 	}
 }
+
+// Under an overload a timeout recurs, and would confirm itself. The engine has no lab, so it must play nothing.
+func TestTimeoutIsNotConfirmedDuringAnOverload(t *testing.T) {
+	e := &engine{window: newWindow(1)}
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.Stuck, Timing: true})
+	e.window.enter()
+	e.window.enter()
+	e.window.leave(&harness.Result{
+		Params: history.Params{TTL: time.Second, Stalls: []history.Stall{{To: time.Second}}}, Outcome: &harness.Outcome{Status: harness.ProbeUnknown},
+	})
+	if err := e.confirm(t.Context(), false); err != nil || x.runs > 0 {
+		t.Errorf("it was run %d times: %v", x.runs, err)
+	}
+	e.window.leave(nil)
+	if e.window.overloaded() {
+		t.Error("the overload outlasts its probes")
+	}
+}

@@ -230,6 +230,8 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at h
 		switch {
 		case ctx.Err() != nil && err != nil:
 			return nil
+		case errors.Is(err, harness.ErrSetup) && e.window.overloaded():
+			r, err = e.undecided(x, err), nil
 		case errors.Is(err, harness.ErrSetup) && !e.simulated():
 			// It is not retried, since a lock that fails only now and then would pass.
 			return fmt.Errorf("a new client failed, although the lock worked at first; if the host is busy, try a longer ttl: %w", err)
@@ -271,7 +273,7 @@ func (e *engine) store(x *entry, r *harness.Result, err error) error {
 		e.unsupported[cmp.Or(x.probe.Second.Fault, x.probe.Fault)] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
 	case isProgramError(err):
 		// That says nothing about the lock. Two holders may be due to the end of the process, or its cause.
-		x.result = &harness.Result{Scenario: e.scenarioOf(x.probe), Outcome: &harness.Outcome{Status: harness.ProbeUnknown, Reason: err.Error()}}
+		x.result = e.undecided(x, err)
 		if r != nil && shows(r, linearizability.TwoHolders) {
 			x.doubt(linearizability.Symptom{Kind: linearizability.TwoHolders})
 			x.standing = x.result
@@ -294,6 +296,11 @@ func (e *engine) store(x *entry, r *harness.Result, err error) error {
 		}
 	}
 	return nil
+}
+
+// undecided returns the result of a probe that an error has kept from running.
+func (e *engine) undecided(x *entry, err error) *harness.Result {
+	return &harness.Result{Scenario: e.scenarioOf(x.probe), Outcome: &harness.Outcome{Status: harness.ProbeUnknown, Reason: err.Error()}}
 }
 
 func isProgramError(err error) bool {

@@ -8,17 +8,21 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// A window limits the probes in flight to what the host and the server can take, as TCP's congestion window does.
-// It grows with each probe that ran without stalls, and shrinks with each that they left undecided.
+// A window limits the probes in flight to what the host and the server can take.
+// It grows with each probe that ran without stalls, until they leave one undecided, and from then on only shrinks
+// with each of those. To try more again would be costly: timeouts make clients reconnect, which keeps a server
+// overloaded.
 type window struct {
 	mu                  sync.Mutex
 	room                sync.Cond
 	open                int
 	size, least, growth float64
+	// suspect counts down the probes that were in flight beside the last undecided one.
+	suspect int
 }
 
-// cautiousGrowth replaces the growth of 1 once a probe was undecided. It is about the share of them that will be.
-const cautiousGrowth = 1.0 / 16
+// shrinkage takes more than one place from a large window, so that no probe replaces an undecided one.
+const shrinkage = 0.97
 
 func newWindow(cpus int) *window {
 	w := &window{size: float64(2 * workersPerCPU * cpus), least: float64(2 * cpus), growth: 1}
@@ -44,11 +48,18 @@ func (w *window) leave(r *harness.Result) {
 	case r == nil:
 	case r.Outcome.Status == harness.ProbeUnknown:
 		if stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, func(s linearizability.Symptom) bool { return s.Undecided }) {
-			w.size, w.growth = max(w.least, w.size-1), cautiousGrowth
+			w.size, w.growth, w.suspect = max(w.least, w.size*shrinkage), 0, w.open
 		}
 	case !stalled(r):
 		w.size = min(w.size+w.growth, maxWorkers)
 	}
-	w.open--
+	w.open, w.suspect = w.open-1, max(0, w.suspect-1)
 	w.room.Broadcast()
+}
+
+// overloaded reports whether what a probe shows now may be due to the load of the others.
+func (w *window) overloaded() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.suspect > 0
 }
