@@ -165,7 +165,8 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 		"undecided for a bug":   {result(harness.ProbeUnknown, 0), 2 * workersPerCPU},
 		"undecided for a stall": {result(harness.ProbeUnknown, time.Second), 2},
 	} {
-		w := newWindow(1)
+		var w window
+		w.init(1)
 		for range 2 * maxWorkers {
 			w.enter()
 			w.leave(c.result)
@@ -178,7 +179,8 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 
 // Under an overload a timeout recurs, and would confirm itself. The engine has no lab, so it must play nothing.
 func TestTimeoutIsNotConfirmedDuringAnOverload(t *testing.T) {
-	e := &engine{window: newWindow(1)}
+	e := new(engine)
+	e.window.init(1)
 	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.Stuck, Timing: true})
 	e.window.enter()
 	e.window.enter()

@@ -59,7 +59,7 @@ type Progress struct {
 // the lock does not work without faults, the error wraps harness.ErrSetup.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
 	e := &engine{began: time.Now(), Config: c, subject: subject, lab: &harness.Lab{Backends: c.Backends}, unsupported: map[string]string{}}
-	e.window = newWindow(runtime.GOMAXPROCS(0))
+	e.window.init(runtime.GOMAXPROCS(0))
 	e.Scenario, e.Library = baseScenario(subject, s), subject.Name
 	if subject.Source == subject.Name {
 		e.Library = cmp.Or(subject.Summary, subject.Name) // a program describes itself
@@ -166,7 +166,7 @@ type engine struct {
 	running bool
 	// began is the start of the run. After deadline, if that is set, no new probe starts.
 	began, deadline time.Time
-	window          *window
+	window          window
 	// confirming is held while findings are confirmed.
 	confirming sync.Mutex
 
@@ -188,6 +188,8 @@ type entry struct {
 	result *harness.Result // nil until it has run
 	// skipped is set if it is not run, because it contains a failure or its fault cannot be injected.
 	skipped bool
+	// crowded is set if the result is from a time when the probes overloaded the host or the server.
+	crowded bool
 	// retried counts the repetitions of a run that decided nothing.
 	retried int
 	// standing replaces the result of a run without a violation. It is a violation from the measurement, for

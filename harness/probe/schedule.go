@@ -234,7 +234,7 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at h
 			r, err = e.undecided(x, err), nil
 		case errors.Is(err, harness.ErrSetup) && !e.simulated():
 			// It is not retried, since a lock that fails only now and then would pass.
-			return fmt.Errorf("a new client failed, although the lock worked at first; if the host is busy, try a longer ttl: %w", err)
+			return fmt.Errorf("a new client failed, although the lock worked at first; if the host is busy, try a longer ttl: %s: %w", x.probe.Name(), err)
 		}
 		if stored := e.store(x, r, err); stored != nil || err != nil {
 			return stored
@@ -287,7 +287,7 @@ func (e *engine) store(x *entry, r *harness.Result, err error) error {
 		if x.standing != nil && r.Outcome.Status != harness.ProbeViolation {
 			r = x.standing
 		}
-		x.result, x.runs = r, 0
+		x.result, x.runs, x.crowded = r, 0, e.window.overloaded()
 		if x.is(harness.ProbeViolation) {
 			x.standing = nil
 		}

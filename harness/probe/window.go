@@ -24,10 +24,9 @@ type window struct {
 // shrinkage takes more than one place from a large window, so that no probe replaces an undecided one.
 const shrinkage = 0.97
 
-func newWindow(cpus int) *window {
-	w := &window{size: float64(2 * workersPerCPU * cpus), least: float64(2 * cpus), growth: 1}
-	w.room.L = &w.mu
-	return w
+// init must be called before enter.
+func (w *window) init(cpus int) {
+	w.size, w.least, w.growth, w.room.L = float64(2*workersPerCPU*cpus), float64(2*cpus), 1, &w.mu
 }
 
 // enter waits until a further probe may start.
