@@ -128,6 +128,7 @@ type programState struct {
 	client  *program.Client
 	earlier []string // see Outcome.Earlier
 	stops   int
+	stopped []*live.Process // by the present pause; a client that was closed moves to another
 	skew    protocol.ClockSkew
 	wall    *faketime.Clock // nil unless the wall clock is set from outside
 	wallErr error           // the first failure to set it
@@ -157,9 +158,7 @@ func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
 		return c.Locker(), nil
 	}
 	in.process, p.process, p.client = process, process, c
-	if p.stops > 0 {
-		process.Stop()
-	}
+	p.stopIfPaused()
 	c.SetClock(p.skew)
 	return c.Locker(), nil
 }
@@ -183,6 +182,7 @@ func (in *incarnation) join(env subjects.Env) (subjects.Locker, error) {
 		return c.Locker(), nil
 	}
 	in.seat, p.process, p.client, p.wall, p.earlier = s, s.host.Process, c, s.host.wall, s.earlier
+	p.stopIfPaused()
 	return c.Locker(), nil
 }
 
@@ -212,8 +212,14 @@ func (p *programState) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stops++
-	if p.stops == 1 && p.process != nil {
+	p.stopIfPaused()
+}
+
+// stopIfPaused stops the current process during a pause. p.mu must be held.
+func (p *programState) stopIfPaused() {
+	if p.stops > 0 && p.process != nil && !slices.Contains(p.stopped, p.process) {
 		p.process.Stop()
+		p.stopped = append(p.stopped, p.process)
 	}
 }
 
@@ -221,9 +227,13 @@ func (p *programState) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stops--
-	if p.stops == 0 && p.process != nil {
-		p.process.Continue()
+	if p.stops > 0 {
+		return
 	}
+	for _, process := range p.stopped {
+		process.Continue()
+	}
+	p.stopped = nil
 }
 
 // startPrograms prepares the clients of a subject that is a program. They all use the host's monotonic
