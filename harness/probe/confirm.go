@@ -75,7 +75,7 @@ func (e *engine) repeat(ctx context.Context, x *entry) error {
 	case recurred[s.Kind] > 0:
 		e.noteFailure(x, s)
 	case !s.Timing || s.Limitation:
-	case clean != nil && (s.Warning || x.crowded || first.Params.Stalled(0, s.At) > first.Params.RequestTimeout): // that explains the symptom
+	case clean != nil && (s.Warning || first.Params.Stalled(0, s.At) > first.Params.RequestTimeout): // that explains the symptom
 		x.doubt(s)
 		x.result = clean
 	case !s.Warning:

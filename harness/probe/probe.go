@@ -188,8 +188,6 @@ type entry struct {
 	result *harness.Result // nil until it has run
 	// skipped is set if it is not run, because it contains a failure or its fault cannot be injected.
 	skipped bool
-	// crowded is set if the result is from a time when the probes overloaded the host or the server.
-	crowded bool
 	// retried counts the repetitions of a run that decided nothing.
 	retried int
 	// standing replaces the result of a run without a violation. It is a violation from the measurement, for

@@ -287,7 +287,7 @@ func (e *engine) store(x *entry, r *harness.Result, err error) error {
 		if x.standing != nil && r.Outcome.Status != harness.ProbeViolation {
 			r = x.standing
 		}
-		x.result, x.runs, x.crowded = r, 0, e.window.overloaded()
+		x.result, x.runs = r, 0
 		if x.is(harness.ProbeViolation) {
 			x.standing = nil
 		}
