@@ -287,6 +287,7 @@ public abstract class Lockproof<L> {
     final Call call;
     final L lock;
     volatile boolean ending; // its release has begun, so isValid is not asked
+    boolean denied; // isValid has said no, and may yet say yes again
 
     Lease(long id, Call call, L lock) {
       this.id = id;
@@ -675,7 +676,7 @@ public abstract class Lockproof<L> {
           // The library interrupted its holder, or restored the flag. Later requests still need this thread.
         }
       }
-      for (int i = call.leases.size() - 1; i >= 0; i--) { // left by a drop
+      for (int i = call.leases.size() - 1; i >= 0 && !closed; i--) { // left by a drop
         L lock = call.leases.get(i).lock;
         guard(() -> release(lock));
       }
@@ -759,7 +760,7 @@ public abstract class Lockproof<L> {
       Lease lease;
       synchronized (this) {
         lease = leases.get(request.number("lease"));
-        if (lease != null && overridden.contains("isValid") && !lease.call.lost && !lease.ending) {
+        if (lease != null && overridden.contains("isValid") && !lease.ending && (lease.denied || !lease.call.lost)) {
           var sure = new CompletableFuture<Boolean>().completeOnTimeout(false, CHECK_LIMIT_MS, TimeUnit.MILLISECONDS);
           sure.thenAccept(answered -> guard(() -> report(request, lease, at, answered)));
           lease.call.jobs.add(() -> sure.complete(!sure.isDone() && ask(lease)));
@@ -772,8 +773,8 @@ public abstract class Lockproof<L> {
     /** Calls isValid, and reports whether it answered. */
     boolean ask(Lease lease) {
       try {
-        if (!lease.ending && !isValid(lease.lock)) {
-          lose(lease.call);
+        if (!lease.ending) {
+          noteValidity(lease, isValid(lease.lock));
         }
         return true;
       } catch (Exception | Error e) {
@@ -782,6 +783,15 @@ public abstract class Lockproof<L> {
         }
         return false;
       }
+    }
+
+    synchronized void noteValidity(Lease lease, boolean valid) {
+      if (!valid) {
+        lose(lease.call);
+      } else if (lease.denied) {
+        lease.call.lost = false;
+      }
+      lease.denied = !valid;
     }
 
     void report(Json request, Lease lease, long at, boolean sure) {

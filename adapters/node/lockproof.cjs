@@ -230,10 +230,11 @@ class Server {
     await quietly(() => this.adapter.disconnect?.())
   }
 
-  /** Releases the leases of a dropped client, innermost first. */
+  /** Releases the leases of a dropped client, innermost first, unless closing it has done that. */
   async abandon(holder) {
     const leases = [...holder.leases].reverse()
     for (const lease of leases) this.forget(lease)
+    if (this.closed) return
     for (const lease of leases) await quietly(() => this.unlock(lease))
   }
 
@@ -343,7 +344,8 @@ class Server {
   }
 
   grant(request, hold, lock) {
-    const lease = { id: request.id, hold, lock, ending: false } // once it is ending, isValid is not asked
+    // Once it is ending, isValid is not asked. If that has denied it, it may yet say yes again.
+    const lease = { id: request.id, hold, lock, ending: false, denied: false }
     this.leases.set(lease.id, lease)
     hold.holder.leases.add(lease)
     hold.until = hold.ifGranted ?? hold.until
@@ -368,7 +370,7 @@ class Server {
   async check(request) {
     const at = now()
     const lease = this.leases.get(request.lease)
-    const asks = lease && this.adapter.isValid && !lease.hold.lost && !lease.ending
+    const asks = lease && this.adapter.isValid && !lease.ending && (lease.denied || !lease.hold.lost)
     const sure = !asks || (await this.ask(lease))
     if (!lease || lease.hold.lost) this.fail(request, new Lost())
     else this.answer(request, 'ok', sure ? this.validity(lease, at) : { at_ns: at, valid_ns: 0 })
@@ -377,7 +379,10 @@ class Server {
   /** Calls isValid, and reports whether it answered in time. */
   async ask(lease) {
     const asking = async () => {
-      if (!(await this.adapter.isValid(lease.lock))) this.lose(lease.hold)
+      const valid = await this.adapter.isValid(lease.lock)
+      if (!valid) this.lose(lease.hold)
+      else if (lease.denied) lease.hold.lost = false
+      lease.denied = !valid
       return true
     }
     return within(CHECK_LIMIT, asking().catch(console.error))

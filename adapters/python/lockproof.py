@@ -241,6 +241,7 @@ class _Lease:
     def __init__(self, id, call, lock):
         self.id, self.call, self.lock = id, call, lock
         self.ending = False  # its release has begun, so is_valid is not asked
+        self.denied = False  # is_valid has said no, and may yet say yes again
 
 
 class _Process:
@@ -472,7 +473,7 @@ class _Client:
         # Requests may have come while the last lease was released.
         while call and (call._leases or not call._jobs.empty()) and not self.dropped.is_set():
             call._jobs.get()()
-        for lease in reversed(list(call._leases.values()) if call else []):  # left by a drop
+        for lease in reversed(list(call._leases.values()) if call and not self.closed else []):  # left by a drop
             self.attempt(self.unlock, lease)
 
     def acquire(self, request, waiter):
@@ -518,6 +519,14 @@ class _Client:
                 if lease.call is call:
                     self.send({"type": "lost", "lease": lease.id, "at_ns": time.monotonic_ns()})
 
+    def note_validity(self, lease, valid):
+        with self.mutex:
+            if not valid:
+                self.lose(lease.call)
+            elif lease.denied:
+                lease.call._lost = False
+            lease.denied = not valid
+
     def check(self, request):
         at, once = time.monotonic_ns(), threading.Lock()
 
@@ -534,8 +543,8 @@ class _Client:
         def ask():
             sure = True
             try:
-                if not (once.locked() or lease.ending or self.adapter.is_valid(lease.lock)):
-                    self.lose(lease.call)
+                if not (once.locked() or lease.ending):
+                    self.note_validity(lease, self.adapter.is_valid(lease.lock))
             except Exception as e:
                 self.log(e)
                 sure = False
@@ -543,7 +552,7 @@ class _Client:
 
         with self.mutex:
             lease = self.leases.get(request["lease"])
-            if lease and self.has("is_valid") and not (lease.call._lost or lease.ending):
+            if lease and self.has("is_valid") and not lease.ending and (lease.denied or not lease.call._lost):
                 _checks.put((time.monotonic() + _CHECK_LIMIT, once, report))
                 lease.call._jobs.put(ask)
                 return

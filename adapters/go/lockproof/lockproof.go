@@ -307,6 +307,7 @@ type lease struct {
 	call   *Call
 	lock   any  // an L
 	ending bool // its release has begun, so IsValid is not asked. Guarded by session.mu
+	denied bool // IsValid has said no, and may yet say yes again. Guarded by session.mu
 }
 
 // session is the part of the server that does not depend on the type of the lock.
@@ -430,12 +431,24 @@ func (s *session) lose(c *Call) {
 	c.lost = true
 }
 
-// find returns a lease, or nil if it was released. active means that it is neither lost nor ending.
+func (s *session) noteValidity(l *lease, valid bool) {
+	if !valid {
+		s.lose(l.call)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if valid && l.denied {
+		l.call.lost = false
+	}
+	l.denied = !valid
+}
+
+// find returns a lease, or nil if it was released. active means that IsValid is to be asked about it.
 func (s *session) find(id int64) (l *lease, active bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l = s.leases[id]
-	return l, l != nil && !l.ending && !l.call.lost
+	return l, l != nil && !l.ending && (l.denied || !l.call.lost)
 }
 
 func (s *session) forget(l *lease) {
@@ -650,8 +663,8 @@ func (s *server[L]) ask(l *lease) bool {
 		valid, err := s.IsValid(ctx, s.lockOf(l))
 		if err != nil {
 			s.log("IsValid", err)
-		} else if !valid {
-			s.lose(l.call)
+		} else {
+			s.noteValidity(l, valid)
 		}
 		answered <- err == nil
 	}()
@@ -764,14 +777,17 @@ func (s *server[L]) cleanUp() {
 	}
 }
 
-// abandon releases the leases of a dropped client's call, innermost first.
+// abandon releases the leases of a dropped client's call, innermost first, unless Close has done that.
 func (s *server[L]) abandon(c *Call) {
 	c.turn.Lock()
 	defer c.turn.Unlock()
 	s.mu.Lock()
-	leases := c.leases
+	leases, closed := c.leases, s.closed
 	c.leases = nil
 	s.mu.Unlock()
+	if closed {
+		return
+	}
 	slices.Reverse(leases)
 	for _, l := range leases {
 		_ = s.release(s.alive, new(request), l) // its context has ended, so that it does not retry

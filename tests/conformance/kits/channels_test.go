@@ -55,6 +55,8 @@ func channels(t *testing.T, p program) {
 	closing := third.send(protocol.Request{Type: protocol.Close})
 	third.hook("close -").end("return")
 	third.expect(closing, protocol.OK)
+	third.send(protocol.Request{Type: protocol.Drop})
+	third.hook("disconnect -").end("return") // and no release, which could reach the next holder's lock
 
 	id := second.on(lease, protocol.Reenter)
 	h = second.hook("reenter c")

@@ -373,11 +373,19 @@ func validity(t *testing.T, p program) {
 			t.Errorf("%s: got %+v, want valid for %s from before %d", c.reply, a, c.want, asked)
 		}
 	}
-	id := d.on(lease, protocol.Check)
-	d.hook("valid a").end("held")
-	d.expectLoss(lease)
-	d.expect(id, protocol.Lost)
-	d.expect(d.on(lease, protocol.Check), protocol.Lost)
+	check := func(reply string) int64 {
+		id := d.on(lease, protocol.Check)
+		d.hook("valid a").end(reply)
+		return id
+	}
+	for range 2 { // the library may take its denial back
+		id := check("held")
+		d.expectLoss(lease)
+		d.expect(id, protocol.Lost)
+		d.expect(check("held"), protocol.Lost)
+		d.expect(check("fail timeout"), protocol.Lost)
+		d.expect(check("return yes"), protocol.OK)
+	}
 }
 
 // A check is answered even if the library does not.
