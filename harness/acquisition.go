@@ -398,6 +398,7 @@ func (g *grant) callEvent(op history.Op, phase history.Phase) history.Event {
 func (a *Acquisition) makeCall(ctx context.Context, k leaseCall, g *grant) error {
 	switch k.op {
 	case history.OpAsk:
+		g.askAfterLoss(ctx)
 		g.refresh(ctx)
 		return nil
 	case history.OpClose:
@@ -488,6 +489,24 @@ func (a *Acquisition) release(ctx context.Context, g *grant) error {
 	}
 	a.update(func(s *Status) { s.Releasing, s.Released = start, end })
 	return cmp.Or(err, innerErr)
+}
+
+// askAfterLoss queries a lost lease of a program, which may call it valid again, as a leader does that is
+// elected anew. Once the client has another lease of that name, the answer may be about that.
+func (g *grant) askAfterLoss(ctx context.Context) {
+	r, remote := g.lease.(subjects.Remote)
+	if !remote || g.poll() || r.Check(ctx) != nil || r.Lost().Err() != nil {
+		return
+	}
+	g.c.mu.Lock()
+	again := !g.released && !g.c.dead && !slices.ContainsFunc(g.c.liveGrants(), func(o *grant) bool { return o != g && o.event.Lock == g.event.Lock })
+	if again {
+		g.ended, g.expired = false, true // the next poll resumes the belief, unless its deadline has passed
+	}
+	g.c.mu.Unlock()
+	if again {
+		g.c.m.watch(g)
+	}
 }
 
 // refresh queries the lease, and records what has changed.

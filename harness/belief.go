@@ -169,6 +169,9 @@ func (g *grant) apply(v leaseSnapshot) (resumed bool) {
 	}
 	if v.bounded {
 		resumed = g.applyValidity(v)
+	} else if v.remote && g.expired && !v.lost { // its holder was in doubt, and is no longer
+		g.bounded = false
+		g.resume()
 	}
 	if v.lost {
 		g.recordLoss(since, knew)

@@ -38,8 +38,8 @@ const (
 	// of v-1.
 	OpRead
 	OpWrite
-	// OpResume (info) records that the client considers Grant valid again after an OpExpire,
-	// because the lease turned out to be intact.
+	// OpResume (info) records that the client considers Grant valid again after an OpExpire
+	// or an OpLost.
 	OpResume
 	// OpGiveUp (info) records that the caller abandoned this process's open acquire of Lock: it
 	// cancelled the context, reached its wait limit, or closed the client.

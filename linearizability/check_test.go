@@ -115,6 +115,7 @@ var badHistories = map[string]struct {
 	"bad-call-returns-close": {[]string{CallReturns}, "c0's close at 2s returned at 9s, 2s late"},
 	"bad-call-returns-release-never": {[]string{CallReturns},
 		"c0's release of a at 1s had not returned when the run ended at 60s, 54s late"},
+	"bad-end-is-final-resumed-after-the-loss": {[]string{EndIsFinal}, "became valid again at 2s"},
 	"bad-end-is-final-resumed": {[]string{EndIsFinal},
 		"c0's lease of a (grant 1) ended at 9.9s by its own clock, but became valid again at 10.2s"},
 	"bad-no-spurious-refusal-after-a-release": {[]string{NoSpuriousRefusal},
@@ -255,8 +256,7 @@ func TestMalformedHistories(t *testing.T) {
 		"malformed-released-twice":                 "grant 1 was already released",
 		"malformed-too-many-clients":               "there are only 4 clients",
 		"malformed-renew-without-invoke":           "no renew of grant 1 is open",
-		"malformed-resume-without-an-end":          "grant 1 did not end by its holder's own clock",
-		"malformed-resume-after-the-loss":          "grant 1 did not end by its holder's own clock",
+		"malformed-resume-without-an-end":          "grant 1 did not end by an expiry or a loss",
 		"malformed-inspect-without-invoke":         "process 0 has no open inspect",
 		"malformed-two-open-closes":                "process 0 already has an open close",
 	}

@@ -687,11 +687,11 @@ type belief struct {
 
 // resume handles an OpResume.
 func (x *index) resume(i int, e *history.Event, g *grant, at int32) error {
-	if g.endOp != history.OpExpire || g.lost != unset || g.release != unset || g.crash != unset {
-		return malformed(i, e, "grant %d did not end by its holder's own clock", g.id)
+	if g.endOp != history.OpExpire && g.endOp != history.OpLost || g.release != unset || g.crash != unset {
+		return malformed(i, e, "grant %d did not end by an expiry or a loss", g.id)
 	}
 	x.resumed = append(x.resumed, belief{from: g.beliefStart, to: g.beliefEnd, grant: at, endEvent: g.endEvent, resumeEvent: int32(i)})
-	g.beliefStart, g.beliefEnd, g.endEvent, g.endOp, g.expire = e.At, never, -1, history.OpInvalid, unset
+	g.beliefStart, g.beliefEnd, g.endEvent, g.endOp, g.expire, g.lost = e.At, never, -1, history.OpInvalid, unset, unset
 	g.believingPos = int32(len(x.believing[e.Client]))
 	x.believing[e.Client] = append(x.believing[e.Client], at)
 	return nil

@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -53,6 +54,7 @@ func TestMain(m *testing.M) {
 			return ok, err
 		}
 		return lockproof.Adapter[string]{
+			IsValid: wavering(quirk),
 			Connect: func(env lockproof.Env) error {
 				address = env.Address
 				lastAddress.Store(&env.Address)
@@ -64,7 +66,9 @@ func TestMain(m *testing.M) {
 				return err
 			},
 			TryAcquire: func(_ context.Context, call *lockproof.Call) (string, error) {
-				call.ValidFor(call.TTL)
+				if wavering(quirk) == nil {
+					call.ValidFor(call.TTL)
+				}
 				lease := call.Key + " " + rand.Text()
 				return lease, takeWithQuirk(quirk, direct, "take "+lease, send)
 			},
@@ -82,6 +86,21 @@ func TestMain(m *testing.M) {
 		lockproof.Run(newAdapter())
 	}
 	lockproof.RunMany(newAdapter)
+}
+
+// wavering returns a test of validity that says yes to all but the first query of a lease, or nil.
+func wavering(quirk string) func(context.Context, string) (bool, error) {
+	first, wavers := map[string]error{"denies once": nil, "doubts once": errors.New("timeout")}[quirk]
+	if !wavers {
+		return nil
+	}
+	var asked sync.Map
+	return func(_ context.Context, lease string) (bool, error) {
+		if _, again := asked.LoadOrStore(lease, true); again {
+			return true, nil
+		}
+		return false, first
+	}
 }
 
 func takeWithQuirk(quirk, direct, take string, send func(string) (bool, error)) (err error) {
@@ -231,6 +250,18 @@ func TestFindingThatNeedsEarlierProbesSaysSo(t *testing.T) {
 	}
 	if f := s.Findings[0]; f.Shown != 1 || f.Runs != 3 || len(f.Earlier) == 0 {
 		t.Errorf("%s was shown in %d of %d runs, after %q", f.ID, f.Shown, f.Runs, f.Earlier)
+	}
+}
+
+func TestLeaseThatIsValidAgainIsBelieved(t *testing.T) {
+	for _, quirk := range []string{"denies once", "doubts once"} {
+		s, _, err := probeProgram(t.Context(), t, quirk, probe.Config{Only: []string{"hold"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(s.Probes[0].History, func(e history.Event) bool { return e.Op == history.OpResume && e.Client == 0 }) {
+			t.Errorf("%s: the victim's belief did not resume", quirk)
+		}
 	}
 }
 

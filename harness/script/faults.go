@@ -143,7 +143,7 @@ func faults() []Fault {
 		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
 		{"clock-behind", ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
 		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold)}, Do(Heal(), goOn())},
-		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepWaiting)}, Do(Wait(Expiry), Heal(), goOn())},
+		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold, StepWaiting)}, Do(Wait(Expiry), Heal(), goOn())},
 		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}, Do(Heal(), goOn())},
 		{ServerClockAhead, Breach, []Site{server(fault.ClockOffset, 2, StepHold)}, goOn()},
 		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepAcquire)}, Do(Finish(OfVictim), Heal(), goOn())},

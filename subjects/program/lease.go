@@ -20,8 +20,6 @@ type lease struct {
 	name   string // of the lock
 	shared bool
 	token  uint64
-	lost   context.Context
-	lose   context.CancelCauseFunc
 	// acquired has the times of the call that granted the lease.
 	acquired subjects.CallTimes
 
@@ -29,6 +27,9 @@ type lease struct {
 	last     instant    // time of the latest accepted message
 	report   subjects.Report
 	released subjects.CallTimes
+	// These are replaced if the program takes back a loss.
+	lost context.Context
+	lose context.CancelCauseFunc
 }
 
 var (
@@ -128,7 +129,17 @@ func (l *lease) ValidUntil() (at time.Duration, bounded bool) {
 }
 
 // Lost implements subjects.Lease.
-func (l *lease) Lost() context.Context { return l.lost }
+func (l *lease) Lost() context.Context {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lost
+}
+
+func (l *lease) end() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lose(lock.ErrReleased)
+}
 
 // Report implements subjects.Remote.
 func (l *lease) Report() subjects.Report {
@@ -147,9 +158,15 @@ func (l *lease) ReleaseTimes() subjects.CallTimes {
 	return l.released
 }
 
-// Check implements subjects.Remote.
+// Check implements subjects.Remote. If a lease that was lost is valid again, Lost returns a new context.
 func (l *lease) Check(ctx context.Context) error {
-	_, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Check, Lease: l.id}, true)
+	wasLost := errors.Is(context.Cause(l.Lost()), lock.ErrLost)
+	k, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Check, Lease: l.id}, true)
+	if err == nil && wasLost && k.response.Type == protocol.OK {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.lost, l.lose = context.WithCancelCause(context.Background())
+	}
 	return err
 }
 
@@ -163,7 +180,7 @@ func (l *lease) Release(ctx context.Context) error {
 	l.released = callTimes(k.response.Started, k.response.Ended, k.sent, k.received)
 	l.mu.Unlock()
 	if k.response.Type != protocol.Error { // or the lock may still report a loss
-		l.lose(lock.ErrReleased)
+		l.end()
 	}
 	return responseError(*k.response)
 }
@@ -204,7 +221,7 @@ func (l renewableDowngradable) Downgrade(ctx context.Context) (subjects.Lease, e
 }
 
 func (l *lease) downgrade(ctx context.Context) (subjects.Lease, error) {
-	defer l.lose(lock.ErrReleased)
+	defer l.end()
 	return l.client.obtain(ctx, l.name, protocol.Request{Type: protocol.Downgrade, Lease: l.id})
 }
 
