@@ -260,13 +260,18 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 var ErrBypassed = errors.New("the lock is granted without the client's proxy, so no fault reaches it; " +
 	"connect only to the server address that the harness gives, or use the backend none")
 
-// firstTurn awaits and releases a. If disturbed is set, the release may fail.
+// firstTurn awaits and releases a. If disturbed is set, the release may fail. A process that starts is slow, so a
+// lease can expire, or a request time out and leave one behind. It then takes a new lock: whether the old one
+// becomes free is for a script to show.
 func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) error {
-	const attempts = 3 // a lease can expire while a process starts
-	for attempt := 1; ; attempt++ {
+	const attempts = 3
+	for attempt := 1; ; attempt, a = attempt+1, d.Acquire(a.client, d.NewLock()) {
 		// A process that starts on a busy host gets the time back for which it was stalled.
 		if from := d.Now(); !a.Wait(limit) && !a.Wait(d.Stalled(from)) {
-			return d.whyNoGrant(a)
+			if works, err := d.whyNoGrant(a); !works || attempt == attempts {
+				return err
+			}
+			continue
 		}
 		switch err := a.Release(limit); {
 		case err == nil || disturbed || attempt == attempts && errors.Is(err, lock.ErrLost): // a script shows what the loss does
@@ -276,25 +281,26 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 		case attempt == attempts:
 			return fmt.Errorf("every release fails, even without faults: %w", err)
 		}
-		a = d.Acquire(a.client, a.name)
 	}
 }
 
-// whyNoGrant returns the error for a first acquire that failed. A waiting acquire may hide the store's
-// error behind its retries, so it tries once more.
-func (d *Driver) whyNoGrant(a *Acquisition) error {
+// whyNoGrant returns the error for a first acquire that failed, and whether a try of a new lock works. A waiting
+// acquire may hide the store's error behind its retries, and the try does not.
+func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"
 	err := a.Err()
 	_ = a.Release(history.StartupTime) // the try shows whether it hangs
-	try := d.Start(a.client, a.name, subjects.Options{Try: true})
+	try := d.Start(a.client, d.NewLock(), subjects.Options{Try: true})
 	d.Until(history.StartupTime, func() bool { return try.Status().Phase != Waiting })
-	for _, err := range []error{try.Err(), err} {
+	tryErr := try.Err()
+	works = try.Granted() && try.Release(history.StartupTime) == nil
+	for _, err := range []error{tryErr, err} {
 		if err != nil && !errors.Is(err, lock.ErrHeld) {
-			return fmt.Errorf("%s: %w", text, err)
+			return works, fmt.Errorf("%s: %w", text, err)
 		}
 	}
-	if try.Err() != nil {
-		return errors.New("a lock that nobody has used is refused as held; check that the adapter passes the lock's name to the library")
+	if tryErr != nil {
+		return false, errors.New("a lock that nobody has used is refused as held; check that the adapter passes the lock's name to the library")
 	}
-	return errors.New(text)
+	return works, errors.New(text)
 }

@@ -50,6 +50,8 @@ type toy struct {
 	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
 	releasesOnce       bool // a repeated release reports a loss, and sends nothing
 	storesNothing      bool // the acquire removes its record at once
+	neverSignals       bool // though it declares a loss signal
+	firstNameStuck     bool // a client is refused the first lock that it asks for, for good
 	releaseHangs       bool // except for a client's first
 	// Set-up errors:
 	unreachable, releaseFails bool
@@ -59,7 +61,7 @@ type toy struct {
 
 func (t toy) subject() subjects.Subject {
 	return subjects.Subject{
-		Name: "toy", Raw: true, BucketTTL: true, Reentrant: t.reentrant,
+		Name: "toy", Raw: true, BucketTTL: true, Reentrant: t.reentrant, LossSignal: t.neverSignals,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			c := &toyClient{toy: t, env: env, id: fmt.Append(nil, env.Runtime.Uint64()), held: map[string]*toyLease{}}
 			if t.session {
@@ -81,7 +83,8 @@ type toyClient struct {
 	calls  atomic.Int32
 	held   map[string]*toyLease // only with sharedByThreads
 	latest atomic.Pointer[toyLease]
-	failed atomic.Int64 // when a renewal last failed
+	first  atomic.Pointer[string] // name
+	failed atomic.Int64           // when a renewal last failed
 }
 
 type toyLease struct {
@@ -149,6 +152,10 @@ func (c *toyClient) keepSession() {
 func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	if c.unreachable || c.failsSometimes && c.calls.Add(1)%3 == 0 || c.giveUpAfterError && c.broken.Load() {
 		return nil, errors.New("connection refused")
+	}
+	c.first.CompareAndSwap(nil, &name)
+	if c.firstNameStuck && name == *c.first.Load() {
+		return nil, &lock.HeldError{Name: name}
 	}
 	rt := c.env.Runtime
 	l := &toyLease{c: c, name: name, value: fmt.Append(nil, rt.Uint64()), stop: func() {}}
