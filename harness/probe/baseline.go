@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/linearizability"
 )
 
 // maxBaselineSize bounds a baseline file, which has a line for each finding.
@@ -88,7 +89,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 // some of the probes were run.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
-		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.ids(), id) })
+		return followUpHarm(id) != "" || slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.ids(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {
@@ -103,13 +104,26 @@ func (s *Summary) NoteStale(c Config) {
 func (f *Finding) ids() []string { return append([]string{f.ID}, f.Also...) }
 
 // accepts reports whether the baseline has a finding. An entry whose own probe was not decided in this run,
-// for example because Only excludes it, also stands for the other probes of its kind and requests.
+// for example because Only excludes it, also stands for the other probes of its kind and requests. Which probes
+// are followed up varies between runs, so the entry of a follow-up stands for all that do the same harm.
 func (e *engine) accepts(id string) bool {
 	return slices.ContainsFunc(e.Accepted, func(known string) bool {
+		if a, b := followUpHarm(known), followUpHarm(id); a != "" && b != "" {
+			return sameHarm(a, b)
+		}
 		a, b := strings.Split(known, ":"), strings.Split(id, ":")
 		if len(a) < 2 || len(b) < 2 || a[0] != b[0] || !slices.Equal(a[2:], b[2:]) {
 			return known == id
 		}
 		return a[1] == b[1] || !slices.ContainsFunc(e.entries, func(x *entry) bool { return x.probe.Name() == a[1] && x.decided() })
 	})
+}
+
+// followUpHarm returns the symptom in the ID of a finding that needs a continuation or a second fault, or "".
+func followUpHarm(id string) linearizability.SymptomKind {
+	parts := strings.Split(id, "/")
+	if len(parts) != 3 || parts[0] != secondCall && parts[1] != string(afterFault) {
+		return ""
+	}
+	return linearizability.SymptomKind(parts[2])
 }

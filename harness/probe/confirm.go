@@ -41,14 +41,15 @@ func (e *engine) confirm(ctx context.Context, final bool) error {
 	}
 }
 
-// repeat runs an entry again until its gravest symptom recurs, and updates it.
+// repeat runs an entry again until its gravest symptom and its timeouts recur, and updates it.
 func (e *engine) repeat(ctx context.Context, x *entry) error {
 	e.mu.Lock()
 	first := x.result
 	e.mu.Unlock()
 	var clean *harness.Result
 	s, runs, recurred := first.Verdict.Symptoms[0], 1, map[linearizability.SymptomKind]int{}
-	for ; runs <= repeats && recurred[s.Kind] == 0; runs++ {
+	lacking := func(o linearizability.Symptom) bool { return lacks(recurred, o) }
+	for ; runs <= repeats && (recurred[s.Kind] == 0 || slices.ContainsFunc(leading(first), lacking)); runs++ {
 		r, err := e.play(ctx, x.probe, harness.Fresh)
 		if isProgramError(err) || errors.Is(err, harness.ErrSetup) && e.window.overloaded() {
 			continue
@@ -84,6 +85,11 @@ func (e *engine) repeat(ctx context.Context, x *entry) error {
 		first.Outcome.Reason = fmt.Sprintf("in 1 of %d runs, %s%s", runs, s.Detail, Needs(first.Outcome.Earlier))
 	}
 	return nil
+}
+
+// lacks reports whether s is a violation that counts only if it recurs, and has not.
+func lacks(recurred map[linearizability.SymptomKind]int, s linearizability.Symptom) bool {
+	return s.Violates() && s.Timing && recurred[s.Kind] == 0
 }
 
 // gradeOfKind returns the grade of a kind of symptom in r, or Violation if it has none.

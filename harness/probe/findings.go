@@ -109,6 +109,9 @@ func (e *engine) groups() (all []*group) {
 			continue
 		}
 		for _, s := range leading(x.result) {
+			if x.runs > 0 && lacks(x.recurred, s) {
+				continue
+			}
 			m, cause := d.fold(x, s)
 			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.grade == gradeOf(s) })
 			if i < 0 {
@@ -146,7 +149,7 @@ func (g *group) obscurity(x *entry) (rank []int) {
 // sameHarm reports whether two symptoms tend to be two faces of one bug.
 func sameHarm(a, b linearizability.SymptomKind) bool {
 	lingers := func(k linearizability.SymptomKind) bool {
-		return k == linearizability.Stuck || k == linearizability.RequestsContinue
+		return k == linearizability.Stuck || k == linearizability.NotFreed || k == linearizability.RequestsContinue
 	}
 	silent := func(k linearizability.SymptomKind) bool {
 		return k == linearizability.NeverTold || k == linearizability.ToldLate

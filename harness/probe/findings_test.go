@@ -39,7 +39,7 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 	} {
 		e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: "nats"}, Interrupted: true}}
 		x := e.addFailure(script.Probe{Script: "A.acquire"}, c.symptom)
-		x.runs, x.recurred = c.runs, map[linearizability.SymptomKind]int{}
+		x.runs, x.recurred = c.runs, map[linearizability.SymptomKind]int{c.symptom.Kind: c.runs / 2}
 		e.summarize()
 		if got, _ := e.Verdict(); got != c.want || strings.Join(e.Seen, "\n") != c.seen {
 			t.Errorf("%s after %d runs: %s, seen %q", c.symptom.Kind, c.runs, got, e.Seen)
@@ -193,5 +193,27 @@ func TestTimeoutIsNotConfirmedDuringAnOverload(t *testing.T) {
 	e.window.leave(nil)
 	if e.window.overloaded() {
 		t.Error("the overload outlasts its probes")
+	}
+}
+
+func TestBaselineAcceptsFollowUpsByTheirHarm(t *testing.T) {
+	e := &engine{Config: Config{Accepted: []string{"pass/after-fault/stuck", "release/late/two-holders:release/1/turn:DEL"}}}
+	for id, want := range map[string]bool{
+		"B.crash/after-fault/stuck": true, "second-fault/late/not-freed": true,
+		"pass/after-fault/two-holders": false, "A.acquire/no-fault/stuck": false, "acquire/late/stuck:acquire/1/turn:SET": false,
+	} {
+		if e.accepts(id) != want {
+			t.Errorf("%s is accepted: %t", id, !want)
+		}
+	}
+}
+
+func TestTimeoutBesideAnotherViolationMustRecurToo(t *testing.T) {
+	e := new(engine)
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+	x.result.Verdict.Symptoms = append(x.result.Verdict.Symptoms, linearizability.Symptom{Kind: linearizability.ExpiredGrant, Timing: true})
+	x.runs, x.recurred = 3, map[linearizability.SymptomKind]int{linearizability.TwoHolders: 2}
+	if e.summarize(); len(e.Findings) != 1 {
+		t.Errorf("got %+v", e.Findings)
 	}
 }
