@@ -31,7 +31,8 @@ const (
 	// Released: its release has succeeded. Unreleased: it has failed, and may be repeated.
 	Released
 	Unreleased
-	// Believed: it is holding, and its holder knows of no expiry or loss.
+	// Believed: it is holding, and its holder knows of no expiry or loss. If a lease that is not renewed has a loss
+	// signal, only that counts.
 	Believed
 	// Superseded: it is of the first lock, which another role has been granted since, in a conflicting mode.
 	Superseded
@@ -65,6 +66,8 @@ const (
 	Permanent
 	Renewed
 	SendsRenewals
+	// Serverless: the lock sends no requests.
+	Serverless
 	// ThreadsExclude: the lock is not shared by the threads of a client.
 	ThreadsExclude
 	// OwesLossSignal: the lock has a loss signal, and another client's grant proves a loss.

@@ -111,6 +111,8 @@ func faults() []Fault {
 	holding := func(k fault.Kind) Site {
 		return client(k, 0, StepHold, holdShared).with(Stays, Leaves)
 	}
+	// A holder whose renewal has failed may acquire again before it releases.
+	orLeaving := func(s Site) []Site { return []Site{s, s.in(Renewing).with(Leaves)} }
 	calls := []CallKind{Acquiring, Releasing, Reentering, Downgrading}
 	beforeTimeout, afterTimeout := LeaseBound.Times(Brief.Times/4), LeaseBound.Times(2*Brief.Times)
 	return []Fault{
@@ -126,11 +128,11 @@ func faults() []Fault {
 		{DelayReply, Late, []Site{
 			applied(fault.TargetedDelay).with(Stays, Leaves), applied(fault.TargetedDelay).in(Renewing).with(Overlaps),
 		}, contend()},
-		{"lose-request", Interrupted, []Site{sent(fault.TargetedLoseRequest)}, contend()},
+		{"lose-request", Interrupted, orLeaving(sent(fault.TargetedLoseRequest)), contend()},
 		{"lose-reply", Interrupted, []Site{applied(fault.TargetedLoseReply)}, contend()},
-		{"reset-request", Interrupted, []Site{sent(fault.TargetedReset)}, goOn()},
+		{"reset-request", Interrupted, orLeaving(sent(fault.TargetedReset)), goOn()},
 		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
-		{"error-reply", Interrupted, []Site{sent(fault.TargetedReject)}, goOn()},
+		{"error-reply", Interrupted, orLeaving(sent(fault.TargetedReject)), goOn()},
 		{ConflictReply, Interrupted, []Site{sent(fault.TargetedConflict)}, goOn()},
 		{"partition", Interrupted, []Site{
 			applied(fault.TargetedPartition), holding(fault.Partition), client(fault.Partition, 0, StepWaiting),

@@ -88,17 +88,22 @@ func scripts() []Script {
 }
 
 // takeOverTogether lets all roles try the lock of a crashed holder at the same instant. Each lock is one chance
-// to hit a race, and their leases expire side by side.
+// to hit a race, and their leases expire side by side. Without a server, a race may last for one system call.
 func takeOverTogether() []Action {
-	const locks = 24
+	const few, many = 24, 240
 	var takes, tries []Action
-	for i := range locks {
-		takes = append(takes, Acquire(Victim, "a").OnLock(i))
+	for i := range many {
+		take, try := Acquire(Victim, "a").OnLock(i), Do()
 		for role := range Roles {
-			tries = append(tries, Try(role, "b").OnLock(i).For(NoWait))
+			try.Body = append(try.Body, Try(role, "b").OnLock(i).For(NoWait))
 		}
+		try.Body = append(try.Body, Finish(OfAll))
+		if i >= few {
+			take, try = take.If(Is(Serverless)), try.If(Is(Serverless))
+		}
+		takes, tries = append(takes, take), append(tries, try)
 	}
-	return []Action{Do(takes...), Crash(Victim), Wait(Expiry), Do(tries...), Finish(OfAll)}
+	return []Action{Do(takes...), Crash(Victim), Wait(Expiry), Do(tries...)}
 }
 
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"
