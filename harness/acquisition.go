@@ -67,8 +67,8 @@ type Status struct {
 	// Busy reports that the acquire or a call on the lease has not returned.
 	Busy bool
 	// Believed reports that it is Holding, and that the holder knows of no expiry or loss.
-	Believed, Expired bool
-	Shared, Canceled  bool
+	Believed, Expired, Lost bool
+	Shared, Canceled        bool
 	// Reentered reports that the lease has an inner one, and Unreleased that its release failed and may be repeated.
 	Reentered, Unreleased bool
 	// Renewable reports that the lease has a manual renewal, and Closable that its client can be closed.
@@ -222,7 +222,7 @@ func (a *Acquisition) Status() Status {
 		s.Phase, s.Busy, s.Unreleased = Done, false, false
 	}
 	if g != nil {
-		s.Believed, s.Expired = s.Phase == Holding && !g.ended && !g.expired, g.expired
+		s.Believed, s.Expired, s.Lost = s.Phase == Holding && !g.ended && !g.expired, g.expired, g.ended && !g.released
 	}
 	return s
 }

@@ -276,13 +276,18 @@ func (c *probeCheck) lostAt(g *grant) (at time.Duration, lost bool) {
 }
 
 // lossesSignaled checks that a holder is told after another client has taken over, if the lock has a
-// signal. In a semaphore whose leases expire, the other client may have taken another permit.
+// signal. In a semaphore whose leases expire, the other client may have taken another permit. The deadline of a
+// lease that is not renewed does not replace the signal: an adapter can compute one for any such lock.
 func (c *probeCheck) lossesSignaled() {
 	if !c.Profile.LossSignal || c.Promises.Holders > 1 && !c.Profile.Renewed {
 		return
 	}
 	for _, h := range c.holds {
-		to := min(h.to, c.end)
+		believed := min(h.to, c.end)
+		to := believed
+		if !c.Profile.Renewed && int64(h.from) == h.beliefStart {
+			to = max(to, min(c.end, time.Duration(orNever(earliest(h.grant.lost, h.release, h.crash)))))
+		}
 		next := slices.IndexFunc(c.holds, func(r tenure) bool {
 			conflicts := r.mode == history.Exclusive || h.mode == history.Exclusive
 			return conflicts && r.lock == h.lock && r.client != h.client && r.ok > h.ok && r.from < to
@@ -291,7 +296,9 @@ func (c *probeCheck) lossesSignaled() {
 		if next < 0 || c.Promises.Holders > 1 && e != history.Hit {
 			continue
 		}
-		c.toldInTime(h, c.holds[next].from, to)
+		if believed > c.holds[next].from {
+			c.toldInTime(h, c.holds[next].from, believed)
+		}
 		if c.exempt(calm > to, exemptDisturbed) {
 			continue
 		}

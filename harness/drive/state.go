@@ -49,7 +49,7 @@ func (p *player) in(s harness.Status, state script.State) bool {
 	case script.Unreleased:
 		return s.Unreleased
 	case script.Believed:
-		return s.Believed
+		return s.Believed || fixed && p.probe.Profile.LossSignal && s.Phase == harness.Holding && !s.Lost
 	case script.Superseded:
 		return granted && s.Lock == p.locks[0] && slices.ContainsFunc(p.handles[script.OfAll], func(k *harness.Acquisition) bool {
 			o := k.Status()
@@ -100,6 +100,8 @@ func (p *player) is(state script.State) bool {
 	switch m := p.probe.Profile; state {
 	case script.OwesLossSignal:
 		return m.LossSignal && (m.Renewed || p.scenario.Clients == script.Roles)
+	case script.Serverless:
+		return !p.SendsRequests()
 	case script.Faultless:
 		return p.probe.Fault == ""
 	case script.Armed:

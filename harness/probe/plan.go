@@ -3,6 +3,7 @@ package probe
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -84,7 +85,12 @@ func (e *engine) plan(ctx context.Context) error {
 		return err
 	}
 	e.adoptSamples(ctx, planned, runs)
-	return e.checkProxied(ctx, sites[0], acquire)
+	err = e.checkProxied(ctx, sites[0], acquire)
+	// A lock that has two holders anyway may only seem to ignore its requests.
+	if errors.Is(err, harness.ErrBypassed) && slices.ContainsFunc(runs, func(r *harness.Result) bool { return shows(r, linearizability.TwoHolders) }) {
+		e.Incomplete, err = harness.ErrBypassed.Error(), nil
+	}
+	return err
 }
 
 // sampleCalmly is like sample, but repeats the scripts whose runs have all stalled, and so may lack requests.

@@ -127,6 +127,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{ownerIsClient: true, noDeadline: true}, "release/late/two-holders", ""},
 		{toy{renews: true, renewsLatestOnly: true}, "A.acquire+A.acquire-other/no-fault/lease-lost", ""},
 		{toy{renews: true, noDeadline: true, renewsLatestOnly: true}, "A.acquire+A.acquire-other/no-fault/two-holders", ""},
+		{toy{neverSignals: true}, "renewal/any/never-told", ""},
 		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
@@ -520,4 +521,8 @@ func TestSharingByThreadsIsMeasuredOfAFencedLock(t *testing.T) {
 	if s := run(t, subject, watchable, probe.Config{Only: []string{script.Once}}); !s.Profile.SharedByThreads {
 		t.Errorf("the profile is %+v", s.Profile)
 	}
+}
+
+func TestWarmUpOnALockThatIsStuckDoesNotBlameTheAdapter(t *testing.T) {
+	wantVerdict(t, run(t, toy{firstNameStuck: true}.subject(), watchable, probe.Config{Only: []string{"once"}}), linearizability.OK)
 }
