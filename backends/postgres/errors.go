@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -46,7 +47,8 @@ var errStandby = fmt.Errorf("%w: the server is a standby, whose reads may be sta
 // REPEATABLE READ or SERIALIZABLE.
 const maxAttempts = 10
 
-// query runs one statement in its own transaction and scans its single row.
+// query runs one statement in its own transaction and scans its single row. After
+// an error, the caller must not use the values of into.
 func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) error {
 	if err := outcome.CheckContext(ctx); err != nil {
 		return err
@@ -60,17 +62,30 @@ func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) 
 		}
 		return outcome.Classify(ctx, err, false, nil)
 	}
-	defer conn.Release()
-	args = append([]any{s.mode}, args...)
-	for try := 1; ; try++ {
-		err := conn.QueryRow(ctx, sql, args...).Scan(into...)
-		if err == nil {
-			return nil
+	// The statement has a goroutine and a context of its own, so that it can outlive ctx.
+	running, abort := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan error, 1)
+	go func() {
+		defer abort()
+		for try := 1; ; try++ {
+			err := conn.QueryRow(running, sql, append([]any{s.mode}, args...)...).Scan(into...)
+			if try == maxAttempts || !hasCode(err, codeSerialization, codeDeadlock) || ctx.Err() != nil {
+				conn.Release()
+				done <- err
+				return
+			}
 		}
-		if try == maxAttempts || !hasCode(err, codeSerialization, codeDeadlock) {
-			return outcome.Classify(ctx, err, !pgconn.SafeToRetry(err), errorClass(err))
-		}
+	}()
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		time.AfterFunc(s.grace(), abort)
+		return lock.CauseOf(ctx)
 	}
+	if err != nil {
+		return outcome.Classify(ctx, err, !pgconn.SafeToRetry(err), errorClass(err))
+	}
+	return nil
 }
 
 // errorClass returns the class of an error that proves a rollback, or nil.

@@ -27,6 +27,17 @@ func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	return s.pool.Acquire(ctx)
 }
 
+// grace returns how long a statement may go on after its caller has given up.
+// Aborting it costs the server two new processes: one for the cancel request, and one
+// for the next connection. If all clients did that whenever the server is slow, it
+// would stay slow. But the next requests need connections too, if this one is dead.
+func (s *Store) grace() time.Duration {
+	if own := s.own.Load(); own != nil && own.Stat().AcquiredConns() <= own.Stat().MaxConns()/2 {
+		return time.Second
+	}
+	return 0
+}
+
 // closePool closes the Store's own connections. It waits at most closeTimeout,
 // because the pool waits for calls in progress, and up to 15 seconds for a server
 // that does not respond.

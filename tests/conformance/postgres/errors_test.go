@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -161,4 +162,33 @@ func TestDialErrorIsDefinite(t *testing.T) {
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), postgres.Config{Table: table, NoWatch: true})
 	storetest.DialErrorIsDefinite(t, store, proxy)
+}
+
+// A new connection is a new process, which a server that is slow can least afford.
+func TestSlowStatementKeepsItsConnection(t *testing.T) {
+	store, pool, table := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	holder, err := pool.Begin(t.Context())
+	if err == nil {
+		_, err = holder.Exec(t.Context(), "SELECT FROM "+quoted(table)+" FOR UPDATE")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	began := time.Now()
+	_, writeErr := store.CompareAndSwap(ctx, "k", revision, []byte("late"))
+	time.Sleep(200 * time.Millisecond) // a cancel request would arrive
+	var blocked int
+	err = holder.QueryRow(t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE pg_backend_pid() = ANY(pg_blocking_pids(pid))").Scan(&blocked)
+	if err := errors.Join(err, holder.Rollback(t.Context())); err != nil || !errors.Is(writeErr, context.DeadlineExceeded) {
+		t.Fatal(err, writeErr)
+	}
+	if time.Since(began) > time.Second || lock.Definite(writeErr) {
+		t.Skip("the host stalled")
+	}
+	if blocked != 1 {
+		t.Error("the statement was aborted at once")
+	}
 }
