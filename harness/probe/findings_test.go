@@ -161,8 +161,8 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 		want   int
 	}{
 		"calm":                  {result(harness.ProbeOK, 0), maxWorkers},
-		"stalled, but decided":  {result(harness.ProbeOK, time.Second), 2 * workersPerCPU},
-		"undecided for a bug":   {result(harness.ProbeUnknown, 0), 2 * workersPerCPU},
+		"stalled, but decided":  {result(harness.ProbeOK, time.Second), workersPerCPU},
+		"undecided for a bug":   {result(harness.ProbeUnknown, 0), workersPerCPU},
 		"undecided for a stall": {result(harness.ProbeUnknown, time.Second), 2},
 	} {
 		var w window
@@ -215,5 +215,25 @@ func TestTimeoutBesideAnotherViolationMustRecurToo(t *testing.T) {
 	x.runs, x.recurred = 3, map[linearizability.SymptomKind]int{linearizability.TwoHolders: 2}
 	if e.summarize(); len(e.Findings) != 1 {
 		t.Errorf("got %+v", e.Findings)
+	}
+}
+
+func TestWindowShrinksWhileRequestsQueueUp(t *testing.T) {
+	var w window
+	w.init(1)
+	for _, c := range []struct {
+		latency time.Duration
+		want    int
+	}{{50 * time.Millisecond, maxWorkers}, {61 * time.Millisecond, 2}, {60 * time.Millisecond, maxWorkers}} {
+		for range 4 * maxWorkers {
+			w.enter()
+			w.leave(&harness.Result{
+				Params: history.Params{RequestTimeout: 160 * time.Millisecond}, Outcome: &harness.Outcome{Status: harness.ProbeOK},
+				Requests: []wire.Request{{Delivered: 1, Answered: 1 + c.latency}, {Delivered: 1, Answered: time.Hour}},
+			})
+		}
+		if int(w.size) != c.want {
+			t.Errorf("at a latency of %s, the window has %v places, want %d", c.latency, w.size, c.want)
+		}
 	}
 }
