@@ -12,6 +12,9 @@ type realBug struct {
 	// The findings must be violations, or with warning at least warnings. With limitation, any grade counts.
 	want                []string
 	warning, limitation bool
+	// only has values of --only that show it, and ttl is as in lock.
+	only []string
+	ttl  string
 	// others explains other findings, by kind, from the library's source.
 	others map[string]string
 	// first is the result of the first run, for a case that was chosen to test the probes. It is never updated.
@@ -57,6 +60,7 @@ var cases = []realBug{
 		summary: "Release reads the key and then deletes it, so a late release removes the next holder's lock. Acquire sets the key and then its expiry, so a crash between them leaves it for ever.",
 		reports: []string{"https://github.com/redis/redis-py/pull/1031", "https://github.com/redis/redis-py/issues/554"},
 		want:    []string{"release/late/two-holders", "acquire/interrupted/stuck"},
+		only:    []string{"release/3/delay-request", "acquire/1/crash"},
 	},
 	{
 		id:      "R2",
@@ -66,6 +70,7 @@ var cases = []realBug{
 		summary: "Unlock reads the key and then deletes it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/spring-projects/spring-integration/issues/8699"},
 		want:    []string{"release/late/two-holders"},
+		only:    []string{"release/2/delay-request"},
 		others:  map[string]string{"release/interrupted/two-holders": "Real, and the same bug: after an UNLINK that failed, unlock sends DEL without reading the key again."},
 	},
 	{
@@ -77,6 +82,7 @@ var cases = []realBug{
 		summary: "Unlock deletes the key whoever holds it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/pull/2584"},
 		want:    []string{"release/late/two-holders"},
+		only:    []string{"release/1/delay-request"},
 		others:  map[string]string{"long-wait/no-fault/two-holders": shedLockOverstay},
 	},
 	{
@@ -87,6 +93,7 @@ var cases = []realBug{
 		summary: "Expiry is by the clients' wall clocks, so a client whose clock is ahead takes a lock that is held. ShedLock documents that it assumes synchronized clocks.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/issues/231"},
 		want:    []string{"lock/clock/two-holders"},
+		only:    []string{"waiting/0/clock-ahead"},
 		others: map[string]string{
 			"long-wait/no-fault/two-holders": shedLockOverstay,
 			"wait/no-fault/two-holders":      shedLockOverstay,
@@ -103,6 +110,7 @@ var cases = []realBug{
 		summary: "A renewal recreates a key that has expired, so the holder never learns that another client had the lock meanwhile.",
 		reports: []string{"https://github.com/swarthy/redis-semaphore/issues/175"},
 		want:    []string{"renewal/any/never-told"},
+		only:    []string{"hold/1/delay-request/leaves"},
 		others: map[string]string{
 			"lock/any/stale-holder": "Real: only the reply to a renewal tells of a loss, so a holder that is paused or cut off does not know of it.",
 		},
@@ -115,6 +123,7 @@ var cases = []realBug{
 		summary: "If a thread is interrupted while its acquire is in flight, the call fails, but the watchdog renews the lock for ever.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2714"},
 		want:    []string{"acquire/canceled/stuck"},
+		only:    []string{"acquire/1/cancel-early"},
 		others:  map[string]string{"reuse/any/lease-lost": redissonStaleRenewal, "retry/any/lease-lost": redissonStaleRenewal},
 	},
 	{
@@ -130,6 +139,7 @@ var cases = []realBug{
 			"acquire/interrupted/lease-lost": pglockRowLock, "acquire/late/lease-lost": pglockRowLock,
 		},
 		want: []string{"renewal/any/never-told"},
+		only: []string{"hold/1/delay-request"},
 	},
 	{
 		id:      "R8",
@@ -139,6 +149,7 @@ var cases = []realBug{
 		summary: "A lock's expiry counts from the first attempt, so after a wait it is granted already expired. The fix was never released; version 4 is right.",
 		reports: []string{"https://github.com/mike-marcacci/node-redlock/issues/296"},
 		want:    []string{"lock/any/expired-grant"},
+		only:    []string{"A.acquire+pass"},
 		others: map[string]string{
 			"lock/clock/two-holders": "Real. A lock's expiration is a time of the wall clock, so it becomes valid again when that clock is set back.",
 		},
@@ -151,6 +162,7 @@ var cases = []realBug{
 		summary: "A reader waits for a writer that came later and that waits for the reader.",
 		reports: []string{"https://github.com/python-zk/kazoo/issues/649"},
 		want:    []string{".*wait-shared.*/no-fault/stuck"},
+		only:    []string{"A.acquire+A2.wait-shared+B.wait"},
 		others:  map[string]string{"acquire/late/stuck": kazooCleanup, "acquire/interrupted/stuck": kazooCleanup},
 	},
 	{
@@ -161,6 +173,7 @@ var cases = []realBug{
 		summary: "Release unlinks the file, so two clients can lock two files of the same name.",
 		reports: []string{"https://github.com/tox-dev/filelock/issues/27"},
 		want:    []string{"burst/no-fault/two-holders"},
+		only:    []string{"burst"},
 	},
 	{
 		id:      "R11",
@@ -170,6 +183,7 @@ var cases = []realBug{
 		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
 		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
 		want:    []string{".*(expiry|pass|crash).*/no-fault/stuck"},
+		only:    []string{"A.acquire+A.crash+A.acquire"},
 		others:  map[string]string{"acquire/canceled/stuck": "Real, and the same bug: the lock of the canceled acquire expires, and the waiter sleeps on."},
 		first:   "at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.",
 	},
@@ -181,6 +195,7 @@ var cases = []realBug{
 		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
 		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
 		want:    []string{"lock/any/no-wait|.*(hold|wait).*/no-fault/call-fails"},
+		only:    []string{"A.acquire+B.wait+pass"},
 		others: map[string]string{
 			"release/late/two-holders": "Real, but the renewal is at fault: `SET ... XX` overwrites the next holder's id, so the late release passes its check.",
 		},
@@ -194,6 +209,7 @@ var cases = []realBug{
 		summary:    "The reentrancy count is shared by all threads, so a second thread enters a lock that the first one holds.",
 		reports:    []string{"https://github.com/tox-dev/filelock/pull/219"},
 		want:       []string{"lock/any/shared-by-threads"},
+		only:       []string{"threads"},
 		limitation: true, // many locks belong to a process on purpose, and only the promise no_retake says otherwise
 		first:      "at 087adaf9 the probe `threads` found it, but as a limitation, so the exit code was 0.",
 	},
@@ -205,6 +221,7 @@ var cases = []realBug{
 		summary: "Releasing the write lock in a downgrade also stops the renewal of the read lock.",
 		reports: []string{"https://github.com/redisson/redisson/issues/4217"},
 		want:    []string{".*downgrade.*/no-fault/" + harm},
+		only:    []string{"A.acquire+A.downgrade"},
 		others: map[string]string{
 			"reuse/any/lease-lost": redissonRenewsReleased, "lock/clock/lease-lost": redissonRenewsReleased,
 			"reentry/late/stuck": redissonCountsTwice, "reentry/interrupted/stuck": redissonCountsTwice,
@@ -221,6 +238,7 @@ var cases = []realBug{
 		summary: "After one renewal has failed, the client never again renews a lock of that name.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2515"},
 		want:    []string{"(reuse|retry)/any/" + harm},
+		only:    []string{"hold/0/partition"},
 		others:  map[string]string{"acquire/canceled/stuck": "Real: the bug of R6, which was fixed later."},
 		first:   "at 59d5ab25 the run ended without a result, because the check of the server's clock failed. Only probes of the hold were run.",
 	},
@@ -232,6 +250,7 @@ var cases = []realBug{
 		summary: "Releasing a read lock that was taken inside the write lock deletes both.",
 		reports: []string{"https://github.com/redisson/redisson/issues/891"},
 		want:    []string{".*read-in-write.*/no-fault/" + harm},
+		only:    []string{"A.acquire+A.read-in-write+A.leave"},
 	},
 	{
 		id:      "R17",
@@ -241,6 +260,7 @@ var cases = []realBug{
 		summary: "The release of a later reader deletes the lock of an earlier one that has been renewed.",
 		reports: []string{"https://github.com/redisson/redisson/issues/1604"},
 		want:    []string{".*-shared.*-shared.*/no-fault/" + harm},
+		only:    []string{"A.acquire-shared+B.acquire-shared"},
 	},
 	{
 		id:      "R18",
@@ -250,6 +270,7 @@ var cases = []realBug{
 		summary: "After a renewal has failed, the client's next lease of that name is never renewed.",
 		reports: []string{"https://github.com/redisson/redisson/issues/3194"},
 		want:    []string{"(reuse|retry)/any/" + harm},
+		only:    []string{"hold/1/error-reply/leaves"},
 	},
 	{
 		id:      "R19",
@@ -259,6 +280,7 @@ var cases = []realBug{
 		summary: "A client that only tries never takes over from a holder that has died.",
 		reports: []string{"https://github.com/awslabs/amazon-dynamodb-lock-client/issues/44"},
 		want:    []string{".*crash.*/no-fault/(stuck|no-recovery|not-freed)"},
+		only:    []string{"A.acquire+A.crash"},
 	},
 	{
 		id:      "R20",
@@ -268,6 +290,7 @@ var cases = []realBug{
 		summary: "A release that is canceled forgets its token, so it cannot be repeated.",
 		reports: []string{"https://github.com/redis/redis-py/issues/3900"},
 		want:    []string{"(release/canceled|.*release.*/after-fault)/(not-freed|stuck|call-fails)"},
+		only:    []string{"release/1/cancel-unsent/A.release"},
 	},
 	{
 		id:      "R21",
@@ -277,6 +300,7 @@ var cases = []realBug{
 		summary: "One serialization failure of a heartbeat ends the lease, although it may be retried.",
 		reports: []string{"https://github.com/cirello-io/pglock/issues/40"},
 		want:    []string{"lock/conflict-reply/lease-dropped"},
+		only:    []string{"hold/1/conflict-reply"},
 		warning: true,
 	},
 	{
@@ -287,6 +311,7 @@ var cases = []realBug{
 		summary: "An acquire waits for the replica, but succeeds even if none has acknowledged it.",
 		reports: []string{"https://github.com/redisson/redisson/issues/3994"},
 		want:    []string{"lock/any/unreplicated"},
+		only:    []string{"acquire/0/server-loses-writes"},
 	},
 	{
 		id:      "R23",
@@ -295,7 +320,9 @@ var cases = []realBug{
 		fixed:   version{number: "5.7.0"},
 		summary: "After an outage that is longer than its session, a LeaderLatch leads on the node of its old session.",
 		reports: []string{"https://github.com/apache/curator/issues/1211"},
-		want:    []string{"acquire/server/two-holders"},
+		want:    []string{"renewal/any/never-told"},
+		ttl:     "3s", // the client reconnects after up to 2 s, and must do so before its old session has expired
+		only:    []string{"server-outage"},
 	},
 	{
 		id:      "R24",
@@ -304,6 +331,7 @@ var cases = []realBug{
 		summary: "A holder that is cut off is not told of the loss for minutes.",
 		reports: []string{"https://github.com/hashicorp/consul/issues/18271"},
 		want:    []string{"renewal/any/(never-told|told-late)"},
+		only:    []string{"hold/0/long-partition"},
 	},
 	{
 		id:      "R25",
@@ -312,6 +340,7 @@ var cases = []realBug{
 		summary: "A put that is repeated is refused by its own lock, which then stays for a lease.",
 		reports: []string{"https://github.com/awslabs/git-remote-s3/pull/67"},
 		want:    []string{"acquire/any/blocked"},
+		only:    []string{"acquire/1/reset-reply"},
 		warning: true,
 	},
 	{
@@ -320,5 +349,6 @@ var cases = []realBug{
 		broken:  version{number: "4.8.0", option: "read-write"},
 		summary: "Releasing a read lock that was taken inside the write lock stops the renewal of the write lock.",
 		want:    []string{".*read-in-write.*/no-fault/" + harm},
+		only:    []string{"A.acquire+A.read-in-write+A.leave"},
 	},
 }

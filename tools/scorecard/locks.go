@@ -35,6 +35,8 @@ type lock struct {
 	subject string
 	// ttl is the value of --ttl for the probes, if the library or its server cannot have the default.
 	ttl string
+	// only has the values of --only, if not all probes are run.
+	only []string
 	// usage says how the adapter uses the library, and docs is the URL of the advice that it follows.
 	usage, docs string
 	bugs        []bug

@@ -27,8 +27,8 @@
 // script for each cause of a violation.
 //
 // With -real-bugs it probes the cases of cases.go instead: bugs that people reported, each in a version
-// that has it and in one that does not. It prints a page like results/real-bugs.md. That takes an hour
-// too, and some cases need libfaketime.
+// that has it and in one that does not. It prints a page like results/real-bugs.md. That takes hours,
+// or half an hour with -quick, and some cases need libfaketime.
 //
 //	go run ./tools/scorecard -real-bugs R1 R5
 //	go run ./tools/scorecard -real-bugs -out results/real-bugs.md
@@ -56,11 +56,12 @@ func main() {
 	steps := flag.String("steps", strings.Join(allSteps, ","), "the `steps` to run for each row")
 	realBugs := flag.Bool("real-bugs", false, "probe the reported bugs, and not the rows")
 	out := flag.String("out", "", "the `file` to which -real-bugs also writes its page")
+	quick := flag.Bool("quick", false, "with -real-bugs, run only the probes that show each bug")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	w, err := openWorkspace(ctx)
 	if err == nil && *realBugs {
-		err = w.runCases(ctx, flag.Args(), *out)
+		err = w.runCases(ctx, flag.Args(), *out, *quick)
 	} else if err == nil {
 		err = w.runRows(ctx, flag.Args(), strings.FieldsFunc(*steps, func(r rune) bool { return r == ',' }))
 	}

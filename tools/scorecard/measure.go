@@ -76,6 +76,9 @@ func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 	if l.ttl != "" {
 		arguments = append(arguments, "--ttl", l.ttl)
 	}
+	for _, name := range l.only {
+		arguments = append(arguments, "--only", name)
+	}
 	text, failure := w.command(ctx, l, "locksim", arguments...)
 	p, err := parseProbe(text)
 	if err != nil {

@@ -19,8 +19,8 @@ type caseResult struct {
 }
 
 // runCases probes the cases with the given IDs, and prints their page. It also writes it to out, unless
-// that is empty.
-func (w *workspace) runCases(ctx context.Context, ids []string, out string) error {
+// that is empty. If quick is set, the broken versions too get only the probes that show their bugs.
+func (w *workspace) runCases(ctx context.Context, ids []string, out string, quick bool) error {
 	selected, err := choose(cases, ids, func(b realBug) string { return b.id })
 	if err != nil {
 		return err
@@ -28,14 +28,14 @@ func (w *workspace) runCases(ctx context.Context, ids []string, out string) erro
 	var results []caseResult
 	var problems []error
 	for _, b := range selected {
-		r := w.runCase(ctx, b)
+		r := w.runCase(ctx, b, quick)
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
 		}
 		results = append(results, r)
 		problems = append(problems, r.check())
 	}
-	page := casesPage(results, w.stamp())
+	page := casesPage(results, w.stamp(), quick)
 	fmt.Print(page)
 	if out != "" {
 		problems = append(problems, os.WriteFile(out, []byte(page), 0o644))
@@ -45,18 +45,21 @@ func (w *workspace) runCases(ctx context.Context, ids []string, out string) erro
 
 // locks returns the broken version, and the fixed one if there is one.
 func (b realBug) locks() []lock {
-	versions := []lock{{id: b.id + "-broken", library: b.library, version: b.broken}}
+	versions := []lock{{id: b.id + "-broken", library: b.library, version: b.broken, ttl: b.ttl}}
 	if b.fixed.number != "" {
-		versions = append(versions, lock{id: b.id + "-fixed", library: b.library, version: b.fixed})
+		versions = append(versions, lock{id: b.id + "-fixed", library: b.library, version: b.fixed, ttl: b.ttl, only: b.only})
 	}
 	return versions
 }
 
 // runCase probes both versions. A run without a verdict is an error, since the absence of a finding
 // would mean nothing.
-func (w *workspace) runCase(ctx context.Context, b realBug) caseResult {
+func (w *workspace) runCase(ctx context.Context, b realBug, quick bool) caseResult {
 	runs := [2]*probeResult{1: {}} // a version that does not exist has no findings
 	for i, l := range b.locks() {
+		if quick {
+			l.only = b.only
+		}
 		p, err := w.probe(ctx, l)
 		if err == nil {
 			err = p.undecided()
@@ -103,7 +106,7 @@ func (r caseResult) check() error {
 const casesHeader = `# Reported bugs in real lock libraries
 
 %s wrote this on %s at commit %s, on %d cores. Each version is installed from its registry and
-probed once through an [adapter](../adapters/libraries) that declares no promises, with no flag but the backend and the subject.
+probed once through an [adapter](../adapters/libraries) that declares no promises. %s
 R1 to R10 were known when the probes were designed. The later cases were chosen to test them, and R11 to R15 have the result of their first run.
 R16 to R25 were missed at first, and the probes were then widened. R26 was found by a generated script.
 
@@ -112,9 +115,13 @@ R16 to R25 were missed at first, and the probes were then widened. R26 was found
 `
 
 // casesPage returns results/real-bugs.md.
-func casesPage(results []caseResult, s stamp) string {
+func casesPage(results []caseResult, s stamp, quick bool) string {
 	var table, sections strings.Builder
-	fmt.Fprintf(&table, casesHeader, "`go run ./tools/scorecard -real-bugs`", s.Date, s.Commit, runtime.NumCPU())
+	command, scope := "`go run ./tools/scorecard -real-bugs`", "The broken version gets all probes, and the fixed one those that show the bug."
+	if quick {
+		command, scope = "`go run ./tools/scorecard -real-bugs -quick`", "Both get only those of the default probes that show the bug."
+	}
+	fmt.Fprintf(&table, casesHeader, command, s.Date, s.Commit, runtime.NumCPU(), scope)
 	for _, r := range results {
 		fmt.Fprintf(&table, "| %s | %s | %s | %s | ", r.id, r.library.adapter, r.broken, cmp.Or(r.fixed.String(), "none"))
 		if r.err != nil {
@@ -143,6 +150,11 @@ func (r caseResult) writeSection(b *strings.Builder) {
 	if len(r.reports) > 0 {
 		fmt.Fprintf(b, "\nReported in <%s>.\n", strings.Join(r.reports, "> and <"))
 	}
+	flags := "--only " + strings.Join(r.only, " --only ")
+	if r.ttl != "" {
+		flags += " --ttl " + r.ttl
+	}
+	fmt.Fprintf(b, "\nShown by `%s`.\n", flags)
 	if r.first != "" {
 		fmt.Fprintf(b, "\nBefore any change: %s\n", r.first)
 	}

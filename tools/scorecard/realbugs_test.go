@@ -59,7 +59,7 @@ func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
 	missed.want = nil
 	notRun := caseResult{realBug: cases[2], err: errors.New("no Java")}
 	lost := caseResult{realBug: cases[4], inBroken: runWith(), inFixed: runWith()}
-	page := casesPage([]caseResult{found, missed, notRun, lost}, stamp{})
+	page := casesPage([]caseResult{found, missed, notRun, lost}, stamp{}, false)
 	for _, want := range []string{
 		"| R1 | redis-py | 2.10.6 | 3.0.1 | 12 | found in the broken version alone |",
 		"| `a`: title of a | `probe-of-a` | not found | **the reported bug** |",
@@ -75,7 +75,7 @@ func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
 
 func TestCaseWithoutFix(t *testing.T) {
 	r := caseResult{realBug: realBug{id: "R0", library: redisson, broken: version{number: "1"}, want: []string{"a"}}, inBroken: runWith("a"), inFixed: runWith()}
-	page := casesPage([]caseResult{r}, stamp{})
+	page := casesPage([]caseResult{r}, stamp{}, false)
 	if len(r.locks()) != 1 || !strings.Contains(page, "| 1 | none | 12 | found |") || !strings.Contains(page, "| `probe-of-a` | - |") || strings.Contains(page, "Reported in") {
 		t.Errorf("%d versions are probed for:\n%s", len(r.locks()), page)
 	}
@@ -91,8 +91,8 @@ func TestCaseNeedsVerdict(t *testing.T) {
 
 func TestCasesAreComplete(t *testing.T) {
 	for i, b := range cases {
-		if b.id != fmt.Sprint("R", i+1) || len(b.reports) == 0 && b.fixed.number != "" || b.broken.String() == b.fixed.String() {
-			t.Errorf("case %d is out of order, or lacks a report or a fixed version: %+v", i+1, b)
+		if b.id != fmt.Sprint("R", i+1) || len(b.only) == 0 || len(b.reports) == 0 && b.fixed.number != "" || b.broken.String() == b.fixed.String() {
+			t.Errorf("case %d is out of order, or lacks its probes, a report or a fixed version: %+v", i+1, b)
 		}
 		for _, pattern := range b.want {
 			if matches(pattern, "") {
