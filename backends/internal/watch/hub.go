@@ -37,6 +37,9 @@ const (
 	// maxIdleEvents is how many events a lingering Session receives before it ends
 	// early. On a busy lock, more would be wasted traffic.
 	maxIdleEvents = 4
+	// minLinger is how long the events of a Session that watches all keys do not count.
+	// In a busy table, they would end it during the write between two waits.
+	minLinger = time.Second
 	// maxIdleKeys is how many keys without waiters a Session caches.
 	maxIdleKeys = 1024
 	// allKeys is the key of a Session that watches all keys.
@@ -158,6 +161,7 @@ func (h *Hub[V]) leave(w *waiter[V]) {
 	}
 	if s.waiting == 0 && s.ctx.Err() == nil {
 		s.linger.Reset(linger)
+		s.idleSince = time.Now()
 	}
 }
 

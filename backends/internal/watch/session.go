@@ -23,6 +23,7 @@ type Session[V any] struct {
 	isReady    bool
 	waiting    int
 	idleEvents int // events since the last waiter left
+	idleSince  time.Time
 	topics     map[string]*topic[V]
 	linger     *time.Timer // ends a Session without waiters
 }
@@ -93,7 +94,7 @@ func (s *Session[V]) Wake(key string) {
 // countEvent ends a Session that keeps receiving events without waiters. The caller
 // must hold hub.mu.
 func (s *Session[V]) countEvent() {
-	if s.waiting > 0 {
+	if s.waiting > 0 || s.key == allKeys && time.Since(s.idleSince) < minLinger {
 		return
 	}
 	s.idleEvents++

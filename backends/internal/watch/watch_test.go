@@ -569,3 +569,23 @@ func TestSessionEndsEarlyOnIdleEvents(t *testing.T) {
 		}
 	})
 }
+
+func TestSessionOfAllKeysOutlastsAWriteBetweenWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeStore(t, 0)
+		r.write("k", 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := r.wait(ctx, r.waitArgs("k", 1))
+		cancel()
+		await(t, done)
+		for _, ends := range []bool{false, true} {
+			for version := range maxIdleEvents + 1 {
+				r.session().Deliver("other", version)
+			}
+			if ended := r.session().Context().Err() != nil; ended != ends {
+				t.Errorf("the session has ended: %t", ended)
+			}
+			time.Sleep(minLinger)
+		}
+	})
+}
