@@ -51,6 +51,10 @@ func (e *engine) measure(ctx context.Context) error {
 			return err
 		}
 		e.measureUse(results)
+		e.trustRenewals()
+		if e.Incomplete != "" {
+			e.notify(e.Incomplete)
+		}
 		m, ttl := e.Profile, e.Scenario.TTL
 		if (m.Takeover <= ttl*5/4 || !allStalled(expiries)) && (m.Renewed || !allStalled(ofScript(results, script.Hold))) &&
 			(m.HandOff <= ttl/8 || !allStalled(ofScript(results, script.Waiter))) {
@@ -59,6 +63,15 @@ func (e *engine) measure(ctx context.Context) error {
 	}
 	e.Incomplete = tooBusy
 	return nil
+}
+
+// trustRenewals expects a lock to expire after the ttl, though none did, if its holder says that it renews its
+// lease, and does so within the ttl. Then the library has not ignored that.
+func (e *engine) trustRenewals() {
+	m := &e.Profile
+	if e.Incomplete != "" && e.subject.Lease == protocol.AutoRenewed && m.RenewEvery > 0 && m.RenewEvery <= e.Scenario.TTL {
+		m.Permanent, e.Incomplete = false, ""
+	}
 }
 
 const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
@@ -107,7 +120,6 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 	if err == nil && m.Takeover == 0 && promises.ShortestLease < history.Forever {
 		e.Incomplete = fmt.Sprintf("a crashed holder kept the lock for more than %s, so its expiry was not tested. "+
 			"Pass the ttl to the library, or give its lease with --ttl, or %s", longest, forever)
-		e.notify(e.Incomplete)
 	}
 	if m.Takeover == 0 {
 		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: promises.Tokens}

@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
@@ -525,4 +526,12 @@ func TestSharingByThreadsIsMeasuredOfAFencedLock(t *testing.T) {
 
 func TestWarmUpOnALockThatIsStuckDoesNotBlameTheAdapter(t *testing.T) {
 	wantVerdict(t, run(t, toy{firstNameStuck: true}.subject(), watchable, probe.Config{Only: []string{"once"}}), linearizability.OK)
+}
+
+func TestRenewedLeaseThatNeverExpiresIsStuck(t *testing.T) {
+	for kind, want := range map[protocol.LeaseKind]linearizability.Status{"": linearizability.Unknown, protocol.AutoRenewed: linearizability.Violation} {
+		subject := toy{renews: true, noDeadline: true}.subject()
+		subject.BucketTTL, subject.Lease = false, kind
+		wantVerdict(t, run(t, subject, watchable, probe.Config{Only: []string{"once", "hold/0/crash"}}), want)
+	}
 }
