@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -82,6 +84,8 @@ func (f *probeFlags) validate() error {
 		return fmt.Errorf("--budget is %s and must not be negative", f.budget)
 	case f.budget > 0 && len(f.only) > 0:
 		return errors.New("--budget adds probes and --only selects some; give one of them")
+	case slices.Contains(f.only, ""):
+		return errors.New("--only is empty; give the name of a probe, or its beginning")
 	case f.updateBaseline && f.baseline == "":
 		return errors.New("--update-baseline needs --baseline FILE")
 	case f.processes && scenario.Simulated(f.backend):
@@ -97,8 +101,11 @@ func (f *probeFlags) config() (c probe.Config, err error) {
 	}
 	switch c.Accepted, err = probe.ReadBaseline(f.baseline); {
 	case errors.Is(err, fs.ErrNotExist) && !f.updateBaseline:
-		return c, fmt.Errorf("--baseline: %w; locksim probe --update-baseline creates it", err)
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return c, fmt.Errorf("--baseline: %w\nlocksim probe --update-baseline creates it", err)
+	case errors.Is(err, fs.ErrNotExist):
+		_, err = os.Stat(filepath.Dir(f.baseline)) // or the whole run would be in vain
+	}
+	if err != nil {
 		return c, fmt.Errorf("--baseline: %w", err)
 	}
 	return c, nil
