@@ -37,12 +37,12 @@ func readBaseline(path string) (text string, ids []string, err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	for i, line := range strings.Split(string(b), "\n") {
+	for i, line := range strings.Split(strings.TrimPrefix(string(b), "\uFEFF"), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		switch id := strings.TrimSpace(line); {
 		case id == "":
 		case !findingID.MatchString(id):
-			return "", nil, fmt.Errorf("%s:%d: want the ID of one finding, as locksim probe prints it", path, i+1)
+			return "", nil, fmt.Errorf("%s:%d: want the ID of one finding", path, i+1)
 		default:
 			ids = append(ids, id)
 		}

@@ -34,15 +34,14 @@ func (e *engine) selectEntries() error {
 func (e *engine) lookUp(name string) (found []*entry, exact bool) {
 	step, rest, _ := strings.Cut(name, "/")
 	_, variant, _ := strings.Cut(rest, "/")
-	fault, _, _ := strings.Cut(variant, "/")
+	fault, reaction, _ := strings.Cut(variant, "/")
+	valid := script.Probe{Fault: fault}.FaultIndex() >= 0 && script.Reaction(reaction).Valid()
 	// The request that a name refers to may be gone from a version that has been fixed.
 	for i, selects := range []func(p script.Probe) bool{
 		func(p script.Probe) bool { return p.Name() == name },
 		func(p script.Probe) bool { return strings.HasPrefix(p.Name(), name) || p.Fault == name },
 		func(p script.Probe) bool { return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant) },
-		func(p script.Probe) bool {
-			return p.Name() == e.scriptOf[step] && script.Probe{Fault: fault}.FaultIndex() >= 0
-		},
+		func(p script.Probe) bool { return p.Name() == e.scriptOf[step] && valid },
 	} {
 		found = filter(e.entries, func(x *entry) bool { return selects(x.probe) })
 		if len(found) > 0 && i > 1 {

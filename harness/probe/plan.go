@@ -194,9 +194,7 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []script.
 		e.noteUnreached(name, call.Step)
 		return nil, false
 	}
-	if first {
-		e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step}}, wire.Request{})
-	}
+	e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step}}, wire.Request{}, !first)
 	points, requests, complete := e.points(step, runs)
 	for _, q := range requests {
 		call.Ops = append(call.Ops, q.Op)
@@ -204,14 +202,16 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []script.
 	onlyNew := step.Secondary || !first && step.Repeats
 	aimed := e.Coverage.Requests
 	for i, at := range points {
-		if slices.ContainsFunc(e.Calls, func(c Call) bool {
+		known := slices.ContainsFunc(e.Calls, func(c Call) bool {
 			return onlyNew && c.step.Call == step.Call && slices.Contains(c.Ops, at.Op) || c.step.Name == step.Name && slices.Equal(c.Ops, call.Ops)
-		}) {
-			continue
-		}
+		})
 		at.Step = call.Step
-		e.planPoint(script.Probe{Script: name, Point: at}, requests[i])
-		e.Coverage.Requests++
+		if !known || i == 0 {
+			e.planPoint(script.Probe{Script: name, Point: at}, requests[i], known)
+		}
+		if !known {
+			e.Coverage.Requests++
+		}
 	}
 	if e.Coverage.Requests > aimed {
 		e.Calls = append(e.Calls, call)
@@ -222,9 +222,13 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []script.
 	return points, complete
 }
 
-// planPoint adds a probe for each fault that can begin at the point of p, and each of its reactions.
-func (e *engine) planPoint(p script.Probe, q wire.Request) {
+// planPoint adds a probe for each fault that can begin at the point of p, and each of its reactions. If the
+// point is known from an earlier script, that is only done for the faults of every hold.
+func (e *engine) planPoint(p script.Probe, q wire.Request, known bool) {
 	for f, site := range e.faultsAt(p.FindStep(), p.Point, q) {
+		if known && (!site.EveryHold || !p.FindStep().Holds()) {
+			continue
+		}
 		p.Fault = f.Name
 		for i := range max(1, len(site.Reactions)) {
 			p.Reaction = script.Stays

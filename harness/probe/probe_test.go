@@ -128,6 +128,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{ownerIsClient: true, noDeadline: true}, "release/late/two-holders", ""},
 		{toy{renews: true, renewsLatestOnly: true}, "A.acquire+A.acquire-other/no-fault/lease-lost", ""},
 		{toy{renews: true, noDeadline: true, renewsLatestOnly: true}, "A.acquire+A.acquire-other/no-fault/two-holders", ""},
+		{toy{renews: true, noDeadline: true, fragileAfterWait: true}, "renewal/interrupted/two-holders", "B.acquire+A.wait+B.release+pass/1/reset-request"},
 		{toy{neverSignals: true}, "renewal/any/never-told", ""},
 		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
@@ -533,5 +534,13 @@ func TestRenewedLeaseThatNeverExpiresIsStuck(t *testing.T) {
 		subject := toy{renews: true, noDeadline: true}.subject()
 		subject.BucketTTL, subject.Lease = false, kind
 		wantVerdict(t, run(t, subject, watchable, probe.Config{Only: []string{"once", "hold/0/crash"}}), want)
+	}
+}
+
+func TestOnlyWithAnUnknownVariantIsAnError(t *testing.T) {
+	for _, name := range []string{"release/2/delay-request/junk", "release/2/delay-request/A.tyr"} {
+		if _, err := probe.Run(t.Context(), toy{}.subject(), watchable, probe.Config{Only: []string{name}}); err == nil {
+			t.Errorf("%s selects a probe", name)
+		}
 	}
 }

@@ -51,6 +51,7 @@ type toy struct {
 	releasesOnce       bool // a repeated release reports a loss, and sends nothing
 	storesNothing      bool // the acquire removes its record at once
 	neverSignals       bool // though it declares a loss signal
+	fragileAfterWait   bool // the renewals of a lease that was waited for end at the first error
 	firstNameStuck     bool // a client is refused the first lock that it asks for, for good
 	releaseHangs       bool // except for a client's first
 	// Set-up errors:
@@ -88,14 +89,15 @@ type toyClient struct {
 }
 
 type toyLease struct {
-	c     *toyClient
-	name  string
-	value []byte
-	lost  context.Context
-	lose  context.CancelCauseFunc
-	depth atomic.Int32   // inner leases
-	stop  func()         // stops the renewals
-	wake  *lock.Revision // only with wakeUpIsHandOff
+	c       *toyClient
+	name    string
+	value   []byte
+	lost    context.Context
+	lose    context.CancelCauseFunc
+	depth   atomic.Int32 // inner leases
+	stop    func()       // stops the renewals
+	fragile bool
+	wake    *lock.Revision // only with wakeUpIsHandOff
 
 	mu    sync.Mutex
 	until time.Duration
@@ -204,6 +206,7 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 		case o.Try:
 			return nil, &lock.HeldError{Name: name}
 		}
+		l.fragile = c.fragileAfterWait
 		if c.wakeUpIsHandOff && c.woken(ctx, l) {
 			l.grant(began)
 			return l, nil
@@ -322,7 +325,7 @@ func (l *toyLease) renew() bool {
 		c.broken.Store(true)
 		c.failed.Store(int64(c.env.Runtime.Now()))
 	}
-	return !errors.Is(err, lock.ErrLost)
+	return err == nil || !errors.Is(err, lock.ErrLost) && !l.fragile
 }
 
 // ifOurs calls write with the lock's record, unless that belongs to another lease.

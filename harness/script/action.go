@@ -217,6 +217,9 @@ type Step struct {
 	ArmedUntil string
 }
 
+// Holds reports whether the victim only holds its lease in s.
+func (s Step) Holds() bool { return s.Call == Renewing && s.Repeats }
+
 // CallKind is the kind of call that a step makes. It decides which faults apply, and is part of the ID of a
 // finding.
 type CallKind string

@@ -27,6 +27,9 @@ type Site struct {
 	Steps []string
 	// Reactions are the variants of the probe. The default is Stays.
 	Reactions []Reaction
+	// EveryHold is set if the site is also in the holds that send the same requests as an earlier one. A library
+	// may start its renewals and its loss signal separately for each way to get a lease.
+	EveryHold bool
 }
 
 // AtRequest reports whether the fault is aimed at a request.
@@ -71,6 +74,9 @@ const (
 	// Overlaps means that the victim makes its next call while the request is in flight.
 	Overlaps Reaction = "overlaps"
 )
+
+// Valid reports whether r is one of the reactions.
+func (r Reaction) Valid() bool { return r == Stays || r == Leaves || r == Overlaps }
 
 // The faults that other packages refer to.
 const (
@@ -130,12 +136,12 @@ func faults() []Fault {
 		}, contend()},
 		{"lose-request", Interrupted, orLeaving(sent(fault.TargetedLoseRequest)), contend()},
 		{"lose-reply", Interrupted, []Site{applied(fault.TargetedLoseReply)}, contend()},
-		{"reset-request", Interrupted, orLeaving(sent(fault.TargetedReset)), goOn()},
+		{"reset-request", Interrupted, orLeaving(sent(fault.TargetedReset).inEveryHold()), goOn()},
 		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
 		{"error-reply", Interrupted, orLeaving(sent(fault.TargetedReject)), goOn()},
 		{ConflictReply, Interrupted, []Site{sent(fault.TargetedConflict)}, goOn()},
 		{"partition", Interrupted, []Site{
-			applied(fault.TargetedPartition), holding(fault.Partition), client(fault.Partition, 0, StepWaiting),
+			applied(fault.TargetedPartition), holding(fault.Partition).inEveryHold(), client(fault.Partition, 0, StepWaiting),
 		}, contend()},
 		{"lose-push", Interrupted, []Site{client(fault.Partition, 0, StepWaiting)}, Do(Release(OfContender), Wait(Brief), Heal(), settle())},
 		{LongPartition, Interrupted, []Site{client(fault.Partition, 0, StepHold)}, outlast()},
@@ -154,6 +160,11 @@ func faults() []Fault {
 
 func (s Site) with(reactions ...Reaction) Site {
 	s.Reactions = reactions
+	return s
+}
+
+func (s Site) inEveryHold() Site {
+	s.EveryHold = true
 	return s
 }
 

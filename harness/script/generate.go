@@ -217,20 +217,27 @@ func Continuations(a Abilities, s Situation) (all []Sequence) {
 }
 
 // Sites returns the scripts in whose last call faults begin, shortest first. There is one for each call of
-// the victim, with and without a contender, and on a new and a used lock.
+// the victim, with and without a contender, and on a new and a used lock. There is also one that holds a lease
+// after each call that gives or changes one.
 func Sites(a Abilities) (scripts []Sequence) {
 	type site struct {
-		step, verb, inner        string
+		step, verb, after        string
 		contended, used, crashed bool
 	}
 	seen := map[site]bool{}
-	for n := 1; n <= Depth; n++ {
+	for n := 1; n <= Reach; n++ {
 		for s := range (model{Abilities: a}).all(n) {
 			t, _ := model{Abilities: a}.last(s)
 			used := t.call.acquires() && slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A && c.Verb() == verbRelease })
 			at := site{s.step().Name, t.call.Verb(), "", t.from.leases[B].Phase != PhaseIdle, used, t.from.orphan}
-			if t.call.verb.kind == Reentering {
-				at.inner = t.from.leases[A].inner
+			origin := s[:n-1].lastVerbOf(A)
+			switch {
+			case s.step().Holds() && origin != verbAcquire:
+				at = site{step: at.step, after: origin}
+			case n > Depth:
+				continue
+			case t.call.verb.kind == Reentering:
+				at.after = t.from.leases[A].inner
 			}
 			if at.step != "" && !seen[at] {
 				seen[at], scripts = true, append(scripts, s)
@@ -238,6 +245,16 @@ func Sites(a Abilities) (scripts []Sequence) {
 		}
 	}
 	return scripts
+}
+
+// lastVerbOf returns the last call of a holder, without its mode, or "".
+func (s Sequence) lastVerbOf(h Holder) string {
+	for _, c := range slices.Backward(s) {
+		if c.Holder == h {
+			return c.base()
+		}
+	}
+	return ""
 }
 
 // everything has all abilities. The step of a sequence does not depend on them.

@@ -163,7 +163,7 @@ func (p Probe) Validate() error {
 		return fmt.Errorf("there is no fault %q at request %d", p.Fault, p.Point.Index)
 	case p.Point.Index < 0 || p.Point.Index > 0 && p.Point.Nth < 1:
 		return errors.New("index and nth of a request count from 1")
-	case !slices.Contains([]Reaction{Stays, Leaves, Overlaps}, p.Reaction):
+	case !p.Reaction.Valid():
 		return fmt.Errorf("unknown reaction %q", p.Reaction)
 	}
 	return p.Profile.Validate()
