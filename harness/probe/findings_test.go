@@ -237,3 +237,19 @@ func TestWindowShrinksWhileRequestsQueueUp(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowStaysBelowAnOverload(t *testing.T) {
+	var w window
+	w.init(1)
+	starved := &harness.Result{
+		Params: history.Params{TTL: time.Second, Stalls: []history.Stall{{To: time.Second}}}, Outcome: &harness.Outcome{Status: harness.ProbeUnknown},
+	}
+	calm := &harness.Result{Outcome: &harness.Outcome{Status: harness.ProbeOK}}
+	for _, r := range slices.Concat(slices.Repeat([]*harness.Result{starved}, maxWorkers), slices.Repeat([]*harness.Result{calm}, 1000)) {
+		w.enter()
+		w.leave(r)
+	}
+	if w.size < maxWorkers/4 || w.size > maxWorkers/2 {
+		t.Errorf("the window has %v places", w.size)
+	}
+}

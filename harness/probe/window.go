@@ -13,10 +13,10 @@ import (
 // Vegas. It grows with each probe that ran without stalls, and more slowly once it has had to shrink. It shrinks as
 // soon as requests queue up: by the time they time out, clients reconnect, which keeps a server overloaded.
 type window struct {
-	mu                  sync.Mutex
-	room                sync.Cond
-	open                int
-	size, least, growth float64
+	mu                        sync.Mutex
+	room                      sync.Cond
+	open                      int
+	size, least, most, growth float64
 	// fastest is the least latency of any probe so far.
 	fastest time.Duration
 	// suspect counts down the probes that were in flight beside the last undecided one.
@@ -28,11 +28,15 @@ const (
 	shrinkage = 0.97
 	// regrowth lets a window that has shrunk grow by a quarter in the time that a probe takes.
 	regrowth = 0.25
+	// caution lowers the greatest size with each undecided probe, so that an overload is not tried again. A single
+	// stall leaves only a few undecided.
+	caution = 0.99
 )
 
 // init must be called before enter.
 func (w *window) init(cpus int) {
-	w.size, w.least, w.growth, w.room.L = float64(workersPerCPU*cpus), float64(2*cpus), 1, &w.mu
+	w.size, w.least, w.most = float64(workersPerCPU*cpus), float64(2*cpus), maxWorkers
+	w.growth, w.room.L = 1, &w.mu
 }
 
 // enter waits until a further probe may start.
@@ -60,7 +64,7 @@ func (w *window) adjust(r *harness.Result) {
 	unknown := r.Outcome.Status == harness.ProbeUnknown
 	starved := unknown && (stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, func(s linearizability.Symptom) bool { return s.Undecided }))
 	if starved {
-		w.suspect = w.open
+		w.suspect, w.most = w.open, max(2*w.least, w.most*caution)
 	}
 	delay := latency(r)
 	if delay > 0 && (w.fastest == 0 || delay < w.fastest) {
@@ -70,7 +74,7 @@ func (w *window) adjust(r *harness.Result) {
 	case starved || delay-w.fastest > r.Params.RequestTimeout/16:
 		w.size, w.growth = max(w.least, w.size*shrinkage), regrowth
 	case !unknown && !stalled(r):
-		w.size = min(w.size+w.growth, maxWorkers)
+		w.size = min(w.size+w.growth, w.most)
 	}
 }
 
