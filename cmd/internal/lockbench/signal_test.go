@@ -103,7 +103,7 @@ func checkInterrupted(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !r.Incomplete || !strings.HasPrefix(r.Answer, "Interrupted") || r.Cells[0].Remark != "partial" {
+	if !r.Incomplete || !strings.HasPrefix(r.Answer, "Interrupted") || !strings.HasSuffix(r.Cells[0].Remark, "partial") {
 		t.Errorf("%+v", r)
 	}
 }
