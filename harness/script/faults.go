@@ -13,8 +13,8 @@ type Fault struct {
 	Trigger Trigger
 	// Sites says where the fault begins, and what the world injects there.
 	Sites []Site
-	// Then is what the clients do once it has fired. It must Heal. Use contend if the fault holds the
-	// victim up, goOn if its call goes on, and cancel to cancel that.
+	// Then is what the clients do once it has fired. The fault lasts until its first Heal. Use contend if it
+	// holds the victim up, goOn if its call goes on, and cancel to cancel that; all three heal it.
 	Then Action
 }
 

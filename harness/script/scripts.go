@@ -8,7 +8,8 @@ type Script struct {
 	// Title begins the title of a finding without a fault, as in "A long hold gives two holders". A generated
 	// script has none.
 	Title string
-	// Calls are those of a generated script, or what another amounts to. It is folded under a shorter failure.
+	// Calls are those of a generated script. For another, they are the shortest sequence that it contains: once a
+	// part of that has failed, the script is skipped.
 	Calls Sequence
 	// Needs are the conditions on the lock under which the script is run.
 	Needs   []Condition
