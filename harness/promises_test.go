@@ -86,8 +86,8 @@ func TestPromisesDecideVerdict(t *testing.T) {
 			base.Workload.Spread = 0 // the promises hold only for these settings
 			sw := search.Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: subject}
 			if c.broken != "" {
-				sw.StopAfter = 20 // the first may break something else
-				sw.Seeds = max(sw.Seeds, 100)
+				sw.StopAfter = 20             // the first may break something else
+				sw.Seeds = max(sw.Seeds, 400) // the rarest shows in about one seed of 25
 			}
 			s := sweep(t, sw)
 			if c.broken != "" {
