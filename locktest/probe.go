@@ -44,7 +44,7 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	reportProbes(t, sum)
 	for _, f := range sum.Findings {
 		if c.baseline != "" && f.Fails() {
-			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, strings.Join(append([]string{f.ID}, f.Also...), "\n"))
+			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, strings.Join(f.IDs(), "\n"))
 		}
 	}
 }

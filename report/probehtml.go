@@ -176,7 +176,7 @@ func (page *probePage) addFindings(p *probeView) {
 	for i := range p.findings {
 		f := &p.findings[i]
 		one := pageFinding{
-			Number: f.number, ID: strings.Join(append([]string{f.ID}, f.Also...), " "), Title: f.Title, Name: f.name(), Label: f.label(),
+			Number: f.number, ID: strings.Join(f.IDs(), " "), Title: f.Title, Name: f.name(), Label: f.label(),
 			Advice: f.Advice, Evidence: f.evidence(), Replay: f.replay, Calls: f.calls, Open: f.label() == p.gravest() && i < maxStories,
 			Remarks: []string{symptomText(f.Probes[0], &f.Symptom), f.unsent, f.continuation()},
 		}

@@ -128,7 +128,7 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 			t.wrapped(findingIndent, text)
 		}
 	}
-	for i, id := range append([]string{f.ID}, f.Also...) {
+	for i, id := range f.IDs() {
 		if i == maxIDs && !t.Verbose {
 			t.line(findingIndent + "and " + humanize.Counted(len(f.Also)+1-i, "more id"))
 			break

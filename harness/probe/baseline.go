@@ -68,7 +68,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 		text += "\n"
 	}
 	for _, f := range s.Findings {
-		for _, id := range f.ids() {
+		for _, id := range f.IDs() {
 			if f.Grade == Violation && !slices.Contains(known, id) && !slices.Contains(added, id) {
 				added = append(added, id)
 				text += id + "  # " + humanize.Line(f.Title) + "\n"
@@ -89,7 +89,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 // some of the probes were run.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
-		return followUpHarm(id) != "" || slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.ids(), id) })
+		return followUpHarm(id) != "" || slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.IDs(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {
@@ -101,7 +101,8 @@ func (s *Summary) NoteStale(c Config) {
 	}
 }
 
-func (f *Finding) ids() []string { return append([]string{f.ID}, f.Also...) }
+// IDs returns ID and Also, which a baseline needs to accept the finding.
+func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
 
 // accepts reports whether the baseline has a finding. An entry whose own probe was not decided in this run,
 // for example because Only excludes it, also stands for the other probes of its kind and requests. Which probes

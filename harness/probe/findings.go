@@ -239,7 +239,7 @@ func (e *engine) summarize() {
 			e.Findings[i].Also = append(e.Findings[i].Also, e.id(g))
 		}
 		f := &e.Findings[i]
-		f.Accepted = !slices.ContainsFunc(f.ids(), func(id string) bool { return !e.accepts(id) })
+		f.Accepted = !slices.ContainsFunc(f.IDs(), func(id string) bool { return !e.accepts(id) })
 		for _, x := range g.entries {
 			if !listed[i][x] {
 				listed[i][x], f.Probes = true, append(f.Probes, x.result)

@@ -115,8 +115,8 @@ func TestGateProbes(t *testing.T) {
 		t.Fatalf("failed %v, next %d\n%s", seedsOf(s.Failed), s.Next, stdout)
 	}
 	known := ""
-	for _, m := range regexp.MustCompile(`(?m)^::error title=natslock failed probe .*%0Aid (\S+)$`).FindAllStringSubmatch(stdout, -1) {
-		known += m[1] + "\n"
+	for _, m := range regexp.MustCompile(`(?m)^::error title=natslock failed probe .*?%0Aid (.*)$`).FindAllStringSubmatch(stdout, -1) {
+		known += strings.ReplaceAll(m[1], "%0Aid ", "\n") + "\n"
 	}
 	write(t, "known.txt", known)
 	_, stdout = runGate(t, exitOK, append(args, "--baseline", "known.txt", "--state", "other.json")...)

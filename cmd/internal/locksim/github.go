@@ -55,7 +55,7 @@ func (g *gate) annotate(w io.Writer, errs []string, sections []report.Section) {
 			if f.Fails() {
 				failures++
 				title := s.Probes.Scenario.Subject + " failed probe " + f.Probes[0].Scenario.Probe.Name()
-				fmt.Fprintln(w, annotation("error", title, humanize.Line(f.Title)+"\nid "+f.ID))
+				fmt.Fprintln(w, annotation("error", title, humanize.Line(f.Title)+"\nid "+strings.Join(f.IDs(), "\nid ")))
 			} else if f.Grade == probe.Warning && !f.Accepted {
 				title := s.Probes.Scenario.Subject + " has a warning in probe " + f.Probes[0].Scenario.Probe.Name()
 				fmt.Fprintln(w, annotation("warning", title, humanize.Line(f.Title)+"\nid "+f.ID))
