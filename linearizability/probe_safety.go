@@ -227,8 +227,10 @@ func (c *probeCheck) leasesKept() {
 			return blocked || f.hits(client) && invoked < c.settledAt(f) && f.from <= time.Duration(orNever(g.released))
 		})
 		s := Symptom{Timing: true, Client: client, At: lostAt}
+		// A release that is sent again after its own fault reports a loss, if the first has freed the lock.
+		dropped := lost && disturbed && !overOnArrival && c.briefOnly(time.Duration(orNever(g.released))) && int64(c.faults[0].from) < orNever(g.release)
 		switch {
-		case lost && disturbed && !overOnArrival && c.briefOnly(time.Duration(orNever(g.released))) && c.Profile.Renewed && !c.Profile.Tied(c.TTL):
+		case dropped && c.Profile.Renewed && !c.Profile.Tied(c.TTL):
 			s.Kind, s.Note, s.Warning, s.Undecided = LeaseDropped, "lost after a brief fault", true, c.missedRenewal(lostAt)
 			c.add(s, "lost the lock to a fault that left time to renew it")
 		case c.exempt(shared, exemptOwnLease), c.exempt(disturbed, exemptDisturbed):
@@ -290,7 +292,7 @@ func (c *probeCheck) lossesSignaled() {
 		}
 		next := slices.IndexFunc(c.holds, func(r tenure) bool {
 			conflicts := r.mode == history.Exclusive || h.mode == history.Exclusive
-			return conflicts && r.lock == h.lock && r.client != h.client && r.ok > h.ok && r.from < to
+			return conflicts && r.lock == h.lock && r.client != h.client && r.ok > h.ok && r.from < to && c.displaces(r)
 		})
 		e, calm := c.exposure(h.client, to)
 		if next < 0 || c.Promises.Holders > 1 && e != history.Hit {
@@ -308,6 +310,13 @@ func (c *probeCheck) lossesSignaled() {
 			c.add(s, "got no loss signal within %s, though another client had been granted the lock", since(from, to))
 		}
 	}
+}
+
+// displaces reports whether a hold began while all permits of a semaphore were believed in. In a mutex, any does.
+func (c *probeCheck) displaces(next tenure) bool {
+	return c.Promises.Holders <= 1 || c.full(slices.DeleteFunc(slices.Clone(c.holds), func(h tenure) bool {
+		return h.lock != next.lock || h.grant == next.grant || h.from > next.from || h.to <= next.from
+	}))
 }
 
 // toldInTime checks that a holder is told within a lease after its own has ended, at the latest. That needs a

@@ -170,6 +170,8 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; acquire c0 0-1; expire c0 990; lost c0 1100 Since=1", ""},
 	// A brief fault that costs the lease is a warning if the holder is told in time.
 	{"renewed; acquire c0 0-1; cut! c0 5-255; lost c0 2000", "[lease-dropped]"},
+	{"renewed; acquire c0 0-1; cut! c0 5-6; release c0 7-10 fail", "[lease-dropped]"},
+	{"renewed; acquire c0 0-1; release c0 2-10 fail; cut! c0 5-6", ""}, // it was sent twice, and the first has freed the lock
 	{"renewed strict; acquire c0 0-1; cut! c0 5-255; lost c0 2000", "lease-dropped"},
 	{"renewed signal; acquire c0 0-1; cut! c0 5-6; lost c0 999; acquire c1 7-1000", "[lease-dropped]"},
 	{"renewed signal; acquire c0 0-1; cut! c0 5-6; lost c0 1001; acquire c1 7-1000", "two-holders [lease-dropped]"},
@@ -203,6 +205,8 @@ var probeCases = []struct{ history, want string }{
 	{"fixed signal deadline; End=9000; acquire c0 0-1; expire c0 990; acquire c1 6-1000; lost c0 5020", ""},
 	{"fixed signal deadline; End=9000; acquire c0 0-1; expire c0 990; acquire c1 6-1000; release c0 5020-5021", ""},
 	{"fixed signal; End=9000 Holders=2; acquire c0 0-1; acquire c1 6-1000", ""},
+	{"renewed signal; End=9000 Holders=2; cut! c0 0-1; acquire c0 2-3; acquire c1 6-1000", ""},
+	{"renewed signal; End=9000 Holders=2; acquire c2 0-1; acquire c0 2-3; cut! c0 4-2000; acquire c1 6-1000", "told-late (stale-holder)"},
 	{"renewed signal; End=9000 Holders=2; acquire c0 0-1; acquire c1 6-1000", ""},
 	{"renewed signal; End=9000; acquire c0 0-1 shared; acquire c1 6-1000 shared", ""},
 	// Progress
