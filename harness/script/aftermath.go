@@ -31,7 +31,8 @@ func (p Probe) Aftermath() (during, after Action) {
 	if then, err := Parse(p.Then); err == nil {
 		after = Do(continuation(then), after)
 	}
-	return during, after
+	// The fault may have fired during a challenge, which was then granted.
+	return during, Do(Pick("challenge", Holding.Of(OfObserver)), Release("challenge"), after)
 }
 
 // SecondAftermath returns what replaces the rest of the aftermath once the probe's second fault has fired.
