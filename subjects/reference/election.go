@@ -3,6 +3,7 @@ package reference
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -116,6 +117,7 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 	if err != nil {
 		return nil, err
 	}
+	caller := ctx
 	if o.Try {
 		var stop func()
 		ctx, stop = subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
@@ -145,6 +147,9 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 	}
 	stop()
 	lease.join()
+	if lease.err == nil && ctx.Err() != nil && caller.Err() == nil {
+		return nil, fmt.Errorf("not elected: %w", lock.ErrWaitLimit)
+	}
 	if err := errors.Join(lease.err, lock.CauseOf(ctx)); err != nil {
 		return nil, err
 	}
