@@ -25,7 +25,7 @@ func TestLiveReferencePasses(t *testing.T) {
 	slow.Test(t)
 	locktest.Run(t, reference.Subject(), locktest.On(backend.Memory()), locktest.Scenario(func(s *scenario.Scenario) {
 		shortRun(s)
-		s.Duration *= 4 // long enough for a lease to expire
+		s.TTL, s.Duration = scenario.Duration(time.Second), scenario.Duration(4*time.Second) // a busy host cannot probe a shorter lease
 	}))
 }
 

@@ -140,15 +140,12 @@ func TestProbeFindings(t *testing.T) {
 			t.Fatalf("%q is missing:\n%s", want, out)
 		}
 	}
-	var ids []string
-	for _, m := range regexp.MustCompile(`;\s+id\s+(\S+)`).FindAllStringSubmatch(out, -1) {
-		ids = append(ids, m[1])
-	}
+	id := regexp.MustCompile(`(?m)^\s+id (\S+)$`).FindStringSubmatch(out)
 	replay := regexp.MustCompile(`-run '\^TestChild\$/\^probe\$' (-locktest\.probe=\S+)`).FindStringSubmatch(out)
-	if replay == nil || len(ids) == 0 {
+	if replay == nil || id == nil {
 		t.Fatalf("no replay command or no ID:\n%s", out)
 	}
-	if again := child(t, "probes", replay[1], "-test.v"); !strings.Contains(again, ids[0]) || !strings.Contains(again, "--- SKIP: TestChild/all") {
+	if again := child(t, "probes", replay[1], "-test.v"); !strings.Contains(again, id[1]) || !strings.Contains(again, "--- SKIP: TestChild/all") {
 		t.Errorf("with %s:\n%s", replay[1], again)
 	}
 
@@ -157,9 +154,14 @@ func TestProbeFindings(t *testing.T) {
 	if out := child(t, "probes", only); !strings.Contains(out, "locktest: Baseline: ") {
 		t.Errorf("with a missing baseline:\n%s", out)
 	}
-	if err := os.WriteFile(baseline, []byte(strings.Join(ids, "\n")), 0o644); err != nil {
-		t.Fatal(err)
+	accept := func(ids ...string) {
+		if err := os.WriteFile(baseline, []byte(strings.Join(ids, "\n")), 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
+	accept(id[1])
+	_, advice, _ := strings.Cut(child(t, "probes", only), "to accept")
+	accept(regexp.MustCompile(`(?m)^ +\S+/\S+$`).FindAllString(advice, -1)...)
 	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "accepted in the baseline") {
 		t.Errorf("with a baseline:\n%s", out)
 	}

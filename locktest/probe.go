@@ -30,6 +30,7 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 		config.Only = []string{*probeFlag}
 	}
 	if c.baseline != "" {
+		config.Exhaustive = true
 		var err error
 		if config.Accepted, err = probe.ReadBaseline(c.baseline); err != nil {
 			t.Fatalf("locktest: Baseline: %v", err)

@@ -223,7 +223,7 @@ func TestProgramsShareProcessesIfTheyCan(t *testing.T) {
 			if shared != c.shares || !c.shares && processes < len(s.Probes) || c.note != "" && !hasNote(s, c.note) {
 				t.Errorf("%d processes for %d probes; notes %q", processes, len(s.Probes), s.Notes)
 			}
-			if len(s.Findings) > 0 || s.Count(harness.ProbeOK) == 0 {
+			if len(ids(s, false)) > 0 || s.Count(harness.ProbeOK) == 0 {
 				t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(harness.ProbeOK))
 			}
 		})
