@@ -67,6 +67,9 @@ func (e *engine) planScripts() (sites []string) {
 func (e *engine) plan(ctx context.Context) error {
 	e.named, e.scriptOf = map[string]bool{}, map[string]string{}
 	sites := e.planScripts()
+	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return !e.named[name] }) {
+		sites = sites[:1] // no probe has a fault, but checkProxied needs one
+	}
 	runs, err := e.sampleCalmly(ctx, sites)
 	if err != nil {
 		return err
