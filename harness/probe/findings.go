@@ -59,7 +59,7 @@ type failure struct {
 
 func failureOf(x *entry, s linearizability.Symptom) failure {
 	_, err := script.Parse(x.probe.Name())
-	return failure{mechanismOf(x.result, s), x.calls, err == nil, stepAt(x.result, s.At) == script.StepReuse}
+	return failure{mechanismOf(x.result, s), x.calls, err == nil, stepAt(x.result, s.At).Step == script.StepReuse}
 }
 
 // hides reports whether longer scripts are folded under f. A symptom that says it all has a finding of its own.
@@ -195,7 +195,7 @@ func (g *group) rank() int {
 // id returns the Finding.ID of g.
 func (e *engine) id(g *group) string {
 	// Which probe is followed up may vary between runs.
-	if g.grade != Violation || g.followsUp() || g.trigger == script.NoFault && g.call == g.entries[0].probe.Name() {
+	if g.grade != Violation || g.followsUp() || g.trigger == script.NoFault && strings.TrimSuffix(g.call, reuseSuffix) == g.entries[0].probe.Name() {
 		return g.kind()
 	}
 	id := g.kind() + ":" + g.entries[0].probe.Name()

@@ -89,6 +89,7 @@ func TestLateGrantIsNotALateRelease(t *testing.T) {
 		s := linearizability.Symptom{Kind: linearizability.TwoHolders, Client: client, At: 5}
 		r := new(engine).addFailure(script.Probe{Script: "A.acquire", Fault: "server-restart"}, s).result
 		r.Outcome.Steps = []harness.StepSpan{{Step: script.StepRetry, From: 1}, {Step: script.StepLateRelease, From: 2}}
+		r.History = history.Events{{Op: history.OpRelease, At: 3}}
 		if got := mechanismOf(r, s).kind(); got != want {
 			t.Errorf("a grant to the %s: %s, want %s", script.RoleName(client), got, want)
 		}
@@ -251,5 +252,16 @@ func TestWindowStaysBelowAnOverload(t *testing.T) {
 	}
 	if w.size < maxWorkers/4 || w.size > maxWorkers/2 {
 		t.Errorf("the window has %v places", w.size)
+	}
+}
+
+func TestLossIsNamedAfterWhatPrecededIt(t *testing.T) {
+	for step, want := range map[string]string{script.StepLateRelease: "A.acquire/no-fault/lease-lost", script.StepReuse: "A.acquire+reuse/no-fault/lease-lost"} {
+		s := linearizability.Symptom{Kind: linearizability.LeaseLost, At: 5}
+		r := new(engine).addFailure(script.Probe{Script: "A.acquire"}, s).result
+		r.Outcome.Steps, r.History = []harness.StepSpan{{Step: step, From: 2}}, history.Events{{Op: history.OpRelease, At: 1}, {Op: history.OpRelease, At: 6}}
+		if got := mechanismOf(r, s).kind(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }

@@ -34,6 +34,9 @@ const (
 	secondCall = "second-fault"
 )
 
+// reuseSuffix follows the name of a script that harms a lease after its last release.
+const reuseSuffix = "+" + script.StepReuse
+
 func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/" + string(m.symptom) }
 
 // harms reports whether a symptom means that a valid lease has ended.
@@ -53,7 +56,16 @@ func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 	case p.Second.Fault != "":
 		m.call, m.trigger = secondCall, script.Probe{Fault: p.Second.Fault}.FindFault().Trigger
 	}
-	during := stepAt(r, s.At)
+	step := stepAt(r, s.At)
+	during := step.Step
+	if p.Fault == "" && during == script.StepReuse && harms(s.Kind) {
+		m.call += reuseSuffix
+	}
+	if during == script.StepLateRelease && !slices.ContainsFunc(r.History, func(e history.Event) bool {
+		return e.Op == history.OpRelease && step.From <= time.Duration(e.At) && time.Duration(e.At) <= s.At
+	}) {
+		during = "" // the query before that release has shown it
+	}
 	if during == script.StepLateRelease && s.Kind == linearizability.TwoHolders && s.Client == script.Victim {
 		during = script.StepRetry // whose grant came late
 	}
@@ -90,13 +102,13 @@ func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 }
 
 // stepAt returns the last step that had begun by a true time.
-func stepAt(r *harness.Result, at time.Duration) (name string) {
+func stepAt(r *harness.Result, at time.Duration) (last harness.StepSpan) {
 	for _, step := range r.Outcome.Steps {
 		if step.From <= at {
-			name = step.Step
+			last = step
 		}
 	}
-	return name
+	return last
 }
 
 // followsLateRelease reports whether, since the holder at a true time was granted the lock, the release
