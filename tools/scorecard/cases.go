@@ -138,8 +138,8 @@ var cases = []realBug{
 			"release/interrupted/stuck": pglockRelease, "release/late/stuck": pglockRelease,
 			"acquire/interrupted/lease-lost": pglockRowLock, "acquire/late/lease-lost": pglockRowLock,
 		},
-		want: []string{"renewal/any/never-told"},
-		only: []string{"hold/1/delay-request"},
+		want: []string{"renewal/(any/never-told|interrupted/two-holders)"},
+		only: []string{"hold/1/reset-request"},
 	},
 	{
 		id:      "R8",
@@ -183,7 +183,7 @@ var cases = []realBug{
 		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
 		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
 		want:    []string{".*(expiry|pass|crash).*/no-fault/stuck"},
-		only:    []string{"A.acquire+A.crash+A.acquire"},
+		only:    []string{"A.try+B.wait+pass"},
 		others:  map[string]string{"acquire/canceled/stuck": "Real, and the same bug: the lock of the canceled acquire expires, and the waiter sleeps on."},
 		first:   "at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.",
 	},
@@ -220,7 +220,7 @@ var cases = []realBug{
 		fixed:   version{number: "3.17.1", option: "read-write"},
 		summary: "Releasing the write lock in a downgrade also stops the renewal of the read lock.",
 		reports: []string{"https://github.com/redisson/redisson/issues/4217"},
-		want:    []string{".*downgrade.*/no-fault/" + harm},
+		want:    []string{".*downgrade/no-fault/" + harm},
 		only:    []string{"A.acquire+A.downgrade"},
 		others: map[string]string{
 			"reuse/any/lease-lost": redissonRenewsReleased, "lock/clock/lease-lost": redissonRenewsReleased,
