@@ -25,11 +25,13 @@ func probeOn(t *testing.T, subject subjects.Subject, backend string, only ...str
 	return s
 }
 
-// A busy host may leave probes undecided, but must never cause a violation.
+// A busy host may leave probes undecided, but must never cause a violation. A prefix would also select hundreds of
+// continuations.
 func TestProbeReferenceHasNoViolation(t *testing.T) {
 	for _, backend := range []string{"nats", "dynamodb", "kubernetes", "redis", "redis-replica", "postgres", "file"} {
 		t.Run(backend, func(t *testing.T) {
-			s := probeOn(t, reference.Subject(), backend, "turn", "hold/0/", "release/1/")
+			s := probeOn(t, reference.Subject(), backend, "acquire/1/turn", "wait/1/turn", "release/1/turn", "release/1/delay-request",
+				"release/1/lose-reply", "release/1/reset-reply", "hold/0/partition", "hold/0/crash", "hold/0/server-restart")
 			for _, f := range s.Findings {
 				if f.Grade != probe.Limitation {
 					t.Errorf("%s in %s: %s", f.ID, f.Probes[0].Scenario.Probe.Name(), f.Symptom.Detail)
