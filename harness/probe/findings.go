@@ -171,7 +171,13 @@ func (g *group) sameCause(o *group) bool {
 		return true
 	}
 	return g.grade == Violation && o.grade == Violation && sameHarm(g.symptom, o.symptom) &&
-		(g.seenOnce() || g.followsUp() || sameScript || sameCall && (g.trigger == o.trigger || samePoint))
+		(o.merelyHolds() || g.seenOnce() || g.followsUp() || sameScript || sameCall && (g.trigger == o.trigger || samePoint))
+}
+
+// merelyHolds reports whether g is a lease that ends while it is only held, as in every probe that takes long.
+func (g *group) merelyHolds() bool {
+	return g.grade == Violation && g.trigger == script.NoFault && harms(g.symptom) && !g.seenOnce() &&
+		g.call == g.entries[0].probe.Name() && g.entries[0].calls.MerelyHolds()
 }
 
 // followsUp reports whether only continuations or second faults show g.
@@ -185,11 +191,11 @@ func (g *group) seenOnce() bool { return g.entries[0].runs > 0 && g.shown() == 1
 // shown returns in how many runs the clearest probe showed its symptom.
 func (g *group) shown() int { return 1 + g.entries[0].recurred[g.symptoms[g.entries[0]].Kind] }
 
-// rank orders the groups: two holders, other violations, those that may have another for their cause,
+// rank orders the groups: a lease that ends by itself, two holders, other violations, those that may have another for their cause,
 // warnings, and limitations.
 func (g *group) rank() int {
 	leads := g.grade == Violation && !g.seenOnce() && !g.followsUp() && g.cause == mechanism{}
-	return slices.Index([]bool{leads && g.symptom == linearizability.TwoHolders, leads, g.grade == Violation, g.grade == Warning, true}, true)
+	return slices.Index([]bool{g.merelyHolds(), leads && g.symptom == linearizability.TwoHolders, leads, g.grade == Violation, g.grade == Warning, true}, true)
 }
 
 // id returns the Finding.ID of g.

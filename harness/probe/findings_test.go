@@ -265,3 +265,14 @@ func TestLossIsNamedAfterWhatPrecededIt(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaseThatEndsByItselfIsOneFinding(t *testing.T) {
+	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
+	e.addFailure(script.Probe{Script: "A.acquire+A.renew"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+	e.addFailure(script.Probe{Script: "A.acquire+pass"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+	e.addFailure(script.Probe{Script: "A.try+A.release", Fault: "reset-request"}, linearizability.Symptom{Kind: linearizability.LeaseLost})
+	e.addFailure(script.Probe{Script: "A.try+A.crash"}, linearizability.Symptom{Kind: linearizability.Stuck})
+	if e.summarize(); len(e.Findings) != 2 || e.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
+		t.Errorf("got %+v", e.Findings)
+	}
+}

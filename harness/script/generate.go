@@ -351,6 +351,9 @@ func (s Sequence) Basic() bool {
 	return !slices.ContainsFunc(s, func(c Call) bool { return !slices.Contains(basic, c.Verb()) || c.Holder == A2 })
 }
 
+// MerelyHolds reports whether s does nothing but acquire the lock and let time pass.
+func (s Sequence) MerelyHolds() bool { return calls("A.acquire+pass").Contains(s) }
+
 // EndsClient reports whether s crashes or closes a client.
 func (s Sequence) EndsClient() bool {
 	return slices.ContainsFunc(s, func(c Call) bool { return c.Verb() == verbCrash || c.Verb() == verbClose })
