@@ -171,7 +171,8 @@ func (g *group) sameCause(o *group) bool {
 		return true
 	}
 	return g.grade == Violation && o.grade == Violation && sameHarm(g.symptom, o.symptom) &&
-		(o.merelyHolds() || g.seenOnce() || g.followsUp() || sameScript || sameCall && (g.trigger == o.trigger || samePoint))
+		(o.merelyHolds() || o.mechanism == plainHang || g.seenOnce() || g.followsUp() ||
+			sameScript || sameCall && (g.trigger == o.trigger || samePoint))
 }
 
 // merelyHolds reports whether g is a lease that ends while it is only held, as in every probe that takes long.

@@ -276,3 +276,14 @@ func TestLeaseThatEndsByItselfIsOneFinding(t *testing.T) {
 		t.Errorf("got %+v", e.Findings)
 	}
 }
+
+func TestHangsOfAnUndisturbedClientAreOneFinding(t *testing.T) {
+	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
+	for _, name := range []string{"A.acquire+A.renew", "A.try+A2.wait", script.Hold} {
+		e.addFailure(script.Probe{Script: name}, linearizability.Symptom{Kind: linearizability.CallHangs, Client: script.Observer})
+	}
+	e.addFailure(script.Probe{Script: "A.acquire+pass", Fault: "partition"}, linearizability.Symptom{Kind: linearizability.CallHangs})
+	if e.summarize(); len(e.Findings) != 1 {
+		t.Errorf("got %d findings", len(e.Findings))
+	}
+}

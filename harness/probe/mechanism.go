@@ -37,6 +37,10 @@ const (
 // reuseSuffix follows the name of a script that harms a lease after its last release.
 const reuseSuffix = "+" + script.StepReuse
 
+// plainHang is a call that hangs in a client which no fault has hit, and which only acquires and releases. That
+// tends to depend on what the client has leaked, and not on the script.
+var plainHang = mechanism{lockCall, anyFault, linearizability.CallHangs}
+
 func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/" + string(m.symptom) }
 
 // harms reports whether a symptom means that a valid lease has ended.
@@ -81,8 +85,8 @@ func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 		m.call, m.trigger = lockCall, script.ConflictReply
 	case slices.Contains(general, s.Kind):
 		m.call, m.trigger = lockCall, anyFault
-	case s.Kind == linearizability.CallHangs && s.Client != script.Victim && p.Fault != "" && m.trigger != script.ServerDown:
-		m.call, m.trigger = lockCall, anyFault // no fault hit that call
+	case s.Kind == linearizability.CallHangs && s.Client != script.Victim && m.trigger != script.ServerDown:
+		return plainHang
 	case s.Kind == linearizability.Blocked:
 		m.call, m.trigger = string(p.FindStep().Call), anyFault
 	case s.Kind == linearizability.NeverTold || s.Kind == linearizability.ToldLate:

@@ -544,3 +544,7 @@ func TestOnlyWithAnUnknownVariantIsAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestClientWithASmallPoolIsNotStuck(t *testing.T) {
+	wantVerdict(t, run(t, toy{renews: true, pool: 4}.subject(), watchable, probe.Config{Only: []string{"takeover-burst"}}), linearizability.OK)
+}

@@ -42,18 +42,19 @@ type toy struct {
 	wakeUpIsHandOff    bool // a waiter that gives up wakes the next, which takes the lock unchecked
 	waitFails          bool // after one lease
 	failsSometimes     bool
-	giveUpAfterError   bool // the client never works again
-	cleansUpLate       bool // half a lease after a failed release, the client removes its latest lease
-	sessionEndsUnseen  bool // with session and noDeadline: its end gives no loss signal
-	ownerIsClient      bool // all leases of a client write the same value
-	renewsLatestOnly   bool // of the leases of a client
-	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
-	releasesOnce       bool // a repeated release reports a loss, and sends nothing
-	storesNothing      bool // the acquire removes its record at once
-	neverSignals       bool // though it declares a loss signal
-	fragileAfterWait   bool // the renewals of a lease that was waited for end at the first error
-	firstNameStuck     bool // a client is refused the first lock that it asks for, for good
-	releaseHangs       bool // except for a client's first
+	giveUpAfterError   bool  // the client never works again
+	cleansUpLate       bool  // half a lease after a failed release, the client removes its latest lease
+	sessionEndsUnseen  bool  // with session and noDeadline: its end gives no loss signal
+	ownerIsClient      bool  // all leases of a client write the same value
+	renewsLatestOnly   bool  // of the leases of a client
+	renewerRests       bool  // a lease that begins soon after a failed renewal is not renewed
+	releasesOnce       bool  // a repeated release reports a loss, and sends nothing
+	storesNothing      bool  // the acquire removes its record at once
+	neverSignals       bool  // though it declares a loss signal
+	fragileAfterWait   bool  // the renewals of a lease that was waited for end at the first error
+	pool               int32 // an acquire waits while its client holds this many locks
+	firstNameStuck     bool  // a client is refused the first lock that it asks for, for good
+	releaseHangs       bool  // except for a client's first
 	// Set-up errors:
 	unreachable, releaseFails bool
 	failsAfterWrite           bool          // the acquire leaves its record
@@ -82,6 +83,7 @@ type toyClient struct {
 	id     []byte
 	broken atomic.Bool
 	calls  atomic.Int32
+	inUse  atomic.Int32
 	held   map[string]*toyLease // only with sharedByThreads
 	latest atomic.Pointer[toyLease]
 	first  atomic.Pointer[string] // name
@@ -160,6 +162,11 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 		return nil, &lock.HeldError{Name: name}
 	}
 	rt := c.env.Runtime
+	for c.pool > 0 && c.inUse.Load() >= c.pool {
+		if err := rt.Sleep(ctx, c.env.Settings.PollEvery); err != nil {
+			return nil, err
+		}
+	}
 	l := &toyLease{c: c, name: name, value: fmt.Append(nil, rt.Uint64()), stop: func() {}}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	if c.ownerIsClient {
@@ -262,6 +269,7 @@ func (l *toyLease) grant(sent time.Duration) {
 	c := l.c
 	l.extend(sent)
 	c.latest.Store(l)
+	c.inUse.Add(1)
 	if c.sharedByThreads {
 		c.held[l.name] = l
 	}
@@ -367,6 +375,7 @@ func (l *toyLease) Release(ctx context.Context) error {
 		return c.env.Runtime.Sleep(ctx, time.Hour)
 	}
 	l.stop()
+	c.inUse.Add(-1)
 	defer l.lose(lock.ErrReleased)
 	if c.sharedByThreads {
 		delete(c.held, l.name)

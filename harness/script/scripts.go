@@ -90,21 +90,24 @@ func scripts() []Script {
 
 // takeOverTogether lets all roles try the lock of a crashed holder at the same instant. Each lock is one chance
 // to hit a race, and their leases expire side by side. Without a server, a race may last for one system call.
+// A client may have room for only a few locks at once, such as one for each connection of its pool.
 func takeOverTogether() []Action {
 	const few, many = 24, 240
-	var takes, tries []Action
+	var takes, turns []Action
 	for i := range many {
-		take, try := Acquire(Victim, "a").OnLock(i), Do()
+		var tries, finishes, releases []Action
 		for role := range Roles {
-			try.Body = append(try.Body, Try(role, "b").OnLock(i).For(NoWait))
+			h := Handle("try of the " + RoleName(role))
+			tries, finishes, releases = append(tries, Try(role, h).OnLock(i).For(NoWait)), append(finishes, Finish(h)), append(releases, Release(h))
 		}
-		try.Body = append(try.Body, Finish(OfAll))
+		take := Do(Acquire(Victim, "a").OnLock(i).For(Expiry).If(Not(Waiting.Of("a"))))
+		turn := Do(Do(tries...), Do(finishes...), Wait(Instant), Do(releases...))
 		if i >= few {
-			take, try = take.If(Is(Serverless)), try.If(Is(Serverless))
+			take, turn = take.If(Is(Serverless)), turn.If(Is(Serverless))
 		}
-		takes, tries = append(takes, take), append(tries, try)
+		takes, turns = append(takes, take), append(turns, turn)
 	}
-	return []Action{Do(takes...), Crash(Victim), Wait(Expiry), Do(tries...)}
+	return []Action{Do(takes...), Crash(Victim), Wait(Expiry), Do(turns...)}
 }
 
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"
