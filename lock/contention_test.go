@@ -319,8 +319,8 @@ func TestCallWithDeadlineIsGrantedDespiteCrashLoop(t *testing.T) {
 		startPeers(t, mem, mem.Capabilities(), restarting(time.Second, 2*time.Second, true))
 		c := newClient(t, mem, config("a"))
 		for time.Sleep(100 * time.Millisecond); c.Do(within(t, time.Second), "k", hold(0)) != nil; {
-			if fakeNow() > 5*ttl {
-				t.Fatal("no grant in 5 leases")
+			if fakeNow() > 2*ttl {
+				t.Fatal("no grant in 2 leases")
 			}
 		}
 	})
