@@ -60,6 +60,7 @@ func (e *engine) measure(ctx context.Context) error {
 			(m.HandOff <= ttl/8 || !allStalled(ofScript(results, script.Waiter))) {
 			return nil
 		}
+		e.window.relieve()
 	}
 	e.Incomplete = tooBusy
 	return nil

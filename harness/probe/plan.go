@@ -105,6 +105,9 @@ func (e *engine) sampleCalmly(ctx context.Context, scripts []string) (runs []*ha
 		}
 		runs = append(filter(runs, func(r *harness.Result) bool { return !slices.Contains(scripts, r.Scenario.Probe.Script) }), again...)
 		scripts = filter(scripts, func(name string) bool { return allStalled(ofScript(again, name)) })
+		if len(scripts) > 0 && i > 0 {
+			e.window.relieve()
+		}
 	}
 	if len(scripts) > 0 {
 		e.Incomplete = cmp.Or(e.Incomplete, tooBusy)

@@ -78,6 +78,13 @@ func (w *window) adjust(r *harness.Result) {
 	}
 }
 
+// relieve makes room for probes that must run without stalls, and have not.
+func (w *window) relieve() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.size = w.least
+}
+
 // latency returns the time within which the server answered a quarter of a probe's requests, or 0. The others may
 // wait there by design.
 func latency(r *harness.Result) time.Duration {
