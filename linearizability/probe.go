@@ -60,6 +60,7 @@ type probeCheck struct {
 	calls, faults, serverStalls []episode
 	holds                       []tenure
 	requests                    []history.Event
+	superseded                  map[*grant]time.Duration // the results of supersededAt
 
 	property string // of the obligation that is being checked
 	tally    tally
@@ -68,7 +69,7 @@ type probeCheck struct {
 }
 
 func newProbeCheck(x *index, p *history.Params) *probeCheck {
-	c := &probeCheck{Params: p, Timing: p.Profile.Timing(p.TTL), x: x, end: time.Duration(x.end)}
+	c := &probeCheck{Params: p, Timing: p.Profile.Timing(p.TTL), x: x, end: time.Duration(x.end), superseded: map[*grant]time.Duration{}}
 	var all []episode
 	var open []int // indexes of all
 	processes := map[int]int{}
@@ -221,13 +222,20 @@ func (c *probeCheck) freeSince(lock string, at time.Duration) (since time.Durati
 // supersededAt returns when another client was granted the lock in place of g, or forever. From then on,
 // the holder of g has no right to keep others waiting, whatever it believes.
 func (c *probeCheck) supersededAt(g *grant) time.Duration {
+	at, known := c.superseded[g]
+	if known {
+		return at
+	}
+	at = forever
 	for _, h := range c.holds {
 		conflicts := h.mode == history.Exclusive || g.mode == history.Exclusive
 		if conflicts && h.grant.lock == g.lock && h.client != int(g.client) && h.invoke > g.ok && c.Promises.Holders <= 1 {
-			return h.from
+			at = h.from
+			break
 		}
 	}
-	return forever
+	c.superseded[g] = at
+	return at
 }
 
 // endOf returns when the holder of g certainly knew that its last belief had ended, or forever.

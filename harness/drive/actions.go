@@ -223,8 +223,8 @@ func (p *player) burstSize() (grants int32, limit time.Duration) {
 		return 500, 3 * p.Period
 	}
 	// Without requests, only chance finds a race. Its window may be one system call in a turn of
-	// milliseconds, so it takes hundreds of grants.
-	return 2000, 20 * p.Period
+	// milliseconds, so it takes thousands of grants.
+	return 5000, 20 * p.Period
 }
 
 // burstHold is the longest hold in a burst.
