@@ -89,7 +89,8 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 // some of the probes were run.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
-		return followUpHarm(id) != "" || slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.IDs(), id) })
+		_, _, varies := followUpOf(id)
+		return varies || slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.IDs(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {
@@ -106,11 +107,13 @@ func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
 
 // accepts reports whether the baseline has a finding. An entry whose own probe was not decided in this run,
 // for example because Only excludes it, also stands for the other probes of its kind and requests. Which probes
-// are followed up varies between runs, so the entry of a follow-up stands for all that do the same harm.
+// are followed up varies between runs, so the entry of a follow-up stands for all that do the same harm after a
+// fault in the same call.
 func (e *engine) accepts(id string) bool {
+	call, harm, followsUp := followUpOf(id)
 	return slices.ContainsFunc(e.Accepted, func(known string) bool {
-		if a, b := followUpHarm(known), followUpHarm(id); a != "" && b != "" {
-			return sameHarm(a, b)
+		if knownCall, knownHarm, ok := followUpOf(known); ok {
+			return followsUp && knownCall == call && sameHarm(knownHarm, harm)
 		}
 		a, b := strings.Split(known, ":"), strings.Split(id, ":")
 		if len(a) < 2 || len(b) < 2 || a[0] != b[0] || !slices.Equal(a[2:], b[2:]) {
@@ -120,11 +123,13 @@ func (e *engine) accepts(id string) bool {
 	})
 }
 
-// followUpHarm returns the symptom in the ID of a finding that needs a continuation or a second fault, or "".
-func followUpHarm(id string) linearizability.SymptomKind {
-	parts := strings.Split(id, "/")
+// followUpOf returns the call of the first fault, and the symptom, in the ID of a finding that needs a continuation
+// or a second fault. ok is false for any other.
+func followUpOf(id string) (call string, harm linearizability.SymptomKind, ok bool) {
+	kind, call, _ := strings.Cut(id, ":")
+	parts := strings.Split(kind, "/")
 	if len(parts) != 3 || parts[0] != secondCall && parts[1] != string(afterFault) {
-		return ""
+		return "", "", false
 	}
-	return linearizability.SymptomKind(parts[2])
+	return call, linearizability.SymptomKind(parts[2]), true
 }

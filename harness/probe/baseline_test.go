@@ -20,7 +20,7 @@ func writeBaseline(t *testing.T, text string) string {
 }
 
 func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
-	const before = "# ours\r\n\n a/gone # see issue 7\na/known"
+	const before = "\uFEFF# ours\r\n\n a/gone # see issue 7\na/known"
 	path := writeBaseline(t, before)
 	s := &probe.Summary{Findings: []probe.Finding{
 		{ID: "a/new", Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Grade: probe.Limitation},

@@ -201,8 +201,10 @@ func (g *group) rank() int {
 
 // id returns the Finding.ID of g.
 func (e *engine) id(g *group) string {
-	// Which probe is followed up may vary between runs.
-	if g.grade != Violation || g.followsUp() || g.trigger == script.NoFault && strings.TrimSuffix(g.call, reuseSuffix) == g.entries[0].probe.Name() {
+	if g.grade == Violation && g.followsUp() { // which probe is followed up varies between runs
+		return g.kind() + ":" + string(g.entries[0].probe.FindStep().Call)
+	}
+	if g.grade != Violation || g.trigger == script.NoFault && strings.TrimSuffix(g.call, reuseSuffix) == g.entries[0].probe.Name() {
 		return g.kind()
 	}
 	id := g.kind() + ":" + g.entries[0].probe.Name()
