@@ -152,6 +152,8 @@ func TestNoSecondFaultFollowsACrash(t *testing.T) {
 	}
 }
 
+func idle() float64 { return 0 }
+
 func TestWindowFollowsTheLoad(t *testing.T) {
 	result := func(status harness.ProbeStatus, stall time.Duration) *harness.Result {
 		p := history.Params{TTL: time.Second, Stalls: []history.Stall{{To: stall}}}
@@ -167,7 +169,7 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 		"undecided for a stall": {result(harness.ProbeUnknown, time.Second), 2},
 	} {
 		var w window
-		w.init(1)
+		w.init(1, idle)
 		for range 2 * maxWorkers {
 			w.enter()
 			w.leave(c.result)
@@ -181,7 +183,7 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 // Under an overload a timeout recurs, and would confirm itself. The engine has no lab, so it must play nothing.
 func TestTimeoutIsNotConfirmedDuringAnOverload(t *testing.T) {
 	e := new(engine)
-	e.window.init(1)
+	e.window.init(1, idle)
 	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.Stuck, Timing: true})
 	e.window.enter()
 	e.window.enter()
@@ -197,11 +199,12 @@ func TestTimeoutIsNotConfirmedDuringAnOverload(t *testing.T) {
 	}
 }
 
-func TestBaselineAcceptsFollowUpsByTheirHarm(t *testing.T) {
-	e := &engine{Config: Config{Accepted: []string{"pass/after-fault/stuck", "release/late/two-holders:release/1/turn:DEL"}}}
+func TestBaselineAcceptsFollowUpsOfOneCall(t *testing.T) {
+	e := &engine{Config: Config{Accepted: []string{"pass/after-fault/stuck:acquire", "release/late/two-holders:release/1/turn:DEL"}}}
 	for id, want := range map[string]bool{
-		"B.crash/after-fault/stuck": true, "second-fault/late/not-freed": true,
-		"pass/after-fault/two-holders": false, "A.acquire/no-fault/stuck": false, "acquire/late/stuck:acquire/1/turn:SET": false,
+		"B.crash/after-fault/stuck:acquire": true, "second-fault/late/not-freed:acquire": true,
+		"B.crash/after-fault/stuck:release": false, "pass/after-fault/stuck:release": false,
+		"pass/after-fault/two-holders:acquire": false, "A.acquire/no-fault/stuck": false, "acquire/late/stuck:acquire/1/turn:SET": false,
 	} {
 		if e.accepts(id) != want {
 			t.Errorf("%s is accepted: %t", id, !want)
@@ -221,7 +224,7 @@ func TestTimeoutBesideAnotherViolationMustRecurToo(t *testing.T) {
 
 func TestWindowShrinksWhileRequestsQueueUp(t *testing.T) {
 	var w window
-	w.init(1)
+	w.init(1, idle)
 	for _, c := range []struct {
 		latency time.Duration
 		want    int
@@ -239,19 +242,32 @@ func TestWindowShrinksWhileRequestsQueueUp(t *testing.T) {
 	}
 }
 
-func TestWindowStaysBelowAnOverload(t *testing.T) {
-	var w window
-	w.init(1)
-	starved := &harness.Result{
-		Params: history.Params{TTL: time.Second, Stalls: []history.Stall{{To: time.Second}}}, Outcome: &harness.Outcome{Status: harness.ProbeUnknown},
+func TestWindowLeavesTheCPUsTimeToSpare(t *testing.T) {
+	for _, c := range []struct {
+		others, perProbe float64
+		least, most      int
+	}{{0, 0.02, 38, 41}, {0.4, 0.02, 18, 21}, {1, 0.02, workersPerCPU, workersPerCPU}} {
+		var w window
+		w.init(1, func() float64 { return c.others + c.perProbe*w.size })
+		for range 1000 {
+			w.enter()
+			w.leave(&harness.Result{Outcome: &harness.Outcome{Status: harness.ProbeOK}})
+		}
+		if int(w.size) < c.least || int(w.size) > c.most {
+			t.Errorf("%+v: the window has %v places", c, w.size)
+		}
 	}
-	calm := &harness.Result{Outcome: &harness.Outcome{Status: harness.ProbeOK}}
-	for _, r := range slices.Concat(slices.Repeat([]*harness.Result{starved}, maxWorkers), slices.Repeat([]*harness.Result{calm}, 1000)) {
-		w.enter()
-		w.leave(r)
-	}
-	if w.size < maxWorkers/4 || w.size > maxWorkers/2 {
-		t.Errorf("the window has %v places", w.size)
+}
+
+func TestLoadIsThatSinceTheLastReading(t *testing.T) {
+	var m cpuMeter
+	for _, c := range []struct {
+		stat string
+		want float64
+	}{{"", 0}, {"cpu  900 0 0 100 0 0 0 0 0 0\ncpu0 1", 0}, {"cpu  910 5 5 160 15 1 2 2 0 0\n", 0.25}, {"cpu  910 5 5 160 15 1 2 2 0 0\n", 0.25}} {
+		if m.update(c.stat); m.share != c.want {
+			t.Errorf("after %q, the load is %v, want %v", c.stat, m.share, c.want)
+		}
 	}
 }
 

@@ -40,7 +40,7 @@ func ofScript(results []*harness.Result, name string) []*harness.Result {
 // host makes every time longer, so of two samples the shorter counts. If stalls may still have made a
 // bound wider, or a renewal late, it measures again.
 func (e *engine) measure(ctx context.Context) error {
-	for range retries {
+	for e.calmer = 0; e.calmer < retries; e.calmer++ {
 		e.Profile, e.Incomplete = history.Profile{}, ""
 		expiries, err := e.measureExpiry(ctx)
 		if err != nil {
@@ -60,7 +60,6 @@ func (e *engine) measure(ctx context.Context) error {
 			(m.HandOff <= ttl/8 || !allStalled(ofScript(results, script.Waiter))) {
 			return nil
 		}
-		e.window.relieve()
 	}
 	e.Incomplete = tooBusy
 	return nil

@@ -98,16 +98,13 @@ func (e *engine) plan(ctx context.Context) error {
 
 // sampleCalmly is like sample, but repeats the scripts whose runs have all stalled, and so may lack requests.
 func (e *engine) sampleCalmly(ctx context.Context, scripts []string) (runs []*harness.Result, err error) {
-	for i := 0; i < retries && len(scripts) > 0; i++ {
+	for e.calmer = 0; e.calmer < retries && len(scripts) > 0; e.calmer++ {
 		again, err := e.sample(ctx, scripts...)
 		if err != nil {
 			return nil, err
 		}
 		runs = append(filter(runs, func(r *harness.Result) bool { return !slices.Contains(scripts, r.Scenario.Probe.Script) }), again...)
 		scripts = filter(scripts, func(name string) bool { return allStalled(ofScript(again, name)) })
-		if len(scripts) > 0 && i > 0 {
-			e.window.relieve()
-		}
 	}
 	if len(scripts) > 0 {
 		e.Incomplete = cmp.Or(e.Incomplete, tooBusy)

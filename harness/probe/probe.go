@@ -59,7 +59,7 @@ type Progress struct {
 // the lock does not work without faults, the error wraps harness.ErrSetup.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
 	e := &engine{began: time.Now(), Config: c, subject: subject, lab: &harness.Lab{Backends: c.Backends}, unsupported: map[string]string{}}
-	e.window.init(runtime.GOMAXPROCS(0))
+	e.window.init(runtime.GOMAXPROCS(0), new(cpuMeter).load)
 	e.Scenario, e.Library = baseScenario(subject, s), subject.Name
 	if subject.Source == subject.Name {
 		e.Library = cmp.Or(subject.Summary, subject.Name) // a program describes itself
@@ -153,6 +153,8 @@ type engine struct {
 	placement harness.Placement // of all probes that are not repeated
 	// samples are the runs without faults from which the lock was measured, and the probes planned.
 	samples []*harness.Result
+	// calmer counts how often the current samples were taken again because of stalls.
+	calmer int
 	// idleOps has the operations that a client sends while it is idle.
 	idleOps map[string]bool
 	// renewals are the requests of a long hold, if a holder repeats any.

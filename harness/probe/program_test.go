@@ -114,6 +114,9 @@ func takeWithQuirk(quirk, direct, take string, send func(string) (bool, error)) 
 		if granted, err = ask(direct, take); err == nil {
 			_, err = send("ping - -")
 		}
+	case "grants all":
+		_, err = send(take)
+		granted = true
 	default:
 		granted, err = send(take)
 	}
@@ -271,6 +274,17 @@ func TestLockThatBypassesItsProxyIsNotOK(t *testing.T) {
 		if err == nil && s.Incomplete == "" || err != nil && !errors.Is(err, harness.ErrBypassed) {
 			t.Errorf("%s: got %v", quirk, err)
 		}
+	}
+}
+
+// Its contender gets the lock whatever the proxy holds, as if the requests went past it.
+func TestLockWithTwoHoldersIsNoSetupError(t *testing.T) {
+	s, _, err := probeProgram(t.Context(), t, "grants all", probe.Config{Only: []string{"A.acquire"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if verdict, reason := s.Verdict(); verdict != linearizability.Violation {
+		t.Errorf("the verdict is %v: %s", verdict, reason)
 	}
 }
 

@@ -207,9 +207,10 @@ func forEach(ctx context.Context, n, workers int, f func(ctx context.Context, i 
 }
 
 // playEach runs probes that should not be slowed down by many others, and returns their results in order.
+// Each step of e.calmer leaves a quarter as many side by side.
 func (e *engine) playEach(ctx context.Context, probes []script.Probe) ([]*harness.Result, error) {
 	results := make([]*harness.Result, len(probes))
-	return results, forEach(ctx, len(probes), max(1, e.workers(e.placement)/2), func(ctx context.Context, i int) (err error) {
+	return results, forEach(ctx, len(probes), max(1, e.workers(e.placement)/2>>(2*e.calmer)), func(ctx context.Context, i int) (err error) {
 		e.window.enter()
 		results[i], err = e.play(ctx, probes[i], e.placement)
 		e.window.leave(results[i])

@@ -11,12 +11,15 @@ import (
 
 // A window limits the probes in flight to what the host and the server can take, like the congestion window of TCP
 // Vegas. It grows with each probe that ran without stalls, and more slowly once it has had to shrink. It shrinks as
-// soon as requests queue up: by the time they time out, clients reconnect, which keeps a server overloaded.
+// soon as requests queue up, or the CPUs have no time to spare: by the time requests time out, clients reconnect,
+// which keeps a server overloaded.
 type window struct {
-	mu                        sync.Mutex
-	room                      sync.Cond
-	open                      int
-	size, least, most, growth float64
+	mu                         sync.Mutex
+	room                       sync.Cond
+	open                       int
+	size, least, first, growth float64
+	// load returns the share of the host's CPU time that was in use lately.
+	load func() float64
 	// fastest is the least latency of any probe so far.
 	fastest time.Duration
 	// suspect counts down the probes that were in flight beside the last undecided one.
@@ -28,15 +31,14 @@ const (
 	shrinkage = 0.97
 	// regrowth lets a window that has shrunk grow by a quarter in the time that a probe takes.
 	regrowth = 0.25
-	// caution lowers the greatest size with each undecided probe, so that an overload is not tried again. A single
-	// stall leaves only a few undecided.
-	caution = 0.99
+	// maxLoad leaves the CPUs time for bursts.
+	maxLoad = 0.8
 )
 
 // init must be called before enter.
-func (w *window) init(cpus int) {
-	w.size, w.least, w.most = float64(workersPerCPU*cpus), float64(2*cpus), maxWorkers
-	w.growth, w.room.L = 1, &w.mu
+func (w *window) init(cpus int, load func() float64) {
+	w.first, w.least, w.load = float64(workersPerCPU*cpus), float64(2*cpus), load
+	w.size, w.growth, w.room.L = w.first, 1, &w.mu
 }
 
 // enter waits until a further probe may start.
@@ -64,7 +66,7 @@ func (w *window) adjust(r *harness.Result) {
 	unknown := r.Outcome.Status == harness.ProbeUnknown
 	starved := unknown && (stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, func(s linearizability.Symptom) bool { return s.Undecided }))
 	if starved {
-		w.suspect, w.most = w.open, max(2*w.least, w.most*caution)
+		w.suspect = w.open
 	}
 	delay := latency(r)
 	if delay > 0 && (w.fastest == 0 || delay < w.fastest) {
@@ -73,16 +75,11 @@ func (w *window) adjust(r *harness.Result) {
 	switch {
 	case starved || delay-w.fastest > r.Params.RequestTimeout/16:
 		w.size, w.growth = max(w.least, w.size*shrinkage), regrowth
+	case w.size >= w.first && w.load() > maxLoad: // it may be the load of others, so that is no reason to go lower
+		w.size, w.growth = max(w.first, w.size*shrinkage), regrowth
 	case !unknown && !stalled(r):
-		w.size = min(w.size+w.growth, w.most)
+		w.size = min(w.size+w.growth, maxWorkers)
 	}
-}
-
-// relieve makes room for probes that must run without stalls, and have not.
-func (w *window) relieve() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.size = w.least
 }
 
 // latency returns the time within which the server answered a quarter of a probe's requests, or 0. The others may
