@@ -226,12 +226,18 @@ func TestDistantWaiterIsServed(t *testing.T) {
 // rivalAsker asks for a pause of 1 ms just before every second write of the key for pauses.
 type rivalAsker struct {
 	*link
-	writes atomic.Int64
+	writes         atomic.Int64
+	outrun, gaveUp atomic.Bool // the rival has outrun the last write; a write of the lock followed one
 }
 
 func (s *rivalAsker) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if s.outrun.Swap(false) && key == "k" {
+		s.gaveUp.Store(true)
+	}
 	if key != "k" && s.writes.Add(1)%2 == 1 {
-		_, _ = s.Store.CompareAndSwap(ctx, key, old, []byte("1"))
+		_, err := s.Store.CompareAndSwap(ctx, key, old, []byte("1"))
+		s.outrun.Store(err == nil)
+		return "", &lock.ConflictError{}
 	}
 	return s.link.CompareAndSwap(ctx, key, old, value)
 }
@@ -243,7 +249,11 @@ func TestDistantWaiterRepeatsRequestForPauseAfterConflict(t *testing.T) {
 		far := newClient(t, s, lock.Config{TTL: ttl})
 		startPeers(t, s.Store, s.caps, looping(10*time.Millisecond))
 		time.Sleep(100 * time.Millisecond)
-		mustRelease(t, mustAcquire(t, far, "k", lock.WithWaitLimit(55*roundTrip)))
+		lease := mustAcquire(t, far, "k")
+		if s.gaveUp.Load() {
+			t.Error("the request was not repeated")
+		}
+		mustRelease(t, lease)
 	})
 }
 
