@@ -20,7 +20,7 @@ func (e *engine) checkProxied(ctx context.Context, name string, points []script.
 	if len(points) == 0 || e.simulated() || !e.subject.RealServer {
 		return nil
 	}
-	for range retries {
+	for e.calmer = 0; e.calmer < retries; e.calmer++ {
 		results, err := e.playEach(ctx, []script.Probe{
 			{Script: name, Point: points[0], Fault: script.CutIn},
 			{Script: name, Point: points[len(points)-1], Fault: script.DelayReply},

@@ -210,7 +210,8 @@ func forEach(ctx context.Context, n, workers int, f func(ctx context.Context, i 
 // Each step of e.calmer leaves a quarter as many side by side.
 func (e *engine) playEach(ctx context.Context, probes []script.Probe) ([]*harness.Result, error) {
 	results := make([]*harness.Result, len(probes))
-	return results, forEach(ctx, len(probes), max(1, e.workers(e.placement)/2>>(2*e.calmer)), func(ctx context.Context, i int) (err error) {
+	workers := min(len(probes), e.workers(e.placement)/2) >> (2 * e.calmer)
+	return results, forEach(ctx, len(probes), max(1, workers), func(ctx context.Context, i int) (err error) {
 		e.window.enter()
 		results[i], err = e.play(ctx, probes[i], e.placement)
 		e.window.leave(results[i])
