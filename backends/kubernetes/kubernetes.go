@@ -117,7 +117,7 @@ type layout interface {
 
 func newStore(a *api, l layout) *Store {
 	s := &Store{api: a, layout: l}
-	s.watch = watch.NewHub(watch.Config[*object]{Run: s.runWatch})
+	s.watch = watch.NewHub(watch.Config[*object]{Run: s.runWatch, MaxKeySessions: maxObjectWatches})
 	return s
 }
 

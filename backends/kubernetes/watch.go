@@ -20,11 +20,11 @@ import (
 // current during the call, or [lock.ErrNotFound] if after is not empty and the
 // record does not exist. If ctx is done first, it returns the context's cause.
 //
-// All waits of a Store share one list and watch. If the connection breaks or the
-// missed versions have expired (status 410), the Store lists again, and waits
-// continue or return what changed in between. An unresponsive watch is detected
-// within 8 seconds. Wait fails with [lock.ErrRefused] if list or watch is
-// forbidden, and after Close.
+// The waits for one object share a list and watch of it alone. Beyond eight objects,
+// further waits share one of all. If the connection breaks or the missed versions
+// have expired (status 410), the Store lists again, and waits continue or return what
+// changed in between. An unresponsive watch is detected within 8 seconds. Wait fails
+// with [lock.ErrRefused] if list or watch is forbidden, and after Close.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	err := checkKey(key)
 	if err == nil && after != "" {
@@ -67,6 +67,9 @@ func endsWait(record lock.Record, err error, after lock.Revision) bool {
 }
 
 const (
+	// maxObjectWatches limits the watches of single objects, each of which needs a connection.
+	// A watch of all begins by reading every lock in the namespace, and gets each renewal.
+	maxObjectWatches = 8
 	// watchTimeout is the server-side timeout of one watch request; the next one
 	// resumes where it ended. A watch that does not end on time reveals a dead
 	// connection.
@@ -131,10 +134,19 @@ func (f reflector) run() {
 	}
 }
 
+// watched is like layout.watched, for the session's objects.
+func (f reflector) watched() (path, selector, value string) {
+	path, selector, value = f.layout.watched()
+	if name := f.session.Key(); name != "" {
+		return path, "fieldSelector", "metadata.name=" + name
+	}
+	return path, selector, value
+}
+
 // list delivers all objects from a quorum read and returns the collection's
 // resourceVersion.
 func (f reflector) list() (version string, err error) {
-	path, selector, value := f.layout.watched()
+	path, selector, value := f.watched()
 	var list struct {
 		Metadata struct {
 			ResourceVersion string `json:"resourceVersion"`
@@ -170,7 +182,7 @@ func (f reflector) watch(version string) (last string, err error) {
 	watchdog := time.AfterFunc(watchTimeout+watchGrace, func() { cancel(errUnresponsive) })
 	defer watchdog.Stop()
 	begun := time.Now()
-	path, selector, value := f.layout.watched()
+	path, selector, value := f.watched()
 	body, err := f.api.stream(ctx, request{
 		verb: http.MethodGet, path: path,
 		params: map[string]string{

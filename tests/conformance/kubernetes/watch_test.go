@@ -51,43 +51,46 @@ func counted(config *rest.Config) (*rest.Config, *counting) {
 	return config, c
 }
 
-func TestWaitsShareOneWatch(t *testing.T) {
+// Eight locks get a watch each, and all others share one.
+func TestWaitsShareWatches(t *testing.T) {
+	const keys, watches = 20, 8 + 1
 	_, namespace := freshLeases(t)
 	config, count := counted(shared.RESTConfig(""))
 	store := openLeases(t, config, namespace)
 	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	var waits []<-chan error
-	for i := range 20 {
-		waits = append(waits, storetest.StartWait(ctx, store, "k"+strconv.Itoa(i%5), ""))
+	for i := range 2 * keys {
+		waits = append(waits, storetest.StartWait(ctx, store, "k"+strconv.Itoa(i%keys), ""))
 	}
-	storetest.Eventually(t, "a watch", func() bool { return count.watches.Load() > 0 })
-	for i := range 4 {
+	// A watch is renewed every few seconds without a list.
+	storetest.Eventually(t, "the next watches", func() bool { return count.watches.Load() >= 2*watches })
+	for i := range keys {
 		storetest.Create(t, store, "k"+strconv.Itoa(i))
 	}
 	for i, done := range waits {
-		if i%5 == 4 {
-			continue
-		}
 		if err := storetest.Await(t, done); err != nil {
 			t.Errorf("wait %d: %v", i, err)
 		}
 	}
-	if n := count.lists.Load(); n != 1 {
-		t.Errorf("%d lists for 20 waits", n)
+	if n := count.lists.Load(); n != watches {
+		t.Errorf("%d lists for %d waits", n, len(waits))
 	}
-	// The watch is renewed every few seconds without a list.
-	seen := count.watches.Load()
-	storetest.Eventually(t, "the next watch", func() bool { return count.watches.Load() > seen })
-	storetest.Create(t, store, "k4")
-	for i := 4; i < len(waits); i += 5 {
-		if err := storetest.Await(t, waits[i]); err != nil {
-			t.Errorf("wait %d: %v", i, err)
-		}
+}
+
+// The cost of a waiter must not grow with the other locks in its namespace.
+func TestWaitWatchesOnlyItsLease(t *testing.T) {
+	_, namespace := freshLeases(t)
+	config, count := counted(shared.RESTConfig(""))
+	var selector atomic.Value
+	count.modify = func(r *http.Request) { selector.Store(r.URL.Query().Get("fieldSelector")) }
+	store := openLeases(t, config, namespace)
+	done := storetest.StartWait(t.Context(), store, "k", "")
+	storetest.Eventually(t, "a watch", func() bool { return count.watches.Load() > 0 })
+	storetest.Create(t, store, "k")
+	if err := storetest.Await(t, done); err != nil || selector.Load() != "metadata.name=k" {
+		t.Errorf("the wait watched %q: %v", selector.Load(), err)
 	}
-	if n := count.lists.Load(); n != 1 {
-		t.Errorf("%d lists after the watch was renewed", n)
-	}
-	cancel()
 }
 
 func TestCloseEndsWaits(t *testing.T) {
