@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 // An api describes the requests and responses of a service that uses HTTP. Of headers and bodies it
@@ -83,7 +84,12 @@ func (p plainHTTP) request(r *http.Request, body []byte) Request {
 		}
 	}
 	isPing := slices.Contains([]string{"/ping", "/health", "/healthz", "/livez", "/readyz", "/version"}, r.URL.Path)
-	return Request{Op: tidy(op, maxLine), Text: tidy(words(text, p.fields(body)), maxLine), Background: isPing}
+	q := Request{Op: tidy(op, maxLine), Text: tidy(words(text, p.fields(body)), maxLine), Background: isPing}
+	if _, ttl, ok := strings.Cut(p.fields(body), "TTL="); ok {
+		ttl, _, _ = strings.Cut(ttl, " ")
+		q.Lease, _ = time.ParseDuration(ttl) // the server will say what is wrong with it
+	}
+	return q
 }
 
 // pathPattern returns the path without the keys and ids in it, which differ between runs.
@@ -227,7 +233,10 @@ var kubernetesPath = pattern(`^(?:/api/v1/namespaces/[^/]+|/apis/[^/]+/v\d\w*(?:
 type object struct {
 	Kind, Reason            string
 	Metadata, Preconditions struct{ Name, ResourceVersion string }
-	Spec                    struct{ HolderIdentity *string }
+	Spec                    struct {
+		HolderIdentity       *string
+		LeaseDurationSeconds int32
+	}
 }
 
 // The numbers of the fields in the files generated.proto of k8s.io/api and k8s.io/apimachinery.
@@ -236,6 +245,7 @@ const (
 	objectMetadata, metadataName              = 1, 1
 	metadataResourceVersion                   = 6
 	leaseSpec, specHolderIdentity             = 2, 1
+	specLeaseDuration                         = 2
 	statusReason                              = 4
 	deletePreconditions, preconditionsVersion = 2, 2
 )
@@ -259,6 +269,7 @@ func readObject(body []byte) (o object) {
 		if holder := protoField(raw, leaseSpec, specHolderIdentity); holder != nil {
 			o.Spec.HolderIdentity = new(string(holder))
 		}
+		o.Spec.LeaseDurationSeconds = int32(protoNumber(protoField(raw, leaseSpec), specLeaseDuration))
 		fallthrough
 	default:
 		o.Metadata.Name = string(protoField(raw, objectMetadata, metadataName))
@@ -267,10 +278,12 @@ func readObject(body []byte) (o object) {
 	return o
 }
 
+// The wire type is in the lowest bits of a field's tag.
+const typeBits, lenType = 3, 2
+
 // protoField returns the string or message at a path of field numbers, or nil. Kubernetes uses only the
 // wire types VARINT and LEN (protobuf.dev/programming-guides/encoding).
 func protoField(b reader, path ...uint64) []byte {
-	const typeBits, lenType = 3, 2
 	for len(path) > 0 {
 		tag := b.varint()
 		n := b.varint()
@@ -284,6 +297,19 @@ func protoField(b reader, path ...uint64) []byte {
 		}
 	}
 	return b
+}
+
+// protoNumber returns the integer in a field of a message, or 0.
+func protoNumber(b reader, field uint64) uint64 {
+	for tag := b.varint(); tag != 0; tag = b.varint() {
+		switch n := b.varint(); {
+		case tag == field<<typeBits:
+			return n
+		case tag%(1<<typeBits) == lenType:
+			b.bytes(int(n))
+		}
+	}
+	return 0
 }
 
 func (o object) holder() string {
@@ -308,7 +334,11 @@ func (k kubernetes) request(r *http.Request, body []byte) Request {
 	o := readObject(body)
 	op, name := verb+" "+k.resource, cmp.Or(k.name, o.Metadata.Name, query.Get("fieldSelector"))
 	version := cmp.Or(o.Metadata.ResourceVersion, o.Preconditions.ResourceVersion)
-	return Request{Op: op, Text: words(op, tidy(name, maxValue), labeled("if version ", version), o.holder())}
+	q := Request{Op: op, Text: words(op, tidy(name, maxValue), labeled("if version ", version), o.holder())}
+	if holder := o.Spec.HolderIdentity; holder != nil && *holder != "" { // a release states a duration too
+		q.Lease = time.Duration(o.Spec.LeaseDurationSeconds) * time.Second
+	}
+	return q
 }
 
 func (kubernetes) reply(status int, _ http.Header, body []byte) string {

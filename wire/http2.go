@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/net/http2/hpack"
 )
@@ -172,11 +173,21 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 		delete(d.streams, f.stream)
 	case s.method != "" && f.kind == http2Data && len(f.payload) > 0:
 		isSetup := strings.HasSuffix(s.method, "/Authenticate") || strings.HasPrefix(s.method, "Health/")
-		m.id = c.ask(Request{Op: s.method, Text: s.method + " (" + size(len(f.payload)) + ")", Background: isSetup}, s)
+		text := s.method + " (" + size(len(f.payload)) + ")"
+		m.id = c.ask(Request{Op: s.method, Text: text, Background: isSetup, Lease: etcdLease(s.method, f.payload)}, s)
 	case s.request != nil && f.kind <= http2Headers:
 		m.id = s.continueRequest(c, f)
 	}
 	return m
+}
+
+// etcdLease returns the TTL of a LeaseGrantRequest (etcd's rpc.proto), or 0 for any other message of gRPC.
+func etcdLease(method string, message []byte) time.Duration {
+	const prefix, ttlField = 5, 1 // a flag and a length precede the message
+	if method != "Lease/LeaseGrant" || len(message) < prefix {
+		return 0
+	}
+	return time.Duration(int32(protoNumber(message[prefix:], ttlField))) * time.Second
 }
 
 // continueRequest logs the request if f completes it. A server need not wait for the end of the stream

@@ -25,6 +25,8 @@ type Request struct {
 	// Text is the request on one line, and Reply its reply.
 	Text  string `json:"text"`
 	Reply string `json:"reply,omitempty"`
+	// Lease is how long the request asks the server to keep what it writes, such as a key or a session, or 0.
+	Lease time.Duration `json:"lease_ns,omitempty"`
 	// Opaque reports that the protocol is unknown or encrypted.
 	Opaque bool `json:"opaque,omitempty"`
 	// Conflicts reports that the request can get its protocol's error for contention; see [Conn.Conflict].

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -186,7 +187,28 @@ func command(args []string) Request {
 	}
 	// Most clients load a script only when the server lacks it.
 	isSetup := strings.HasPrefix(op, "SCRIPT LOAD") || op == "SCRIPT EXISTS"
-	return Request{Op: op, Text: strings.Join(text, " "), Background: isSetup}
+	return Request{Op: op, Text: strings.Join(text, " "), Background: isSetup, Lease: expiry(op, args)}
+}
+
+// expiryUnits has the unit of the time in the commands, and in the options of SET, that make a key expire.
+var expiryUnits = map[string]time.Duration{
+	"EXPIRE": time.Second, "PEXPIRE": time.Millisecond, "SETEX": time.Second, "PSETEX": time.Millisecond,
+	"EX": time.Second, "PX": time.Millisecond,
+}
+
+// expiry returns the time to live that a command gives its key, or 0.
+func expiry(op string, args []string) time.Duration {
+	for i := 1; i < len(args); i++ {
+		unit := expiryUnits[op]
+		if op == "SET" && i > 2 {
+			unit = expiryUnits[strings.ToUpper(args[i-1])]
+		}
+		if unit > 0 {
+			n, _ := strconv.ParseInt(args[i], 10, 32) // the server will say what is wrong with it
+			return time.Duration(max(0, n)) * unit
+		}
+	}
+	return 0
 }
 
 // privateReplies are the commands whose replies describe the server and its users, or repeat a password.
