@@ -37,7 +37,10 @@ var (
 )
 
 var (
-	secretVariable  = regexp.MustCompile(`(PASSWORD|PASSWD|_SECRET|_SECRET_ACCESS_KEY|_TOKEN)$`)
+	secretVariable = regexp.MustCompile(`(PASSWORD|PASSWD|_PASS|_PWD|CLI_AUTH|(^|_)(SECRET|TOKEN)|(SECRET|SECRET_ACCESS|API|PRIVATE)_?KEY(_BASE)?)$`)
+	// argumentName matches a flag or a variable up to its value, and argumentValue that.
+	argumentName    = regexp.MustCompile(`([\w.-]+)(=| +)`)
+	argumentValue   = regexp.MustCompile(`^(?:"([^"]*)"|'([^']*)'|([^\s;&|'"]+))`)
 	addressVariable = regexp.MustCompile(`_(URL|URI|DSN|ENDPOINTS?)$`)
 	scheme          = regexp.MustCompile(`^\s*[A-Za-z][A-Za-z0-9+.-]*://`)
 	tokenScheme     = regexp.MustCompile(`(?i)` + tokenSchemes)
@@ -80,6 +83,21 @@ func New(environ, args []string) *Redactor {
 		}
 	}
 	return r
+}
+
+// AddCommand adds the secrets in another program's command line, with a shell's quotes: passwords in URLs, bearer
+// tokens, and the values of flags and variables whose names suggest one, such as --api-key.
+func (r *Redactor) AddCommand(line string) {
+	for _, m := range argumentName.FindAllStringSubmatchIndex(line, -1) {
+		name, value := line[m[2]:m[3]], argumentValue.FindStringSubmatch(line[m[1]:])
+		named := (line[m[4]] == '=' || name[0] == '-') && secretVariable.MatchString(strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name)))
+		if value != nil && !strings.HasPrefix(value[3], "--") && (named || name == "Bearer" || name == "Basic") {
+			r.Add(value[1] + value[2] + value[3])
+		}
+	}
+	for _, password := range urlPassword.FindAllStringSubmatch(line, -1) {
+		r.Add(password[1])
+	}
 }
 
 // FromProcess returns a Redactor for the environment and arguments of this process.
