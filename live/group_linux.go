@@ -1,7 +1,6 @@
 package live
 
 import (
-	"bytes"
 	"os"
 	"slices"
 	"strconv"
@@ -29,19 +28,4 @@ func (p *Process) Group() []int {
 		}
 	}
 	return members
-}
-
-// Memory returns the bytes of memory that the program's process group uses, or 0 if that is unknown.
-// It is the proportional set size, in which a shared page is divided among its users.
-func (p *Process) Memory() uint64 {
-	var sum uint64
-	for _, id := range p.Group() {
-		text, _ := os.ReadFile("/proc/" + strconv.Itoa(id) + "/smaps_rollup") // empty if it has ended
-		_, text, _ = bytes.Cut(text, []byte("\nPss:"))
-		text, _, _ = bytes.Cut(text, []byte("kB"))
-		if kB, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 10, 64); err == nil {
-			sum += kB << 10
-		}
-	}
-	return sum
 }

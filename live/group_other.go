@@ -5,6 +5,3 @@ package live
 // Group returns the IDs of the processes in the program's process group. On this system only the
 // first is known.
 func (p *Process) Group() []int { return []int{p.PID()} }
-
-// Memory returns 0, because the memory of a process is unknown on this system.
-func (p *Process) Memory() uint64 { return 0 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Inject starts f now, or arms it if it is targeted. Start and Duration are ignored: the fault lasts
@@ -29,6 +30,12 @@ import (
 // Before is the same as Sent, and Answered otherwise the same as Applied. Background requests do not
 // count. A store call whose request or reply is dropped blocks until its context ends.
 func (t Targets) Inject(f fault.Fault, fired func()) (end func() error, err error) {
+	return t.InjectAtEach(f, nil, fired)
+}
+
+// InjectAtEach is like Inject. If selects is not nil, a targeted fault acts on every request for which that returns
+// true, and fired is called at the first. selects must not block.
+func (t Targets) InjectAtEach(f fault.Fault, selects func(wire.Request) bool, fired func()) (end func() error, err error) {
 	f.Start, f.Duration = 0, 0
 	if fault.Describe(f.Kind).Duration == fault.Lasting {
 		f.Duration = time.Nanosecond // any valid one
@@ -46,7 +53,7 @@ func (t Targets) Inject(f fault.Fault, fired func()) (end func() error, err erro
 		fired = func() {}
 	}
 	if targeted(f) {
-		armed := t.Clients[f.Target].arm(f, fired)
+		armed := t.Clients[f.Target].arm(f, selects, fired)
 		return func() error { armed.end(); return nil }, nil
 	}
 	fired()

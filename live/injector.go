@@ -279,7 +279,7 @@ func (i *Injector) runTargeted(ctx context.Context, index int) {
 		return
 	}
 	c, fired := i.targets.Clients[f.Target], make(chan struct{})
-	armed := c.arm(f, func() {
+	armed := c.arm(f, nil, func() {
 		record.Fault, record.At, i.state[index] = f, i.now(), ended
 		close(fired)
 	})

@@ -32,6 +32,8 @@ type Process struct {
 	// groups has the program's process group and those of its descendants: a wrapper like timeout(1)
 	// creates its own. It is set when the program sends its first message.
 	groups atomic.Pointer[[]int]
+	// mark is set if its descendants may detach.
+	mark child.Mark
 
 	mu      sync.Mutex
 	stops   int    // calls of Stop not yet undone by Continue
@@ -271,3 +273,6 @@ func (p *Process) processGroups() []int {
 
 // PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
+
+// Memory returns the bytes of memory that the program's process group uses, or 0 if that is unknown.
+func (p *Process) Memory() uint64 { return child.Memory(p.Group()) }

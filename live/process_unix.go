@@ -25,10 +25,10 @@ func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Set
 
 func (p *Process) findGroups() []int {
 	groups := []int{p.PID()}
-	if child.Alone(p.PID()) {
+	if p.mark == 0 && child.Alone(p.PID()) {
 		return groups
 	}
-	for _, id := range child.Tree(p.PID()) {
+	for _, id := range append(child.Tree(p.PID()), p.mark.Processes()...) {
 		if group, err := syscall.Getpgid(id); err == nil && group != syscall.Getpgrp() && !slices.Contains(groups, group) {
 			groups = append(groups, group)
 		}

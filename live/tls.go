@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,7 +21,11 @@ import (
 
 // Termination makes an endpoint decrypt its connections, so that their requests can be logged and aimed
 // at. The endpoint has a TLS connection of its own to the server for each.
-type Termination struct{ front, upstream *tls.Config }
+type Termination struct {
+	front, upstream *tls.Config
+	// HTTP1 keeps clients from using HTTP/2, so that a request which is held or lost delays no other.
+	HTTP1 bool
+}
 
 // Terminate returns the Termination for a server with the given credentials, and the credentials with
 // which a client then connects to the endpoint. If access.PEM is nil, it returns nil and access: such a
@@ -59,7 +64,7 @@ func (c *conn) handshake(t *Termination) (client, server stream, ok bool) {
 	var upstream *tls.Conn
 	front := tls.Server(c.client, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		config := t.upstream.Clone()
-		config.NextProtos = hello.SupportedProtos
+		config.NextProtos = slices.DeleteFunc(slices.Clone(hello.SupportedProtos), func(p string) bool { return t.HTTP1 && p == "h2" })
 		upstream = tls.Client(c.server, config)
 		if err := upstream.Handshake(); err != nil {
 			if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); unverified { // before the client learns of it

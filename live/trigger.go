@@ -17,6 +17,8 @@ type trigger struct {
 	tap    tap
 	fired  func()
 	ended  chan struct{} // closed by end
+	// each, if set, makes the fault act on every request that it selects, in place of the Nth.
+	each func(wire.Request) bool
 
 	crashing sync.WaitGroup
 	ending   sync.Once
@@ -27,7 +29,7 @@ type trigger struct {
 	matches int         // among those since the fault was armed
 	nth     wire.ID     // 0 until it has been sent
 	timer   *time.Timer // of a fault that fires Amount after a request
-	atEnd   func()
+	atEnd   []func()
 }
 
 // tap is where the requests of a client are logged, and so where targeted faults fire.
@@ -53,8 +55,8 @@ func (c Client) tap() tap {
 }
 
 // arm makes a targeted fault wait for its request. The caller must end it.
-func (c Client) arm(f fault.Fault, fired func()) *trigger {
-	t := &trigger{fault: f, client: c, tap: c.tap(), fired: fired, ended: make(chan struct{})}
+func (c Client) arm(f fault.Fault, each func(wire.Request) bool, fired func()) *trigger {
+	t := &trigger{fault: f, each: each, client: c, tap: c.tap(), fired: fired, ended: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, point := range t.tap.points {
@@ -69,7 +71,12 @@ func (c Client) arm(f fault.Fault, fired func()) *trigger {
 func (t *trigger) reach(id wire.ID, at fault.Moment, reject func(fault.Kind) bool) (fired bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.state != pending || at != observable(t.fault.Selector.Moment) {
+	if t.state == ended || t.state == begun && t.each == nil || at != observable(t.fault.Selector.Moment) {
+		return false
+	}
+	if t.each != nil && t.selects(id) && t.each(t.tap.log.Get(id)) {
+		t.nth = id
+	} else if t.each != nil {
 		return false
 	}
 	for t.nth == 0 && t.counted < id {
@@ -123,8 +130,11 @@ func (t *trigger) fireAfter(d time.Duration) {
 
 // fire starts the fault at a request, or between requests if id is 0. t.mu must be held.
 func (t *trigger) fire(id wire.ID) {
-	t.state = begun
 	t.tap.log.Hit(id, t.fault.Kind)
+	if t.state == begun {
+		return
+	}
+	t.state = begun
 	t.fired()
 	if t.fault.Kind == fault.TargetedCrash {
 		// A crash may wait for the store call that is firing it.
@@ -146,7 +156,7 @@ func (t *trigger) onEnd(f func()) {
 	if t.state == ended {
 		f()
 	} else {
-		t.atEnd = f
+		t.atEnd = append(t.atEnd, f)
 	}
 }
 
@@ -164,8 +174,8 @@ func (t *trigger) end() {
 		}
 		t.mu.Unlock()
 		t.crashing.Wait()
-		if atEnd != nil {
-			atEnd()
+		for _, f := range atEnd {
+			f()
 		}
 		if hasFired {
 			t.client.apply(t.fault, true)

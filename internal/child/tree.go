@@ -52,3 +52,40 @@ func Alone(pid int) bool {
 		return err != nil || len(children) > 0
 	})
 }
+
+// A Mark identifies the descendants of a process, even those that have detached. They inherit it twice over: as a
+// variable, which they may clear, and as a resource limit, which the first of them may miss.
+type Mark uint32
+
+// Variable returns what must be in the environment of the process.
+func (m Mark) Variable() string { return "LOCKSIM_PROCESS=" + strconv.FormatUint(uint64(m), 10) }
+
+// Processes returns those that have the mark. It returns none without /proc, or for the zero Mark.
+func (m Mark) Processes() (pids []int) {
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil || m == 0 {
+			continue
+		}
+		environ, _ := os.ReadFile("/proc/" + entry.Name() + "/environ") // that of another user is not readable
+		if bytes.Contains(environ, []byte(m.Variable()+"\x00")) || m.isOn(pid) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// Memory returns the bytes of memory that some processes use, or 0 without /proc. It is the proportional set size,
+// in which a shared page is divided among its users.
+func Memory(pids []int) (sum uint64) {
+	for _, id := range pids {
+		text, _ := os.ReadFile("/proc/" + strconv.Itoa(id) + "/smaps_rollup") // empty if it has ended
+		_, text, _ = bytes.Cut(text, []byte("\nPss:"))
+		text, _, _ = bytes.Cut(text, []byte("kB"))
+		if kB, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 10, 64); err == nil {
+			sum += kB << 10
+		}
+	}
+	return sum
+}

@@ -1,0 +1,75 @@
+package live
+
+import (
+	"bufio"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/child"
+)
+
+// escape matches a terminal's control sequence, such as one for a color.
+var escape = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
+
+// StartProgram starts a program that speaks no protocol, with exactly the environment env. On Linux its output goes
+// to a terminal, so that it is not buffered. onLine gets each line of standard output and standard error, on one
+// goroutine. Once the program has exited, its descendants are killed, and Done is closed after the last line. The
+// caller must call Kill.
+func StartProgram(command, env []string, onLine func(string)) (*Process, error) {
+	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{}), mark: child.Mark(1<<30 + rand.Uint32N(1<<30))}
+	p.cmd.Env = append(env[:len(env):len(env)], p.mark.Variable())
+	setProcessGroup(p.cmd)
+	ours, theirs, err := child.OpenTerminal(p.cmd)
+	if err != nil {
+		return nil, fmt.Errorf("live: %w", err)
+	}
+	defer theirs.Close() // the child has its own copy
+	p.cmd.Stdout, p.cmd.Stderr = theirs, theirs
+	drained := make(chan struct{})
+	go func() {
+		defer close(drained)
+		p.readLines(ours, onLine)
+	}()
+	started := make(chan struct{})
+	defer close(started)
+	err = child.Start(p.cmd, func(err error) {
+		<-started
+		p.result = err
+		p.signal(kill)
+		_ = ours.SetReadDeadline(time.Now().Add(exitTimeout)) // in case a descendant has escaped
+		<-drained
+		close(p.done)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("the program cannot be started: %w", err)
+	}
+	p.mark.Set(p.PID())
+	return p, nil
+}
+
+// readLines passes on the lines of output until its end, and closes it. A line that is too long is split.
+func (p *Process) readLines(output *os.File, onLine func(string)) {
+	defer output.Close()
+	r := bufio.NewReaderSize(output, chunkSize)
+	for {
+		b, _, err := r.ReadLine()
+		if err != nil {
+			return
+		}
+		line := strings.Trim(escape.ReplaceAllString(string(b), ""), "\r")
+		fmt.Fprintln(&p.output, line)
+		onLine(line)
+	}
+}
+
+// Terminate sends SIGTERM to the program, but not to its children, as a container runtime does.
+func (p *Process) Terminate() { _ = p.cmd.Process.Signal(syscall.SIGTERM) } // it may have exited
+
+// Result returns how the program has ended: nil for exit status 0. Done must be closed.
+func (p *Process) Result() error { return p.result }
