@@ -80,9 +80,10 @@ const (
 	OpBreach
 	// OpStall (invoke, then ok) is a time in which the server answered nobody, with no fault active.
 	OpStall
-	// OpStart (info) records that the client's new process has reached the server.
+	// OpStart (info) records that the client's new process has reached the server, or that a replica's has started.
 	OpStart
-	// OpRequest (info) records that the client sent a request. Lock is set if the request names it.
+	// OpRequest (info) records that the client sent a request. Lock is set if the request names it. For a replica
+	// it records that the server got a request of its lock, and Value is the lease that this states, in nanoseconds.
 	OpRequest
 	// OpExtend, OpReenter, OpLeave and OpDowngrade are calls on Grant: invoke, then ok, fail, or info if
 	// the lease has no such call. They are a manual renewal, a reentrant acquire, its release, and a
@@ -95,6 +96,17 @@ const (
 	OpRepeat
 	// OpCancel (info) records that the caller canceled its call on Grant.
 	OpCancel
+	// OpWork and OpOutput (info) are a unit of work and any other line of output of a replica: a client that is an
+	// unmodified program. Detail has the text.
+	OpWork
+	OpOutput
+	// OpClaim records that a replica wrote the record of Lock: ok, or info if the outcome is unknown. Value is the
+	// lease that it took, in nanoseconds, or 0 if it left the lock free.
+	OpClaim
+	// OpTerminate is a fault like OpPause: the replica gets SIGTERM at the invoke, and is killed by the ok.
+	OpTerminate
+	// OpExit records the end of a replica's process: ok for status 0, fail for any other, and info if it was killed.
+	OpExit
 	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
 	OpSkip
 )
@@ -105,7 +117,7 @@ func (o Op) OfProbe() bool { return OpDelay <= o && o <= OpSkip }
 var opNames = [...]string{"invalid", "acquire", "renew", "release", "expire", "lost", "crash", "read", "write",
 	"resume", "give-up", "ask", "inspect", "tamper", "close", "tasks", "load", "store",
 	"delay", "cut", "pause", "skew", "outage", "breach", "stall", "start", "request", "extend", "reenter", "leave",
-	"downgrade", "repeat", "cancel", "skip"}
+	"downgrade", "repeat", "cancel", "work", "output", "claim", "terminate", "exit", "skip"}
 
 func (o Op) String() string {
 	if int(o) < len(opNames) {
@@ -389,7 +401,7 @@ func (e *Event) checkPhase() error {
 		}
 		return nil
 	case OpRenew, OpRelease, OpExtend, OpReenter, OpLeave, OpDowngrade, OpRepeat:
-	case OpDelay, OpCut, OpPause, OpSkew, OpOutage, OpBreach, OpStall:
+	case OpDelay, OpCut, OpPause, OpSkew, OpOutage, OpBreach, OpStall, OpTerminate:
 		if e.Phase != Invoke && e.Phase != OK {
 			return fmt.Errorf("%v %v: phase must be invoke or ok", e.Op, e.Phase)
 		}
@@ -398,9 +410,14 @@ func (e *Event) checkPhase() error {
 		if e.Phase != Info {
 			return fmt.Errorf("%v %v: phase must be info", e.Op, e.Phase)
 		}
-	case OpCrash, OpGiveUp, OpTamper, OpStart, OpRequest, OpSkip:
+	case OpCrash, OpGiveUp, OpTamper, OpStart, OpRequest, OpSkip, OpWork, OpOutput:
 		if e.Phase != Info {
 			return fmt.Errorf("%v %v: phase must be info", e.Op, e.Phase)
+		}
+		return e.checkNoGrant()
+	case OpClaim, OpExit:
+		if e.Phase == Invoke {
+			return fmt.Errorf("%v invoke: phase must be ok, fail or info", e.Op)
 		}
 		return e.checkNoGrant()
 	case OpInspect, OpClose, OpTasks:
@@ -444,10 +461,10 @@ func (e *Event) checkOptional() error {
 		return fmt.Errorf("until %d is out of range", e.Until)
 	}
 	access := e.Op == OpRead || e.Op == OpWrite
-	valued := access || e.Op == OpAsk || e.Op == OpLoad || e.Op == OpStore ||
+	valued := access || e.Op == OpAsk || e.Op == OpLoad || e.Op == OpStore || e.Op == OpRequest || e.Op == OpClaim ||
 		e.Op == OpAcquire && (e.Phase == Fail || e.Phase == OK && e.Mode == Shared)
 	if e.Fenced && !access || e.Value != 0 && !valued {
-		return fmt.Errorf("%v: fenced is only valid on read and write, value also on ask, load, store, acquire fail and a downgrade", e.Op)
+		return fmt.Errorf("%v: fenced is only valid on read and write, value also on ask, load, store, request, claim, acquire fail and a downgrade", e.Op)
 	}
 	call := e.Op == OpAcquire || e.Op == OpRenew || e.Op == OpRelease || e.Op == OpInspect || e.Op == OpClose
 	switch {

@@ -33,6 +33,32 @@ type Profile struct {
 	Deadline   bool `json:"deadline,omitempty"`
 	LossSignal bool `json:"loss_signal,omitempty"`
 	Tokens     bool `json:"tokens,omitempty"`
+	// Work is set if the clients are replicas of an application. Deadline then reports that its requests state Lease.
+	Work Work `json:"work,omitzero"`
+}
+
+// Work describes an application as measured without faults.
+type Work struct {
+	// Every is the longest time between two units of work, and Startup that from a replica's start to its first.
+	Every   Duration `json:"every"`
+	Startup Duration `json:"startup"`
+	// Job reports that a replica exits when it has worked. If later ones find nothing to do, Once is how long it worked.
+	Job  bool     `json:"job,omitempty"`
+	Once Duration `json:"once,omitzero"`
+	// LockRequests is a regular expression for the lock's own requests. The empty one stands for all but work.
+	LockRequests string `json:"lock_requests,omitempty"`
+}
+
+// WorkSlack is how much later than it began a unit of work may be recorded, on a host that does not stall.
+const WorkSlack = 50 * time.Millisecond
+
+// WorkLimit returns how long it may take until some replica works, once nothing keeps it from that.
+func (m Profile) WorkLimit(ttl time.Duration) time.Duration {
+	limit := m.Timing(ttl).Patience(Hit)
+	if m.Takeover == 0 {
+		limit = max(limit, m.TakeoverLimit(ttl))
+	}
+	return limit + m.Work.Startup.D() + 2*m.Work.Every.D()
 }
 
 // maxProfileTime bounds the durations of a profile, so that their multiples cannot overflow.
@@ -40,7 +66,7 @@ const maxProfileTime = 720 * time.Hour
 
 // Validate returns an error if a duration is out of range.
 func (m Profile) Validate() error {
-	for _, d := range []Duration{m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff} {
+	for _, d := range []Duration{m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff, m.Work.Every, m.Work.Startup, m.Work.Once} {
 		if d < 0 || d.D() > maxProfileTime {
 			return errors.New("the durations of the profile must be between 0 and 720h")
 		}
@@ -139,4 +165,22 @@ func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {
 		sum += max(0, min(s.To, to)-max(s.From, from))
 	}
 	return sum
+}
+
+// Progress returns a function that must be called with each event in turn, and reports whether that shows the
+// application getting on. A unit of work does. So does the successful exit of a job that has nothing left to do: one
+// of its processes has worked for at least half of its usual length, and so may have finished.
+func (w Work) Progress() func(Event) bool {
+	began, done := map[int]int64{}, false // by client, the first unit of its process
+	return func(e Event) bool {
+		switch first, works := began[e.Client]; {
+		case e.Op == OpStart:
+			delete(began, e.Client)
+		case e.Op == OpWork && !works:
+			began[e.Client] = e.At
+		case e.Op == OpExit && works:
+			done = done || e.Phase == OK || e.At-first >= int64(w.Once)/2
+		}
+		return e.Op == OpWork || w.Once > 0 && done && e.Op == OpExit && e.Phase == OK
+	}
 }

@@ -248,10 +248,15 @@ func (c *probeCheck) endOf(g *grant) time.Duration {
 
 // lastRequest returns when a client last sent a request up to a time, or 0 if it sent none.
 func (c *probeCheck) lastRequest(client int, at time.Duration) time.Duration {
+	return time.Duration(c.lastRequestEvent(client, at).At)
+}
+
+// lastRequestEvent is like lastRequest, but returns the event.
+func (c *probeCheck) lastRequestEvent(client int, at time.Duration) history.Event {
 	for _, q := range slices.Backward(c.requests) {
 		if q.Client == client && time.Duration(q.At) <= at {
-			return time.Duration(q.At)
+			return q
 		}
 	}
-	return 0
+	return history.Event{}
 }

@@ -77,6 +77,10 @@ const (
 	CallFails SymptomKind = "call-fails"
 	// RequestsContinue means that a client kept sending requests for a lock that it had given up.
 	RequestsContinue SymptomKind = "requests-continue"
+	// LateWork means that a replica worked beside another, or after its own lease had ended.
+	LateWork SymptomKind = "late-work"
+	// Overwrite means that a replica wrote the lock's record during the lease of another.
+	Overwrite SymptomKind = "overwrite"
 )
 
 // obligations lists what every lock owes. docs/reference/evidence.md has the exemptions of each.
@@ -98,6 +102,10 @@ var obligations = [...]struct {
 	{NoSpuriousRefusal, (*probeCheck).repeatsFree},
 	{HandOff, (*probeCheck).waitersWake},
 	{NoTaskLeak, (*probeCheck).requestsEnd},
+	{MutualExclusion, (*probeCheck).worksAlone},
+	{MutualExclusion, (*probeCheck).worksWithinLease},
+	{MutualExclusion, (*probeCheck).claimsRespected},
+	{Progress, (*probeCheck).workResumes},
 }
 
 // checkProbe completes the verdict of a probe, in which the lock's promises have been checked.
@@ -165,7 +173,7 @@ func (c *probeCheck) conclude(v *Verdict) {
 	breached := slices.ContainsFunc(c.faults, func(f episode) bool { return f.op == history.OpBreach })
 	for i := range c.symptoms {
 		s := &c.symptoms[i]
-		neverFreed := c.Profile.Permanent && len(c.faults) > 0 && (s.Kind == Stuck || s.Kind == NoRecovery)
+		neverFreed := c.Profile.Permanent && c.Profile.Work == (history.Work{}) && len(c.faults) > 0 && (s.Kind == Stuck || s.Kind == NoRecovery)
 		unavoidable := neverFreed || breached && s.Property != Recovery
 		s.Undecided = s.Undecided && !unavoidable
 		s.Limitation = !c.Strict && (s.Limitation || unavoidable)
@@ -202,7 +210,7 @@ func (c *probeCheck) skipped() string {
 // rank orders symptoms: violations, then those that are undecided, warnings and limitations. Two holders are
 // the gravest, and requests that continue tend to accompany another symptom.
 func (s Symptom) rank() int {
-	rank := map[SymptomKind]int{TwoHolders: -1, RequestsContinue: 1, ToldLate: 1}[s.Kind]
+	rank := map[SymptomKind]int{TwoHolders: -1, LateWork: -1, RequestsContinue: 1, ToldLate: 1}[s.Kind]
 	switch {
 	case s.Limitation:
 		return rank + 9

@@ -1,0 +1,109 @@
+package linearizability
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+// workHistory parses lines such as "0 work 1 2", in which client 0 works every 100 ms from 1 s to 2 s. The second
+// number of a fault is its end, and that of a request or a claim is its lease.
+func workHistory(t *testing.T, text string) (h history.Events, stalls []history.Stall) {
+	t.Helper()
+	for line := range strings.SplitSeq(text, ";") {
+		var e history.Event
+		var op string
+		var a, b float64
+		if n, _ := fmt.Sscan(line, &e.Client, &op, &a, &b); n < 3 {
+			t.Fatalf("bad line %q", line)
+		}
+		from, to := time.Duration(a*1e9), time.Duration(b*1e9)
+		add := func(op history.Op, phase history.Phase, at, value time.Duration) {
+			e.Op, e.Phase, e.At, e.Value = op, phase, int64(at), int64(value)
+			h = append(h, e)
+		}
+		switch op {
+		case "work":
+			for at := from; at <= max(from, to); at += 100 * time.Millisecond {
+				add(history.OpWork, history.Info, at, 0)
+			}
+		case "cut", "pause", "delay":
+			op := map[string]history.Op{"cut": history.OpCut, "delay": history.OpDelay, "pause": history.OpPause}[op]
+			add(op, history.Invoke, from, 0)
+			add(op, history.OK, to, 0)
+		case "start":
+			add(history.OpStart, history.Info, from, 0)
+		case "exit", "fails":
+			add(history.OpExit, map[string]history.Phase{"exit": history.OK, "fails": history.Fail}[op], from, 0)
+		case "request":
+			add(history.OpRequest, history.Info, from, to)
+		case "claim", "maybe":
+			add(history.OpClaim, map[string]history.Phase{"claim": history.OK, "maybe": history.Info}[op], from, to)
+		case "stall":
+			stalls = append(stalls, history.Stall{From: from, To: to})
+		}
+	}
+	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
+	return h, stalls
+}
+
+func TestWork(t *testing.T) {
+	job, once := history.Work{Job: true}, history.Work{Job: true, Once: history.Duration(time.Second)}
+	for _, c := range []struct {
+		name, history, want string
+		work                history.Work
+		end                 time.Duration
+	}{
+		{name: "a takeover", history: "0 work 1 3; 0 cut 2 9; 1 work 5 9"},
+		{name: "a takeover and back", history: "0 work 1 3; 1 work 5 6; 0 work 9 10"},
+		{name: "a hand-off that is read out of order", history: "0 work 1 3; 1 work 2.96 5"},
+		{name: "no fault", history: "0 work 1 5; 1 work 2 5", want: "c0 late-work violation"},
+		{name: "a late stop", history: "0 work 1 5.2; 0 cut 2 9; 1 work 5 9", want: "c0 late-work violation"},
+		{name: "one unit after a partition", history: "0 work 1 2; 0 cut 2 7; 1 work 5 9; 0 work 7.05", want: "c0 late-work violation"},
+		{name: "a stall explains it", history: "0 work 1 5.2; 0 cut 2 9; 1 work 5 9; 0 stall 5 5.2", want: "c0 late-work undecided"},
+		{name: "a stall explains little of it", history: "0 work 1 9; 0 cut 2 9; 1 work 5 9; 0 stall 4 6", want: "c0 late-work violation"},
+		{name: "a unit after a pause", history: "0 work 1 2; 0 pause 2 7; 1 work 5 12; 0 work 7.05", want: "c0 stale-holder limitation"},
+		{name: "a lease after a pause", history: "0 work 1 2; 0 pause 2 7; 1 work 5 12; 0 work 7.05 10.2", want: "c0 late-work violation"},
+		{name: "it has not asked", history: "0 work 1 2; 0 pause 2 7; 1 work 5 12; 0 work 7.05 9", want: "c0 stale-holder limitation"},
+		{name: "it has asked", history: "0 work 1 2; 0 pause 2 7; 1 work 5 12; 0 work 7.05 9; 0 request 7.1", want: "c0 late-work violation"},
+		{name: "the pause of an earlier process", history: "0 pause 1 2; 0 start 2.5; 0 work 3 4.5; 1 work 4 6", want: "c0 late-work violation"},
+		{name: "the pause of a standby", history: "1 work 1 9; 0 pause 2 5; 0 work 5.1 9", want: "c0 late-work violation"},
+		{name: "a unit under way in a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6", want: "c0 stale-holder limitation"},
+		{name: "two units after a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6 6.15", want: "c0 late-work violation"},
+		{name: "past its lease", history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9; 1 work 6 9", want: "c0 late-work violation"},
+		{name: "within its lease", history: "0 request 1 3; 0 work 1 4; 0 cut 2 9; 1 work 6 9"},
+		{name: "perhaps renewed", history: "0 request 1 3; 0 request 2; 0 work 1 4.5"},
+		{name: "an overwritten lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 2", want: "c0 overwrite violation"},
+		{name: "an expired lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 4 3"},
+		{name: "a released lease", history: "1 claim 1 3; 1 work 1 2; 1 claim 2; 0 claim 2.1 3"},
+		{name: "perhaps released", history: "1 claim 1 3; 1 work 1 2; 1 maybe 2; 0 claim 2.1 3"},
+		{name: "nobody works", history: "0 work 1 2; 0 fails 2", end: 30 * time.Second, want: "c1 stuck violation"},
+		{name: "nobody works during a fault", history: "0 work 1 2; 0 cut 2 29", end: 30 * time.Second},
+		{name: "work resumes too late", history: "0 work 1 2; 1 work 30 31", want: "c1 stuck violation"},
+		{name: "jobs in turn", work: job, history: "0 work 1; 0 work 5; 1 work 6; 1 work 7; 0 start 8; 0 work 9"},
+		{name: "a job within another", work: job, history: "0 work 1; 1 work 3; 1 work 4; 0 work 8", want: "c0 late-work violation"},
+		{name: "a job that is skipped for good", work: job, history: "0 work 1; 1 exit 15", end: 30 * time.Second, want: "c1 stuck violation"},
+		{name: "a migration that is done", work: once, history: "0 work 1; 0 fails 1.9; 1 exit 15", end: 30 * time.Second},
+		{name: "a migration that is skipped", work: once, history: "0 work 1; 0 fails 1.1; 1 exit 15", end: 30 * time.Second, want: "c1 stuck violation"},
+		{name: "a migration that is blocked", work: once, history: "0 work 1; 0 fails 1.9; 1 fails 15", end: 30 * time.Second, want: "c1 stuck violation"},
+	} {
+		h, stalls := workHistory(t, c.history)
+		c.work.Every = history.Duration(100 * time.Millisecond)
+		lease := history.Duration(3 * time.Second)
+		p := history.Params{TTL: lease.D(), End: c.end, Stalls: stalls, Profile: &history.Profile{Lease: lease, Takeover: lease, Renewed: true, Work: c.work}}
+		v := Check(t.Context(), p, h)
+		var got []string
+		for _, s := range v.Symptoms {
+			grade := map[[2]bool]string{{false, false}: "violation", {true, false}: "limitation", {false, true}: "undecided"}
+			got = append(got, fmt.Sprintf("c%d %s %s", s.Client, s.Kind, grade[[2]bool{s.Limitation, s.Undecided}]))
+		}
+		if strings.Join(got, ", ") != c.want || v.Malformed != "" {
+			t.Errorf("%s: got %q, want %q %s", c.name, got, c.want, v.Malformed)
+		}
+	}
+}
