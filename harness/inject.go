@@ -27,7 +27,7 @@ func (unsupported) Unwrap() error { return errors.ErrUnsupported }
 // failover to a replica that has had no write since the script began. Both must be Script.Fault.
 func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
 	firing := -1 // guarded by d.mu
-	event := history.Event{Op: faultOp(f), Phase: history.Invoke, Client: max(0, f.Target)}
+	event := history.Event{Op: FaultOp(f), Phase: history.Invoke, Client: max(0, f.Target)}
 	ended := sync.OnceFunc(func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -67,8 +67,8 @@ func isInstant(f fault.Fault) bool {
 	return f.Kind == fault.TargetedReset || f.Kind == fault.TargetedReject || f.Kind == fault.TargetedConflict
 }
 
-// faultOp returns the operation that records f. A crash has none: the client records it.
-func faultOp(f fault.Fault) history.Op {
+// FaultOp returns the operation that records f in a history. A crash has none: the client records it.
+func FaultOp(f fault.Fault) history.Op {
 	switch {
 	case f.Target == fault.Store && (f.Kind == fault.ClockOffset || f.Kind == fault.LostWrite):
 		return history.OpBreach
@@ -80,14 +80,14 @@ func faultOp(f fault.Fault) history.Op {
 		return history.OpPause
 	case f.Kind == fault.ClockOffset || f.Kind == fault.ClockJump:
 		return history.OpSkew
-	case f.Kind == fault.TargetedDelay:
+	case f.Kind == fault.TargetedDelay || f.Kind == fault.Latency:
 		return history.OpDelay
 	}
 	return history.OpCut
 }
 
 func (d *Driver) inject(f fault.Fault, fired func()) (end func() error, err error) {
-	switch op := faultOp(f); {
+	switch op := FaultOp(f); {
 	case op == history.OpBreach && d.live == nil:
 		return nil, unsupported("the simulated servers keep their contract in probes")
 	case d.live == nil:

@@ -284,7 +284,7 @@ func (r *run) forScripts(now func() time.Duration, sendsRequests bool) {
 // placeFor decides in what process the client's next incarnation runs. It fails if no such process can be
 // given the script's fault.
 func (s *slot) placeFor(script Script) error {
-	p, op := &s.program, faultOp(script.Fault)
+	p, op := &s.program, FaultOp(script.Fault)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.described, p.fakeClock = script.Subject.Program, op == history.OpSkew

@@ -57,7 +57,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		shift(&x.At, &x.Until)
 		x.Until = cmp.Or(x.Until, end)
 		p.HealAt = max(p.HealAt, x.Until)
-		switch faultOp(x.Fault) {
+		switch FaultOp(x.Fault) {
 		case history.OpPause:
 			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
 		case history.OpBreach:

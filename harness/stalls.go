@@ -268,3 +268,33 @@ func (w *stallMonitor) stalledSince(from time.Duration) time.Duration {
 	}
 	return sum
 }
+
+// A StallWatch measures the stalls of this process and of its children, for a world other than a Lab.
+type StallWatch struct {
+	monitor stallMonitor
+	ctx     context.Context
+	cancel  context.CancelFunc
+	tasks   sync.WaitGroup
+}
+
+// WatchStalls starts a StallWatch, which reads the true time from now. The caller must call Close.
+func WatchStalls(now func() time.Duration) *StallWatch {
+	w := &StallWatch{monitor: stallMonitor{now: now}}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.monitor.watch(w.ctx, w.tasks.Go)
+	return w
+}
+
+// Add includes a process, until that ends.
+func (w *StallWatch) Add(p *live.Process) { w.monitor.watchProcess(w.ctx, w.tasks.Go, p) }
+
+// Since returns how long the stalls since a true time have lasted.
+func (w *StallWatch) Since(from time.Duration) time.Duration { return w.monitor.stalledSince(from) }
+
+// Close ends the measurement, and returns the stalls in order.
+func (w *StallWatch) Close() []history.Stall {
+	w.cancel()
+	w.tasks.Wait()
+	stalls, _ := w.monitor.result()
+	return stalls
+}

@@ -76,6 +76,9 @@ func (p Section) probesView() view {
 // unsent describes requests that the victim sends without a fault, and did not send before the symptom.
 // A story cannot show what is missing.
 func unsent(calls []probe.Call, r *harness.Result, s *lin.Symptom) string {
+	if r.Scenario.Application != nil {
+		return ""
+	}
 	switch s.Kind {
 	case lin.Stuck:
 		return unsentSuccessor(calls, r, s)
@@ -235,6 +238,9 @@ func (p *probeView) profileFacts() []fact {
 	m := p.Profile
 	if m == (history.Profile{}) {
 		return nil
+	}
+	if p.Scenario.Application != nil {
+		return workFacts(m)
 	}
 	show := func(d scenario.Duration) string { return humanize.Duration(d.D()) }
 	lease := show(m.Lease)

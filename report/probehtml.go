@@ -56,6 +56,8 @@ type pageProbe struct {
 	Detail  string
 	Lines   []diagramLine
 	Omitted int
+	// Timeline is set for an application.
+	Timeline *workTimeline
 }
 
 type diagramLine struct{ Class, Time, Who, Starts, Text, Reply, Note string }
@@ -155,6 +157,9 @@ func (p *probeView) html(w io.Writer) (err error) {
 		Facts: slices.DeleteFunc([]fact{{"subject", p.Scenario.Subject}, {"server", p.Server}, {"ttl", humanize.Duration(p.Scenario.TTL.D())}},
 			func(f fact) bool { return f.Value == "" }),
 	}
+	if a := p.Scenario.Application; a != nil {
+		page.Facts = []fact{{"command", strings.Join(a.Command, " ")}, {"server", p.Server}}
+	}
 	if p.single {
 		page.Single, page.Replay = newPageProbe(p.Probes[0], firstSymptom(p.Probes[0]), singleDiagramLines), p.replay
 	} else {
@@ -214,6 +219,14 @@ func (page *probePage) addProbes(p *probeView) {
 		}
 		page.Tree.insert(path, r, findingOf[r], leads[r])
 	}
+	if p.Scenario.Application != nil {
+		for _, r := range p.Probes {
+			if name := r.Scenario.Probe.Fault; name != "" {
+				page.Faults = appendNew(page.Faults, name)
+			}
+		}
+		return
+	}
 	// Faults at requests come first, because their columns are the full ones.
 	for _, atRequest := range []bool{true, false} {
 		for _, f := range script.Faults() {
@@ -250,6 +263,9 @@ func appendNew[T comparable](all []T, one T) []T {
 func newPageProbe(r *harness.Result, symptom *lin.Symptom, limit int) *pageProbe {
 	s := probeStory(r, symptom, limit)
 	p := &pageProbe{statusStyle: statusStyles[gravity(r.Outcome.Status)], Detail: redact.String(r.Outcome.Reason), Omitted: s.omitted}
+	if r.Scenario.Application != nil {
+		p.Timeline = newWorkTimeline(r)
+	}
 	if symptom != nil {
 		p.Detail = symptomText(r, symptom)
 	}

@@ -60,6 +60,8 @@ type storyLine struct {
 	symptom bool
 	// pinned reports that the line is never counted as a repeat of an earlier one.
 	pinned bool
+	// work reports that the line is a unit of work. All of those count as repeats of each other.
+	work bool
 	// holders has a bit for each client that believes that it holds the lock after this line.
 	holders uint
 }
@@ -95,6 +97,9 @@ func (l *storyLine) note() string {
 // probeStory returns the story of a probe in at most limit lines, or in full if limit is 0. If symptom is
 // not nil, the story ends with it.
 func probeStory(r *harness.Result, symptom *lin.Symptom, limit int) story {
+	if r.Scenario.Application != nil {
+		return replicaStory(r, symptom, limit)
+	}
 	requests := probeRequests(r)
 	b := &storyBuilder{Result: r, short: newAbbreviator(r, requests), calls: callsOf(r.History), victim: script.Victim}
 	for _, f := range r.Firings {
@@ -274,6 +279,9 @@ func (b *storyBuilder) collapse(lines []storyLine) []storyLine {
 
 // shape is the same for lines that differ only in counters, times and fresh ids.
 func (l *storyLine) shape() string {
+	if l.work {
+		return ""
+	}
 	notes := slices.DeleteFunc(slices.Clone(l.notes), func(note string) bool { return l.call != nil && note == l.call.starts() })
 	key := strings.Join(append(notes, anyID.ReplaceAllString(l.text, "#"), l.reply), "\n")
 	if l.call != nil {
@@ -338,7 +346,7 @@ func (b *storyBuilder) rankLines(lines []storyLine) []int {
 		switch {
 		case l.faulted || l.symptom:
 			ranks[i] = rankEssential
-		case l.transition, l.pinned, victim && l.call != nil && l.call == lines[hit].call && max(i-hit, hit-i) <= 2*leadUp:
+		case l.transition, l.pinned, l.work, victim && l.call != nil && l.call == lines[hit].call && max(i-hit, hit-i) <= 2*leadUp:
 			ranks[i] = rankTransition
 		case l.call != nil && l.call.to > end.at && (l.begins() || slices.Contains(l.notes, l.call.starts())):
 			ranks[i] = rankTransition // a wait that lasts to the end
@@ -369,5 +377,5 @@ func (b *storyBuilder) rankLines(lines []storyLine) []int {
 }
 
 func (l *storyLine) isGrant() bool {
-	return l.transition && l.call != nil && l.call.op == history.OpAcquire
+	return l.transition && (l.work || l.call != nil && l.call.op == history.OpAcquire)
 }

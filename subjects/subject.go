@@ -141,7 +141,9 @@ type Subject struct {
 	// Program is set if the lock is a separate program. The world then starts one process per
 	// client, and New is not used.
 	Program *Program
-	New     func(Env) (Locker, error)
+	// Application is set if the subject is an unmodified program, which can only be probed. New is not used.
+	Application *Application
+	New         func(Env) (Locker, error)
 }
 
 // Program is a lock that speaks the subject protocol (docs/reference/subject-protocol.md).

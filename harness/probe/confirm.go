@@ -130,7 +130,7 @@ func Needs(earlier []string) string {
 
 // doubt keeps a symptom that does not count. Two holders are never replaced by another.
 func (x *entry) doubt(s linearizability.Symptom) {
-	if x.doubted == nil || s.Kind == linearizability.TwoHolders {
+	if x.doubted == nil || showsOverlap(s) {
 		x.doubted = &s
 	}
 }

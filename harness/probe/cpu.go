@@ -36,3 +36,9 @@ func (m *cpuMeter) update(stat string) {
 	}
 	m.busy, m.idle = busy, idle
 }
+
+// BusyHost returns a function that reports whether the host's CPUs have no time to spare. That is not safe for concurrent use.
+func BusyHost() func() bool {
+	meter := new(cpuMeter)
+	return func() bool { return meter.load() > maxLoad }
+}

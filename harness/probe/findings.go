@@ -34,11 +34,11 @@ func (x *entry) decided() bool {
 }
 
 // leading returns the symptoms of r that count for findings. Of the violations and warnings that is only the
-// gravest, since the others tend to follow from it. An expired grant does not depend on the fault, and a lock
-// that was blocked has recovered: these stand apart.
+// gravest, since the others tend to follow from it. An expired grant and an overwritten lease do not depend
+// on the others, and a lock that was blocked has recovered: these stand apart.
 func leading(r *harness.Result) (all []linearizability.Symptom) {
 	violated := false
-	apart := []linearizability.SymptomKind{linearizability.ExpiredGrant, linearizability.StaleHolder, linearizability.Blocked}
+	apart := []linearizability.SymptomKind{linearizability.ExpiredGrant, linearizability.StaleHolder, linearizability.Blocked, linearizability.Overwrite}
 	for _, s := range r.Verdict.Symptoms {
 		independent := s.Limitation || slices.Contains(apart, s.Kind)
 		if !s.Undecided && (independent || !violated) {
@@ -142,6 +142,9 @@ func (g *group) obscurity(x *entry) (rank []int) {
 		p.Fault != "" && string(p.FindStep().Call) != g.call, p.Fault != "", p.Reaction != script.Stays,
 	} {
 		rank = append(rank, map[bool]int{true: 1}[obscure])
+	}
+	if x.result.Scenario.Application != nil { // its probes are planned in that order
+		return rank
 	}
 	return append(rank, strings.Count(p.Then, "+"), p.FaultIndex())
 }
@@ -267,8 +270,12 @@ func (e *engine) summarize() {
 func (e *engine) finding(g *group) Finding {
 	x := g.entries[0]
 	f := Finding{
-		Kind: g.kind(), ID: e.id(g), Title: g.title(x.probe), Grade: g.grade, Advice: e.advice(g),
-		Symptom: g.symptoms[x], Shown: g.shown(), Runs: max(1, x.runs),
+		Kind: g.kind(), ID: e.id(g), Grade: g.grade, Symptom: g.symptoms[x], Shown: g.shown(), Runs: max(1, x.runs),
+	}
+	if e.replicas != nil {
+		f.Title, f.Advice = describeApplication(x.probe, f.Symptom)
+	} else {
+		f.Title, f.Advice = g.title(x.probe), e.advice(g)
 	}
 	if slices.ContainsFunc(e.failed, x.calls.Contains) {
 		f.Skipped = len(filter(e.entries, func(y *entry) bool { return y.skipped && !e.cannotInject(y) && y.calls.Contains(x.calls) }))
@@ -283,7 +290,10 @@ func (e *engine) finding(g *group) Finding {
 // if its probe has stayed undecided.
 func (e *engine) noteSeen() {
 	doubted := filter(e.entries, func(x *entry) bool {
-		return x.doubted != nil && (x.doubted.Kind == linearizability.TwoHolders || !x.decided())
+		if x.doubted == nil || x.is(harness.ProbeViolation) && shows(x.result, x.doubted.Kind) { // a repetition has shown it
+			return false
+		}
+		return showsOverlap(*x.doubted) || !x.decided()
 	})
 	for len(doubted) > 0 {
 		first, n := doubted[0], len(doubted)
@@ -299,6 +309,11 @@ func (e *engine) noteSeen() {
 	if len(overlaps) > 0 {
 		e.Seen = append(e.Seen, "two holders in "+humanize.Counted(len(overlaps), "probe")+", as a limitation")
 	}
+}
+
+// showsOverlap reports whether a symptom is what a lock exists to prevent.
+func showsOverlap(s linearizability.Symptom) bool {
+	return s.Kind == linearizability.TwoHolders || s.Kind == linearizability.LateWork
 }
 
 func kindText(s linearizability.Symptom) string { return strings.ReplaceAll(string(s.Kind), "-", " ") }

@@ -45,12 +45,15 @@ func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/"
 
 // harms reports whether a symptom means that a valid lease has ended.
 func harms(k linearizability.SymptomKind) bool {
-	return k == linearizability.TwoHolders || k == linearizability.LeaseLost
+	return k == linearizability.TwoHolders || k == linearizability.LeaseLost || k == linearizability.LateWork
 }
 
 // mechanismOf classifies a symptom of r.
 func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 	p := r.Scenario.Probe
+	if r.Scenario.Application != nil {
+		return applicationMechanism(*p, s)
+	}
 	m := mechanism{call: string(p.FindStep().Call), trigger: p.FindFault().Trigger, symptom: s.Kind}
 	switch {
 	case p.Fault == "":

@@ -3,6 +3,8 @@
 // and with second faults. It confirms what fails, and groups that into findings.
 //
 //	script.Probe -> drive.Play -> history -> linearizability.Check -> Summary
+//
+// For an application, package replica takes the place of drive.
 package probe
 
 import (
@@ -19,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/drive"
+	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/linearizability"
@@ -64,7 +67,12 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 	if subject.Source == subject.Name {
 		e.Library = cmp.Or(subject.Summary, subject.Name) // a program describes itself
 	}
-	err := e.probe(ctx)
+	run := e.probe
+	if subject.Application != nil {
+		e.replicas = &replica.Lab{Application: subject.Application, Backends: c.Backends, Busy: BusyHost()}
+		run = e.probeApplication
+	}
+	err := run(ctx)
 	if err := e.lab.Close(); err != nil {
 		e.note("the clean-up failed: " + err.Error())
 	}
@@ -85,7 +93,11 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 // backend, unless that is scenario.BackendSim.
 func Replay(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind) (*harness.Result, error) {
 	lab := &harness.Lab{Backends: backends}
-	r, err := drive.Play(ctx, lab, subject, s, harness.Fresh, false)
+	e := &engine{subject: subject, lab: lab, running: true}
+	if subject.Application != nil {
+		e.replicas = &replica.Lab{Application: subject.Application, Backends: backends}
+	}
+	r, err := e.record(ctx, s, harness.Fresh)
 	if err := errors.Join(err, lab.Close()); err != nil {
 		return nil, err
 	}
@@ -140,6 +152,9 @@ func baseScenario(subject subjects.Subject, s scenario.Scenario) scenario.Scenar
 	}.WithDefaults()
 	s.Clients = script.Roles + max(1, s.Promises(subject).Holders) - 1
 	s.Processes = subject.Program != nil && s.Backend != scenario.BackendSim
+	if subject.Application != nil {
+		s.Application = replica.WithoutSecrets(subject.Application)
+	}
 	s.Workload.Uneven = 0 // a probe's only faults are its own
 	return s.WithVariant(subject)
 }
@@ -150,6 +165,7 @@ type engine struct {
 	Summary
 	subject   subjects.Subject
 	lab       *harness.Lab
+	replicas  *replica.Lab      // replaces lab if the subject is an application
 	placement harness.Placement // of all probes that are not repeated
 	// samples are the runs without faults from which the lock was measured, and the probes planned.
 	samples []*harness.Result
@@ -216,9 +232,17 @@ func (e *engine) scenarioOf(p script.Probe) scenario.Scenario {
 
 func (e *engine) simulated() bool { return scenario.Simulated(e.Scenario.Backend) }
 
+// record runs the probe of s, and returns its unchecked record.
+func (e *engine) record(ctx context.Context, s scenario.Scenario, at harness.Placement) (*harness.Result, error) {
+	if e.replicas != nil {
+		return e.replicas.Play(ctx, s)
+	}
+	return drive.Play(ctx, e.lab, e.subject, s, at, !e.running)
+}
+
 // play runs and checks a probe. With an error, the result is of what happened until then, or nil.
 func (e *engine) play(ctx context.Context, p script.Probe, at harness.Placement) (*harness.Result, error) {
-	r, err := drive.Play(ctx, e.lab, e.subject, e.scenarioOf(p), at, !e.running)
+	r, err := e.record(ctx, e.scenarioOf(p), at)
 	if r == nil {
 		return nil, err
 	}

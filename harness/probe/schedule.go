@@ -177,6 +177,8 @@ func (e *engine) workers(at harness.Placement) int {
 	switch {
 	case e.simulated():
 		return cpus
+	case e.replicas != nil:
+		return e.replicas.Workers(e.Scenario.Backend)
 	case at == harness.Shared || e.subject.Program == nil:
 		return maxWorkers
 	}

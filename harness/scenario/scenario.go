@@ -86,6 +86,8 @@ type Scenario struct {
 	World *Variant `json:"world,omitempty"`
 	// Probe, if set, makes the run one probe. The workload, the opening and the plan are not used.
 	Probe *script.Probe `json:"probe,omitempty"`
+	// Application is set if the subject is one. The clients are then its replicas, and the run must be a probe.
+	Application *subjects.Application `json:"application,omitempty"`
 
 	// Kinds are the kinds of faults from which Plan was drawn. Only Plan has an effect.
 	Kinds []fault.Kind `json:"kinds"`
@@ -268,7 +270,7 @@ func (s Scenario) Length() time.Duration {
 // ValidateFor is like Validate, but also checks that subject is the scenario's and can run it.
 func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	switch {
-	case subject.New == nil && subject.Program == nil:
+	case subject.New == nil && subject.Program == nil && subject.Application == nil:
 		return errors.New("the subject has no New function")
 	case s.Subject != subject.Name:
 		return fmt.Errorf("the scenario is for subject %q, not for %q", s.Subject, subject.Name)
@@ -399,8 +401,13 @@ func Decode(b []byte) (Scenario, error) {
 // CommandPrefix begins the name of a subject that is a command on the host.
 const CommandPrefix = "exec:"
 
-// StartsCommand reports whether running the scenario executes a command named in its Subject.
-func (s Scenario) StartsCommand() bool { return strings.HasPrefix(s.Subject, CommandPrefix) }
+// ApplicationPrefix begins the name of a subject that is an unmodified program.
+const ApplicationPrefix = "app:"
+
+// StartsCommand reports whether running the scenario executes a command that it names.
+func (s Scenario) StartsCommand() bool {
+	return strings.HasPrefix(s.Subject, CommandPrefix) || s.Application != nil
+}
 
 // LibraryPrefix begins the name of a subject that is a third-party library linked into the commands.
 const LibraryPrefix = "lib:"
@@ -450,8 +457,12 @@ func (s Scenario) validateLibrary() error {
 
 func (s Scenario) validateProbe() error {
 	switch {
+	case s.Probe == nil && s.Application != nil:
+		return errors.New("application: can only be probed")
 	case s.Probe == nil:
 		return nil
+	case s.Application != nil: // package replica knows its scripts
+		return errors.Join(s.Application.Validate(), s.Probe.Profile.Validate())
 	case s.Clients < script.Roles || s.Locks != 2:
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)
 	case len(s.Plan) > 0 || s.Opening != nil:

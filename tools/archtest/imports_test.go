@@ -42,6 +42,7 @@ var layers = []layer{
 	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "harness/script"}},
 	{dir: "harness"},
 	{dir: "harness/drive", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
+	{dir: "harness/replica", only: []string{"internal", "fault", "wire", "history", "subjects", "sim", "live", "harness"}},
 	{dir: "harness/search"},
 	{dir: "harness/probe"},
 	{dir: "report", only: []string{"internal", "lock", "fault", "wire", "history", "linearizability", "harness"}, external: true},

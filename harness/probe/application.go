@@ -1,0 +1,217 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// MeasureApplication runs an application without a fault, and returns that run, whose probe has the profile. Unless
+// it is a violation, it also returns a run in which the leader crashes. The errors are those of replica.Lab.Play.
+func MeasureApplication(ctx context.Context, lab *replica.Lab, s scenario.Scenario) (calm, crash *harness.Result, err error) {
+	s.Probe = &script.Probe{Script: replica.InTurn}
+	if calm, err = lab.Play(ctx, s); err != nil {
+		return nil, nil, err
+	}
+	judge(ctx, calm)
+	if calm.Outcome.Status == harness.ProbeViolation {
+		return calm, nil, nil
+	}
+	m := &calm.Scenario.Probe.Profile
+	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: replica.Crash, Profile: *m}
+	if crash, err = lab.Play(ctx, s); err != nil {
+		return nil, nil, err
+	}
+	judge(ctx, crash)
+	// The lease began with the victim's last request.
+	var renewed int64
+	m.Takeover, m.Permanent = max(s.TTL, m.Lease), true
+	advances := m.Work.Progress()
+	for _, e := range crash.History {
+		if e.Client == script.Victim && (e.Op == history.OpRequest || renewed == 0 && e.Op == history.OpExit) {
+			renewed = e.At
+		}
+		if advances(e) && e.Client != script.Victim {
+			m.Takeover, m.Permanent = max(1, scenario.Duration(e.At-renewed)), false
+			break
+		}
+	}
+	m.Lease = cmp.Or(m.Lease, m.Takeover)
+	return calm, crash, nil
+}
+
+// probeApplication is like probe, for an application.
+func (e *engine) probeApplication(ctx context.Context) error {
+	e.progress()
+	calm, crash, err := MeasureApplication(ctx, e.replicas, e.Scenario)
+	if err != nil {
+		return err
+	}
+	e.Profile, e.Server = calm.Scenario.Probe.Profile, calm.Server
+	if crash == nil {
+		e.entries, e.Incomplete = []*entry{{probe: *calm.Scenario.Probe, result: calm}}, "no fault was injected, since the replicas fail without one"
+		return e.confirm(ctx, true)
+	}
+	e.planApplication(calm)
+	for _, x := range e.entries {
+		if x.probe.Name() == crash.Scenario.Probe.Name() && crash.Outcome.Status == harness.ProbeViolation {
+			x.result = crash // it has waited for longer than any later one will
+			e.count(x, 1)
+		}
+	}
+	if err := e.selectEntries(); err != nil {
+		return err
+	}
+	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
+	each := min(crash.Counters.Wall*3/2, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
+	workers := min(e.workers(harness.Fresh), int(e.window.first))
+	waves := time.Duration((len(e.entries)+workers-1)/workers + 1)
+	e.notify(fmt.Sprintf("%s will take about %s, or longer on a busy host. If the program has a lease, a shorter one saves time.",
+		humanize.Counted(len(e.entries), "probe"), (waves * each).Round(10*time.Second)))
+	e.running = true
+	if err := e.runRounds(ctx, mainRound); err != nil {
+		return err
+	}
+	return e.confirm(ctx, true)
+}
+
+// maxStartSites is at how many requests of an application's start faults are injected.
+const maxStartSites = 16
+
+// planApplication lists the probes of an application, given its run without a fault.
+func (e *engine) planApplication(calm *harness.Result) {
+	e.entries = []*entry{{probe: script.Probe{Script: replica.InTurn}}, {probe: script.Probe{Script: replica.Together}}}
+	plan := func(at script.Point, keep func(replica.Fault) bool) {
+		for _, f := range replica.Faults() {
+			p := script.Probe{Script: replica.InTurn, Point: at, Fault: f.Name}
+			if _, err := replica.FaultOf(p); err == nil && keep(f) {
+				e.entries = append(e.entries, &entry{probe: p})
+			}
+		}
+	}
+	starting, leading, waiting := splitRequests(calm)
+	hasServer, work := len(calm.Requests) > 0, e.Profile.Work
+	possible := func(f replica.Fault) bool { return hasServer || f.Inject.Kind != "" || f.Terminates }
+	plan(script.Point{Step: replica.Leader}, possible)
+	answerable := slices.ContainsFunc(leading, func(q wire.Request) bool { return q.Conflicts })
+	answers := func(f replica.Fault) bool {
+		return f.Inject.Kind == fault.TargetedReject || f.Inject.Kind == fault.TargetedConflict
+	}
+	if len(leading) > 0 {
+		plan(script.Point{Step: replica.Leader, Index: replica.LockRequests, Op: "the lock's requests"}, func(f replica.Fault) bool { return answerable || !answers(f) })
+	}
+	if e.Profile.Permanent {
+		e.noteNotTested("two replicas at work", "no standby took over after a crash, so one will hardly do so after another fault")
+	}
+	if !hasServer {
+		e.noteNotTested("races at the start", "without requests to hold back, only chance shows one")
+	}
+	if len(leading) == 0 && hasServer {
+		e.noteNotTested("faults at renewals", "the leader was not seen to send any")
+	}
+	if len(leading) > 0 && !answerable {
+		e.noteNotTested("error-reply, conflict-reply", "the proxy knows no error for this protocol")
+	}
+	if answerable && work.LockRequests != "" {
+		plan(script.Point{Step: replica.Leader, Index: replica.AllRequests, Op: "all requests"}, func(f replica.Fault) bool {
+			return f.Inject.Kind == fault.TargetedReject // the faults between requests lose or delay all
+		})
+	}
+	if !work.Job {
+		plan(script.Point{Step: replica.Standby}, possible)
+	}
+	plan(script.Point{Step: replica.Starting}, possible)
+	if work.Job {
+		starting = append(starting, leading...)
+	}
+	sites, seen := 0, map[string]int{}
+	for _, q := range starting {
+		seen[q.Op]++
+		if sites == maxStartSites {
+			e.noteNotTested("faults at later requests of the start", fmt.Sprintf("only %d are probed", sites))
+			break
+		}
+		if q.Answered > 0 && seen[q.Op] <= maxRepeats {
+			sites++
+			plan(script.Point{Step: replica.Starting, Index: sites, Op: q.Op, Nth: seen[q.Op]}, possible)
+		}
+	}
+	for i, requests := range [][]wire.Request{starting, leading, waiting} {
+		call := Call{Step: []string{replica.Starting, replica.Leader, replica.Standby}[i]}
+		for _, q := range requests {
+			if !slices.Contains(call.Ops, q.Op) {
+				call.Ops = append(call.Ops, q.Op)
+			}
+		}
+		e.Calls = append(e.Calls, call)
+	}
+}
+
+// splitRequests returns the requests of the victim's first process before and after its first unit of work, and those
+// of the contender.
+func splitRequests(calm *harness.Result) (starting, leading, waiting []wire.Request) {
+	victim := func(op history.Op) time.Duration {
+		if i := slices.IndexFunc(calm.History, func(e history.Event) bool { return e.Op == op && e.Client == script.Victim }); i >= 0 {
+			return time.Duration(calm.History[i].At)
+		}
+		return calm.Params.End
+	}
+	works, exits := victim(history.OpWork), victim(history.OpExit)
+	for _, q := range calm.Requests {
+		switch {
+		case q.Client != script.Victim:
+			waiting = append(waiting, q)
+		case q.Sent < works:
+			starting = append(starting, q)
+		case q.Sent < exits:
+			leading = append(leading, q)
+		}
+	}
+	return starting, leading, waiting
+}
+
+// applicationMechanism is like mechanismOf, for an application.
+func applicationMechanism(p script.Probe, s linearizability.Symptom) mechanism {
+	if s.Kind == linearizability.StaleHolder || s.Kind == linearizability.Overwrite {
+		return mechanism{lockCall, anyFault, s.Kind}
+	}
+	f, _ := replica.FaultOf(p)                                                               // it has run
+	if s.Kind == linearizability.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0) { // every fault shows that
+		return mechanism{lockCall, anyFault, s.Kind}
+	}
+	return mechanism{cmp.Or(p.Point.Step, p.Script), f.Trigger, s.Kind}
+}
+
+// describeApplication returns the title of an application's finding, and what to do about it.
+func describeApplication(p script.Probe, s linearizability.Symptom) (title, advice string) {
+	f, _ := replica.FaultOf(p) // it has run
+	cause := cmp.Or(f.Cause, "A start without any fault")
+	if p.Point.Step == replica.Standby {
+		cause += " in a standby"
+	}
+	switch {
+	case s.Kind == linearizability.StaleHolder:
+		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
+	case s.Kind == linearizability.Overwrite:
+		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
+	case s.Kind == linearizability.Stuck:
+		return cause + " leaves nobody working", "The lock must expire, and a replica must keep trying, or exit. If a takeover only needs longer, give its time with --ttl."
+	case p.Fault == "":
+		return "A replica works without the lock, with no fault", "Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work."
+	case p.Point.Step == replica.Starting:
+		return cause + " at the start lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."
+	}
+	return cause + " lets a replica work without the lock", "Stop all work before the lease ends, counted from the last renewal that succeeded, and as soon as the lock is lost."
+}

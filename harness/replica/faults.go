@@ -1,0 +1,119 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/script"
+)
+
+// The scripts.
+const (
+	// InTurn starts the second replica once the first works.
+	InTurn = "in-turn"
+	// Together starts three replicas, and lets their first requests reach the server at once. It has no fault.
+	Together = "together"
+)
+
+// The steps of InTurn in which a fault begins, by what the victim is then.
+const (
+	Starting = "starting"
+	Leader   = "leader"
+	Standby  = "standby"
+)
+
+// Where a fault begins in the steps Leader and Standby: the Index of its script.Point. In Starting, an index from 1 is
+// that of a single request.
+const (
+	BetweenRequests = iota
+	LockRequests
+	AllRequests
+)
+
+// A Fault is one way to disturb the victim.
+type Fault struct {
+	// Name is part of the name of a probe, and Trigger of the ID of a finding.
+	Name    string
+	Trigger script.Trigger
+	// Steps are those in which it can begin.
+	Steps []string
+	// Inject is what the world injects. If it has a Moment, it is aimed at requests. An Amount is in percent of a lease.
+	Inject fault.Fault
+	// Cause begins the title of a finding. Begins and Ends are the lines of its story.
+	Cause, Begins, Ends string
+	// Terminates sends SIGTERM at the end of Inject. Brief ends the fault before any replica can take over, and
+	// Lasts leaves it in effect until the probe ends.
+	Terminates, Brief, Lasts bool
+}
+
+// AtRequests reports whether f is aimed at requests.
+func (f Fault) AtRequests() bool { return f.Inject.Selector.Moment != "" }
+
+// paused is the trigger of a pause. A replica that is slow to stop afterwards may well stop in time while it runs.
+const paused script.Trigger = "paused"
+
+// Crash is the name of the fault by which the time of a takeover is measured.
+const Crash = script.VictimCrash
+
+// Faults lists the faults of replicas. Of two that show a bug alike, a report shows the earlier.
+func Faults() []Fault {
+	sent, applied := fault.Selector{Moment: fault.Sent, Nth: 1}, fault.Selector{Moment: fault.Applied, Nth: 1}
+	leader, either, starting := []string{Leader}, []string{Leader, Standby}, []string{Starting}
+	const hundredLeases = 100 * 100
+	return []Fault{
+		{Name: "partition", Trigger: script.Interrupted, Steps: []string{Leader, Standby, Starting}, Inject: fault.Fault{Kind: fault.Partition},
+			Cause: "A partition", Begins: "is cut off from the server", Ends: "can reach the server again"},
+		{Name: Crash, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.Crash}, Cause: "A crash"},
+		{Name: "terminate", Trigger: script.Canceled, Steps: leader, Terminates: true, Cause: "SIGTERM"},
+		{Name: "pause", Trigger: paused, Steps: either, Inject: fault.Fault{Kind: fault.Pause},
+			Cause: "A pause", Begins: "is paused", Ends: "resumes"},
+		{Name: "pause-terminate", Trigger: paused, Steps: leader, Inject: fault.Fault{Kind: fault.Pause}, Terminates: true,
+			Cause: "SIGTERM during a pause", Begins: "is paused", Ends: "resumes"},
+		{Name: "reset", Trigger: script.Interrupted, Steps: leader, Brief: true, Cause: "A lost connection", Begins: "loses its connections"},
+		{Name: "slow", Trigger: script.Late, Steps: leader, Inject: fault.Fault{Kind: fault.Latency, Amount: 25},
+			Cause: "A slow server", Begins: "gets a round trip of half a lease", Ends: "has a fast network again"},
+		{Name: "lose-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedLoseRequest, Selector: sent},
+			Cause: "A lost renewal", Begins: "its lock's requests are lost", Ends: "its requests pass again"},
+		{Name: "lose-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedLoseReply, Selector: applied},
+			Cause: "A lost reply", Begins: "its lock's replies are lost", Ends: "its replies pass again"},
+		{Name: script.DelayRequest, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedDelay, Selector: sent},
+			Cause: "A late renewal", Begins: "its lock's requests are delayed", Ends: "its requests arrive"},
+		{Name: script.DelayReply, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedDelay, Selector: applied},
+			Cause: "A late reply", Begins: "its lock's replies are delayed", Ends: "its replies arrive"},
+		{Name: "reset-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedReset, Selector: sent},
+			Cause: "A failing renewal", Begins: "its lock's requests are reset", Ends: "its requests pass again"},
+		{Name: "error-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedReject, Selector: sent},
+			Cause: "An error from the server", Begins: "gets errors from the server", Ends: "is served again"},
+		{Name: script.ConflictReply, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedConflict, Selector: sent},
+			Cause: "A busy server", Begins: "is asked to retry its requests", Ends: "is served again"},
+		{Name: script.CutIn, Trigger: script.Late, Steps: starting, Inject: fault.Fault{Kind: fault.TargetedDelay, Selector: sent},
+			Brief: true, Cause: "A race", Begins: "a request is held back", Ends: "the request arrives"},
+		{Name: "crash-after", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Kind: fault.TargetedCrash, Selector: applied},
+			Cause: "A crash after a request"},
+		{Name: "reset-reply", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Kind: fault.TargetedReset, Selector: applied},
+			Brief: true, Cause: "A lost reply", Begins: "loses a reply, with its connection"},
+		{Name: "clock-ahead", Trigger: script.ClockSkew, Steps: []string{Standby}, Inject: fault.Fault{Kind: fault.ClockOffset, Amount: hundredLeases},
+			Lasts: true, Cause: "A clock jump", Begins: "its wall clock jumps 100 leases ahead"},
+		{Name: "clock-behind", Trigger: script.ClockSkew, Steps: leader, Inject: fault.Fault{Kind: fault.ClockOffset, Amount: -hundredLeases},
+			Cause: "A clock jump", Begins: "its wall clock jumps 100 leases back", Ends: "its wall clock is set right"},
+		{Name: "server-restart", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Kind: fault.StoreRestart, Target: fault.Store},
+			Brief: true, Cause: "A restart of the server", Begins: "stops", Ends: "starts again"},
+		{Name: "server-outage", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Kind: fault.StoreRestart, Target: fault.Store},
+			Cause: "An outage of the server", Begins: "stops", Ends: "starts again"},
+	}
+}
+
+// FaultOf returns the fault of a probe. If it has none, that has only the trigger script.NoFault. The error says that
+// there is no such probe.
+func FaultOf(p script.Probe) (Fault, error) {
+	if p.Fault == "" && (p.Script == InTurn || p.Script == Together) {
+		return Fault{Trigger: script.NoFault}, nil
+	}
+	for _, f := range Faults() {
+		if f.Name == p.Fault && p.Script == InTurn && slices.Contains(f.Steps, p.Point.Step) && f.AtRequests() == (p.Point.Index > 0) {
+			return f, nil
+		}
+	}
+	return Fault{}, fmt.Errorf("an application has no probe %s", p.Name())
+}

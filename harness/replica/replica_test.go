@@ -1,0 +1,265 @@
+//go:build linux
+
+package replica_test
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+const serviceFlag = "-service"
+
+func TestMain(m *testing.M) {
+	if len(os.Args) > 4 && os.Args[1] == serviceFlag {
+		service(os.Args[2], os.Args[3], os.Args[4])
+	}
+	os.Exit(m.Run())
+}
+
+// lease is long enough for a busy host.
+const lease = 2 * time.Second
+
+// service is the application under test. bug is "none", or says what is wrong with it.
+func service(bug, address, lock string) {
+	var until atomic.Pointer[time.Time]
+	until.Store(new(time.Time))
+	go func() {
+		for owner, op := strconv.Itoa(os.Getpid()), "SET"; ; time.Sleep(lease / 10) {
+			sent := time.Now()
+			reply, err := ask(address, op, lock, owner, "NX", "PX", strconv.FormatInt(lease.Milliseconds(), 10))
+			if reply == "+OK" || err != nil && bug == "fails-open" {
+				until.Store(new(sent.Add(lease / 2)))
+				op = "RENEW"
+			} else if err == nil {
+				op = "SET"
+			}
+		}
+	}()
+	for ; ; time.Sleep(50 * time.Millisecond) {
+		if end := *until.Load(); time.Now().Before(end) || bug == "never-stops" && !end.IsZero() || bug == "ignores-lock" {
+			fmt.Println("tick")
+		} else if bug == "chatty" {
+			fmt.Println("no tick")
+		}
+	}
+}
+
+func ask(address string, words ...string) (string, error) {
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(lease / 4))
+	request := fmt.Sprintf("*%d\r\n", len(words))
+	for _, word := range words {
+		request += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
+	}
+	_, _ = conn.Write([]byte(request))
+	reply, err := bufio.NewReader(conn).ReadString('\n')
+	return strings.TrimSpace(reply), err
+}
+
+// startStore starts a server for service, and returns its address.
+func startStore(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	var mu sync.Mutex
+	owners, ends := map[string]string{}, map[string]time.Time{}
+	serve := func(conn net.Conn) {
+		defer conn.Close()
+		var op, key, owner, skip string
+		var ms int
+		r := bufio.NewReader(conn)
+		if _, err := fmt.Fscan(r, &skip, &skip, &op, &skip, &key, &skip, &owner, &skip, &skip, &skip, &skip, &skip, &ms); err != nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if held := time.Now().Before(ends[key]); op == "SET" && held || op == "RENEW" && (!held || owners[key] != owner) {
+			fmt.Fprint(conn, "$-1\r\n")
+			return
+		}
+		owners[key], ends[key] = owner, time.Now().Add(time.Duration(ms)*time.Millisecond)
+		fmt.Fprint(conn, "+OK\r\n")
+	}
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go serve(conn)
+		}
+	}()
+	return l.Addr().String()
+}
+
+func run(t *testing.T, backendName string, a subjects.Application, only ...string) (*probe.Summary, error) {
+	subject := subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a}
+	return probe.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, probe.Config{Backends: []backend.Kind{backend.None()}, Only: only})
+}
+
+// sideBySide runs a subtest for each key. They mostly wait, so there are more than t.Parallel would allow.
+func sideBySide[T any](t *testing.T, cases map[string]T, f func(t *testing.T, name string, c T)) {
+	var all sync.WaitGroup
+	for name, c := range cases {
+		all.Go(func() { t.Run(name, func(t *testing.T) { f(t, name, c) }) })
+	}
+	all.Wait()
+}
+
+func TestServices(t *testing.T) {
+	t.Parallel()
+	store := startStore(t)
+	type want struct{ only, kind string }
+	sideBySide(t, map[string]want{
+		"none":         {"leader/0/partition,leader/1/lose-request,starting/0/partition,leader/0/terminate", ""},
+		"never-stops":  {"leader/1/error-reply", "leader/interrupted/late-work"},
+		"fails-open":   {"starting/0/partition", "starting/interrupted/late-work"},
+		"ignores-lock": {"together", "in-turn/no-fault/late-work"},
+	}, func(t *testing.T, bug string, want want) {
+		command := []string{os.Args[0], serviceFlag, bug, "{address}", "{lock}", "--api-key", "hunter2hunter2"}
+		s, err := run(t, backend.TCPPrefix+store, subjects.Application{Command: command, Work: "^tick"}, strings.Split(want.only, ",")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var kinds []string
+		for _, f := range s.Findings {
+			if f.Fails() {
+				kinds = append(kinds, f.Kind)
+			}
+		}
+		if status, _ := s.Verdict(); status == linearizability.Unknown && slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 }) {
+			t.Skip("the host is too busy")
+		}
+		if status, why := s.Verdict(); strings.Join(kinds, " ") != want.kind || want.kind == "" && status != linearizability.OK {
+			t.Fatalf("got %q, %s %s; want %q", kinds, status, why, want.kind)
+		}
+		if s.Profile.Lease.D() != lease || want.kind == "" && s.Profile.Work.LockRequests != `lock-\d+(\s|$)` {
+			t.Errorf("measured %+v", s.Profile)
+		}
+		if want.kind != "" {
+			checkFolder(t, s)
+		}
+	})
+}
+
+// checkFolder checks that the folder of s has a timeline and no secret, and that its history gives the finding again.
+func checkFolder(t *testing.T, s *probe.Summary) {
+	dir := filepath.Join(t.TempDir(), "run")
+	if _, err := report.WriteProbeFolder(dir, report.Section{Probes: s}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := report.ReadFolder(filepath.Join(dir, "1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if v := linearizability.Check(t.Context(), r.Params, r.History); v.Verdict != linearizability.Violation {
+		t.Errorf("the stored history is %s", v.Verdict)
+	}
+	for _, name := range []string{report.ReportFile, report.SummaryFile, "1/" + report.ScenarioFile} {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil || strings.Contains(string(text), "hunter2") || name == report.ReportFile && !strings.Contains(string(text), `title="two work for`) {
+			t.Errorf("%s has a secret or no overlap: %v", name, err)
+		}
+	}
+}
+
+func TestJobs(t *testing.T) {
+	t.Parallel()
+	const work = "echo tick; sleep 1; echo tick"
+	sideBySide(t, map[string]linearizability.Status{
+		"flock {shared}/lock sh -c '" + work + "'": linearizability.OK,
+		"flock {dir}/lock sh -c '" + work + "'":    linearizability.Violation,
+	}, func(t *testing.T, job string, want linearizability.Status) {
+		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, why := s.Verdict()
+		if got == linearizability.Unknown && strings.Contains(why, "stalled") {
+			t.Skip("the host is too busy")
+		}
+		if got != want || !s.Profile.Work.Job || s.Profile.Work.Once > 0 {
+			t.Errorf("got %s %s, and %+v", got, why, s.Profile.Work)
+		}
+	})
+}
+
+func TestSetUpErrors(t *testing.T) {
+	t.Parallel()
+	store := startStore(t)
+	shell := func(script string) subjects.Application {
+		return subjects.Application{Command: []string{"sh", "-c", script}, Work: "tick"}
+	}
+	const loop = "while :; do echo tick; sleep 0.1; done"
+	sideBySide(t, map[string]subjects.Application{
+		"exits before it works.*no config":  shell("echo no config; exit 1"),
+		"without its proxy":                 shell(loop),
+		"collide on a port":                 shell("echo 'bind: address already in use'; exit 1"),
+		"--work must say":                   {Command: []string{"true"}},
+		"set-up command failed.*no table":   {Command: []string{"true"}, Work: "tick", Setup: "echo no table; false"},
+		`matches the standby too.*"no tick`: {Command: []string{os.Args[0], serviceFlag, "chatty", "{address}", "{lock}"}, Work: "tick"},
+		"gets its lock without":             {Command: []string{os.Args[0], serviceFlag, "none", store, "{lock}"}, Work: "tick"},
+	}, func(t *testing.T, want string, a subjects.Application) {
+		_, err := run(t, backend.TCPPrefix+store, a)
+		before, after, _ := strings.Cut(want, ".*")
+		if !errors.Is(err, harness.ErrSetup) || !strings.Contains(err.Error(), before) || !strings.Contains(err.Error(), after) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestEnvironment(t *testing.T) {
+	t.Setenv("DATABASE_URL", "postgres://production")
+	t.Setenv("KUBECONFIG", "/production")
+	t.Setenv("MY_SECRET_KEY", "hunter2hunter2")
+	pids := filepath.Join(t.TempDir(), "pids")
+	script := `sleep 0.2; (env -i setsid sleep 600 & echo $! >>` + pids + `); sleep 0.2; TOKEN=hunter3;` +
+		`echo "db=$DATABASE_URL $KUBECONFIG $MY_SECRET_KEY $TOKEN {name} {unknown} ${port}."; false`
+	_, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", script}, Work: "tick"})
+	if err == nil || !strings.Contains(err.Error(), "db= /") || !strings.Contains(err.Error(), "/replica-0/kubeconfig xxxxx xxxxx replica-0 {unknown} .") {
+		t.Errorf("got %v", err)
+	}
+	text, _ := os.ReadFile(pids)
+	for _, pid := range strings.Fields(string(text)) {
+		if command, _ := os.ReadFile("/proc/" + pid + "/cmdline"); len(command) > 0 {
+			t.Errorf("process %s has outlived the run", pid)
+		}
+	}
+	if len(text) == 0 {
+		t.Error("no process has detached")
+	}
+}
+
+func TestWithoutSecrets(t *testing.T) {
+	a := replica.WithoutSecrets(&subjects.Application{
+		Command: []string{"app", "--secret-key", "-hunter1", "--password", "hunter2 hunter3", "-H", "Authorization: Bearer hunter4", "--use-token", "--kept",
+			"postgres://{user}:{password}@{address}", "--token={name}", "redis://:hunter5@{address}"},
+		Setup: `setup --api-key "hunter6 hunter7"; MYSQL_PWD=hunter8; ls`,
+	})
+	got := strings.Join(a.Command, " ") + a.Setup
+	if strings.Contains(got, "hunter") || !strings.Contains(got, "--kept postgres://{user}:{password}@{address} --token={name}") {
+		t.Errorf("got %s", got)
+	}
+}

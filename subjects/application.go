@@ -1,0 +1,32 @@
+package subjects
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+)
+
+// Application is an unmodified program of which only one replica may work at a time. Its commands may contain the
+// placeholders of docs/guides/singleton.md, such as {address}.
+type Application struct {
+	// Command is the executable of a replica, and its arguments.
+	Command []string `json:"command"`
+	// Work is a regular expression. Each line of output and each successful request that it matches is a unit of work.
+	// On Kubernetes it may be empty, which stands for writes other than to Leases, Events and reviews.
+	Work string `json:"work,omitempty"`
+	// Setup and Load are optional commands for sh. Setup runs before the replicas of each probe start, and Load
+	// beside them, again whenever it exits.
+	Setup string `json:"setup,omitempty"`
+	Load  string `json:"load,omitempty"`
+}
+
+// Validate returns an error if a has no command, or an invalid pattern.
+func (a *Application) Validate() error {
+	if len(a.Command) == 0 {
+		return errors.New("the application has no command")
+	}
+	if _, err := regexp.Compile(a.Work); err != nil {
+		return fmt.Errorf("the pattern of work: %w", err)
+	}
+	return nil
+}
