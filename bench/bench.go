@@ -62,7 +62,7 @@ func (t Target) Validate() error {
 
 // name returns the name of the lock for people: for a program, what it calls itself.
 func (t Target) name() string {
-	if t.scenario(1).ImpliesProcesses() {
+	if t.scenario(1).ImpliesProcesses() || t.Subject.Application != nil {
 		return cmp.Or(t.Subject.Summary, t.Subject.Name)
 	}
 	return t.Subject.Name

@@ -30,11 +30,13 @@ const (
 	Pause Failure = "pause"
 	// Restart stops the server for one and a half ttl, and starts it again.
 	Restart Failure = "restart"
+	// Terminate sends SIGTERM. It is only for an application.
+	Terminate Failure = "terminate"
 	// None leaves the holders alone, and counts how many lose their lock anyway: the false failovers.
 	None Failure = "none"
 )
 
-// Failures lists all failures.
+// Failures lists all failures of a lock.
 func Failures() []Failure {
 	return []Failure{Crash, Partition, PartitionRequests, PartitionReplies, Pause, Restart, None}
 }
@@ -75,6 +77,9 @@ const minParallel, maxParallel = 5, DefaultSamples / 8
 // Validate checks c without starting a server.
 func (c FailoverConfig) Validate() error {
 	const limit = 1000
+	if c.Subject.Application != nil {
+		return c.validateApplication()
+	}
 	if c.Parallel < 0 || c.Parallel > limit {
 		return fmt.Errorf("parallel %d is not between 1 and %d", c.Parallel, limit)
 	}
@@ -89,6 +94,9 @@ func Failover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 		return nil, err
 	}
 	b := newBenchmark(result.Failover, c.Target)
+	if c.Subject.Application != nil {
+		return b.finish(ctx, b.applicationFailover(ctx, c), func() string { return gapAnswer(b.Cells) })
+	}
 	err := b.failover(ctx, c, func(f Failure, faults Faults) []result.Label {
 		return slices.Concat([]result.Label{{Key: result.FailureLabel, Value: string(f)}}, conditions(c.Faults).labels(faults), leaseLabels(c.Target))
 	})

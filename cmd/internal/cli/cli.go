@@ -51,6 +51,19 @@ func ErrorLine(err error) string {
 	return line
 }
 
+// ErrorText is like ErrorLine, but keeps the lines of a program's output that follow "last output of".
+func ErrorText(err error) string {
+	head, _, quotes := strings.Cut(err.Error(), "\nlast output of ")
+	if !quotes {
+		return ErrorLine(err)
+	}
+	text := Line(head)
+	for line := range strings.Lines(redact.String(err.Error()[len(head)+1:])) {
+		text += "\n  " + Line(line)
+	}
+	return text
+}
+
 // Output wraps standard output and records the first write error.
 type Output struct {
 	w   io.Writer

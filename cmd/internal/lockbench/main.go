@@ -125,6 +125,6 @@ func exitCode(ctx context.Context, err error, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "lockbench: interrupted before there was a result")
 		return exitIncomplete
 	}
-	fmt.Fprintln(stderr, "lockbench:", cli.ErrorLine(err))
+	fmt.Fprintln(stderr, "lockbench:", cli.ErrorText(err))
 	return exitCannotRun
 }

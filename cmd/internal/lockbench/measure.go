@@ -65,7 +65,7 @@ func failoverCommand() *cobra.Command {
 	var faults faultFlags
 	var c bench.FailoverConfig
 	cmd := &cobra.Command{
-		Use:   "failover",
+		Use:   "failover [-- COMMAND...]",
 		Short: "Measure how long a failed holder blocks a lock",
 		Long: `Failover makes holders fail at random moments, and measures the time until a
 waiting client has the lock. The failures are:
@@ -76,13 +76,21 @@ waiting client has the lock. The failures are:
   partition-replies   only the replies to it are lost
   pause               its process is stopped
   restart             the server is down for 1.5 ttl
-  none                counts how often a healthy holder loses its lock` + faultHelp,
+  none                counts how often a healthy holder loses its lock` + faultHelp + `
+
+After --, an unmodified program runs as replicas, as in locksim probe, and the
+time is the gap in its work. Its failures are crash, partition, pause and
+terminate, which sends SIGTERM.`,
 		Example: `  lockbench failover
   lockbench failover --failures crash --latency 0,50ms,150ms
   lockbench failover --failures none --loss 5% --duration 10m
-  lockbench failover --backend redis --subject 'exec:python3 adapter.py'`,
-		Args: noArgs,
+  lockbench failover --backend redis --subject 'exec:python3 adapter.py'
+  lockbench failover --backend etcd --work '^tick' -- etcdctl lock {lock} ./job`,
+		Args: f.application.Args,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.application.Given() && !cmd.Flags().Changed("trials") {
+				c.Trials = 0
+			}
 			if err := positive(cmd, "ttl", "renew", "trials", "duration", "parallel"); err != nil {
 				return err
 			}
@@ -96,8 +104,9 @@ waiting client has the lock. The failures are:
 	f.registerSubject(fl)
 	f.registerLease(fl)
 	faults.register(fl)
+	f.application.Register(fl)
 	listVar(fl, &c.Failures, word[bench.Failure], "failures", "failures to measure (default crash,partition)")
-	fl.IntVar(&c.Trials, "trials", bench.DefaultSamples, "failovers per row")
+	fl.IntVar(&c.Trials, "trials", bench.DefaultSamples, fmt.Sprintf("failovers per row; %d for an application", bench.DefaultApplicationTrials))
 	fl.DurationVar(&c.Duration, "duration", 0,
 		fmt.Sprintf("time limit per row, even if trials are missing (default %d ttl)", bench.DefaultFailoverTTLs))
 	fl.IntVar(&c.Parallel, "parallel", 0, "number of locks that a holder has when it fails (default depends on the server's speed)")

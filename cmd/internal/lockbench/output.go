@@ -15,7 +15,9 @@ import (
 
 	"github.com/lockproof/lockproof/bench/report"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // outputFlags select where results are written.
@@ -121,6 +123,7 @@ func commandLine(cmd *cobra.Command) string {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch list, repeated := f.Value.(pflag.SliceValue); {
 		case f.Name == "out" || f.Name == "json" || f.Name == "verbose":
+		case f.Name == "setup" || f.Name == "load": // see applicationLine
 		case f.Value.Type() == "bool":
 			words = append(words, strings.TrimSuffix("--"+f.Name+"="+f.Value.String(), "=true"))
 		case repeated:
@@ -132,6 +135,21 @@ func commandLine(cmd *cobra.Command) string {
 		}
 	})
 	return strings.Join(words, " ")
+}
+
+// applicationLine returns the end of the command line for an application, without its secrets.
+func applicationLine(a *subjects.Application) (line string) {
+	a = replica.WithoutSecrets(a)
+	for _, flag := range [][2]string{{"setup", a.Setup}, {"load", a.Load}} {
+		if flag[1] != "" {
+			line += " --" + flag[0] + " " + quoted(flag[1])
+		}
+	}
+	line += " --"
+	for _, word := range a.Command {
+		line += " " + quoted(word)
+	}
+	return line
 }
 
 func quoted(s string) string {

@@ -26,6 +26,7 @@ type targetFlags struct {
 	subject, backend string
 	processes        bool
 	ttl, renew       time.Duration
+	application      lookup.ApplicationFlags
 	output           outputFlags
 }
 
@@ -63,6 +64,9 @@ func (f *targetFlags) find(ctx context.Context, name string) (subjects.Subject, 
 	if err := lookup.CheckBackend(f.backend); err != nil {
 		return subjects.Subject{}, err
 	}
+	if f.application.Given() {
+		return f.application.Subject(ctx, f.backend)
+	}
 	if f.processes && scenario.Simulated(f.backend) {
 		return subjects.Subject{}, errors.New("--processes needs a real server: select one with --backend")
 	}
@@ -82,11 +86,14 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 	if err := (*c).Validate(); err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, f.backend, lookup.SubjectFiles(f.subject)...)
+	out, err := f.output.open(cmd, f.backend, append(lookup.SubjectFiles(f.subject), f.application.Command...)...)
 	if err != nil {
 		return err
 	}
 	defer out.close()
+	if subject.Application != nil {
+		out.command += applicationLine(subject.Application)
+	}
 	status := out.status()
 	target.Progress = status.set
 	r, err := run(cmd.Context(), *c)

@@ -135,7 +135,7 @@ func exitCode(ctx context.Context, err error, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "locksim: interrupted before there was a result")
 		return exitUnknown
 	}
-	fmt.Fprintln(stderr, "locksim:", errorLine(err))
+	fmt.Fprintln(stderr, "locksim:", cli.ErrorText(err))
 	return exitCannotRun
 }
 

@@ -1,6 +1,7 @@
 package locksim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,13 +33,14 @@ type probeFlags struct {
 	baseline         string
 	updateBaseline   bool
 	only             []string
+	application      lookup.ApplicationFlags
 	output           outputFlags
 }
 
 func probeCommand() *cobra.Command {
 	var f probeFlags
 	cmd := &cobra.Command{
-		Use:   "probe",
+		Use:   "probe [-- COMMAND...]",
 		Short: "Try every fault at every request of a lock",
 		Long: `Probe runs every short sequence of a lock's calls. It then injects each fault at
 each of their requests: a delay, a lost reply, a pause, a crash, a clock jump
@@ -50,12 +52,15 @@ holder outliving its lease. A warning is a brief fault that costs a lease or
 blocks the lock. Both are reported, but do not fail the run.
 
 A baseline lists the IDs of known findings, one per line, so that only new
-ones fail the run.`,
+ones fail the run.
+
+` + lookup.ApplicationHelp,
 		Example: `  locksim probe --subject natslock
   locksim probe --backend redis --subject 'exec:python3 mylock.py'
+  locksim probe --backend etcd --work '^tick' -- etcdctl lock {lock} ./job
   locksim probe --subject natslock --only release/
   locksim probe --subject natslock --baseline known.txt --update-baseline`,
-		Args: namedArgs(),
+		Args: f.application.Args,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
@@ -68,6 +73,7 @@ ones fail the run.`,
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
 	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
 	fl.StringSliceVar(&f.only, "only", nil, "run only the probe with this `name`, or else those that begin with it; may be repeated")
+	f.application.Register(fl)
 	f.output.register(fl)
 	fl.Lookup("out").Usage = "run folder to write (default runs/SUBJECT-BACKEND-probe)"
 	fl.Lookup("verbose").Usage = "print every step of each finding, and the probes that were not reached"
@@ -84,6 +90,8 @@ func (f *probeFlags) validate() error {
 		return fmt.Errorf("--budget is %s and must not be negative", f.budget)
 	case f.budget > 0 && len(f.only) > 0:
 		return errors.New("--budget adds probes and --only selects some; give one of them")
+	case f.budget > 0 && f.application.Given():
+		return errors.New("--budget adds longer scripts, and an application has none")
 	case slices.Contains(f.only, ""):
 		return errors.New("--only is empty; give the name of a probe, or its beginning")
 	case f.updateBaseline && f.baseline == "":
@@ -115,14 +123,20 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
-	if err := lookup.CheckLinked(cmd.Context(), f.subject, f.backend); err != nil { // before any file is opened
+	var application subjects.Subject
+	var err error
+	if f.application.Given() {
+		application, err = f.application.Subject(cmd.Context(), f.backend)
+		f.subject = application.Name
+	}
+	if err := cmp.Or(err, lookup.CheckLinked(cmd.Context(), f.subject, f.backend)); err != nil { // before any file is opened
 		return err
 	}
 	c, err := f.config()
 	if err != nil {
 		return err
 	}
-	inputs := lookup.SubjectFiles(f.subject)
+	inputs := append(lookup.SubjectFiles(f.subject), f.application.Command...)
 	if f.baseline != "" {
 		inputs = append(inputs, f.baseline)
 	}
@@ -131,7 +145,7 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
-	summary, err := f.probe(cmd.Context(), c, out)
+	summary, err := f.probe(cmd.Context(), application, c, out)
 	if err != nil {
 		sections, err := interruptedSection(cmd.Context(), f.subject, f.backend, err)
 		if err != nil {
@@ -146,8 +160,12 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 	return out.finish([]report.Section{{Probes: summary}})
 }
 
-func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (*probe.Summary, error) {
+// probe probes application, or the subject of the flags if that is the zero value.
+func (f *probeFlags) probe(ctx context.Context, application subjects.Subject, c probe.Config, out *output) (*probe.Summary, error) {
 	s := scenario.Scenario{Subject: f.subject, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
+	if application.Application != nil {
+		return runProbes(ctx, application, s, c, out)
+	}
 	s.Processes = f.processes || s.ImpliesProcesses()
 	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, lookup.Trusted)
 	if err != nil {
@@ -201,7 +219,7 @@ func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenari
 // probeFolderName returns the default name of the folder for all probes of a lock. It omits the directories
 // in a command, to keep replay lines short.
 func probeFolderName(s scenario.Scenario) string {
-	words := strings.Fields(strings.TrimPrefix(s.Subject, scenario.CommandPrefix))
+	words := strings.Fields(strings.TrimPrefix(strings.TrimPrefix(s.Subject, scenario.CommandPrefix), scenario.ApplicationPrefix))
 	for i, word := range words {
 		words[i] = strings.TrimSuffix(filepath.Base(word), filepath.Ext(word))
 	}

@@ -44,7 +44,7 @@ func CheckLinked(ctx context.Context, subject, backendName string) error {
 	switch {
 	case k.Open == nil:
 		return handOver(ctx, "backend "+k.Name)
-	case !strings.HasPrefix(subject, scenario.CommandPrefix) && !strings.HasPrefix(subject, scenario.LibraryPrefix):
+	case !(scenario.Scenario{Subject: subject}).ImpliesProcesses() && !strings.HasPrefix(subject, scenario.ApplicationPrefix):
 		if _, err := registry.Find(subject); err != nil {
 			return nil // no reason to install anything: Subject reports it
 		}

@@ -1,0 +1,110 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// DefaultApplicationTrials bounds a median. Each trial of an application needs new processes.
+const DefaultApplicationTrials = 10
+
+func (c FailoverConfig) validateApplication() error {
+	if slices.ContainsFunc(c.Faults, func(f Faults) bool { return f != Faults{} }) || c.Parallel != 0 || c.Duration != 0 || c.RenewEvery != 0 {
+		return errors.New("an application is measured with its own settings and without further faults; only its failures and trials can be chosen")
+	}
+	return cmp.Or(
+		known("failure", c.Failures, []Failure{Crash, Partition, Pause, Terminate}), distinct("failure", c.Failures),
+		validateEffort("trials", cmp.Or(c.Trials, 1), 1), c.Subject.Application.Validate())
+}
+
+// applicationFailover adds a cell for each failure. A trial is a probe, whose seed decides the moment of the failure.
+func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
+	lab := &replica.Lab{Application: c.Subject.Application, Backends: c.Backends, Busy: probe.BusyHost()}
+	s := c.scenario(script.Roles)
+	c.progress("measuring the application")
+	calm, crash, err := probe.MeasureApplication(ctx, lab, s)
+	if err != nil {
+		return err
+	}
+	if crash == nil {
+		return errors.New("two replicas work without any fault, so there is no failover; see locksim probe")
+	}
+	b.Server = calm.Server
+	failures, m := c.Failures, calm.Scenario.Probe.Profile
+	if len(failures) == 0 {
+		failures = []Failure{Crash, Partition}[:min(2, 1+len(calm.Requests))]
+	}
+	for i, failure := range failures {
+		c.progress("%d of %d: %s", i+1, len(failures), failure)
+		s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: string(failure), Profile: m}
+		var t tally
+		var all sync.WaitGroup
+		errs, room := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials)), make(chan struct{}, lab.Workers(c.Backend))
+		for trial := range errs {
+			s := s
+			s.Seed = uint64(trial)
+			room <- struct{}{}
+			all.Go(func() {
+				defer func() { <-room }()
+				r, err := lab.Play(ctx, s)
+				errs[trial] = err
+				if err == nil {
+					t.addGap(ctx, r)
+				}
+			})
+		}
+		all.Wait()
+		err := cmp.Or(errs...)
+		b.addCell(&t, result.FailoverName, err != nil,
+			result.Label{Key: result.FailureLabel, Value: string(failure)}, result.Label{Key: result.TTLLabel, Value: humanize.Duration(replica.Params(s).TTL)})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addGap adds the time from the victim's last unit of work until its successor's first.
+func (t *tally) addGap(ctx context.Context, r *harness.Result) {
+	v := linearizability.Check(ctx, r.Params, r.History)
+	t.update(func() {
+		t.timed, t.stalled = t.timed+r.Params.End, t.stalled+r.Counters.Stalled
+		if slices.ContainsFunc(v.Symptoms, func(s linearizability.Symptom) bool { return s.Kind == linearizability.LateWork && s.Violates() }) {
+			t.overlaps++
+		}
+	})
+	var last int64
+	advances := r.Params.Profile.Work.Progress()
+	for _, e := range r.History {
+		if e.Client == script.Victim && e.Op == history.OpWork {
+			last = e.At
+		}
+		if advances(e) && e.Client != script.Victim {
+			t.add(time.Duration(e.At - last))
+			return
+		}
+	}
+	t.addStuck(r.Params.TTL)
+}
+
+func gapAnswer(cells []result.Cell) string {
+	if len(cells) == 0 {
+		return ""
+	}
+	failure := cells[0].Label(result.FailureLabel)
+	return fmt.Sprintf("Gap in the work (%s): %s.", failure, curve(cells, result.FailureLabel, failure))
+}

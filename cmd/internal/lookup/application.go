@@ -1,0 +1,102 @@
+package lookup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed/local"
+)
+
+// ApplicationHelp describes the command after "--".
+const ApplicationHelp = `After --, an unmodified program runs as replicas, of which only one may work.
+Each has its own proxy, which it finds in the usual variables, such as
+KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
+
+  {url} {address} {host} {port} {user} {password} {kubeconfig}   its server
+  {lock} {namespace} {shared}     names and a directory that the replicas share
+  {name} {dir} {free-port}        its own name, directory and port`
+
+// ApplicationFlags are the flags and arguments that describe an application.
+type ApplicationFlags struct{ subjects.Application }
+
+// Register registers the flags.
+func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
+	fl.StringVar(&f.Work, "work", "", "a `regexp` for the lines of output, or the requests, that are the program's work")
+	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server for the program")
+	fl.StringVar(&f.Load, "load", "", "a shell `command` that gives the program work; it is repeated when it exits")
+}
+
+// Args is a cobra.PositionalArgs that takes the arguments after "--" for the command.
+func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
+	f.Command = args
+	switch changed := cmd.Flags().Changed; {
+	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
+		return fmt.Errorf("%s takes no argument, but got %q; a program follows --", cmd.CommandPath(), args[0])
+	case len(args) == 0 && (cmd.ArgsLenAtDash() == 0 || changed("work") || changed("setup") || changed("load")):
+		return errors.New("--work, --setup and --load describe a program, which must follow --")
+	case len(args) > 0 && (changed("subject") || changed("processes")):
+		return errors.New("the program after -- is the subject; drop --subject and --processes")
+	}
+	return nil
+}
+
+// Given reports whether there is a command.
+func (f *ApplicationFlags) Given() bool { return len(f.Command) > 0 }
+
+// Subject returns the application as a subject for a backend. It clears this process's variable that would make the
+// backend a server of the user's: an application may write anywhere.
+func (f *ApplicationFlags) Subject(ctx context.Context, backendName string) (s subjects.Subject, err error) {
+	if err := f.Validate(); err != nil {
+		return s, err
+	}
+	if scenario.Simulated(backendName) {
+		return s, errors.New("an application needs a real server: select one with --backend")
+	}
+	if _, err := exec.LookPath(f.Command[0]); err != nil {
+		return s, fmt.Errorf("the program cannot be started: %w", err)
+	}
+	kind, _ := backend.Find(Live(), backendName) // CheckBackend reports an unknown one
+	if server, _ := local.FindKind(Servers(), kind.Server); server.Variable != "" {
+		err = os.Unsetenv(server.Variable)
+	}
+	words := replica.WithoutSecrets(&f.Application).Command
+	for len(words) > 1 && (words[0] == "env" || strings.Contains(words[0], "=")) {
+		words = words[1:]
+	}
+	name := filepath.Base(words[0])
+	if len(words) > 1 && !strings.HasPrefix(words[1], "-") && !strings.ContainsAny(words[1], " {=:") {
+		name += " " + filepath.Base(words[1])
+	}
+	s = subjects.Subject{Name: scenario.ApplicationPrefix + name, Summary: name, Application: &f.Application}
+	s.Source = s.Name
+	if err != nil {
+		return s, err
+	}
+	return s, CheckLinked(ctx, s.Name, backendName)
+}
+
+// StoredApplication is like ApplicationFlags.Subject, for the application of a scenario.
+func StoredApplication(ctx context.Context, a *subjects.Application, backendName string, t Trust) (subjects.Subject, error) {
+	commands := slices.DeleteFunc([]string{strings.Join(a.Command, " "), a.Setup, a.Load}, func(c string) bool { return c == "" })
+	if t == Untrusted {
+		return subjects.Subject{}, fmt.Errorf("the scenario starts the programs %q; allow that with --allow-exec", commands)
+	}
+	if strings.Contains(strings.Join(commands, " "), redact.Mask) {
+		return subjects.Subject{}, errors.New("a secret was removed from the scenario's command; run locksim probe again, with --only")
+	}
+	return (&ApplicationFlags{*a}).Subject(ctx, backendName)
+}
