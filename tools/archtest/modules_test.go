@@ -72,6 +72,7 @@ var modules = []requirements{
 		"it models a user's repository"},
 	{"examples/leaderelection", []string{module, "k8s.io/", "github.com/go-logr/logr"}, nil, "it uses an unmodified client library",
 		"it models a user's repository"},
+	{"examples/singleton", []string{module, module + "/backends/redis", "github.com/redis/"}, nil, "a user of one store gets one SDK", "it models a user's repository"},
 	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it models a user's repository"},
 	{"examples/redislocks", []string{module, "github.com/bsm/redislock", "github.com/go-redsync/", "github.com/redis/"}, nil, "two lock libraries as they are",
 		"it models a user's repository"},
