@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -23,7 +24,7 @@ var escape = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
 // caller must call Kill.
 func StartProgram(command, env []string, onLine func(string)) (*Process, error) {
 	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{}), mark: child.Mark(1<<30 + rand.Uint32N(1<<30))}
-	p.cmd.Env = append(env[:len(env):len(env)], p.mark.Variable())
+	p.cmd.Env = slices.Concat(env, []string{p.mark.Variable()})
 	setProcessGroup(p.cmd)
 	ours, theirs, err := child.OpenTerminal(p.cmd)
 	if err != nil {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -9,7 +10,7 @@ import (
 
 func TestLease(t *testing.T) {
 	overHTTP := func(path, body string) time.Duration {
-		r := httptest.NewRequest("PUT", path, nil)
+		r := httptest.NewRequest(http.MethodPut, path, nil)
 		return apiOf(r).request(r, []byte(body)).Lease
 	}
 	redis := func(text string) time.Duration { return command(strings.Fields(text)).Lease }

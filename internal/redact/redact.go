@@ -91,7 +91,7 @@ func (r *Redactor) AddCommand(line string) {
 	for _, m := range argumentName.FindAllStringSubmatchIndex(line, -1) {
 		name, value := line[m[2]:m[3]], argumentValue.FindStringSubmatch(line[m[1]:])
 		named := (line[m[4]] == '=' || name[0] == '-') && secretVariable.MatchString(strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name)))
-		if value != nil && !strings.HasPrefix(value[3], "--") && (named || name == "Bearer" || name == "Basic") {
+		if len(value) > 3 && !strings.HasPrefix(value[3], "--") && (named || name == "Bearer" || name == "Basic") {
 			r.Add(value[1] + value[2] + value[3])
 		}
 	}
