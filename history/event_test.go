@@ -14,12 +14,13 @@ import (
 func validEvents() map[string]history.Event {
 	all := map[string]history.Event{}
 	for ops, phases := range map[string][]history.Phase{
-		"acquire renew release inspect close tasks": {history.Invoke, history.OK, history.Fail, history.Info},
-		"expire lost resume crash give-up tamper":   {history.Info},
-		"delay cut pause skew outage breach stall":  {history.Invoke, history.OK},
-		"extend reenter leave downgrade repeat":     {history.Invoke, history.OK, history.Fail, history.Info},
-		"start request cancel skip":                 {history.Info},
-		"ask load":                                  {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
+		"acquire renew release inspect close tasks":          {history.Invoke, history.OK, history.Fail, history.Info},
+		"expire lost resume crash give-up tamper":            {history.Info},
+		"delay cut pause skew outage breach stall terminate": {history.Invoke, history.OK},
+		"extend reenter leave downgrade repeat":              {history.Invoke, history.OK, history.Fail, history.Info},
+		"claim exit":                                         {history.OK, history.Fail, history.Info},
+		"start request cancel work output skip":              {history.Info},
+		"ask load":                                           {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
 	} {
 		for _, name := range strings.Fields(ops) {
 			for _, phase := range phases {
@@ -60,8 +61,8 @@ func TestValidateOptionalFields(t *testing.T) {
 		"Since=1":        "acquire ok,renew ok,ask,lost",
 		"Until=1":        "acquire info,renew info,release info",
 		"Fenced":         "read,write",
-		"Value=1":        "read,write,ask,load,store,acquire fail",
-		"Value=1 Mode=1": "read,write,ask,load,store,acquire fail,acquire ok",
+		"Value=1":        "read,write,ask,load,store,request,claim,acquire fail",
+		"Value=1 Mode=1": "read,write,ask,load,store,request,claim,acquire fail,acquire ok",
 		"Requests=1":     calls("ok") + calls("fail") + calls("info"),
 		"Refused":        calls("fail") + calls("info"),
 		"Held":           "acquire fail,acquire info",
@@ -133,7 +134,7 @@ func TestEventString(t *testing.T) {
 
 func TestConstantStrings(t *testing.T) {
 	got := fmt.Sprint(history.OpSkip, history.OpSkip+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
-	if want := "skip op(34) info phase(5) exclusive shared held proof(3)"; got != want {
+	if want := "skip op(39) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -175,4 +176,4 @@ func TestEventTextCoversEveryOp(t *testing.T) {
 }
 
 // ofWorld lists the operations of probes that are no calls.
-const ofWorld = "delay cut pause skew outage breach stall start request skip"
+const ofWorld = "delay cut pause skew outage breach stall start request skip work output claim terminate exit"
