@@ -76,7 +76,8 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	}
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
 	each := min(crash.Counters.Wall*3/2, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
-	workers := min(e.workers(harness.Fresh), int(e.window.first))
+	workers := e.workers(harness.Fresh)
+	e.window.size, e.window.first = float64(workers), float64(workers) // the Lab admits probes by the host's load
 	waves := time.Duration((len(e.entries)+workers-1)/workers + 1)
 	e.notify(fmt.Sprintf("%s will take about %s, or longer on a busy host. If the program has a lease, a shorter one saves time.",
 		humanize.Counted(len(e.entries), "probe"), (waves * each).Round(10*time.Second)))
