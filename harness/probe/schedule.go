@@ -245,7 +245,8 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int, at h
 		if stored := e.store(x, r, err); stored != nil || err != nil {
 			return stored
 		}
-		if len(r.Verdict.Symptoms) > 0 && !e.simulated() {
+		// A confirmation of an application takes as long as one wave of its probes, and would only prolong the last.
+		if len(r.Verdict.Symptoms) > 0 && !e.simulated() && (e.replicas == nil || len(entries) > workers) {
 			return e.confirm(ctx, false)
 		}
 		return nil
