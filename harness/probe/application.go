@@ -75,7 +75,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		return err
 	}
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
-	each := min(crash.Counters.Wall*3/2, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
+	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
 	workers := e.workers(harness.Fresh)
 	e.window.size, e.window.first = float64(workers), float64(workers) // the Lab admits probes by the host's load
 	waves := time.Duration((len(e.entries)+workers-1)/workers + 1)

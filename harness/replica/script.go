@@ -86,8 +86,14 @@ func (lab *Lab) Play(ctx context.Context, s scenario.Scenario) (*harness.Result,
 		if lab.memory.Load() == 0 {
 			lab.memory.Store(child.Memory(child.Tree(os.Getpid())[1:]))
 		}
+		// A program that worked at first may fail to start for lack of CPU time. That decides nothing.
+		starved := errors.Is(p.err, harness.ErrSetup) && p.probe.Profile.Takeover > 0 && w.stalls.Since(0) > w.now()/3
+		if starved {
+			w.note(history.Event{Op: history.OpSkip, Phase: history.Info, Detail: "the host was so busy that a replica did not start"})
+			p.err = nil
+		}
 		r = w.record()
-		if f.Name != "" && !p.fired.Load() {
+		if f.Name != "" && !p.fired.Load() && !starved {
 			r.Outcome.Status = harness.ProbeNotReached
 		}
 	}
