@@ -3,6 +3,7 @@ package probe
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -31,25 +32,39 @@ func MeasureApplication(ctx context.Context, lab *replica.Lab, s scenario.Scenar
 	}
 	m := &calm.Scenario.Probe.Profile
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: replica.Crash, Profile: *m}
-	if crash, err = lab.Play(ctx, s); err != nil {
-		return nil, nil, err
+	for range retries {
+		if crash, err = lab.Play(ctx, s); err != nil {
+			return nil, nil, err
+		}
+		judge(ctx, crash)
+		if takeover, crashed := measureTakeover(m.Work, crash.History); crashed {
+			m.Takeover, m.Permanent = cmp.Or(takeover, max(s.TTL, m.Lease)), takeover == 0
+			m.Lease = cmp.Or(m.Lease, m.Takeover)
+			return calm, crash, nil
+		}
 	}
-	judge(ctx, crash)
-	// The lease began with the victim's last request.
+	return nil, nil, errors.New("the leader kept losing its lock before it could be killed; if the host is busy, give it a longer lease")
+}
+
+// measureTakeover returns the time from the victim's last request, with which its lease began, until a successor got
+// on. That is 0 if none did. crashed is false if the victim had ceased to lead before it was killed.
+func measureTakeover(work history.Work, h history.Events) (takeover scenario.Duration, crashed bool) {
 	var renewed int64
-	m.Takeover, m.Permanent = max(s.TTL, m.Lease), true
-	advances := m.Work.Progress()
-	for _, e := range crash.History {
-		if e.Client == script.Victim && (e.Op == history.OpRequest || renewed == 0 && e.Op == history.OpExit) {
+	advances := work.Progress()
+	for _, e := range h {
+		switch victim, advanced := e.Client == script.Victim, advances(e); {
+		case victim && e.Op == history.OpRequest:
 			renewed = e.At
-		}
-		if advances(e) && e.Client != script.Victim {
-			m.Takeover, m.Permanent = max(1, scenario.Duration(e.At-renewed)), false
-			break
+		case victim && e.Op == history.OpExit && !crashed:
+			if e.Phase != history.Info {
+				return 0, false
+			}
+			renewed, crashed = cmp.Or(renewed, e.At), true
+		case !victim && advanced:
+			return max(1, scenario.Duration(e.At-renewed)), crashed
 		}
 	}
-	m.Lease = cmp.Or(m.Lease, m.Takeover)
-	return calm, crash, nil
+	return 0, crashed
 }
 
 // probeApplication is like probe, for an application.

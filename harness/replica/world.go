@@ -77,8 +77,8 @@ type replica struct {
 	wanted  atomic.Bool
 	process atomic.Pointer[live.Process]
 	due     time.Duration
-	killed  atomic.Bool
-	output  string // of its last process
+	killed  atomic.Pointer[time.Time] // when its process was, or nil
+	output  string                    // of its last process
 
 	// Guarded by world.mu. progress is the time of its last unit of work, or of its exit if that counts as one.
 	units, lines, exits int
@@ -256,7 +256,7 @@ func (w *world) start(r *replica) error {
 	if err != nil {
 		return setupError("%v", err)
 	}
-	r.killed.Store(false)
+	r.killed.Store(nil)
 	r.process.Store(p)
 	if r.index != load {
 		w.stalls.Add(p)
@@ -268,7 +268,7 @@ func (w *world) start(r *replica) error {
 func (r *replica) kill() {
 	r.wanted.Store(false)
 	if p := r.process.Load(); p != nil {
-		r.killed.Store(true)
+		r.killed.Store(new(time.Now()))
 		p.Kill()
 	}
 }
@@ -300,8 +300,8 @@ func (w *world) supervise() error {
 			continue
 		}
 		e := history.Event{Op: history.OpExit, Phase: history.OK, Client: r.index, Detail: "exits"}
-		if r.killed.Load() && p.Result() != nil {
-			e.Phase, e.Detail = history.Info, "is killed"
+		if killed := r.killed.Load(); killed != nil && p.Result() != nil {
+			e.At, e.Phase, e.Detail = int64(killed.Sub(w.began)), history.Info, "is killed"
 		} else if p.Result() != nil {
 			e.Phase, e.Detail = history.Fail, "exits: "+p.Result().Error()
 		}
