@@ -105,8 +105,11 @@ func (c *probeCheck) worksWithinLease() {
 func (c *probeCheck) lateWork(s Symptom, stint Stint, hadToEnd, last time.Duration, reason string) {
 	from := max(hadToEnd, stint.From())
 	s.Kind, s.Client, s.At = LateWork, stint.Client, last
+	single := len(stint.Units) == 1 && !slices.ContainsFunc(c.x.h, func(e history.Event) bool {
+		return e.Op == history.OpWork && e.Client == stint.Client && int64(hadToEnd) < e.At && e.At < int64(last)
+	})
 	for _, f := range c.faults {
-		if f.op == history.OpDelay && f.client == stint.Client && f.overlaps(hadToEnd, hadToEnd) && len(stint.Units) == 1 {
+		if f.op == history.OpDelay && f.client == stint.Client && f.overlaps(hadToEnd, hadToEnd) && single {
 			s.Limitation = true
 		}
 		if f.op != history.OpPause || f.client != stint.Client || f.from < stint.started || f.from > hadToEnd || f.to > last {

@@ -75,6 +75,7 @@ func TestWork(t *testing.T) {
 		{name: "the pause of a standby", history: "1 work 1 9; 0 pause 2 5; 0 work 5.1 9", want: "c0 late-work violation"},
 		{name: "a unit under way in a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6", want: "c0 stale-holder limitation"},
 		{name: "two units after a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6 6.15", want: "c0 late-work violation"},
+		{name: "two units far apart in a delay", history: "0 work 1 2; 0 delay 2 12; 1 work 5 14; 0 work 6; 0 work 10", want: "c0 late-work violation, c0 stale-holder limitation"},
 		{name: "past its lease", history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9; 1 work 6 9", want: "c0 late-work violation"},
 		{name: "within its lease", history: "0 request 1 3; 0 work 1 4; 0 cut 2 9; 1 work 6 9"},
 		{name: "perhaps renewed", history: "0 request 1 3; 0 request 2; 0 work 1 4.5"},

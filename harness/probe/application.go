@@ -203,10 +203,10 @@ func applicationMechanism(p script.Probe, s linearizability.Symptom) mechanism {
 	if s.Kind == linearizability.StaleHolder || s.Kind == linearizability.Overwrite {
 		return mechanism{lockCall, anyFault, s.Kind}
 	}
-	f, _ := replica.FaultOf(p)                                                               // it has run
 	if s.Kind == linearizability.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0) { // every fault shows that
 		return mechanism{lockCall, anyFault, s.Kind}
 	}
+	f, _ := replica.FaultOf(p) // it has run
 	return mechanism{cmp.Or(p.Point.Step, p.Script), f.Trigger, s.Kind}
 }
 

@@ -81,7 +81,8 @@ func (lab *Lab) Play(ctx context.Context, s scenario.Scenario) (*harness.Result,
 	p.started = sync.OnceFunc(func() { lab.starting.Add(-1) })
 	defer p.started()
 	var r *harness.Result
-	if p.err = cmp.Or(ctx.Err(), w.open(ctx, lab.Backends, f)); p.err == nil {
+	p.err = w.open(ctx, lab.Backends, f)
+	if p.err == nil {
 		p.play()
 		if lab.memory.Load() == 0 {
 			lab.memory.Store(child.Memory(child.Tree(os.Getpid())[1:]))
