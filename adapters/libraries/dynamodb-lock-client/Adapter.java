@@ -5,7 +5,6 @@ import com.amazonaws.services.dynamodbv2.AmazonDynamoDBLockClient;
 import com.amazonaws.services.dynamodbv2.AmazonDynamoDBLockClientOptions;
 import com.amazonaws.services.dynamodbv2.LockItem;
 import com.amazonaws.services.dynamodbv2.model.LockCurrentlyUnavailableException;
-import com.amazonaws.services.dynamodbv2.util.LockClientUtils;
 import java.net.URI;
 import java.time.Duration;
 import java.util.Optional;
@@ -48,10 +47,10 @@ public class Adapter extends Lockproof<LockItem> {
     }
   }
 
-  /** The time until isExpired, which the documentation says to call before each operation. */
+  /** The documentation says to call isExpired before each operation. */
   @Override
-  protected Duration remaining(LockItem lock) {
-    return Duration.ofMillis(lock.getLookupTime() + lock.getLeaseDuration() - LockClientUtils.INSTANCE.millisecondTime());
+  protected boolean isValid(LockItem lock) {
+    return !lock.isExpired();
   }
 
   @Override

@@ -20,7 +20,6 @@ class GitRemoteS3(lockproof.Adapter):
         self.remote = S3Remote("s3", None, self.env.namespace, "repo")
 
     def try_acquire(self, call):
-        call.valid_for(self.env.ttl)
         try:
             return self.remote.acquire_lock(call.key)
         except botocore.exceptions.ClientError as e:

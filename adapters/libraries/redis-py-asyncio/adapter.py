@@ -33,7 +33,6 @@ class AsyncLock(lockproof.Adapter):
     def try_acquire(self, call):
         lock = self.redis.lock(call.key, timeout=self.env.ttl)
         lock.call = call
-        call.valid_for(self.env.ttl)
         return lock if run(lock.acquire(blocking=False)) else None
 
     def is_valid(self, lock):

@@ -16,7 +16,6 @@ class RedisPy(lockproof.Adapter):
 
     def try_acquire(self, call):
         lock = Lock(self.redis, call.key, timeout=self.env.ttl)
-        call.valid_for(self.env.ttl)
         return lock if lock.acquire(blocking=False) else None
 
     if hasattr(Lock, "owned"):  # not in 3.0 and earlier

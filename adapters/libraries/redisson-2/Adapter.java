@@ -29,7 +29,6 @@ public class Adapter extends Lockproof<RLock> {
 
   @Override
   protected RLock reenter(RLock lock, Call call) throws InterruptedException {
-    call.validFor(env.ttl);
     return lock.tryLock(0, env.ttl.toMillis(), MILLISECONDS) ? lock : null;
   }
 

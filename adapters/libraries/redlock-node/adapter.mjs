@@ -1,4 +1,5 @@
 // Redlock, of the npm package redlock: a fixed lease on a majority of Redis servers.
+// The argument "expiration" takes that field of a lock as its deadline. The README does not describe it.
 
 import { run } from './lockproof.cjs'
 
@@ -24,7 +25,7 @@ run({
 
   tryAcquire: call => once.acquire([call.key], call.env.ttl).catch(refused),
   acquire: call => retrying.acquire([call.key], call.env.ttl).catch(refused),
-  remaining: lock => lock.expiration - Date.now(),
+  remaining: process.argv.includes('expiration') && (lock => lock.expiration - Date.now()),
   release: lock => once.release(lock),
   disconnect: () => servers.forEach(server => server.disconnect()),
 })

@@ -30,7 +30,6 @@ public class Adapter extends Lockproof<SimpleLock> {
 
   @Override
   protected SimpleLock tryAcquire(Call call) {
-    call.validFor(env.ttl);
     return provider.lock(new LockConfiguration(Instant.now(), call.key, env.ttl, Duration.ZERO)).orElse(null);
   }
 

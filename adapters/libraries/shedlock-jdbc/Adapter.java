@@ -23,7 +23,6 @@ public class Adapter extends Lockproof<SimpleLock> {
 
   @Override
   protected SimpleLock tryAcquire(Call call) {
-    call.validFor(env.ttl);
     return provider.lock(new LockConfiguration(call.key, env.ttl, Duration.ZERO)).orElse(null);
   }
 

@@ -27,7 +27,6 @@ public class Adapter extends Lockproof<Lock> {
     if (!lock.tryLock()) {
       return null;
     }
-    call.validFor(env.ttl);
     return lock;
   }
 

@@ -17,7 +17,6 @@ class Walrus(lockproof.Adapter):
 
     def try_acquire(self, call):
         lock = self.db.lock(call.key, ttl=self.env.ttl_ms)
-        call.valid_for(self.env.ttl)
         return lock if lock.acquire(block=False) else None
 
     def acquire(self, call):

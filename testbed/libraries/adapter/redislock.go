@@ -20,38 +20,18 @@ type redislockLock struct {
 	stop func()
 }
 
-// timedRetry is a RetryStrategy that records when the next attempt begins at the earliest. The library
-// does not track the expiry of a lock, so the adapter counts it from then.
-type timedRetry struct {
-	redislock.RetryStrategy
-	attempt time.Time
-}
-
-func (r *timedRetry) NextBackoff() time.Duration {
-	backoff := r.RetryStrategy.NextBackoff()
-	r.attempt = time.Now().Add(backoff)
-	return backoff
-}
-
 func redislockAdapter() lockproof.Adapter[redislockLock] {
 	var client *redis.Client
 	var locks *redislock.Client
 	obtain := func(ctx context.Context, call *lockproof.Call, strategy redislock.RetryStrategy) (redislockLock, error) {
 		ctx, cancel := context.WithTimeout(ctx, obtainTimeout)
 		defer cancel()
-		retry := &timedRetry{strategy, time.Now()}
-		lock, err := locks.Obtain(ctx, redisKey(call), call.TTL, &redislock.Options{RetryStrategy: retry})
+		lock, err := locks.Obtain(ctx, redisKey(call), call.TTL, &redislock.Options{RetryStrategy: strategy})
 		if err != nil {
 			return redislockLock{}, translate(err, redislock.ErrNotObtained, lockproof.ErrHeld)
 		}
-		call.ValidSince(retry.attempt, call.TTL)
 		return redislockLock{lock, renewEvery(call, func(ctx context.Context) error {
-			sent := time.Now()
-			err := lock.Refresh(ctx, call.TTL, nil)
-			if err == nil {
-				call.ValidSince(sent, call.TTL)
-			}
-			return translate(err, redislock.ErrNotObtained, lockproof.ErrLost)
+			return translate(lock.Refresh(ctx, call.TTL, nil), redislock.ErrNotObtained, lockproof.ErrLost)
 		})}, nil
 	}
 	return lockproof.Adapter[redislockLock]{
