@@ -32,6 +32,8 @@ type row struct {
 	Language string `json:"language"`
 	Backend  string `json:"backend"`
 	Adapter  string `json:"adapter"`
+	// Application reports that the row is for a whole program, which is judged by its work.
+	Application bool `json:"application,omitempty"`
 	// Digest identifies what was tested: the packages, the ttl, and the source of an external adapter.
 	Digest string `json:"digest"`
 	Usage  string `json:"usage"`
@@ -64,6 +66,7 @@ type probeResult struct {
 	TTL       time.Duration `json:"ttl_ns"`
 	Seconds   float64       `json:"wall_seconds"`
 	Planned   int           `json:"planned"`
+	Covered   string        `json:"covered,omitempty"`
 	Findings  []finding     `json:"findings"`
 	NotTested []struct {
 		What string `json:"what"`
@@ -110,7 +113,8 @@ func load(root string, locks []lock) (*card, error) {
 	for _, l := range locks {
 		r := &row{
 			ID: l.id, Title: l.title, Package: l.library.name, Version: l.version.number, Language: l.library.registry.language,
-			Backend: l.library.backend, Adapter: l.adapterPath(), Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
+			Backend: l.library.backend, Adapter: l.adapterPath(), Application: l.application != "",
+			Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
 		}
 		r.current, err = l.digest(root)
 		if err != nil {
@@ -125,20 +129,28 @@ func load(root string, locks []lock) (*card, error) {
 	return c, nil
 }
 
-// begin returns the steps to run if the given ones are asked for. If the lock has changed since it was
-// measured, it drops the results and returns all steps, so that a row never mixes two adapters.
-func (r *row) begin(stepNames []string) []string {
-	if len(stepNames) == 0 || r.Digest == r.current {
-		return stepNames
+// begin drops the results of a lock that has changed since it was measured, so that a row never mixes two adapters.
+func (r *row) begin() {
+	if r.Digest != r.current {
+		r.Digest, r.Probe, r.Reproduced, r.Acquire, r.Failover = r.current, nil, nil, nil, nil
 	}
-	r.Digest, r.Probe, r.Reproduced, r.Acquire, r.Failover = r.current, nil, nil, nil, nil
-	return allSteps
+}
+
+// has reports whether the row has the whole result of a step.
+func (r *row) has(step string) bool {
+	switch step {
+	case "probe":
+		return r.Probe != nil
+	case "confirm":
+		return len(r.Shown()) == len(r.Bugs)
+	}
+	return !r.Timed() || r.Acquire != nil && r.Failover != nil
 }
 
 func (l lock) digest(root string) (_ string, err error) {
 	var adapter []byte
 	if l.subject == "" {
-		adapter, err = os.ReadFile(filepath.Join(root, l.library.adapterFile()))
+		adapter, err = os.ReadFile(filepath.Join(root, l.adapterPath()))
 	}
 	sum := sha256.Sum256(fmt.Appendln(adapter, l.subject, l.library.name, l.library.requires,
 		l.library.backend, l.version, l.version.requires, l.ttl))
@@ -148,6 +160,8 @@ func (l lock) digest(root string) (_ string, err error) {
 // adapterPath returns the place of the lock's adapter in the repository.
 func (l lock) adapterPath() string {
 	switch {
+	case l.application != "":
+		return applicationScript
 	case l.subject == "":
 		return l.library.adapterFile()
 	case l.subject == "reference":
@@ -199,6 +213,10 @@ func (r *row) Missed() []bug {
 
 // Model reports whether the row is for a model of a library, and not for code that anybody uses.
 func (r *row) Model() bool { return r.Backend == simulator }
+
+// Timed reports whether the row has benchmarks. A model's times would be those of the simulator, and an
+// application has no acquire to time.
+func (r *row) Timed() bool { return !r.Model() && !r.Application }
 
 // InModel returns the violations of a model.
 func (r *row) InModel() []finding {

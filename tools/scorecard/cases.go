@@ -144,8 +144,8 @@ var cases = []realBug{
 	{
 		id:      "R8",
 		library: library{adapter: "redlock-node", registry: npm, name: "redlock", requires: ioredis5, backend: "redis"},
-		broken:  version{number: "5.0.0-beta.2", requires: []string{"node-abort-controller@3.1.1"}},
-		fixed:   version{number: "4.2.0", requires: []string{"bluebird@3.7.2"}},
+		broken:  version{number: "5.0.0-beta.2", option: "expiration", requires: []string{"node-abort-controller@3.1.1"}},
+		fixed:   version{number: "4.2.0", option: "expiration", requires: []string{"bluebird@3.7.2"}},
 		summary: "A lock's expiry counts from the first attempt, so after a wait it is granted already expired. The fix was never released; version 4 is right.",
 		reports: []string{"https://github.com/mike-marcacci/node-redlock/issues/296"},
 		want:    []string{"lock/any/expired-grant"},
@@ -326,7 +326,7 @@ var cases = []realBug{
 	},
 	{
 		id:      "R24",
-		library: library{adapter: "consul", registry: goModules, name: "github.com/hashicorp/consul/api", backend: "consul"},
+		library: consulAPI,
 		broken:  version{number: "v1.34.5"},
 		summary: "A holder that is cut off is not told of the loss for minutes.",
 		reports: []string{"https://github.com/hashicorp/consul/issues/18271"},
@@ -335,7 +335,7 @@ var cases = []realBug{
 	},
 	{
 		id:      "R25",
-		library: library{adapter: "git-remote-s3", registry: pyPI, name: "git-remote-s3", requires: boto3, backend: "s3"},
+		library: gitRemoteS3,
 		broken:  version{number: "0.4.2"},
 		summary: "A put that is repeated is refused by its own lock, which then stays for a lease.",
 		reports: []string{"https://github.com/awslabs/git-remote-s3/pull/67"},

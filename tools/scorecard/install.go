@@ -71,6 +71,11 @@ var (
 			}, nil
 		},
 	}
+	// programs has the applications, which examples/singleton/run.sh installs.
+	programs = &registry{
+		script: []string{"python3"},
+		fetch:  func(context.Context, string, []string) error { return nil },
+	}
 	goModules = &registry{
 		name: "Go", language: "Go", kit: "go/lockproof/lockproof.go", adapter: "main.go", pin: "@",
 		script: []string{"env", "GOWORK=off", "go", "run", "-mod=mod"},
@@ -111,7 +116,7 @@ func (w *workspace) fetch(ctx context.Context, l library, v version) (string, er
 	r, dir := l.registry, filepath.Join(w.cache, l.adapter+"-"+v.number)
 	packages := slices.Concat([]string{l.name + r.pin + v.number}, l.requires, v.requires)
 	return dir, unlessDone(filepath.Join(dir, ".fetched"), fmt.Sprintln(packages), func() error {
-		fmt.Fprintf(os.Stderr, "installing %s from %s\n", packages[0], r.name)
+		fmt.Fprintf(os.Stderr, "installing %s\n", filepath.Base(dir))
 		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
 			return err
 		}

@@ -33,6 +33,8 @@ type lock struct {
 	// subject is the value of --subject for a lock that is linked into the commands. Its library is
 	// installed only for the scripts.
 	subject string
+	// application is the name of an unmodified program in examples/singleton/run.sh, which has no adapter.
+	application string
 	// ttl is the value of --ttl for the probes, if the library or its server cannot have the default.
 	ttl string
 	// only has the values of --only, if not all probes are run.
@@ -56,7 +58,7 @@ type bug struct {
 	Status status `json:"status"`
 	Source string `json:"source,omitempty"`
 	Note   string `json:"note,omitempty"`
-	// Report is a file in results/bug-reports. Every undocumented bug has one.
+	// Report is a file in results/bug-reports. Every bug has one.
 	Report string `json:"report,omitempty"`
 }
 
@@ -68,7 +70,7 @@ const (
 	undocumented status = "undocumented" // we found it in neither
 )
 
-var locks = slices.Concat(javaLocks, pythonLocks, nodeLocks, goLocks, referenceLocks(), modelLocks)
+var locks = slices.Concat(javaLocks, pythonLocks, nodeLocks, goLocks, referenceLocks(), applications, modelLocks)
 
 // referenceLocks returns the rows of package lock.
 func referenceLocks() []lock {
@@ -78,8 +80,7 @@ func referenceLocks() []lock {
 			id: "lockproof-" + backend, title: "Lockproof", subject: "reference",
 			library: library{registry: goModules, backend: backend},
 			version: version{number: "unreleased"},
-			usage: "The reference lock with its defaults, and one process for each client. " +
-				"Unlike the other rows it declares promises, which add checks.",
+			usage:   "The reference lock with its defaults. Unlike the other rows it declares promises, which add checks.",
 		})
 	}
 	return rows

@@ -1,7 +1,7 @@
 package main
 
 // The versions of the rows with a subject must be those in testbed/go.mod.
-var goLocks = []lock{clientGo, redsync, etcdMutex, redislock}
+var goLocks = []lock{clientGo, redsync, etcdMutex, redislock, consul, flock}
 
 var goRedis = []string{"github.com/redis/go-redis/v9@v9.23.0"}
 
@@ -93,6 +93,23 @@ var redislock = lock{
 	library: library{adapter: "redislock", registry: goModules, name: "github.com/bsm/redislock", requires: goRedis, backend: "redis"},
 	version: version{number: "v0.10.0"},
 	usage: "`Obtain` with a linear backoff, and `Refresh` every third of the lease, as in the README's watchdog. " +
-		"The library leaves the expiry to its caller, so the holder stops one ttl after it sent its last successful request.",
+		"It has no deadline, so the holder stops when a refresh is refused, or has failed for a lease.",
 	docs: "https://github.com/bsm/redislock#external-watchdog",
+}
+
+var consulAPI = library{adapter: "consul", registry: goModules, name: "github.com/hashicorp/consul/api", backend: "consul"}
+
+var consul = lock{
+	id: "consul", title: "Consul api.Lock", library: consulAPI,
+	version: version{number: "v1.35.0"},
+	usage:   "A `Lock` with its own session for each acquire. The holder stops when the channel that `Lock` returns is closed.",
+	docs:    "https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock",
+}
+
+var flock = lock{
+	id: "flock", title: "gofrs/flock",
+	library: library{adapter: "flock", registry: goModules, name: "github.com/gofrs/flock", backend: "none"},
+	version: version{number: "v0.13.2"},
+	usage:   "A `Flock` for each acquire, exclusive or shared. A waiter polls.",
+	docs:    "https://pkg.go.dev/github.com/gofrs/flock",
 }

@@ -23,10 +23,16 @@ var javaLocks = []lock{
 		}},
 	},
 	{
+		id: "redisson-read-write", title: "Redisson read-write lock", library: redisson,
+		version: version{number: "4.8.0", option: "read-write"},
+		usage:   "`RReadWriteLock`, used like the `RLock` above. A writer may also take the read lock, and downgrade to it.",
+		docs:    "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock",
+	},
+	{
 		id: "dynamodb-lock-client", title: "Amazon DynamoDB Lock Client",
 		library: dynamoDBLockClient,
 		version: version{number: "1.4.0"},
-		usage: "Heartbeats in the background, a session monitor as the loss signal, and the deadline that `isExpired` uses. " +
+		usage: "Heartbeats in the background, a session monitor as the loss signal, and `isExpired` before each use. " +
 			"A try sets `shouldSkipBlockingWait`.",
 		docs: "https://github.com/awslabs/amazon-dynamodb-lock-client/blob/master/README.md",
 	},
@@ -38,7 +44,7 @@ var javaLocks = []lock{
 		},
 		version: version{number: "7.10.1"},
 		usage: "`JdbcTemplateLockProvider` with `usingDbTime`, on a connection pool. Each client has its own `lockedBy`, " +
-			"as on separate hosts, and a holder stops before `lockAtMostFor` has passed.",
+			"as on separate hosts. It has no deadline or loss signal.",
 		docs: "https://github.com/lukas-krecan/ShedLock/blob/master/README.md#jdbctemplate",
 		bugs: []bug{{
 			Title:    "A late unlock ends a newer lease of the same host",

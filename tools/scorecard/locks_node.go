@@ -16,19 +16,27 @@ var nodeLocks = []lock{
 		id: "redlock", title: "redlock",
 		library: library{adapter: "redlock-node", registry: npm, name: "redlock", requires: ioredis, backend: "redis-quorum"},
 		version: version{number: "4.2.0", requires: []string{"bluebird@3.7.2"}},
-		usage: "`Redlock` on ioredis and three independent servers, with its default retries. Nothing extends the lock, so the holder stops at `lock.expiration`. " +
+		usage: "`Redlock` on ioredis and three independent servers, with its default retries. Nothing extends the lock, and its README describes no deadline. " +
 			"Version 5 has only betas.",
 		docs: "https://www.npmjs.com/package/redlock/v/4.2.0",
-		bugs: []bug{{
-			Title:    "An expired lock looks valid if the client's clock is set back",
-			Findings: []string{"lock/clock/two-holders"},
-			Cause: "`_lock` computes `lock.expiration` from `Date.now()`. If the holder's wall clock is set back, that time is still in the future " +
-				"after the servers have expired the lock. A holder that times the lease with its own monotonic clock is not affected.",
-			Script: "clock_set_back.mjs",
-			Status: undocumented,
-			Note: "We searched the README, which does not describe `expiration`, and the issue tracker. " +
-				"The Redis page that the README links to warns of a shift of the server's wall clock.",
-			Report: "redlock-wall-clock.md",
-		}},
+	},
+	{
+		id: "etcd3", title: "etcd3",
+		library: library{adapter: "etcd3", registry: npm, name: "etcd3", backend: "etcd"},
+		version: version{number: "1.1.2"},
+		ttl:     "2s", // the server's minimum
+		usage:   "An `Election` with one campaign for each acquire. The leader stops when its campaign reports an error.",
+		docs:    "https://microsoft.github.io/etcd3/classes/election.html",
+	},
+	{
+		id: "proper-lockfile", title: "proper-lockfile",
+		library: library{
+			adapter: "proper-lockfile", registry: npm, name: "proper-lockfile", backend: "none",
+			requires: []string{"graceful-fs@4.2.11", "retry@0.12.0", "signal-exit@3.0.7"},
+		},
+		version: version{number: "4.1.2"},
+		ttl:     "5s", // the least that its README allows
+		usage:   "A lock directory whose time is updated in the background. The holder stops when `onCompromised` is called.",
+		docs:    "https://github.com/moxystudio/node-proper-lockfile#usage",
 	},
 }

@@ -4,14 +4,17 @@ var (
 	redisPy  = library{adapter: "redis-py", registry: pyPI, name: "redis", backend: "redis"}
 	kazoo    = library{adapter: "kazoo", registry: pyPI, name: "kazoo", backend: "zookeeper"}
 	filelock = library{adapter: "filelock", registry: pyPI, name: "filelock", backend: "none"}
+
+	gitRemoteS3 = library{adapter: "git-remote-s3", registry: pyPI, name: "git-remote-s3", requires: boto3, backend: "s3"}
+	newestRedis = []string{"redis==8.2.1"}
 )
 
 var pythonLocks = []lock{
 	{
 		id: "redis-py", title: "redis-py", library: redisPy,
 		version: version{number: "8.2.1"},
-		usage: "`Lock` with a `timeout`. Nothing renews it, so the holder stops at that time, or when `owned()` is false. " +
-			"A waiter polls with `blocking=False`, since a blocking acquire does not say when its lease began.",
+		usage: "`Lock` with a `timeout`. Nothing renews it, and the holder stops when `owned()` is false. " +
+			"A waiter polls with `blocking=False`, since a blocking acquire cannot be canceled.",
 		docs: "https://redis.readthedocs.io/en/stable/lock.html",
 	},
 	{
@@ -39,5 +42,45 @@ var pythonLocks = []lock{
 		usage: "An alpha release, used with one slot, automatic renewal and its own waiting; it has no deadline or loss signal. " +
 			"Each lock has its own bucket, since every acquire leaves a consumer behind and the probes would reach the server's limit for one bucket.",
 		docs: "https://pypi.org/project/nats-semaphore/",
+	},
+	{
+		id: "python-redis-lock", title: "python-redis-lock",
+		library: library{adapter: "python-redis-lock", registry: pyPI, name: "python-redis-lock", requires: newestRedis, backend: "redis"},
+		version: version{number: "4.0.1"},
+		usage:   "`Lock` with `auto_renewal` and its own waiting. It has no deadline or loss signal.",
+		docs:    "https://python-redis-lock.readthedocs.io/en/latest/usage.html",
+	},
+	{
+		id: "walrus", title: "walrus",
+		library: library{adapter: "walrus", registry: pyPI, name: "walrus", requires: newestRedis, backend: "redis"},
+		version: version{number: "0.9.8"},
+		usage:   "`Lock` with a `ttl` and its own waiting. Nothing renews it, and it has no deadline or loss signal.",
+		docs:    "https://walrus.readthedocs.io/en/latest/api.html#walrus.Lock",
+	},
+	{
+		id: "sherlock", title: "sherlock",
+		library: library{adapter: "sherlock", registry: pyPI, name: "sherlock", requires: newestRedis, backend: "redis"},
+		version: version{number: "0.4.1"},
+		usage:   "`RedisLock` with `expire`. The holder calls `renew` every third of the lease, and stops when that is refused, or has failed for a lease.",
+		docs:    "https://sher-lock.readthedocs.io/en/latest/",
+	},
+	{
+		id: "pals", title: "PALs",
+		library: library{adapter: "pals", registry: pyPI, name: "PALs", backend: "postgres", requires: []string{"sqlalchemy==2.1.10", "typing_extensions==4.16.0", "psycopg2-binary==2.9.13"}},
+		version: version{number: "0.4.0"},
+		usage:   "A PostgreSQL advisory lock on a pool of SQLAlchemy and psycopg2. It has no loss signal, and a waiter polls.",
+		docs:    "https://github.com/level12/pals#usage",
+	},
+	{
+		id: "filelock", title: "filelock", library: filelock,
+		version: version{number: "4.7.0"},
+		usage:   "A reentrant `FileLock` for each acquire. A waiter polls.",
+		docs:    "https://py-filelock.readthedocs.io/en/latest/",
+	},
+	{
+		id: "git-remote-s3", title: "git-remote-s3", library: gitRemoteS3,
+		version: version{number: "0.4.2"},
+		usage:   "The lock that a push takes on its ref. This is a helper of Git, and documents no API, so the adapter calls the two methods that a push calls.",
+		docs:    "https://github.com/awslabs/git-remote-s3#concurrency-and-locking",
 	},
 }

@@ -1,10 +1,13 @@
-// Command scorecard tests published lock libraries, the reference lock and the models of four protocols.
-// It writes results/scorecard.{json,md,html} and the summary in the README. Run it in the repository:
+// Command scorecard tests published lock libraries, applications, the reference lock and the models of four
+// protocols. It writes results/scorecard.{json,md,html} and the summary in the README. Run it in the repository:
 //
-//	go run ./tools/scorecard                  every row; about an hour on two idle cores
-//	go run ./tools/scorecard redis-py kazoo   these rows; the others are kept
-//	go run ./tools/scorecard -steps confirm   only this step of each row
+//	go run ./tools/scorecard                  all that has no result yet
+//	go run ./tools/scorecard redis-py kazoo   these rows again; the others are kept
+//	go run ./tools/scorecard -steps confirm   only this step
 //	go run ./tools/scorecard -steps ''        measure nothing, and write the pages again
+//
+// Each step is saved when it ends, so an interrupted run can be resumed. To measure everything again, which
+// takes about three hours on two idle cores, first remove results/scorecard.json.
 //
 // The steps are:
 //
@@ -13,18 +16,18 @@
 //	bench    lockbench acquire and lockbench failover
 //
 // A row keeps its results when its adapter changes, and the pages name the commit that they are from. Its
-// next run then has all steps.
+// next run drops them.
 //
 // The libraries are installed from their registries into the user's cache directory, where the run
-// folders are too. That needs pip, npm, a JDK 17 and Maven. The servers are those of locksim servers
-// get.
+// folders are too. That needs pip, npm, a JDK 17 and Maven. The servers are those of locksim doctor.
 //
 // A script gets a new server in the environment: SERVER is its host:port, and SERVER_USER,
-// SERVER_PASSWORD and SERVER_TOKEN are set if it needs them. If the bug shows, the script's last line
-// of output begins with "reproduced:" and says what was seen.
+// SERVER_PASSWORD and SERVER_TOKEN are set if it needs them. It makes its calls twice: as a control,
+// without what provokes the bug, and then with it. If only the second shows the bug, its last two lines begin
+// with "control:" and "reproduced:", and say what was seen.
 //
 // The rows are defined in locks_*.go. A new one needs an adapter in adapters/libraries, and a bug with a
-// script for each cause of a violation.
+// script and a report for each cause of a violation.
 //
 // With -real-bugs it probes the cases of cases.go instead: bugs that people reported, each in a version
 // that has it and in one that does not. It prints a page like results/real-bugs.md. That takes hours,
@@ -85,31 +88,51 @@ func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error 
 	if err != nil {
 		return err
 	}
+	var problems []error
+	for _, l := range selected {
+		for _, name := range stepNames {
+			problems = append(problems, w.runStep(ctx, l, name, len(ids) > 0))
+			if ctx.Err() != nil {
+				return errors.New("interrupted; the same command goes on from here")
+			}
+		}
+	}
 	card, err := load(w.root, locks)
 	if err != nil {
 		return err
 	}
-	var problems []error
 	for _, l := range selected {
 		r := card.row(l.id)
-		for _, name := range r.begin(stepNames) {
-			fmt.Fprintf(os.Stderr, "%s: %s\n", l.id, name)
-			if err := steps[name](w, ctx, l, r); err != nil {
-				problems = append(problems, fmt.Errorf("%s: %s: %w", l.id, name, err))
-			}
-			if ctx.Err() != nil {
-				return errors.New("interrupted; the finished steps are saved")
-			}
-			if err := card.save(w.root); err != nil {
-				return err
-			}
-		}
 		fmt.Printf("%s: %s\n", l.id, r.Verdict())
 		for _, f := range r.Unconfirmed() {
 			problems = append(problems, fmt.Errorf("%s: %w: no script confirms %s", l.id, errUnexpected, f.ID))
 		}
 	}
 	return errors.Join(append(problems, card.save(w.root))...)
+}
+
+// runStep runs a step of a row and saves its result. Unless again is set, it skips a step that has one.
+func (w *workspace) runStep(ctx context.Context, l lock, name string, again bool) error {
+	before, err := load(w.root, locks)
+	if err != nil {
+		return err
+	}
+	r := before.row(l.id)
+	r.begin()
+	if r.has(name) && !again {
+		return nil
+	}
+	fmt.Fprintf(os.Stderr, "%s: %s\n", l.id, name)
+	failure := steps[name](w, ctx, l, r)
+	if failure != nil {
+		failure = fmt.Errorf("%s: %s: %w", l.id, name, failure)
+	}
+	after, err := load(w.root, locks) // another run may have saved other rows meanwhile
+	if err != nil || ctx.Err() != nil {
+		return err
+	}
+	*after.row(l.id) = *r
+	return errors.Join(failure, after.save(w.root))
 }
 
 // choose returns the elements of all that have the given IDs, or all if there are none.

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/testbed"
 )
@@ -39,16 +41,7 @@ func (w *workspace) stamp() stamp { return stamp{time.Now().UTC().Format(time.Da
 // command runs locksim or lockbench on a lock, and returns its JSON result. The error of the exit status
 // is returned with it, since a violation is a result too.
 func (w *workspace) command(ctx context.Context, l lock, name string, arguments ...string) ([]byte, error) {
-	program, err := w.program(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	subject := l.subject
-	if subject == "" {
-		subject, err = w.install(ctx, l.library, l.version)
-	} else if !scenario.Simulated(l.library.backend) {
-		_, err = w.program(ctx, "lockproof-full") // has the built-in locks and their stores
-	}
+	words, err := w.commandLine(ctx, l, name, arguments)
 	if err != nil {
 		return nil, err
 	}
@@ -56,13 +49,29 @@ func (w *workspace) command(ctx context.Context, l lock, name string, arguments 
 	if err := os.RemoveAll(folder); err != nil {
 		return nil, err
 	}
-	words := slices.Concat([]string{program}, arguments, []string{"--backend", l.library.backend, "--subject", subject, "--json", "-", "--out", folder})
-	if subject == "reference" {
-		words = append(words, "--processes")
-	}
+	words = append(words, "--json", "-", "--out", folder)
 	fmt.Fprintf(os.Stderr, "%q\n", words)
 	text, err := output(ctx, "", words...)
 	return []byte(text), err
+}
+
+// commandLine installs what a command needs to test l, and returns its words.
+func (w *workspace) commandLine(ctx context.Context, l lock, name string, arguments []string) ([]string, error) {
+	program, err := w.program(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	subject := l.subject
+	switch {
+	case l.application != "":
+		_, err = w.program(ctx, "lockrun")
+		return slices.Concat([]string{"env", w.path(), filepath.Join(w.root, applicationScript), l.application}, arguments[1:]), err
+	case subject == "":
+		subject, err = w.install(ctx, l.library, l.version)
+	case !scenario.Simulated(l.library.backend):
+		_, err = w.program(ctx, "lockproof-full") // has the built-in locks and their stores
+	}
+	return slices.Concat([]string{program}, arguments, []string{"--backend", l.library.backend, "--subject", subject}), err
 }
 
 func (w *workspace) probeRow(ctx context.Context, l lock, r *row) (err error) {
@@ -95,8 +104,9 @@ func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 func parseProbe(text []byte) (*probeResult, error) {
 	var run struct {
 		probeResult
-		ExitCode    int  `json:"exit_code"`
-		Interrupted bool `json:"interrupted"`
+		Coverage    probe.Coverage `json:"coverage"`
+		ExitCode    int            `json:"exit_code"`
+		Interrupted bool           `json:"interrupted"`
 		Probes      []struct {
 			Status string `json:"status"`
 		} `json:"probes"`
@@ -104,7 +114,7 @@ func parseProbe(text []byte) (*probeResult, error) {
 	if err := json.Unmarshal(text, &run); err != nil || run.Planned == 0 || len(run.Probes) != run.Planned || run.ExitCode > 2 || run.Interrupted {
 		return nil, errors.New("no result: " + cmp.Or(run.Message, "the output is not JSON"))
 	}
-	run.Statuses = map[string]int{}
+	run.Covered, run.Statuses = run.Coverage.String(), map[string]int{}
 	for _, p := range run.Probes {
 		run.Statuses[p.Status]++
 	}
@@ -117,8 +127,8 @@ func parseProbe(text []byte) (*probeResult, error) {
 }
 
 func (w *workspace) bench(ctx context.Context, l lock, r *row) error {
-	if r.Model() {
-		return nil // its times would be those of the simulator
+	if !r.Timed() {
+		return nil
 	}
 	var err1, err2 error
 	r.Acquire, err1 = w.benchmark(ctx, l, acquireArguments, result.AcquireName)
@@ -160,12 +170,16 @@ func (w *workspace) confirm(ctx context.Context, l lock, r *row) error {
 
 func scriptPath(id string, b bug) string { return "tools/scorecard/confirm/" + id + "/" + b.Script }
 
-// reproduced returns what a script saw, if its output says that the bug showed.
+// reproduction matches the last two lines of a script whose bug showed, and whose control did not show it.
+var reproduction = regexp.MustCompile(`(?:^|\n)control: +(.+?)\.?\nreproduced: +(.+?)\.?\s*$`)
+
+// reproduced returns what a script and its control saw, if its output says that the bug showed.
 func reproduced(text string) (seen string, ok bool) {
-	text = strings.TrimSpace(text)
-	seen, ok = strings.CutPrefix(text[strings.LastIndexByte(text, '\n')+1:], "reproduced:")
-	seen = strings.TrimSpace(seen)
-	return seen, ok && seen != ""
+	m := reproduction.FindStringSubmatch(text)
+	if m == nil {
+		return "", false
+	}
+	return m[2] + ". Control: " + m[1] + ".", true
 }
 
 // script runs a script on a new server.
@@ -187,6 +201,6 @@ func (w *workspace) script(ctx context.Context, l lock, file string) (string, er
 	}
 	defer connection.Close()
 	a := connection.Access
-	env := []string{"SERVER=" + server.Address(0), "SERVER_USER=" + a.User, "SERVER_PASSWORD=" + a.Password, "SERVER_TOKEN=" + a.Token}
+	env := []string{"SERVER=" + server.Address(0), "SERVER_USER=" + a.User, "SERVER_PASSWORD=" + a.Password, "SERVER_TOKEN=" + a.Token, w.path()}
 	return w.runScript(ctx, l.library, l.version, file, env)
 }

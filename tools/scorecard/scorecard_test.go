@@ -40,11 +40,10 @@ func TestBugsHaveEvidence(t *testing.T) {
 			if err != nil || strings.Contains(strings.ToLower(string(script)), "lockproof") {
 				t.Errorf("%s: %s must exist, and use the library alone (%v)", l.id, b.Script, err)
 			}
-			if b.Status != undocumented {
-				if b.Source == "" {
-					t.Errorf("%s: %q is %s, but has no source", l.id, b.Title, b.Status)
-				}
-			} else if _, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report)); err != nil {
+			if b.Status != undocumented && b.Source == "" {
+				t.Errorf("%s: %q is %s, but has no source", l.id, b.Title, b.Status)
+			}
+			if _, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report)); err != nil {
 				t.Errorf("%s: %q has no report: %v", l.id, b.Title, err)
 			}
 		}
@@ -100,14 +99,17 @@ func TestChangedAdapterIsMeasuredAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := c.Rows[0]
-	if got := r.begin(nil); len(got) != 0 || r.Probe == nil || r.Digest == r.current {
-		t.Errorf("writing the pages runs %v, and leaves %+v", got, r)
+	if !r.has("probe") {
+		t.Error("writing the pages drops the result")
 	}
-	if got := r.begin([]string{"bench"}); len(got) != len(steps) || r.Probe != nil {
-		t.Errorf("the next run has %v, and keeps %+v", got, r.Probe)
+	r.begin()
+	if r.has("probe") || r.has("bench") {
+		t.Errorf("the next run keeps %+v", r)
 	}
-	if got := r.begin([]string{"bench"}); len(got) != 1 {
-		t.Errorf("the run after that has %v", got)
+	r.Probe = &probeResult{}
+	r.begin()
+	if !r.has("probe") || r.has("bench") {
+		t.Errorf("the run after that would not resume at the benchmarks: %+v", r)
 	}
 }
 
@@ -126,8 +128,8 @@ func TestParseProbeNeedsCompleteRun(t *testing.T) {
 
 func TestReproduced(t *testing.T) {
 	for output, want := range map[string]bool{
-		"log\nreproduced: two holders\n": true, "reproduced: x": true,
-		"not reproduced: one holder": false, "reproduced: x\npanic": false, "reproduced:": false, "": false,
+		"log\ncontrol: one holder\nreproduced: two holders\n": true, "control: x\nreproduced: x": true, "log\nreproduced: x": false,
+		"control: x\nnot reproduced: one holder": false, "control: x\nreproduced: x\npanic": false, "control: x\nreproduced:": false, "": false,
 	} {
 		if _, ok := reproduced(output); ok != want {
 			t.Errorf("%q: got %v", output, ok)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -29,13 +30,29 @@ func openWorkspace(ctx context.Context) (*workspace, error) {
 	if !found {
 		return nil, errors.New("run it in a checkout of the repository")
 	}
-	commit, err := output(ctx, root, "git", "describe", "--always", "--dirty", "--exclude=*")
-	if err != nil {
-		commit = "unknown"
-	}
 	cache, err := os.UserCacheDir()
 	cache = filepath.Join(cache, "lockproof", "scorecard")
-	return &workspace{root, cache, strings.TrimSpace(commit), map[string]string{}}, err
+	return &workspace{root, cache, describe(ctx, root), map[string]string{}}, err
+}
+
+// describe returns the commit of a checkout, with "-dirty" if code that is measured differs from it.
+func describe(ctx context.Context, root string) string {
+	commit, err1 := output(ctx, root, "git", "rev-parse", "--short", "HEAD")
+	changed, err2 := output(ctx, root, "git", "status", "--porcelain", "--", ".", ":!results", ":!tools", ":!*.md")
+	switch {
+	case err1 != nil || err2 != nil:
+		return "unknown"
+	case changed != "":
+		return strings.TrimSpace(commit) + "-dirty"
+	}
+	return strings.TrimSpace(commit)
+}
+
+// path returns a setting of PATH that begins with the commands that were built, and the programs that came
+// with servers and applications.
+func (w *workspace) path() string {
+	dirs, _ := filepath.Glob(filepath.Join(filepath.Dir(w.cache), "*", "bin")) // fails only for a bad pattern
+	return "PATH=" + strings.Join(slices.Concat([]string{w.cache}, dirs, []string{os.Getenv("PATH")}), string(filepath.ListSeparator))
 }
 
 // program returns the path of the command cmd/NAME, which it builds the first time.
