@@ -101,9 +101,10 @@ var consulAPI = library{adapter: "consul", registry: goModules, name: "github.co
 
 var consul = lock{
 	id: "consul", title: "Consul api.Lock", library: consulAPI,
-	version: version{number: "v1.35.0"},
-	usage:   "A `Lock` with its own session for each acquire. The holder stops when the channel that `Lock` returns is closed.",
-	docs:    "https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock",
+	version: version{number: "v1.34.5"},
+	usage: "A `Lock` with its own session for each acquire, and a lock delay of one lease. The holder stops when the channel that `Lock` returns is closed. " +
+		"The newest release, v1.35.0, needs Go 1.26.9 and was not run.",
+	docs: "https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock",
 }
 
 var flock = lock{

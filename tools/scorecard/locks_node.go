@@ -4,6 +4,16 @@ var ioredis = []string{
 	"ioredis@6.2.0", "@ioredis/commands@2.4.0", "debug@4.4.3", "denque@2.1.0", "ms@2.1.3", "redis-errors@1.2.0", "standard-as-callback@2.1.0",
 }
 
+// etcd3 also needs @grpc/proto-loader 0.7, which npm installs below it. That series ended with 0.7.15.
+var etcd3Requires = []string{
+	"@grpc/grpc-js@1.14.7", "@grpc/proto-loader@0.8.1", "@js-sdsl/ordered-map@4.4.2", "@protobufjs/aspromise@1.1.2", "@protobufjs/base64@1.1.2",
+	"@protobufjs/codegen@2.0.5", "@protobufjs/eventemitter@1.1.1", "@protobufjs/fetch@1.1.1", "@protobufjs/float@1.0.2", "@protobufjs/path@1.1.2",
+	"@protobufjs/pool@1.1.0", "@protobufjs/utf8@1.1.2", "@types/node@26.6.12", "ansi-regex@5.0.1", "ansi-styles@4.3.0", "bignumber.js@9.3.1",
+	"cliui@8.0.1", "cockatiel@3.2.1", "color-convert@2.0.1", "color-name@1.1.4", "emoji-regex@8.0.0", "escalade@3.2.0", "get-caller-file@2.0.5",
+	"is-fullwidth-code-point@3.0.0", "lodash.camelcase@4.3.0", "long@5.3.2", "protobufjs@7.6.6", "require-directory@2.1.1", "string-width@4.2.3",
+	"strip-ansi@6.0.1", "undici-types@8.9.0", "wrap-ansi@7.0.0", "y18n@5.0.8", "yargs@17.7.3", "yargs-parser@21.1.1",
+}
+
 var nodeLocks = []lock{
 	{
 		id: "redis-semaphore", title: "redis-semaphore",
@@ -22,7 +32,7 @@ var nodeLocks = []lock{
 	},
 	{
 		id: "etcd3", title: "etcd3",
-		library: library{adapter: "etcd3", registry: npm, name: "etcd3", backend: "etcd"},
+		library: library{adapter: "etcd3", registry: npm, name: "etcd3", requires: etcd3Requires, backend: "etcd"},
 		version: version{number: "1.1.2"},
 		ttl:     "2s", // the server's minimum
 		usage:   "An `Election` with one campaign for each acquire. The leader stops when its campaign reports an error.",
