@@ -10,6 +10,7 @@ before:
   hooks:
     - rm -rf bin/kits
     - .ci/kits {{ .Tag }} bin/kits
+    - sh -c '.ci/notices >bin/THIRD_PARTY_NOTICES.txt'
 
 builds:
   - &program
@@ -42,7 +43,11 @@ archives:
     format_overrides:
       - goos: windows
         formats: [zip]
-    files: [LICENSE, README.md, CHANGELOG.md]
+    files:
+      - LICENSE
+      - README.md
+      - CHANGELOG.md
+      - { src: bin/THIRD_PARTY_NOTICES.txt, strip_parent: true }
 
 checksum:
   name_template: checksums.txt
