@@ -1,10 +1,16 @@
 name: Lockproof
-description: Probes a distributed lock with locksim, and fails unless the verdict is ok. Needs a Linux runner.
+description: Probes a distributed lock or an application with locksim, and fails unless the verdict is ok. Needs a Linux runner.
 
 inputs:
   subject:
     description: The lock under test, such as "exec:python3 adapter.py". It runs in the workspace.
-    required: true
+    default: ""
+  command:
+    description: In place of subject, the command of an application that must be a singleton. Quotes group words, as in a shell.
+    default: ""
+  work:
+    description: With command, a regular expression for the lines of output or the requests that are its work.
+    default: ""
   backend:
     description: The server, such as redis, postgres, dynamodb, kubernetes, tcp://HOST:PORT or none.
     required: true
@@ -15,7 +21,7 @@ inputs:
     description: More flags for locksim probe, separated by white space. Quotes are not interpreted.
     default: ""
   build:
-    description: A shell command to run first, with locksim in PATH, such as "locksim init --native --out bin --build mylock".
+    description: A shell command to run first, with locksim and lockbench in PATH, such as "locksim init --native --out bin --build mylock".
     default: ""
 
 runs:
@@ -47,6 +53,8 @@ runs:
       shell: bash
       env:
         INPUT_SUBJECT: ${{ inputs.subject }}
+        INPUT_COMMAND: ${{ inputs.command }}
+        INPUT_WORK: ${{ inputs.work }}
         INPUT_BACKEND: ${{ inputs.backend }}
         INPUT_BASELINE: ${{ inputs.baseline }}
         INPUT_ARGS: ${{ inputs.args }}

@@ -1,6 +1,7 @@
 package workflows_test
 
 import (
+	"cmp"
 	"maps"
 	"os"
 	"os/exec"
@@ -106,6 +107,10 @@ func TestActionVerdict(t *testing.T) {
 		{"correct lock", map[string]string{"subject": "reference", "args": "--only release/\n--ttl 2s"}, 0, `: ok\n\n    OK +reference`},
 		{"buggy lock", map[string]string{"subject": "natslock"}, 1, `: violation\n(?s:.*)two holders`},
 		{"baseline", map[string]string{"subject": "natslock", "build": accept, "baseline": "known bugs"}, 0, `: ok\n(?s:.*)no new violation`},
+		{"application", map[string]string{
+			"backend": "none", "command": `sh -c 'while echo a tick; do sleep 0.1; done'`, "work": "a tick",
+		}, 1, `: violation\n(?s:.*)VIOLATION +sh`},
+		{"open quote", map[string]string{"command": "sh -c 'true"}, 3, `: could not run\n(?s:.*)quote`},
 		{"help", map[string]string{"subject": "natslock", "args": "-h"}, 3, `: could not run`},
 		{"accept all", map[string]string{"subject": "natslock", "baseline": "known", "args": "--update-baseline"}, 3, `would accept every finding`},
 		{"no subject", map[string]string{}, 3, `: could not run\n.*\n.*required`},
@@ -113,7 +118,7 @@ func TestActionVerdict(t *testing.T) {
 		{"shell syntax", map[string]string{"subject": "$(echo reference)"}, 3, `: could not run\n(?s:.*)\$\(echo reference\)`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.with["backend"] = "sim"
+			c.with["backend"] = cmp.Or(c.with["backend"], "sim")
 			workspace, code := a.run(t, temp, c.with)
 			summary := readFile(t, workspace, "summary")
 			if code != c.code || !regexp.MustCompile(c.summary).MatchString(summary) {
