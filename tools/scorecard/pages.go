@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"errors"
@@ -64,22 +65,24 @@ func codeSpans(text string) html.HTML {
 	return html.HTML(backquoted.ReplaceAllString(html.HTMLEscapeString(text), "<code>$1</code>"))
 }
 
-// Headline counts the published libraries by their result.
+// Headline counts the published libraries by their result. One with several rows has passed only if all have.
 func (c *card) Headline() string {
-	var libraries, passed, broken int
+	libraries := map[string][]*row{}
 	for _, r := range c.Rows {
-		if r.Package == "" {
-			continue
-		}
-		libraries++
-		if r.Passed() {
-			passed++
-		} else if len(r.Shown()) > 0 {
-			broken++
+		if r.Package != "" {
+			libraries[r.Package] = append(libraries[r.Package], r)
 		}
 	}
-	text := fmt.Sprintf("Of %d published lock libraries, %d have a confirmed violation and %d showed none", libraries, broken, passed)
-	if rest := libraries - passed - broken; rest > 0 {
+	var passed, broken int
+	for _, rows := range libraries {
+		if slices.ContainsFunc(rows, func(r *row) bool { return len(r.Shown()) > 0 }) {
+			broken++
+		} else if !slices.ContainsFunc(rows, func(r *row) bool { return !r.Passed() }) {
+			passed++
+		}
+	}
+	text := fmt.Sprintf("Of %d published lock libraries, %d have a confirmed violation and %d showed none", len(libraries), broken, passed)
+	if rest := len(libraries) - passed - broken; rest > 0 {
 		text += fmt.Sprintf("; %d undecided", rest)
 	}
 	return text + "."
@@ -92,10 +95,13 @@ type group struct {
 	Passed, Failed []string
 }
 
-// ByStore groups the rows.
+// ByStore groups the rows of libraries and applications.
 func (c *card) ByStore() []*group {
 	groups := map[string]*group{}
 	for _, r := range c.Rows {
+		if r.Model() {
+			continue
+		}
 		if groups[r.Store()] == nil {
 			groups[r.Store()] = &group{Store: r.Store()}
 		}
@@ -120,17 +126,18 @@ func (c *card) ByStore() []*group {
 // Method returns the paragraphs that say how to read the card.
 func (*card) Method() []string {
 	return []string{
-		"Each library is used as its documentation advises, through a small adapter that adds no protection. `locksim probe` then " +
-			"tries every fault at every request, one fault at a time. A pass is not a proof: a bug may need two faults, or a feature that the adapter does not use. " +
-			"Each row names the commit at which it was probed; its adapter and the probes may have changed since.",
+		"Each library is used through a small adapter that calls only documented API and adds no protection; `adapters/libraries/README.md` has the rule. " +
+			"An application needs no adapter, and is judged by its work. Each row is one run of `locksim probe`, and says what that covered and at which commit. " +
+			"A pass is not a proof: a bug may need more calls or faults, or a feature that the adapter does not use.",
 		"A violation is harm that a lock must prevent, such as two holders within a lease, or a lock that nobody can acquire after the fault has ended. " +
-			"Violations are counted by cause, and only if a script shows the same harm with the library alone. " +
-			"Documented means that the library's documentation warns of it, reported that its issue tracker has it, and undocumented that we found it in neither. " +
+			"Violations are counted by cause, and only if a script without Lockproof shows the same harm, and its control does not. " +
+			"Documented means that the authors warn of it, reported that their issue tracker has it, and undocumented that we found it in neither. " +
 			"A bug that is missed by probes was found in the library's source or issues; the libraries were not searched equally for those.",
+		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
+			"A limitation is harm that no lock with that API could have avoided, such as a paused holder that outlives its lease. It may mean two holders. " +
+			"Not tested lists the faults and checks that the server or the adapter did not allow.",
 		"A model is our own implementation of a published protocol, probed in the simulator. It is not counted among the libraries. " +
 			"Its violations are counted by finding, so several may have one cause, and no script confirms them with the library.",
-		"A limitation is harm that the library offers nothing against, such as a paused holder that outlives its lease, or a server whose clock jumps. " +
-			"Not tested lists the faults and checks that the server or the adapter did not allow.",
 		"Acquire is the median time to acquire a free lock (`lockbench " + strings.Join(acquireArguments, " ") + "`). " +
 			"Failover is the median time from a holder's crash until a waiting client has the lock (`lockbench " +
 			strings.Join(failoverArguments, " ") + "`). " +
@@ -143,12 +150,27 @@ func (*card) Method() []string {
 func (r *row) Store() string {
 	names := map[string]string{
 		"dynamodb": "DynamoDB Local", "kubernetes": "Kubernetes", "nats": "NATS", "postgres": "PostgreSQL",
-		"redis": "Redis", "redis-quorum": "Redis", "zookeeper": "ZooKeeper", simulator: "simulator (models, not the libraries)",
+		"redis": "Redis", "redis-quorum": "Redis", "zookeeper": "ZooKeeper", "consul": "Consul", "s3": "S3", "none": "files",
+		simulator: "simulator",
 	}
 	if name, ok := names[r.Backend]; ok {
 		return name
 	}
 	return r.Backend
+}
+
+// Kind returns the language of a library, or says that the row is for an application.
+func (r *row) Kind() string { return cmp.Or(r.Language, "application") }
+
+// Source says what the row's Adapter is.
+func (r *row) Source() string {
+	switch {
+	case r.Model():
+		return "Model"
+	case r.Application:
+		return "Command"
+	}
+	return "Adapter"
 }
 
 // Passed reports whether the probes decided in the lock's favor, and nothing else speaks against it.
@@ -212,7 +234,11 @@ func (p *probeResult) Counts() string {
 	for _, s := range slices.Sorted(maps.Keys(p.Statuses)) {
 		parts = append(parts, fmt.Sprint(p.Statuses[s], " ", strings.ReplaceAll(s, "-", " ")))
 	}
-	return fmt.Sprintf("%d probes with a ttl of %v on %s: %s", p.Planned, p.TTL, p.Server, strings.Join(parts, ", "))
+	text := fmt.Sprintf("%s on %s: %s", humanize.Counted(p.Planned, "probe"), p.Server, strings.Join(parts, ", "))
+	if p.TTL > 0 {
+		text += ". The ttl was " + humanize.Duration(p.TTL)
+	}
+	return text
 }
 
 // Untested returns the number of faults and checks that were not tested.

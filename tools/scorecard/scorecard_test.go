@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -82,6 +83,19 @@ func TestHeadlineLeavesOutModels(t *testing.T) {
 	}
 }
 
+func TestHeadlineCountsALibraryOnce(t *testing.T) {
+	passed := &probeResult{Verdict: "ok"}
+	c := card{Rows: []*row{
+		{Package: "a", Probe: passed}, {Package: "a", Probe: passed, Bugs: []bug{{Script: "s"}}, Reproduced: map[string]string{"s": "two holders"}},
+		{Package: "b", Probe: passed}, {Package: "b"},
+		{Package: "c", Probe: passed},
+	}}
+	const want = "Of 3 published lock libraries, 1 have a confirmed violation and 1 showed none; 1 undecided."
+	if got := c.Headline(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestLoadDropsResultsOfAnotherVersion(t *testing.T) {
 	newer := locks[0]
 	newer.version.number += ".1"
@@ -133,6 +147,23 @@ func TestReproduced(t *testing.T) {
 	} {
 		if _, ok := reproduced(output); ok != want {
 			t.Errorf("%q: got %v", output, ok)
+		}
+	}
+}
+
+// A computed deadline hides what a library does after its lease; see adapters/libraries/README.md.
+func TestAdaptersAddNoDeadline(t *testing.T) {
+	deadline := regexp.MustCompile(`(?i)valid_?(for|since)\(`)
+	for _, pattern := range []string{"adapters/libraries/*/*", "testbed/libraries/adapter/*.go"} {
+		files, _ := filepath.Glob(filepath.Join(root, pattern))
+		if len(files) == 0 {
+			t.Errorf("no file matches %s", pattern)
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err == nil && deadline.Match(text) {
+				t.Errorf("%s computes a deadline", file)
+			}
 		}
 	}
 }
