@@ -59,14 +59,17 @@ var pythonLocks = []lock{
 	},
 	{
 		id: "sherlock", title: "sherlock",
-		library: library{adapter: "sherlock", registry: pyPI, name: "sherlock", requires: newestRedis, backend: "redis"},
+		library: library{adapter: "sherlock", registry: pyPI, name: "sherlock", requires: []string{"redis==4.6.0"}, backend: "redis"}, // it requires redis<5
 		version: version{number: "0.4.1"},
 		usage:   "`RedisLock` with `expire`. The holder calls `renew` every third of the lease, and stops when that is refused, or has failed for a lease.",
 		docs:    "https://sher-lock.readthedocs.io/en/latest/",
 	},
 	{
 		id: "pals", title: "PALs",
-		library: library{adapter: "pals", registry: pyPI, name: "PALs", backend: "postgres", requires: []string{"sqlalchemy==2.1.10", "typing_extensions==4.16.0", "psycopg2-binary==2.9.13"}},
+		library: library{
+			adapter: "pals", registry: pyPI, name: "PALs", backend: "postgres",
+			requires: []string{"sqlalchemy==2.1.10", "typing_extensions==4.16.0", "psycopg2-binary==2.9.13"},
+		},
 		version: version{number: "0.4.0"},
 		usage:   "A PostgreSQL advisory lock on a pool of SQLAlchemy and psycopg2. It has no loss signal, and a waiter polls.",
 		docs:    "https://github.com/level12/pals#usage",

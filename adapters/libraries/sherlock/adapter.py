@@ -16,7 +16,7 @@ class Sherlock(lockproof.Adapter):
     loss_callback = True
 
     def connect(self):
-        self.redis = redis.StrictRedis(self.env.host, self.env.port, password=self.env.password)
+        self.redis = redis.StrictRedis(self.env.host, self.env.port, password=self.env.password, socket_timeout=self.env.ttl)
 
     def try_acquire(self, call):
         lock = sherlock.RedisLock(call.key, client=self.redis, expire=math.ceil(self.env.ttl))
@@ -29,14 +29,15 @@ class Sherlock(lockproof.Adapter):
 
     def renew(self, lock, call, stop):
         renewed = time.monotonic()
-        while not stop.wait(self.env.renew_every) and time.monotonic() < renewed + self.env.ttl:
+        while not stop.wait(self.env.renew_every):
             began = time.monotonic()
             try:
                 if not lock.renew():
                     break
                 renewed = began
-            except redis.RedisError:
-                pass
+            except (redis.RedisError, sherlock.LockException):  # the second, if it has just been released
+                if time.monotonic() >= renewed + self.env.ttl:
+                    break
         if not stop.is_set():
             call.lost()
 
