@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import etcd3 from 'etcd3'
 
 let client
+const elections = new Map() // one for each name, as in the documentation's example
 
 // A candidate cannot try once, so a try resigns when it sees another leader.
 async function otherLeader(election, me, call, ended) {
@@ -18,10 +19,12 @@ async function otherLeader(election, me, call, ended) {
 
 async function campaign(call, once) {
   const me = randomUUID()
-  const election = client.election(call.key, Math.ceil(call.env.ttl / 1000))
+  if (!elections.has(call.key)) elections.set(call.key, client.election(call.key, Math.ceil(call.env.ttl / 1000)))
+  const election = elections.get(call.key)
   const campaign = election.campaign(me)
   let leads = false
-  campaign.on('error', () => leads && call.lost())
+  let failed = false
+  campaign.on('error', () => (leads ? call.lost() : (failed = true)))
   const ended = new AbortController()
   const ends = [campaign.wait().then(() => (leads = true)), new Promise(resolve => call.signal.addEventListener('abort', resolve))]
   if (once) ends.push(otherLeader(election, me, call, ended.signal))
@@ -30,7 +33,7 @@ async function campaign(call, once) {
     return leads && campaign
   } finally {
     ended.abort()
-    if (!leads) await campaign.resign()
+    if (!leads && !failed) await campaign.resign()
   }
 }
 
