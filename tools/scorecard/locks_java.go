@@ -18,7 +18,7 @@ var javaLocks = []lock{
 			Cause: "If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire. " +
 				"When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as the client lives.",
 			Script: "InterruptedLock.java",
-			Status: reported, Source: "https://github.com/redisson/redisson/issues/7272",
+			Status: reported, Source: "https://github.com/redisson/redisson/issues/7272", Report: "redisson-interrupted-lock.md",
 			Note: "Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.",
 		}},
 	},
@@ -52,7 +52,7 @@ var javaLocks = []lock{
 			Cause: "The statement from `getUnlockStatement` checks the lock's name and `locked_by`, which is the same for every lease of a host. " +
 				"If it runs after `lockAtMostFor`, and that host has taken the lock again, it frees the new lease. Leases of other hosts are safe.",
 			Script: "LateUnlock.java",
-			Status: documented, Source: "https://github.com/lukas-krecan/ShedLock/blob/master/README.md#behavior",
+			Status: documented, Source: "https://github.com/lukas-krecan/ShedLock/blob/master/README.md#behavior", Report: "shedlock-late-unlock.md",
 			Note: "In general terms: if a task takes longer than `lockAtMostFor`, \"the resulting behavior may be unpredictable " +
 				"(more than one process will effectively hold the lock)\". The README does not mention the unlock, " +
 				"or that a slow one after a timely task is enough.",

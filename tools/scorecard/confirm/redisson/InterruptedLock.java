@@ -10,42 +10,50 @@ public class InterruptedLock {
   static final String SERVER = System.getenv().getOrDefault("SERVER", "127.0.0.1:6379");
 
   static RedissonClient connect() {
-    var config = new Config().setLockWatchdogTimeout(2000);
+    var config = new Config().setLockWatchdogTimeout(3000);
     config.useSingleServer().setAddress("redis://" + SERVER);
     return Redisson.create(config);
   }
 
-  public static void main(String[] args) throws Exception {
+  /** A's thread locks and unlocks on a slow server. Returns what it threw, and whether B then gets the lock. */
+  static String run(RedissonClient a, RedissonClient b, boolean interrupt) throws Exception {
     var name = "interrupted-" + System.nanoTime();
-    var lock = connect().getLock(name);
-    var other = connect().getLock(name);
+    var lock = a.getLock(name);
     lock.lock(); // loads the scripts
     lock.unlock();
 
     try (var admin = new Socket(SERVER.split(":")[0], Integer.parseInt(SERVER.split(":")[1]))) {
-      admin.getOutputStream().write("CLIENT PAUSE 1500\r\n".getBytes()); // a slow server
+      admin.getOutputStream().write("CLIENT PAUSE 1500\r\n".getBytes());
       admin.getInputStream().read();
     }
-    var failure = new Exception[1];
+    var outcome = new String[] {"returned"};
     var thread = new Thread(() -> {
       try {
         lock.lockInterruptibly();
         lock.unlock();
       } catch (Exception e) {
-        failure[0] = e;
+        outcome[0] = "threw " + e.getClass().getSimpleName();
       }
     });
     thread.start();
     Thread.sleep(700);
-    thread.interrupt();
+    if (interrupt) {
+      thread.interrupt();
+    }
     thread.join();
     Thread.sleep(2000);
+    return outcome[0] + (b.getLock(name).tryLock(12, TimeUnit.SECONDS) ? ", free" : ", stuck");
+  }
 
-    if (failure[0] == null || other.tryLock(10, TimeUnit.SECONDS)) {
-      System.out.println("not reproduced: " + (failure[0] == null ? "the call succeeded" : "another client got the lock"));
+  public static void main(String[] args) throws Exception {
+    RedissonClient a = connect(), b = connect();
+    String control = run(a, b, false), provoked = run(a, b, true);
+    if (control.equals("returned, free") && provoked.matches("threw .*, stuck")) {
+      System.out.println("control: without the interrupt, the thread locked and unlocked, and another client got the lock");
+      System.out.println("reproduced: lockInterruptibly " + provoked.split(",")[0]
+          + " and its thread ended, but another client could not get the lock in 12 s, with a watchdog timeout of 3 s");
     } else {
-      System.out.println("reproduced: lockInterruptibly threw " + failure[0].getClass().getSimpleName()
-          + " and its thread ended, but another client could not get the lock in 10 s, with a watchdog timeout of 2 s");
+      System.out.println("not reproduced: without the interrupt: " + control + "; with it: " + provoked);
     }
     System.exit(0);
   }

@@ -22,7 +22,8 @@ public class FailedUnlock {
     return registry;
   }
 
-  public static void main(String[] args) throws Exception {
+  /** A locks, and tries twice to unlock. Returns how often that threw, and whether B then gets the lock. */
+  static String run(boolean disconnect) throws Exception {
     var name = "failed-unlock-" + System.nanoTime();
     var lock = connect().obtain(name);
     lock.lock(); // loads the classes and the scripts
@@ -31,9 +32,11 @@ public class FailedUnlock {
 
     lock.lock();
     Thread.sleep(400); // between two renewals
-    try (var admin = new Socket(SERVER[0], Integer.parseInt(SERVER[1]))) {
-      admin.getOutputStream().write("CLIENT KILL TYPE normal\r\n".getBytes());
-      admin.getInputStream().read();
+    if (disconnect) {
+      try (var admin = new Socket(SERVER[0], Integer.parseInt(SERVER[1]))) {
+        admin.getOutputStream().write("CLIENT KILL TYPE normal\r\n".getBytes());
+        admin.getInputStream().read();
+      }
     }
     int failures = 0;
     for (; failures < 2; failures++) {
@@ -44,11 +47,16 @@ public class FailedUnlock {
         System.out.println("unlock: " + e);
       }
     }
+    return failures + " failures, " + (connect().obtain(name).tryLock(15, TimeUnit.SECONDS) ? "free" : "stuck");
+  }
 
-    if (failures < 2 || connect().obtain(name).tryLock(15, TimeUnit.SECONDS)) {
-      System.out.println("not reproduced: " + (failures < 2 ? "the unlock succeeded" : "another client got the lock"));
-    } else {
+  public static void main(String[] args) throws Exception {
+    String control = run(false), provoked = run(true);
+    if (control.equals("0 failures, free") && provoked.equals("2 failures, stuck")) {
+      System.out.println("control: with its connection intact, unlock returned, and another client got the lock");
       System.out.println("reproduced: unlock threw, and again when repeated; another client could not get the lock in 15 s, with an expiry of 3 s");
+    } else {
+      System.out.println("not reproduced: with the connection intact: " + control + "; with it closed: " + provoked);
     }
     System.exit(0);
   }

@@ -46,7 +46,8 @@ public class LateUnlock {
     return registry;
   }
 
-  public static void main(String[] args) throws Exception {
+  /** Reports whether B gets the lock during A's second hold. */
+  static boolean twoHolders(boolean late) throws Exception {
     var name = "late-unlock-" + System.nanoTime();
     var a = connect("127.0.0.1", proxy()).obtain(name);
     var b = connect(SERVER[0], Integer.parseInt(SERVER[1])).obtain(name);
@@ -54,21 +55,28 @@ public class LateUnlock {
     a.unlock();
 
     a.lock();
-    delayNext.set(true);
+    delayNext.set(late);
     try {
       a.unlock();
     } catch (RuntimeException e) {
       System.out.println("unlock: " + e);
     }
     a.lock();
-    boolean before = b.tryLock();
-    deliver.complete(null);
+    if (late) {
+      deliver.complete(null);
+    }
     Thread.sleep(1000);
-    boolean after = b.tryLock();
+    return b.tryLock();
+  }
 
-    System.out.println(!before && after
-        ? "reproduced: B got the lock while A held it, once A's earlier unlock, which had timed out, reached the server"
-        : "not reproduced: B got the lock before the unlock arrived: " + before + ", after it: " + after);
+  public static void main(String[] args) throws Exception {
+    boolean control = twoHolders(false), provoked = twoHolders(true);
+    if (!control && provoked) {
+      System.out.println("control: with a prompt unlock, B was refused during A's next hold");
+      System.out.println("reproduced: B got the lock while A held it, once A's earlier unlock, which had timed out, reached the server");
+    } else {
+      System.out.println("not reproduced: B got the lock after a prompt unlock: " + control + ", after a late one: " + provoked);
+    }
     System.exit(0);
   }
 }
