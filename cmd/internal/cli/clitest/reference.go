@@ -19,8 +19,8 @@ import (
 // pageWidth is the width of the documentation's pages, in columns.
 const pageWidth = 100
 
-// CheckReference checks that docs/reference/commands.md has the help of root and its subcommands.
-// See [docpage.Check].
+// CheckReference checks that docs/reference/commands.md has the help of root and its subcommands,
+// without the examples: those of the guides are run. See [docpage.Check].
 func CheckReference(t *testing.T, root *cobra.Command) {
 	t.Helper()
 	r := reference{describedIn: map[string]string{}}
@@ -58,17 +58,18 @@ func (r *reference) command(cmd *cobra.Command) {
 	if len(subcommands) == 0 {
 		return
 	}
+	var links []string
 	for _, c := range subcommands {
-		fmt.Fprintf(r, "- %s: %s\n", link(c.CommandPath()), c.Short)
+		links = append(links, link(c.CommandPath()))
 	}
-	r.WriteString("\n")
+	r.prose("Commands: " + strings.Join(links, ", ") + ".")
 	for _, c := range subcommands {
 		r.command(c)
 	}
 }
 
-// usage writes a command's synopsis, examples and flags. A flag that an earlier command has with the
-// same help is only named.
+// usage writes a command's synopsis and flags. A flag that an earlier command has with the same help is
+// only named.
 func (r *reference) usage(cmd *cobra.Command) {
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
 	var earlier []string
@@ -87,9 +88,9 @@ func (r *reference) usage(cmd *cobra.Command) {
 			shared[first] = append(shared[first], "`--"+f.Name+"`")
 		}
 	})
-	text := cmd.UseLine() + "\n\nExamples:\n" + cmd.Example
+	text := cmd.UseLine()
 	if own.HasFlags() {
-		text += "\n\nFlags:\n" + own.FlagUsagesWrapped(pageWidth)
+		text += "\n\n" + own.FlagUsagesWrapped(pageWidth)
 	}
 	r.code(text)
 	for _, first := range earlier {
