@@ -17,7 +17,6 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -172,22 +171,5 @@ func TestOutputFits80Columns(t *testing.T) {
 				t.Errorf("%v: %d columns: %s", args, humanize.Columns(line), line)
 			}
 		}
-	}
-}
-
-// The guide quotes a simulated run. tests/e2e/scripts runs the README and the tutorial.
-func TestReportsGuideQuotesTheCommand(t *testing.T) {
-	slow.Test(t)
-	text, err := os.ReadFile("../../../docs/guides/reports.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	const begins = "VIOLATION  natslock"
-	_, quote, found := strings.Cut(string(text), "```\n"+begins)
-	quote, _, _ = strings.Cut(begins+quote, "```")
-	t.Chdir(t.TempDir())
-	_, stdout, stderr := locksim("run", "--subject", "natslock", "--seeds", "50")
-	if !found || !strings.Contains(stdout, strings.TrimSpace(quote)) {
-		t.Errorf("the guide quotes\n%s\nand the command prints\n%s%s", quote, stdout, stderr)
 	}
 }

@@ -10,12 +10,14 @@ import (
 	"testing"
 )
 
-// TestDocuments runs the README and the tutorial as a reader would, each in one directory.
+// TestDocuments runs the README, the tutorial and each guide as a reader would, in an empty directory
+// beside which the checkout is ../lockproof. For the guides, the programs are already installed.
 //
 // In a block of the language "console", a line that begins with "$ " is a command, and the lines after
 // it are its standard output. Numbers and spacing may differ, and "..." stands for any text. The exit
-// status must be 1 if the output begins with VIOLATION, and 0 otherwise. Commands of the go tool run in
-// the checkout. A block that follows <!-- file NAME --> is written to that file.
+// status must be 1 if the output begins with VIOLATION or "--- FAIL", and 0 otherwise. "go run" and
+// "go install" run in the checkout. A block that follows <!-- file NAME --> is written to that file.
+// Commands that cannot run here are in a block of the language "sh" that begins with "# Needs".
 func TestDocuments(t *testing.T) {
 	if *scripts != "smoke" {
 		t.Skip("needs -scripts=smoke")
@@ -24,19 +26,33 @@ func TestDocuments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, pattern := range documents {
-		t.Run(name, func(t *testing.T) {
-			dir, bin := t.TempDir(), t.TempDir()
-			t.Setenv("GOBIN", bin)
-			t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-			for _, s := range readSteps(t, filepath.Join(root, pattern)) {
-				s.run(t, root, dir)
-			}
-		})
+	run := func(t *testing.T, bin string, steps ...step) {
+		t.Helper()
+		dir := t.TempDir()
+		if err := os.Symlink(root, filepath.Join(dir, "..", "lockproof")); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("GOWORK", "")
+		t.Setenv("GOBIN", bin)
+		t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+		for _, s := range steps {
+			s.run(t, root, dir)
+		}
 	}
+	for _, name := range []string{"readme", "tutorial"} {
+		t.Run(name, func(t *testing.T) { run(t, t.TempDir(), readSteps(t, filepath.Join(root, documents[name]))...) })
+	}
+	t.Run("guides", func(t *testing.T) {
+		bin := t.TempDir()
+		run(t, bin, step{command: "go install ./cmd/locksim ./cmd/lockbench ./cmd/lockrun"})
+		pages, _ := filepath.Glob(filepath.Join(root, documents["guides"])) // the pattern is valid
+		for _, page := range pages {
+			t.Run(filepath.Base(page), func(t *testing.T) { run(t, bin, readSteps(t, page)...) })
+		}
+	})
 }
 
-var documents = map[string]string{"readme": "README.md", "tutorial": "docs/tutorial/*.md"}
+var documents = map[string]string{"readme": "README.md", "tutorial": "docs/tutorial/*.md", "guides": "docs/guides/*.md"}
 
 // testCommand is the one command that TestDocuments leaves out, since .ci/run runs it.
 const testCommand = "go test work"
@@ -64,7 +80,8 @@ func readSteps(t *testing.T, pattern string) (steps []step) {
 					command, output, _ := strings.Cut(part, "\n")
 					steps = append(steps, step{command: command, text: output})
 				}
-			case language != "go" && language != "yaml":
+			case language == "sh" && strings.HasPrefix(body, "# Needs "):
+			case language != "go" && language != "yaml" && language != "text":
 				t.Errorf("%s has a block that would not be run; mark it as console:\n%s", page, body)
 			}
 		}
@@ -85,7 +102,7 @@ func (s step) run(t *testing.T, root, dir string) {
 	}
 	t.Log(s.command)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", s.command)
-	if cmd.Dir = dir; strings.HasPrefix(s.command, "go ") {
+	if cmd.Dir = dir; strings.HasPrefix(s.command, "go run ") || strings.HasPrefix(s.command, "go install ") {
 		cmd.Dir = root
 	}
 	var stderr strings.Builder
@@ -95,7 +112,7 @@ func (s step) run(t *testing.T, root, dir string) {
 		t.Fatal(err)
 	}
 	want := 0
-	if strings.HasPrefix(s.text, "VIOLATION") {
+	if strings.HasPrefix(s.text, "VIOLATION") || strings.HasPrefix(s.text, "--- FAIL") {
 		want = 1
 	}
 	if got := cmd.ProcessState.ExitCode(); got != want || !quotes(s.text, string(stdout)) {
