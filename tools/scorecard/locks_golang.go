@@ -23,7 +23,7 @@ var clientGo = lock{
 		Cause: "`renew` calls `tryAcquireOrRenew`, which also acquires a Lease that another leader has held and released meanwhile, so the leader's context is not canceled. " +
 			"The probes got there by delaying the reply to an acquire, which has no timeout, for longer than the lease.",
 		Script: "silent_retake.go",
-		Status: documented, Source: clientGoDocs,
+		Status: documented, Source: clientGoDocs, Report: "client-go-silent-retake.md",
 		Note: `Only in general: the package "does not guarantee that only one client is acting as a leader".`,
 	}, {
 		Title: "With ReleaseOnCancel, an old leader clears its successor's Lease",
@@ -32,12 +32,14 @@ var clientGo = lock{
 		Cause: "`release` decides by the record that it last observed, and then overwrites the one that it has just read. " +
 			"Any candidate, the old leader included, can then acquire the Lease while the successor still leads.",
 		Script: "stale_release.go",
-		Status: documented, Source: clientGoDocs, Note: "Only by the same general warning. The source of v0.38.0 has a fix.",
+		Status: documented, Source: clientGoDocs, Report: "client-go-stale-release.md",
+		Note: "Only by the same general warning. The source of v0.38.0 has a fix.",
 	}, {
 		Title:  "With ReleaseOnCancel, a leader that is cut off stops after its successor has begun",
 		Cause:  "`renew` first tries to release the Lease, which can take another `RenewDeadline`. Only then is the leader's context canceled.",
 		Script: "late_stop.go",
-		Status: documented, Source: clientGoDocs, Note: "Only by the same general warning.",
+		Status: documented, Source: clientGoDocs, Report: "client-go-late-stop.md",
+		Note: "Only by the same general warning.",
 	}},
 }
 
@@ -84,7 +86,7 @@ var etcdMutex = lock{
 		Title:  "A late Unlock deletes the next lock of the same session",
 		Cause:  "`Unlock` deletes the session's key without comparing its revision.",
 		Script: "stale_unlock.go",
-		Status: reported, Source: "https://github.com/etcd-io/etcd/issues/22082",
+		Status: reported, Source: "https://github.com/etcd-io/etcd/issues/22082", Report: "etcd-mutex-stale-unlock.md",
 	}},
 }
 

@@ -86,5 +86,6 @@ func main() {
 		fmt.Printf("not reproduced: the overlap was %s with ReleaseOnCancel, and %s without\n", with, without)
 		return
 	}
-	fmt.Printf("reproduced: A was told to stop %.1fs after B began to lead; without ReleaseOnCancel it was told in time\n", with.Seconds())
+	fmt.Println("control: without ReleaseOnCancel, A was told to stop before B began to lead")
+	fmt.Printf("reproduced: A was told to stop %.1fs after B began to lead\n", with.Seconds())
 }

@@ -75,5 +75,6 @@ func main() {
 		fmt.Printf("not reproduced: A was told: %v if B released the Lease, %v if B kept it\n", ifReleased, ifKept)
 		return
 	}
+	fmt.Println("control: when B kept the Lease, A was told to stop")
 	fmt.Println("reproduced: A and B both led for 5s, and 20s later A had still not been told to stop")
 }

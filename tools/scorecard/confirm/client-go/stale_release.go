@@ -37,7 +37,7 @@ func (c *candidate) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.RoundTripper.RoundTrip(r)
 }
 
-func start(lease, id string, releaseOnCancel bool) *candidate {
+func start(lease, id string) *candidate {
 	c := &candidate{leads: make(chan context.Context, 1), stopped: make(chan struct{})}
 	client := coordination.NewForConfigOrDie(&rest.Config{
 		Host: "https://" + cmp.Or(os.Getenv("SERVER"), "localhost:6443"), BearerToken: os.Getenv("SERVER_TOKEN"),
@@ -50,7 +50,7 @@ func start(lease, id string, releaseOnCancel bool) *candidate {
 			LockConfig: resourcelock.ResourceLockConfig{Identity: id},
 		},
 		LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,
-		ReleaseOnCancel: releaseOnCancel,
+		ReleaseOnCancel: true,
 		Callbacks: leaderelection.LeaderCallbacks{
 			OnStartedLeading: func(ctx context.Context) { c.leads <- ctx },
 			OnStoppedLeading: func() { close(c.stopped) },
@@ -59,31 +59,39 @@ func start(lease, id string, releaseOnCancel bool) *candidate {
 	return c
 }
 
-func main() {
+// overlap returns for how long B and C both lead. A is cut off until B leads, or else until it has stopped.
+func overlap(reconnect bool) time.Duration {
 	lease := strings.ToLower(rand.Text())
-	a := start(lease, "a", true)
+	a := start(lease, "a")
 	<-a.leads
 	time.Sleep(500 * time.Millisecond) // between two renewals
 	a.cutOff.Store(true)
-	bLeads := <-start(lease, "b", true).leads
+	bLeads := <-start(lease, "b").leads
 	time.Sleep(500 * time.Millisecond)
-	a.cutOff.Store(false) // A has given up renewing, and is trying to release
+	a.cutOff.Store(!reconnect) // A has given up renewing, and is trying to release
 	<-a.stopped
 
 	select {
-	case <-start(lease, "c", true).leads:
+	case <-start(lease, "c").leads:
 	case <-time.After(5 * time.Second):
-		fmt.Println("not reproduced: C did not lead")
-		return
+		return 0
 	}
 	began := time.Now()
 	select {
 	case <-bLeads.Done():
 	case <-time.After(20 * time.Second):
 	}
-	if overlap := time.Since(began); overlap > time.Second {
-		fmt.Printf("reproduced: after A's release, B and C both led for %.0fs\n", overlap.Seconds())
-	} else {
-		fmt.Println("not reproduced: B had stopped when C began to lead")
+	return time.Since(began)
+}
+
+func main() {
+	control := make(chan time.Duration)
+	go func() { control <- overlap(false) }()
+	with, without := overlap(true), <-control
+	if with < time.Second || without > 0 {
+		fmt.Printf("not reproduced: the overlap was %s with A's release, and %s without\n", with, without)
+		return
 	}
+	fmt.Println("control: when A stayed cut off, C did not lead")
+	fmt.Printf("reproduced: after A's release, B and C both led for %.0fs\n", with.Seconds())
 }

@@ -34,7 +34,7 @@ func check(err error) {
 func newSession(options ...grpc.DialOption) *concurrency.Session {
 	endpoints := []string{cmp.Or(os.Getenv("SERVER"), "localhost:2379")}
 	client := must(clientv3.New(clientv3.Config{Endpoints: endpoints, DialOptions: options}))
-	return must(concurrency.NewSession(client, concurrency.WithTTL(5)))
+	return must(concurrency.NewSession(client, concurrency.WithTTL(3)))
 }
 
 // blocks replaces the reply to A's transaction with the result of fault, and reports whether B then
@@ -55,7 +55,7 @@ func blocks(fault func(context.Context) error) bool {
 	fmt.Println("A's Unlock:", mutex.Unlock(ctx))
 
 	b := concurrency.NewMutex(newSession(), name)
-	long, cancel := context.WithTimeout(ctx, 20*time.Second)
+	long, cancel := context.WithTimeout(ctx, 12*time.Second)
 	defer cancel()
 	if b.Lock(long) == nil {
 		return false
@@ -73,5 +73,6 @@ func main() {
 		fmt.Printf("not reproduced: B was blocked: %v without a fault, %v after a timeout, %v after a reset\n", control, canceled, reset)
 		return
 	}
+	fmt.Println("control: when the reply arrived, B acquired the lock after A's Unlock")
 	fmt.Println("reproduced: after A's Lock had failed, B waited in vain for 4 TTLs, until A closed its session")
 }

@@ -6,7 +6,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
+	"crypto/rand"
 	"fmt"
 	"log"
 	"os"
@@ -34,8 +34,9 @@ func newSession(options ...grpc.DialOption) *concurrency.Session {
 	return must(concurrency.NewSession(client, concurrency.WithTTL(5)))
 }
 
-func main() {
-	ctx := context.Background()
+// stolen reports whether B acquires the lock that A holds. A's first delete arrives before its next Lock, or late.
+func stolen(late bool) bool {
+	ctx, name := context.Background(), rand.Text()
 	var deliver func() error // the first delete, which is delayed
 	a := newSession(grpc.WithChainUnaryInterceptor(func(call context.Context, method string, request,
 		reply any, conn *grpc.ClientConn, send grpc.UnaryInvoker, options ...grpc.CallOption) error {
@@ -46,22 +47,27 @@ func main() {
 		<-call.Done()
 		return call.Err()
 	}))
-	first := concurrency.NewMutex(a, "stale-unlock")
+	first := concurrency.NewMutex(a, name)
 	check(first.Lock(ctx))
 	short, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	fmt.Println("A's Unlock:", first.Unlock(short))
 	check(first.Unlock(ctx))
-	check(concurrency.NewMutex(a, "stale-unlock").Lock(ctx))
-
-	b := concurrency.NewMutex(newSession(), "stale-unlock")
-	if err := b.TryLock(ctx); !errors.Is(err, concurrency.ErrLocked) {
-		log.Fatal("before the delayed delete, B's TryLock returned ", err)
+	if !late {
+		check(deliver())
 	}
-	check(deliver())
-	if err := b.TryLock(ctx); err != nil || must(a.Client().TimeToLive(ctx, a.Lease())).TTL <= 0 {
-		fmt.Println("not reproduced: B's TryLock returned", err)
+	check(concurrency.NewMutex(a, name).Lock(ctx))
+	if late {
+		check(deliver())
+	}
+	return concurrency.NewMutex(newSession(), name).TryLock(ctx) == nil && must(a.Client().TimeToLive(ctx, a.Lease())).TTL > 0
+}
+
+func main() {
+	if control, late := stolen(false), stolen(true); control || !late {
+		fmt.Printf("not reproduced: B acquired A's lock: %v after a timely delete, %v after a late one\n", control, late)
 		return
 	}
+	fmt.Println("control: when the delete arrived before A's next Lock, B was refused")
 	fmt.Println("reproduced: B acquired the lock while A held it and A's session was alive")
 }

@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log"
 	"net"
@@ -52,14 +53,14 @@ func (c *slowConn) Close() error {
 	return c.Conn.Close()
 }
 
-func newMutex() *redsync.Mutex {
+func newMutex(name string) *redsync.Mutex {
 	return redsync.New(goredis.NewPool(redis.NewClient(&redis.Options{
 		Addr: cmp.Or(os.Getenv("SERVER"), "localhost:6379"), Username: os.Getenv("SERVER_USER"), Password: os.Getenv("SERVER_PASSWORD"),
 		Dialer: func(_ context.Context, network, address string) (net.Conn, error) {
 			conn, err := net.Dial(network, address)
 			return &slowConn{Conn: conn}, err
 		},
-	}))).NewMutex("late-cleanup")
+	}))).NewMutex(name)
 }
 
 func check(err error) {
@@ -68,24 +69,32 @@ func check(err error) {
 	}
 }
 
-func main() {
-	a, b := newMutex(), newMutex()
+// stolen reports whether B acquires the lock that A holds. A's cleanup arrives before its next try, or late.
+func stolen(late bool) bool {
+	name := rand.Text()
+	a, b := newMutex(name), newMutex(name)
 	check(b.Lock())
 	delayNext.Store(true)
 	locked := make(chan error)
 	go func() { locked <- a.Lock() }()
 	deliver := <-delayed // the cleanup of A's first try
+	if !late {
+		deliver()
+	}
 	_, err := b.Unlock()
 	check(err)
 	check(<-locked)
-
-	if b.TryLock() == nil {
-		log.Fatal("B acquired the lock before the cleanup arrived")
+	if late {
+		deliver()
 	}
-	deliver()
-	if err := b.TryLock(); err != nil || time.Now().After(a.Until()) {
-		fmt.Println("not reproduced: B's TryLock returned", err)
+	return b.TryLock() == nil && time.Now().Before(a.Until())
+}
+
+func main() {
+	if control, late := stolen(false), stolen(true); control || !late {
+		fmt.Printf("not reproduced: B acquired A's lock: %v after a timely cleanup, %v after a late one\n", control, late)
 		return
 	}
-	fmt.Printf("reproduced: B acquired the lock while A's was valid for another %.1fs\n", time.Until(a.Until()).Seconds())
+	fmt.Println("control: when the cleanup arrived before A's next try, B was refused")
+	fmt.Println("reproduced: when the cleanup arrived after A's Lock had returned, B acquired the lock before A's Until")
 }
