@@ -56,10 +56,11 @@ func (w *workspace) path() string {
 }
 
 // program returns the path of the command cmd/NAME, which it builds the first time.
+// Without the commit in it, it is not linked again unless its code has changed.
 func (w *workspace) program(ctx context.Context, name string) (string, error) {
 	if w.programs[name] == "" {
 		file := filepath.Join(w.cache, name)
-		if _, err := output(ctx, w.root, "go", "build", "-o", file, "./cmd/"+name); err != nil {
+		if _, err := output(ctx, w.root, "go", "build", "-buildvcs=false", "-o", file, "./cmd/"+name); err != nil {
 			return "", err
 		}
 		w.programs[name] = file
