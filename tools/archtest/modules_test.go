@@ -74,8 +74,6 @@ var modules = []requirements{
 		"it models a user's repository"},
 	{"examples/singleton", []string{module, module + "/backends/redis", "github.com/redis/"}, nil, "a user of one store gets one SDK", "it models a user's repository"},
 	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it models a user's repository"},
-	{"examples/redislocks", []string{module, "github.com/bsm/redislock", "github.com/go-redsync/", "github.com/redis/"}, nil, "two lock libraries as they are",
-		"it models a user's repository"},
 	{"docker/kubernetes", []string{"k8s.io/", "go.etcd.io/"}, nil, "what a Kubernetes API server is built from, and nothing of ours",
 		"what a Kubernetes server requires would upgrade the other modules' dependencies"},
 }
