@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/internal/statefile"
 )
 
 // File names in a result directory.
@@ -73,8 +74,9 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 	}
 	staleChart := c == nil && hasOwnChart(dir)
 	for i, f := range files {
-		if err := writeFile(filepath.Join(dir, f.name), texts[i]); err != nil {
-			return err
+		path := filepath.Join(dir, f.name)
+		if err := statefile.Replace(path, texts[i], 0o644); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
 	if staleChart {
@@ -91,32 +93,4 @@ func hasOwnChart(dir string) bool {
 	chart, _ := os.ReadFile(filepath.Join(dir, chartFile))
 	_, drawing, found := bytes.Cut(chart, []byte("<svg"))
 	return found && bytes.Contains(page, drawing)
-}
-
-// writeFile replaces path atomically. It syncs before renaming, to detect a full disk.
-func writeFile(path string, text []byte) (err error) {
-	temp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	defer func() {
-		if err != nil {
-			_ = temp.Close()
-			_ = os.Remove(temp.Name())
-			err = fmt.Errorf("%s: %w", path, err)
-		}
-	}()
-	if _, err := temp.Write(text); err != nil {
-		return err
-	}
-	if err := temp.Chmod(0o644); err != nil {
-		return err
-	}
-	if err := temp.Sync(); err != nil {
-		return err
-	}
-	if err := temp.Close(); err != nil {
-		return err
-	}
-	return os.Rename(temp.Name(), path)
 }
