@@ -7,7 +7,7 @@
 //
 // Each deliberate bug must violate its property, both in TLC and when the counterexample
 // is replayed against the lock's code. Simulated runs of the lock must be behaviors of the
-// specification. Results go to results/spec.md and results/spec.json.
+// specification. Results go to results/spec.md.
 //
 // The exit status is 0 if every result is as expected or Java is missing (which is
 // reported), 1 for an unexpected result, and 3 if TLC could not run.
@@ -45,7 +45,7 @@ func main() {
 	flag.BoolVar(&o.large, "large", false, "check the large models, too, which takes several CPU minutes more")
 	flag.Uint64Var(&o.runs, "runs", 100, "how many simulated runs are compared with the protocol")
 	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many models are checked at a time")
-	flag.StringVar(&o.out, "out", "results", "where spec.md and spec.json are written; empty for nowhere")
+	flag.StringVar(&o.out, "out", "results", "where spec.md is written; empty for nowhere")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -85,7 +85,7 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	if o.out != "" {
-		if err := writeResults(o.out, results); err != nil {
+		if err := os.WriteFile(filepath.Join(o.out, "spec.md"), []byte(markdown(results)), 0o644); err != nil {
 			return err
 		}
 	}

@@ -10,11 +10,11 @@ import (
 // A move is a step of a counterexample, as printed by docs/spec/Told.tla. Clients are
 // named a, b, and so on.
 type move struct {
-	What   string `json:"what"` // a mode in which the lock is asked for, write, learn, downgrade, release or tick
-	Client string `json:"client,omitempty"`
+	What   string // a mode in which the lock is asked for, write, learn, downgrade, release or tick
+	Client string
 	// Holders and Queue are the clients in the record after a write. Holders is sorted.
-	Holders string `json:"holders,omitempty"`
-	Queue   string `json:"queue,omitempty"`
+	Holders string
+	Queue   string
 }
 
 var (

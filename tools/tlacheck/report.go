@@ -1,10 +1,7 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 )
 
@@ -19,20 +16,6 @@ func (r *result) conclusion() string {
 		return "BREAKS " + r.Broken
 	}
 	return "breaks " + r.Broken
-}
-
-func writeResults(dir string, results []*result) error {
-	data, err := json.MarshalIndent(struct {
-		Schema string    `json:"schema"`
-		Models []*result `json:"models"`
-	}{"lockproof.spec/v1", results}, "", " ")
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(dir, "spec.json"), append(data, '\n'), 0o644); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, "spec.md"), []byte(markdown(results)), 0o644)
 }
 
 func markdown(results []*result) string {

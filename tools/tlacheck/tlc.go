@@ -14,24 +14,24 @@ import (
 
 // A result is TLC's conclusion about a model.
 type result struct {
-	Name      string   `json:"name"`
-	Module    string   `json:"module"`
-	Constants []string `json:"constants,omitempty"`
+	Name      string
+	Module    string
+	Constants []string
 	// Broken is the property that does not hold, or empty. If it is set, Steps is the
 	// length of the shortest counterexample.
-	Broken string `json:"broken,omitempty"`
-	Must   string `json:"must_break,omitempty"`
-	Steps  int    `json:"steps,omitempty"`
+	Broken string
+	Must   string
+	Steps  int
 	// Replayed are those steps as they were made to happen to the lock's code, where they broke the same property.
-	Replayed []move `json:"replayed,omitempty"`
+	Replayed []move
 	// Runs is how many simulated runs were compared with the module, and Writes how many writes they
 	// had.
-	Runs   int `json:"runs,omitempty"`
-	Writes int `json:"writes,omitempty"`
+	Runs   int
+	Writes int
 	// States are the distinct ones that were found; Depth is how many steps the furthest of them
 	// takes.
-	States int `json:"states"`
-	Depth  int `json:"depth,omitempty"`
+	States int
+	Depth  int
 }
 
 func (r *result) asExpected() bool { return r.Broken == r.Must }
