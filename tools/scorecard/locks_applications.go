@@ -19,13 +19,22 @@ var applications = []lock{
 		docs:    "https://github.com/kubernetes-client/python/tree/master/kubernetes/base/leaderelection",
 		bugs: []bug{{
 			Title:    "A leader whose renewal gets no answer is never told to stop",
-			Findings: []string{"leader/interrupted/late-work"},
+			Findings: []string{"leader/(interrupted|late)/late-work"},
 			Cause: "`LeaseLock` sends its requests with no timeout, and `renew_loop` looks at `renew_deadline` only between them. " +
 				"While one hangs, `onstopped_leading` is not called, and another candidate takes the Lease.",
 			Script: "hanging_renewal.py",
 			Status: undocumented, Report: "kubernetes-python-hanging-renewal.md",
 			Note: "Not in the package's README or comments, or the issues that a search for its deadline and timeouts found. " +
 				"Kubernetes fixed the same fault in its Go client in 2018 (pull request 65094).",
+		}, {
+			Title:    "After a pause, the old leader goes on for renew_deadline although it has seen its successor",
+			Findings: []string{"leader/paused/late-work"},
+			Cause: "`renew_loop` treats a Lease that names another holder like any failed renewal, and tries again until `renew_deadline`, " +
+				"which it counts from the end of the pause.",
+			Script: "paused_leader.py",
+			Status: undocumented, Report: "kubernetes-python-paused-leader.md",
+			Note: "Not in the same places. It takes a pause that is longer than the lease. " +
+				"It follows client-go, which warns that it does not guarantee a single leader; this package has no such warning.",
 		}},
 	},
 	{
