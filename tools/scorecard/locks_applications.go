@@ -144,10 +144,11 @@ var applications = []lock{
 		docs:    "https://ollycope.com/software/yoyo/latest/",
 		bugs: []bug{{
 			Title:    "A run that is killed keeps the lock until somebody breaks it",
-			Findings: []string{"leader/crashed/stuck"},
-			Cause:    "The lock is a committed row of `yoyo_lock` with no expiry, which only its holder deletes. Later runs wait for 10 s and fail.",
-			Script:   "killed_apply.py",
-			Status:   documented, Source: "https://manpages.ubuntu.com/manpages/questing/man1/yoyo.1.html", Report: "yoyo-killed-apply.md",
+			Findings: []string{"lock/any/stuck"},
+			Cause: "The lock is a committed row of `yoyo_lock` with no expiry, which only its holder deletes. " +
+				"After a crash, a SIGTERM or a lost connection it stays, and later runs wait for 10 s and fail.",
+			Script: "killed_apply.py",
+			Status: documented, Source: "https://manpages.ubuntu.com/manpages/questing/man1/yoyo.1.html", Report: "yoyo-killed-apply.md",
 			Note: "It is a choice of design, which never lets two runs overlap: the command `yoyo break-lock` exists for it, and the error message names that. " +
 				"The manual of 8.2.0 does not say when it is needed. We could not search yoyo's tracker.",
 		}},
