@@ -30,7 +30,8 @@ var pythonLocks = []lock{
 				"If the session survives, the node stays and blocks all others until that session ends.",
 			Script: "leaked_node.py",
 			Status: reported, Source: "https://github.com/python-zk/kazoo/issues/732",
-			Note: `Its title is: Non-blocking lock acquisition failure can "leak" the ephemeral lock node.`,
+			Note:   `Its title is: Non-blocking lock acquisition failure can "leak" the ephemeral lock node.`,
+			Report: "kazoo-leaked-node.md",
 		}},
 	},
 	{
@@ -42,6 +43,16 @@ var pythonLocks = []lock{
 		usage: "An alpha release, used with one slot, automatic renewal and its own waiting; it has no deadline or loss signal. " +
 			"Each lock has its own bucket, since every acquire leaves a consumer behind and the probes would reach the server's limit for one bucket.",
 		docs: "https://pypi.org/project/nats-semaphore/",
+		bugs: []bug{{
+			Title: "One failed renewal ends all renewals",
+			Cause: "`_auto_renew` catches errors outside its loop. After one renewal has timed out it logs that and sends no other, " +
+				"so the key expires under a holder that can reach the server.",
+			Script: "one_error.py",
+			Status: undocumented,
+			Note: "The README says that locks are renewed while they are held, and does not mention errors. " +
+				"A search of a copy of GitHub's issues found none of this project.",
+			Report: "nats-semaphore-one-error.md",
+		}},
 	},
 	{
 		id: "python-redis-lock", title: "python-redis-lock",
@@ -49,6 +60,16 @@ var pythonLocks = []lock{
 		version: version{number: "4.0.1"},
 		usage:   "`Lock` with `auto_renewal` and its own waiting. It has no deadline or loss signal.",
 		docs:    "https://python-redis-lock.readthedocs.io/en/latest/usage.html",
+		bugs: []bug{{
+			Title: "One failed renewal ends all renewals",
+			Cause: "`_lock_renewer` catches no exception. An error that redis-py does not retry, such as `READONLY`, ends its thread, " +
+				"so the key expires under a holder that can reach the server.",
+			Script: "one_error.py",
+			Status: undocumented,
+			Note: "The documentation offers `auto_renewal` to keep the lock while the process runs. We searched it and a copy of the issues. " +
+				"Issues 85 and 91 are about locks that expired despite it, but we saw no mention of this cause.",
+			Report: "python-redis-lock-one-error.md",
+		}},
 	},
 	{
 		id: "walrus", title: "walrus",
@@ -84,6 +105,24 @@ var pythonLocks = []lock{
 		id: "git-remote-s3", title: "git-remote-s3", library: gitRemoteS3,
 		version: version{number: "0.4.2"},
 		usage:   "The lock that a push takes on its ref. This is a helper of Git, and documents no API, so the adapter calls the two methods that a push calls.",
-		docs:    "https://github.com/awslabs/git-remote-s3#concurrency-and-locking",
+		docs:    "https://github.com/awslabs/git-remote-s3#concurrent-writes",
+		bugs: []bug{{
+			Title: "A late release deletes the next holder's lock",
+			Cause: "`release_lock` deletes the object without a condition. If the request arrives after the lock has gone stale and was taken over, " +
+				"it frees the new holder's lock for a third client.",
+			Script: "late_release.py",
+			Status: undocumented,
+			Note: "The README says that a lock is taken over after 60 s, but not that its old holder then deletes the new one. " +
+				"We searched a copy of the issues; pull requests 44 and 67 are the nearest.",
+			Report: "git-remote-s3-late-release.md",
+		}, {
+			Title: "Two clients can both take over a stale lock",
+			Cause: "`acquire_lock` reads the lock's age and then deletes it without a condition. If another client takes it over in between, " +
+				"that client's new lock is deleted, and both hold it.",
+			Script: "double_takeover.py",
+			Status: undocumented,
+			Note:   "The README says that only one of two concurrent pushes succeeds. We searched a copy of the issues; pull requests 44 and 67 are the nearest.",
+			Report: "git-remote-s3-double-takeover.md",
+		}},
 	},
 }

@@ -51,9 +51,12 @@ a.start()
 b.start()
 path = f"/leaked-node-{os.getpid()}"
 
-assert free_afterwards(path + "-control")
+control = free_afterwards(path + "-control")
 drop_next_delete.set()
-if free_afterwards(path):
+if not control:
+    print("not reproduced: the lock was blocked without a fault")
+elif free_afterwards(path):
     print("not reproduced: the lock was free")
 else:
-    print("reproduced: after acquire(blocking=False) returned False, its node blocked the free lock for three session timeouts")
+    print("control: after acquire(blocking=False) returned False and the holder released, the lock was free")
+    print("reproduced: with the connection closed at its delete, the node of the failed try blocked the free lock for three session timeouts")
