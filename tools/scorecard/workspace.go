@@ -38,7 +38,7 @@ func openWorkspace(ctx context.Context) (*workspace, error) {
 // describe returns the commit of a checkout, with "-dirty" if code that is measured differs from it.
 func describe(ctx context.Context, root string) string {
 	commit, err1 := output(ctx, root, "git", "rev-parse", "--short", "HEAD")
-	changed, err2 := output(ctx, root, "git", "status", "--porcelain", "--", ".", ":!results", ":!tools", ":!*.md")
+	changed, err2 := output(ctx, root, "git", "status", "--porcelain", "--", ".", ":!results", ":!tools", ":!*.md", ":!*_test.go")
 	switch {
 	case err1 != nil || err2 != nil:
 		return "unknown"
