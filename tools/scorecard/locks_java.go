@@ -14,9 +14,10 @@ var javaLocks = []lock{
 		docs: "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md",
 		bugs: []bug{{
 			Title:    "An interrupted acquire leaves a lock that is renewed for ever",
-			Findings: []string{"acquire/canceled/stuck"},
+			Findings: []string{"(acquire|reentry)/canceled/stuck"},
 			Cause: "If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire. " +
-				"When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as the client lives.",
+				"When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as the client lives. " +
+				"An interrupted reentry likewise leaves one hold too many.",
 			Script: "InterruptedLock.java",
 			Status: reported, Source: "https://github.com/redisson/redisson/issues/7272", Report: "redisson-interrupted-lock.md",
 			Note: "Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.",
@@ -27,6 +28,16 @@ var javaLocks = []lock{
 		version: version{number: "4.8.0", option: "read-write"},
 		usage:   "`RReadWriteLock`, used like the `RLock` above. A writer may also take the read lock, and downgrade to it.",
 		docs:    "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock",
+		bugs: []bug{{
+			Title:    "Releasing a read lock stops the renewal of the write lock",
+			Findings: []string{".*read-in-write.*/no-fault/(lease-lost|two-holders)"},
+			Cause: "`RedissonReadLock.cancelExpirationRenewal` also cancels the watchdog for exclusive locks of that name and thread. " +
+				"If a writer takes and releases the read lock, its write lock expires. No fault is needed.",
+			Script: "WriteThenRead.java",
+			Status: undocumented, Report: "redisson-write-then-read.md",
+			Note: "Not in the manual's section on the lock, or the issues that a search for its watchdog found. " +
+				"Issue 4217 was the reverse case, in a downgrade.",
+		}},
 	},
 	{
 		id: "dynamodb-lock-client", title: "Amazon DynamoDB Lock Client",
