@@ -5,6 +5,18 @@ var (
 	dynamoDBLockClient = library{adapter: "dynamodb-lock-client", registry: maven, name: "com.amazonaws:dynamodb-lock-client", backend: "dynamodb"}
 )
 
+// redissonInterrupted is in code that all of Redisson's locks share, so two rows have it and its script.
+var redissonInterrupted = bug{
+	Title:    "An interrupted acquire leaves a lock that is renewed for ever",
+	Findings: []string{"(acquire|reentry|downgrade)/canceled/stuck"},
+	Cause: "If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire. " +
+		"When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as the client lives. " +
+		"An interrupted reentry likewise leaves one hold too many.",
+	Script: "../redisson/InterruptedLock.java",
+	Status: reported, Source: "https://github.com/redisson/redisson/issues/7272", Report: "redisson-interrupted-lock.md",
+	Note: "Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.",
+}
+
 var javaLocks = []lock{
 	{
 		id: "redisson", title: "Redisson", library: redisson,
@@ -12,23 +24,14 @@ var javaLocks = []lock{
 		usage: "`RLock` without a lease time, so the watchdog renews it. It waits in `lockInterruptibly`, " +
 			"and the holder asks `isHeldByCurrentThread`.",
 		docs: "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md",
-		bugs: []bug{{
-			Title:    "An interrupted acquire leaves a lock that is renewed for ever",
-			Findings: []string{"(acquire|reentry)/canceled/stuck"},
-			Cause: "If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire. " +
-				"When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as the client lives. " +
-				"An interrupted reentry likewise leaves one hold too many.",
-			Script: "InterruptedLock.java",
-			Status: reported, Source: "https://github.com/redisson/redisson/issues/7272", Report: "redisson-interrupted-lock.md",
-			Note: "Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.",
-		}},
+		bugs: []bug{redissonInterrupted},
 	},
 	{
 		id: "redisson-read-write", title: "Redisson read-write lock", library: redisson,
 		version: version{number: "4.8.0", option: "read-write"},
 		usage:   "`RReadWriteLock`, used like the `RLock` above. A writer may also take the read lock, and downgrade to it.",
 		docs:    "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock",
-		bugs: []bug{{
+		bugs: []bug{redissonInterrupted, {
 			Title:    "Releasing a read lock stops the renewal of the write lock",
 			Findings: []string{".*read-in-write.*/no-fault/(lease-lost|two-holders)"},
 			Cause: "`RedissonReadLock.cancelExpirationRenewal` also cancels the watchdog for exclusive locks of that name and thread. " +
@@ -81,7 +84,7 @@ var javaLocks = []lock{
 		docs: "https://docs.spring.io/spring-integration/reference/redis.html#redis-lock-registry",
 		bugs: []bug{{
 			Title:    "After a failed unlock, the lock is renewed for ever",
-			Findings: []string{"release/interrupted/stuck"},
+			Findings: []string{"release/(interrupted|canceled)/stuck"},
 			Cause: "`removeLockKey` stops the renewal only if it has deleted the key, but `unlock` gives up the local lock in any case. " +
 				"After a connection error a second `unlock` is refused, and the renewal keeps other processes out " +
 				"until this one locks and unlocks that key again, or exits. Without the optional renewal, the key expires.",

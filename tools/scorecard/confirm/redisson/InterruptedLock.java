@@ -1,8 +1,10 @@
 // A thread is interrupted while its lockInterruptibly request is in flight. The call throws, but the
 // server grants the lock, and the watchdog renews it for as long as the client lives.
 import java.net.Socket;
+import java.util.List;
 import java.util.concurrent.TimeUnit;
 import org.redisson.Redisson;
+import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
@@ -10,20 +12,17 @@ public class InterruptedLock {
   static final String SERVER = System.getenv().getOrDefault("SERVER", "127.0.0.1:6379");
 
   static RedissonClient connect() {
-    var config = new Config().setLockWatchdogTimeout(3000);
+    var config = new Config().setLockWatchdogTimeout(2000);
     config.useSingleServer().setAddress("redis://" + SERVER);
     return Redisson.create(config);
   }
 
-  /** A's thread locks and unlocks on a slow server. Returns what it threw, and whether B then gets the lock. */
-  static String run(RedissonClient a, RedissonClient b, boolean interrupt) throws Exception {
-    var name = "interrupted-" + System.nanoTime();
-    var lock = a.getLock(name);
+  /** A thread locks and unlocks on a slow server. Returns how that ended, and whether the rival then gets its lock. */
+  static String run(RLock lock, RLock rival, boolean interrupt) throws Exception {
     lock.lock(); // loads the scripts
     lock.unlock();
-
     try (var admin = new Socket(SERVER.split(":")[0], Integer.parseInt(SERVER.split(":")[1]))) {
-      admin.getOutputStream().write("CLIENT PAUSE 1500\r\n".getBytes());
+      admin.getOutputStream().write("CLIENT PAUSE 1000\r\n".getBytes());
       admin.getInputStream().read();
     }
     var outcome = new String[] {"returned"};
@@ -32,26 +31,33 @@ public class InterruptedLock {
         lock.lockInterruptibly();
         lock.unlock();
       } catch (Exception e) {
-        outcome[0] = "threw " + e.getClass().getSimpleName();
+        outcome[0] = "threw";
       }
     });
     thread.start();
-    Thread.sleep(700);
+    Thread.sleep(500);
     if (interrupt) {
       thread.interrupt();
     }
     thread.join();
-    Thread.sleep(2000);
-    return outcome[0] + (b.getLock(name).tryLock(12, TimeUnit.SECONDS) ? ", free" : ", stuck");
+    Thread.sleep(1000);
+    return outcome[0] + (rival.tryLock(8, TimeUnit.SECONDS) ? " and free" : " and stuck");
+  }
+
+  static List<String> eachKind(RedissonClient a, RedissonClient b, boolean interrupt) throws Exception {
+    var name = "interrupted-" + System.nanoTime();
+    return List.of(run(a.getLock(name), b.getLock(name), interrupt),
+        run(a.getReadWriteLock(name + "w").writeLock(), b.getReadWriteLock(name + "w").writeLock(), interrupt),
+        run(a.getReadWriteLock(name + "r").readLock(), b.getReadWriteLock(name + "r").writeLock(), interrupt));
   }
 
   public static void main(String[] args) throws Exception {
     RedissonClient a = connect(), b = connect();
-    String control = run(a, b, false), provoked = run(a, b, true);
-    if (control.equals("returned, free") && provoked.matches("threw .*, stuck")) {
+    List<String> control = eachKind(a, b, false), provoked = eachKind(a, b, true);
+    if (control.stream().allMatch("returned and free"::equals) && provoked.stream().allMatch("threw and stuck"::equals)) {
       System.out.println("control: without the interrupt, the thread locked and unlocked, and another client got the lock");
-      System.out.println("reproduced: lockInterruptibly " + provoked.split(",")[0]
-          + " and its thread ended, but another client could not get the lock in 12 s, with a watchdog timeout of 3 s");
+      System.out.println("reproduced: lockInterruptibly threw and its thread ended, but another client could not get the lock in 8 s,"
+          + " with a watchdog timeout of 2 s; likewise with a write lock and a read lock");
     } else {
       System.out.println("not reproduced: without the interrupt: " + control + "; with it: " + provoked);
     }
