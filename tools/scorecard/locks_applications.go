@@ -96,7 +96,7 @@ var applications = []lock{
 			Note: generalWarning + "It takes a pause of more than 15 s. client-go v0.38.0 stops at once only with its new option `Recovery`.",
 		}, {
 			Title:    "A leader whose Lease requests hang binds pods for 2 s after its lease",
-			Findings: []string{"leader/interrupted/late-work"},
+			Findings: []string{"leader/(interrupted|late)/late-work"},
 			Cause: "It gives up 12 s after its last renewal, but client-go then tries to release the Lease before it stops the work. " +
 				"That request times out after another 5 s, and the lease is 15 s.",
 			Script: "late_stop.py",
@@ -105,7 +105,7 @@ var applications = []lock{
 				"The source of client-go v0.38.0 has the same order; pull request 139991 proposes to change it.",
 		}, {
 			Title:    "An old leader that is terminated clears its successor's Lease",
-			Findings: []string{"leader/paused/overwrite"},
+			Findings: []string{"lock/any/overwrite"},
 			Cause: "client-go's `release` decides by the record that it last observed, and then overwrites the one that it has just read. " +
 				"It takes a SIGTERM during a pause of more than 15 s. Any standby can then acquire the Lease while the successor still leads.",
 			Script: "stale_release.py",
