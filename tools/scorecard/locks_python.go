@@ -44,14 +44,26 @@ var pythonLocks = []lock{
 			"Each lock has its own bucket, since every acquire leaves a consumer behind and the probes would reach the server's limit for one bucket.",
 		docs: "https://pypi.org/project/nats-semaphore/",
 		bugs: []bug{{
-			Title: "One failed renewal ends all renewals",
+			Title:    "One failed renewal ends all renewals",
+			Findings: []string{"renewal/interrupted/two-holders", "retry/any/two-holders"},
 			Cause: "`_auto_renew` catches errors outside its loop. After one renewal has timed out it logs that and sends no other, " +
-				"so the key expires under a holder that can reach the server.",
+				"so the key expires under a holder that can reach the server. " +
+				"The timeout is 5 s, which with the default lease, or that of the probes, would be too late for another try anyway.",
 			Script: "one_error.py",
 			Status: undocumented,
 			Note: "The README says that locks are renewed while they are held, and does not mention errors. " +
 				"A search of a copy of GitHub's issues found none of this project.",
 			Report: "nats-semaphore-one-error.md",
+		}, {
+			Title:    "After a restart of the server, every acquire fails",
+			Findings: []string{"(acquire|renewal)/server/stuck"},
+			Cause: "By default the bucket is in memory, so a restart removes it. A context provisions it only on first use, " +
+				"and from then on raises `NotFoundError`, until somebody uses a new context. The script deletes the bucket in place of a restart.",
+			Script: "lost_bucket.py",
+			Status: undocumented,
+			Note: "The README names memory storage as the default and offers file storage, but does not mention restarts. " +
+				"A search of a copy of GitHub's issues found none of this project.",
+			Report: "nats-semaphore-lost-bucket.md",
 		}},
 	},
 	{
@@ -61,7 +73,8 @@ var pythonLocks = []lock{
 		usage:   "`Lock` with `auto_renewal` and its own waiting. It has no deadline or loss signal.",
 		docs:    "https://python-redis-lock.readthedocs.io/en/latest/usage.html",
 		bugs: []bug{{
-			Title: "One failed renewal ends all renewals",
+			Title:    "One failed renewal ends all renewals",
+			Findings: []string{"renewal/interrupted/two-holders"},
 			Cause: "`_lock_renewer` catches no exception. An error that redis-py does not retry, such as `READONLY`, ends its thread, " +
 				"so the key expires under a holder that can reach the server.",
 			Script: "one_error.py",
