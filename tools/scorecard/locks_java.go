@@ -108,5 +108,15 @@ var javaLocks = []lock{
 		usage: "One `InterProcessMutex` for each lock, and three retries with exponential backoff. " +
 			"The holder stops when a `ConnectionStateListener` reports `SUSPENDED` or `LOST`.",
 		docs: "https://curator.apache.org/docs/recipes-shared-reentrant-lock",
+		bugs: []bug{{
+			Title:    "A thread can reenter a lock that it has lost",
+			Findings: []string{`A\.reenter/after-fault/two-holders`},
+			Cause: "`InterProcessMutex.internalLock` counts a reentry in memory, and the end of a session does not reset the count. " +
+				"After `LOST`, an `acquire` by the same thread succeeds although another client holds the lock. A thread that releases first is safe.",
+			Script: "ReenterLost.java",
+			Status: documented, Source: "https://curator.apache.org/docs/recipes-shared-reentrant-lock", Report: "curator-reenter-lost.md",
+			Note: "In general terms: after `LOST` \"it is certain that you no longer hold the lock\", so it takes a caller that goes on regardless. " +
+				"The page does not say that a later `acquire` may succeed without the lock.",
+		}},
 	},
 }
