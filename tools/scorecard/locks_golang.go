@@ -20,7 +20,8 @@ var clientGo = lock{
 	bugs: []bug{{
 		Title:    "A leader that lost its Lease takes it back, and is never told",
 		Findings: []string{"renewal/any/never-told"},
-		Cause: "`renew` calls `tryAcquireOrRenew`, which also acquires a Lease that another leader has held and released meanwhile, so the leader's context is not canceled. " +
+		Cause: "`renew` calls `tryAcquireOrRenew`, which also acquires a Lease that another leader has held and released meanwhile, " +
+			"so the leader's context is not canceled. " +
 			"The probes got there by delaying the reply to an acquire, which has no timeout, for longer than the lease.",
 		Script: "silent_retake.go",
 		Status: documented, Source: clientGoDocs, Report: "client-go-silent-retake.md",
@@ -75,7 +76,8 @@ var etcdMutex = lock{
 	bugs: []bug{{
 		Title:    "A Lock that fails can leave its key, which blocks all other clients",
 		Findings: []string{"acquire/canceled/stuck", "acquire/interrupted/stuck"},
-		Cause: "If the transaction in `tryAcquire` is applied but returns an error, `Lock` and `TryLock` return without deleting the key, and `Unlock` refuses to. " +
+		Cause: "If the transaction in `tryAcquire` is applied but returns an error, `Lock` and `TryLock` return without deleting the key, " +
+			"and `Unlock` refuses to. " +
 			"`TryLock` also leaves the key if its own delete fails. The key stays until the session ends or uses the lock again, " +
 			"so a program that closes its session after an error is not affected.",
 		Script: "orphan_key.go",
@@ -107,6 +109,15 @@ var consul = lock{
 	usage: "A `Lock` with its own session for each acquire, and a lock delay of one lease. The holder stops when the channel that `Lock` returns is closed. " +
 		"The newest release, v1.35.0, needs Go 1.26.9 and was not run.",
 	docs: "https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock",
+	bugs: []bug{{
+		Title:    "A holder that is cut off is not told that it has lost the lock",
+		Findings: []string{"renewal/any/(never-told|told-late)"},
+		Cause: "Only `monitorLock` closes the channel, when its blocking query returns. That query has no timeout, " +
+			"and `Lock` ignores the result of `RenewPeriodic`. If packets are dropped without a reset, the holder goes on until TCP gives up.",
+		Script: "silent_partition.go",
+		Status: reported, Source: "https://github.com/hashicorp/consul/issues/18271", Report: "consul-silent-partition.md",
+		Note: "The issue was open in the copy that we read.",
+	}},
 }
 
 var flock = lock{

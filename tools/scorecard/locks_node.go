@@ -21,13 +21,24 @@ var nodeLocks = []lock{
 		version: version{number: "5.8.0", option: "wait"},
 		usage:   "`Mutex` on ioredis, with automatic refresh and its own waiting. The holder stops when `onLockLost` is called.",
 		docs:    "https://github.com/swarthy/redis-semaphore#example-with-lost-lock-handling",
+		bugs: []bug{{
+			Title:    "A holder that is cut off is not told that it has lost the lock",
+			Findings: []string{"renewal/any/(never-told|told-late)"},
+			Cause: "`onLockLost` is called only when Redis answers a refresh with a refusal. While a refresh has no answer, " +
+				"`_processRefresh` skips the next ones, and nothing compares the time with `lockTimeout`. " +
+				"It takes a partition without a reset that lasts longer than the lease.",
+			Script: "silent_partition.mjs",
+			Status: undocumented, Report: "redis-semaphore-silent-partition.md",
+			Note: "The README promises the callback only when a refresh detects the loss, but does not warn of this case. " +
+				"A search of the issues for lost locks found no report.",
+		}},
 	},
 	{
 		id: "redlock", title: "redlock",
 		library: library{adapter: "redlock-node", registry: npm, name: "redlock", requires: ioredis, backend: "redis-quorum"},
 		version: version{number: "4.2.0", requires: []string{"bluebird@3.7.2"}},
-		usage: "`Redlock` on ioredis and three independent servers, with its default retries. Nothing extends the lock, and its README describes no deadline. " +
-			"Version 5 has only betas.",
+		usage: "`Redlock` on ioredis and three independent servers, with its default retries. Nothing extends the lock, " +
+			"and its README describes no deadline. Version 5 has only betas.",
 		docs: "https://www.npmjs.com/package/redlock/v/4.2.0",
 	},
 	{
