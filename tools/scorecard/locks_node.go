@@ -59,5 +59,23 @@ var nodeLocks = []lock{
 		ttl:     "5s", // the least that its README allows
 		usage:   "A lock directory whose time is updated in the background. The holder stops when `onCompromised` is called.",
 		docs:    "https://github.com/moxystudio/node-proper-lockfile#usage",
+		bugs: []bug{{
+			Title:    "Two processes can both take over a stale lock",
+			Findings: []string{"takeover-burst/no-fault/two-holders"},
+			Cause: "`acquireLock` finds the directory stale, removes it and creates it again, in separate steps. " +
+				"A second process that has also found it stale can remove the new one. It takes a crash, and two tries at nearly the same time.",
+			Script: "takeover_race.mjs",
+			Status: reported, Source: "https://github.com/moxystudio/node-proper-lockfile/issues/121", Report: "proper-lockfile-takeover-race.md",
+			Note: "The issue was open in the copy that we read.",
+		}, {
+			Title:    "A process whose clock is ahead takes a lock that is held",
+			Findings: []string{"lock/clock/two-holders"},
+			Cause: "`isLockStale` compares the time that the holder wrote with the contender's own clock. " +
+				"It takes clocks that differ by about `stale`, which is 10 s by default, or a step of that size.",
+			Script: "clock_skew.mjs",
+			Status: undocumented, Report: "proper-lockfile-clock-skew.md",
+			Note: "The README offers locking between machines, and does not mention clocks. A search of the issues found no report of two holders; " +
+				"in pull request 6 the maintainer says that a clock should only be changed gradually.",
+		}},
 	},
 }
