@@ -98,7 +98,7 @@ var applications = []lock{
 			Title:    "A leader whose Lease requests hang binds pods for 2 s after its lease",
 			Findings: []string{"leader/(interrupted|late)/late-work"},
 			Cause: "It gives up 12 s after its last renewal, but client-go then tries to release the Lease before it stops the work. " +
-				"That request times out after another 5 s, and the lease is 15 s.",
+				"That request hangs or is retried for another 5 s, and the lease is 15 s.",
 			Script: "late_stop.py",
 			Status: documented, Source: leaderElectionDocs, Report: "kube-scheduler-late-stop.md",
 			Note: generalWarning + "Its other requests must still succeed, and a standby does not always take over within those 2 s. " +
