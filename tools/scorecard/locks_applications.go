@@ -50,7 +50,8 @@ var applications = []lock{
 				"After an outage or a pause that is longer than `--ttl`, the command runs beside that of the next holder for as long as it likes.",
 			Script: "command_goes_on.py",
 			Status: documented, Source: "https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease", Report: "etcdctl-command-goes-on.md",
-			Note: "Only in general: etcd warns that a lease does not guarantee mutual exclusion, and the command gets `ETCD_LOCK_REV`, with which it can fence. " +
+			Note: "Only in general: etcd warns that a lease does not guarantee mutual exclusion, and the command gets " +
+				"`ETCD_LOCK_REV`, with which it can fence. " +
 				`The README of etcdctl does not promise to stop it, but says that the lock "will be held until etcdctl is terminated". ` +
 				"3.4.16 is from 2021; the script shows the same with etcdctl 3.7.5.",
 		}, {
@@ -76,7 +77,8 @@ var applications = []lock{
 				`the child runs beside that of the next holder, although the documentation says that it is terminated if "communication is disrupted".`,
 			Script: "silent_partition.py",
 			Status: reported, Source: "https://github.com/hashicorp/consul/issues/18271", Report: "consul-lock-silent-partition.md",
-			Note: "The issue is open. We cut the link to the agent, which is usually on the same host; issue 9788 reports 90 s of overlap if the agent is cut off. " +
+			Note: "The issue is open. We cut the link to the agent, which is usually on the same host; issue 9788 reports " +
+				"90 s of overlap if the agent is cut off. " +
 				"1.7.3 is from 2020. No newer command was run, but the source of its `api.Lock` has the same gap in api v1.35.0.",
 		}},
 	},
@@ -149,7 +151,8 @@ var applications = []lock{
 				"After a crash, a SIGTERM or a lost connection it stays, and later runs wait for 10 s and fail.",
 			Script: "killed_apply.py",
 			Status: documented, Source: "https://manpages.ubuntu.com/manpages/questing/man1/yoyo.1.html", Report: "yoyo-killed-apply.md",
-			Note: "It is a choice of design, which never lets two runs overlap: the command `yoyo break-lock` exists for it, and the error message names that. " +
+			Note: "It is a choice of design, which never lets two runs overlap: the command `yoyo break-lock` exists for " +
+				"it, and the error message names that. " +
 				"The manual of 8.2.0 does not say when it is needed. We could not search yoyo's tracker.",
 		}},
 	},
