@@ -46,8 +46,19 @@ var nodeLocks = []lock{
 		library: library{adapter: "etcd3", registry: npm, name: "etcd3", requires: etcd3Requires, backend: "etcd"},
 		version: version{number: "1.1.2"},
 		ttl:     "2s", // the server's minimum
-		usage:   "An `Election` with one campaign for each acquire. The leader stops when its campaign reports an error.",
-		docs:    "https://microsoft.github.io/etcd3/classes/election.html",
+		usage: "An `Election` for each lock, with one campaign for each acquire. A try resigns when it sees another leader. " +
+			"The leader stops when its campaign reports an error.",
+		docs: "https://microsoft.github.io/etcd3/classes/election.html",
+		bugs: []bug{{
+			Title:    "After a lost reply, a candidate waits for itself and blocks all others",
+			Findings: []string{"acquire/interrupted/stuck"},
+			Cause: "When the client repeats the transaction that created its key, `Campaign.start` waits for all keys older than the reply's revision, " +
+				"and not older than its own. If anything was written to etcd in between, that includes its own key, whose lease it keeps renewing.",
+			Script: "waits_for_itself.mjs",
+			Status: undocumented, Report: "etcd3-waits-for-itself.md",
+			Note: "Not in the documentation of Election, or the issues that a search for elections found. " +
+				"Issue 158, which is closed, has elections without a leader after a restart of etcd; we could not tell whether the cause is the same.",
+		}},
 	},
 	{
 		id: "proper-lockfile", title: "proper-lockfile",
