@@ -322,6 +322,16 @@ func TestConflict(t *testing.T) {
 	}
 }
 
+func TestConflictInHTTP2(t *testing.T) {
+	const get = "\x82\x04\x02/k"
+	s := newSession(down(h2(4, 0, 0, "123456")), up(http2Preface, h2(4, 1, 0, ""), h2(http2Headers, http2EndHeaders|http2EndStream, 1, get)))
+	id := ID(len(s.requests()))
+	reply, ok := s.Conflict(id)
+	if got := s.log.Get(id); !ok || !got.Conflicts || got.Reply != "429 Too Many Requests" {
+		t.Errorf("Conflict = %q, %v and logged %+v", reply, ok, got)
+	}
+}
+
 // FuzzConn splits its input into turns at each separator, and alternates between the sides.
 func FuzzConn(f *testing.F) {
 	const separator = "\xfe\xfe"
@@ -343,6 +353,9 @@ func FuzzConn(f *testing.F) {
 				for _, frame := range s.feed(i%2 == 0, b) {
 					if i%2 == 0 && frame.ID%8 == 7 {
 						s.Reject(frame.ID)
+					}
+					if i%2 == 0 && frame.ID%8 == 3 {
+						s.Conflict(frame.ID)
 					}
 				}
 			}

@@ -201,8 +201,9 @@ func (s *http2Stream) continueRequest(c *Conn, f http2Frame) ID {
 		return 0
 	}
 	api := apiOf(r)
+	s.response = streamedBody{call: httpCall{r.Method, api}}
 	id := c.ask(api.request(r, s.body), s)
-	s.request, s.body, s.response = nil, nil, streamedBody{id: id, call: httpCall{r.Method, api}}
+	s.request, s.body, s.response.id = nil, nil, id
 	if f.kind == http2Headers && len(f.payload)+len(http2Malformed) > http2MaxPayload {
 		c.commit(id)
 	}
@@ -259,7 +260,7 @@ func (d *http2) close(c *Conn, s *http2Stream) {
 
 func (*http2) conflicts(_ string, detail any) bool {
 	s, ok := detail.(*http2Stream)
-	return ok && s.method == "" && hasConflict(apiOf(s.request))
+	return ok && s.method == "" && hasConflict(s.response.call.api)
 }
 
 func (d *http2) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
