@@ -49,6 +49,16 @@ var javaLocks = []lock{
 		usage: "Heartbeats in the background, a session monitor as the loss signal, and `isExpired` before each use. " +
 			"A try sets `shouldSkipBlockingWait`.",
 		docs: "https://github.com/awslabs/amazon-dynamodb-lock-client/blob/master/README.md",
+		bugs: []bug{{
+			Title:    "A late heartbeat of an old lease stops the renewal of the new one",
+			Findings: []string{"retry/any/lease-lost"},
+			Cause: "When a heartbeat is refused, `sendHeartbeat` forgets whichever lease the client has for that key. " +
+				"If the heartbeat was delayed for a lease and the client has acquired the lock again, the new lease expires. Its holder is told in time.",
+			Script: "LateHeartbeat.java",
+			Status: undocumented, Report: "dynamodb-lock-client-late-heartbeat.md",
+			Note: "Not in the README, the Javadoc, or the issues that a search for heartbeats found. " +
+				"Pull request 116 fixes related races; its description does not name this one.",
+		}},
 	},
 	{
 		id: "shedlock", title: "ShedLock",
