@@ -117,10 +117,12 @@ var pythonLocks = []lock{
 	{
 		id: "git-remote-s3", title: "git-remote-s3", library: gitRemoteS3,
 		version: version{number: "0.4.2"},
-		usage:   "The lock that a push takes on its ref. This is a helper of Git, and documents no API, so the adapter calls the two methods that a push calls.",
-		docs:    "https://github.com/awslabs/git-remote-s3#concurrent-writes",
+		usage: "The lock that a push takes on its ref. This is a helper of Git, and documents no API, " +
+			"so the adapter calls the two methods that a push calls.",
+		docs: "https://github.com/awslabs/git-remote-s3#concurrent-writes",
 		bugs: []bug{{
-			Title: "A late release deletes the next holder's lock",
+			Title:    "A late release deletes the next holder's lock",
+			Findings: []string{"release/(late|interrupted)/two-holders"},
 			Cause: "`release_lock` deletes the object without a condition. If the request arrives after the lock has gone stale and was taken over, " +
 				"it frees the new holder's lock for a third client.",
 			Script: "late_release.py",
@@ -129,13 +131,24 @@ var pythonLocks = []lock{
 				"We searched a copy of the issues; pull requests 44 and 67 are the nearest.",
 			Report: "git-remote-s3-late-release.md",
 		}, {
-			Title: "Two clients can both take over a stale lock",
+			Title:    "Two clients can both take over a stale lock",
+			Findings: []string{"acquire/(late|interrupted)/two-holders"},
 			Cause: "`acquire_lock` reads the lock's age and then deletes it without a condition. If another client takes it over in between, " +
 				"that client's new lock is deleted, and both hold it.",
 			Script: "double_takeover.py",
 			Status: undocumented,
-			Note:   "The README says that only one of two concurrent pushes succeeds. We searched a copy of the issues; pull requests 44 and 67 are the nearest.",
+			Note: "The README says that only one of two concurrent pushes succeeds. " +
+				"We searched a copy of the issues; pull requests 44 and 67 are the nearest.",
 			Report: "git-remote-s3-double-takeover.md",
+		}, {
+			Title:    "A client whose clock is ahead takes over a fresh lock",
+			Findings: []string{"lock/clock/two-holders"},
+			Cause: "`acquire_lock` compares the server's `LastModified` with the client's clock. " +
+				"If that is ahead by the TTL, 60 s by default, every lock looks stale.",
+			Script: "fast_clock.py",
+			Status: undocumented,
+			Note:   "The README does not mention clocks. We searched a copy of the issues; issue 3 and pull request 44 discuss the expiry.",
+			Report: "git-remote-s3-fast-clock.md",
 		}},
 	},
 }
