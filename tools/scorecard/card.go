@@ -201,6 +201,20 @@ func (r *row) Violations(b bug) []finding {
 	return r.findings(func(f finding) bool { return f.violates() && slices.ContainsFunc(b.Findings, f.has) })
 }
 
+// FoundAs returns the IDs of the violations that a bug caused. One that was folded into another has its own.
+func (r *row) FoundAs(b bug) (ids []string) {
+	for _, f := range r.Violations(b) {
+		all := append([]string{f.ID}, f.Also...)
+		for i, kind := range f.kinds() {
+			if slices.ContainsFunc(b.Findings, func(pattern string) bool { return matches(pattern, kind) }) {
+				ids = append(ids, all[i])
+				break
+			}
+		}
+	}
+	return ids
+}
+
 // Confirmed returns the bugs that both the probes and their script have shown.
 func (r *row) Confirmed() []bug {
 	return slices.DeleteFunc(slices.Clone(r.Bugs), func(b bug) bool { return r.Reproduced[b.Script] == "" || len(r.Violations(b)) == 0 })

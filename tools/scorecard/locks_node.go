@@ -30,7 +30,8 @@ var nodeLocks = []lock{
 			Script: "silent_partition.mjs",
 			Status: undocumented, Report: "redis-semaphore-silent-partition.md",
 			Note: "The README promises the callback only when a refresh detects the loss, but does not warn of this case. " +
-				"A search of the issues for lost locks found no report.",
+				"In issue 199, about a refresh that times out, the maintainer calls connection errors out of scope, and advises the `error` event of ioredis. " +
+				"In our test that fired only with `socketTimeout`, which is off by default.",
 		}},
 	},
 	{
@@ -82,7 +83,7 @@ var nodeLocks = []lock{
 			Title:    "A process whose clock is ahead takes a lock that is held",
 			Findings: []string{"lock/clock/two-holders"},
 			Cause: "`isLockStale` compares the time that the holder wrote with the contender's own clock. " +
-				"It takes clocks that differ by about `stale`, which is 10 s by default, or a step of that size.",
+				"It takes a clock that is ahead by more than `stale` minus `update`, which is 5 s by default. The holder is told at its next update.",
 			Script: "clock_skew.mjs",
 			Status: undocumented, Report: "proper-lockfile-clock-skew.md",
 			Note: "The README offers locking between machines, and does not mention clocks. A search of the issues found no report of two holders; " +

@@ -55,7 +55,7 @@ var pythonLocks = []lock{
 				"A search of a copy of GitHub's issues found none of this project.",
 			Report: "nats-semaphore-one-error.md",
 		}, {
-			Title:    "After a restart of the server, every acquire fails",
+			Title:    "With the default memory storage, a context fails every acquire after the server restarts",
 			Findings: []string{"(acquire|renewal)/server/stuck"},
 			Cause: "By default the bucket is in memory, so a restart removes it. A context provisions it only on first use, " +
 				"and from then on raises `NotFoundError`, until somebody uses a new context. The script deletes the bucket in place of a restart.",
@@ -137,7 +137,8 @@ var pythonLocks = []lock{
 				"that client's new lock is deleted, and both hold it.",
 			Script: "double_takeover.py",
 			Status: undocumented,
-			Note: "The README says that only one of two concurrent pushes succeeds. " +
+			Note: "The README says that only one of two concurrent pushes succeeds. The script shows two holders, not two successful pushes: " +
+				"for that, both must also read the ref again before either has uploaded. " +
 				"We searched a copy of the issues; pull requests 44 and 67 are the nearest.",
 			Report: "git-remote-s3-double-takeover.md",
 		}, {
