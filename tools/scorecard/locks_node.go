@@ -41,6 +41,14 @@ var nodeLocks = []lock{
 		usage: "`Redlock` on ioredis and three independent servers, with its default retries. Nothing extends the lock, " +
 			"and its README describes no deadline. Version 5 has only betas.",
 		docs: "https://www.npmjs.com/package/redlock/v/4.2.0",
+		bugs: []bug{{
+			Title: "While one server of three is down, nobody acquires a free lock",
+			Cause: "`_lock` waits for every server's reply, with no timeout, and ioredis queues a command until it has reconnected. " +
+				"`enableOfflineQueue: false` helps if the server is down, but not if it is silent. The probes judge progress only after a fault has ended.",
+			Script: "one_server_down.mjs",
+			Status: reported, Source: "https://github.com/mike-marcacci/node-redlock/issues/262", Report: "redlock-one-server-down.md",
+			Note: "That issue is about version 5. The README says that redlock does not care if a minority of servers fail.",
+		}},
 	},
 	{
 		id: "etcd3", title: "etcd3",

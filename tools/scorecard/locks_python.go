@@ -90,6 +90,14 @@ var pythonLocks = []lock{
 		version: version{number: "0.9.8"},
 		usage:   "`Lock` with a `ttl` and its own waiting. Nothing renews it, and it has no deadline or loss signal.",
 		docs:    "https://walrus.readthedocs.io/en/latest/api.html#walrus.Lock",
+		bugs: []bug{{
+			Title: "With a ttl under a second, a waiter sleeps on after the lock has expired",
+			Cause: "`acquire` waits in `BLPOP` for `ttl // 1000` seconds, and Redis takes 0 to mean for ever. " +
+				"It takes a holder that does not release. The probes use a ttl of one second.",
+			Script: "short_ttl.py",
+			Status: undocumented, Report: "walrus-short-ttl.md",
+			Note: "The documentation gives the ttl in milliseconds. Issues 110 and 111 concern the unit of this timeout.",
+		}},
 	},
 	{
 		id: "sherlock", title: "sherlock",
@@ -107,6 +115,14 @@ var pythonLocks = []lock{
 		version: version{number: "0.4.0"},
 		usage:   "A PostgreSQL advisory lock on a pool of SQLAlchemy and psycopg2. It has no loss signal, and a waiter polls.",
 		docs:    "https://github.com/level12/pals#usage",
+		bugs: []bug{{
+			Title: "An acquire that times out can keep the lock",
+			Cause: "PostgreSQL can grant a lock and still report `lock timeout`. `_acquire` then neither unlocks nor closes its connection, " +
+				"so the lock stays for as long as the `Lock` object. The adapter does not use the blocking acquire, which cannot be canceled.",
+			Script: "timeout_race.py",
+			Status: undocumented, Report: "pals-timeout-race.md",
+			Note: "A search of the issues found no report. Issue 147 of madelson/DistributedLock is the same race in another library.",
+		}},
 	},
 	{
 		id: "filelock", title: "filelock", library: filelock,
