@@ -11,13 +11,13 @@ env:
   LOCKPROOF_DOCKER: "off"
 
 jobs:
-  # The stages of ".ci/run full" that ci.yml runs only in part, or not at all. "realbugs" is
-  # the corpus of reported bugs.
+  # The stages of ".ci/run full" that ci.yml runs only in part, or not at all, and the corpus
+  # of reported bugs.
   full:
     strategy:
       fail-fast: false
       matrix:
-        stages: [servers unit, servers race, servers examples, servers smoke, fuzz spec kits release, realbugs]
+        stages: [servers unit, servers race, servers examples, servers smoke, fuzz spec kits release, corpus]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
