@@ -15,14 +15,16 @@ var clientGo = lock{
 	// each renewal is in a second of its own.
 	ttl: "3s",
 	usage: "A `LeaderElector` on a Lease for each acquire, with `ReleaseOnCancel` as in the package's example (it is off by default); " +
-		"a leader stops when the context of `OnStartedLeading` ends. The newest release, v0.38.0, needs Go 1.27 and was not run.",
+		"a leader stops when the context of `OnStartedLeading` ends. " +
+		"The library has no try. The adapter's gives up when it sees another leader, so it never takes over an expired Lease. " +
+		"The newest release, v0.38.0, needs Go 1.27 and was not run.",
 	docs: clientGoDocs,
 	bugs: []bug{{
 		Title:    "A leader that lost its Lease takes it back, and is never told",
 		Findings: []string{"renewal/any/never-told"},
 		Cause: "`renew` calls `tryAcquireOrRenew`, which also acquires a Lease that another leader has held and released meanwhile, " +
 			"so the leader's context is not canceled. " +
-			"The probes got there by delaying the reply to an acquire, which has no timeout, for longer than the lease.",
+			"It takes a pause of the leader, or a delay of the reply to its acquire, that is longer than the lease.",
 		Script: "silent_retake.go",
 		Status: documented, Source: clientGoDocs, Report: "client-go-silent-retake.md",
 		Note: `Only in general: the package "does not guarantee that only one client is acting as a leader".`,
