@@ -208,15 +208,32 @@ func (c *probeCheck) settledAt(f episode) time.Duration {
 func (c *probeCheck) freeSince(lock string, at time.Duration) (since time.Duration, ok bool) {
 	holders := 0
 	for i := range c.x.grants {
-		switch g := &c.x.grants[i]; {
-		case c.x.locks[g.lock].name != lock || time.Duration(g.ok) >= at:
-		case min(c.endOf(g), c.supersededAt(g)) > at:
+		g := &c.x.grants[i]
+		if c.x.locks[g.lock].name != lock || time.Duration(g.ok) >= at {
+			continue
+		}
+		end := min(c.endOf(g), c.supersededAt(g))
+		if c.reenteredAfter(g, end) <= at {
+			end = time.Duration(orNever(earliest(g.release, g.crash)))
+		}
+		if end > at {
 			holders++
-		default:
-			since = max(since, min(c.endOf(g), c.supersededAt(g)))
+		} else {
+			since = max(since, end)
 		}
 	}
 	return since, holders < max(1, c.Promises.Holders)
+}
+
+// reenteredAfter returns when the first successful reentry of g returned that did so after a time, or forever.
+// Many libraries reenter by acquiring, so it takes a lock that was lost and is free again.
+func (c *probeCheck) reenteredAfter(g *grant, at time.Duration) time.Duration {
+	for _, k := range c.calls {
+		if k.op == history.OpReenter && k.grant == g.id && k.succeeded() && k.to > at {
+			return k.to
+		}
+	}
+	return forever
 }
 
 // supersededAt returns when another client was granted the lock in place of g, or forever. From then on,

@@ -164,8 +164,8 @@ func (c *probeCheck) mayHaveExpired(g *grant, at time.Duration) bool {
 }
 
 // leaseStart returns the earliest time from which the server may count the lease that g has at a time.
-// That is shortly before the last request of the acquire, or before a fault that hit the acquire, or the
-// start of the last manual renewal.
+// That is shortly before the last request of the acquire, or before a fault that hit the acquire, or before a
+// request that had to wait for another client's fault, or the start of the last manual renewal.
 func (c *probeCheck) leaseStart(g *grant, at time.Duration) time.Duration {
 	lease, invoked, start := c.Profile.Lease.D(), time.Duration(g.invoke), time.Duration(g.ok)
 	if len(c.requests) > 0 {
@@ -175,6 +175,9 @@ func (c *probeCheck) leaseStart(g *grant, at time.Duration) time.Duration {
 	for _, f := range c.faults {
 		if f.hits(int(g.client)) && f.overlaps(invoked, time.Duration(g.ok)) {
 			start = min(start, f.from)
+		}
+		if len(c.requests) > 0 && c.blockedBy(f, g) {
+			start = min(start, c.lastRequest(int(g.client), f.to-c.RequestTimeout/2))
 		}
 	}
 	start = max(invoked, start-lease/10)
@@ -298,18 +301,30 @@ func (c *probeCheck) lossesSignaled() {
 		if next < 0 || c.Promises.Holders > 1 && e != history.Hit {
 			continue
 		}
-		if believed > c.holds[next].from {
-			c.toldInTime(h, c.holds[next].from, believed)
+		rival := c.holds[next]
+		settled := c.reenteredAfter(h.grant, rival.to)
+		if c.heldUp(rival, time.Duration(h.ok)) { // then the rival may be the stale one
+			settled = rival.to
+		}
+		believed, to = min(believed, settled), min(to, settled)
+		if believed > rival.from {
+			c.toldInTime(h, rival.from, believed)
 		}
 		if c.exempt(calm > to, exemptDisturbed) {
 			continue
 		}
-		from := max(calm, c.holds[next].from)
+		from := max(calm, rival.from)
 		if s, late := c.overdue(from, to, c.Patience(e)); late {
 			s.Kind, s.Client, s.Note = NeverTold, h.client, "still believes that it holds the lock"
 			c.add(s, "got no loss signal within %s, though another client had been granted the lock", since(from, to))
 		}
 	}
+}
+
+// heldUp reports whether a fault hit the acquire of h before a time, so that the server may have granted it by then.
+func (c *probeCheck) heldUp(h tenure, at time.Duration) bool {
+	invoked := time.Duration(h.invoke)
+	return invoked < at && slices.ContainsFunc(c.faults, func(f episode) bool { return f.hits(h.client) && f.overlaps(invoked, at) })
 }
 
 // displaces reports whether a hold began while all permits of a semaphore were believed in. In a mutex, any does.

@@ -124,6 +124,20 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; Holders=2; acquire c0 0-1 Token=3; acquire c1 2-800 Token=1; acquire c2 3-900 Token=2", "(stale-holder)"},
 	{"fixed; delay! c0 1-1700; acquire c1 2-1000 Token=2; acquire c0 0-1799 Token=3", "stale-token (stale-holder)"},
 	{"fixed; delay! c0 1-1700; acquire c1 2-1000 Token=2; acquire c0 0-1800 Token=3", "(stale-holder)"},
+	// If a fault held up the later of two grants, either may be the stale one, and one of the holders must be told.
+	{"renewed signal; End=9000; delay! c0 1-1040; acquire c1 2-1038 Token=2; acquire c0 0-1041 Token=1; lost c0 1400", "(stale-holder)"},
+	{"renewed signal; End=3000; delay! c0 1-1040; acquire c1 2-1038 Token=2; acquire c0 0-1041 Token=1", "told-late (stale-holder)"},
+	// A fixed lease that waited behind a stalled client counts from its request.
+	{"fixed; cut! c0 1-1750; request! c1 4; acquire c1 3-1760; acquire c2 1790-1800", "(stale-holder)"},
+	{"fixed; cut! c0 1-1750; request! c1 1600; request! c1 1755; acquire c1 3-1760; acquire c2 1790-1800", "two-holders"},
+	// A reentry may take a lock that was lost and is free again. It is then held until its release.
+	{"renewed; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012; acquire c2 1013-", "(stale-holder)"},
+	{"renewed; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012 fail; acquire c2 1013-",
+		"stuck (stale-holder)"},
+	{"renewed; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012; release c0 1100-1101; acquire c2 1013-",
+		"stuck (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012", "(stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; reenter! c0 1011-1012", "never-told told-late (stale-holder)"},
 	// Reentries
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", "two-holders"},
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101 fail", ""},
