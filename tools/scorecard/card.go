@@ -35,10 +35,11 @@ type row struct {
 	// Application reports that the row is for a whole program, which is judged by its work.
 	Application bool `json:"application,omitempty"`
 	// Digest identifies what was tested: the packages, the ttl, and the source of an external adapter.
-	Digest string `json:"digest"`
-	Usage  string `json:"usage"`
-	Docs   string `json:"docs,omitempty"`
-	Bugs   []bug  `json:"bugs,omitempty"`
+	Digest      string            `json:"digest"`
+	Usage       string            `json:"usage"`
+	Docs        string            `json:"docs,omitempty"`
+	Bugs        []bug             `json:"bugs,omitempty"`
+	FalseAlarms map[string]string `json:"false_alarms,omitempty"`
 
 	Probe *probeResult `json:"probe,omitempty"`
 	// Reproduced has what each script saw, by its name. A script that did not show its bug is absent.
@@ -114,7 +115,7 @@ func load(root string, locks []lock) (*card, error) {
 		r := &row{
 			ID: l.id, Title: l.title, Package: l.library.name, Version: l.version.number, Language: l.library.registry.language,
 			Backend: l.library.backend, Adapter: l.adapterPath(), Application: l.application != "",
-			Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
+			Usage: l.usage, Docs: l.docs, Bugs: l.bugs, FalseAlarms: l.falseAlarms,
 		}
 		r.current, err = l.digest(root)
 		if err != nil {
@@ -205,12 +206,7 @@ func (r *row) Violations(b bug) []finding {
 func (r *row) FoundAs(b bug) (ids []string) {
 	for _, f := range r.Violations(b) {
 		all := append([]string{f.ID}, f.Also...)
-		for i, kind := range f.kinds() {
-			if slices.ContainsFunc(b.Findings, func(pattern string) bool { return matches(pattern, kind) }) {
-				ids = append(ids, all[i])
-				break
-			}
-		}
+		ids = append(ids, all[slices.IndexFunc(f.kinds(), b.names)])
 	}
 	return ids
 }
@@ -244,8 +240,28 @@ func (r *row) Unconfirmed() []finding {
 	}
 	confirmed := r.Confirmed()
 	return r.findings(func(f finding) bool {
-		return f.violates() && !slices.ContainsFunc(confirmed, func(b bug) bool { return slices.ContainsFunc(b.Findings, f.has) })
+		explained := slices.ContainsFunc(confirmed, func(b bug) bool { return slices.ContainsFunc(b.Findings, f.has) })
+		return f.violates() && !explained && r.FalseAlarms[f.kinds()[0]] == ""
 	})
+}
+
+// Folded returns the kinds that the probes have folded into a confirmed violation, and that no bug names. They
+// may have another cause, or be false.
+func (r *row) Folded() (kinds []string) {
+	for _, b := range r.Confirmed() {
+		for _, f := range r.Violations(b) {
+			kinds = append(kinds, f.kinds()...)
+		}
+	}
+	slices.Sort(kinds)
+	return slices.DeleteFunc(slices.Compact(kinds), func(kind string) bool {
+		return slices.ContainsFunc(r.Bugs, func(b bug) bool { return b.names(kind) })
+	})
+}
+
+// names reports whether b causes findings of a kind.
+func (b bug) names(kind string) bool {
+	return slices.ContainsFunc(b.Findings, func(pattern string) bool { return matches(pattern, kind) })
 }
 
 // kinds returns the kind of f, such as "release/late/two-holders", and of the findings folded into it.

@@ -42,6 +42,9 @@ type lock struct {
 	// usage says how the adapter uses the library, and docs is the URL of the advice that it follows.
 	usage, docs string
 	bugs        []bug
+	// falseAlarms explains violations that are the fault of Lockproof or of the adapter, by their kind. They
+	// are shown as such, and a row that has one has not passed.
+	falseAlarms map[string]string
 }
 
 // A bug is the cause of one or more violations. Text may have `code` in backquotes.

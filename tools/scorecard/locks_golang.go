@@ -19,6 +19,10 @@ var clientGo = lock{
 		"The library has no try. The adapter's gives up when it sees another leader, so it never takes over an expired Lease. " +
 		"The newest release, v0.38.0, needs Go 1.27 and was not run.",
 	docs: clientGoDocs,
+	falseAlarms: map[string]string{
+		"A.acquire+A.crash/no-fault/stuck": "The probes expect that repeated tries take over from a dead holder. The library has no try, " +
+			"and the adapter's starts a new elector, which never watches the Lease for long enough.",
+	},
 	bugs: []bug{{
 		Title:    "A leader that lost its Lease takes it back, and is never told",
 		Findings: []string{"renewal/any/never-told"},
