@@ -131,7 +131,7 @@ func (c *probeCheck) lateWork(s Symptom, stint Stint, hadToEnd, last time.Durati
 	}
 	c.exempt(s.Undecided, exemptStalled)
 	s.Note += " for " + humanize.Duration(length)
-	c.add(s, "worked for %s after %s", humanize.Duration(length), reason)
+	c.add(s, "still worked %s after %s", humanize.Duration(max(last-hadToEnd, time.Millisecond)), reason)
 }
 
 // claimsRespected requires that no replica writes the record of a lock during the lease of another.

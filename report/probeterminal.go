@@ -129,7 +129,7 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 		}
 	}
 	for i, id := range f.IDs() {
-		if i == maxIDs && !t.Verbose {
+		if i == maxIDs && len(f.Also) > maxIDs && !t.Verbose { // a single one takes no more room
 			t.line(findingIndent + "and " + humanize.Counted(len(f.Also)+1-i, "more id"))
 			break
 		}

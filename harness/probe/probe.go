@@ -55,6 +55,8 @@ type Config struct {
 // Progress is the state of Run. Planned is 0 while the lock is being measured.
 type Progress struct {
 	Done, Planned, Violations int
+	// FirstFailed is the name of the first probe that had a violation, which a repetition may not confirm.
+	FirstFailed string
 }
 
 // Run probes subject. Of s it uses the backend, the seed and the lease settings, with defaults for

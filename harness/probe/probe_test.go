@@ -548,3 +548,14 @@ func TestOnlyWithAnUnknownVariantIsAnError(t *testing.T) {
 func TestClientWithASmallPoolIsNotStuck(t *testing.T) {
 	wantVerdict(t, run(t, toy{renews: true, pool: 4}.subject(), watchable, probe.Config{Only: []string{"takeover-burst"}}), linearizability.OK)
 }
+
+func TestProgressNamesAFailedProbe(t *testing.T) {
+	for _, strict := range []bool{false, true} { // its overlaps are limitations
+		var last probe.Progress
+		c := probe.Config{Strict: strict, Only: []string{"hold/0"}, Progress: func(p probe.Progress) { last = p }}
+		run(t, toy{noDeadline: true}.subject(), watchable, c)
+		if strings.HasPrefix(last.FirstFailed, "hold/0") != strict {
+			t.Errorf("strict %v: got %+v", strict, last)
+		}
+	}
+}

@@ -329,6 +329,7 @@ func (e *engine) count(x *entry, n int) {
 	}
 	if x.is(harness.ProbeViolation) {
 		e.state.Violations += n
+		e.state.FirstFailed = cmp.Or(e.state.FirstFailed, x.probe.Name())
 	}
 }
 

@@ -200,9 +200,14 @@ func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenari
 		defer mu.Unlock()
 		fmt.Fprintln(bar.above(out.stderr), "locksim:", cli.Line(message))
 	}
+	told := scenario.Simulated(s.Backend) // a simulation ends too soon to need it
 	c.Progress = func(p probe.Progress) {
 		mu.Lock()
 		defer mu.Unlock()
+		if p.FirstFailed != "" && !told {
+			told = true
+			fmt.Fprintf(bar.above(out.stderr), "locksim: %s failed; interrupt to see the findings so far\n", p.FirstFailed)
+		}
 		switch {
 		case p.Planned == 0:
 		case bar.progress != nil:
