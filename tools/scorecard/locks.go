@@ -78,7 +78,7 @@ var locks = slices.Concat(javaLocks, pythonLocks, nodeLocks, goLocks, referenceL
 // referenceLocks returns the rows of package lock.
 func referenceLocks() []lock {
 	var rows []lock
-	for _, backend := range []string{"dynamodb", "nats", "kubernetes"} {
+	for _, backend := range []string{"dynamodb", "nats"} {
 		rows = append(rows, lock{
 			id: "lockproof-" + backend, title: "Lockproof", subject: "reference",
 			library: library{registry: goModules, backend: backend},
