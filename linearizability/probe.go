@@ -60,7 +60,8 @@ type probeCheck struct {
 	calls, faults, serverStalls []episode
 	holds                       []tenure
 	requests                    []history.Event
-	superseded                  map[*grant]time.Duration // the results of supersededAt
+	superseded                  map[*grant]time.Duration  // the results of supersededAt
+	reentered                   map[int64][]time.Duration // when the successful reentries of each grant returned
 
 	property string // of the obligation that is being checked
 	tally    tally
@@ -101,7 +102,11 @@ func newProbeCheck(x *index, p *history.Params) *probeCheck {
 			})
 		}
 	}
+	c.reentered = map[int64][]time.Duration{}
 	for _, e := range all {
+		if e.op == history.OpReenter && e.succeeded() {
+			c.reentered[e.grant] = append(c.reentered[e.grant], e.to)
+		}
 		switch {
 		case isCall(e.op):
 			c.calls = append(c.calls, e)
@@ -225,12 +230,12 @@ func (c *probeCheck) freeSince(lock string, at time.Duration) (since time.Durati
 	return since, holders < max(1, c.Promises.Holders)
 }
 
-// reenteredAfter returns when the first successful reentry of g returned that did so after a time, or forever.
+// reenteredAfter returns the first time after at when a reentry of g succeeded, or forever.
 // Many libraries reenter by acquiring, so it takes a lock that was lost and is free again.
 func (c *probeCheck) reenteredAfter(g *grant, at time.Duration) time.Duration {
-	for _, k := range c.calls {
-		if k.op == history.OpReenter && k.grant == g.id && k.succeeded() && k.to > at {
-			return k.to
+	for _, returned := range c.reentered[g.id] {
+		if returned > at {
+			return returned
 		}
 	}
 	return forever
