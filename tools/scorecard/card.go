@@ -15,12 +15,12 @@ import (
 	"time"
 )
 
-const schema = "lockproof.scorecard/v1"
+// rowsDir has a JSON file for each row, and a text file with the stories of its violations.
+const rowsDir = "results/scorecard"
 
-// A card is results/scorecard.json.
+// A card is the whole scorecard.
 type card struct {
-	Schema string `json:"schema"`
-	Rows   []*row `json:"rows"`
+	Rows []*row
 }
 
 // A row has the definition of a lock, and the result of each step that was run.
@@ -83,7 +83,6 @@ type finding struct {
 	Title      string   `json:"title"`
 	Limitation bool     `json:"limitation"`
 	Warning    bool     `json:"warning,omitempty"`
-	Advice     string   `json:"advice,omitempty"`
 	Probe      string   `json:"probe"`
 	Story      []string `json:"story,omitempty"`
 }
@@ -99,35 +98,42 @@ type timing struct {
 	Notes    []string `json:"notes,omitempty"`
 }
 
-// load returns a card with a row for each lock. It keeps the results in results/scorecard.json that
+// load returns a card with a row for each lock. It keeps the results in rowsDir that
 // are for the same release and backend, with the digest that they were measured with.
 func load(root string, locks []lock) (*card, error) {
-	var old card
-	text, err := os.ReadFile(filepath.Join(root, "results", "scorecard.json"))
-	if err == nil {
-		err = json.Unmarshal(text, &old)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("results/scorecard.json: %w", err)
-	}
-	c := &card{Schema: schema}
+	c := &card{}
 	for _, l := range locks {
 		r := &row{
 			ID: l.id, Title: l.title, Package: l.library.name, Version: l.version.number, Language: l.library.registry.language,
 			Backend: l.library.backend, Adapter: l.adapterPath(), Application: l.application != "",
 			Usage: l.usage, Docs: l.docs, Bugs: l.bugs, FalseAlarms: l.falseAlarms,
 		}
+		o, err := readRow(filepath.Join(root, rowsDir, l.id+".json"))
+		if err != nil {
+			return nil, err
+		}
 		r.current, err = l.digest(root)
 		if err != nil {
 			return nil, err
 		}
-		o := old.row(l.id)
-		if o != nil && o.Package == r.Package && o.Version == r.Version && o.Backend == r.Backend {
+		if o.Package == r.Package && o.Version == r.Version && o.Backend == r.Backend {
 			r.Digest, r.Probe, r.Reproduced, r.Acquire, r.Failover = o.Digest, o.Probe, o.Reproduced, o.Acquire, o.Failover
 		}
 		c.Rows = append(c.Rows, r)
 	}
 	return c, nil
+}
+
+// readRow returns the row in a file, or the zero row if there is no such file.
+func readRow(file string) (r row, err error) {
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return r, fmt.Errorf("%s: %w", file, err)
+	}
+	return r, nil
 }
 
 // begin drops the results of a lock that has changed since it was measured, so that a row never mixes two adapters.
@@ -227,6 +233,15 @@ func (r *row) Model() bool { return r.Backend == simulator }
 // Timed reports whether the row has benchmarks. A model's times would be those of the simulator, and an
 // application has no acquire to time.
 func (r *row) Timed() bool { return !r.Model() && !r.Application }
+
+// Stories returns the requests that led to each violation, as text. It is empty if there is none.
+func (r *row) Stories() string {
+	var stories []string
+	for _, f := range r.findings(finding.violates) {
+		stories = append(stories, fmt.Sprintf("%s\nprobe %s\n\n%s\n", f.Title, f.Probe, strings.Join(f.Story, "\n")))
+	}
+	return strings.Join(stories, "\n")
+}
 
 // InModel returns the violations of a model.
 func (r *row) InModel() []finding {

@@ -1,5 +1,6 @@
 // Command scorecard tests published lock libraries, applications, the reference lock and the models of four
-// protocols. It writes results/scorecard.{json,md,html} and the summary in the README. Run it in the repository:
+// protocols. It writes results/scorecard.{md,html}, the rows in results/scorecard/, and the summary in the README.
+// Run it in the repository:
 //
 //	go run ./tools/scorecard                  all that has no result yet
 //	go run ./tools/scorecard redis-py kazoo   these rows again; the others are kept
@@ -7,7 +8,7 @@
 //	go run ./tools/scorecard -steps ''        measure nothing, and write the pages again
 //
 // Each step is saved when it ends, so an interrupted run can be resumed. To measure everything again, which
-// takes about three hours on two idle cores, first remove results/scorecard.json.
+// takes about three hours on two idle cores, first remove results/scorecard/.
 //
 // The steps are:
 //

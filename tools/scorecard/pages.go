@@ -34,17 +34,25 @@ func (c *card) files(root string) (map[string][]byte, error) {
 	functions := map[string]any{"script": scriptPath, "join": strings.Join, "code": codeSpans}
 	markdown := template.Must(template.New("page").Funcs(functions).Parse(markdownTemplate))
 	var md, page, summary bytes.Buffer
-	data, err1 := json.MarshalIndent(c, "", " ")
-	readme, err2 := os.ReadFile(filepath.Join(root, "README.md"))
-	err := errors.Join(err1, err2, markdown.Execute(&md, c), markdown.ExecuteTemplate(&summary, "summary", c),
+	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
+	err = errors.Join(err, markdown.Execute(&md, c), markdown.ExecuteTemplate(&summary, "summary", c),
 		html.Must(html.New("page").Funcs(functions).Parse(htmlTemplate)).Execute(&page, c))
 	if err == nil && !readmeSummary.Match(readme) {
 		err = errors.New("README.md has no <!-- scorecard --> section")
 	}
-	return map[string][]byte{
-		"results/scorecard.json": append(data, '\n'), "results/scorecard.md": md.Bytes(), "results/scorecard.html": page.Bytes(),
+	files := map[string][]byte{
+		"results/scorecard.md": md.Bytes(), "results/scorecard.html": page.Bytes(),
 		"README.md": readmeSummary.ReplaceAllLiteral(readme, summary.Bytes()),
-	}, err
+	}
+	for _, r := range c.Rows {
+		data, failure := json.MarshalIndent(r, "", " ")
+		err = errors.Join(err, failure)
+		files[rowsDir+"/"+r.ID+".json"] = append(data, '\n')
+		if stories := r.Stories(); stories != "" {
+			files[rowsDir+"/"+r.ID+".txt"] = []byte(stories)
+		}
+	}
+	return files, err
 }
 
 func (c *card) save(root string) error {
@@ -52,6 +60,7 @@ func (c *card) save(root string) error {
 	if err != nil {
 		return err
 	}
+	err = os.MkdirAll(filepath.Join(root, rowsDir), 0o755)
 	for name, text := range files {
 		err = errors.Join(err, os.WriteFile(filepath.Join(root, name), text, 0o644))
 	}

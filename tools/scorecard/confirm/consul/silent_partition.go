@@ -49,7 +49,8 @@ func run(cut bool) (taken, told bool) {
 	key, a := rand.Text(), new(link)
 	lost := lock(key, a)
 	a.cut.Store(cut)
-	if taken = lock(key, new(link)) != nil; taken {
+	taken = lock(key, new(link)) != nil
+	if taken {
 		time.Sleep(20 * time.Second)
 	}
 	select {
