@@ -127,6 +127,10 @@ var probeCases = []struct{ history, want string }{
 	// If a fault held up the later of two grants, either may be the stale one, and one of the holders must be told.
 	{"renewed signal; End=9000; delay! c0 1-1040; acquire c1 2-1038 Token=2; acquire c0 0-1041 Token=1; lost c0 1400", "(stale-holder)"},
 	{"renewed signal; End=3000; delay! c0 1-1040; acquire c1 2-1038 Token=2; acquire c0 0-1041 Token=1", "told-late (stale-holder)"},
+	// Otherwise the first must be told, even if its successor leaves at once.
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 5-2000; acquire c1 6-1000; release c1 1001-1002", "never-told told-late (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-3; cut! c0 5-2000; cut! c1 4-500; acquire c1 2-1000; release c1 1001-1002",
+		"never-told told-late (stale-holder)"},
 	// A fixed lease that waited behind a stalled client counts from its request.
 	{"fixed; cut! c0 1-1750; request! c1 4; acquire c1 3-1760; acquire c2 1790-1800", "(stale-holder)"},
 	{"fixed; cut! c0 1-1750; request! c1 1600; request! c1 1755; acquire c1 3-1760; acquire c2 1790-1800", "two-holders"},
