@@ -102,7 +102,8 @@ func (s step) run(t *testing.T, root, dir string) {
 	}
 	t.Log(s.command)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", s.command)
-	if cmd.Dir = dir; strings.HasPrefix(s.command, "go run ") || strings.HasPrefix(s.command, "go install ") {
+	cmd.Dir = dir
+	if strings.HasPrefix(s.command, "go run ") || strings.HasPrefix(s.command, "go install ") {
 		cmd.Dir = root
 	}
 	var stderr strings.Builder
