@@ -295,7 +295,8 @@ func (c *probeCheck) lossesSignaled() {
 		}
 		next := slices.IndexFunc(c.holds, func(r tenure) bool {
 			conflicts := r.mode == history.Exclusive || h.mode == history.Exclusive
-			return conflicts && r.lock == h.lock && r.client != h.client && r.ok > h.ok && r.from < to && c.displaces(r)
+			later := r.ok > h.ok && c.reenteredAfter(h.grant, r.to) > h.from // or h began by taking the lock back from r
+			return conflicts && r.lock == h.lock && r.client != h.client && later && r.from < to && c.displaces(r)
 		})
 		e, calm := c.exposure(h.client, to)
 		if next < 0 || c.Promises.Holders > 1 && e != history.Hit {

@@ -142,6 +142,13 @@ var probeCases = []struct{ history, want string }{
 		"stuck (stale-holder)"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012", "(stale-holder)"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; reenter! c0 1011-1012", "never-told told-late (stale-holder)"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
+		"lost c0 4000 Since=1; reenter! c0 4001-4002; resume c0 4003", ""},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
+		"lost c0 4000 Since=1; resume c0 4003", "never-told told-late"},
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
+		"lost c0 1003 Since=1; reenter! c0 1011-1012; resume c0 1013; pause! c0 1100-2200; acquire c2 1101-2100; release c2 2101-2102",
+		"never-told told-late (stale-holder)"},
 	// Reentries
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", "two-holders"},
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101 fail", ""},
