@@ -341,8 +341,11 @@ func (b *storyBuilder) rankLines(lines []storyLine) []int {
 	ranks, end := make([]int, len(lines)), lines[len(lines)-1]
 	beforeEnd := leadUp     // how many more lines lead up to the last one
 	wanted := map[int]int{} // by client, how many earlier lines lead up to a later one
+	// Between the grants to two holders lies the request that took the lock from the first.
+	betweenGrants := end.symptom && end.isGrant()
 	for i, l := range slices.Backward(lines) {
 		victim := l.client == b.victim && hit >= 0
+		betweenGrants = betweenGrants && (l.client == end.client || !l.isGrant())
 		switch {
 		case l.faulted || l.symptom:
 			ranks[i] = rankEssential
@@ -350,7 +353,7 @@ func (b *storyBuilder) rankLines(lines []storyLine) []int {
 			ranks[i] = rankTransition
 		case l.call != nil && l.call.to > end.at && (l.begins() || slices.Contains(l.notes, l.call.starts())):
 			ranks[i] = rankTransition // a wait that lasts to the end
-		case l.client == end.client && beforeEnd > 0:
+		case l.client == end.client && beforeEnd > 0, victim && betweenGrants:
 			ranks[i] = rankTransition
 		case wanted[l.client] > 0, victim && i > hit:
 			ranks[i] = rankContext
