@@ -183,7 +183,7 @@ func probeSummary() *probe.Summary {
 			finding("hold/stale-holder", "A holder outlives its lease", paused),
 		},
 		NotTested: []probe.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
-		Seen:      []string{"two holders in 1 probe, as a limitation"},
+		Seen:      []string{"two holders in 1 probe, which no such lock can prevent (a limitation)"},
 		Notes:     []string{"the number of requests of wait varies"},
 	}
 	s.Findings[2].Probes, s.Findings[2].Skipped = append(s.Findings[2].Probes, longer), 1200
@@ -278,6 +278,28 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 		if humanize.Columns(strings.TrimSuffix(row, "\n")) > defaultWidth {
 			t.Errorf("too wide: %s", row)
 		}
+	}
+}
+
+// The request that frees the successor's lock is sent in no call, and earlier turns must not crowd it out.
+func TestStoryKeepsRequestsBetweenTwoGrants(t *testing.T) {
+	p := newProbeScript(script.StepHold, 0, "pause", harness.ProbeViolation)
+	for ms := int64(1); ms < 100; ms += 20 {
+		p.take(ms, ms, script.Victim)
+		p.event(ms+5, script.Victim, history.OpRelease, history.Invoke, 1, 0)
+		p.event(ms+6, script.Victim, history.OpRelease, history.OK, 1, 0)
+	}
+	p.take(100, 100, script.Victim)
+	p.fire(200, 1400)
+	p.take(210, 1210, script.Contender)
+	for i, request := range []string{"GET KEY", "DEL KEY", "EXISTS KEY", "TTL KEY"} {
+		p.request(1500+int64(i), script.Victim, request, "1")
+	}
+	p.take(1600, 1600, script.Victim)
+	r := p.end(1602, script.Victim, "two holders", "")
+	s := probeStory(r, firstSymptom(r), storyLimit)
+	if !slices.ContainsFunc(s.lines, func(l storyLine) bool { return strings.HasPrefix(l.text, "DEL") }) || s.omitted == 0 {
+		t.Errorf("the story omits %d lines, and has %+v", s.omitted, s.lines)
 	}
 }
 

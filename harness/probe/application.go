@@ -94,7 +94,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	workers := e.workers(harness.Fresh)
 	e.window.size, e.window.first = float64(workers), float64(workers) // the Lab admits probes by the host's load
 	waves := time.Duration((len(e.entries)+workers-1)/workers + 1)
-	e.notify(fmt.Sprintf("%s will take about %s, or longer on a busy host. If the program has a lease, a shorter one saves time.",
+	e.notify(fmt.Sprintf("%s will take about %s on an idle host, and several times that on a busy one. A shorter lease saves time.",
 		humanize.Counted(len(e.entries), "probe"), (waves * each).Round(10*time.Second)))
 	e.running = true
 	if err := e.runRounds(ctx, mainRound); err != nil {

@@ -307,7 +307,7 @@ func (e *engine) noteSeen() {
 		})
 	})
 	if len(overlaps) > 0 {
-		e.Seen = append(e.Seen, "two holders in "+humanize.Counted(len(overlaps), "probe")+", as a limitation")
+		e.Seen = append(e.Seen, "two holders in "+humanize.Counted(len(overlaps), "probe")+", which no such lock can prevent (a limitation)")
 	}
 }
 

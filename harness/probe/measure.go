@@ -98,7 +98,7 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 		return nil, fmt.Errorf("%w: %w", harness.ErrSetup, harness.ErrBypassed)
 	}
 	if lease := results[0].Outcome.Validity; lease > max(longest, history.Profile{}.Timing(ttl.D()).Patience(history.Undisturbed)) {
-		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take about %s; pass the ttl to the library, "+
+		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take at least %s; pass the ttl to the library, "+
 			"or accept that time with --ttl %[2]s", harness.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, maxWorkers))
 	}
 	once := results[0].Outcome

@@ -406,7 +406,8 @@ const (
 func (e *engine) announce() {
 	const short = 2 * time.Second
 	if lease := max(e.Scenario.TTL, e.Profile.Takeover).D(); !e.simulated() && lease > short {
-		e.notify(fmt.Sprintf("The lease lasts %s, so %d probes will take about %s. A lease of 1s is enough, if the library allows it.",
+		e.notify(fmt.Sprintf("The lease lasts %s, so the first %d probes will take at least %s, and more follow from them. "+
+			"A lease of 1s is enough, if the library allows it.",
 			humanize.Time(int64(lease)), len(e.entries), estimate(lease, len(e.entries), e.workers(e.placement))))
 	}
 }

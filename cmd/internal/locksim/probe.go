@@ -195,6 +195,9 @@ func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenari
 	bar, line := out.progress("probing", 0), progressLines(out.stderr)
 	defer bar.done()
 	bar.setSuffix(", measuring")
+	if bar.progress == nil && !scenario.Simulated(s.Backend) {
+		fmt.Fprintln(out.stderr, "probing: measuring without faults first, which takes some leases")
+	}
 	c.Notify = func(message string) {
 		mu.Lock()
 		defer mu.Unlock()
