@@ -43,12 +43,8 @@ func clientGoAdapter() lockproof.Adapter[elector] {
 	return lockproof.Adapter[elector]{
 		Name: "client-go leader election", Lease: "renewed", LossCallback: true, Connect: c.connect,
 		SetWallOffset: func(offset time.Duration) { c.offset.Store(int64(offset)) },
-		TryAcquire: func(ctx context.Context, call *lockproof.Call) (elector, error) {
-			ctx, cancel := context.WithTimeout(ctx, call.TTL) // an elector retries after errors
-			defer cancel()
-			return c.campaign(ctx, call, true)
-		},
-		Acquire: func(ctx context.Context, call *lockproof.Call) (elector, error) { return c.campaign(ctx, call, false) },
+		TryAcquire:    func(ctx context.Context, call *lockproof.Call) (elector, error) { return c.campaign(ctx, call, true) },
+		Acquire:       func(ctx context.Context, call *lockproof.Call) (elector, error) { return c.campaign(ctx, call, false) },
 		// The library does not report whether it released the Lease.
 		Release: func(_ context.Context, e elector) error {
 			e.stop()
@@ -76,16 +72,31 @@ func (c *electionClient) connect(env lockproof.Env) (err error) {
 	return err
 }
 
-// campaign runs an elector until it leads. The library cannot try once, so a try ends when it reports
-// another leader. It never takes over an expired Lease, which a candidate must first observe for a ttl.
+// campaign runs an elector until it leads. The library cannot try once, so a try ends when the elector reports
+// another leader, or after a ttl of errors. If that leader has not renewed for a ttl, the try waits for long enough
+// to take over: the elector must first observe the Lease for a ttl itself.
 func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try bool) (elector, error) {
 	id := call.Owner + "-" + rand.Text()
-	config := electionConfig(call.TTL, call.RenewEvery, skewedLock{&resourcelock.LeaseLock{
+	lease := &skewedLock{offset: &c.offset, Interface: &resourcelock.LeaseLock{
 		LeaseMeta: meta.ObjectMeta{Namespace: call.Namespace, Name: "election-" + hex.EncodeToString([]byte(call.Name))},
 		Client:    c.leases, LockConfig: resourcelock.ResourceLockConfig{Identity: id},
-	}, &c.offset})
+	}}
+	config := electionConfig(call.TTL, call.RenewEvery, lease)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	if try {
+		limit := time.AfterFunc(call.TTL, func() { fail(context.DeadlineExceeded) })
+		defer limit.Stop()
+		config.Callbacks.OnNewLeader = func(leader string) {
+			switch {
+			case leader == "" || leader == id:
+			case time.Since(*lease.renewed.Load()) > call.TTL && limit.Stop():
+				time.AfterFunc(2*call.TTL, func() { fail(lockproof.ErrHeld) })
+			default:
+				fail(lockproof.ErrHeld)
+			}
+		}
+	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	leads := make(chan struct{})
 	config.Callbacks.OnStartedLeading = func(leading context.Context) {
@@ -95,11 +106,6 @@ func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try
 			}
 		})
 		close(leads)
-	}
-	config.Callbacks.OnNewLeader = func(leader string) {
-		if try && leader != "" && leader != id {
-			fail(lockproof.ErrHeld)
-		}
 	}
 	le, err := leaderelection.NewLeaderElector(config)
 	if err != nil {
@@ -126,21 +132,24 @@ func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try
 type skewedLock struct {
 	resourcelock.Interface
 	offset *atomic.Int64
+	// renewed is the time of renewal in the record that was read last.
+	renewed atomic.Pointer[time.Time]
 }
 
-func (l skewedLock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+func (l *skewedLock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	r, raw, err := l.Interface.Get(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+	l.renewed.Store(new(r.RenewTime.Time))
 	return new(shifted(*r, -l.offset.Load())), raw, nil
 }
 
-func (l skewedLock) Create(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+func (l *skewedLock) Create(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
 	return l.Interface.Create(ctx, shifted(r, l.offset.Load()))
 }
 
-func (l skewedLock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
+func (l *skewedLock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
 	return l.Interface.Update(ctx, shifted(r, l.offset.Load()))
 }
 
