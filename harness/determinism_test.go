@@ -91,6 +91,7 @@ func TestDeterminismOfResults(t *testing.T) {
 // TestDeterminismOfFullRuns covers runs of the default length: the reference lock under
 // each group of faults and each breach of the store's contract, and every broken lock.
 func TestDeterminismOfFullRuns(t *testing.T) {
+	slow.Simulation(t)
 	type sweep struct {
 		subject, faults string
 		seeds           uint64
@@ -112,7 +113,7 @@ func TestDeterminismOfFullRuns(t *testing.T) {
 	}
 	for _, subject := range registry.All() {
 		if subject.Breaks != "" {
-			sweeps = append(sweeps, sweep{subject.Name, "all", uint64(slow.Size(1, 2)), 0, 0})
+			sweeps = append(sweeps, sweep{subject.Name, "all", 2, 0, 0})
 		}
 	}
 	for _, c := range sweeps {

@@ -30,8 +30,8 @@ var watchable = scenario.Scenario{World: &scenario.Variant{Watch: true}}
 
 func run(t *testing.T, subject subjects.Subject, s scenario.Scenario, c probe.Config) *probe.Summary {
 	t.Helper()
-	if len(c.Only) == 0 && slow.Race {
-		t.Skip("hundreds of simulations; run it without -race")
+	if len(c.Backends) == 0 && slow.Race {
+		t.Skip("many long simulations; run it without -race")
 	}
 	summary, err := probe.Run(t.Context(), subject, s, c)
 	if err != nil {
