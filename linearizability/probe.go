@@ -218,8 +218,8 @@ func (c *probeCheck) freeSince(lock string, at time.Duration) (since time.Durati
 			continue
 		}
 		end := min(c.endOf(g), c.supersededAt(g))
-		if c.reenteredAfter(g, end) <= at {
-			end = time.Duration(orNever(earliest(g.release, g.crash)))
+		for again := c.reenteredAfter(g, end); again <= at && again != forever; again = c.reenteredAfter(g, again) {
+			end = c.endOfReentry(g, again)
 		}
 		if end > at {
 			holders++
@@ -241,23 +241,33 @@ func (c *probeCheck) reenteredAfter(g *grant, at time.Duration) time.Duration {
 	return forever
 }
 
+// endOfReentry returns until when a lease may last that a reentry of g took at a time.
+func (c *probeCheck) endOfReentry(g *grant, at time.Duration) time.Duration {
+	end := min(time.Duration(orNever(earliest(g.release, g.crash))), c.successor(g, int64(at)))
+	if !c.Profile.Renewed {
+		end = min(end, at+c.Expiry)
+	}
+	return end
+}
+
 // supersededAt returns when another client was granted the lock in place of g, or forever. From then on,
 // the holder of g has no right to keep others waiting, whatever it believes.
 func (c *probeCheck) supersededAt(g *grant) time.Duration {
-	at, known := c.superseded[g]
-	if known {
-		return at
+	if _, known := c.superseded[g]; !known {
+		c.superseded[g] = c.successor(g, g.ok)
 	}
-	at = forever
+	return c.superseded[g]
+}
+
+// successor returns when the first acquire that began after a time took the place of g, or forever.
+func (c *probeCheck) successor(g *grant, after int64) time.Duration {
 	for _, h := range c.holds {
 		conflicts := h.mode == history.Exclusive || g.mode == history.Exclusive
-		if conflicts && h.grant.lock == g.lock && h.client != int(g.client) && h.invoke > g.ok && c.Promises.Holders <= 1 {
-			at = h.from
-			break
+		if conflicts && h.grant.lock == g.lock && h.client != int(g.client) && h.invoke > after && c.Promises.Holders <= 1 {
+			return h.from
 		}
 	}
-	c.superseded[g] = at
-	return at
+	return forever
 }
 
 // endOf returns when the holder of g certainly knew that its last belief had ended, or forever.

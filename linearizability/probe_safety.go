@@ -293,39 +293,46 @@ func (c *probeCheck) lossesSignaled() {
 		if !c.Profile.Renewed && int64(h.from) == h.beliefStart {
 			to = max(to, min(c.end, time.Duration(orNever(earliest(h.grant.lost, h.release, h.crash)))))
 		}
-		next := slices.IndexFunc(c.holds, func(r tenure) bool {
-			conflicts := r.mode == history.Exclusive || h.mode == history.Exclusive
-			later := r.ok > h.ok && c.reenteredAfter(h.grant, r.to) > h.from // or h began by taking the lock back from r
-			return conflicts && r.lock == h.lock && r.client != h.client && later && r.from < to && c.displaces(r)
-		})
 		e, calm := c.exposure(h.client, to)
-		if next < 0 || c.Promises.Holders > 1 && e != history.Hit {
+		if c.Promises.Holders > 1 && e != history.Hit {
 			continue
 		}
-		rival := c.holds[next]
-		settled := c.reenteredAfter(h.grant, rival.to)
-		if c.heldUp(rival, time.Duration(h.ok)) { // then the rival may be the stale one
-			settled = rival.to
-		}
-		believed, to = min(believed, settled), min(to, settled)
-		if believed > rival.from {
-			c.toldInTime(h, rival.from, believed)
-		}
-		if c.exempt(calm > to, exemptDisturbed) {
-			continue
-		}
-		from := max(calm, rival.from)
-		if s, late := c.overdue(from, to, c.Patience(e)); late {
-			s.Kind, s.Client, s.Note = NeverTold, h.client, "still believes that it holds the lock"
-			c.add(s, "got no loss signal within %s, though another client had been granted the lock", since(from, to))
+		for _, rival := range c.holds {
+			conflicts := rival.lock == h.lock && rival.client != h.client && (rival.mode == history.Exclusive || h.mode == history.Exclusive)
+			settled := c.settledFor(h, rival)
+			if !conflicts || rival.ok <= h.ok || rival.from >= to || settled <= h.from || !c.displaces(rival) {
+				continue
+			}
+			if min(believed, settled) > rival.from {
+				c.toldInTime(h, rival.from, min(believed, settled))
+			}
+			if !c.exempt(calm > min(to, settled), exemptDisturbed) {
+				c.told(h, e, max(calm, rival.from), min(to, settled))
+			}
+			if settled >= to {
+				break
+			}
 		}
 	}
 }
 
-// heldUp reports whether a fault hit the acquire of h before a time, so that the server may have granted it by then.
-func (c *probeCheck) heldUp(h tenure, at time.Duration) bool {
-	invoked := time.Duration(h.invoke)
-	return invoked < at && slices.ContainsFunc(c.faults, func(f episode) bool { return f.hits(h.client) && f.overlaps(invoked, at) })
+// settledFor returns from when a later grant no longer shows that h has lost the lock, or forever. That is when h
+// reenters after its end. If a fault held it up, so that it may be the stale one of the two, it is its end.
+func (c *probeCheck) settledFor(h, rival tenure) time.Duration {
+	invoked, granted := time.Duration(rival.invoke), time.Duration(h.ok)
+	heldUp := slices.ContainsFunc(c.faults, func(f episode) bool { return f.hits(rival.client) && f.overlaps(invoked, granted) })
+	if invoked < granted && heldUp && c.mayHaveExpired(rival.grant, granted) {
+		return rival.to
+	}
+	return c.reenteredAfter(h.grant, rival.to)
+}
+
+// told checks that a holder which could reach the server between two times was not left in its belief.
+func (c *probeCheck) told(h tenure, e history.Exposure, from, to time.Duration) {
+	if s, late := c.overdue(from, to, c.Patience(e)); late {
+		s.Kind, s.Client, s.Note = NeverTold, h.client, "still believes that it holds the lock"
+		c.add(s, "got no loss signal within %s, though another client had been granted the lock", since(from, to))
+	}
 }
 
 // displaces reports whether a hold began while all permits of a semaphore were believed in. In a mutex, any does.

@@ -149,6 +149,19 @@ var probeCases = []struct{ history, want string }{
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
 		"lost c0 1003 Since=1; reenter! c0 1011-1012; resume c0 1013; pause! c0 1100-2200; acquire c2 1101-2100; release c2 2101-2102",
 		"never-told told-late (stale-holder)"},
+	// A rival that does not count excuses no silence about the next one.
+	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012; acquire c2 1013-1014",
+		"never-told told-late (stale-holder)"},
+	{"fixed signal; End=20000; delay! c0 1-1040; acquire c1 2-1038 Token=2; acquire c0 0-1041 Token=1; lost c0 1100; acquire c2 1101-2040",
+		"never-told told-late (stale-holder)"},
+	// A brief fault in the rival's acquire does not make it the stale one.
+	{"fixed signal; End=20000; acquire c1 0-1010 Token=2; cut! c1 1-5; acquire c0 6-7 Token=1; release c1 1011-1012",
+		"never-told told-late (stale-holder)"},
+	// The lease that a reentry takes ends like any other.
+	{"fixed deadline; End=20000; acquire c0 0-1; expire c0 990; reenter! c0 1500-1501; acquire c1 1502-", "stuck"},
+	{"fixed deadline; End=20000; acquire c0 0-1; expire c0 990; reenter! c0 1500-1501; acquire c1 1502-2600", ""},
+	{"renewed; End=30000; acquire c0 0-1; cut! c0 2-1010; lost c0 900; reenter! c0 1011-1012; " +
+		"acquire c1 1013-1014; release c1 1015-1016; acquire c2 1017-", "stuck"},
 	// Reentries
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", "two-holders"},
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101 fail", ""},
