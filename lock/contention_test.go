@@ -258,28 +258,27 @@ func TestDistantWaiterRepeatsRequestForPauseAfterConflict(t *testing.T) {
 }
 
 // A waiter that is handed the lock there must write again, and would lose that race to newcomers.
+// Then about 70 calls succeed, and otherwise 180 or more.
 func TestSlowStoreGrantsContendedLock(t *testing.T) {
 	for _, roundTrip := range []time.Duration{ttl / 4, ttl * 3 / 10} {
 		run(t, roundTrip.String(), func(t *testing.T) {
 			clients, _ := newLinkedClients(t, 5, allCaps["neither"], roundTrip, lock.Config{TTL: ttl})
 			ctx := within(t, 500*ttl)
-			var mu sync.Mutex
-			var last, longest time.Duration
+			var succeeded atomic.Int64
 			var all sync.WaitGroup
 			for _, c := range clients {
 				all.Go(func() {
 					for ctx.Err() == nil {
 						time.Sleep(rand.N(2 * ttl))
-						_ = c.Do(ctx, "k", hold(rand.N(ttl)))
-						mu.Lock()
-						last, longest = fakeNow(), max(longest, fakeNow()-last)
-						mu.Unlock()
+						if c.Do(ctx, "k", hold(rand.N(ttl))) == nil {
+							succeeded.Add(1)
+						}
 					}
 				})
 			}
 			all.Wait()
-			if longest > 4*ttl {
-				t.Errorf("no call finished for %s", longest)
+			if n := succeeded.Load(); n < 100 {
+				t.Errorf("%d calls succeeded in 500 leases, want at least 100", n)
 			}
 		})
 	}
