@@ -35,7 +35,7 @@ func TestReferencePassesAllFaults(t *testing.T) {
 		{"grants", int64(c.Grants)}, {"contended", int64(c.Contended)}, {"failed", int64(c.Failed)}, {"renews", int64(c.Renews)},
 		{"releases", int64(c.Releases)}, {"expired", int64(c.Expired)}, {"lost", int64(c.Lost)}, {"takeovers", int64(c.Takeovers)},
 		{"hand-offs", int64(c.Handoffs)}, {"indefinite", int64(c.Indefinite)}, {"crashes", int64(c.Crashes)},
-		{"accesses", int64(c.Accesses)}, {"rejected", int64(c.Rejected)}, {"unanswered", s.Counters.Indefinite},
+		{"accesses", int64(c.Accesses)}, {"unanswered", s.Counters.Indefinite},
 		{"failovers", int64(s.Latencies.Failover.Count())},
 	} {
 		if covered.count < int64(s.Seeds)/25 {
@@ -48,6 +48,17 @@ func TestReferencePassesAllFaults(t *testing.T) {
 			t.Errorf("%s does not apply: %s", p.Name, p.Detail)
 		}
 	}
+}
+
+// Only an access that the network delays arrives with a stale token. Among all faults that is too rare to count on.
+func TestReferenceTokensFenceDelayedAccesses(t *testing.T) {
+	slow.Simulation(t)
+	base := fixture.Default(t, reference.Name, "network")
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: 200, Workers: 2})
+	if s.Verdict != linearizability.OK || s.Coverage.Rejected < s.Seeds/25 {
+		t.Errorf("the verdict is %s, with %d rejected accesses in %d seeds", s.Verdict, s.Coverage.Rejected, s.Seeds)
+	}
+	t.Log(s.Coverage.Rejected, "accesses were rejected")
 }
 
 func TestReferenceRecovers(t *testing.T) {
