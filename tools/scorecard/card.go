@@ -35,11 +35,10 @@ type row struct {
 	// Application reports that the row is for a whole program, which is judged by its work.
 	Application bool `json:"application,omitempty"`
 	// Digest identifies what was tested: the packages, the ttl, and the source of an external adapter.
-	Digest      string            `json:"digest"`
-	Usage       string            `json:"usage"`
-	Docs        string            `json:"docs,omitempty"`
-	Bugs        []bug             `json:"bugs,omitempty"`
-	FalseAlarms map[string]string `json:"false_alarms,omitempty"`
+	Digest string `json:"digest"`
+	Usage  string `json:"usage"`
+	Docs   string `json:"docs,omitempty"`
+	Bugs   []bug  `json:"bugs,omitempty"`
 
 	Probe *probeResult `json:"probe,omitempty"`
 	// Reproduced has what each script saw, by its name. A script that did not show its bug is absent.
@@ -106,7 +105,7 @@ func load(root string, locks []lock) (*card, error) {
 		r := &row{
 			ID: l.id, Title: l.title, Package: l.library.name, Version: l.version.number, Language: l.library.registry.language,
 			Backend: l.library.backend, Adapter: l.adapterPath(), Application: l.application != "",
-			Usage: l.usage, Docs: l.docs, Bugs: l.bugs, FalseAlarms: l.falseAlarms,
+			Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
 		}
 		o, err := readRow(filepath.Join(root, rowsDir, l.id+".json"))
 		if err != nil {
@@ -256,7 +255,7 @@ func (r *row) Unconfirmed() []finding {
 	confirmed := r.Confirmed()
 	return r.findings(func(f finding) bool {
 		explained := slices.ContainsFunc(confirmed, func(b bug) bool { return slices.ContainsFunc(b.Findings, f.has) })
-		return f.violates() && !explained && r.FalseAlarms[f.kinds()[0]] == ""
+		return f.violates() && !explained
 	})
 }
 

@@ -42,9 +42,6 @@ type lock struct {
 	// usage says how the adapter uses the library, and docs is the URL of the advice that it follows.
 	usage, docs string
 	bugs        []bug
-	// falseAlarms explains violations that are the fault of Lockproof or of the adapter, by their kind. They
-	// are shown as such, and a row that has one has not passed.
-	falseAlarms map[string]string
 }
 
 // A bug is the cause of one or more violations. Text may have `code` in backquotes.
@@ -78,7 +75,7 @@ var locks = slices.Concat(javaLocks, pythonLocks, nodeLocks, goLocks, referenceL
 // referenceLocks returns the rows of package lock.
 func referenceLocks() []lock {
 	var rows []lock
-	for _, backend := range []string{"dynamodb", "nats"} {
+	for _, backend := range []string{"dynamodb", "kubernetes", "nats"} {
 		rows = append(rows, lock{
 			id: "lockproof-" + backend, title: "Lockproof", subject: "reference",
 			library: library{registry: goModules, backend: backend},

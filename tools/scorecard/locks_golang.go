@@ -16,13 +16,10 @@ var clientGo = lock{
 	ttl: "3s",
 	usage: "A `LeaderElector` on a Lease for each acquire, with `ReleaseOnCancel` as in the package's example (it is off by default); " +
 		"a leader stops when the context of `OnStartedLeading` ends. " +
-		"The library has no try. The adapter's gives up when it sees another leader, so it never takes over an expired Lease. " +
+		"The library has no try. The adapter's gives up when it sees another leader, " +
+		"unless that has not renewed for a ttl: then it waits to take over. " +
 		"The newest release, v0.38.0, needs Go 1.27 and was not run.",
 	docs: clientGoDocs,
-	falseAlarms: map[string]string{
-		"A.acquire+A.crash/no-fault/stuck": "The probes expect that repeated tries take over from a dead holder. The library has no try, " +
-			"and the adapter's starts a new elector, which never watches the Lease for long enough.",
-	},
 	bugs: []bug{{
 		Title:    "A leader that lost its Lease takes it back, and is never told",
 		Findings: []string{"renewal/any/never-told"},

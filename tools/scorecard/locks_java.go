@@ -32,10 +32,6 @@ var javaLocks = []lock{
 		version: version{number: "4.8.0", option: "read-write"},
 		usage:   "`RReadWriteLock`, used like the `RLock` above. A writer may also take the read lock, and downgrade to it.",
 		docs:    "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock",
-		falseAlarms: map[string]string{
-			"renewal/any/told-late": "The holder was waiting for `isHeldByCurrentThread`, whose answer told it of the loss. " +
-				"It then reentered the lock, and the probes counted it as a holder all along.",
-		},
 		bugs: []bug{redissonInterrupted, {
 			Title:    "Releasing a read lock stops the renewal of the write lock",
 			Findings: []string{".*read-in-write.*/no-fault/(lease-lost|two-holders)"},

@@ -213,9 +213,6 @@ func (r *row) Verdict() string {
 	if n := len(r.Unconfirmed()); n > 0 {
 		parts = append(parts, fmt.Sprint(n, " not confirmed"))
 	}
-	if n := len(r.FalseAlarms); n > 0 {
-		parts = append(parts, humanize.Counted(n, "false alarm"))
-	}
 	if n := len(r.InModel()); n > 0 {
 		parts = append(parts, humanize.Counted(n, "finding"))
 	}

@@ -56,17 +56,16 @@ func TestVerdict(t *testing.T) {
 	both := []bug{{Findings: []string{"a", "b"}, Script: "s", Status: reported}}
 	seen := map[string]string{"s": "two holders"}
 	for want, r := range map[string]row{
-		"not run":                        {},
-		"none":                           {Probe: &probeResult{Verdict: "ok", Findings: violation.Findings[2:]}},
-		"1 not reproduced":               {Probe: &probeResult{Verdict: "ok"}, Bugs: both},
-		"1 missed by probes":             {Probe: &probeResult{Verdict: "ok"}, Bugs: both, Reproduced: seen},
-		"unknown":                        {Probe: &probeResult{Verdict: "unknown"}},
-		"two holders in a benchmark":     {Probe: &probeResult{Verdict: "ok"}, Failover: &timing{Overlaps: 1}},
-		"1 not confirmed, 1 false alarm": {Probe: violation, FalseAlarms: map[string]string{"a": "why"}},
-		"2 findings":                     {Probe: violation, Backend: simulator},
-		"2 not confirmed":                {Probe: violation, Bugs: both},
-		"1 reported":                     {Probe: violation, Bugs: both, Reproduced: seen},
-		"1 reported, 1 not confirmed":    {Probe: violation, Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, Reproduced: seen},
+		"not run":                     {},
+		"none":                        {Probe: &probeResult{Verdict: "ok", Findings: violation.Findings[2:]}},
+		"1 not reproduced":            {Probe: &probeResult{Verdict: "ok"}, Bugs: both},
+		"1 missed by probes":          {Probe: &probeResult{Verdict: "ok"}, Bugs: both, Reproduced: seen},
+		"unknown":                     {Probe: &probeResult{Verdict: "unknown"}},
+		"two holders in a benchmark":  {Probe: &probeResult{Verdict: "ok"}, Failover: &timing{Overlaps: 1}},
+		"2 findings":                  {Probe: violation, Backend: simulator},
+		"2 not confirmed":             {Probe: violation, Bugs: both},
+		"1 reported":                  {Probe: violation, Bugs: both, Reproduced: seen},
+		"1 reported, 1 not confirmed": {Probe: violation, Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, Reproduced: seen},
 	} {
 		if got := r.Verdict(); got != want || r.Passed() != (want == "none") {
 			t.Errorf("got %q, passed %v; want %q", got, r.Passed(), want)
