@@ -1,17 +1,10 @@
 package linearizability
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"runtime"
 	"runtime/metrics"
-	"strings"
 	"testing"
 	"time"
 
@@ -98,111 +91,6 @@ func peakHeap(f func()) uint64 {
 	defer close(stop)
 	f()
 	return peak
-}
-
-// repeated calls add with the events of a long history: h, repeated at later times with new
-// processes, grants and tokens. Between repetitions, all clients crash and their leases expire.
-func repeated(p history.Params, h history.Events, times int, add func(*history.Event)) {
-	clients, processes, grants := 0, 0, int64(0)
-	for i := range h {
-		e := &h[i]
-		clients, processes, grants = max(clients, e.Client+1), max(processes, e.Process+1), max(grants, e.Grant)
-	}
-	length := h[len(h)-1].At + 2*int64(p.TTL)
-	for n := range times {
-		first, before, since := n*(processes+clients), int64(n)*grants, int64(n)*length
-		for _, e := range h {
-			e.At, e.Process = e.At+since, e.Process+first
-			if e.Grant > 0 {
-				e.Grant += before
-			}
-			if e.Token > 0 {
-				e.Token += uint64(before)
-			}
-			add(&e)
-		}
-		for client := range clients {
-			add(&history.Event{At: h[len(h)-1].At + since, Client: client, Process: first + processes + client, Op: history.OpCrash, Phase: history.Info})
-		}
-	}
-}
-
-// BenchmarkTenMillion checks ten million operations on one contended lock while reading them from
-// a file.
-func BenchmarkTenMillion(b *testing.B) {
-	const times = 100
-	p, h := historytest.Contended(5, 10_000_000/times, 1)
-	name := filepath.Join(b.TempDir(), "history.jsonl")
-	events := writeRepeated(b, name, p, h, times)
-	runtime.GC()
-	b.ResetTimer()
-	peak := peakHeap(func() {
-		for range b.N {
-			if v, c := readInParts(b, name); v.Verdict != OK || c.Grants < 1_000_000 {
-				b.Fatalf("%+v\n%+v", v, c)
-			}
-		}
-	})
-	b.ReportMetric(float64(events)*float64(b.N)/b.Elapsed().Seconds(), "events/s")
-	b.ReportMetric(float64(peak)/1e6, "peak-MB")
-}
-
-func writeRepeated(b *testing.B, name string, p history.Params, h history.Events, times int) (events int) {
-	b.Helper()
-	f, err := os.Create(name)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer f.Close()
-	p.End = 0
-	params, err := json.Marshal(p)
-	if err != nil {
-		b.Fatal(err)
-	}
-	w := bufio.NewWriterSize(f, 1<<20)
-	fmt.Fprintf(w, "{\"schema\":%q,%s\n", history.Schema, params[1:])
-	var batch history.Events
-	flush := func() {
-		_, lines, _ := strings.Cut(historytest.Encode(p, batch), "\n")
-		fmt.Fprint(w, lines)
-		events, batch = events+len(batch), batch[:0]
-	}
-	repeated(p, h, times, func(e *history.Event) {
-		if batch = append(batch, *e); len(batch) == len(h) {
-			flush()
-		}
-	})
-	flush()
-	if err := w.Flush(); err != nil { // also if an earlier write failed
-		b.Fatal(err)
-	}
-	return events
-}
-
-func readInParts(b *testing.B, name string) (Verdict, Coverage) {
-	b.Helper()
-	f, err := os.Open(name)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer f.Close()
-	r, err := history.NewReader(f)
-	if err != nil {
-		b.Fatal(err)
-	}
-	s := NewStream(r.Params(), 0)
-	for {
-		e, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return s.Finish(context.Background())
-		}
-		if err != nil {
-			b.Fatal(err)
-		}
-		if !s.Add(context.Background(), e) {
-			return s.Finish(context.Background())
-		}
-	}
 }
 
 func heap() uint64 {

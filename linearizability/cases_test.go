@@ -160,20 +160,3 @@ func TestCheckerReuse(t *testing.T) {
 		}
 	})
 }
-
-// TestCasesInParts cuts each case after every event.
-func TestCasesInParts(t *testing.T) {
-	eachCase(t, func(t *testing.T, _ int, c tableCase) {
-		p, h := historytest.Parse(c.script)
-		if slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper || e.Op == history.OpLost && e.Since != 0 }) {
-			return // these excuse earlier events, but a Stream does not take a violation back
-		}
-		v, coverage, s := checkEventByEvent(p, h)
-		if diff := diffVerdicts(Check(t.Context(), p, h), v, s.gaveUp != ""); diff != "" {
-			t.Errorf("%s: %s\n%s", c.where, c.script, diff)
-		}
-		if want := CoverageOf(p, h).counts(); s.gaveUp == "" && !reflect.DeepEqual(coverage, want) {
-			t.Errorf("%s: coverage %+v, want %+v", c.where, coverage, want)
-		}
-	})
-}

@@ -2,7 +2,6 @@ package linearizability
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -290,7 +289,6 @@ func TestCheckRejectsInvalidParams(t *testing.T) {
 	}
 }
 
-// TestValidateSequences also checks each history in parts, where earlier events are forgotten.
 func TestValidateSequences(t *testing.T) {
 	const later = "; acquire c2 20-21; release c2 22-23; acquire c2 24-25; release c2 26-27; inspect c2 28-29;"
 	for _, c := range readCases(t, "malformed") {
@@ -298,10 +296,6 @@ func TestValidateSequences(t *testing.T) {
 		whole := Check(t.Context(), p, h)
 		if c.want == "valid" && whole.Malformed != "" || c.want != "valid" && !strings.Contains(whole.Malformed, c.want) {
 			t.Errorf("%s: %q, want %q", c.where, whole.Malformed, c.want)
-		}
-		parts, _, _ := checkEventByEvent(p, h)
-		if parts.Malformed != whole.Malformed || whole.Malformed != "" && fmt.Sprint(parts) != fmt.Sprint(whole) {
-			t.Errorf("%s: in parts %+v, whole %+v", c.where, parts, whole)
 		}
 	}
 }

@@ -61,13 +61,8 @@ func CoverageOf(p history.Params, h history.Events) Coverage {
 func (c *Checker) Coverage(p history.Params, h history.Events) Coverage {
 	// Check reports the error. The events before it still count.
 	_ = c.index.build(&p, h)
-	return c.loadedCoverage(&p)
-}
-
-// loadedCoverage returns the coverage of the loaded history.
-func (c *Checker) loadedCoverage(p *history.Params) Coverage {
 	x := &c.index
-	h := x.h
+	h = x.h
 	var v Coverage
 	believers := make([]int, len(x.locks))
 	crashes := x.crashes
@@ -118,7 +113,7 @@ func (c *Checker) loadedCoverage(p *history.Params) Coverage {
 			}
 		}
 	}
-	v.addLatencies(x, contended, p)
+	v.addLatencies(x, contended, &p)
 	return v
 }
 
@@ -272,30 +267,6 @@ func (v *Coverage) addTransition(before, next *grant, p *history.Promises) {
 	if next.client != before.client && before.releasePhase == history.PhaseInvalid && next.ok >= served {
 		v.Failover = append(v.Failover, time.Duration(next.ok-served))
 	}
-}
-
-// counts returns v without the durations.
-func (v Coverage) counts() Coverage {
-	v.Uncontended, v.Calm, v.ContendedWait, v.Failover, v.Handoff = nil, nil, nil, nil, nil
-	return v
-}
-
-// subtract subtracts the counts of a history contained in this one. The durations are unchanged.
-func (v *Coverage) subtract(o *Coverage) {
-	v.Acquires -= o.Acquires
-	v.Grants -= o.Grants
-	v.Failed -= o.Failed
-	v.Contended -= o.Contended
-	v.Renews -= o.Renews
-	v.Releases -= o.Releases
-	v.Expired -= o.Expired
-	v.Lost -= o.Lost
-	v.Takeovers -= o.Takeovers
-	v.Handoffs -= o.Handoffs
-	v.Indefinite -= o.Indefinite
-	v.Crashes -= o.Crashes
-	v.Accesses -= o.Accesses
-	v.Rejected -= o.Rejected
 }
 
 // Add adds the coverage of another history.

@@ -1,7 +1,6 @@
 // Package linearizability checks the history of a set of locks against what the lock promises.
 //
-// [Check] returns a [Verdict] for a history in memory. [Stream] does the same in bounded memory.
-// Package history defines the events and their file format.
+// [Check] returns a [Verdict] for a history. Package history defines the events and their file format.
 //
 // # Properties
 //

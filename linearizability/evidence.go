@@ -29,15 +29,6 @@ func (e Evidence) Plus(o Evidence) Evidence {
 	return sum
 }
 
-// minus returns e - o, with each count clamped at 0.
-func (e Evidence) minus(o Evidence) Evidence {
-	rest := Evidence{Checked: max(0, e.Checked-o.Checked)}
-	for reason, n := range e.Exempted {
-		rest.exempt(reason, n-o.Exempted[reason])
-	}
-	return rest
-}
-
 func (e *Evidence) exempt(reason string, n int) {
 	if n <= 0 {
 		return

@@ -11,7 +11,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/historytest"
 )
 
 // timeline builds a history of one lock. Times are in seconds.
@@ -199,12 +198,6 @@ func TestExemptionBounds(t *testing.T) {
 			if (got.Verdict == Violation) != (c.exempt == "") || c.exempt != "" && got.Exempted[c.exempt] != 1 {
 				t.Errorf("got %+v, want a violation or one exemption %q", got, c.exempt)
 			}
-			for size := 1; size < len(h); size++ {
-				parts, _, s := checkInParts(p, h, size)
-				if diff := diffVerdicts(v, parts, false); diff != "" && s.gaveUp == "" {
-					t.Errorf("in parts of %d: %s", size, diff)
-				}
-			}
 		})
 	}
 }
@@ -229,22 +222,9 @@ func TestVerdictNeedsSafetyEvidence(t *testing.T) {
 	} {
 		for _, c := range cases {
 			p, h := c.history(t)
-			parts, _, _ := checkInParts(p, h, 3)
-			for _, v := range []Verdict{Check(t.Context(), p, h), parts} {
-				if v.Verdict != want || (v.Vacuous != "") != (want == Unknown) {
-					t.Errorf("%s: %v (%q), want %v", c.name, v.Verdict, v.Vacuous, want)
-				}
+			if v := Check(t.Context(), p, h); v.Verdict != want || (v.Vacuous != "") != (want == Unknown) {
+				t.Errorf("%s: %v (%q), want %v", c.name, v.Verdict, v.Vacuous, want)
 			}
-		}
-	}
-}
-
-func TestEvidenceOfPartsAddsUp(t *testing.T) {
-	p, h := historytest.Contended(5, 5000, 1)
-	parts, _, _ := checkInParts(p, h, 1000)
-	for i, whole := range Check(t.Context(), p, h).Properties {
-		if diff := cmp.Diff(whole.Evidence, parts.Properties[i].Evidence); diff != "" {
-			t.Errorf("%s: %s", whole.Name, diff)
 		}
 	}
 }
@@ -301,8 +281,7 @@ func TestEvidenceText(t *testing.T) {
 	for want, e := range map[string]Evidence{
 		"checked 1; exempted 2 stalled":              one,
 		"checked 4; exempted 1 disturbed, 3 stalled": sum,
-		"checked 3; exempted 1 disturbed, 1 stalled": sum.minus(one),
-		"checked 0": one.minus(sum),
+		"checked 0": {},
 	} {
 		if e.Counts() != want {
 			t.Errorf("got %q, want %q", e.Counts(), want)

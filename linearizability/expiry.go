@@ -76,8 +76,8 @@ func (x *index) settle(l *lockIndex, p *history.Params, disturbances []history.I
 // still open at the end of the history, that is its give-up, or else its client's next grant.
 // Otherwise one stuck call would excuse all later grants of that client.
 func (x *index) abandonedAt(l *lockIndex, invoke, gaveUp int32) int64 {
-	if crash := x.crashAfter(invoke); crash >= 0 || x.partial {
-		return x.timeOrEnd(crash)
+	if crash := x.crashAfter(invoke); crash >= 0 {
+		return x.h[crash].At
 	}
 	if gaveUp >= 0 {
 		return x.h[gaveUp].At
@@ -94,7 +94,6 @@ func (x *index) reconnectedAt(l *lockIndex, client int32, from, limit int64) int
 			break
 		}
 		if g.client == client && g.sent >= from {
-			x.reconnects = append(x.reconnects, at)
 			return g.ok
 		}
 	}

@@ -196,7 +196,7 @@ func (f *handOffChecker) mayHold(l *lockIndex, t *attempt) period {
 		return period{t.finished, t.finished}
 	case t.failed:
 		return period{t.call, t.finished}
-	case t.retEvent < 0 && (t.finished < f.x.end || !f.x.partial) && f.undisturbed(t.client, t.call, t.finished):
+	case t.retEvent < 0 && f.undisturbed(t.client, t.call, t.finished):
 		// It never returned, but would have if it had taken the lock earlier.
 		return period{max(t.call, t.finished-f.limit), f.takenAfter(l, afterRunning(f.excluded, int(t.client), t.finished, f.limit))}
 	case t.retEvent < 0 || !f.responsive(t.client, t.finished, t.retEvent) || !f.undisturbed(t.client, t.finished, t.finished+f.limit):

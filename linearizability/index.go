@@ -172,8 +172,6 @@ type index struct {
 	crashes   []crashEffect
 	// end is when recording stopped.
 	end int64
-	// partial means that the history continues after end, so open calls may still return.
-	partial bool
 
 	byGrant   idMap
 	byProcess idMap
@@ -202,8 +200,6 @@ type index struct {
 	calls []call
 	// aborted are the calls that a crash ended. Their ret is the crash.
 	aborted []call
-	// reconnects are the grants that settle a call with an unknown outcome.
-	reconnects []int32
 	// tally counts the cases of the property being checked.
 	tally tally
 	// resumed are the beliefs that ended and were later resumed.
@@ -231,7 +227,7 @@ func (x *index) reset() {
 	x.lastClose = x.lastClose[:0]
 	x.earlyLosses = x.earlyLosses[:0]
 	x.crashed = resetLists(x.crashed)
-	x.aborted, x.reconnects = x.aborted[:0], x.reconnects[:0]
+	x.aborted = x.aborted[:0]
 	x.open.reset()
 	x.believing, x.liveProcesses = resetLists(x.believing), resetLists(x.liveProcesses)
 	for i := range x.unnotified {
@@ -422,19 +418,10 @@ func (x *index) lockID(name string) int32 {
 	return at
 }
 
-// malformedError describes an invalid event.
-type malformedError struct {
-	at   int // index of the event
-	what string
-}
-
-func (e *malformedError) Error() string {
-	return fmt.Sprintf("event %d (line %d of its file: %s", e.at, e.at+2, e.what)
-}
-
 // malformed returns an error about event i.
 func malformed(i int, e *history.Event, format string, args ...any) error {
-	return &malformedError{i, fmt.Sprintf("%s c%d %v %v): %s", humanize.Exact(e.At), e.Client, e.Op, e.Phase, fmt.Sprintf(format, args...))}
+	return fmt.Errorf("event %d (line %d of its file: %s c%d %v %v): %s",
+		i, i+2, humanize.Exact(e.At), e.Client, e.Op, e.Phase, fmt.Sprintf(format, args...))
 }
 
 func (x *index) acquire(i int, e *history.Event, p *process) error {
@@ -798,11 +785,10 @@ func (x *index) unmeasured(k *call) exemption {
 // program, only Params.Disturbed can say otherwise.
 func (x *index) measured(ret int32) bool { return !x.hasRequestCounts || x.h[ret].Requests > 0 }
 
-// waits yields each blocking acquire with its invoke. In a partial history it skips the open
-// ones, which the next part checks.
+// waits yields each blocking acquire with its invoke.
 func (x *index) waits(yield func(*call, *history.Event) bool) {
 	for k := range x.allCalls {
-		if e := &x.h[k.at]; e.Op == history.OpAcquire && !e.Try && (k.ret >= 0 || !x.partial) && !yield(k, e) {
+		if e := &x.h[k.at]; e.Op == history.OpAcquire && !e.Try && !yield(k, e) {
 			return
 		}
 	}

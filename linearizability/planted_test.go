@@ -28,8 +28,6 @@ type planting struct {
 	params history.Params
 	slots  []history.Events
 	plants []plant
-	// defaultPartSize is the size of the parts in which the noisy histories are also checked.
-	partSize int
 }
 
 // plant is a violation, with times that count from the start of its slot.
@@ -66,7 +64,6 @@ func genPlanting(t *rapid.T, promises history.Promises) planting {
 			historytest.SetField(promise, &g.params.Promises)
 		}
 	}
-	g.partSize = rapid.IntRange(8, 40).Draw(t, "part size")
 	fill, drain := "", "" // all permits but one
 	if promises.Holders > 1 {
 		fill, drain = "acquire c2 0-1;", "; release c2 150-151"
@@ -157,11 +154,6 @@ func (g planting) verify(t rapid.TB) {
 				if got.Verdict != Violation || (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot) || v.Verdict != Violation && !permitted {
 					t.Fatalf("%s before slot %d: verdict %v, %+v\n%s", plant.name, slot, v.Verdict, got, historytest.Encode(p, h))
 				}
-			}
-			h := g.with(plant.noisy, slot)
-			parts, _, s := checkInParts(p, h, g.partSize)
-			if got, _ := parts.Property(plant.property); got.Verdict != Violation && s.gaveUp == "" {
-				t.Fatalf("%s before slot %d, in parts of %d: %+v\n%s", plant.name, slot, g.partSize, got, historytest.Encode(p, h))
 			}
 		}
 	}

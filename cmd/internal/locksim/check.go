@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,7 +26,6 @@ import (
 func checkCommand() *cobra.Command {
 	var o outputFlags
 	var set []string
-	var whole bool
 	cmd := &cobra.Command{
 		Use:   "check HISTORY|DIR",
 		Short: "Check a recorded history",
@@ -36,43 +34,34 @@ func checkCommand() *cobra.Command {
 HISTORY is a history.jsonl written by a program in any language (see
 docs/reference/histories.md), a Jepsen mutex history in EDN or JSON, or - for
 standard input. It may be compressed with gzip. Given a run folder, check reads
-the history in it.
-
-A history.jsonl of more than 1,000,000 events is checked as a stream, in bounded
-memory, unless --whole is given.`,
+the history in it.`,
 		Example: `  locksim check history.jsonl --html report.html
   zcat history.edn.gz | locksim check - --set ttl=10s`,
 		Args: namedArgs("HISTORY|DIR"),
-		RunE: func(cmd *cobra.Command, args []string) error { return runCheck(cmd, args[0], set, whole, o) },
+		RunE: func(cmd *cobra.Command, args []string) error { return runCheck(cmd, args[0], set, o) },
 	}
 	fl := cmd.Flags()
 	fl.StringArrayVar(&set, "set", nil, "override a `NAME=VALUE` of the header, such as ttl=10s or promises.tokens=true; may be repeated")
-	fl.BoolVar(&whole, "whole", false, "check a long history in memory instead of as a stream")
 	fl.StringVar(&o.html, "html", "", "write the HTML report to this file, - for standard output")
 	o.registerResults(fl)
 	return cmd
 }
 
-func runCheck(cmd *cobra.Command, path string, set []string, whole bool, o outputFlags) error {
+func runCheck(cmd *cobra.Command, path string, set []string, o outputFlags) error {
 	out, err := o.open(cmd, path)
 	if err != nil {
 		return err
 	}
 	defer out.close()
-	limit := maxEventsInMemory
-	if whole {
-		limit = math.MaxInt
-	}
-	section, err := checkHistory(cmd.Context(), path, set, limit)
+	section, err := checkHistory(cmd.Context(), path, set)
 	if err != nil {
 		return err
 	}
 	return out.finish([]report.Section{section})
 }
 
-// checkHistory reads and checks a history, as a stream if it has more than limit events.
-// If it is interrupted, it reports only a violation, which later events could not change.
-func checkHistory(ctx context.Context, path string, set []string, limit int) (report.Section, error) {
+// checkHistory reads and checks a history. If it is interrupted, it reports only a violation.
+func checkHistory(ctx context.Context, path string, set []string) (report.Section, error) {
 	r := &harness.Result{}
 	path, folder, err := historyPath(path, r)
 	if err != nil {
@@ -83,22 +72,22 @@ func checkHistory(ctx context.Context, path string, set []string, limit int) (re
 		return report.Section{}, err
 	}
 	defer f.Close()
-	history, err := interruptible(ctx, func() (*historyFile, error) { return readHistoryFile(f, limit) })
+	read, err := interruptible(ctx, func() (historyFile, error) { return readHistoryFile(f) })
 	if err != nil {
 		return report.Section{}, withPath(ctx, path, err)
 	}
+	r.Params, r.History = read.params, read.events
 	for _, s := range set {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {
 			return report.Section{}, fmt.Errorf("--set %s: want NAME=VALUE", s)
 		}
-		if err := history.params.Set(name, value); err != nil {
+		if err := r.Params.Set(name, value); err != nil {
 			return report.Section{}, fmt.Errorf("--set %w", err)
 		}
 	}
-	if err := history.check(ctx, r); err != nil {
-		return report.Section{}, withPath(ctx, path, err)
-	}
+	r.Verdict = linearizability.Check(ctx, r.Params, r.History)
+	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	if r.Verdict.Malformed != "" {
 		return report.Section{}, fmt.Errorf("%s: %s", path, eventsToLines(r.Verdict.Malformed))
 	}
@@ -156,95 +145,30 @@ func eventsToLines(text string) string {
 	})
 }
 
-// maxEventsInMemory is the longest history that is checked in memory by default.
-const maxEventsInMemory = 1_000_000
-
-// historyFile is a history that has been read completely or, if it is long, in part.
 type historyFile struct {
-	params  history.Params
-	history history.Events
-	rest    *history.Reader // nil if there is no more
+	params history.Params
+	events history.Events
 }
 
-// readHistoryFile reads up to limit events of a history, in Lockproof's or Jepsen's format
-// and optionally gzipped. A Jepsen history is always read completely.
-func readHistoryFile(r io.Reader, limit int) (*historyFile, error) {
-	in := bufio.NewReaderSize(r, 64<<10)
+// readHistoryFile reads a history in Lockproof's or Jepsen's format, which may be gzipped.
+func readHistoryFile(r io.Reader) (f historyFile, err error) {
+	in := bufio.NewReader(r)
 	if magic, err := in.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
 		unpacked, err := resultfile.Gunzip(in)
 		if err != nil {
-			return nil, err
+			return f, err
 		}
-		in = bufio.NewReaderSize(unpacked, 64<<10)
+		in = bufio.NewReader(unpacked)
 	}
 	// This is enough to detect the format: comments before the first map are short.
 	begin, err := in.Peek(4 << 10)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	f := &historyFile{}
-	if jepsen.Detect(begin) {
-		f.params, f.history, err = jepsen.Read(in)
 		return f, err
 	}
-	if f.rest, err = history.NewReader(in); err != nil {
-		return nil, err
+	read := history.Read
+	if jepsen.Detect(begin) {
+		read = jepsen.Read
 	}
-	for len(f.history) < limit {
-		e, err := f.rest.Next()
-		if errors.Is(err, io.EOF) {
-			f.params, f.rest = f.rest.Params(), nil
-			return f, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		f.history = append(f.history, e)
-	}
-	f.params = f.rest.Params()
-	return f, nil
-}
-
-// check checks the history and stores the verdict in r.
-func (f *historyFile) check(ctx context.Context, r *harness.Result) error {
-	if f.rest == nil {
-		r.Params, r.History = f.params, f.history
-		r.Verdict = linearizability.Check(ctx, r.Params, r.History)
-		r.Coverage = linearizability.CoverageOf(r.Params, r.History)
-		return nil
-	}
-	s, err := interruptible(ctx, func() (*linearizability.Stream, error) { return f.stream(ctx) })
-	if err != nil {
-		return err
-	}
-	r.Verdict, r.Coverage = s.Finish(ctx)
-	// The report shows the segment with the violation, if there is one.
-	r.Params, r.History = s.Sample()
-	if r.History == nil {
-		r.Params = f.params
-	}
-	return nil
-}
-
-// stream checks the buffered events, and then the rest as it is read.
-func (f *historyFile) stream(ctx context.Context) (*linearizability.Stream, error) {
-	s := linearizability.NewStream(f.params, 0)
-	for _, e := range f.history {
-		if !s.Add(ctx, e) {
-			return s, nil
-		}
-	}
-	f.history = nil // frees the memory
-	for {
-		e, err := f.rest.Next()
-		if errors.Is(err, io.EOF) {
-			return s, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if !s.Add(ctx, e) {
-			return s, nil
-		}
-	}
+	f.params, f.events, err = read(in)
+	return f, err
 }
