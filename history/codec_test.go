@@ -106,27 +106,13 @@ func TestReadLimits(t *testing.T) {
 	}
 }
 
-// The fast path must agree with encoding/json on every line that it accepts.
-func TestFastPathMatchesEncodingJSON(t *testing.T) {
+func TestReadReturnsWhatWasWritten(t *testing.T) {
 	p, h := historytest.Contended(3, 2000, 7)
-	plain := historytest.Encode(p, h)
-	// A space after each colon forces the slow path.
-	lines := strings.SplitAfter(plain, "\n")
-	for i := 1; i < len(lines); i++ {
-		lines[i] = strings.ReplaceAll(lines[i], `":`, `": `)
-	}
-	_, fast, err := history.Read(strings.NewReader(plain))
+	_, got, err := history.Read(strings.NewReader(historytest.Encode(p, h)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, slow, err := history.Read(strings.NewReader(strings.Join(lines, "")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(fast, slow); diff != "" {
-		t.Fatal(diff)
-	}
-	if diff := cmp.Diff(h, fast); diff != "" {
+	if diff := cmp.Diff(h, got); diff != "" {
 		t.Fatal(diff)
 	}
 }

@@ -25,113 +25,71 @@ type eventJSON struct {
 	Process  *int     `json:"process"`
 	Op       string   `json:"op"`
 	Phase    string   `json:"phase"`
-	Lock     lockName `json:"lock"`
-	Mode     string   `json:"mode"`
-	Token    uint64   `json:"token"`
-	Grant    int64    `json:"grant"`
-	Holder   int      `json:"holder"`
-	Since    int64    `json:"since"`
-	Until    int64    `json:"until"`
-	Fenced   bool     `json:"fenced"`
-	Value    int64    `json:"value"`
-	Requests int32    `json:"requests"`
-	Held     bool     `json:"held"`
-	Refused  bool     `json:"refused"`
-	Unsure   bool     `json:"unsure"`
-	Limit    bool     `json:"limit"`
-	Try      bool     `json:"try"`
-	Renews   bool     `json:"renews"`
-	Detail   string   `json:"detail"`
-}
-
-// Reader reads a history file one event at a time.
-type Reader struct {
-	params      Params
-	hasPromises bool
-	want        *int // event count in the header, if any
-	lines       *bufio.Reader
-	events      decoder
-	read        int
-	last        int64 // time of the last event
-}
-
-// NewReader reads the header of a history written by Write.
-func NewReader(r io.Reader) (*Reader, error) {
-	lines := bufio.NewReaderSize(r, 64<<10)
-	first, err := readLine(lines)
-	if err != nil {
-		return nil, lineError(1, err)
-	}
-	p, header, err := decodeHeader(first)
-	if err != nil {
-		return nil, lineError(1, err)
-	}
-	return &Reader{params: p, hasPromises: header.Promises != nil, want: header.Events, lines: lines}, nil
-}
-
-// Params returns the parameters in the header. If the header has no promises, LossNotice is
-// assumed once an OpExpire has been read.
-func (r *Reader) Params() Params { return r.params }
-
-// Next returns the next event. After the last one it returns io.EOF, or an error if the file does
-// not match its header. Errors include the 1-based line number.
-func (r *Reader) Next() (Event, error) {
-	line, err := readLine(r.lines)
-	if errors.Is(err, io.EOF) {
-		if err := r.checkComplete(); err != nil {
-			return Event{}, err
-		}
-		return Event{}, io.EOF
-	}
-	if err != nil {
-		return Event{}, lineError(r.read+2, err)
-	}
-	e, err := r.events.event(line)
-	if err != nil {
-		return Event{}, lineError(r.read+2, err)
-	}
-	r.read++
-	r.last = e.At
-	if e.Op == OpExpire && !r.hasPromises {
-		r.params.Promises.LossNotice = true
-	}
-	return e, nil
-}
-
-// checkComplete checks the event count and end time against the header.
-func (r *Reader) checkComplete() error {
-	n, end := r.read, int64(r.params.End)
-	if n > 0 && end > 0 && end < r.last {
-		return lineError(n+1,
-			fmt.Errorf("the event is at %s, after the end of the run in the header, %s", humanize.Exact(r.last), humanize.Exact(end)))
-	}
-	if r.want != nil && *r.want < n {
-		return lineError(*r.want+2, fmt.Errorf("the header declares %d events, but the file has %d", *r.want, n))
-	}
-	if r.want != nil && *r.want > n {
-		return lineError(n+1, fmt.Errorf("truncated: the header declares %d events, but the file ends after %d", *r.want, n))
-	}
-	return nil
+	Lock     lockName `json:"lock,omitempty"`
+	Mode     string   `json:"mode,omitempty"`
+	Token    uint64   `json:"token,omitempty"`
+	Grant    int64    `json:"grant,omitempty"`
+	Holder   int      `json:"holder,omitempty"`
+	Since    int64    `json:"since,omitempty"`
+	Until    int64    `json:"until,omitempty"`
+	Fenced   bool     `json:"fenced,omitempty"`
+	Value    int64    `json:"value,omitempty"`
+	Requests int32    `json:"requests,omitempty"`
+	Refused  bool     `json:"refused,omitempty"`
+	Held     bool     `json:"held,omitempty"`
+	Unsure   bool     `json:"unsure,omitempty"`
+	Limit    bool     `json:"limit,omitempty"`
+	Try      bool     `json:"try,omitempty"`
+	Renews   bool     `json:"renews,omitempty"`
+	Detail   string   `json:"detail,omitempty"`
 }
 
 // Read reads a history written by Write. It validates each event on its own; use
 // linearizability.Validate to check the sequence. Errors include the 1-based line number.
+// If the header has no promises, an OpExpire implies LossNotice.
 func Read(r io.Reader) (Params, Events, error) {
-	in, err := NewReader(r)
+	lines := bufio.NewReader(r)
+	first, err := readLine(lines)
 	if err != nil {
-		return Params{}, nil, err
+		return Params{}, nil, lineError(1, err)
+	}
+	p, header, err := decodeHeader(first)
+	if err != nil {
+		return Params{}, nil, lineError(1, err)
 	}
 	var h Events
 	for {
-		e, err := in.Next()
+		e, err := readEvent(lines)
 		if errors.Is(err, io.EOF) {
-			return in.Params(), h, nil
+			break
 		}
 		if err != nil {
-			return Params{}, nil, err
+			return Params{}, nil, lineError(len(h)+2, err)
+		}
+		if e.Op == OpExpire && header.Promises == nil {
+			p.Promises.LossNotice = true
 		}
 		h = append(h, e)
 	}
+	if err := checkComplete(h, int64(p.End), header.Events); err != nil {
+		return Params{}, nil, err
+	}
+	return p, h, nil
+}
+
+// checkComplete checks h against the end time and the number of events in its header, if it has them.
+func checkComplete(h Events, end int64, want *int) error {
+	n := len(h)
+	switch {
+	case n > 0 && end > 0 && end < h[n-1].At:
+		return lineError(n+1,
+			fmt.Errorf("the event is at %s, after the end of the run in the header, %s", humanize.Exact(h[n-1].At), humanize.Exact(end)))
+	case want != nil && *want < n:
+		return lineError(*want+2, fmt.Errorf("the header declares %d events, but the file has %d", *want, n))
+	case want != nil && *want > n:
+		return lineError(n+1, fmt.Errorf("truncated: the header declares %d events, but the file ends after %d", *want, n))
+	}
+	return nil
 }
 
 func lineError(n int, err error) error {
@@ -189,30 +147,24 @@ func decodeHeader(line []byte) (Params, *headerJSON, error) {
 	return p, &j, nil
 }
 
-// decoder decodes events and interns lock names.
-type decoder struct {
-	names map[string]string
-}
-
-func (d *decoder) event(line []byte) (Event, error) {
-	e, ok := d.fastEvent(line)
-	if !ok {
-		var j eventJSON
-		if err := unmarshalStrict(line, &j); err != nil {
-			return Event{}, err
-		}
-		var err error
-		if e, err = d.fromJSON(&j); err != nil {
-			return Event{}, err
-		}
-	}
-	if err := e.Validate(); err != nil {
+// readEvent reads and validates the next line. After the last it returns io.EOF.
+func readEvent(lines *bufio.Reader) (Event, error) {
+	line, err := readLine(lines)
+	if err != nil {
 		return Event{}, err
 	}
-	return e, nil
+	var j eventJSON
+	if err := unmarshalStrict(line, &j); err != nil {
+		return Event{}, err
+	}
+	e, err := j.event()
+	if err != nil {
+		return Event{}, err
+	}
+	return e, e.Validate()
 }
 
-func (d *decoder) fromJSON(j *eventJSON) (Event, error) {
+func (j *eventJSON) event() (Event, error) {
 	op, ok := parseOp(j.Op)
 	if !ok {
 		return Event{}, fmt.Errorf("unknown op %q", j.Op)
@@ -229,7 +181,7 @@ func (d *decoder) fromJSON(j *eventJSON) (Event, error) {
 		return Event{}, err
 	}
 	return Event{
-		At: *j.At, Since: j.Since, Until: j.Until, Client: *j.Client, Process: *j.Process, Lock: d.intern(string(j.Lock)),
+		At: *j.At, Since: j.Since, Until: j.Until, Client: *j.Client, Process: *j.Process, Lock: string(j.Lock),
 		Token: j.Token, Grant: j.Grant, Holder: j.Holder, Value: j.Value, Detail: j.Detail,
 		Requests: j.Requests, Op: op, Phase: phase, Mode: mode, Fenced: j.Fenced,
 		Held: j.Held, Refused: j.Refused, Unsure: j.Unsure, Limit: j.Limit, Try: j.Try, Renews: j.Renews,
@@ -252,17 +204,6 @@ func (j *eventJSON) checkRequired(op Op) error {
 		return errors.New("process is missing")
 	}
 	return nil
-}
-
-func (d *decoder) intern(s string) string {
-	if known, ok := d.names[s]; ok {
-		return known
-	}
-	if d.names == nil {
-		d.names = map[string]string{}
-	}
-	d.names[s] = s
-	return s
 }
 
 func parseOp(s string) (Op, bool) {
