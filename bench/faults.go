@@ -52,7 +52,7 @@ func (f Faults) validate() error {
 	return nil
 }
 
-func percent(perMille int64) string { return humanize.Decimals(perMille, 10, 1) + "%" }
+func percent(perMille int64) string { return humanize.Decimals(perMille, 10) + "%" }
 
 // conditions is a list of Faults, each of which is measured in turn.
 type conditions []Faults

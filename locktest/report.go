@@ -33,8 +33,8 @@ func reportShrunk(t *testing.T, subject subjects.Subject, r *harness.Result) {
 	if err != nil {
 		fmt.Fprintf(&b, "the run could not be shrunk: %v\n", err)
 	}
-	fmt.Fprintf(&b, "\nthe smallest run that violates the same property: %s, %s, %s\n", humanize.Counted(int64(shrunk.Scenario.Clients), "client"),
-		humanize.Counted(int64(len(shrunk.Scenario.Plan)), "fault"), shrunk.Scenario.Duration)
+	fmt.Fprintf(&b, "\nthe smallest run that violates the same property: %s, %s, %s\n", humanize.Counted(shrunk.Scenario.Clients, "client"),
+		humanize.Counted(len(shrunk.Scenario.Plan), "fault"), shrunk.Scenario.Duration)
 	for _, f := range shrunk.Scenario.Plan {
 		fmt.Fprintf(&b, "  %s\n", f)
 	}

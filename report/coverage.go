@@ -14,13 +14,13 @@ import (
 // coverageFacts formats the coverage counts, most important first.
 func coverageFacts(c *lin.Coverage) []fact {
 	return []fact{
-		{"acquires", humanize.Count(int64(c.Acquires))}, {"grants", humanize.Count(int64(c.Grants))},
-		{"contended", humanize.Count(int64(c.Contended))}, {"not granted", humanize.Count(int64(c.Failed))},
-		{"expired", humanize.Count(int64(c.Expired))}, {"takeovers", humanize.Count(int64(c.Takeovers))},
-		{"lost leases", humanize.Count(int64(c.Lost))}, {"indefinite", humanize.Count(int64(c.Indefinite))},
-		{"crashes", humanize.Count(int64(c.Crashes))}, {"hand-offs", humanize.Count(int64(c.Handoffs))},
-		{"renewals", humanize.Count(int64(c.Renews))}, {"releases", humanize.Count(int64(c.Releases))},
-		{"accesses", humanize.Count(int64(c.Accesses))}, {"rejected", humanize.Count(int64(c.Rejected))},
+		{"acquires", humanize.Count(c.Acquires)}, {"grants", humanize.Count(c.Grants)},
+		{"contended", humanize.Count(c.Contended)}, {"not granted", humanize.Count(c.Failed)},
+		{"expired", humanize.Count(c.Expired)}, {"takeovers", humanize.Count(c.Takeovers)},
+		{"lost leases", humanize.Count(c.Lost)}, {"indefinite", humanize.Count(c.Indefinite)},
+		{"crashes", humanize.Count(c.Crashes)}, {"hand-offs", humanize.Count(c.Handoffs)},
+		{"renewals", humanize.Count(c.Renews)}, {"releases", humanize.Count(c.Releases)},
+		{"accesses", humanize.Count(c.Accesses)}, {"rejected", humanize.Count(c.Rejected)},
 	}
 }
 
@@ -40,7 +40,7 @@ func faultFacts(n map[fault.Kind]int) []fact {
 	var facts []fact
 	for _, k := range fault.Kinds() {
 		if n[k] > 0 {
-			facts = append(facts, fact{string(k), humanize.Count(int64(n[k]))})
+			facts = append(facts, fact{string(k), humanize.Count(n[k])})
 		}
 	}
 	return facts
@@ -59,7 +59,7 @@ func latencyRows(l *search.Latencies, ttl time.Duration) []quantileRow {
 	var rows []quantileRow
 	add := func(name string, q quantiles, write func(time.Duration) string) {
 		if q.Count > 0 {
-			rows = append(rows, quantileRow{name, []string{humanize.Count(int64(q.Count)), write(q.P50), write(q.P90), write(q.P99), write(q.Max)}})
+			rows = append(rows, quantileRow{name, []string{humanize.Count(q.Count), write(q.P50), write(q.P90), write(q.P99), write(q.Max)}})
 		}
 	}
 	add("acquire, uncontended, healed", quantilesOf(l.Calm), humanize.Duration)

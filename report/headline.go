@@ -123,13 +123,13 @@ func worldName(backend string) string {
 
 // summaryHeadline returns the headline of a sweep.
 func summaryHeadline(s *search.Summary) headline {
-	seeds := humanize.Counted(int64(s.Seeds), "seed")
+	seeds := humanize.Counted(s.Seeds, "seed")
 	found := decidedBy(s.Verdict, sweepProperties(s))
 	switch {
 	case s.Interrupted:
 		return interruptedHeadline(s)
 	case s.Verdict == lin.Violation && s.Failed > 0 && s.Seeds > 1:
-		return headline{humanize.Count(int64(s.Failed)) + " of " + seeds + " failed", found}
+		return headline{humanize.Count(s.Failed) + " of " + seeds + " failed", found}
 	case s.Vacuous != "":
 		return headline{lead: "no violation in " + seeds + ", but that proves nothing: " + s.Vacuous}
 	case s.Verdict == lin.OK:
@@ -137,25 +137,25 @@ func summaryHeadline(s *search.Summary) headline {
 	case s.Seeds == 1 && found != "":
 		return headline{found: found}
 	case s.UndecidedCount > 0:
-		return headline{humanize.Count(int64(s.UndecidedCount)) + " of " + seeds + " ended unknown", found}
+		return headline{humanize.Count(s.UndecidedCount) + " of " + seeds + " ended unknown", found}
 	}
 	return headline{"nothing was proved in " + seeds, found}
 }
 
 // interruptedHeadline returns the headline of an interrupted sweep.
 func interruptedHeadline(s *search.Summary) headline {
-	text := "interrupted after " + humanize.Counted(int64(s.Seeds), "seed")
+	text := "interrupted after " + humanize.Counted(s.Seeds, "seed")
 	if s.Requested > 0 {
-		text = "interrupted after " + humanize.Count(int64(s.Seeds)) + " of " + humanize.Counted(int64(s.Requested), "seed")
+		text = "interrupted after " + humanize.Count(s.Seeds) + " of " + humanize.Counted(s.Requested, "seed")
 	}
 	found := decidedBy(s.Verdict, sweepProperties(s))
 	switch {
 	case s.Seeds == 0:
 		return headline{lead: text}
 	case s.Failed > 0:
-		return headline{text + ", of which " + humanize.Count(int64(s.Failed)) + " failed", found}
+		return headline{text + ", of which " + humanize.Count(s.Failed) + " failed", found}
 	case s.UndecidedCount > 0:
-		return headline{text + ", of which " + humanize.Count(int64(s.UndecidedCount)) + " ended unknown", found}
+		return headline{text + ", of which " + humanize.Count(s.UndecidedCount) + " ended unknown", found}
 	}
 	return headline{lead: text + "; no violation until then"}
 }

@@ -195,7 +195,7 @@ func (p *page) drawTimelines(r *harness.Result, tracks []*track, foci []focus, e
 	}
 	if left := len(tracks) - len(order); left > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s of %d are not drawn; history.jsonl has them.",
-			humanize.Counted(int64(left), "lock"), len(tracks)))
+			humanize.Counted(left, "lock"), len(tracks)))
 	}
 	var all []*timeline
 	limit := maxEvents
@@ -259,7 +259,7 @@ func headerFacts(r *harness.Result) []fact {
 	if s.MaxClockDriftPPM > 0 {
 		facts = append(facts, fact{"clock drift allowed", humanize.Count(s.MaxClockDriftPPM) + " ppm"})
 	}
-	facts = append(facts, fact{"events", humanize.Count(int64(len(r.History)))})
+	facts = append(facts, fact{"events", humanize.Count(len(r.History))})
 	if s.Backend != "" {
 		facts = append(facts, fact{"faults", strconv.Itoa(len(s.Plan))})
 	}

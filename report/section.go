@@ -232,7 +232,7 @@ func groupsNote(s *search.Summary) string {
 	for i, kinds := range s.Groups {
 		names[i] = faultsFlag(kinds)
 	}
-	each := humanize.Counted(int64(s.Seeds/len(s.Groups)), "seed")
+	each := humanize.Counted(s.Seeds/len(s.Groups), "seed")
 	if s.Seeds%len(s.Groups) > 0 {
 		each += " or one more"
 	}
@@ -250,7 +250,7 @@ func sweepProperties(s *search.Summary) []lin.Property {
 		p := &properties[i]
 		switch p.Verdict {
 		case lin.OK:
-			p.Detail = "held in " + humanize.Counted(int64(s.Seeds), "seed")
+			p.Detail = "held in " + humanize.Counted(s.Seeds, "seed")
 		case lin.Violation, lin.Unknown:
 			p.Detail = seedOf(s, *p) + p.Detail
 		}

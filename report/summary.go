@@ -145,9 +145,9 @@ func (v *view) countsUnanswered() bool {
 func covered(v *view) []string {
 	c := v.coverage
 	words := []string{
-		humanize.Counted(int64(c.Grants), "grant"), humanize.Counted(int64(c.Contended), "contended acquire"),
-		humanize.Counted(int64(c.Takeovers), "takeover"), humanize.Counted(int64(c.Expired), "expired lease"),
-		humanize.Counted(int64(c.Lost), "lost lease"),
+		humanize.Counted(c.Grants, "grant"), humanize.Counted(c.Contended, "contended acquire"),
+		humanize.Counted(c.Takeovers, "takeover"), humanize.Counted(c.Expired, "expired lease"),
+		humanize.Counted(c.Lost, "lost lease"),
 	}
 	if v.countsUnanswered() {
 		words = append(words, humanize.Counted(v.counters.Indefinite, "unanswered request"))
@@ -170,7 +170,7 @@ func (t *terminal) footer(v *view) {
 			}
 		}
 		if more := all - 1 - len(seeds); more > 0 {
-			seeds = append(seeds, humanize.Count(int64(more))+" more")
+			seeds = append(seeds, humanize.Count(more)+" more")
 		}
 		if len(seeds) > 0 {
 			t.list(word, seeds)

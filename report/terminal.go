@@ -271,7 +271,7 @@ func (t *terminal) failures(v *view) {
 		}
 		head := group.one
 		if group.all > len(shown) {
-			head = fmt.Sprintf("%s: the first %d of %s", group.many, len(shown), humanize.Count(int64(group.all)))
+			head = fmt.Sprintf("%s: the first %d of %s", group.many, len(shown), humanize.Count(group.all))
 		} else if group.all > 1 {
 			head = group.many
 		}

@@ -149,7 +149,7 @@ func (p *timeline) chooseRange(r *harness.Result, t *track, foci []focus, limit 
 		}
 		p.Notes = append(p.Notes, fmt.Sprintf(
 			"%s of %s events are drawn, around %s, from %s s to %s s; history.jsonl has all.",
-			humanize.Count(int64(limit)), humanize.Count(int64(len(t.events))), where, formatTime(p.From, false), formatTime(p.To, false)))
+			humanize.Count(limit), humanize.Count(len(t.events)), where, formatTime(p.From, false), formatTime(p.To, false)))
 	}
 	if p.To <= p.From {
 		p.To = p.From + 1
@@ -215,7 +215,7 @@ func (p *timeline) chosenClients(r *harness.Result, t *track, foci []focus) []in
 		return clients
 	}
 	p.Notes = append(p.Notes, fmt.Sprintf("%d of %s clients are shown: those involved, then the busiest.",
-		maxLanes, humanize.Count(int64(len(clients)))))
+		maxLanes, humanize.Count(len(clients))))
 	slices.SortStableFunc(clients, func(a, b int) int { return busy[b] - busy[a] })
 	clients = clients[:maxLanes]
 	slices.Sort(clients)
@@ -347,7 +347,7 @@ func faultAmount(f fault.Fault) string {
 		}
 		return text
 	case fault.PerMille:
-		return humanize.Decimals(f.Amount, 10, 1) + "%"
+		return humanize.Decimals(f.Amount, 10) + "%"
 	}
 	return ""
 }

@@ -39,38 +39,32 @@ func Duration(d time.Duration) string {
 
 // threeDigits formats n/unit with three significant digits, rounded half up.
 func threeDigits(n, unit int64) string {
-	decimals := 0
 	scale := int64(1)
-	for _, d := range []int64{100, 10} {
-		if n < d*unit {
-			decimals++
-			scale *= 10
-		}
+	switch {
+	case n < 10*unit:
+		scale = 100
+	case n < 100*unit:
+		scale = 10
 	}
-	scaled := n/unit*scale + (n%unit*scale+unit/2)/unit
-	return Decimals(scaled, scale, decimals)
+	return Decimals(n/unit*scale+(n%unit*scale+unit/2)/unit, scale)
 }
 
-// Decimals formats scaled/scale without trailing zeros.
-func Decimals(scaled, scale int64, decimals int) string {
-	text := strconv.FormatInt(scaled/scale, 10)
-	if decimals == 0 {
-		return text
-	}
-	fraction := strconv.FormatInt(scaled%scale+scale, 10)[1:]
-	fraction = strings.TrimRight(fraction, "0")
+// Decimals formats scaled/scale without trailing zeros. scale is a power of ten.
+func Decimals(scaled, scale int64) string {
+	whole := strconv.FormatInt(scaled/scale, 10)
+	fraction := strings.TrimRight(strconv.FormatInt(scaled%scale+scale, 10)[1:], "0")
 	if fraction == "" {
-		return text
+		return whole
 	}
-	return text + "." + fraction
+	return whole + "." + fraction
 }
 
 // Count formats a count with a comma between thousands.
-func Count(n int64) string {
+func Count[N int | int64](n N) string {
 	if n < 0 {
-		return "-" + Count(-max(n, -math.MaxInt64))
+		return "-" + Count(-max(int64(n), -math.MaxInt64))
 	}
-	digits := strconv.FormatInt(n, 10)
+	digits := strconv.FormatInt(int64(n), 10)
 	for i := len(digits) - 3; i > 0; i -= 3 {
 		digits = digits[:i] + "," + digits[i:]
 	}
@@ -82,7 +76,7 @@ func Counted[N int | int64](n N, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
-	return Count(int64(n)) + " " + noun + "s"
+	return Count(n) + " " + noun + "s"
 }
 
 // Number formats a number with three significant digits: "1.05", "12,346", "0.00042".

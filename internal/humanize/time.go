@@ -1,9 +1,6 @@
 package humanize
 
-import (
-	"strconv"
-	"strings"
-)
+import "strconv"
 
 // Time formats a time or a length in nanoseconds with at most three decimals, in s, ms,
 // µs or ns: "38.999s". Times in one sentence can be compared, which the three
@@ -23,27 +20,17 @@ func Time(ns int64) string {
 
 // Exact is Time with every digit, for errors that compare two times.
 func Exact(ns int64) string {
-	if ns < 0 {
-		return "-" + Exact(-ns)
-	}
 	switch {
+	case ns < 0:
+		return "-" + Exact(-ns)
 	case ns == 0:
 		return "0s"
 	case ns < 1_000:
 		return strconv.FormatInt(ns, 10) + "ns"
 	case ns < 1_000_000:
-		return fraction(ns, 1_000) + "µs"
+		return Decimals(ns, 1_000) + "µs"
 	case ns < 1_000_000_000:
-		return fraction(ns, 1_000_000) + "ms"
+		return Decimals(ns, 1_000_000) + "ms"
 	}
-	return fraction(ns, 1_000_000_000) + "s"
-}
-
-func fraction(ns, unit int64) string {
-	digits := strings.TrimRight(strconv.FormatInt(ns%unit+unit, 10)[1:], "0")
-	whole := strconv.FormatInt(ns/unit, 10)
-	if digits == "" {
-		return whole
-	}
-	return whole + "." + digits
+	return Decimals(ns, 1_000_000_000) + "s"
 }
