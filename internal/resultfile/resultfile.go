@@ -127,7 +127,7 @@ func (s *Set) find(stat func() (fs.FileInfo, error)) *File {
 func (s *Set) Close() error {
 	var errs []error
 	for _, f := range s.files {
-		errs = append(errs, f.Close())
+		errs = append(errs, f.close())
 	}
 	s.files = nil
 	return errors.Join(errs...)
@@ -139,7 +139,6 @@ type File struct {
 	flag    string
 	created bool // by us
 	written bool
-	closed  bool
 }
 
 // Write implements io.Writer.
@@ -162,11 +161,8 @@ func (f *File) Regular() bool {
 // Replace replaces everything written so far by b; to a device or a pipe, it appends
 // b. The error names the flag.
 func (f *File) Replace(b []byte) error {
-	f.written = true
-	if err := f.empty(); err != nil {
-		return fmt.Errorf("%s: %w", f.flag, err)
-	}
-	if _, err := f.file.Write(b); err != nil {
+	f.written = false // so that Write empties the file
+	if _, err := f.Write(b); err != nil {
 		return fmt.Errorf("%s: %w", f.flag, err)
 	}
 	return nil
@@ -183,13 +179,8 @@ func (f *File) empty() error {
 	return f.file.Truncate(0)
 }
 
-// Close closes the file, and removes it if Create made it and it was never written to.
-// It may be called more than once.
-func (f *File) Close() error {
-	if f.closed {
-		return nil
-	}
-	f.closed = true
+// close closes the file, and removes it if Create made it and it was never written to.
+func (f *File) close() error {
 	err := f.file.Close()
 	if err != nil {
 		err = fmt.Errorf("%s: %w", f.flag, err)
