@@ -177,7 +177,7 @@ func (a *abbreviator) relative(text string) string {
 	case d == 0:
 		return "T"
 	}
-	return "T" + sign + strings.TrimSuffix(strings.TrimRight(formatTime(int64(d), false), "0"), ".") + "s"
+	return "T" + sign + strings.TrimSuffix(strings.TrimRight(formatTime(d), "0"), ".") + "s"
 }
 
 // parseTimestamp parses a date and time, or a Unix time in seconds or any of their thousandths.

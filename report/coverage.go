@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -77,8 +78,7 @@ func latencyRows(l *search.Latencies, ttl time.Duration) []quantileRow {
 // ratio formats d/ttl with two decimals.
 func ratio(d, ttl time.Duration) string {
 	hundredths := int64(d/ttl)*100 + (int64(d%ttl)*100+int64(ttl)/2)/int64(ttl)
-	whole, rest := hundredths/100, hundredths%100
-	return humanize.Count(whole) + "." + string(rune('0'+rest/10)) + string(rune('0'+rest%10))
+	return fmt.Sprintf("%s.%02d", humanize.Count(hundredths/100), hundredths%100)
 }
 
 // quantiles summarizes a set of durations. Percentiles have three significant digits; Max is exact.

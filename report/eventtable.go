@@ -22,11 +22,14 @@ type eventRow struct {
 func (p *page) addEventTable(r *harness.Result, tracks []*track, f *focus) {
 	s := runStory(r, &lin.Property{Lock: f.lock, At: f.at, Events: f.events}, failedDiagramLines)
 	p.RowsTitle, p.RowsOmitted = "What happened: "+f.property, s.omitted
-	micro := time.Duration(f.to-f.from) < 10*time.Millisecond
+	decimals := 3
+	if time.Duration(f.to-f.from) < 10*time.Millisecond {
+		decimals = 6
+	}
 	t := slices.IndexFunc(tracks, func(t *track) bool { return t.lock == f.lock })
 	for i := range s.lines {
 		l := &s.lines[i]
-		row := eventRow{At: int64(l.at), Time: formatTime(int64(l.at), micro), Client: s.name(l.client), Text: l.text, Note: l.note()}
+		row := eventRow{At: int64(l.at), Time: formatSeconds(int64(l.at), decimals), Client: s.name(l.client), Text: l.text, Note: l.note()}
 		if l.reply != "" {
 			row.Text += " -> " + l.reply
 		}

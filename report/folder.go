@@ -284,15 +284,12 @@ func visualize(temp string, r *harness.Result) error {
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
-	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, SubjectFile: r.SubjectFile,
-		Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
+	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, SubjectFile: r.SubjectFile, Server: r.Server,
+		TraceHash: hexHash(r.TraceHash), Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.Outcome != nil {
 		secrets, outcome := redact.FromProcess(), *r.Outcome
 		outcome.Reason = secrets.String(outcome.Reason)
 		v.Outcome, v.Symptoms = &outcome, redactSymptoms(secrets, v.Symptoms)
-	}
-	if r.TraceHash != 0 {
-		v.TraceHash = hexHash(r.TraceHash)
 	}
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)

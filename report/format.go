@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -9,24 +10,24 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// formatTime formats a time since the start of the run in seconds, to the millisecond or,
-// if micro is set, the microsecond.
-func formatTime(ns int64, micro bool) string {
-	sign := ""
+// formatTime formats a time since the start of the run in seconds, to the millisecond.
+func formatTime[T int64 | time.Duration](t T) string { return formatSeconds(int64(t), 3) }
+
+// formatSeconds formats nanoseconds as seconds, rounded to at most nine decimals.
+func formatSeconds(ns int64, decimals int) string {
 	if ns < 0 {
-		sign, ns = "-", -max(ns, -math.MaxInt64)
+		return "-" + formatSeconds(-max(ns, -math.MaxInt64), decimals)
 	}
-	unit, digits := int64(time.Millisecond), 3
-	if micro {
-		unit, digits = int64(time.Microsecond), 6
-	}
-	perSecond := int64(time.Second) / unit
+	perSecond := int64(math.Pow10(decimals))
+	unit := int64(time.Second) / perSecond
 	n := ns / unit
-	if ns%unit >= unit/2 {
+	if 2*(ns%unit) >= unit {
 		n++
 	}
-	fraction := strconv.FormatInt(n%perSecond+perSecond, 10)[1:]
-	return sign + strconv.FormatInt(n/perSecond, 10) + "." + fraction[:digits]
+	if decimals == 0 {
+		return strconv.FormatInt(n, 10)
+	}
+	return fmt.Sprintf("%d.%0*d", n/perSecond, decimals, n%perSecond)
 }
 
 // maxTime, about nine years, bounds the times on a timeline, so that sums and small
@@ -44,10 +45,12 @@ func targetName(target int) string {
 	return clientName(target)
 }
 
-// hexHash formats a trace hash as sixteen hex digits.
+// hexHash formats a trace hash as sixteen hex digits. It returns "" for 0, which means that there is none.
 func hexHash(h uint64) string {
-	digits := strconv.FormatUint(h, 16)
-	return strings.Repeat("0", 16-len(digits)) + digits
+	if h == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%016x", h)
 }
 
 func plural(n int, one, many string) string {

@@ -147,7 +147,7 @@ func (v *view) json() jsonRun {
 	run := jsonRun{
 		Subject: v.subject, Backend: v.backend, Server: v.server, Verdict: v.verdict, Message: v.headline.String(), Promised: v.promised,
 		Seeds: v.numRuns(), Wanted: v.wanted, Failed: v.failed, Undecided: v.undecided, Vacuous: v.vacuous, Interrupted: v.interrupted,
-		StoreContractBroken: v.storeBroken, TTL: v.ttl,
+		StoreContractBroken: v.storeBroken, TTL: v.ttl, TraceHash: hexHash(v.traceHash),
 		Classes: classesOf(v.properties), Properties: append([]lin.Property{}, v.properties...), Failures: append([]Failure{}, v.failures...),
 		Mechanisms: v.mechanisms, NotTested: v.notTested,
 		Throughput: &jsonThroughput{
@@ -163,9 +163,6 @@ func (v *view) json() jsonRun {
 	}
 	if !v.bareHistory {
 		run.Seed = &v.seed
-	}
-	if v.traceHash != 0 {
-		run.TraceHash = hexHash(v.traceHash)
 	}
 	if v.coverage != nil {
 		run.Coverage = &jsonCoverage{*v.coverage, c.Indefinite, v.faults()}

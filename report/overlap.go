@@ -36,7 +36,7 @@ func Overlap(r *harness.Result) string {
 	var b strings.Builder
 	times := ""
 	for i, at := range instants {
-		times = pad(times, overlapColumns[i], " ") + formatTime(at, false) + "s"
+		times = pad(times, overlapColumns[i], " ") + formatTime(at) + "s"
 	}
 	b.WriteString(times + "\n")
 	for i, h := range holds {

@@ -105,7 +105,7 @@ func unsentRenewals(r *harness.Result, s *lin.Symptom) string {
 		return ""
 	}
 	return fmt.Sprintf("the victim stopped renewing: it sent nothing after %ss, though it usually renews every %s",
-		formatTime(int64(last), false), humanize.Duration(every))
+		formatTime(last), humanize.Duration(every))
 }
 
 // unsentSuccessor names the request that follows the faulted one in a run without faults, if the victim

@@ -275,7 +275,7 @@ func newPageProbe(r *harness.Result, symptom *lin.Symptom, limit int) *pageProbe
 		if l.call != nil && len(l.notes) > 0 && l.notes[0] == l.call.starts() {
 			starts, l.notes = l.notes[0], l.notes[1:]
 		}
-		p.Lines = append(p.Lines, diagramLine{l.classes(), formatTime(int64(l.at), false), s.name(l.client), starts, l.text, l.reply, l.note()})
+		p.Lines = append(p.Lines, diagramLine{l.classes(), formatTime(l.at), s.name(l.client), starts, l.text, l.reply, l.note()})
 	}
 	return p
 }

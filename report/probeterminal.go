@@ -249,7 +249,7 @@ func (t *terminal) probeStory(r *harness.Result, symptom *lin.Symptom) {
 func (t *terminal) story(s story) {
 	for i := range s.lines {
 		l := &s.lines[i]
-		t.storyLine(fmt.Sprintf("%s%7ss  %-*s  ", findingIndent, formatTime(int64(l.at), false), s.nameWidth, s.name(l.client)), l)
+		t.storyLine(fmt.Sprintf("%s%7ss  %-*s  ", findingIndent, formatTime(l.at), s.nameWidth, s.name(l.client)), l)
 	}
 	if s.omitted > 0 {
 		t.line(fmt.Sprintf("%s(%s omitted; see the report)", findingIndent, humanize.Counted(s.omitted, "line")))

@@ -3,7 +3,6 @@ package report
 import (
 	"math/bits"
 	"strconv"
-	"time"
 )
 
 // scale maps times to positions on the page. It uses integers, in tenths of a
@@ -37,17 +36,7 @@ func (s scale) w(a, b, minWidth int64) string {
 	return tenthsText(max(s.tenths(b)-s.tenths(a), minWidth))
 }
 
-func tenthsText(n int64) string {
-	sign := ""
-	if n < 0 {
-		sign, n = "-", -n
-	}
-	text := sign + strconv.FormatInt(n/10, 10)
-	if n%10 != 0 {
-		text += "." + strconv.FormatInt(n%10, 10)
-	}
-	return text
-}
+func tenthsText(n int64) string { return strconv.FormatFloat(float64(n)/10, 'f', -1, 64) }
 
 // tick is one label of a time axis.
 type tick struct {
@@ -62,7 +51,7 @@ func (s scale) ticks() []tick {
 	step, decimals := tickStep(s.to - s.from)
 	var all []tick
 	for t := (s.from + step - 1) / step * step; t <= s.to && len(all) < 40; t += step {
-		one := tick{X: s.x(t), Text: tickText(t, decimals)}
+		one := tick{X: s.x(t), Text: formatSeconds(t, decimals) + " s"}
 		switch half, at := int64(len(one.Text))*32, s.tenths(t); {
 		case at < half:
 			one.Edge = "first"
@@ -86,18 +75,4 @@ func tickStep(length int64) (step int64, decimals int) {
 		}
 		decimals = max(0, decimals-1)
 	}
-}
-
-func tickText(t int64, decimals int) string {
-	unit := int64(time.Second)
-	for range decimals {
-		unit /= 10
-	}
-	perSecond := int64(time.Second) / unit
-	n := t / unit
-	text := strconv.FormatInt(n/perSecond, 10)
-	if decimals > 0 {
-		text += "." + strconv.FormatInt(n%perSecond+perSecond, 10)[1:]
-	}
-	return text + " s"
 }

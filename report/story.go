@@ -89,7 +89,7 @@ func roleName(client int) string {
 func (l *storyLine) note() string {
 	notes := l.notes
 	if l.count > 1 {
-		notes = append(slices.Clip(notes), "x"+strconv.Itoa(l.count)+" until "+formatTime(int64(l.until), false)+"s")
+		notes = append(slices.Clip(notes), "x"+strconv.Itoa(l.count)+" until "+formatTime(l.until)+"s")
 	}
 	return strings.Join(notes, ", ")
 }

@@ -329,7 +329,7 @@ func (b *storyBuilder) plain(l storyLine, q *wire.Request) storyLine {
 	case q.Delivered == 0:
 		l.notes = append(l.notes, "not delivered")
 	case q.Delivered-q.Sent > late:
-		l.notes = append(l.notes, "sent at "+formatTime(int64(q.Sent), false)+"s")
+		l.notes = append(l.notes, "sent at "+formatTime(q.Sent)+"s")
 		l.pinned = b.Scenario.Probe == nil && mayChange(q)
 	case q.Answered == 0 && q.Reply != "" && disturbed:
 		l.notes = append(l.notes, "reply lost")
@@ -337,7 +337,7 @@ func (b *storyBuilder) plain(l storyLine, q *wire.Request) storyLine {
 		l.at = q.Answered // the server let it wait
 		l.kind = lineReply
 	case q.Answered-q.Delivered > late && b.Scenario.Probe == nil:
-		l.notes = append(l.notes, "reply at "+formatTime(int64(q.Answered), false)+"s")
+		l.notes = append(l.notes, "reply at "+formatTime(q.Answered)+"s")
 	}
 	return l
 }

@@ -149,7 +149,7 @@ func (p *timeline) chooseRange(r *harness.Result, t *track, foci []focus, limit 
 		}
 		p.Notes = append(p.Notes, fmt.Sprintf(
 			"%s of %s events are drawn, around %s, from %s s to %s s; history.jsonl has all.",
-			humanize.Count(limit), humanize.Count(len(t.events)), where, formatTime(p.From, false), formatTime(p.To, false)))
+			humanize.Count(limit), humanize.Count(len(t.events)), where, formatTime(p.From), formatTime(p.To)))
 	}
 	if p.To <= p.From {
 		p.To = p.From + 1
@@ -316,7 +316,7 @@ func (p *timeline) drawFaults(r *harness.Result) {
 	}
 	if heal := int64(r.Params.HealAt); heal > 0 && len(r.Scenario.Plan) > 0 && heal >= p.From && heal <= p.To {
 		p.Bands = append(p.Bands, p.box("heal", heal, heal, axisHeight, p.Height-axisHeight, 10,
-			"all faults healed at "+formatTime(heal, false)+" s"))
+			"all faults healed at "+formatTime(heal)+" s"))
 	}
 }
 
@@ -357,7 +357,7 @@ func describeFault(f fault.Fault) string {
 	if f.Duration > 0 {
 		text += formatSpan(int64(f.Start), int64(f.End()))
 	} else {
-		text += " at " + formatTime(int64(f.Start), false) + " s"
+		text += " at " + formatTime(f.Start) + " s"
 	}
 	if summary := fault.Describe(f.Kind).Summary; summary != "" {
 		text += "; " + summary
@@ -449,7 +449,7 @@ func (p *timeline) drawMark(e *history.Event, m mark, witness bool) {
 		kind += " witness"
 	}
 	p.Marks = append(p.Marks, marker{Kind: kind, A: m.at, X: p.scale.x(m.at), Y: place,
-		Tip: formatTime(m.at, true) + " s: " + clientName(m.client) + " " + e.Text()})
+		Tip: formatSeconds(m.at, 6) + " s: " + clientName(m.client) + " " + e.Text()})
 }
 
 // markKind returns the marker for an event, and whether it is drawn below the bar.
@@ -575,7 +575,7 @@ func describeUntil(until int64) string {
 	case until == 0:
 		return "; it may yet be applied"
 	}
-	return "; it may be applied until " + formatTime(until, false) + " s"
+	return "; it may be applied until " + formatTime(until) + " s"
 }
 
 func grantName(g int64) string { return "grant " + strconv.FormatInt(g, 10) }
@@ -625,6 +625,6 @@ func describeWait(w *wait) string {
 }
 
 func formatSpan(from, to int64) string {
-	return fmt.Sprintf(" from %s s to %s s (%s)", formatTime(from, false), formatTime(to, false),
+	return fmt.Sprintf(" from %s s to %s s (%s)", formatTime(from), formatTime(to),
 		humanize.Duration(time.Duration(to-from)))
 }
