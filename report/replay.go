@@ -2,7 +2,8 @@ package report
 
 import (
 	"fmt"
-	"sort"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -48,47 +49,28 @@ func faultsFlag(kinds []fault.Kind) string {
 	if len(kinds) == 0 {
 		return "none"
 	}
-	words := []string{}
-	rest := map[fault.Kind]bool{}
-	for _, k := range kinds {
-		rest[k] = true
-	}
-	replace := func(word string, group []fault.Kind) {
-		for _, k := range group {
-			if !rest[k] {
-				return
-			}
-		}
-		if len(group) == 0 {
-			return
-		}
-		words = append(words, word)
-		for _, k := range group {
-			delete(rest, k)
+	var words []string
+	rest := slices.Compact(slices.Sorted(slices.Values(kinds)))
+	missing := func(k fault.Kind) bool { return !slices.Contains(rest, k) }
+	for _, group := range append([]fault.Group{"all"}, fault.Groups()...) {
+		members, _ := fault.ParseKinds(string(group))
+		if len(members) > 0 && !slices.ContainsFunc(members, missing) {
+			words = append(words, string(group))
+			rest = slices.DeleteFunc(rest, func(k fault.Kind) bool { return slices.Contains(members, k) })
 		}
 	}
-	all, _ := fault.ParseKinds("all")
-	replace("all", all)
-	for _, g := range fault.Groups() {
-		members, _ := fault.ParseKinds(string(g))
-		replace(string(g), members)
+	for _, k := range rest {
+		words = append(words, string(k))
 	}
-	var single []string
-	for k := range rest {
-		single = append(single, string(k))
-	}
-	sort.Strings(single)
-	return strings.Join(append(words, single...), ",")
+	return strings.Join(words, ",")
 }
 
-// shellQuote quotes s if a shell would not take it as one literal word.
+// literalWord matches what a shell takes as one literal word. It expands a tilde only at the start.
+var literalWord = regexp.MustCompile(`^[\w./,:=+@%-][\w./,:=+@%~-]*$`)
+
+// shellQuote quotes s unless it is a literalWord.
 func shellQuote(s string) string {
-	simple := s != ""
-	for _, r := range s {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		simple = simple && (letter || strings.ContainsRune("-_./,:=+@%~", r))
-	}
-	if simple && s[0] != '~' {
+	if literalWord.MatchString(s) {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
