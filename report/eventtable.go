@@ -54,8 +54,7 @@ func (p *page) addEventTable(r *harness.Result, tracks []*track, f *focus) {
 func holdersAfter(t *track, at int) (names string, conflict bool) {
 	var client []string
 	exclusive := false
-	for i := range t.holds {
-		h := &t.holds[i]
+	for _, h := range t.holds {
 		if h.okAt > at {
 			break
 		}

@@ -44,7 +44,7 @@ func Overlap(r *harness.Result) string {
 		if i == endsFirst {
 			end = overlapColumns[2]
 		}
-		line := pad(clientName(h.client)+"  ", overlapColumns[i], "─") + "┤ " + holdLabel(&h) + " "
+		line := pad(clientName(h.client)+"  ", overlapColumns[i], "─") + "┤ " + holdLabel(h) + " "
 		b.WriteString(pad(pad(line, end, " ")+"├", overlapWidth, "─") + "\n")
 	}
 	label := pad("", overlapColumns[1], " ") + "└─ overlap " + humanize.Duration(time.Duration(p.Size)) + " "
@@ -53,9 +53,9 @@ func Overlap(r *harness.Result) string {
 }
 
 // holdsAmong returns the holds that began with one of the events, the earliest first.
-func holdsAmong(r *harness.Result, events []int) []hold {
+func holdsAmong(r *harness.Result, events []int) []*hold {
 	tracks, _ := tracksOf(r.Params, r.History)
-	var holds []hold
+	var holds []*hold
 	for _, t := range tracks {
 		for _, h := range t.holds {
 			if slices.Contains(events, h.okAt) {
@@ -63,7 +63,7 @@ func holdsAmong(r *harness.Result, events []int) []hold {
 			}
 		}
 	}
-	slices.SortStableFunc(holds, func(a, b hold) int { return cmp.Compare(a.from, b.from) })
+	slices.SortStableFunc(holds, func(a, b *hold) int { return cmp.Compare(a.from, b.from) })
 	return holds
 }
 

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -375,8 +376,7 @@ func (p *timeline) drawTrack(r *harness.Result, t *track, foci []focus) {
 			}
 		}
 	}
-	for i := range t.waits {
-		w := &t.waits[i]
+	for _, w := range t.waits {
 		at, shown := p.laneOf[w.client]
 		if !shown || w.to < p.From || w.from > p.To {
 			continue
@@ -384,8 +384,7 @@ func (p *timeline) drawTrack(r *harness.Result, t *track, foci []focus) {
 		y, h := p.Lanes[at].bar()
 		p.Waits = append(p.Waits, p.box("wait "+waitClass(w), w.from, w.to, y+h/2-1, 3, 10, describeWait(w)))
 	}
-	for i := range t.holds {
-		h := &t.holds[i]
+	for _, h := range t.holds {
 		at, shown := p.laneOf[h.client]
 		if !shown || h.to < p.From || h.from > p.To {
 			continue
@@ -399,8 +398,8 @@ func (p *timeline) drawTrack(r *harness.Result, t *track, foci []focus) {
 		p.Labels = append(p.Labels, label{Class: "on-hold", A: h.from, B: h.to, Y: y + height/2 + 4,
 			Text: holdLabel(h), Short: holdNumber(h), Row: rowName("h", y)})
 	}
-	for _, m := range t.marks {
-		p.drawMark(&r.History[m.event], m, witness[m.event])
+	for _, i := range t.marks {
+		p.drawMark(&r.History[i], witness[i])
 	}
 }
 
@@ -430,17 +429,15 @@ func holdNumber(h *hold) string {
 	return strconv.FormatInt(h.grant, 10)
 }
 
-func (p *timeline) drawMark(e *history.Event, m mark, witness bool) {
-	at, shown := p.laneOf[m.client]
-	if !shown || m.at < p.From || m.at > p.To {
+func (p *timeline) drawMark(e *history.Event, witness bool) {
+	kind, low := markKind(e)
+	when := clampTime(e.At)
+	at, shown := p.laneOf[e.Client]
+	if kind == "" || !shown || when < p.From || when > p.To {
 		return
 	}
 	l := &p.Lanes[at]
 	y, h := l.bar()
-	kind, low := markKind(e)
-	if kind == "" {
-		return
-	}
 	place := y + h/2
 	if low {
 		place = l.Y + l.H - 4
@@ -448,8 +445,8 @@ func (p *timeline) drawMark(e *history.Event, m mark, witness bool) {
 	if witness {
 		kind += " witness"
 	}
-	p.Marks = append(p.Marks, marker{Kind: kind, A: m.at, X: p.scale.x(m.at), Y: place,
-		Tip: formatSeconds(m.at, 6) + " s: " + clientName(m.client) + " " + e.Text()})
+	p.Marks = append(p.Marks, marker{Kind: kind, A: when, X: p.scale.x(when), Y: place,
+		Tip: formatSeconds(when, 6) + " s: " + clientName(e.Client) + " " + e.Text()})
 }
 
 // markKind returns the marker for an event, and whether it is drawn below the bar.
@@ -521,10 +518,8 @@ func (p *timeline) overview(r *harness.Result, t *track, foci []focus) overview 
 		first = 1
 	}
 	last := make([]int, rows) // 1 + the index of each row's last box
-	holds := slices.Clone(t.holds)
-	slices.SortStableFunc(holds, func(a, b hold) int { return int(min(1, max(-1, a.from-b.from))) })
-	for i := range holds {
-		h := &holds[i]
+	byStart := func(a, b *hold) int { return cmp.Compare(a.from, b.from) }
+	for _, h := range slices.SortedStableFunc(slices.Values(t.holds), byStart) {
 		at, shown := p.laneOf[h.client]
 		if !shown {
 			continue

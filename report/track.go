@@ -6,11 +6,10 @@ import "github.com/lockproof/lockproof/history"
 // history, where a picture helps most; inconsistent events are skipped.
 type track struct {
 	lock  string
-	holds []hold
-	waits []wait
-	marks []mark
-	// events are the indexes of the lock's events in the history.
-	events []int
+	holds []*hold
+	waits []*wait
+	// events are the indexes of the lock's events in the history, and marks of those that are drawn as an instant.
+	events, marks []int
 }
 
 // hold is the interval in which a client believed that it held a grant.
@@ -38,27 +37,17 @@ type wait struct {
 	crashed bool
 }
 
-// mark is one instant.
-type mark struct {
-	client int
-	at     int64
-	event  int
-}
-
 // tracker builds the tracks of all locks in one pass.
 type tracker struct {
 	tracks []*track
 	byLock map[string]*track
-	grants map[int64]holdRef
-	// open maps a process and lock to the index of its pending wait.
-	open map[processLock]int
+	grants map[int64]*hold
+	// open has the pending wait of each process and lock.
+	open map[processLock]*wait
 	// live lists the grants of each client.
 	live map[int][]int64
-}
-
-type holdRef struct {
-	t  *track
-	at int
+	// end is the end of the run. A hold or wait lasts until then unless an event ends it.
+	end int64
 }
 
 type processLock struct {
@@ -68,31 +57,20 @@ type processLock struct {
 
 // tracksOf returns one track per lock, in order of first appearance, and the end time of the run.
 func tracksOf(p history.Params, h history.Events) ([]*track, int64) {
-	b := tracker{byLock: map[string]*track{}, grants: map[int64]holdRef{}, open: map[processLock]int{},
-		live: map[int][]int64{}}
-	end := clampTime(int64(p.End))
-	for i := range h {
-		e := h[i]
-		if e.Op.OfProbe() {
-			continue
-		}
-		e.At = clampTime(e.At)
-		b.add(i, &e)
-		end = max(end, e.At)
-	}
-	for _, t := range b.tracks {
-		for i := range t.holds {
-			if t.holds[i].endAt < 0 {
-				t.holds[i].to = end
-			}
-		}
-		for i := range t.waits {
-			if w := &t.waits[i]; w.end == history.Invoke && !w.crashed {
-				w.to = end
-			}
+	b := tracker{byLock: map[string]*track{}, grants: map[int64]*hold{}, open: map[processLock]*wait{},
+		live: map[int][]int64{}, end: clampTime(int64(p.End))}
+	for _, e := range h {
+		if !e.Op.OfProbe() {
+			b.end = max(b.end, clampTime(e.At))
 		}
 	}
-	return b.tracks, end
+	for i, e := range h {
+		if !e.Op.OfProbe() {
+			e.At = clampTime(e.At)
+			b.add(i, &e)
+		}
+	}
+	return b.tracks, b.end
 }
 
 func (b *tracker) track(lock string) *track {
@@ -122,47 +100,39 @@ func (b *tracker) add(i int, e *history.Event) {
 		}
 	case history.OpRelease:
 		if e.Phase == history.Invoke {
-			b.endHold(i, e)
+			b.endHold(e.Grant, i, e)
 			return
 		}
 	case history.OpExpire, history.OpLost:
-		b.endHold(i, e)
+		b.endHold(e.Grant, i, e)
 	}
-	t.marks = append(t.marks, mark{client: e.Client, at: e.At, event: i})
+	t.marks = append(t.marks, i)
 }
 
 func (b *tracker) acquire(t *track, i int, e *history.Event) {
 	key := processLock{e.Process, e.Lock}
 	if e.Phase == history.Invoke {
-		b.open[key] = len(t.waits)
-		t.waits = append(t.waits, wait{client: e.Client, from: e.At, to: e.At, end: history.Invoke, mode: e.Mode})
+		b.open[key] = &wait{client: e.Client, from: e.At, to: b.end, end: history.Invoke, mode: e.Mode}
+		t.waits = append(t.waits, b.open[key])
 		return
 	}
-	if at, ok := b.open[key]; ok {
+	if w, ok := b.open[key]; ok {
 		delete(b.open, key)
-		w := &t.waits[at]
 		w.to, w.end, w.holder, w.until = e.At, e.Phase, e.Holder, e.Until
 	}
 	if e.Phase != history.OK {
-		t.marks = append(t.marks, mark{client: e.Client, at: e.At, event: i})
+		t.marks = append(t.marks, i)
 		return
 	}
-	b.grants[e.Grant] = holdRef{t, len(t.holds)}
+	h := &hold{client: e.Client, from: e.At, to: b.end, grant: e.Grant, token: e.Token, mode: e.Mode, okAt: i, endAt: -1}
+	b.grants[e.Grant] = h
 	b.live[e.Client] = append(b.live[e.Client], e.Grant)
-	t.holds = append(t.holds, hold{client: e.Client, from: e.At, to: e.At, grant: e.Grant, token: e.Token,
-		mode: e.Mode, okAt: i, endAt: -1})
+	t.holds = append(t.holds, h)
 }
 
-func (b *tracker) endHold(i int, e *history.Event) {
-	at, ok := b.grants[e.Grant]
-	if !ok {
-		return
-	}
-	at.t.holds[at.at].end(i, e)
-}
-
-func (h *hold) end(i int, e *history.Event) {
-	if h.endAt < 0 && e.At >= h.from {
+// endHold ends the hold of a grant with event i, unless it has ended already.
+func (b *tracker) endHold(grant int64, i int, e *history.Event) {
+	if h := b.grants[grant]; h != nil && h.endAt < 0 && e.At >= h.from {
 		h.to, h.ended, h.endAt = e.At, e.Op, i
 	}
 }
@@ -170,17 +140,16 @@ func (h *hold) end(i int, e *history.Event) {
 // crash ends every hold and wait of the client, on all locks.
 func (b *tracker) crash(i int, e *history.Event) {
 	for _, g := range b.live[e.Client] {
-		at := b.grants[g]
-		at.t.holds[at.at].end(i, e)
+		b.endHold(g, i, e)
 	}
 	delete(b.live, e.Client)
 	for _, t := range b.tracks {
 		key := processLock{e.Process, t.lock}
-		if at, ok := b.open[key]; ok {
+		if w, ok := b.open[key]; ok {
 			delete(b.open, key)
-			t.waits[at].to, t.waits[at].crashed = e.At, true
+			w.to, w.crashed = e.At, true
 		}
 		t.events = append(t.events, i)
-		t.marks = append(t.marks, mark{client: e.Client, at: e.At, event: i})
+		t.marks = append(t.marks, i)
 	}
 }
