@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -42,12 +43,8 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 		e := &h[at]
 		f.events = append(f.events, at)
 		f.contextFrom, f.contextTo = min(f.contextFrom, clampTime(e.At)), max(f.contextTo, clampTime(e.At))
-		if f.lock == "" {
-			f.lock = e.Lock
-		}
-		if !slices.Contains(f.clients, e.Client) {
-			f.clients = append(f.clients, e.Client)
-		}
+		f.lock = cmp.Or(f.lock, e.Lock)
+		f.clients = appendNew(f.clients, e.Client)
 	}
 	if p.Size <= 0 {
 		f.from, f.to = f.contextFrom, f.contextTo
@@ -59,7 +56,6 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	if p.Size > 0 {
 		f.label += ": " + humanize.Duration(time.Duration(p.Size))
 	}
-	slices.Sort(f.clients)
 	return f, true
 }
 
@@ -86,6 +82,14 @@ func (f *focus) name() string {
 		return "informational"
 	}
 	return "the violation"
+}
+
+// class returns the CSS classes of the region of f.
+func (f *focus) class() string {
+	if f.informational {
+		return "region informational"
+	}
+	return "region"
 }
 
 // window returns the initial viewport: f and its surroundings.

@@ -7,24 +7,21 @@ import (
 
 // scale maps times to positions on the page. It uses integers, in tenths of a
 // pixel, so that a page is the same on every machine.
-type scale struct {
-	from, to int64
-	width    int
-}
+type scale struct{ from, to int64 }
 
 // tenths returns the position of t. Positions far outside the viewport are clamped, but stay outside.
 func (s scale) tenths(t int64) int64 {
 	length := s.to - s.from
 	t = min(max(t, s.from-length), s.to+length)
 	if t < s.from {
-		return -s.scaled(s.from-t, length)
+		return -scaled(s.from-t, length)
 	}
-	return s.scaled(t-s.from, length)
+	return scaled(t-s.from, length)
 }
 
-// scaled is d x width / length in tenths, for 0 <= d <= 2 x length.
-func (s scale) scaled(d, length int64) int64 {
-	hi, lo := bits.Mul64(uint64(d), uint64(s.width)*10)
+// scaled is d x plotWidth / length in tenths, for 0 <= d <= 2 x length.
+func scaled(d, length int64) int64 {
+	hi, lo := bits.Mul64(uint64(d), plotWidth*10)
 	quotient, _ := bits.Div64(hi, lo, uint64(max(length, 1)))
 	return int64(quotient)
 }
@@ -50,12 +47,12 @@ type tick struct {
 func (s scale) ticks() []tick {
 	step, decimals := tickStep(s.to - s.from)
 	var all []tick
-	for t := (s.from + step - 1) / step * step; t <= s.to && len(all) < 40; t += step {
+	for t := (s.from + step - 1) / step * step; t <= s.to; t += step {
 		one := tick{X: s.x(t), Text: formatSeconds(t, decimals) + " s"}
 		switch half, at := int64(len(one.Text))*32, s.tenths(t); {
 		case at < half:
 			one.Edge = "first"
-		case at > int64(s.width)*10-half:
+		case at > plotWidth*10-half:
 			one.Edge = "last"
 		}
 		all = append(all, one)

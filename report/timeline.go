@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,7 +109,7 @@ func drawTimeline(index int, r *harness.Result, t *track, all []focus, end int64
 		p.Badge = strings.TrimPrefix(foci[0].name(), "the ")
 	}
 	p.chooseRange(r, t, foci, limit)
-	p.scale = scale{from: p.ViewFrom, to: p.ViewTo, width: plotWidth}
+	p.scale = scale{from: p.ViewFrom, to: p.ViewTo}
 	p.addLanes(r, t, foci)
 	p.Ticks = p.scale.ticks()
 	p.drawFaults(r)
@@ -117,7 +118,7 @@ func drawTimeline(index int, r *harness.Result, t *track, all []focus, end int64
 		p.drawRegion(&foci[i])
 	}
 	p.hideLabels()
-	p.Overview = p.overview(r, t, foci)
+	p.Overview = p.overview(t, foci)
 	return p
 }
 
@@ -129,7 +130,7 @@ func (p *timeline) chooseRange(r *harness.Result, t *track, foci []focus, limit 
 	if len(foci) > 0 {
 		p.ViewFrom, p.ViewTo = foci[0].window(ttl, p.End)
 		center, _ = slices.BinarySearchFunc(t.events, foci[0].from, func(at int, from int64) int {
-			return int(min(1, max(-1, r.History[at].At-from)))
+			return cmp.Compare(r.History[at].At, from)
 		})
 	} else {
 		p.ViewTo = p.End
@@ -172,9 +173,7 @@ func (p *timeline) addLanes(r *harness.Result, t *track, foci []focus) {
 		height = 36
 	}
 	y := axisHeight
-	for _, f := range r.Scenario.Plan {
-		p.hasStore = p.hasStore || f.Target == fault.Store
-	}
+	p.hasStore = slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool { return f.Target == fault.Store })
 	if p.hasStore {
 		p.Lanes = append(p.Lanes, lane{Name: "store", Y: y, H: storeHeight, TextY: y + storeHeight/2 + 4, Class: "store"})
 		y += storeHeight
@@ -207,11 +206,7 @@ func (p *timeline) chosenClients(r *harness.Result, t *track, foci []focus) []in
 			busy[c] += 1 << 40
 		}
 	}
-	var clients []int
-	for c := range busy {
-		clients = append(clients, c)
-	}
-	slices.Sort(clients)
+	clients := slices.Sorted(maps.Keys(busy))
 	if len(clients) <= maxLanes {
 		return clients
 	}
@@ -234,13 +229,7 @@ func labelWidth(text string) int64 { return int64(len([]rune(text)))*62 + 80 }
 // hideLabels hides labels that do not fit or would overlap. report.js does the same after each zoom.
 func (p *timeline) hideLabels() {
 	slices.SortStableFunc(p.Labels, func(a, b label) int {
-		if a.Row != b.Row {
-			if a.Row < b.Row {
-				return -1
-			}
-			return 1
-		}
-		return int(min(1, max(-1, a.A-b.A)))
+		return cmp.Or(cmp.Compare(a.Row, b.Row), cmp.Compare(a.A, b.A))
 	})
 	row, free := "", int64(0)
 	for i := range p.Labels {
@@ -324,33 +313,21 @@ func (p *timeline) drawFaults(r *harness.Result) {
 // faultLabel formats a fault's kind, amount and trigger.
 func faultLabel(f fault.Fault) string {
 	text := string(f.Kind)
-	if amount := faultAmount(f); amount != "" && f.Amount != 0 {
-		text += " " + amount
+	switch info := fault.Describe(f.Kind); {
+	case f.Amount == 0:
+	case info.Unit == fault.Nanoseconds && f.Amount > 0 && info.MinAmount < 0:
+		text += " +" + humanize.Duration(time.Duration(f.Amount))
+	case info.Unit == fault.Nanoseconds:
+		text += " " + humanize.Duration(time.Duration(f.Amount))
+	case info.Unit == fault.PartsPerMillion:
+		text += fmt.Sprintf(" %+d ppm", f.Amount)
+	case info.Unit == fault.PerMille:
+		text += " " + humanize.Decimals(f.Amount, 10) + "%"
 	}
 	if selector := f.Selector.String(); selector != "" {
 		text += " " + selector
 	}
 	return text
-}
-
-func faultAmount(f fault.Fault) string {
-	switch fault.Describe(f.Kind).Unit {
-	case fault.Nanoseconds:
-		text := humanize.Duration(time.Duration(f.Amount))
-		if f.Amount > 0 && fault.Describe(f.Kind).MinAmount < 0 {
-			text = "+" + text
-		}
-		return text
-	case fault.PartsPerMillion:
-		text := strconv.FormatInt(f.Amount, 10) + " ppm"
-		if f.Amount > 0 {
-			text = "+" + text
-		}
-		return text
-	case fault.PerMille:
-		return humanize.Decimals(f.Amount, 10) + "%"
-	}
-	return ""
 }
 
 func describeFault(f fault.Fault) string {
@@ -382,7 +359,8 @@ func (p *timeline) drawTrack(r *harness.Result, t *track, foci []focus) {
 			continue
 		}
 		y, h := p.Lanes[at].bar()
-		p.Waits = append(p.Waits, p.box("wait "+waitClass(w), w.from, w.to, y+h/2-1, 3, 10, describeWait(w)))
+		class, tip := describeWait(w)
+		p.Waits = append(p.Waits, p.box("wait "+class, w.from, w.to, y+h/2-1, 3, 10, tip))
 	}
 	for _, h := range t.holds {
 		at, shown := p.laneOf[h.client]
@@ -401,18 +379,6 @@ func (p *timeline) drawTrack(r *harness.Result, t *track, foci []focus) {
 	for _, i := range t.marks {
 		p.drawMark(&r.History[i], witness[i])
 	}
-}
-
-func waitClass(w *wait) string {
-	switch {
-	case w.crashed || w.end == history.Invoke:
-		return "open"
-	case w.end == history.Fail:
-		return "refused"
-	case w.end == history.Info:
-		return "unclear"
-	}
-	return "granted"
 }
 
 func holdLabel(h *hold) string {
@@ -452,21 +418,14 @@ func (p *timeline) drawMark(e *history.Event, witness bool) {
 // markKind returns the marker for an event, and whether it is drawn below the bar.
 func markKind(e *history.Event) (kind string, low bool) {
 	switch e.Op {
-	case history.OpCrash:
-		return "crash", false
-	case history.OpExpire:
-		return "expire", false
-	case history.OpLost:
-		return "lost", false
+	case history.OpCrash, history.OpExpire, history.OpLost:
+		return e.Op.String(), false
 	case history.OpAcquire:
-		if e.Phase == history.Fail {
-			return "refused", false
-		}
-		return "unclear", false
+		return byOutcome(e.Phase, "", "refused"), false // a grant is drawn as a hold
 	case history.OpRelease:
-		return byPhase(e.Phase, "", "released", "failed", "unclear"), false
+		return byOutcome(e.Phase, "released", "failed"), false
 	case history.OpRenew:
-		return byPhase(e.Phase, "", "renewed", "failed", "unclear"), true
+		return byOutcome(e.Phase, "renewed", "failed"), true
 	case history.OpRead, history.OpWrite:
 		if e.Phase == history.Fail {
 			return "rejected", true
@@ -476,15 +435,23 @@ func markKind(e *history.Event) (kind string, low bool) {
 	return "", false
 }
 
+// byOutcome returns the marker for the return of a call.
+func byOutcome(p history.Phase, ok, fail string) string {
+	switch p {
+	case history.OK:
+		return ok
+	case history.Fail:
+		return fail
+	}
+	return "unclear"
+}
+
 // drawRegion outlines a violation on the lanes involved.
 func (p *timeline) drawRegion(f *focus) {
 	if f.to < p.From || f.from > p.To || len(p.Lanes) == 0 {
 		return
 	}
-	class := "region"
-	if f.informational {
-		class += " informational"
-	}
+	class := f.class()
 	tip := f.label + formatSpan(f.from, f.to)
 	last := &p.Lanes[len(p.Lanes)-1]
 	p.Regions = append(p.Regions, p.box(class+" veil", f.from, f.to, axisHeight, last.Y+last.H-axisHeight, 30, tip))
@@ -508,8 +475,8 @@ type overview struct {
 
 // overview draws the holds of the whole run. Holds that share a pixel are merged, so the
 // size does not depend on the length of the run.
-func (p *timeline) overview(r *harness.Result, t *track, foci []focus) overview {
-	s := scale{from: 0, to: p.End, width: plotWidth}
+func (p *timeline) overview(t *track, foci []focus) overview {
+	s := scale{from: 0, to: p.End}
 	rows := max(1, len(p.laneOf))
 	row := min(6, max(2, 90/rows))
 	o := overview{Height: rows*row + 6}
@@ -533,11 +500,7 @@ func (p *timeline) overview(r *harness.Result, t *track, foci []focus) overview 
 		last[at] = len(o.Boxes)
 	}
 	for i := range foci {
-		class := "region"
-		if foci[i].informational {
-			class += " informational"
-		}
-		o.Boxes = append(o.Boxes, box{Class: class, A: foci[i].from, B: foci[i].to, Y: 0, H: o.Height})
+		o.Boxes = append(o.Boxes, box{Class: foci[i].class(), A: foci[i].from, B: foci[i].to, Y: 0, H: o.Height})
 	}
 	for i := range o.Boxes {
 		b := &o.Boxes[i]
@@ -547,19 +510,6 @@ func (p *timeline) overview(r *harness.Result, t *track, foci []focus) overview 
 		o.Windows = append(o.Windows, box{A: p.From, B: p.To, X: s.x(p.From), W: s.w(p.From, p.To, 10), H: o.Height})
 	}
 	return o
-}
-
-// byPhase returns the argument that corresponds to p.
-func byPhase(p history.Phase, invoke, ok, fail, info string) string {
-	switch p {
-	case history.Invoke:
-		return invoke
-	case history.OK:
-		return ok
-	case history.Fail:
-		return fail
-	}
-	return info
 }
 
 // describeUntil describes until when an in-doubt operation may take effect.
@@ -573,11 +523,9 @@ func describeUntil(until int64) string {
 	return "; it may be applied until " + formatTime(until) + " s"
 }
 
-func grantName(g int64) string { return "grant " + strconv.FormatInt(g, 10) }
-
 // describeHold returns the tooltip of a hold.
 func describeHold(h *hold) string {
-	text := clientName(h.client) + " holds " + grantName(h.grant)
+	text := clientName(h.client) + " holds grant " + strconv.FormatInt(h.grant, 10)
 	if h.token != 0 {
 		text += ", token " + strconv.FormatUint(h.token, 10)
 	}
@@ -598,7 +546,8 @@ func describeHold(h *hold) string {
 	return text + ", to the end of the run"
 }
 
-func describeWait(w *wait) string {
+// describeWait returns the CSS class and the tooltip of a wait.
+func describeWait(w *wait) (class, tip string) {
 	text := clientName(w.client) + " waits for the lock"
 	if w.mode == history.Shared {
 		text += ", shared"
@@ -606,17 +555,17 @@ func describeWait(w *wait) string {
 	text += formatSpan(w.from, w.to)
 	switch {
 	case w.crashed:
-		return text + ", until it crashes"
+		return "open", text + ", until it crashes"
 	case w.end == history.OK:
-		return text + ", and gets it"
+		return "granted", text + ", and gets it"
 	case w.end == history.Fail && w.holder > 0:
-		return text + ", and is refused: " + clientName(w.holder-1) + " holds it"
+		return "refused", text + ", and is refused: " + clientName(w.holder-1) + " holds it"
 	case w.end == history.Fail:
-		return text + ", and does not get it"
+		return "refused", text + ", and does not get it"
 	case w.end == history.Info:
-		return text + ", with an unknown outcome" + describeUntil(w.until)
+		return "unclear", text + ", with an unknown outcome" + describeUntil(w.until)
 	}
-	return text + ", to the end of the run"
+	return "open", text + ", to the end of the run"
 }
 
 func formatSpan(from, to int64) string {
