@@ -106,14 +106,7 @@ func overloadWarning(c harness.Counters) []string {
 		"so a slow one can pass. Repeat the run on an idle machine.", humanize.Duration(c.Stalled), humanize.Duration(c.Virtual))}
 }
 
-// backendName returns the display name of a run's backend, or "" for a bare history.
-func backendName(r *harness.Result) string {
-	if r.Scenario.Backend == "" {
-		return ""
-	}
-	return worldName(r.Scenario.Backend)
-}
-
+// worldName returns the display name of a backend.
 func worldName(backend string) string {
 	if backend == scenario.BackendSim {
 		return "the simulator"

@@ -20,8 +20,17 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-//go:embed assets
-var assets embed.FS
+// The parts of the pages. The styles and the script are not escaped, and contain no run data.
+var (
+	//go:embed assets/*.tmpl
+	templates embed.FS
+	//go:embed assets/report.css
+	reportCSS template.CSS
+	//go:embed assets/probe.css
+	probeCSS template.CSS
+	//go:embed assets/report.js
+	reportJS template.JS
+)
 
 // HTMLOptions holds the page contents that are not part of the result.
 type HTMLOptions struct {
@@ -94,35 +103,12 @@ func HTML(w io.Writer, r *harness.Result, o HTMLOptions) error {
 		p.replay = o.Replay
 		return p.html(w)
 	}
-	p := newPage(r, o)
-	css, err := styles("report.css")
-	if err != nil {
-		return err
-	}
-	js, err := assets.ReadFile("assets/report.js")
-	if err != nil {
-		return fmt.Errorf("report script: %w", err)
-	}
-	p.CSS, p.JS = css, template.JS(js) // embedded; contains no run data
-	return execute(w, "report.html.tmpl", p)
-}
-
-// styles concatenates embedded style sheets.
-func styles(names ...string) (template.CSS, error) {
-	var all template.CSS
-	for _, name := range names {
-		css, err := assets.ReadFile("assets/" + name)
-		if err != nil {
-			return "", fmt.Errorf("report style: %w", err)
-		}
-		all += template.CSS(css)
-	}
-	return all, nil
+	return execute(w, "report.html.tmpl", newPage(r, o))
 }
 
 // execute renders a template. It writes nothing if the template fails.
 func execute(w io.Writer, name string, page any) error {
-	t, err := template.ParseFS(assets, "assets/"+name)
+	t, err := template.ParseFS(templates, "assets/"+name)
 	if err != nil {
 		return fmt.Errorf("report template: %w", err)
 	}
@@ -138,10 +124,10 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	tracks, end := tracksOf(r.Params, r.History)
 	foci, latencies := fociOf(r), search.LatenciesOf(&r.Coverage)
 	p := &page{
-		Subject: cmp.Or(r.Scenario.Subject, "recorded history"), Backend: backendName(r),
+		Subject: cmp.Or(r.Scenario.Subject, "recorded history"), Backend: worldName(r.Scenario.Backend),
 		Verdict: r.Verdict.Verdict.String(), Class: statusClass(r.Verdict.Verdict),
 		Headline: resultHeadline(r).String(), Warnings: resultWarnings(r), Facts: headerFacts(r),
-		Replay: o.Replay, Visualization: o.Visualization,
+		Replay: o.Replay, Visualization: o.Visualization, CSS: reportCSS, JS: reportJS,
 		Coverage: coverageFacts(&r.Coverage), Latency: latencyRows(&latencies, r.Params.TTL),
 	}
 	if len(foci) > 0 {
@@ -174,24 +160,16 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 
 // drawTimelines draws the locks with a violation first, then the others in history order.
 func (p *page) drawTimelines(r *harness.Result, tracks []*track, foci []focus, end int64) []*timeline {
-	order := make([]*track, 0, len(tracks))
-	taken := map[string]bool{}
-	take := func(lock string) {
-		for _, t := range tracks {
-			if t.lock == lock && !taken[lock] {
-				taken[lock] = true
-				order = append(order, t)
-			}
-		}
-	}
+	var order []*track
 	for _, f := range foci {
-		take(f.lock)
+		if i := slices.IndexFunc(tracks, func(t *track) bool { return t.lock == f.lock }); i >= 0 {
+			order = appendNew(order, tracks[i])
+		}
 	}
 	for _, t := range tracks {
-		if len(order) >= maxTimelines {
-			break
+		if len(order) < maxTimelines {
+			order = appendNew(order, t)
 		}
-		take(t.lock)
 	}
 	if left := len(tracks) - len(order); left > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s of %d are not drawn; history.jsonl has them.",
@@ -337,9 +315,9 @@ func leaseSetting(s *scenario.Scenario, common time.Duration, of func(scenario.L
 	if len(s.Leases) == 0 {
 		return humanize.Duration(common)
 	}
-	minWidth, limit := of(s.Leases[0]), of(s.Leases[0])
+	shortest, longest := of(s.Leases[0]), of(s.Leases[0])
 	for _, l := range s.Leases {
-		minWidth, limit = min(minWidth, of(l)), max(limit, of(l))
+		shortest, longest = min(shortest, of(l)), max(longest, of(l))
 	}
-	return humanize.Duration(minWidth.D()) + " to " + humanize.Duration(limit.D()) + ", by client"
+	return humanize.Duration(shortest.D()) + " to " + humanize.Duration(longest.D()) + ", by client"
 }

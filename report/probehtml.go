@@ -150,10 +150,11 @@ type gridRow struct {
 }
 
 // html writes the page: the findings, the tree of scripts, and the grid of requests and faults. It needs no script.
-func (p *probeView) html(w io.Writer) (err error) {
+func (p *probeView) html(w io.Writer) error {
 	page := &probePage{
 		Title: p.title(), Counts: p.counts(), Verdict: p.verdict.String(), Reason: redact.String(p.reason),
 		Seen: p.Seen, Profile: p.profileFacts(), Covered: p.Coverage.String(), Key: statusStyles[:],
+		CSS: reportCSS + probeCSS,
 		Facts: slices.DeleteFunc([]fact{{"subject", p.Scenario.Subject}, {"server", p.Server}, {"ttl", humanize.Duration(p.Scenario.TTL.D())}},
 			func(f fact) bool { return f.Value == "" }),
 	}
@@ -169,10 +170,6 @@ func (p *probeView) html(w io.Writer) (err error) {
 	}
 	for _, note := range p.Notes {
 		page.Note = append(page.Note, redact.String(note))
-	}
-	page.CSS, err = styles("report.css", "probe.css")
-	if err != nil {
-		return err
 	}
 	return execute(w, "probe.html.tmpl", page)
 }
