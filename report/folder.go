@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/lockproof/lockproof/harness"
@@ -41,15 +42,13 @@ type Folder struct {
 	// Replay is the command that repeats the run. Source is its argument: the folder, or
 	// the scenario file if the recording is incomplete.
 	Replay, Source string
-	// visualizationErr is why porcupine's visualization is absent, or nil.
-	visualizationErr error
 	// Missing reports which files could not be written and why, or is nil.
-	Missing      error
-	missingFiles map[string]bool
+	Missing   error
+	hasReport bool
 }
 
 // HasReport reports whether the folder contains ReportFile.
-func (f *Folder) HasReport() bool { return !f.missingFiles[ReportFile] }
+func (f *Folder) HasReport() bool { return f.hasReport }
 
 // verdictFile is verdict.json.
 type verdictFile struct {
@@ -78,7 +77,7 @@ func WriteFolder(dir string, r *harness.Result) (Folder, error) {
 // replay is "", the page shows that command instead of "locksim replay".
 func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder, error) {
 	dir = filepath.Clean(dir)
-	f := Folder{Dir: dir, Source: dir, Replay: replay, missingFiles: map[string]bool{}}
+	f := Folder{Dir: dir, Source: dir, Replay: replay}
 	same := func(dir string) error { return containsRun(dir, r) }
 	if err := f.create(same, func(temp string) error { return f.fill(temp, r) }); err != nil {
 		return Folder{}, err
@@ -90,28 +89,33 @@ func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder
 type sameRun func(dir string) error
 
 // create fills a temporary directory and renames it to f.Dir.
-func (f *Folder) create(same sameRun, fill func(temp string) error) error {
+func (f *Folder) create(same sameRun, fill func(temp string) error) (err error) {
 	dir, err := filepath.EvalSymlinks(f.Dir) // or the folder would replace the link
 	if err != nil {
 		dir = f.Dir
 	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("run folder %s: %w", dir, err)
+		}
+	}()
 	if _, err := checkTarget(dir, same); err != nil {
 		return err
 	}
 	parent := filepath.Dir(dir)
 	if err := os.MkdirAll(parent, 0o755); err != nil {
-		return fmt.Errorf("run folder %s: %w", dir, err)
+		return err
 	}
 	temp, err := os.MkdirTemp(parent, ".lockproof-*")
 	if err != nil {
-		return fmt.Errorf("run folder %s: %w", dir, err)
+		return err
 	}
 	defer os.RemoveAll(temp) // a no-op after the rename
 	if err := os.Chmod(temp, 0o755); err != nil {
-		return fmt.Errorf("run folder %s: %w", dir, err)
+		return err
 	}
 	if err := fill(temp); err != nil {
-		return fmt.Errorf("run folder %s: %w", dir, err)
+		return err
 	}
 	if f.Missing != nil {
 		f.Missing = fmt.Errorf("run folder %s: incomplete: %w", dir, f.Missing)
@@ -128,7 +132,7 @@ func checkTarget(dir string, same sameRun) (bool, error) {
 			return false, nil
 		}
 		if err != nil {
-			return false, fmt.Errorf("run folder %s: %w", dir, err)
+			return false, err
 		}
 		entries, err := os.ReadDir(dir)
 		if err == nil && len(entries) > 0 {
@@ -138,7 +142,7 @@ func checkTarget(dir string, same sameRun) (bool, error) {
 			return len(entries) > 0, nil
 		}
 		if after, statErr := os.Stat(dir); attempt == maxFolderAttempts || statErr == nil && os.SameFile(before, after) {
-			return false, fmt.Errorf("run folder %s: %w", dir, err)
+			return false, err
 		}
 	}
 }
@@ -185,7 +189,7 @@ func install(temp, dir string, isSame sameRun) error {
 			return nil
 		}
 		if same || attempt == maxFolderAttempts || !exists(dir) {
-			return fmt.Errorf("run folder %s: %w", dir, err)
+			return err
 		}
 	}
 }
@@ -232,16 +236,9 @@ func (f *Folder) fill(temp string, r *harness.Result) error {
 	if err != nil {
 		return err
 	}
-	var missing []error
-	add := func(name string, write func(io.Writer) error) {
-		if err := writeFile(temp, name, write); err != nil {
-			f.missingFiles[name] = true
-			missing = append(missing, err)
-		}
-	}
-	add(HistoryFile, func(w io.Writer) error { return history.Write(w, r.Params, r.History) })
-	add(VerdictFile, func(w io.Writer) error { return writeVerdict(w, r) })
-	if len(missing) > 0 {
+	f.add(temp, HistoryFile, func(w io.Writer) error { return history.Write(w, r.Params, r.History) })
+	f.add(temp, VerdictFile, func(w io.Writer) error { return writeVerdict(w, r) })
+	if f.Missing != nil {
 		// The recording is incomplete, but the scenario can still be replayed.
 		f.Source = filepath.Join(f.Dir, ScenarioFile)
 	}
@@ -250,37 +247,31 @@ func (f *Folder) fill(temp string, r *harness.Result) error {
 	}
 	o := HTMLOptions{Replay: f.Replay}
 	if isProbe(r) {
-		add(RequestsFile, func(w io.Writer) error { return writeRequests(w, r) })
-	} else if f.visualizationErr = visualize(temp, r); f.visualizationErr == nil {
+		f.add(temp, RequestsFile, func(w io.Writer) error { return writeRequests(w, r) })
+	} else if writeFile(temp, visualizationFile, func(w io.Writer) error { return visualize(w, r) }) == nil {
 		o.Visualization = visualizationFile
 	}
-	add(ReportFile, func(w io.Writer) error { return HTML(w, r, o) })
-	f.Missing = errors.Join(missing...)
+	f.hasReport = f.add(temp, ReportFile, func(w io.Writer) error { return HTML(w, r, o) })
 	return nil
 }
 
-func visualize(temp string, r *harness.Result) error {
-	lock := ""
-	if foci := fociOf(r); len(foci) > 0 {
-		lock = foci[0].lock
+// add writes a file that the folder can do without, and reports whether it could.
+func (f *Folder) add(temp, name string, write func(io.Writer) error) bool {
+	err := writeFile(temp, name, write)
+	f.Missing = errors.Join(f.Missing, err)
+	return err == nil
+}
+
+// visualize writes porcupine's visualization of the lock with the first violation, or else of the first lock.
+func visualize(w io.Writer, r *harness.Result) error {
+	if foci := fociOf(r); len(foci) > 0 && foci[0].lock != "" {
+		return lin.Visualize(w, r.Params, r.History, foci[0].lock)
 	}
-	for i := range r.History {
-		if lock != "" {
-			break
-		}
-		lock = r.History[i].Lock
-	}
-	if lock == "" {
+	first := slices.IndexFunc(r.History, func(e history.Event) bool { return e.Lock != "" })
+	if first < 0 {
 		return errors.New("the history names no lock")
 	}
-	var b bytes.Buffer
-	if err := lin.Visualize(&b, r.Params, r.History, lock); err != nil {
-		return err
-	}
-	return writeFile(temp, visualizationFile, func(w io.Writer) error {
-		_, err := w.Write(b.Bytes())
-		return err
-	})
+	return lin.Visualize(w, r.Params, r.History, r.History[first].Lock)
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
@@ -291,10 +282,7 @@ func writeVerdict(w io.Writer, r *harness.Result) error {
 		outcome.Reason = secrets.String(outcome.Reason)
 		v.Outcome, v.Symptoms = &outcome, redactSymptoms(secrets, v.Symptoms)
 	}
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
+	return writeIndented(w, v)
 }
 
 // writeFile writes a file and syncs it, which is needed to detect a full disk. On failure

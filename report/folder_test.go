@@ -36,8 +36,9 @@ func TestFolderRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if linked := strings.Contains(string(page), `href="`+visualizationFile+`"`); linked != (f.visualizationErr == nil) {
-		t.Errorf("linked %v, drawn: %v", linked, f.visualizationErr)
+	drawn := exists(filepath.Join(dir, visualizationFile))
+	if linked := strings.Contains(string(page), `href="`+visualizationFile+`"`); linked != drawn {
+		t.Errorf("linked %v, drawn: %v", linked, drawn)
 	}
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".lockproof-*"))
 	if len(left) > 0 {

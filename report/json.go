@@ -106,13 +106,17 @@ type jsonRatios struct {
 // JSON writes one indented object followed by a newline. Several sections are combined,
 // and listed individually in "runs". errs are errors that belong to no section.
 func JSON(w io.Writer, errs []string, sections ...Section) error {
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	enc.SetIndent("", "  ")
-	if err := enc.Encode(document(errs, sections)); err != nil {
+	if err := writeIndented(w, document(errs, sections)); err != nil {
 		return fmt.Errorf("report: write JSON: %w", err)
 	}
 	return nil
+}
+
+func writeIndented(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
 }
 
 func document(errs []string, sections []Section) any {

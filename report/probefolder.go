@@ -26,7 +26,7 @@ const (
 func WriteProbeFolder(dir string, s Section) (Folder, error) {
 	dir = filepath.Clean(dir)
 	s.ProbeFolder = dir
-	f := Folder{Dir: dir, Source: dir, missingFiles: map[string]bool{}}
+	f := Folder{Dir: dir, Source: dir}
 	same := func(dir string) error {
 		var old struct {
 			Schema    string `json:"schema"`
@@ -45,10 +45,10 @@ func WriteProbeFolder(dir string, s Section) (Folder, error) {
 }
 
 func (f *Folder) fillProbes(temp string, s Section) error {
-	var missing []error
-	for _, finding := range s.view().probes.findings {
+	probes := s.view().probes
+	for _, finding := range probes.findings {
 		dir := findingFolder(f.Dir, finding.number)
-		sub := Folder{Dir: dir, Source: dir, Replay: finding.replay, missingFiles: map[string]bool{}}
+		sub := Folder{Dir: dir, Source: dir, Replay: finding.replay}
 		into := findingFolder(temp, finding.number)
 		if err := os.Mkdir(into, 0o755); err != nil {
 			return withoutPath(err)
@@ -57,23 +57,12 @@ func (f *Folder) fillProbes(temp string, s Section) error {
 			return err
 		}
 		if sub.Missing != nil {
-			missing = append(missing, fmt.Errorf("finding %d: %w", finding.number, sub.Missing))
+			f.Missing = errors.Join(f.Missing, fmt.Errorf("finding %d: %w", finding.number, sub.Missing))
 		}
 	}
-	for _, file := range []struct {
-		name  string
-		write func(io.Writer) error
-	}{
-		{SummaryFile, func(w io.Writer) error { return JSON(w, nil, s) }},
-		{JUnitFile, func(w io.Writer) error { return JUnit(w, nil, s) }},
-		{ReportFile, func(w io.Writer) error { v := s.view(); return v.probes.html(w) }},
-	} {
-		if err := writeFile(temp, file.name, file.write); err != nil {
-			f.missingFiles[file.name] = true
-			missing = append(missing, err)
-		}
-	}
-	f.Missing = errors.Join(missing...)
+	f.add(temp, SummaryFile, func(w io.Writer) error { return JSON(w, nil, s) })
+	f.add(temp, JUnitFile, func(w io.Writer) error { return JUnit(w, nil, s) })
+	f.hasReport = f.add(temp, ReportFile, probes.html)
 	return nil
 }
 
