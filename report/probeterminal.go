@@ -35,7 +35,7 @@ func (t *terminal) probes(v *view) {
 		t.line(head + t.bold(text))
 	} else {
 		t.title(v)
-		t.hanging(strings.Repeat(" ", columns), columns, p.counts())
+		t.wrapped(strings.Repeat(" ", columns), p.counts())
 	}
 	for _, c := range v.caveats {
 		if c.name == "as-recorded" {
@@ -54,7 +54,7 @@ func (t *terminal) probes(v *view) {
 		t.findings(p)
 		if covered := p.Coverage.String(); covered != "" {
 			t.line("")
-			t.hanging("covered: ", len("covered: "), covered)
+			t.wrapped("covered: ", covered)
 		}
 		t.profile(p)
 		t.remarks(p)
@@ -133,7 +133,7 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 			t.line(findingIndent + "and " + humanize.Counted(len(f.Also)+1-i, "more id"))
 			break
 		}
-		t.hanging(findingIndent+"id ", len(findingIndent+"id "), id)
+		t.wrapped(findingIndent+"id ", id)
 	}
 	if t.Verbose && len(f.Probes) > 1 {
 		var names []string
@@ -208,8 +208,7 @@ func (t *terminal) profile(p *probeView) {
 		width = max(width, len(f.Name))
 	}
 	for _, f := range facts {
-		head := fmt.Sprintf("%s%-*s  ", findingIndent, width, humanize.Line(f.Name))
-		t.hanging(head, len(head), f.Value)
+		t.wrapped(fmt.Sprintf("%s%-*s  ", findingIndent, width, humanize.Line(f.Name)), f.Value)
 	}
 }
 
@@ -228,7 +227,7 @@ func (t *terminal) remarks(p *probeView) {
 			t.line(t.bold(list.heading))
 		}
 		for _, item := range list.items {
-			t.hanging(" - ", len(findingIndent), redact.String(item))
+			t.wrapped(" - ", redact.String(item))
 		}
 	}
 }

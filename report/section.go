@@ -215,6 +215,11 @@ func (p Section) sweepView() view {
 	return v
 }
 
+// failuresWith returns the failures that have a verdict.
+func (v *view) failuresWith(verdict lin.Status) []Failure {
+	return slices.DeleteFunc(slices.Clone(v.failures), func(f Failure) bool { return f.Verdict != verdict })
+}
+
 // promise lists the promises that were checked, or returns "" if they are unknown.
 func (v *view) promise() string {
 	if v.promised == "" {

@@ -164,10 +164,8 @@ func (t *terminal) footer(v *view) {
 			all, word = v.undecided, "also unknown"
 		}
 		var seeds []string
-		for _, f := range v.failures[1:] {
-			if f.Verdict == first.Verdict {
-				seeds = append(seeds, strconv.FormatUint(f.Seed, 10))
-			}
+		for _, f := range v.failuresWith(first.Verdict)[1:] {
+			seeds = append(seeds, strconv.FormatUint(f.Seed, 10))
 		}
 		if more := all - 1 - len(seeds); more > 0 {
 			seeds = append(seeds, humanize.Count(more)+" more")
@@ -196,7 +194,6 @@ func (t *terminal) mechanisms(all []mechanism) {
 		width = max(width, len(strconv.Itoa(m.Seeds)))
 	}
 	for _, m := range all {
-		head := fmt.Sprintf("%s%*d x  ", indent, width, m.Seeds)
-		t.hanging(head, len(head), m.String())
+		t.wrapped(fmt.Sprintf("%s%*d x  ", indent, width, m.Seeds), m.String())
 	}
 }

@@ -125,12 +125,8 @@ func (t *terminal) heading(s string) {
 	t.line(indent + t.bold(s))
 }
 
-// wrapped writes word-wrapped text with a prefix on each line.
-func (t *terminal) wrapped(prefix, s string) {
-	for line := range strings.SplitSeq(humanize.Wrap(humanize.Line(s), t.Width-len(prefix)), "\n") {
-		t.line(prefix + line)
-	}
-}
+// wrapped writes head, which has no escape sequences, followed by text with a hanging indent.
+func (t *terminal) wrapped(head, text string) { t.hanging(head, len(head), text) }
 
 // hanging writes head, which is columns wide, followed by text with a hanging indent.
 func (t *terminal) hanging(head string, columns int, text string) {
@@ -186,7 +182,7 @@ func (t *terminal) property(p lin.Property, name int) {
 	head := fmt.Sprintf("%s%-*s  %s%s  ", indent, name, p.Name, t.colored(shown, p.Verdict.String()), padding)
 	t.hanging(head, left, words)
 	if p.Promised() {
-		t.hanging(strings.Repeat(" ", left), left, p.Counts())
+		t.wrapped(strings.Repeat(" ", left), p.Counts())
 	}
 }
 
@@ -220,16 +216,16 @@ func (t *terminal) latency(rows []quantileRow) {
 	for _, r := range rows {
 		name = max(name, len(r.Name))
 	}
-	row := func(name string, width int, values []string) {
-		line := fmt.Sprintf("%s%-*s", indent, width, name)
+	row := func(label string, values []string) {
+		line := fmt.Sprintf("%s%-*s", indent, name, label)
 		for _, value := range values {
 			line += strings.Repeat(" ", max(1, 10-humanize.Columns(value))) + value
 		}
 		t.line(line)
 	}
-	row(title, name, []string{"count", "p50", "p90", "p99", "max"})
+	row(title, []string{"count", "p50", "p90", "p99", "max"})
 	for _, r := range rows {
-		row(r.Name, name, r.Values)
+		row(r.Name, r.Values)
 	}
 }
 
@@ -263,12 +259,7 @@ func (t *terminal) failures(v *view) {
 		one, many string
 		all       int
 	}{{lin.Violation, "failure", "failures", v.failed}, {lin.Unknown, "unknown", "unknown", v.undecided}} {
-		var shown []Failure
-		for _, f := range v.failures {
-			if f.Verdict == group.verdict {
-				shown = append(shown, f)
-			}
-		}
+		shown := v.failuresWith(group.verdict)
 		head := group.one
 		if group.all > len(shown) {
 			head = fmt.Sprintf("%s: the first %d of %s", group.many, len(shown), humanize.Count(group.all))
