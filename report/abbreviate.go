@@ -111,12 +111,8 @@ func (a *abbreviator) text(text string) string {
 	if text == "" {
 		return ""
 	}
-	return humanize.Line(randomID.ReplaceAllStringFunc(a.names(a.secrets.String(text)), func(id string) string {
-		if name := a.ids[id]; name != "" {
-			return name
-		}
-		return id
-	}))
+	text = a.names(a.secrets.String(text))
+	return humanize.Line(randomID.ReplaceAllStringFunc(text, func(id string) string { return cmp.Or(a.ids[id], id) }))
 }
 
 // longRecord is the length from which a request does not fit on a line beside its time and client.

@@ -196,19 +196,11 @@ func (p *probeView) counts() string {
 	if p.single {
 		return "probe " + probeName(p.Probes[0])
 	}
-	var findings, warnings, limitations, accepted int
+	labeled := map[string]int{}
 	for i := range p.findings {
-		switch f := &p.findings[i]; {
-		case f.Grade == probe.Limitation:
-			limitations++
-		case f.Grade == probe.Warning:
-			warnings++
-		case f.Accepted:
-			accepted++
-		default:
-			findings++
-		}
+		labeled[p.findings[i].label()]++
 	}
+	findings, accepted := labeled["violation"], labeled["accepted"]
 	probes := humanize.Counted(len(p.Probes), "probe")
 	text := "no violation in " + probes
 	switch {
@@ -222,7 +214,8 @@ func (p *probeView) counts() string {
 		n         int
 		one, many string
 	}{
-		{accepted, "accepted", "accepted"}, {warnings, "warning", "warnings"}, {limitations, "limitation", "limitations"},
+		{accepted, "accepted", "accepted"}, {labeled["warning"], "warning", "warnings"},
+		{labeled["limitation"], "limitation", "limitations"},
 		{p.Count(harness.ProbeNotReached), "not reached", "not reached"}, {p.Count(harness.ProbeUnknown), "unknown", "unknown"},
 		{p.Planned - len(p.Probes), "not run", "not run"},
 	} {

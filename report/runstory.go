@@ -1,7 +1,6 @@
 package report
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
@@ -97,9 +96,6 @@ func leadingEvents(h history.Events, p *lin.Property) []int {
 	return p.Events
 }
 
-// runLock matches the name of any lock of a random run.
-var runLock = regexp.MustCompile(`lock-\d+`)
-
 func (x *excerpt) hasClient(client int) bool { return len(x.clients) == 0 || x.clients[client] }
 
 func (x *excerpt) hasLock(name string) bool { return name == "" || x.lock == "" || name == x.lock }
@@ -107,7 +103,7 @@ func (x *excerpt) hasLock(name string) bool { return name == "" || x.lock == "" 
 // hasRequest reports whether a request belongs to the excerpt. Those of other clients do unless they
 // certainly changed nothing: one of them may have removed the lock.
 func (x *excerpt) hasRequest(q *wire.Request) bool {
-	names := runLock.FindAllString(q.Text, -1)
+	names := lockName.FindAllString(q.Text, -1)
 	switch {
 	case max(q.Sent, q.Delivered, q.Answered) < x.from, len(names) > 0 && !slices.ContainsFunc(names, x.hasLock):
 		return false

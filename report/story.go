@@ -134,14 +134,14 @@ func probeStory(r *harness.Result, symptom *lin.Symptom, limit int) story {
 // probes may still keep a session for one of their locks.
 func probeRequests(r *harness.Result) []wire.Request {
 	return slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool {
-		names := probeLock.FindAllString(q.Text, -1)
+		names := lockName.FindAllString(q.Text, -1)
 		ours := func(e history.Event) bool { return slices.Contains(names, e.Lock) }
 		return q.Background || len(names) > 0 && q.Fault == "" && !slices.ContainsFunc(r.History, ours)
 	})
 }
 
-// probeLock matches the name of any probe's lock.
-var probeLock = regexp.MustCompile(`lock-\d+`)
+// lockName matches the name of any lock of a probe or a random run.
+var lockName = regexp.MustCompile(`lock-\d+`)
 
 func sortLines(lines []storyLine) {
 	slices.SortStableFunc(lines, func(a, b storyLine) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.kind, b.kind)) })
