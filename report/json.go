@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -206,9 +207,7 @@ func combine(runs []jsonRun) jsonRun {
 		if i == 0 {
 			all.Subject, all.Backend, all.Verdict, all.Message = run.Subject, run.Backend, run.Verdict, run.Message
 		}
-		if i > 0 {
-			all.Subject, all.Backend = joinNames(all.Subject, run.Subject), joinNames(all.Backend, run.Backend)
-		}
+		all.Subject, all.Backend = joinNames(all.Subject, run.Subject), joinNames(all.Backend, run.Backend)
 		if lin.Worst(all.Verdict, run.Verdict) != all.Verdict {
 			all.Verdict, all.Message = run.Verdict, run.Message
 		}
@@ -232,20 +231,17 @@ func joinNames(a, b string) string {
 }
 
 func worstProperties(a, b []lin.Property) []lin.Property {
-next:
 	for _, p := range b {
-		for i := range a {
-			if a[i].Name != p.Name {
-				continue
-			}
-			evidence := a[i].Plus(p.Evidence)
-			if lin.Worst(a[i].Verdict, p.Verdict) != a[i].Verdict {
-				a[i] = p
-			}
-			a[i].Evidence = evidence
-			continue next
+		i := slices.IndexFunc(a, func(q lin.Property) bool { return q.Name == p.Name })
+		if i < 0 {
+			a = append(a, p)
+			continue
 		}
-		a = append(a, p)
+		evidence := a[i].Plus(p.Evidence)
+		if lin.Worst(a[i].Verdict, p.Verdict) != a[i].Verdict {
+			a[i] = p
+		}
+		a[i].Evidence = evidence
 	}
 	return a
 }

@@ -68,21 +68,20 @@ func JUnit(w io.Writer, errs []string, sections ...Section) error {
 	seconds := 0.0
 	for _, p := range sections {
 		v := p.view()
-		s := v.junit()
-		all.Tests += s.Tests
-		all.Failures += s.Failures
-		all.Errors += s.Errors
 		seconds += v.counters.Wall.Seconds()
-		all.Suites = append(all.Suites, s)
+		all.Suites = append(all.Suites, v.junit())
 	}
 	if len(errs) > 0 {
 		s := junitSuite{Name: "outputs", Time: junitTime(0)}
 		for _, message := range errs {
 			s.add(junitCase{Name: "written", Class: "lockproof.outputs", Time: junitTime(0), Error: &junitMessage{Message: message, Type: "output"}})
 		}
-		all.Tests += s.Tests
-		all.Errors += s.Errors
 		all.Suites = append(all.Suites, s)
+	}
+	for _, s := range all.Suites {
+		all.Tests += s.Tests
+		all.Failures += s.Failures
+		all.Errors += s.Errors
 	}
 	all.Time = junitTime(seconds)
 	body, err := xml.MarshalIndent(all, "", "  ")
