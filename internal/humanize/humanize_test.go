@@ -46,7 +46,7 @@ func TestCount(t *testing.T) {
 }
 
 func TestLineEscapesControlCharacters(t *testing.T) {
-	if got := Line("a\n\x1b[31mb\u202ec\td"); got != "a \uFFFD[31mb\uFFFDc d" {
+	if got := Line("a\n\x1b[31mb\u202ec\td\u061c"); got != "a \uFFFD[31mb\uFFFDc d\uFFFD" {
 		t.Errorf("%q", got)
 	}
 }

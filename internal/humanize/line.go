@@ -2,6 +2,7 @@ package humanize
 
 import (
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/mattn/go-runewidth"
@@ -15,16 +16,11 @@ func Line(s string) string {
 		switch {
 		case r == '\n' || r == '\t' || r == '\r':
 			return ' '
-		case r < ' ' || r >= 0x7f && r < 0xa0 || bidi(r):
+		case unicode.In(r, unicode.Cc, unicode.Bidi_Control):
 			return '\uFFFD'
 		}
 		return r
 	}, s)
-}
-
-// bidi reports whether r would reorder the text around it.
-func bidi(r rune) bool {
-	return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 || r == 0x200e || r == 0x200f
 }
 
 // Columns returns the width of text on a terminal.

@@ -1,17 +1,20 @@
 package humanize
 
-import "strconv"
+import (
+	"math"
+	"strconv"
+)
 
 // Time formats a time or a length in nanoseconds with at most three decimals, in s, ms,
 // µs or ns: "38.999s". Times in one sentence can be compared, which the three
 // significant digits of Duration do not allow.
 func Time(ns int64) string {
 	if ns < 0 {
-		return "-" + Time(-ns)
+		return "-" + Time(-max(ns, -math.MaxInt64))
 	}
 	for _, unit := range []int64{1_000_000_000, 1_000_000, 1_000} {
 		step := unit / 1000
-		if rounded := (ns + step/2) / step * step; rounded >= unit {
+		if rounded := (min(ns, math.MaxInt64-step/2) + step/2) / step * step; rounded >= unit {
 			return Exact(rounded)
 		}
 	}
@@ -22,7 +25,7 @@ func Time(ns int64) string {
 func Exact(ns int64) string {
 	switch {
 	case ns < 0:
-		return "-" + Exact(-ns)
+		return "-" + Exact(-max(ns, -math.MaxInt64))
 	case ns == 0:
 		return "0s"
 	case ns < 1_000:

@@ -1,6 +1,9 @@
 package humanize
 
-import "testing"
+import (
+	"math"
+	"testing"
+)
 
 func TestTimeAndExact(t *testing.T) {
 	for _, c := range []struct {
@@ -15,6 +18,7 @@ func TestTimeAndExact(t *testing.T) {
 		{12_000_000, "12ms", "12ms"},
 		{38_999_122_721, "38.999s", "38.999122721s"},
 		{600_000_000_001, "600s", "600.000000001s"},
+		{math.MinInt64, "-9223372036.854s", "-9223372036.854775807s"},
 	} {
 		if got := Time(c.ns); got != c.time {
 			t.Errorf("Time(%d) = %q, want %q", c.ns, got, c.time)
