@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -203,11 +204,12 @@ func newFailover(q quantiles, ttl time.Duration) *jsonFailover {
 // combine merges several runs: the worst verdict, the worst result of each property, and all failures.
 func combine(runs []jsonRun) jsonRun {
 	all := jsonRun{Verdict: lin.Unknown, Properties: []lin.Property{}, Failures: []Failure{}, Message: "nothing was run"}
+	var subjects, backends []string
 	for i, run := range runs {
 		if i == 0 {
-			all.Subject, all.Backend, all.Verdict, all.Message = run.Subject, run.Backend, run.Verdict, run.Message
+			all.Verdict, all.Message = run.Verdict, run.Message
 		}
-		all.Subject, all.Backend = joinNames(all.Subject, run.Subject), joinNames(all.Backend, run.Backend)
+		subjects, backends = appendNew(subjects, run.Subject), appendNew(backends, run.Backend)
 		if lin.Worst(all.Verdict, run.Verdict) != all.Verdict {
 			all.Verdict, all.Message = run.Verdict, run.Message
 		}
@@ -219,15 +221,9 @@ func combine(runs []jsonRun) jsonRun {
 		all.Interrupted = all.Interrupted || run.Interrupted
 		all.StoreContractBroken = all.StoreContractBroken || run.StoreContractBroken
 	}
+	all.Subject, all.Backend = strings.Join(subjects, "+"), strings.Join(backends, "+")
 	all.Classes = classesOf(all.Properties)
 	return all
-}
-
-func joinNames(a, b string) string {
-	if a == b {
-		return a
-	}
-	return a + "+" + b
 }
 
 func worstProperties(a, b []lin.Property) []lin.Property {

@@ -35,3 +35,10 @@ func TestJSONCombinesSections(t *testing.T) {
 		t.Errorf("%+v", doc)
 	}
 }
+
+func TestCombinedRunsNameEachBackendOnce(t *testing.T) {
+	got := combine([]jsonRun{{Backend: "sim"}, {Backend: "nats"}, {Backend: "nats"}})
+	if got.Backend != "sim+nats" {
+		t.Errorf("backend %q", got.Backend)
+	}
+}
