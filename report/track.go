@@ -105,6 +105,11 @@ func (b *tracker) add(i int, e *history.Event) {
 		}
 	case history.OpExpire, history.OpLost:
 		b.endHold(e.Grant, i, e)
+	case history.OpResume:
+		if h := b.grants[e.Grant]; h != nil && (h.ended == history.OpExpire || h.ended == history.OpLost) {
+			b.grants[e.Grant] = &hold{client: h.client, from: e.At, to: b.end, grant: h.grant, token: h.token, mode: h.mode, okAt: i, endAt: -1}
+			t.holds = append(t.holds, b.grants[e.Grant])
+		}
 	}
 	t.marks = append(t.marks, i)
 }
