@@ -41,7 +41,7 @@ func TestSetupErrors(t *testing.T) {
 
 func TestSetupErrorInShards(t *testing.T) {
 	sw := expiring{failure: "no such table"}.newSweep(t, "crash", 2)
-	var shards search.Merged
+	shards := search.NewShardResult()
 	for n := range sw.Seeds {
 		shard, err := sw.RunShard(t.Context(), n, 1)
 		if err != nil {
@@ -49,7 +49,7 @@ func TestSetupErrorInShards(t *testing.T) {
 		}
 		shards.Add(shard)
 	}
-	_, err := sw.Merge(t.Context(), &shards)
+	_, err := sw.Merge(t.Context(), shards)
 	wantSetupError(t, err, "no such table")
 }
 

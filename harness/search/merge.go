@@ -2,6 +2,7 @@ package search
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/lockproof/lockproof/harness"
@@ -9,51 +10,35 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// tally accumulates the results of a worker or shard.
-type tally struct {
-	seeds          int
-	hashes         map[int]uint64
-	properties     []propertyResult
-	coverage       linearizability.Coverage // without durations
-	latencies      Latencies
-	counters       harness.Counters
-	failures       []*harness.Result
-	failed         []uint64 // seeds
-	mechanisms     []Mechanism
-	undecided      []*harness.Result
-	undecidedCount int
-	stuck          []uint64        // seeds
-	sample         *harness.Result // the run of the first seed, if it is in this tally
-}
-
-func (p *tally) add(n int, r *harness.Result) {
-	p.seeds++
-	if n == 0 {
-		p.sample = cloneResult(r)
-	}
-	p.hashes[n] = r.TraceHash
+// record adds the n-th run of a sweep, and keeps a copy if a summary may show it. Runs must be
+// recorded in the order of their seeds.
+func (p *ShardResult) record(n int, r *harness.Result) {
+	seed, keep := r.Scenario.Seed, n == 0
+	p.Hashes[n] = r.TraceHash
 	if r.Stuck != "" {
-		p.stuck = append(p.stuck, r.Scenario.Seed)
+		p.Stuck = append(p.Stuck, seed)
 	}
-	p.properties = mergeProperties(p.properties, propertyResults(n, r.Verdict.Properties))
-	p.coverage.Add(withoutDurations(r.Coverage))
-	p.latencies.add(&r.Coverage)
-	addCounters(&p.counters, r.Counters)
+	p.Properties = mergeProperties(p.Properties, propertyResults(n, r.Verdict.Properties))
+	p.Coverage.Add(withoutDurations(r.Coverage))
+	p.Latencies.add(&r.Coverage)
+	addCounters(&p.Counters, r.Counters)
 	switch r.Verdict.Verdict {
 	case linearizability.Violation:
-		p.failed = append(p.failed, r.Scenario.Seed)
-		p.mechanisms = addMechanism(p.mechanisms, mechanismOf(r))
-		if len(p.failures) < maxFailures {
-			p.failures = append(p.failures, cloneResult(r))
-		}
+		p.Failed = append(p.Failed, seed)
+		isNew := p.addMechanism(shardMechanism{Property: brokenProperty(r), Cause: r.Cause, Seeds: 1, First: seed})
+		keep = keep || isNew || len(p.Failed) <= maxFailures
 	case linearizability.Unknown:
 		if r.Verdict.Vacuous != "" {
-			return // evidence is summed over all runs
+			break // evidence is summed over all runs
 		}
-		p.undecidedCount++
-		if len(p.undecided) < maxFailures {
-			p.undecided = append(p.undecided, cloneResult(r))
+		p.UndecidedCount++
+		if len(p.Undecided) < maxFailures {
+			p.Undecided = append(p.Undecided, seed)
+			keep = true
 		}
+	}
+	if keep {
+		p.runs[seed] = cloneResult(r)
 	}
 }
 
@@ -115,89 +100,99 @@ func worse(b, a propertyResult) bool {
 	return b.N < a.N
 }
 
-// merge adds o to p. The order of merging does not matter.
-func (p *tally) merge(o *tally) {
-	p.seeds += o.seeds
-	for n, h := range o.hashes {
-		p.hashes[n] = h
+// Add adds the result of other seeds to p, which must come from NewShardResult. The order of adding
+// does not matter.
+func (p *ShardResult) Add(o *ShardResult) {
+	maps.Copy(p.Hashes, o.Hashes)
+	maps.Copy(p.runs, o.runs)
+	p.Stuck = append(p.Stuck, o.Stuck...)
+	p.Failed = append(p.Failed, o.Failed...)
+	p.Undecided = append(p.Undecided, o.Undecided...)
+	p.UndecidedCount += o.UndecidedCount
+	p.Properties = mergeProperties(p.Properties, o.Properties)
+	for _, m := range o.Mechanisms {
+		p.addMechanism(m)
 	}
-	p.properties = mergeProperties(p.properties, o.properties)
-	p.coverage.Add(o.coverage)
-	p.latencies.merge(&o.latencies)
-	addCounters(&p.counters, o.counters)
-	p.failed = append(p.failed, o.failed...)
-	p.failures = lowestSeeds(append(p.failures, o.failures...))
-	for _, m := range o.mechanisms {
-		p.mechanisms = addMechanism(p.mechanisms, m)
-	}
-	p.undecidedCount += o.undecidedCount
-	p.undecided = lowestSeeds(append(p.undecided, o.undecided...))
-	p.stuck = append(p.stuck, o.stuck...)
-	if o.sample != nil {
-		p.sample = o.sample
-	}
+	p.Coverage.Add(o.Coverage)
+	p.Latencies.merge(&o.Latencies)
+	addCounters(&p.Counters, o.Counters)
 }
 
-// merge combines tallies into a summary. first is the scenario of the first seed.
-func merge(first scenario.Scenario, tallies []*tally) *Summary {
-	all := &tally{hashes: map[int]uint64{}}
-	for _, p := range tallies {
-		all.merge(p)
-	}
-	return all.summary(first)
-}
-
-// summary returns the tally as a Summary, ordered by seed.
-func (p *tally) summary(first scenario.Scenario) *Summary {
-	s := &Summary{
-		Base: first, Seeds: p.seeds, Coverage: p.coverage, Latencies: p.latencies, Counters: p.counters, Sample: p.sample,
-		Failures: p.failures, Failed: len(p.failed), FailedSeeds: p.failed, Mechanisms: p.mechanisms,
-		Undecided: p.undecided, UndecidedCount: p.undecidedCount,
-	}
-	for _, p := range p.properties {
-		s.Properties = append(s.Properties, p.Property)
-		if p.Violations > 0 {
-			s.Broken = append(s.Broken, Broken{Property: p.First.Property, Seeds: p.Violations, First: uint64(p.First.N)})
+// addMechanism merges m into the distinct mechanisms, and reports whether it is a new one.
+func (p *ShardResult) addMechanism(m shardMechanism) (isNew bool) {
+	for i := range p.Mechanisms {
+		if known := &p.Mechanisms[i]; known.Property == m.Property && known.Cause == m.Cause {
+			known.Seeds += m.Seeds
+			known.First = min(known.First, m.First)
+			return false
 		}
 	}
-	slices.Sort(s.FailedSeeds)
-	slices.SortFunc(s.Mechanisms, byFirstSeed)
+	p.Mechanisms = append(p.Mechanisms, m)
+	return true
+}
+
+// sort orders the lists by seed after calls of Add, and drops all but the first few undecided seeds.
+func (p *ShardResult) sort() {
+	slices.Sort(p.Stuck)
+	slices.Sort(p.Failed)
+	slices.Sort(p.Undecided)
+	p.Undecided = firstFew(p.Undecided)
+	slices.SortFunc(p.Mechanisms, func(a, b shardMechanism) int { return cmp.Compare(a.First, b.First) })
+}
+
+func firstFew(seeds []uint64) []uint64 { return seeds[:min(len(seeds), maxFailures)] }
+
+// shown returns the seeds whose runs the summary has. first is the sweep's first seed.
+func (p *ShardResult) shown(first uint64) []uint64 {
+	var seeds []uint64
+	if _, ran := p.Hashes[0]; ran {
+		seeds = append(seeds, first)
+	}
+	seeds = slices.Concat(seeds, firstFew(p.Failed), p.Undecided)
+	for _, m := range p.Mechanisms {
+		seeds = append(seeds, m.First)
+	}
+	return seeds
+}
+
+// runsOf returns the kept runs of the given seeds.
+func (p *ShardResult) runsOf(seeds []uint64) []*harness.Result {
+	var runs []*harness.Result
+	for _, seed := range seeds {
+		runs = append(runs, p.runs[seed])
+	}
+	return runs
+}
+
+// summary returns p as a Summary. p must be sorted, and have the runs that are shown. first is the
+// scenario of the first seed.
+func (p *ShardResult) summary(first scenario.Scenario) *Summary {
+	s := &Summary{
+		Base: first, Seeds: len(p.Hashes), Coverage: p.Coverage, Latencies: p.Latencies, Counters: p.Counters,
+		Sample: p.runs[first.Seed], Failures: p.Failures(), Failed: len(p.Failed), FailedSeeds: p.Failed,
+		Undecided: p.runsOf(p.Undecided), UndecidedCount: p.UndecidedCount,
+	}
+	for _, m := range p.Mechanisms {
+		run := p.runs[m.First]
+		s.Mechanisms = append(s.Mechanisms, Mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, Run: run})
+	}
+	for _, p := range p.Properties {
+		s.Properties = append(s.Properties, p.Property)
+		if p.Violations > 0 {
+			seed := first.Seed + uint64(p.First.N)
+			s.Broken = append(s.Broken, Broken{Property: p.First.Property, Seeds: p.Violations, First: seed})
+		}
+	}
 	for n := range s.Seeds {
-		s.HashOfHashes = (s.HashOfHashes ^ p.hashes[n]) * 0x100000001b3
+		s.HashOfHashes = (s.HashOfHashes ^ p.Hashes[n]) * 0x100000001b3
 	}
 	s.Next = first.Seed
 	for n := 0; ; n++ {
-		if _, ran := p.hashes[n]; !ran {
+		if _, ran := p.Hashes[n]; !ran {
 			return s
 		}
 		s.Next++
 	}
-}
-
-// lowestSeeds returns the runs with the lowest seeds.
-func lowestSeeds(all []*harness.Result) []*harness.Result {
-	slices.SortFunc(all, func(a, b *harness.Result) int { return cmp.Compare(a.Scenario.Seed, b.Scenario.Seed) })
-	return all[:min(len(all), maxFailures)]
-}
-
-// addMechanism merges m into a list of distinct mechanisms. It copies m's run only if that has the
-// lowest seed so far.
-func addMechanism(all []Mechanism, m Mechanism) []Mechanism {
-	i := slices.IndexFunc(all, func(o Mechanism) bool { return o.same(&m) })
-	if i < 0 {
-		m.Run = cloneResult(m.Run)
-		return append(all, m)
-	}
-	all[i].Seeds += m.Seeds
-	if m.Run.Scenario.Seed < all[i].Run.Scenario.Seed {
-		all[i].Run = cloneResult(m.Run)
-	}
-	return all
-}
-
-// byFirstSeed orders mechanisms by their first seed.
-func byFirstSeed(a, b Mechanism) int {
-	return cmp.Compare(a.Run.Scenario.Seed, b.Run.Scenario.Seed)
 }
 
 func addCounters(c *harness.Counters, o harness.Counters) {

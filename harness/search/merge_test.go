@@ -13,6 +13,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
+// merge returns the summary of shards. first is the scenario of the first seed.
+func merge(first scenario.Scenario, shards []*ShardResult) *Summary {
+	all := mergedOf(shards...)
+	all.sort()
+	return all.summary(first)
+}
+
 func TestSweepSumsEvidence(t *testing.T) {
 	contended := history.Events{
 		{At: 1, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke},
@@ -24,15 +31,15 @@ func TestSweepSumsEvidence(t *testing.T) {
 	alone := contended[:2]
 	// Each history is a shard, whose properties travel as JSON.
 	sweep := func(histories ...history.Events) *Summary {
-		var shards []*tally
+		var shards []*ShardResult
 		for n, h := range histories {
-			shard := &tally{hashes: map[int]uint64{}}
+			shard := NewShardResult()
 			coverage := linearizability.CoverageOf(history.Params{}, h)
 			coverage.Accesses = coverage.Grants // as in a run
-			shard.add(n, &harness.Result{Verdict: linearizability.Check(t.Context(), history.Params{}, h), Coverage: coverage})
-			text, err := json.Marshal(shard.properties)
-			if shard.properties = nil; err == nil {
-				err = json.Unmarshal(text, &shard.properties)
+			shard.record(n, &harness.Result{Verdict: linearizability.Check(t.Context(), history.Params{}, h), Coverage: coverage})
+			text, err := json.Marshal(shard.Properties)
+			if shard.Properties = nil; err == nil {
+				err = json.Unmarshal(text, &shard.Properties)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -60,7 +67,7 @@ func resultWith(seed uint64, v linearizability.Status) *harness.Result {
 }
 
 func TestMergeKeepsUndecidedRuns(t *testing.T) {
-	tallies := []*tally{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
+	shards := []*ShardResult{NewShardResult(), NewShardResult()}
 	for n := range 40 {
 		v := linearizability.OK
 		switch {
@@ -69,9 +76,9 @@ func TestMergeKeepsUndecidedRuns(t *testing.T) {
 		case n%4 == 1 && n > 4:
 			v = linearizability.Unknown
 		}
-		tallies[n%2].add(n, resultWith(uint64(100+n), v))
+		shards[n%2].record(n, resultWith(uint64(100+n), v))
 	}
-	s := merge(scenario.Scenario{Backend: scenario.BackendSim}, tallies)
+	s := merge(scenario.Scenario{Backend: scenario.BackendSim}, shards)
 	if got, want := seedsOf(s.Failures), []uint64{103, 113, 123, 133}; !cmp.Equal(got, want) || s.Failed != 4 {
 		t.Errorf("%d failures, kept %v, want %v", s.Failed, got, want)
 	}
@@ -90,11 +97,11 @@ func TestMergeNextSeed(t *testing.T) {
 		next uint64
 		gaps bool
 	}{{nil, 100, false}, {[]int{0, 1, 2}, 103, false}, {[]int{0, 1, 3, 4}, 102, true}, {[]int{1, 2}, 100, true}} {
-		tallies := []*tally{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
+		shards := []*ShardResult{NewShardResult(), NewShardResult()}
 		for i, n := range c.ran {
-			tallies[1-i%2].add(n, resultWith(uint64(100+n), linearizability.Violation))
+			shards[1-i%2].record(n, resultWith(uint64(100+n), linearizability.Violation))
 		}
-		s := merge(scenario.Scenario{Seed: 100}, tallies)
+		s := merge(scenario.Scenario{Seed: 100}, shards)
 		if s.Next != c.next || s.HasGaps() != c.gaps || len(s.FailedSeeds) != len(c.ran) || !slices.IsSorted(s.FailedSeeds) {
 			t.Errorf("of %v: next %d, gaps %v, failed %v", c.ran, s.Next, s.HasGaps(), s.FailedSeeds)
 		}

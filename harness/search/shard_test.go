@@ -18,7 +18,7 @@ import (
 // round trip.
 func runShards(t *testing.T, sw Sweep, size int) []*ShardResult {
 	t.Helper()
-	var tallies []*ShardResult
+	var shards []*ShardResult
 	for from := 0; from < sw.Seeds; from += size {
 		p, err := sw.RunShard(t.Context(), from, min(size, sw.Seeds-from))
 		if err != nil {
@@ -32,14 +32,14 @@ func runShards(t *testing.T, sw Sweep, size int) []*ShardResult {
 		if err := json.Unmarshal(b, read); err != nil {
 			t.Fatal(err)
 		}
-		tallies = append([]*ShardResult{read}, tallies...)
+		shards = append([]*ShardResult{read}, shards...)
 	}
-	return tallies
+	return shards
 }
 
-func mergedOf(tallies ...*ShardResult) *Merged {
-	all := new(Merged)
-	for _, p := range tallies {
+func mergedOf(shards ...*ShardResult) *ShardResult {
+	all := NewShardResult()
+	for _, p := range shards {
 		all.Add(p)
 	}
 	return all

@@ -43,7 +43,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 	if r.Stuck != "" {
 		return r, nil // every failing run would leak a goroutine
 	}
-	broken := mechanismOf(r).Property
+	broken := brokenProperty(r)
 	best := r
 	try := func(s scenario.Scenario) bool {
 		if ctx.Err() != nil || opts.keepFault && len(s.Plan) == 0 || s.ValidateFor(subject) != nil {

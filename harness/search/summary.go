@@ -182,10 +182,8 @@ type Mechanism struct {
 	Shrunk *harness.Result
 }
 
-// mechanism returns how r failed.
-func mechanismOf(r *harness.Result) Mechanism {
+// brokenProperty returns the name of the property that decides the verdict of a failing run.
+func brokenProperty(r *harness.Result) string {
 	p, _ := linearizability.Decisive(r.Verdict.Properties, linearizability.Violation)
-	return Mechanism{Property: p.Name, Cause: r.Cause, Seeds: 1, Run: r}
+	return p.Name
 }
-
-func (m *Mechanism) same(o *Mechanism) bool { return m.Property == o.Property && m.Cause == o.Cause }

@@ -71,22 +71,15 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	watch := stopwatch.Start()
 	seeds := sw.newQueue()
-	tallies, err := sw.runWorkers(ctx, seeds)
+	p, err := sw.runWorkers(ctx, seeds)
 	if err != nil {
 		return nil, err
 	}
-	s := merge(first, tallies)
-	s.Counters.Wall, s.Counters.CPUTime = watch.Read(min(len(tallies), s.Seeds))
 	if !scenario.Simulated(first.Backend) {
-		s.Counters.CPUTime = 0
+		p.Counters.CPUTime = 0
 	}
-	if err := sw.checkSetup(ctx, s); err != nil {
-		return nil, err
-	}
-	sw.complete(ctx, s, seeds.finished(s.Seeds))
-	return s, nil
+	return sw.complete(ctx, p.summary(first), seeds.finished(len(p.Hashes)))
 }
 
 // checkSetup looks for a set-up error in the first run of s that did not pass, or else in its sample.
@@ -98,16 +91,17 @@ func (sw *Sweep) checkSetup(ctx context.Context, s *Summary) error {
 	return harness.CheckSetup(ctx, sw.Subject, r, s.Properties, sw.Backends)
 }
 
-// runWorkers runs seeds until the queue is empty, ctx ends, or enough have failed. It returns a tally
-// for each worker.
-func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) ([]*tally, error) {
+// runWorkers runs seeds until the queue is empty, ctx ends, or enough have failed. It returns the
+// sorted sum of the workers' results.
+func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResult, error) {
+	watch := stopwatch.Start()
 	ctx, cancel := context.WithCancelCause(outer)
 	defer cancel(nil)
 	var done, failed, stuck atomic.Int64
-	tallies := make([]*tally, max(1, sw.Workers))
+	results := make([]*ShardResult, max(1, sw.Workers))
 	var workers sync.WaitGroup
-	for i := range tallies {
-		tallies[i] = &tally{hashes: map[int]uint64{}}
+	for i := range results {
+		results[i] = NewShardResult()
 		workers.Go(func() { // ends when there are no more seeds, or with ctx; awaited below
 			b := harness.Runner{StuckAfter: sw.stuckAfter, Backends: sw.Backends}
 			for ctx.Err() == nil {
@@ -123,7 +117,7 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) ([]*tally, 
 				if ctx.Err() != nil {
 					return // the checkers may have been interrupted, so do not count it
 				}
-				tallies[i].add(n, r)
+				results[i].record(n, r)
 				if r.Stuck != "" && stuck.Add(1) >= maxStuck {
 					cancel(errStopped)
 				}
@@ -142,14 +136,20 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) ([]*tally, 
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, errStopped) && !errors.Is(cause, context.Cause(outer)) {
 		return nil, cause
 	}
-	return tallies, nil
+	all := NewShardResult()
+	for _, p := range results {
+		all.Add(p)
+	}
+	all.sort()
+	all.Counters.Wall, all.Counters.CPUTime = watch.Read(min(len(results), len(all.Hashes)))
+	return all, nil
 }
 
-// complete fills in the fields of a merged summary that depend on the whole sweep. finished reports
-// whether all seeds were run.
-func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) {
-	for i := range s.Broken {
-		s.Broken[i].First += sw.First // was relative to the first seed
+// complete checks the set-up, and fills in the fields of a summary that depend on the whole sweep.
+// finished reports whether all seeds were run.
+func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) (*Summary, error) {
+	if err := sw.checkSetup(ctx, s); err != nil {
+		return nil, err
 	}
 	s.Requested = sw.Seeds
 	sw.shrink(ctx, s)
@@ -161,6 +161,7 @@ func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) {
 		s.HashOfHashes = 0 // it would depend on which seeds were run
 	}
 	s.conclude()
+	return s, nil
 }
 
 // shrink sets Mechanism.Shrunk for the first few mechanisms, until ctx ends.

@@ -350,6 +350,7 @@ func TestStuckSubjectsStopShard(t *testing.T) {
 	if !TooManyStuck(len(p.Stuck)) || len(p.Hashes) == 12 {
 		t.Fatalf("%d seeds, stuck: %v", len(p.Hashes), p.Stuck)
 	}
+	p.runs = nil // as after JSON
 	s, err := sw.Merge(t.Context(), mergedOf(p))
 	if err != nil {
 		t.Fatal(err)

@@ -36,18 +36,17 @@ type Collector struct {
 	OnProgress func(p Progress)
 	OnResult   func(p *search.ShardResult)
 
-	found    *search.Merged
+	found    *search.ShardResult
 	done     map[int]bool // ranges that are merged into found
 	progress Progress
-	stuck    int
 	lastSeq  uint64 // sequence number of the last message read
 }
 
 // Collect fills the queue and waits until every range has a result, or until too many runs
 // are stuck to continue. If ctx is done first, it returns the results so far and the
 // context's error.
-func (c *Collector) Collect(ctx context.Context) (*search.Merged, error) {
-	c.found, c.done = new(search.Merged), map[int]bool{}
+func (c *Collector) Collect(ctx context.Context) (*search.ShardResult, error) {
+	c.found, c.done = search.NewShardResult(), map[int]bool{}
 	err := c.poll(ctx)
 	if err == nil && !c.complete() {
 		err = c.enqueue(ctx)
@@ -57,7 +56,7 @@ func (c *Collector) Collect(ctx context.Context) (*search.Merged, error) {
 			err = c.pollAndRefill(ctx)
 		}
 	}
-	if err == nil && search.TooManyStuck(c.stuck) {
+	if err == nil && search.TooManyStuck(len(c.found.Stuck)) {
 		err = c.Sweep.abort(ctx, "the coordinator", "") // or the workers would continue
 	}
 	return c.found, err
@@ -65,7 +64,7 @@ func (c *Collector) Collect(ctx context.Context) (*search.Merged, error) {
 
 // Status returns the current progress of the sweep.
 func (c *Collector) Status(ctx context.Context) (Progress, error) {
-	c.found, c.done = new(search.Merged), map[int]bool{}
+	c.found, c.done = search.NewShardResult(), map[int]bool{}
 	if err := c.poll(ctx); err != nil {
 		return c.progress, err
 	}
@@ -77,7 +76,7 @@ func (c *Collector) Status(ctx context.Context) (Progress, error) {
 }
 
 func (c *Collector) complete() bool {
-	return len(c.done) == c.Sweep.Spec.numRanges() || search.TooManyStuck(c.stuck)
+	return len(c.done) == c.Sweep.Spec.numRanges() || search.TooManyStuck(len(c.found.Stuck))
 }
 
 // pollAndRefill polls once. An empty queue means that every queued range has a result. If
@@ -215,7 +214,6 @@ func (c *Collector) add(m *jetstream.RawStreamMsg) error {
 	}
 	c.done[n] = true
 	c.found.Add(r.Shard)
-	c.stuck += len(r.Shard.Stuck)
 	p := &c.progress
 	p.Seeds += len(r.Shard.Hashes)
 	p.Failed += len(r.Shard.Failed)

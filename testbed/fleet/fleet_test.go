@@ -97,7 +97,7 @@ func startWorker(t *testing.T, s *Sweep, run search.Sweep) <-chan error {
 }
 
 // wantComplete checks that the merged shards cover each seed of the sweep exactly once.
-func wantComplete(t *testing.T, run search.Sweep, merged *search.Merged) {
+func wantComplete(t *testing.T, run search.Sweep, merged *search.ShardResult) {
 	t.Helper()
 	want, err := run.Run(t.Context())
 	if err != nil {
@@ -345,7 +345,7 @@ func TestResultRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(p, got.Shard, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(search.ShardResult{}, "Failures")); diff != "" {
+	if diff := cmp.Diff(p, got.Shard, cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(search.ShardResult{})); diff != "" {
 		t.Error(diff)
 	}
 	if _, err := decodeResult(&jetstream.RawStreamMsg{Data: data[:len(data)/2]}); err == nil {

@@ -164,7 +164,7 @@ func (w *Worker) run(ctx context.Context, n int) (*result, error) {
 		return nil, err
 	}
 	r := &result{Worker: w.Name, Shard: p}
-	if r.Dropped, err = w.Sweep.storeRuns(ctx, p.Failures); err != nil {
+	if r.Dropped, err = w.Sweep.storeRuns(ctx, p.Failures()); err != nil {
 		w.Log(fmt.Sprintf("%d run folders of %s were not stored: %v", r.Dropped, w.describe(n), err))
 	}
 	return r, nil

@@ -198,7 +198,7 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 	if server.embedded != nil {
 		c.WaitForWorkers(ctx)
 	}
-	if err != nil && found.Seeds() == 0 {
+	if err != nil && len(found.Hashes) == 0 {
 		return interruptedSection(ctx, f.subject, f.backend, err)
 	}
 	switch {
