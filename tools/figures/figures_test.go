@@ -48,59 +48,41 @@ func TestDocumentsMatchResults(t *testing.T) {
 	}
 }
 
-const sample = `{"cells":[{"name":"nats/again","metrics":[
-	{"name":"acquire/CAS","value":1.2345,"low":1.21,"high":1.256},{"name":"grants","value":12345.4}],
-	"distributions":[{"name":"hand-off","count":7,"quantiles":[{"share":0.5,"value":858123},{"share":0.99,"value":2000000,"low":1000000,"high":3000000}]}]},
-	{"name":"twin"},{"name":"twin"}],"share":0.973}`
+const sample = `{"schema":"lockproof.bench/v1","kind":"compare","cells":[
+	{"name":"nats/again","distributions":[{"count":7,"quantiles":[{"share":0.5,"value":858123}]}]},
+	{"name":"with space","distributions":[{"count":7,"quantiles":[{"share":0.5,"value":1490000}]}]},
+	{"name":"empty"}]}`
 
-func files() fstest.MapFS { return fstest.MapFS{"results/a.json": {Data: []byte(sample)}} }
+const twins = `{"schema":"lockproof.bench/v1","kind":"compare","cells":[{"name":"twin"},{"name":"twin"}]}`
+
+func files() fstest.MapFS {
+	return fstest.MapFS{"results/a.json": {Data: []byte(sample)}, "results/twins.json": {Data: []byte(twins)}}
+}
 
 func TestUpdateFigure(t *testing.T) {
-	for directive, want := range map[string]string{
-		"cells[nats/again].metrics[acquire/CAS] number":                      "1.23 [1.21, 1.26]",
-		"cells[nats/again].metrics[acquire/CAS].value number":                "1.23",
-		"cells[0].metrics[grants] number":                                    "12,345",
-		"cells[nats/again].distributions[hand-off].quantiles[0.5] time":      "858 µs",
-		"cells[nats/again].distributions[hand-off].quantiles[0.99] time":     "2 ms [1 ms, 3 ms]",
-		"cells[nats/again].distributions[hand-off].quantiles[0.99].low time": "1 ms",
-	} {
-		open := "<!-- figure results/a.json " + directive + " -->"
-		got, err := figures.Update(files(), "An acquire is "+open+"9.99<!-- /figure --> of it.")
-		if err != nil || got != "An acquire is "+open+want+"<!-- /figure --> of it." {
-			t.Errorf("%s: %q, %v; want %q", directive, got, err, want)
+	for cell, want := range map[string]string{"nats/again": "858 µs", "with space": "1.49 ms"} {
+		open := "<!-- figure results/a.json " + cell + " -->"
+		got, err := figures.Update(files(), "An acquire takes "+open+"9.99<!-- /figure --> of it.")
+		if err != nil || got != "An acquire takes "+open+want+"<!-- /figure --> of it." {
+			t.Errorf("%s: %q, %v; want %q", cell, got, err, want)
 		}
 	}
 }
 
 func TestUpdateErrors(t *testing.T) {
-	for text, want := range map[string]string{
-		"<!-- figure results/b.json share number -->1<!-- /figure -->":                  "file does not exist",
-		"<!-- figure results/a.json shares number -->1<!-- /figure -->":                 `no field "shares"`,
-		"<!-- figure results/a.json cells[nats/other].name number -->1<!-- /figure -->": "0 elements are [nats/other]",
-		"<!-- figure results/a.json cells[twin].name number -->1<!-- /figure -->":       "2 elements are [twin]",
-		"<!-- figure results/a.json cells[9].name number -->1<!-- /figure -->":          "0 elements are [9]",
-		"<!-- figure results/a.json share.value number -->1<!-- /figure -->":            `no field "value"`,
-		"<!-- figure results/a.json cells number -->1<!-- /figure -->":                  "neither a number",
-		"<!-- figure results/a.json share hours -->1<!-- /figure -->":                   `no format "hours"`,
-		"<!-- figure results/a.json -->1<!-- /figure -->":                               "FILE PATH FORMAT",
-		"<!-- figure results/a.json share number -->1":                                  "not closed",
-		"1<!-- /figure -->": "closed without being opened",
-		"<!-- table results/a.json pears -->\n<!-- /table -->":                  "DIR peers",
-		"<!-- measured -->\nan acquire takes 1.23 requests\n<!-- /measured -->": `"1.23" has no comment`,
-		"<!-- measured -->\na hand-off takes 15 ms\n<!-- /measured -->":         "has no comment",
-		"<!-- measured -->\n12,000 hand-offs\n<!-- /measured -->":               "has no comment",
+	for _, c := range []struct{ text, want string }{
+		{"<!-- figure results/b.json nats/again -->1<!-- /figure -->", "file does not exist"},
+		{"<!-- figure results/a.json nats/other -->1<!-- /figure -->", "no cell nats/other"},
+		{"<!-- figure results/twins.json twin -->1<!-- /figure -->", "duplicate cell name"},
+		{"<!-- figure results/a.json empty -->1<!-- /figure -->", "no median"},
+		{"<!-- figure results/a.json -->1<!-- /figure -->", "FILE CELL"},
+		{"<!-- figure results/a.json nats/again -->1", "not closed"},
+		{"1<!-- /figure -->", "closed without being opened"},
+		{"<!-- table results pears -->\n<!-- /table -->", "DIR headline"},
 	} {
-		if _, err := figures.Update(files(), text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", text, err, want)
+		if _, err := figures.Update(files(), c.text); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", c.text, err, c.want)
 		}
-	}
-}
-
-func TestUpdateIgnoresUnmeasuredText(t *testing.T) {
-	const text = "3.5 ms here\n<!-- measured -->\nwith `--ttl 2.5s` and 8 clients, " +
-		"[there](a/1.25/b):\n```\n<!-- figure FILE PATH FORMAT --> 2.5 ms\n```\n<!-- figure results/a.json share number -->0.973<!-- /figure --> x\n<!-- /measured -->\n"
-	if got, err := figures.Update(files(), text); err != nil || got != text {
-		t.Errorf("%q, %v", got, err)
 	}
 }
 
@@ -110,18 +92,6 @@ func benchResult(cells ...string) *fstest.MapFile {
 		cells[i] = `{"name":"` + strconv.Itoa(i) + `","distributions":[{"count":9,"quantiles":[{"share":0.5,"value":1500000}]}],` + c + `}`
 	}
 	return &fstest.MapFile{Data: []byte(`{"schema":"lockproof.bench/v1","kind":"compare","cells":[` + strings.Join(cells, ",") + `]}`)}
-}
-
-func TestUpdatePeersTable(t *testing.T) {
-	labels := func(subject, name string) string {
-		return `"labels":[{"key":"subject","value":"` + subject + `"},{"key":"case","value":"` + name + `"}]`
-	}
-	root := fstest.MapFS{"r/peers-etcd/result.json": benchResult(
-		labels("reference", "burst"), labels("quick", "burst")+`,"remark":"faster"`, labels("quick", "failover")+`,"overlaps":3`)}
-	const want = "| etcd | reference | - | - | 1.5ms | - |\n| etcd | quick | - | - | **1.5ms** | 1.5ms, two holders |\n"
-	if got, err := figures.Update(root, "<!-- table r peers --><!-- /table -->"); err != nil || !strings.Contains(got, want) {
-		t.Errorf("%s\nwant\n%s\n%v", got, want, err)
-	}
 }
 
 func TestUpdateHeadlineTable(t *testing.T) {
