@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,11 +11,10 @@ import (
 // model is one run of TLC: values for the constants of docs/spec/Lock.tla.
 type model struct {
 	// Name says what is modeled or, if Breaks is set, which rule is broken.
-	Name   string
-	Module string
+	Name string
 	// Breaks is the property that TLC must find broken. Without it, all must hold.
 	Breaks string
-	// Set replaces constants of the module's own configuration.
+	// Set replaces constants of Lock.cfg.
 	Set []string
 	// Live checks liveness instead of safety properties, without symmetry reduction.
 	Live bool
@@ -28,15 +28,15 @@ type model struct {
 // together. WallClock = TRUE has more behaviors but fewer states.
 func small() []model {
 	return append([]model{
-		{Name: "exclusive", Module: "Lock"},
-		{Name: "exclusive, three clients that only try", Module: "Lock", Set: []string{"Client = {a, b, c}", "MaxQueue = 0"}},
-		{Name: "exclusive, two waiters", Module: "Lock", Set: short("MaxQueue = 2", "Successor = TRUE")},
-		{Name: "shared", Module: "Lock", Set: both(short()...)},
-		{Name: "shared, three clients", Module: "Lock", Set: both(three("Successor = TRUE", "WallClock = TRUE")...)},
-		{Name: "no starvation", Module: "Lock", Set: synchronous("MaxQueue = 2"), Live: true},
-		{Name: "runs with early-takeover", Module: "Trace", Runs: 10, First: 1, Rule: "early-takeover", Breaks: noStep},
-		{Name: "runs with queue-ignored", Module: "Trace", Runs: 10, First: 1, Rule: "queue-ignored", Breaks: noStep},
-		{Name: "a run whose holder is paused before it renews", Module: "Trace", Runs: 1, First: 269},
+		{Name: "exclusive"},
+		{Name: "exclusive, three clients that only try", Set: []string{"Client = {a, b, c}", "MaxQueue = 0"}},
+		{Name: "exclusive, two waiters", Set: short("MaxQueue = 2", "Successor = TRUE")},
+		{Name: "shared", Set: both(short()...)},
+		{Name: "shared, three clients", Set: both(three("Successor = TRUE", "WallClock = TRUE")...)},
+		{Name: "no starvation", Set: synchronous("MaxQueue = 2"), Live: true},
+		{Name: "runs with early-takeover", Runs: 10, First: 1, Rule: "early-takeover", Breaks: noStep},
+		{Name: "runs with queue-ignored", Runs: 10, First: 1, Rule: "queue-ignored", Breaks: noStep},
+		{Name: "a run whose holder is paused before it renews", Runs: 1, First: 269},
 	}, broken()...)
 }
 
@@ -46,16 +46,16 @@ func simulatedRuns(n uint64) []model {
 	var all []model
 	for first := uint64(1); first <= n; first += batch {
 		last := min(first+batch-1, n)
-		all = append(all, model{Name: fmt.Sprintf("simulated runs %d to %d", first, last), Module: "Trace", First: first, Runs: last - first + 1})
+		all = append(all, model{Name: fmt.Sprintf("simulated runs %d to %d", first, last), First: first, Runs: last - first + 1})
 	}
 	return all
 }
 
 func large() []model {
 	return []model{
-		{Name: "exclusive, three clients", Module: "Lock", Set: short("Client = {a, b, c}")},
-		{Name: "no starvation, three clients", Module: "Lock", Set: three("WallClock = TRUE"), Live: true},
-		{Name: "exclusive, two writes in flight", Module: "Lock", Set: short("MaxInFlight = 2")},
+		{Name: "exclusive, three clients", Set: short("Client = {a, b, c}")},
+		{Name: "no starvation, three clients", Set: three("WallClock = TRUE"), Live: true},
+		{Name: "exclusive, two writes in flight", Set: short("MaxInFlight = 2")},
 	}
 }
 
@@ -64,7 +64,7 @@ func broken() []model {
 	var all []model
 	add := func(breaks string, set []string, rules ...string) {
 		for _, rule := range rules {
-			all = append(all, model{Name: rule, Module: "Lock", Breaks: breaks, Live: breaks == starvation,
+			all = append(all, model{Name: rule, Breaks: breaks, Live: breaks == starvation,
 				Set: append(slices.Clone(set), fmt.Sprintf("Broken = %q", rule))})
 		}
 	}
@@ -82,7 +82,7 @@ func broken() []model {
 
 // replayed reports whether the model has a finite counterexample, which is replayed against
 // the lock's code.
-func (m *model) replayed() bool { return m.Module == "Lock" && m.Breaks != "" && !m.Live }
+func (m *model) replayed() bool { return m.Runs == 0 && m.Breaks != "" && !m.Live }
 
 func both(set ...string) []string {
 	return append(set, `Modes = {"exclusive", "shared"}`)
@@ -104,27 +104,19 @@ const (
 	noStep     = "TraceNext" // a write of a run is no step of the protocol
 )
 
-var assignment = regexp.MustCompile(`(?m)^  (\w+) = .*$`)
-
-// config returns the configuration for TLC, made from the module's own.
+// config returns the configuration for TLC, made from the text of Lock.cfg.
 func (m *model) config(own string) (string, error) {
 	head, constants, found := strings.Cut(own, "CONSTANTS\n")
 	if !found {
-		return "", fmt.Errorf("%s.cfg has no line CONSTANTS", m.Module)
+		return "", errors.New("there is no line CONSTANTS in Lock.cfg")
 	}
 	for _, set := range m.Set {
 		name, _, _ := strings.Cut(set, " ")
-		replaced := 0
-		constants = assignment.ReplaceAllStringFunc(constants, func(line string) string {
-			if !strings.HasPrefix(line, "  "+name+" ") {
-				return line
-			}
-			replaced++
-			return "  " + set
-		})
-		if replaced != 1 {
-			return "", fmt.Errorf("%s.cfg assigns %s %d times", m.Module, name, replaced)
+		assignment := regexp.MustCompile(`(?m)^  ` + name + ` = .*$`)
+		if n := len(assignment.FindAllString(constants, -1)); n != 1 {
+			return "", fmt.Errorf("%s is assigned %d times in Lock.cfg", name, n)
 		}
+		constants = assignment.ReplaceAllLiteralString(constants, "  "+set)
 	}
 	switch {
 	case m.Live:

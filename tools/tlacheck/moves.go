@@ -47,13 +47,10 @@ func owners(entries []entry) string {
 
 // formatMoves returns moves as one line for people.
 func formatMoves(moves []move) string {
-	var all []string
-	for _, m := range moves {
-		text := strings.TrimSpace(m.Client + " " + m.What)
+	return list(moves, func(m move) string {
 		if m.What == "write" {
-			text += fmt.Sprintf(" (%s)", strings.TrimSuffix(m.Holders+"; "+m.Queue, "; "))
+			return fmt.Sprintf("%s write (%s)", m.Client, strings.TrimSuffix(m.Holders+"; "+m.Queue, "; "))
 		}
-		all = append(all, text)
-	}
-	return strings.Join(all, ", ")
+		return strings.TrimSpace(m.Client + " " + m.What)
+	})
 }

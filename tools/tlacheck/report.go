@@ -8,11 +8,11 @@ import (
 // conclusion describes the result in a few words.
 func (r *result) conclusion() string {
 	switch {
-	case r.Broken == "" && r.Must == "":
+	case r.Broken == "" && r.Breaks == "":
 		return "holds"
 	case r.Broken == "":
 		return "NOT NOTICED"
-	case r.Broken != r.Must:
+	case r.Broken != r.Breaks:
 		return "BREAKS " + r.Broken
 	}
 	return "breaks " + r.Broken
@@ -26,7 +26,7 @@ func markdown(results []*result) string {
 		"listed are as in `Lock.cfg`. Depth is the number of steps to the furthest state.\n\n" +
 		"| model | constants | distinct states | depth | conclusion |\n| --- | --- | --: | --: | --- |\n")
 	for _, r := range results {
-		if r.Must == "" && r.Runs == 0 {
+		if r.Breaks == "" && r.Runs == 0 {
 			fmt.Fprintf(&b, "| %s | %s | %d | %d | %s |\n", r.Name, constants(r), r.States, r.Depth, r.conclusion())
 		}
 	}
@@ -35,14 +35,14 @@ func markdown(results []*result) string {
 		"A write names who sent it, and the holders and the queue after it. A tick is half a lease.\n\n" +
 		"| rule | steps | conclusion | replayed |\n| --- | --: | --- | --- |\n")
 	for _, r := range results {
-		if r.Must != "" && r.Runs == 0 {
+		if r.Breaks != "" && r.Runs == 0 {
 			fmt.Fprintf(&b, "| %s | %d | %s | %s |\n", r.Name, r.Steps, r.conclusion(), formatMoves(r.Replayed))
 		}
 	}
 	runs, writes, refused := 0, 0, 0
 	for _, r := range results {
-		if r.Runs > 0 && r.Must == "" {
-			runs, writes = runs+r.Runs, writes+r.Writes
+		if r.Runs > 0 && r.Breaks == "" {
+			runs, writes = runs+int(r.Runs), writes+r.Writes
 			if r.Broken != "" {
 				refused++
 			}
@@ -55,7 +55,7 @@ func markdown(results []*result) string {
 		b.WriteString("All are\nbehaviors of it, including the order of the queue.\n")
 	}
 	for _, r := range results {
-		if r.Runs > 0 && r.Must != "" {
+		if r.Runs > 0 && r.Breaks != "" {
 			verdict := "Rejected, as expected"
 			if !r.asExpected() {
 				verdict = "**" + r.conclusion() + "**"
@@ -67,8 +67,8 @@ func markdown(results []*result) string {
 }
 
 func constants(r *result) string {
-	if len(r.Constants) == 0 {
-		return "as in " + r.Module + ".cfg"
+	if len(r.Set) == 0 {
+		return "as in Lock.cfg"
 	}
-	return "`" + strings.Join(r.Constants, "`, `") + "`"
+	return "`" + strings.Join(r.Set, "`, `") + "`"
 }

@@ -46,7 +46,7 @@ func TestModelConfig(t *testing.T) {
 		if m.Runs > 0 {
 			continue
 		}
-		own, err := os.ReadFile(filepath.Join(dir, m.Module+".cfg"))
+		own, err := os.ReadFile(filepath.Join(dir, "Lock.cfg"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestModelConfig(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", m.Name, err)
 		}
-		module, err := os.ReadFile(filepath.Join(dir, m.Module+".tla"))
+		module, err := os.ReadFile(filepath.Join(dir, "Lock.tla"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,10 +64,10 @@ func TestModelConfig(t *testing.T) {
 			}
 		}
 		if m.Breaks != "" && !strings.Contains(string(module), `"`+m.Name+`"`) {
-			t.Errorf("%s.tla does not know the rule %s", m.Module, m.Name)
+			t.Errorf("Lock.tla does not know the rule %s", m.Name)
 		}
 	}
-	m := model{Module: "Lock", Set: []string{"Other = 1"}}
+	m := model{Set: []string{"Other = 1"}}
 	if _, err := m.config("CONSTANTS\n  TTL = 1\n"); err == nil {
 		t.Error("a constant that does not exist was set")
 	}
@@ -168,7 +168,7 @@ func TestConfirmRequiresMatchingRule(t *testing.T) {
 		t.Fatalf("%s, want %s", got, want)
 	}
 	for rule, shows := range map[string]bool{"early-takeover": true, "beat-ignored": false, "token-not-raised": false} {
-		if err := confirm(&result{Name: rule, Broken: "MutualExclusion", Replayed: moves}); (err == nil) != shows {
+		if err := confirm(&result{model: model{Name: rule}, Broken: "MutualExclusion", Replayed: moves}); (err == nil) != shows {
 			t.Errorf("%s: %v", rule, err)
 		}
 	}

@@ -14,19 +14,14 @@ import (
 
 // A result is TLC's conclusion about a model.
 type result struct {
-	Name      string
-	Module    string
-	Constants []string
+	model
 	// Broken is the property that does not hold, or empty. If it is set, Steps is the
 	// length of the shortest counterexample.
 	Broken string
-	Must   string
 	Steps  int
 	// Replayed are those steps as they were made to happen to the lock's code, where they broke the same property.
 	Replayed []move
-	// Runs is how many simulated runs were compared with the module, and Writes how many writes they
-	// had.
-	Runs   int
+	// Writes is how many writes the simulated runs had.
 	Writes int
 	// States are the distinct ones that were found; Depth is how many steps the furthest of them
 	// takes.
@@ -34,7 +29,7 @@ type result struct {
 	Depth  int
 }
 
-func (r *result) asExpected() bool { return r.Broken == r.Must }
+func (r *result) asExpected() bool { return r.Broken == r.Breaks }
 
 var (
 	violated = regexp.MustCompile(`(?m)^Error: (?:Invariant|Action property) (\w+) is violated`)
@@ -51,7 +46,7 @@ func (t *checker) check(ctx context.Context, m model) (*result, error) {
 	if m.Runs > 0 {
 		return t.compare(ctx, m)
 	}
-	own, err := os.ReadFile(filepath.Join(t.dir, m.Module+".cfg"))
+	own, err := os.ReadFile(filepath.Join(t.dir, "Lock.cfg"))
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +54,7 @@ func (t *checker) check(ctx context.Context, m model) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	module := m.Module
+	module := "Lock"
 	if m.replayed() {
 		module = "Told"
 	}
@@ -105,7 +100,7 @@ func (t *checker) tlc(ctx context.Context, m model, module, config string, flags
 
 // parse reads what TLC printed. It reports false if that is no conclusion.
 func parse(m model, out string) (*result, bool) {
-	r := &result{Name: m.Name, Module: m.Module, Constants: m.Set, Must: m.Breaks}
+	r := &result{model: m}
 	if found := violated.FindStringSubmatch(out); found != nil {
 		r.Broken = found[1]
 	} else if strings.Contains(out, temporal) {

@@ -10,27 +10,21 @@ import (
 
 // compare reports whether simulated runs are behaviors of docs/spec/Lock.tla.
 func (t *checker) compare(ctx context.Context, m model) (*result, error) {
-	var b strings.Builder
+	var runs []string
 	writes := 0
-	b.WriteString("---- MODULE Checked ----\nEXTENDS Trace\nRuns == <<\n")
 	for i := range m.Runs {
 		run, err := simulate(m.First+i, m.Rule)
 		if err != nil {
 			return nil, err
 		}
-		b.WriteString(comma(int(i)) + "<<")
-		for j, x := range run {
-			b.WriteString(comma(j))
-			x.tla(&b)
-			b.WriteByte('\n')
-		}
-		b.WriteString(">>\n")
+		runs = append(runs, "<<"+list(run, write.tla)+">>\n")
 		writes += len(run)
 	}
-	b.WriteString(">>\nFirst == TraceInit(Runs)\nThen == TraceNext(Runs)\nLeasesAgree == ValidInSpec(Runs)\n====\n")
-	r, err := t.tlc(ctx, m, b.String(), traceConfig)
+	module := "---- MODULE Checked ----\nEXTENDS Trace\nRuns == <<\n" + strings.Join(runs, ", ") +
+		">>\nFirst == TraceInit(Runs)\nThen == TraceNext(Runs)\nLeasesAgree == ValidInSpec(Runs)\n====\n"
+	r, err := t.tlc(ctx, m, module, traceConfig)
 	if err == nil {
-		r.Runs, r.Writes = int(m.Runs), writes
+		r.Writes = writes
 	}
 	return r, err
 }
@@ -52,31 +46,24 @@ CONSTANTS
   Broken = "none"
 `, runTTL.Microseconds(), runTTL.Microseconds()/100)
 
-// tla writes x as a record of TLA+. Times are in microseconds: TLC's numbers have 32 bits.
-func (x *write) tla(b *strings.Builder) {
-	fmt.Fprintf(b, `[client |-> %d, serial |-> %d, wants |-> %q, sent |-> %d, at |-> %d, token |-> %d, mode |-> %q, holders |-> {`,
-		x.client, x.serial, cmp.Or(x.wants, "none"), x.sent.Microseconds(), x.at.Microseconds(), x.token, cmp.Or(x.mode, "none"))
-	for i, h := range x.holders {
-		b.WriteString(comma(i) + h.tla())
-	}
-	b.WriteString("}, queue |-> <<")
-	for i, q := range x.queue {
-		b.WriteString(comma(i) + q.tla())
-	}
-	b.WriteString(">>, valid |-> {")
-	for i, c := range x.valid {
-		b.WriteString(comma(i) + strconv.Itoa(c))
-	}
-	b.WriteString("}]")
+// tla returns x as a line with a record of TLA+. Times are in microseconds: TLC's numbers have 32 bits.
+func (x write) tla() string {
+	const record = "[client |-> %d, serial |-> %d, wants |-> %q, sent |-> %d, at |-> %d, token |-> %d, " +
+		"mode |-> %q, holders |-> {%s}, queue |-> <<%s>>, valid |-> {%s}]\n"
+	return fmt.Sprintf(record,
+		x.client, x.serial, cmp.Or(x.wants, "none"), x.sent.Microseconds(), x.at.Microseconds(), x.token,
+		cmp.Or(x.mode, "none"), list(x.holders, logged.tla), list(x.queue, logged.tla), list(x.valid, strconv.Itoa))
 }
 
 func (e logged) tla() string {
 	return fmt.Sprintf("<<<<%d, %d>>, %q, %s>>", e.client, e.serial, e.mode, strings.ToUpper(strconv.FormatBool(e.fresh)))
 }
 
-func comma(i int) string {
-	if i == 0 {
-		return ""
+// list formats each element, and separates them by commas.
+func list[E any](elements []E, format func(E) string) string {
+	var all []string
+	for _, e := range elements {
+		all = append(all, format(e))
 	}
-	return ", "
+	return strings.Join(all, ", ")
 }
