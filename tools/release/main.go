@@ -13,11 +13,11 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 )
 
 func main() {
@@ -38,23 +38,15 @@ func run(ctx context.Context, args []string) error {
 	if _, err := os.Stat(filepath.Join(root, "go.work")); err != nil {
 		return fmt.Errorf("run this from the root of the repository: %w", err)
 	}
-	switch {
-	case len(args) > 0 && args[0] == "tidy":
-		flags := flag.NewFlagSet("tidy", flag.ContinueOnError)
-		diff := flags.Bool("diff", false, "report what would change")
-		if err := flags.Parse(args[1:]); err != nil {
-			return err
-		}
-		return tidyAll(ctx, root, *diff)
+	switch command := strings.Join(args, " "); {
+	case command == "tidy":
+		return tidyAll(ctx, root, false)
+	case command == "tidy -diff":
+		return tidyAll(ctx, root, true)
 	case len(args) == 2 && args[0] == "version":
 		return setVersion(root, args[1])
-	case len(args) > 0 && args[0] == "rehearse":
-		flags := flag.NewFlagSet("rehearse", flag.ContinueOnError)
-		version := flags.String("version", "v0.1.0", "the version to release")
-		if err := flags.Parse(args[1:]); err != nil {
-			return err
-		}
-		return rehearse(ctx, root, *version)
+	case command == "rehearse":
+		return rehearse(ctx, root)
 	}
 	return errors.New("usage: release tidy [-diff] | version VERSION | rehearse")
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/mod/modfile"
@@ -20,6 +21,7 @@ const rootModule = "github.com/lockproof/lockproof"
 type module struct {
 	path string
 	dir  string // from the root, with slashes; "." is the root itself
+	mod  *modfile.File
 }
 
 // tag returns the git tag for a release of m.
@@ -48,29 +50,20 @@ func modules(root string) ([]module, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, module{mod.Module.Mod.Path, dir})
+		all = append(all, module{mod.Module.Mod.Path, dir, mod})
 	}
-	return sortByRequirements(root, all)
+	return sortByRequirements(all)
 }
 
 // sortByRequirements sorts modules so that none comes before one that it requires.
-func sortByRequirements(root string, all []module) ([]module, error) {
+func sortByRequirements(all []module) ([]module, error) {
 	var ordered []module
 	done := map[string]bool{}
+	missing := func(r *modfile.Require) bool { return isOurs(r.Mod.Path) && !done[r.Mod.Path] }
 	for len(ordered) < len(all) {
 		before := len(ordered)
 		for _, m := range all {
-			mod, err := readMod(filepath.Join(root, m.dir))
-			if err != nil {
-				return nil, err
-			}
-			ready := !done[m.path]
-			for _, r := range mod.Require {
-				if isOurs(r.Mod.Path) && !done[r.Mod.Path] {
-					ready = false
-				}
-			}
-			if ready {
+			if !done[m.path] && !slices.ContainsFunc(m.mod.Require, missing) {
 				ordered, done[m.path] = append(ordered, m), true
 			}
 		}
@@ -108,18 +101,14 @@ func setVersion(root, version string) error {
 		return err
 	}
 	for _, m := range all {
-		mod, err := readMod(filepath.Join(root, m.dir))
-		if err != nil {
-			return err
-		}
-		for _, r := range mod.Require {
+		for _, r := range m.mod.Require {
 			if isOurs(r.Mod.Path) {
-				if err := mod.AddRequire(r.Mod.Path, version); err != nil {
+				if err := m.mod.AddRequire(r.Mod.Path, version); err != nil {
 					return err
 				}
 			}
 		}
-		if err := writeMod(mod); err != nil {
+		if err := writeMod(m.mod); err != nil {
 			return err
 		}
 	}

@@ -46,55 +46,48 @@ func newProxy(ctx context.Context, dir string) (*proxy, error) {
 }
 
 // publish adds the module in source to the proxy.
-func (p *proxy) publish(m module, source, version string) error {
+func (p *proxy) publish(m module, source string) error {
 	dir := filepath.Join(p.dir, filepath.FromSlash(m.path), "@v")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	info, err := json.Marshal(struct {
-		Version string
-		Time    time.Time
-	}{version, time.Now().UTC().Truncate(time.Second)})
-	if err != nil {
-		return err
-	}
+	info := fmt.Appendf(nil, `{"Version":%q,"Time":%q}`, rehearsed, time.Now().UTC().Format(time.RFC3339))
 	mod, err := os.ReadFile(filepath.Join(source, "go.mod"))
 	if err != nil {
 		return err
 	}
-	for name, text := range map[string][]byte{version + ".info": info, version + ".mod": mod, "list": []byte(version + "\n")} {
+	files := map[string][]byte{rehearsed + ".info": info, rehearsed + ".mod": mod, "list": []byte(rehearsed + "\n")}
+	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o644); err != nil {
 			return err
 		}
 	}
-	out, err := os.Create(filepath.Join(dir, version+".zip"))
+	out, err := os.Create(filepath.Join(dir, rehearsed+".zip"))
 	if err != nil {
 		return err
 	}
-	err = zip.CreateFromDir(out, modpath.Version{Path: m.path, Version: version}, source)
+	err = zip.CreateFromDir(out, modpath.Version{Path: m.path, Version: rehearsed}, source)
 	return errors.Join(err, out.Close())
 }
 
-// evict removes a version of our modules from the module cache, so that a rehearsal is not
+// evict removes the rehearsed version of our modules from the module cache, so that it is not
 // mistaken for the real release.
-func (p *proxy) evict(all []module, version string) error {
+func (p *proxy) evict(all []module) error {
 	var errs []error
 	for _, m := range all {
 		path, err := modpath.EscapePath(m.path)
 		if err != nil {
 			return err
 		}
-		errs = append(errs, os.RemoveAll(filepath.Join(p.cache, filepath.FromSlash(path)+"@"+version)))
+		errs = append(errs, os.RemoveAll(filepath.Join(p.cache, filepath.FromSlash(path)+"@"+rehearsed)))
 		downloaded := filepath.Join(p.cache, "cache", "download", filepath.FromSlash(path), "@v")
-		names, err := filepath.Glob(filepath.Join(downloaded, version+".*"))
+		names, err := filepath.Glob(filepath.Join(downloaded, rehearsed+".*"))
 		errs = append(errs, err)
 		for _, name := range names {
 			errs = append(errs, os.Remove(name))
 		}
 		// The cached version list is stale too.
-		if err := os.Remove(filepath.Join(downloaded, "list")); err != nil && !errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, err)
-		}
+		errs = append(errs, os.RemoveAll(filepath.Join(downloaded, "list")))
 	}
 	return errors.Join(errs...)
 }

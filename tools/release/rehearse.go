@@ -9,12 +9,15 @@ import (
 	"time"
 )
 
+// rehearsed is the version that the rehearsal releases.
+const rehearsed = "v0.1.0"
+
 // rehearse releases the tree to a local proxy, following CONTRIBUTING.md, and then uses
 // the release as an outside module would.
 //
 //	copy of the tree ─► one version everywhere ─► root zipped ─► backends built, zipped ─► cmd tidied, built, zipped
 //	                                                                          outside: go get, go build, go install
-func rehearse(ctx context.Context, root, version string) (err error) {
+func rehearse(ctx context.Context, root string) (err error) {
 	temp, err := os.MkdirTemp("", "lockproof-release-")
 	if err != nil {
 		return err
@@ -37,19 +40,19 @@ func rehearse(ctx context.Context, root, version string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := p.evict(all, version); err != nil {
+	if err := p.evict(all); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, p.evict(all, version)) }()
-	if err := release(ctx, p, tree, all, version); err != nil {
+	defer func() { err = errors.Join(err, p.evict(all)) }()
+	if err := release(ctx, p, tree, all); err != nil {
 		return err
 	}
-	return useAll(ctx, p, outside, version)
+	return useAll(ctx, p, outside)
 }
 
 // release publishes all modules of the tree.
-func release(ctx context.Context, p *proxy, tree string, all []module, version string) error {
-	if err := setVersion(tree, version); err != nil {
+func release(ctx context.Context, p *proxy, tree string, all []module) error {
+	if err := setVersion(tree, rehearsed); err != nil {
 		return err
 	}
 	for _, m := range all {
@@ -69,10 +72,10 @@ func release(ctx context.Context, p *proxy, tree string, all []module, version s
 		if err := restore(); err != nil {
 			return err
 		}
-		if err := p.publish(m, dir, version); err != nil {
+		if err := p.publish(m, dir); err != nil {
 			return fmt.Errorf("pack %s: %w", m.dir, err)
 		}
-		fmt.Printf("released  %-28s tag %-32s %s\n", m.dir, m.tag(version), time.Since(start).Round(100*time.Millisecond))
+		fmt.Printf("released  %-28s tag %-32s %s\n", m.dir, m.tag(rehearsed), time.Since(start).Round(100*time.Millisecond))
 	}
 	return nil
 }
@@ -88,7 +91,7 @@ func withoutReplacements(dir string) (restore func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := dropReplacements(mod, nil, module{}); err != nil {
+	if err := dropReplacements(mod); err != nil {
 		return nil, err
 	}
 	name := mod.Syntax.Name

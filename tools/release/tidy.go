@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/mod/modfile"
@@ -47,19 +48,12 @@ func tidy(ctx context.Context, root string, m module, all []module, diff bool) (
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	mod, err := readMod(dir)
-	if err != nil {
+	replacesRoot := slices.ContainsFunc(m.mod.Replace, func(r *modfile.Replace) bool { return r.Old.Path == rootModule })
+	if err := replaceOurs(m.mod, root, all); err != nil {
 		return nil, err
 	}
-	kept := map[string]bool{}
-	for _, r := range mod.Replace {
-		kept[r.Old.Path] = true
-	}
-	if err := replaceOurs(mod, root, all); err != nil {
-		return nil, err
-	}
-	mod.Syntax.Name = filepath.Join(temp, "go.mod")
-	if err := writeMod(mod); err != nil {
+	m.mod.Syntax.Name = filepath.Join(temp, "go.mod")
+	if err := writeMod(m.mod); err != nil {
 		return nil, err
 	}
 	if sum, err := os.ReadFile(filepath.Join(dir, "go.sum")); err == nil {
@@ -67,15 +61,21 @@ func tidy(ctx context.Context, root string, m module, all []module, diff bool) (
 			return nil, err
 		}
 	}
-	if _, err := runGo(ctx, dir, []string{"GOWORK=off", "GOFLAGS=-mod=mod"}, "mod", "tidy", "-modfile="+mod.Syntax.Name); err != nil {
+	if _, err := runGo(ctx, dir, []string{"GOWORK=off", "GOFLAGS=-mod=mod"}, "mod", "tidy", "-modfile="+m.mod.Syntax.Name); err != nil {
 		return nil, err
 	}
-	mod, err = readMod(temp)
+	mod, err := readMod(temp)
 	if err != nil {
 		return nil, err
 	}
-	if err := dropReplacements(mod, kept, m); err != nil {
+	if err := dropReplacements(mod); err != nil {
 		return nil, err
+	}
+	if replacesRoot { // a module keeps its own directive for the root
+		up := strings.Repeat("../", strings.Count(m.dir, "/")) + ".."
+		if err := mod.AddReplace(rootModule, "", up, ""); err != nil {
+			return nil, err
+		}
 	}
 	if err := writeMod(mod); err != nil {
 		return nil, err
@@ -96,16 +96,12 @@ func replaceOurs(mod *modfile.File, root string, all []module) error {
 	return nil
 }
 
-// dropReplacements undoes replaceOurs, but keeps a module's own directive for the root.
-func dropReplacements(mod *modfile.File, kept map[string]bool, m module) error {
-	for _, r := range append([]*modfile.Replace(nil), mod.Replace...) {
+// dropReplacements removes all replace directives.
+func dropReplacements(mod *modfile.File) error {
+	for _, r := range slices.Clone(mod.Replace) {
 		if err := mod.DropReplace(r.Old.Path, r.Old.Version); err != nil {
 			return err
 		}
-	}
-	if kept[rootModule] {
-		up := strings.Repeat("../", strings.Count(m.dir, "/")+1)
-		return mod.AddReplace(rootModule, "", strings.TrimSuffix(up, "/"), "")
 	}
 	return nil
 }

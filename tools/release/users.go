@@ -131,16 +131,16 @@ func TestOwnLock(t *testing.T) {
 `
 
 // useAll builds and tests each user in a new module, then installs the commands.
-func useAll(ctx context.Context, p *proxy, dir, version string) error {
+func useAll(ctx context.Context, p *proxy, dir string) error {
 	for _, u := range users {
-		if err := u.use(ctx, p, filepath.Join(dir, strings.ReplaceAll(u.imports, "/", "-")), version); err != nil {
+		if err := u.use(ctx, p, filepath.Join(dir, strings.ReplaceAll(u.imports, "/", "-"))); err != nil {
 			return fmt.Errorf("outside, with %s: %w", u.imports, err)
 		}
 	}
-	return install(ctx, p, dir, version)
+	return install(ctx, p, dir)
 }
 
-func (u user) use(ctx context.Context, p *proxy, dir, version string) error {
+func (u user) use(ctx context.Context, p *proxy, dir string) error {
 	start := time.Now()
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
@@ -148,7 +148,7 @@ func (u user) use(ctx context.Context, p *proxy, dir, version string) error {
 	if _, err := runGo(ctx, dir, p.env, "mod", "init", "example.com/outside"); err != nil {
 		return err
 	}
-	if _, err := runGo(ctx, dir, p.env, "get", rootModule+"/"+u.imports+"@"+version); err != nil {
+	if _, err := runGo(ctx, dir, p.env, "get", rootModule+"/"+u.imports+"@"+rehearsed); err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, u.file), []byte(u.text), 0o644); err != nil {
@@ -186,20 +186,20 @@ func (u user) checkSum(name string) (lines int, err error) {
 }
 
 // install installs the commands and runs them.
-func install(ctx context.Context, p *proxy, dir, version string) error {
+func install(ctx context.Context, p *proxy, dir string) error {
 	start := time.Now()
 	bin := filepath.Join(dir, "bin")
 	env := append(slices.Clone(p.env), "GOBIN="+bin)
 	for _, name := range []string{"locksim", "lockbench", "lockproof-full", "lockrun"} {
-		if _, err := runGo(ctx, dir, env, "install", rootModule+"/cmd/"+name+"@"+version); err != nil {
+		if _, err := runGo(ctx, dir, env, "install", rootModule+"/cmd/"+name+"@"+rehearsed); err != nil {
 			return err
 		}
 		out, err := runIn(ctx, dir, nil, filepath.Join(bin, name), "--version")
 		if err != nil {
 			return err
 		}
-		if !strings.Contains(out, version) {
-			return fmt.Errorf("%s --version says %q, and not %s", name, out, version)
+		if !strings.Contains(out, rehearsed) {
+			return fmt.Errorf("%s --version says %q, and not %s", name, out, rehearsed)
 		}
 	}
 	if _, err := runIn(ctx, dir, nil, filepath.Join(bin, "locksim"), "run", "--backend", "sim", "--seeds", "100"); err != nil {
