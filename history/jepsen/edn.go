@@ -2,9 +2,8 @@ package jepsen
 
 import (
 	"bytes"
-	"errors"
+	"cmp"
 	"fmt"
-	"io"
 	"regexp"
 	"strconv"
 	"strings"
@@ -12,16 +11,16 @@ import (
 
 // parseEDN calls add for each operation of a history in EDN.
 func parseEDN(text []byte, add func(object) error) error {
-	r := &reader{in: bytes.NewReader(text), line: 1}
+	r := &reader{rest: text, line: 1}
 	for {
+		if err := r.skip(0); err != nil || len(r.rest) == 0 {
+			return err
+		}
 		v, err := r.value(0)
-		if errors.Is(err, errEnd) {
-			return nil
-		}
-		if err == nil {
-			err = r.operations(v, add)
-		}
 		if err != nil {
+			return err
+		}
+		if err := r.operations(v, add); err != nil {
 			return err
 		}
 	}
@@ -46,19 +45,13 @@ func (r *reader) operations(v any, add func(object) error) error {
 // maxDepth limits the nesting of values.
 const maxDepth = 100
 
-// errEnd is returned at the end of the input, between values.
-var errEnd = errors.New("end of file")
-
-// closer is a closing bracket found in place of a value.
-type closer byte
-
 // reader parses a sequence of EDN values. See https://github.com/edn-format/edn.
 //
 // A value is nil, a bool, an int64, a float64, a string (also for keywords and symbols), a []any
 // (for lists, vectors and sets) or an object. Tags are ignored.
 type reader struct {
-	in   *bytes.Reader
-	line int // of the next character, from 1
+	rest []byte // not yet read
+	line int    // of the next character, from 1
 }
 
 // errorf returns an error that includes the current line.
@@ -66,127 +59,113 @@ func (r *reader) errorf(format string, args ...any) error {
 	return fmt.Errorf("line %d: "+format, append([]any{r.line}, args...)...)
 }
 
-func (r *reader) next() (byte, error) {
-	c, err := r.in.ReadByte()
-	if c == '\n' && err == nil {
-		r.line++
-	}
-	return c, err
+// take reads the next n bytes.
+func (r *reader) take(n int) []byte {
+	b := r.rest[:n]
+	r.rest = r.rest[n:]
+	r.line += bytes.Count(b, []byte("\n"))
+	return b
 }
 
-func (r *reader) unread(c byte) {
-	if c == '\n' {
-		r.line--
+// takeUntil reads up to the first character for which end is true, or to the end of the input.
+func (r *reader) takeUntil(end func(rune) bool) []byte {
+	n := bytes.IndexFunc(r.rest, end)
+	if n < 0 {
+		n = len(r.rest)
 	}
-	_ = r.in.UnreadByte() // a byte was read just now
+	return r.take(n)
 }
 
-// value returns the next value, or errEnd if there is none.
-func (r *reader) value(depth int) (any, error) {
-	v, err := r.valueOrCloser(depth)
-	if b, ok := v.(closer); ok && err == nil {
-		return nil, r.errorf("unexpected %q", string(b))
+// accept reads prefix, if the rest begins with it.
+func (r *reader) accept(prefix string) bool {
+	found := bytes.HasPrefix(r.rest, []byte(prefix))
+	if found {
+		r.take(len(prefix))
 	}
-	return v, err
+	return found
 }
 
-func (r *reader) valueOrCloser(depth int) (any, error) {
+// skip skips space, comments and discarded values. Every value is preceded by a call.
+func (r *reader) skip(depth int) error {
 	if depth > maxDepth {
-		return nil, r.errorf("nested more than %d levels deep", maxDepth)
+		return r.errorf("nested more than %d levels deep", maxDepth)
 	}
-	c, err := r.skip()
-	if err != nil {
-		return nil, err
-	}
-	switch c {
-	case '{':
-		return r.object(depth + 1)
-	case '[':
-		return r.list(']', depth+1)
-	case '(':
-		return r.list(')', depth+1)
-	case ']', ')', '}':
-		return closer(c), nil
-	case '"':
-		return r.str()
-	case '#':
-		return r.dispatch(depth)
-	case '\\':
-		word, err := r.word()
-		return word, err
-	}
-	r.unread(c)
-	word, err := r.word()
-	if err != nil {
-		return nil, err
-	}
-	return r.atom(word)
-}
-
-// skip returns the first character that is neither space nor comment.
-func (r *reader) skip() (byte, error) {
 	for {
-		c, err := r.next()
+		r.takeUntil(func(c rune) bool { return c != ',' && c > ' ' })
 		switch {
-		case errors.Is(err, io.EOF):
-			return 0, errEnd
-		case err != nil:
-			return 0, err
-		case c == ';':
-			for c != '\n' && err == nil {
-				c, err = r.next()
+		case r.accept(";"):
+			r.takeUntil(func(c rune) bool { return c == '\n' })
+		case r.accept("#_"):
+			if _, err := r.value(depth + 1); err != nil {
+				return err
 			}
-		case c != ',' && c > ' ':
-			return c, nil
+		default:
+			return nil
 		}
 	}
 }
 
-// dispatch reads what follows a #: a set, a discarded value or a tag.
-func (r *reader) dispatch(depth int) (any, error) {
-	c, err := r.next()
-	switch {
-	case err != nil:
-		return nil, r.errorf("unexpected end of file after #")
-	case c == '{':
-		return r.list('}', depth+1)
-	case c == '_':
-		if _, err := r.required(depth + 1); err != nil {
-			return nil, err
-		}
-		return r.valueOrCloser(depth + 1)
-	case c == '#': // ##Inf, ##NaN
-		return r.required(depth + 1)
+// value returns the next value.
+func (r *reader) value(depth int) (any, error) {
+	if err := r.skip(depth); err != nil {
+		return nil, err
 	}
-	r.unread(c)
+	switch {
+	case len(r.rest) == 0:
+		return nil, r.errorf("unexpected end of file in a value")
+	case closes(r.rest[0]):
+		return nil, r.errorf("unexpected %q", r.rest[:1])
+	case r.accept("{"):
+		return r.object(depth + 1)
+	case r.accept("["):
+		return r.list("]", depth+1)
+	case r.accept("("):
+		return r.list(")", depth+1)
+	case r.accept("#{"):
+		return r.list("}", depth+1)
+	case r.accept("##"): // ##Inf, ##NaN
+		return r.value(depth + 1)
+	case r.accept("#"):
+		return r.tagged(depth + 1)
+	case r.accept(`"`):
+		return r.str()
+	case r.accept(`\`):
+		return r.word()
+	}
+	return r.atom()
+}
+
+// closes reports whether c is a closing bracket.
+func closes(c byte) bool { return c == ']' || c == ')' || c == '}' }
+
+// tagged reads a tag, and returns the value after it.
+func (r *reader) tagged(depth int) (any, error) {
+	if len(r.rest) == 0 {
+		return nil, r.errorf("unexpected end of file after #")
+	}
 	if _, err := r.word(); err != nil {
 		return nil, err
 	}
-	return r.required(depth + 1)
+	return r.value(depth)
 }
 
-// required is like value, but the end of the input is an error.
-func (r *reader) required(depth int) (any, error) {
-	v, err := r.value(depth)
-	if errors.Is(err, errEnd) {
-		return nil, r.errorf("unexpected end of file in a value")
-	}
-	return v, err
-}
-
-func (r *reader) list(end byte, depth int) ([]any, error) {
+func (r *reader) list(end string, depth int) ([]any, error) {
 	l := []any{}
 	for {
-		v, err := r.valueOrCloser(depth)
-		switch b, closes := v.(closer); {
-		case errors.Is(err, errEnd):
-			return nil, r.errorf("unexpected end of file before %q", string(end))
-		case err != nil:
+		if err := r.skip(depth); err != nil {
 			return nil, err
-		case closes && byte(b) == end:
+		}
+		switch {
+		case len(r.rest) == 0:
+			return nil, r.errorf("unexpected end of file before %q", end)
+		case r.accept(end):
 			return l, nil
-		case closes:
-			return nil, r.errorf("expected %q, found %q", string(end), string(b))
+		case closes(r.rest[0]):
+			return nil, r.errorf("expected %q, found %q", end, r.rest[:1])
+		}
+		v, err := r.value(depth)
+		if err != nil {
+			return nil, err
 		}
 		l = append(l, v)
 	}
@@ -194,7 +173,7 @@ func (r *reader) list(end byte, depth int) ([]any, error) {
 
 func (r *reader) object(depth int) (object, error) {
 	t := object{line: r.line, fields: map[string]any{}}
-	l, err := r.list('}', depth)
+	l, err := r.list("}", depth)
 	if err != nil {
 		return t, err
 	}
@@ -207,61 +186,43 @@ func (r *reader) object(depth int) (object, error) {
 	return t, nil
 }
 
+// escapes has the characters that stand for others after a backslash.
+var escapes = map[byte]byte{'n': '\n', 't': '\t', 'r': '\r'}
+
 func (r *reader) str() (string, error) {
 	var b strings.Builder
-	for {
-		c, err := r.next()
-		if err != nil {
-			return "", r.errorf("unexpected end of file in a string")
-		}
-		switch c {
-		case '"':
+	for len(r.rest) > 0 {
+		c := r.take(1)[0]
+		if c == '"' {
 			return b.String(), nil
-		case '\\':
-			if c, err = r.next(); err != nil {
-				return "", r.errorf("unexpected end of file in a string")
-			}
-			switch c {
-			case 'n':
-				c = '\n'
-			case 't':
-				c = '\t'
-			case 'r':
-				c = '\r'
-			}
+		}
+		if c == '\\' && len(r.rest) > 0 {
+			c = r.take(1)[0]
+			c = cmp.Or(escapes[c], c)
 		}
 		b.WriteByte(c)
 	}
+	return "", r.errorf("unexpected end of file in a string")
 }
 
 // word reads a number, keyword or symbol, up to the next delimiter.
 func (r *reader) word() (string, error) {
-	var b strings.Builder
-	for {
-		c, err := r.next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return "", err
-		}
-		if c <= ' ' || strings.IndexByte(`,;"()[]{}`, c) >= 0 {
-			r.unread(c)
-			break
-		}
-		b.WriteByte(c)
-	}
-	if b.Len() == 0 {
+	word := r.takeUntil(func(c rune) bool { return c <= ' ' || strings.ContainsRune(`,;"()[]{}`, c) })
+	if len(word) == 0 {
 		return "", r.errorf("unexpected character")
 	}
-	return b.String(), nil
+	return string(word), nil
 }
 
 // hexOrRatio matches numbers that Clojure prints although EDN lacks them, as in the
 // #object[Class 0x1f "text"] of an exception.
 var hexOrRatio = regexp.MustCompile(`^(0x[[:xdigit:]]+|\d+/\d+)$`)
 
-func (r *reader) atom(word string) (any, error) {
+func (r *reader) atom() (any, error) {
+	word, err := r.word()
+	if err != nil {
+		return nil, err
+	}
 	switch word {
 	case "nil":
 		return nil, nil
