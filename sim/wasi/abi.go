@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tetratelabs/wazero"
@@ -81,22 +82,22 @@ var systemCalls = []systemCall{
 	{"poll_oneoff", "iiii", (*Process).pollOneoff},
 	{"proc_exit", "i", (*Process).procExit},
 	{"fd_advise", "iIIi", (*Process).noop},
-	{"fd_close", "i", (*Process).fdClose},
-	{"fd_datasync", "i", (*Process).fdSync},
-	{"fd_sync", "i", (*Process).fdSync},
-	{"fd_fdstat_get", "ii", (*Process).fdStatGet},
-	{"fd_fdstat_set_flags", "ii", (*Process).fdStatSetFlags},
+	{"fd_close", "i", onDescriptor((*Process).fdClose)},
+	{"fd_datasync", "i", onDescriptor((*Process).fdSync)},
+	{"fd_sync", "i", onDescriptor((*Process).fdSync)},
+	{"fd_fdstat_get", "ii", onDescriptor((*Process).fdStatGet)},
+	{"fd_fdstat_set_flags", "ii", onDescriptor((*Process).fdStatSetFlags)},
 	{"fd_fdstat_set_rights", "iII", (*Process).noop},
-	{"fd_filestat_get", "ii", (*Process).fileStatGet},
-	{"fd_filestat_set_size", "iI", (*Process).fileStatSetSize},
+	{"fd_filestat_get", "ii", onDescriptor((*Process).fileStatGet)},
+	{"fd_filestat_set_size", "iI", onRegular((*Process).fileStatSetSize)},
 	{"fd_filestat_set_times", "iIIi", (*Process).noop},
-	{"fd_pread", "iiiIi", (*Process).fdPread},
-	{"fd_pwrite", "iiiIi", (*Process).fdPwrite},
-	{"fd_read", "iiii", (*Process).fdRead},
-	{"fd_write", "iiii", (*Process).fdWrite},
-	{"fd_seek", "iIii", (*Process).fdSeek},
-	{"fd_tell", "ii", (*Process).fdTell},
-	{"fd_readdir", "iiiIi", (*Process).fdReadDir},
+	{"fd_pread", "iiiIi", onRegular((*Process).fdPread)},
+	{"fd_pwrite", "iiiIi", onRegular((*Process).fdPwrite)},
+	{"fd_read", "iiii", onDescriptor((*Process).fdRead)},
+	{"fd_write", "iiii", onDescriptor((*Process).fdWrite)},
+	{"fd_seek", "iIii", onRegular((*Process).fdSeek)},
+	{"fd_tell", "ii", onRegular((*Process).fdTell)},
+	{"fd_readdir", "iiiIi", onDescriptor((*Process).fdReadDir)},
 	{"fd_prestat_get", "ii", (*Process).prestatGet},
 	{"fd_prestat_dir_name", "iii", (*Process).prestatDirName},
 	{"path_create_directory", "iii", (*Process).pathCreateDirectory},
@@ -109,8 +110,8 @@ var systemCalls = []systemCall{
 	{"path_rename", "iiiiii", (*Process).pathRename},
 	{"path_symlink", "iiiii", func(*Process, args) errno { return errUnsupported }},
 	{"path_unlink_file", "iii", (*Process).pathUnlinkFile},
-	{"sock_accept", "iii", (*Process).sockAccept},
-	{"sock_shutdown", "ii", (*Process).sockShutdown},
+	{"sock_accept", "iii", onDescriptor((*Process).sockAccept)},
+	{"sock_shutdown", "ii", onDescriptor((*Process).sockShutdown)},
 }
 
 // noop implements calls that have no effect here: advice, rights and file times.
@@ -121,7 +122,7 @@ func checkImports(m wazero.CompiledModule) error {
 	var missing []string
 	for _, f := range m.ImportedFunctions() {
 		from, name, _ := f.Import()
-		if _, found := findSystemCall(name); from != importModule || !found {
+		if from != importModule || !slices.ContainsFunc(systemCalls, func(c systemCall) bool { return c.name == name }) {
 			missing = append(missing, from+"."+name)
 		}
 	}
@@ -130,15 +131,6 @@ func checkImports(m wazero.CompiledModule) error {
 			strings.Join(missing, ", "))
 	}
 	return nil
-}
-
-func findSystemCall(name string) (systemCall, bool) {
-	for _, c := range systemCalls {
-		if c.name == name {
-			return c, true
-		}
-	}
-	return systemCall{}, false
 }
 
 type processKey struct{}

@@ -2,7 +2,6 @@ package wasi
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -27,17 +26,9 @@ const (
 	maxIterations = 1 << 28
 )
 
-// spinError reports that a program used up its budget without waiting, so that no virtual time
+// errSpins reports that a program used up its budget without waiting, so that no virtual time
 // passed.
-type spinError struct {
-	stack string
-}
-
-func (e *spinError) Error() string {
-	return fmt.Sprintf("is spinning without ever blocking, in\n%s", e.stack)
-}
-
-var errSpins = errors.New("out of system calls")
+var errSpins = errors.New("is spinning without ever blocking")
 
 // spend kills the program if it has made too many system calls.
 func (b *budget) spend() {

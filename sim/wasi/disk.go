@@ -206,10 +206,3 @@ func (n *inode) writeAt(b []byte, at int) errno {
 	copy(n.data[at:], b)
 	return 0
 }
-
-func (n *inode) readAt(b []byte, at int) int {
-	if at >= len(n.data) {
-		return 0
-	}
-	return copy(b, n.data[at:])
-}

@@ -5,114 +5,69 @@ import (
 	"io"
 )
 
-func (p *Process) fdRead(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
+// onDescriptor returns a system call whose first argument is an open descriptor.
+func onDescriptor(call func(*Process, *descriptor, args) errno) func(*Process, args) errno {
+	return func(p *Process, a args) errno {
+		d := p.descriptor(a.u32(0))
+		if d == nil {
+			return errBadFile
+		}
+		return call(p, d, a)
 	}
-	read := func(b []byte) (int, errno) { return p.transfer(d, b, d.file.read) }
-	if f, ok := d.file.(diskFile); ok {
-		if f.dir {
+}
+
+// onRegular returns a system call whose first argument is the descriptor of a regular file.
+func onRegular(call func(*Process, *diskFile, args) errno) func(*Process, args) errno {
+	return onDescriptor(func(p *Process, d *descriptor, a args) errno {
+		f, ok := d.file.(*diskFile)
+		switch {
+		case !ok:
+			return errSeekPipe
+		case f.dir:
 			return errIsDir
 		}
-		read = func(b []byte) (int, errno) {
-			n := f.readAt(b, d.offset)
-			d.offset += n
-			return n, 0
-		}
-	}
-	n, e := p.vectors(a.u32(1), a.u32(2), read)
+		return call(p, f, a)
+	})
+}
+
+func (p *Process) fdRead(d *descriptor, a args) errno {
+	n, e := p.vectors(a.u32(1), a.u32(2), p.blocking(d, d.file.read))
 	p.put32(a.u32(3), n)
 	return e
 }
 
-func (p *Process) fdWrite(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
-	write := func(b []byte) (int, errno) { return p.transfer(d, b, d.file.write) }
-	f, ok := d.file.(diskFile)
-	if !ok {
+func (p *Process) fdWrite(d *descriptor, a args) errno {
+	switch f, onDisk := d.file.(*diskFile); {
+	case !onDisk:
 		p.catchUp()
-	} else {
-		if f.dir {
-			return errIsDir
-		}
-		write = func(b []byte) (int, errno) {
-			if d.flags&flagAppend != 0 {
-				d.offset = len(f.data)
-			}
-			if e := f.writeAt(b, d.offset); e != 0 {
-				return 0, e
-			}
-			d.offset += len(b)
-			return len(b), 0
-		}
+	case d.flags&flagAppend != 0:
+		f.offset = len(f.data)
 	}
-	n, e := p.vectors(a.u32(1), a.u32(2), write)
+	n, e := p.vectors(a.u32(1), a.u32(2), p.blocking(d, d.file.write))
 	p.put32(a.u32(3), n)
 	return e
 }
 
-// onDisk returns the regular file behind a descriptor.
-func (p *Process) onDisk(n uint32) (*descriptor, diskFile, errno) {
-	d := p.descriptor(n)
-	if d == nil {
-		return nil, diskFile{}, errBadFile
-	}
-	f, ok := d.file.(diskFile)
-	switch {
-	case !ok:
-		return nil, f, errSeekPipe
-	case f.dir:
-		return nil, f, errIsDir
-	}
-	return d, f, 0
-}
-
-func (p *Process) fdPread(a args) errno {
-	_, f, e := p.onDisk(a.u32(0))
-	if e != 0 {
-		return e
-	}
-	at := int(a[3])
-	n, e := p.vectors(a.u32(1), a.u32(2), func(b []byte) (int, errno) {
-		n := f.readAt(b, at)
-		at += n
-		return n, 0
-	})
+func (p *Process) fdPread(f *diskFile, a args) errno {
+	at := &diskFile{inode: f.inode, offset: int(a[3])}
+	n, e := p.vectors(a.u32(1), a.u32(2), at.read)
 	p.put32(a.u32(4), n)
 	return e
 }
 
-func (p *Process) fdPwrite(a args) errno {
-	_, f, e := p.onDisk(a.u32(0))
-	if e != 0 {
-		return e
-	}
-	at := int(a[3])
-	n, e := p.vectors(a.u32(1), a.u32(2), func(b []byte) (int, errno) {
-		if e := f.writeAt(b, at); e != 0 {
-			return 0, e
-		}
-		at += len(b)
-		return len(b), 0
-	})
+func (p *Process) fdPwrite(f *diskFile, a args) errno {
+	at := &diskFile{inode: f.inode, offset: int(a[3])}
+	n, e := p.vectors(a.u32(1), a.u32(2), at.write)
 	p.put32(a.u32(4), n)
 	return e
 }
 
-func (p *Process) fdSeek(a args) errno {
-	d, f, e := p.onDisk(a.u32(0))
-	if e != 0 {
-		return e
-	}
+func (p *Process) fdSeek(f *diskFile, a args) errno {
 	to := int(int64(a[1]))
 	switch int(a.u32(2)) {
 	case io.SeekStart:
 	case io.SeekCurrent:
-		to += d.offset
+		to += f.offset
 	case io.SeekEnd:
 		to += len(f.data)
 	default:
@@ -121,35 +76,24 @@ func (p *Process) fdSeek(a args) errno {
 	if to < 0 {
 		return errInvalid
 	}
-	d.offset = to
+	f.offset = to
 	p.put64(a.u32(3), uint64(to))
 	return 0
 }
 
-func (p *Process) fdTell(a args) errno {
-	d, _, e := p.onDisk(a.u32(0))
-	if e == 0 {
-		p.put64(a.u32(1), uint64(d.offset))
-	}
-	return e
+func (p *Process) fdTell(f *diskFile, a args) errno {
+	p.put64(a.u32(1), uint64(f.offset))
+	return 0
 }
 
-func (p *Process) fdClose(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
+func (p *Process) fdClose(d *descriptor, a args) errno {
 	d.file.close()
 	p.files[a.u32(0)] = nil
 	return 0
 }
 
-func (p *Process) fdSync(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
-	f, ok := d.file.(diskFile)
+func (p *Process) fdSync(d *descriptor, _ args) errno {
+	f, ok := d.file.(*diskFile)
 	if !ok {
 		return errInvalid
 	}
@@ -157,11 +101,7 @@ func (p *Process) fdSync(a args) errno {
 	return 0
 }
 
-func (p *Process) fdStatGet(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
+func (p *Process) fdStatGet(d *descriptor, a args) errno {
 	b := p.bytes(a.u32(1), 24)
 	clear(b)
 	b[0] = d.file.kind()
@@ -172,22 +112,14 @@ func (p *Process) fdStatGet(a args) errno {
 	return 0
 }
 
-func (p *Process) fdStatSetFlags(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
+func (p *Process) fdStatSetFlags(d *descriptor, a args) errno {
 	d.flags = uint16(a.u32(1))
 	return 0
 }
 
-func (p *Process) fileStatGet(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
+func (p *Process) fileStatGet(d *descriptor, a args) errno {
 	n := &inode{}
-	if f, ok := d.file.(diskFile); ok {
+	if f, ok := d.file.(*diskFile); ok {
 		n = f.inode
 	}
 	p.putFileStat(a.u32(1), n, d.file.kind())
@@ -203,15 +135,11 @@ func (p *Process) putFileStat(at uint32, n *inode, kind byte) {
 	binary.LittleEndian.PutUint64(b[24:], 1) // links
 	binary.LittleEndian.PutUint64(b[32:], uint64(len(n.data)))
 	for _, time := range []int{40, 48, 56} {
-		binary.LittleEndian.PutUint64(b[time:], unix(n.changed))
+		binary.LittleEndian.PutUint64(b[time:], uint64(max(0, n.changed)))
 	}
 }
 
-func (p *Process) fileStatSetSize(a args) errno {
-	_, f, e := p.onDisk(a.u32(0))
-	if e != 0 {
-		return e
-	}
+func (p *Process) fileStatSetSize(f *diskFile, a args) errno {
 	if int64(a[1]) < 0 || a[1] > diskSize {
 		return errInvalid
 	}
@@ -220,12 +148,8 @@ func (p *Process) fileStatSetSize(a args) errno {
 
 // fdReadDir writes entries starting at the cookie. The last may be truncated, in which case the
 // program retries with a larger buffer.
-func (p *Process) fdReadDir(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
-	f, ok := d.file.(diskFile)
+func (p *Process) fdReadDir(d *descriptor, a args) errno {
+	f, ok := d.file.(*diskFile)
 	if !ok || !f.dir {
 		return errNotDir
 	}
@@ -247,7 +171,7 @@ func (p *Process) fdReadDir(a args) errno {
 		binary.LittleEndian.PutUint64(head[:], uint64(i)+1)
 		binary.LittleEndian.PutUint64(head[8:], n.number)
 		binary.LittleEndian.PutUint32(head[16:], uint32(len(d.names[i])))
-		head[20] = diskFile{n}.kind()
+		head[20] = n.kind()
 		used += copy(b[used:], head[:])
 		used += copy(b[used:], d.names[i])
 	}

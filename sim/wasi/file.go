@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/sim"
 )
@@ -30,10 +29,9 @@ const (
 
 // descriptor is an open file of a process.
 type descriptor struct {
-	file   file
-	flags  uint16
-	offset int      // offset in a regular file
-	names  []string // of a directory that is being read
+	file  file
+	flags uint16
+	names []string // of a directory that is being read
 }
 
 // Flags of a descriptor, as WASI numbers them.
@@ -42,16 +40,37 @@ const (
 	flagNonblock uint16 = 4
 )
 
-// diskFile is a file or directory of the disk.
-type diskFile struct{ *inode }
+// diskFile is an open file or directory of the disk.
+type diskFile struct {
+	*inode
+	offset int
+}
 
-func (f diskFile) read([]byte) (int, errno)  { return 0, errInvalid } // fdRead handles the offset
-func (f diskFile) write([]byte) (int, errno) { return 0, errInvalid }
-func (f diskFile) readable() bool            { return true }
-func (f diskFile) writable() bool            { return true }
-func (f diskFile) close()                    {}
-func (f diskFile) kind() byte {
+func (f *diskFile) read(b []byte) (int, errno) {
 	if f.dir {
+		return 0, errIsDir
+	}
+	n := copy(b, f.data[min(f.offset, len(f.data)):])
+	f.offset += n
+	return n, 0
+}
+
+func (f *diskFile) write(b []byte) (int, errno) {
+	if f.dir {
+		return 0, errIsDir
+	}
+	if e := f.writeAt(b, f.offset); e != 0 {
+		return 0, e
+	}
+	f.offset += len(b)
+	return len(b), 0
+}
+func (f *diskFile) readable() bool { return true }
+func (f *diskFile) writable() bool { return true }
+func (f *diskFile) close()         {}
+
+func (n *inode) kind() byte {
+	if n.dir {
 		return kindDirectory
 	}
 	return kindRegular
@@ -176,11 +195,7 @@ func (p *Process) connected(c *sim.Conn) socket {
 	return socket{c}
 }
 
-func (p *Process) sockAccept(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
+func (p *Process) sockAccept(d *descriptor, a args) errno {
 	listening, ok := d.file.(listenSocket)
 	if !ok {
 		return errNotSocket
@@ -197,11 +212,7 @@ func (p *Process) sockAccept(a args) errno {
 	}
 }
 
-func (p *Process) sockShutdown(a args) errno {
-	d := p.descriptor(a.u32(0))
-	if d == nil {
-		return errBadFile
-	}
+func (p *Process) sockShutdown(d *descriptor, a args) errno {
 	s, ok := d.file.(socket)
 	if !ok {
 		return errNotSocket
@@ -212,16 +223,15 @@ func (p *Process) sockShutdown(a args) errno {
 	return 0
 }
 
-// transfer calls do, retrying until it is ready if the descriptor is blocking.
-func (p *Process) transfer(d *descriptor, b []byte, do func([]byte) (int, errno)) (int, errno) {
-	for {
-		n, e := do(b)
-		if e != errAgain || d.flags&flagNonblock != 0 {
-			return n, e
+// blocking returns a function that calls do, and retries until it is ready if the descriptor is blocking.
+func (p *Process) blocking(d *descriptor, do func([]byte) (int, errno)) func([]byte) (int, errno) {
+	return func(b []byte) (int, errno) {
+		for {
+			n, e := do(b)
+			if e != errAgain || d.flags&flagNonblock != 0 {
+				return n, e
+			}
+			p.wait(-1)
 		}
-		p.wait(-1)
 	}
 }
-
-// unix converts a wall-clock reading to a file timestamp.
-func unix(t time.Duration) uint64 { return uint64(max(0, t)) }

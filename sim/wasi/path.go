@@ -8,7 +8,7 @@ func (p *Process) absolute(dir, at, size uint32) (string, errno) {
 	if d == nil {
 		return "", errBadFile
 	}
-	opened, onDisk := d.file.(diskFile)
+	opened, onDisk := d.file.(*diskFile)
 	if !onDisk || !opened.dir {
 		return "", errNotDir
 	}
@@ -60,7 +60,7 @@ func (p *Process) openOnDisk(name string, how uint32) (file, errno) {
 			return nil, e
 		}
 	}
-	return diskFile{n}, 0
+	return &diskFile{inode: n}, 0
 }
 
 func (p *Process) pathCreateDirectory(a args) errno {
@@ -88,32 +88,16 @@ func (p *Process) pathFileStatGet(a args) errno {
 	if n == nil {
 		return errNoFile
 	}
-	p.putFileStat(a.u32(4), n, diskFile{n}.kind())
+	p.putFileStat(a.u32(4), n, n.kind())
 	return 0
 }
 
-func (p *Process) pathUnlinkFile(a args) errno {
-	return p.remove(a, func(n *inode) errno {
-		if n.dir {
-			return errIsDir
-		}
-		return 0
-	})
-}
+func (p *Process) pathUnlinkFile(a args) errno { return p.remove(a, false) }
 
-func (p *Process) pathRemoveDirectory(a args) errno {
-	return p.remove(a, func(n *inode) errno {
-		switch {
-		case !n.dir:
-			return errNotDir
-		case len(n.entries) > 0:
-			return errNotEmpty
-		}
-		return 0
-	})
-}
+func (p *Process) pathRemoveDirectory(a args) errno { return p.remove(a, true) }
 
-func (p *Process) remove(a args, check func(*inode) errno) errno {
+// remove removes a name, which must be that of an empty directory if isDir is set, and otherwise of a file.
+func (p *Process) remove(a args, isDir bool) errno {
 	name, e := p.absolute(a.u32(0), a.u32(1), a.u32(2))
 	if e != 0 {
 		return e
@@ -124,9 +108,12 @@ func (p *Process) remove(a args, check func(*inode) errno) errno {
 		return errNoFile
 	case dir == nil:
 		return errInvalid
-	}
-	if e := check(n); e != 0 {
-		return e
+	case n.dir && !isDir:
+		return errIsDir
+	case !n.dir && isDir:
+		return errNotDir
+	case len(n.entries) > 0:
+		return errNotEmpty
 	}
 	dir.unlink(base)
 	return 0

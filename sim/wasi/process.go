@@ -3,6 +3,7 @@ package wasi
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -77,7 +78,7 @@ func Start(n *sim.Node, m *Module, o Options) *Process {
 	p.open(&p.stdin, input)
 	p.open(sink{p.writeStdout}, 0)
 	p.open(sink{p.writeStderr}, 0)
-	p.open(diskFile{p.options.Disk.root}, 0)
+	p.open(&diskFile{inode: p.options.Disk.root}, 0)
 	n.Go(p.run)
 	return p
 }
@@ -94,7 +95,7 @@ func (p *Process) run() {
 	p.budget.calls = maxCalls
 	_, err = m.ExportedFunction("_start").Call(ctx)
 	if err != nil && !sim.IsUnwinding(err) && p.exhausted() {
-		err = &spinError{stack: stackOf(err)}
+		err = fmt.Errorf("%w, in\n%s", errSpins, stackOf(err))
 	}
 	_ = m.Close(ctx)
 	p.memory, p.fuel = nil, nil
@@ -120,7 +121,7 @@ func (p *Process) exit(err error) {
 		err = nil
 	case errors.As(err, &exit):
 		err = fmt.Errorf("exited with code %d", exit.ExitCode())
-	case err != nil && !errors.As(err, new(*spinError)):
+	case err != nil && !errors.Is(err, errSpins):
 		err = fmt.Errorf("crashed: %w", err)
 	}
 	p.exited, p.failure = true, err
@@ -206,13 +207,8 @@ func (p *Process) procExit(a args) errno { panic(sys.NewExitError(a.u32(0))) }
 
 func (p *Process) randomGet(a args) errno {
 	w := p.node.World()
-	b := p.bytes(a.u32(0), a.u32(1))
-	for i := 0; i < len(b); i += 4 {
-		v := w.Choose(p.random, 1<<32)
-		for k := i; k < min(i+4, len(b)); k++ {
-			b[k] = byte(v)
-			v >>= 8
-		}
+	for b := range slices.Chunk(p.bytes(a.u32(0), a.u32(1)), 4) {
+		copy(b, binary.LittleEndian.AppendUint32(nil, uint32(w.Choose(p.random, 1<<32))))
 	}
 	return 0
 }
