@@ -17,8 +17,6 @@ import (
 // The maximum number of runs for shrinking a plan: of one run, and of each mechanism of a sweep.
 // Each takes some milliseconds.
 const (
-	// Maximum numbers of runs for shrinking a plan: in Shrink, and for each mechanism of a sweep. A
-	// run takes a few milliseconds.
 	shrinkBudget      = 600
 	sweepShrinkBudget = 400
 )
