@@ -1,6 +1,9 @@
 package wasi
 
-import "path"
+import (
+	"path"
+	"strings"
+)
 
 // absolute resolves a path relative to an open directory.
 func (p *Process) absolute(dir, at, size uint32) (string, errno) {
@@ -128,12 +131,16 @@ func (p *Process) pathRename(a args) errno {
 	if e != 0 {
 		return e
 	}
-	dir, base, n := p.options.Disk.lookup(from)
-	newDir, newBase, old := p.options.Disk.lookup(to)
+	return p.options.Disk.rename(from, to)
+}
+
+func (d *Disk) rename(from, to string) errno {
+	dir, base, n := d.lookup(from)
+	newDir, newBase, old := d.lookup(to)
 	switch {
 	case n == nil || newDir == nil:
 		return errNoFile
-	case dir == nil:
+	case dir == nil, strings.HasPrefix(to, from+"/"):
 		return errInvalid
 	case old == n:
 		return 0
@@ -142,8 +149,8 @@ func (p *Process) pathRename(a args) errno {
 	case old != nil && len(old.entries) > 0:
 		return errNotEmpty
 	}
+	newDir.link(newBase, n) // first, so that n keeps its space
 	dir.unlink(base)
-	newDir.link(newBase, n)
 	return 0
 }
 
