@@ -26,10 +26,10 @@ go build -o "$work/" ./cmd/lockbench ./cmd/locksim ./cmd/lockproof-full
 # reported COMMAND...: exit code 1 is a result too, such as a violation.
 reported() { "$@" || [ $? -eq 1 ]; }
 
-# measure ARGUMENTS: a result of lockbench, without the forms that only other programs read.
+# measure ARGUMENTS: a result of lockbench, without the form that only benchstat reads.
 measure() {
 	out=$work/new/lockbench/$name
-	reported "$work/lockbench" "$@" --out "$out" && rm "$out/result.csv" "$out/result.bench"
+	reported "$work/lockbench" "$@" --out "$out" && rm "$out/result.bench"
 }
 
 # cell BACKEND NAME KINDS FLAGS: one row of the headline table. locksim draws faults of the

@@ -16,7 +16,6 @@ import (
 const (
 	JSONFile  = "result.json"
 	textFile  = "result.txt"
-	csvFile   = "result.csv"
 	benchFile = "result.bench"
 	chartFile = "chart.svg"
 	HTMLFile  = "report.html"
@@ -24,14 +23,14 @@ const (
 
 // Paths returns every path in dir that WriteFiles may write or remove.
 func Paths(dir string) []string {
-	names := []string{JSONFile, textFile, csvFile, benchFile, chartFile, HTMLFile}
+	names := []string{JSONFile, textFile, benchFile, chartFile, HTMLFile}
 	for i, name := range names {
 		names[i] = filepath.Join(dir, name)
 	}
 	return names
 }
 
-// WriteFiles writes r to dir in every format: result.json, result.txt, result.csv,
+// WriteFiles writes r to dir in every format: result.json, result.txt,
 // result.bench, report.html and chart.svg, if r has data for one. It creates dir if
 // needed, replaces each file atomically, and removes a chart left by an earlier result.
 // Everything is rendered before the first write, so a rendering error leaves dir
@@ -54,7 +53,6 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 	c := newChart(clean)
 	files = append(files, []file{
 		{textFile, func(w io.Writer) error { return Terminal(w, r, true) }},
-		{csvFile, func(w io.Writer) error { return writeCSV(w, r) }},
 		{benchFile, func(w io.Writer) error { return writeBenchfmt(w, clean) }},
 		{HTMLFile, func(w io.Writer) error { return writeHTML(w, clean, c) }},
 	}...)

@@ -31,7 +31,7 @@ func TestWriteFiles(t *testing.T) {
 	if err := WriteFiles(dir, example(t, "failover")); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{chartFile, HTMLFile, benchFile, csvFile, JSONFile, textFile}
+	want := []string{chartFile, HTMLFile, benchFile, JSONFile, textFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}
@@ -54,7 +54,7 @@ func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := []string{"mine.txt", HTMLFile, benchFile, csvFile, JSONFile, textFile}
+	want := []string{"mine.txt", HTMLFile, benchFile, JSONFile, textFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}

@@ -1,8 +1,6 @@
 package report
 
 import (
-	"bytes"
-	"encoding/csv"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -189,9 +187,6 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 				break
 			}
 		}
-		if regexp.MustCompile(`(?m)(^|,)"?=`).MatchString(all[csvFile]) {
-			t.Errorf("%s: a formula is not escaped:\n%s", name, all[csvFile])
-		}
 	}
 }
 
@@ -232,18 +227,6 @@ func TestBenchfmtHasOneLinePerRound(t *testing.T) {
 	}
 	if reader.Units().GetBetter("p50-sec") != -1 {
 		t.Error("benchstat does not know that less time is better")
-	}
-}
-
-func TestCSVHasEveryValue(t *testing.T) {
-	r := example(t, "acquire")
-	rows, err := csv.NewReader(bytes.NewReader([]byte(files(t, r)[csvFile]))).ReadAll()
-	want := 1
-	for _, c := range r.Cells {
-		want += len(c.Metrics) + 3 + len(c.Distributions[0].Quantiles)
-	}
-	if err != nil || len(rows) != want || rows[want-1][slices.Index(rows[0], "overlaps")] != "3" {
-		t.Errorf("%v, want %d rows: %q", err, want, rows)
 	}
 }
 

@@ -16,7 +16,7 @@ func showCommand() *cobra.Command {
 	var verbose bool
 	cmd := &cobra.Command{
 		Use:   "show RESULT.json",
-		Short: "Print a result file, or render it as HTML, CSV and SVG",
+		Short: "Print a result file, or render it as HTML and SVG",
 		Example: `  lockbench show result.json
   lockbench show result.json --out report`,
 		Args: fileArgs(1),
