@@ -3,8 +3,6 @@ package report
 import (
 	"bytes"
 	"fmt"
-	"io"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,17 +16,16 @@ import (
 // writeBenchfmt writes r in the Go benchmark format, for benchstat. A cell has one line
 // per round. Values without samples appear only in the first, so that benchstat does not
 // count them once per round.
-func writeBenchfmt(w io.Writer, r *result.Result) error {
-	var b bytes.Buffer
+func writeBenchfmt(b *bytes.Buffer, r *result.Result) error {
 	// benchstat compares only results with equal configuration lines, so whatever may
 	// differ between two runs goes into comments.
 	for _, f := range []fact{{"go", r.Machine.Go}, {"commit", r.Commit}, {"command", r.Command}} {
 		if f.Value != "" {
-			fmt.Fprintf(&b, "# %s: %s\n", f.Name, oneLine(f.Value))
+			fmt.Fprintf(b, "# %s: %s\n", f.Name, oneLine(f.Value))
 		}
 	}
 	for _, note := range notes(r) {
-		fmt.Fprintf(&b, "# %s\n", oneLine(note))
+		fmt.Fprintf(b, "# %s\n", oneLine(note))
 	}
 	var config []benchfmt.Config
 	for _, f := range []fact{{"goos", r.Machine.OS}, {"goarch", r.Machine.Arch}, {"cpu", r.Machine.CPU}, {"kind", string(r.Kind)}} {
@@ -42,14 +39,11 @@ func writeBenchfmt(w io.Writer, r *result.Result) error {
 			records = append(records, &benchfmt.Result{Config: config, Name: benchfmt.Name(benchName(r, c)), Iters: 1, Values: values})
 		}
 	}
-	out := benchfmt.NewWriter(&b)
+	out := benchfmt.NewWriter(b)
 	for _, record := range records {
 		if err := out.Write(record); err != nil {
 			return fmt.Errorf("report: %w", err)
 		}
-	}
-	if _, err := b.WriteTo(w); err != nil {
-		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
 }
@@ -58,30 +52,25 @@ func writeBenchfmt(w io.Writer, r *result.Result) error {
 func unitRecords(cells []result.Cell) []benchfmt.Record {
 	var records []benchfmt.Record
 	seen := make(map[string]bool)
-	var metrics []result.Metric
 	for _, c := range cells {
-		metrics = append(metrics, c.Metrics...)
-	}
-	for _, m := range metrics {
-		unit := benchUnit(m)
-		if (m.Better == result.LowerIsBetter || m.Better == result.HigherIsBetter) && !seen[unit] {
-			seen[unit] = true
-			records = append(records, &benchfmt.UnitMetadata{
-				UnitMetadataKey: benchfmt.UnitMetadataKey{Key: "better"}, OrigUnit: unit, Value: string(m.Better),
-			})
+		for _, m := range c.Metrics {
+			unit := benchUnit(m)
+			if (m.Better == result.LowerIsBetter || m.Better == result.HigherIsBetter) && !seen[unit] {
+				seen[unit] = true
+				records = append(records, &benchfmt.UnitMetadata{
+					UnitMetadataKey: benchfmt.UnitMetadataKey{Key: "better"}, OrigUnit: unit, Value: string(m.Better),
+				})
+			}
 		}
 	}
 	return records
 }
 
-// roundValues returns the finite values of a cell, grouped by round.
+// roundValues returns the values of a cell, grouped by round.
 func roundValues(c result.Cell) [][]benchfmt.Value {
 	var rounds [][]benchfmt.Value
 	add := func(round int, v float64, unit string) {
-		if math.IsNaN(v) || math.IsInf(v, 0) {
-			return
-		}
-		for len(rounds) <= round {
+		if round == len(rounds) {
 			rounds = append(rounds, nil)
 		}
 		// A metric may repeat a quantile, but a line can have each unit only once.
@@ -102,18 +91,15 @@ func roundValues(c result.Cell) [][]benchfmt.Value {
 			add(0, float64(q.Value), field(d.Name+"-"+percentileName(q.Fraction)+"-ns"))
 		}
 	}
-	return slices.DeleteFunc(rounds, func(values []benchfmt.Value) bool { return len(values) == 0 })
+	return rounds
 }
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 // benchName returns a cell's benchmark name, with a CPU count as package testing adds it.
 func benchName(r *result.Result, c result.Cell) string {
-	kind := []rune(string(r.Kind))
-	if len(kind) > 0 {
-		kind[0] = unicode.ToUpper(kind[0])
-	}
-	name := string(kind) + "/" + field(c.Name)
+	kind := string(r.Kind)
+	name := strings.ToUpper(kind[:1]) + kind[1:] + "/" + field(c.Name)
 	if r.Machine.Cores > 1 {
 		name += "-" + strconv.Itoa(r.Machine.Cores)
 	}

@@ -2,9 +2,9 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
@@ -36,44 +36,40 @@ func Paths(dir string) []string {
 // Everything is rendered before the first write, so a rendering error leaves dir
 // unchanged.
 func WriteFiles(dir string, r *result.Result) error {
-	return writeFiles(dir, r, file{JSONFile, r.Write})
+	var b bytes.Buffer
+	if err := r.Write(&b); err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(dir, JSONFile), err)
+	}
+	return writeFiles(dir, r, file{JSONFile, b.Bytes()})
 }
 
 // WriteViews is like WriteFiles but leaves result.json alone.
 func WriteViews(dir string, r *result.Result) error { return writeFiles(dir, r) }
 
 type file struct {
-	name  string
-	write func(io.Writer) error
+	name string
+	data []byte
 }
 
 // writeFiles writes the given files and then the views of r.
 func writeFiles(dir string, r *result.Result, files ...file) error {
 	clean := sanitized(r)
 	c := newChart(clean)
-	files = append(files, []file{
-		{textFile, func(w io.Writer) error { return Terminal(w, r, true) }},
-		{benchFile, func(w io.Writer) error { return writeBenchfmt(w, clean) }},
-		{HTMLFile, func(w io.Writer) error { return writeHTML(w, clean, c) }},
-	}...)
-	if c != nil {
-		files = append(files, file{chartFile, func(w io.Writer) error { _, err := w.Write(c.svg); return err }})
+	var text, bench, page bytes.Buffer
+	if err := cmp.Or(Terminal(&text, r, true), writeBenchfmt(&bench, clean), writeHTML(&page, clean, c)); err != nil {
+		return err
 	}
-	texts := make([][]byte, len(files))
-	for i, f := range files {
-		var b bytes.Buffer
-		if err := f.write(&b); err != nil {
-			return fmt.Errorf("%s: %w", filepath.Join(dir, f.name), err)
-		}
-		texts[i] = b.Bytes()
+	files = append(files, file{textFile, text.Bytes()}, file{benchFile, bench.Bytes()}, file{HTMLFile, page.Bytes()})
+	if c != nil {
+		files = append(files, file{chartFile, c.svg})
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("create result directory: %w", err)
 	}
 	staleChart := c == nil && hasOwnChart(dir)
-	for i, f := range files {
+	for _, f := range files {
 		path := filepath.Join(dir, f.name)
-		if err := statefile.Replace(path, texts[i], 0o644); err != nil {
+		if err := statefile.Replace(path, f.data, 0o644); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
