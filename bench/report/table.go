@@ -17,6 +17,7 @@ type table struct {
 	Rows    []row
 	// Legend explains the columns that are not obvious.
 	Legend []string
+	cells  []result.Cell // one for each row, which shows its first distribution
 }
 
 type column struct {
@@ -24,6 +25,7 @@ type column struct {
 	Number bool
 	// Optional columns are left out where the table would be too wide.
 	Optional bool
+	legend   string
 }
 
 type row struct {
@@ -39,39 +41,27 @@ const twoHolders = "two holders"
 
 // newTable returns the table of r.
 func newTable(r *result.Result) table {
-	t := table{Rows: make([]row, 0, len(r.Cells))}
-	var rows []result.Cell // with one distribution each
+	var t table
 	for _, c := range r.Cells {
 		for i := range max(1, len(c.Distributions)) {
 			one := c
 			one.Distributions = c.Distributions[min(i, len(c.Distributions)):]
-			rows = append(rows, one)
+			t.cells = append(t.cells, one)
 			t.Rows = append(t.Rows, row{Advised: c.Remark == result.Advised, Broken: c.Overlaps > 0})
 		}
 	}
-	// add adds a column, unless it would be empty.
-	add := func(c column, text func(result.Cell) string) (added bool) {
-		if !slices.ContainsFunc(rows, func(c result.Cell) bool { return text(c) != none && text(c) != "" }) {
-			return false
-		}
-		t.Columns = append(t.Columns, c)
-		for i, cell := range rows {
-			t.Rows[i].Cells = append(t.Rows[i].Cells, text(cell))
-		}
-		return true
-	}
 	for _, key := range labelKeys(r.Cells) {
 		if varies(r.Cells, key) || leads(r.Kind, key) {
-			add(column{Name: key}, func(c result.Cell) string { return label(c, key) })
+			t.add(column{Name: key}, func(c result.Cell) string { return label(c, key) })
 		}
 	}
 	if varies(r.Cells, "latency") {
 		t.Legend = append(t.Legend, "latency: each way, so a request takes twice that longer.")
 	}
 	if r.Kind == result.Tune {
-		t.addTuneColumns(r, add)
+		t.addTuneColumns()
 	} else {
-		t.addTimeColumns(r, len(rows) > len(r.Cells), add)
+		t.addTimeColumns(r)
 	}
 	return t
 }
@@ -81,9 +71,22 @@ func leads(k result.Kind, key string) bool {
 	return key == result.CaseLabel || key == result.FailureLabel || k == result.Tune && (key == result.TTLLabel || key == result.RenewLabel)
 }
 
-type addColumn func(column, func(result.Cell) string) bool
+// add adds a column and its legend, unless it would be empty.
+func (t *table) add(c column, text func(result.Cell) string) (added bool) {
+	if !slices.ContainsFunc(t.cells, func(c result.Cell) bool { return text(c) != none && text(c) != "" }) {
+		return false
+	}
+	t.Columns = append(t.Columns, c)
+	for i, cell := range t.cells {
+		t.Rows[i].Cells = append(t.Rows[i].Cells, text(cell))
+	}
+	if c.legend != "" {
+		t.Legend = append(t.Legend, c.Name+": "+c.legend+".")
+	}
+	return true
+}
 
-func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
+func (t *table) addTimeColumns(r *result.Result) {
 	distribution := func(text func(result.Distribution) string) func(result.Cell) string {
 		return func(c result.Cell) string {
 			if len(c.Distributions) == 0 {
@@ -92,13 +95,13 @@ func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
 			return text(c.Distributions[0])
 		}
 	}
-	if named {
-		add(column{Name: "time"}, distribution(func(d result.Distribution) string { return d.Name }))
+	if len(t.cells) > len(r.Cells) {
+		t.add(column{Name: "time"}, distribution(func(d result.Distribution) string { return d.Name }))
 	}
-	add(column{Name: "samples", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return humanize.Count(d.Count) }))
+	t.add(column{Name: "samples", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return humanize.Count(d.Count) }))
 	missing := false
 	for _, fraction := range []float64{0.5, 0.99} {
-		add(column{Name: percentileName(fraction), Number: true}, distribution(func(d result.Distribution) string {
+		t.add(column{Name: percentileName(fraction), Number: true}, distribution(func(d result.Distribution) string {
 			q, ok := d.Quantile(fraction)
 			missing = missing || !ok
 			if !ok {
@@ -107,48 +110,41 @@ func (t *table) addTimeColumns(r *result.Result, named bool, add addColumn) {
 			return duration(float64(q.Value))
 		}))
 	}
-	add(column{Name: "slowest", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return duration(float64(d.Max)) }))
-	if add(column{Name: "ratio", Number: true}, metric(result.ReferenceRatioName)) {
-		t.Legend = append(t.Legend, "ratio: p50 over that of "+r.Subject+".")
-	}
-	add(column{Name: "lost/h", Number: true}, metric(result.FalseFailoversName))
-	if add(column{Name: "requests", Number: true, Optional: true}, metric(result.RequestsName)) {
-		t.Legend = append(t.Legend, "requests: of one acquire.")
-	}
-	if add(column{Name: "/CAS", Number: true, Optional: true}, metric(result.BaselineRatioName)) {
-		t.Legend = append(t.Legend, "/CAS: p50 over that of one raw conditional write.")
-	}
+	t.add(column{Name: "slowest", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return duration(float64(d.Max)) }))
+	t.add(column{Name: "ratio", Number: true, legend: "p50 over that of " + r.Subject}, metric(result.ReferenceRatioName))
+	t.add(column{Name: "lost/h", Number: true}, metric(result.FalseFailoversName))
+	t.add(column{Name: "requests", Number: true, Optional: true, legend: "of one acquire"}, metric(result.RequestsName))
+	t.add(column{Name: "/CAS", Number: true, Optional: true, legend: "p50 over that of one raw conditional write"},
+		metric(result.BaselineRatioName))
 	if missing && r.Kind != result.Peers {
 		t.Legend = append(t.Legend, "A p50 needs 6 samples, and a p99 needs 368.")
 	}
-	add(column{}, remark)
+	t.add(column{}, remark)
 }
 
-func (t *table) addTuneColumns(r *result.Result, add addColumn) {
-	add(column{Name: "failover", Number: true}, metric(result.SlowestName))
+func (t *table) addTuneColumns() {
+	t.add(column{Name: "failover", Number: true}, metric(result.SlowestName))
 	t.Legend = append(t.Legend, "failover: the slowest after the holder's machine vanished.")
 	var outages []string
 	for _, kind := range []string{result.Stall, result.Partition, result.Reset, result.Pause} {
-		if add(column{Name: kind, Number: true}, metric(result.OutageName(kind))) {
+		if t.add(column{Name: kind, Number: true}, metric(result.OutageName(kind))) {
 			outages = append(outages, kind)
 		}
 	}
 	if len(outages) > 0 {
 		t.Legend = append(t.Legend, strings.Join(outages, ", ")+": the longest survived, to within ttl/27.")
 	}
-	if add(column{Name: "skew", Number: true}, func(c result.Cell) string {
+	const skewLegend = "the difference between wall clocks that breaks mutual exclusion"
+	t.add(column{Name: "skew", Number: true, legend: skewLegend}, func(c result.Cell) string {
 		if m, ok := c.Metric(result.SkewToleratedName); ok {
 			return ">" + duration(m.Value)
 		}
 		return metric(result.SkewBreaksName)(c)
-	}) {
-		t.Legend = append(t.Legend, "skew: the difference between wall clocks that breaks mutual exclusion.")
-	}
-	if add(column{Name: "req/h", Number: true, Optional: true}, metric(result.RequestRateName)) {
-		t.Legend = append(t.Legend, "req/h: of a holder and one waiter.")
-	}
-	add(column{}, remark)
-	for _, c := range r.Cells {
+	})
+	t.add(column{Name: "req/h", Number: true, Optional: true, legend: "of a holder and one waiter"},
+		metric(result.RequestRateName))
+	t.add(column{}, remark)
+	for _, c := range t.cells {
 		if slices.ContainsFunc(c.Metrics, func(m result.Metric) bool { return m.Overlaps > 0 }) {
 			t.Legend = append(t.Legend, "*: a longer one led to "+twoHolders+" at once.")
 			break
