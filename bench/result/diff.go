@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -11,13 +12,6 @@ import (
 
 // DefaultAlpha is the default significance level of Diff.
 const DefaultAlpha = 0.05
-
-// DiffOptions configures Diff. The zero value is valid.
-type DiffOptions struct {
-	// Alpha is the significance level, between 0 and 1. Default DefaultAlpha. A test needs
-	// at least 4 samples on each side at 0.05, and 5 at 0.01.
-	Alpha float64
-}
 
 // Verdict is the outcome of comparing one metric.
 type Verdict string
@@ -37,71 +31,66 @@ const (
 
 // Comparison is the result of Diff.
 type Comparison struct {
-	Kind  Kind    `json:"kind"`
-	Alpha float64 `json:"alpha"`
 	// Changes has one entry for each metric that both results have, in the
 	// order of the new result.
-	Changes []Change `json:"changes"`
+	Changes []Change
 	// OnlyOld and OnlyNew list the cells, or "cell metric" pairs, that only one result
 	// has.
-	OnlyOld []string `json:"only_old,omitempty"`
-	OnlyNew []string `json:"only_new,omitempty"`
+	OnlyOld []string
+	OnlyNew []string
 	// Warnings describe differences in the conditions of the two runs.
-	Warnings []string `json:"warnings,omitempty"`
+	Warnings []string
 }
 
 // Change is one metric of one cell in both results.
 type Change struct {
-	Cell   string    `json:"cell"`
-	Metric string    `json:"metric"`
-	Unit   string    `json:"unit"`
-	Better Direction `json:"better,omitempty"`
+	Cell   string
+	Metric string
+	Unit   string
+	Better Direction
 	// Old and New are the medians of the samples, or the values where there are
 	// none.
-	Old float64 `json:"old"`
-	New float64 `json:"new"`
+	Old float64
+	New float64
 	// Ratio is New/Old, or 0 unless both are positive.
-	Ratio float64 `json:"ratio,omitempty"`
+	Ratio float64
 	// P is the p-value of a two-sided Mann-Whitney U test, or 1 if Inconclusive.
-	P          float64 `json:"p"`
-	OldSamples int     `json:"old_samples"`
-	NewSamples int     `json:"new_samples"`
-	Verdict    Verdict `json:"verdict"`
-	Reason     string  `json:"why,omitempty"`
+	P       float64
+	Verdict Verdict
+	Reason  string
 }
 
 // Diff compares two results of the same kind. It matches cells by name and metrics by name
 // and unit, and applies the Mann-Whitney U test to their samples. Distributions have no
 // per-round samples and are not compared.
 //
-// There is no correction for multiple comparisons: a fraction Alpha of unchanged metrics
+// alpha is the significance level, between 0 and 1; 0 means DefaultAlpha. A test needs at
+// least 4 samples on each side at 0.05, and 5 at 0.01.
+//
+// There is no correction for multiple comparisons: a fraction alpha of unchanged metrics
 // is reported as changed. Use Gate's threshold to ignore these.
-func Diff(old, current *Result, o DiffOptions) (*Comparison, error) {
+func Diff(old, current *Result, alpha float64) (*Comparison, error) {
 	if old == nil || current == nil {
 		return nil, errors.New("two results are required")
 	}
-	if o.Alpha == 0 {
-		o.Alpha = DefaultAlpha
+	alpha = cmp.Or(alpha, DefaultAlpha)
+	if math.IsNaN(alpha) || alpha < 0 || alpha >= 1 {
+		return nil, fmt.Errorf("alpha %v must be between 0 and 1", alpha)
 	}
-	if math.IsNaN(o.Alpha) || o.Alpha < 0 || o.Alpha >= 1 {
-		return nil, fmt.Errorf("alpha %v must be between 0 and 1", o.Alpha)
-	}
-	for _, r := range []*Result{old, current} {
-		if err := r.Validate(); err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(old.Validate(), current.Validate()); err != nil {
+		return nil, err
 	}
 	if old.Kind != current.Kind {
 		return nil, fmt.Errorf("cannot compare results of kinds %q and %q", old.Kind, current.Kind)
 	}
-	c := &Comparison{Kind: current.Kind, Alpha: o.Alpha, Warnings: warnings(old, current)}
+	c := &Comparison{Warnings: warnings(old, current)}
 	for _, cell := range current.Cells {
 		i := slices.IndexFunc(old.Cells, func(x Cell) bool { return x.Name == cell.Name })
 		if i < 0 {
 			c.OnlyNew = append(c.OnlyNew, cell.Name)
 			continue
 		}
-		c.cell(old.Cells[i], cell)
+		c.cell(old.Cells[i], cell, alpha)
 	}
 	for _, cell := range old.Cells {
 		if !slices.ContainsFunc(current.Cells, func(x Cell) bool { return x.Name == cell.Name }) {
@@ -112,7 +101,7 @@ func Diff(old, current *Result, o DiffOptions) (*Comparison, error) {
 }
 
 // cell compares two cells of the same name.
-func (c *Comparison) cell(old, current Cell) {
+func (c *Comparison) cell(old, current Cell, alpha float64) {
 	other := ""
 	if !slices.Equal(old.Labels, current.Labels) {
 		other = fmt.Sprintf("the labels differ: %v, was %v", current.Labels, old.Labels)
@@ -126,7 +115,7 @@ func (c *Comparison) cell(old, current Cell) {
 			c.OnlyNew = append(c.OnlyNew, current.Name+" "+m.Name)
 			continue
 		}
-		change := compareMetric(before, m, c.Alpha)
+		change := compareMetric(before, m, alpha)
 		change.Cell = current.Name
 		if other != "" {
 			change = change.inconclusive(other)
@@ -154,7 +143,7 @@ func (c Change) inconclusive(why string) Change {
 func compareMetric(old, current Metric, alpha float64) Change {
 	c := Change{
 		Metric: current.Name, Unit: current.Unit, Better: current.Better,
-		Old: old.Value, New: current.Value, OldSamples: len(old.Samples), NewSamples: len(current.Samples),
+		Old: old.Value, New: current.Value,
 	}
 	if len(old.Samples) == 0 || len(current.Samples) == 0 {
 		c.Ratio = ratio(c.Old, c.New)

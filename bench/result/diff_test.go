@@ -27,7 +27,7 @@ func lower(samples ...float64) result.Metric {
 
 func diff(t *testing.T, old, current *result.Result) *result.Comparison {
 	t.Helper()
-	c, err := result.Diff(old, current, result.DiffOptions{})
+	c, err := result.Diff(old, current, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,15 +208,15 @@ func TestDiffInvalidInput(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		old, current *result.Result
-		options      result.DiffOptions
+		alpha        float64
 		want         string
 	}{
-		{"nothing", nil, resultOf(), result.DiffOptions{}, "two results"},
-		{"kinds", other, resultOf(), result.DiffOptions{}, `"sweep"`},
-		{"damaged", resultOf(), damaged, result.DiffOptions{}, "duplicate cell"},
-		{"alpha", resultOf(), resultOf(), result.DiffOptions{Alpha: 1}, "alpha"},
+		{"nothing", nil, resultOf(), 0, "two results"},
+		{"kinds", other, resultOf(), 0, `"sweep"`},
+		{"damaged", resultOf(), damaged, 0, "duplicate cell"},
+		{"alpha", resultOf(), resultOf(), 1, "alpha"},
 	} {
-		if _, err := result.Diff(c.old, c.current, c.options); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := result.Diff(c.old, c.current, c.alpha); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: want an error with %q, got %v", c.name, c.want, err)
 		}
 	}

@@ -53,7 +53,7 @@ func (f *diffFlags) run(w io.Writer, oldPath, newPath string) error {
 	if err != nil {
 		return err
 	}
-	c, err := result.Diff(before, after, result.DiffOptions{Alpha: f.alpha})
+	c, err := result.Diff(before, after, f.alpha)
 	if err != nil {
 		return err
 	}
