@@ -180,7 +180,7 @@ func (s *session) cycleTime(n int) (time.Duration, error) {
 		}
 		took = append(took, max(times.Granted, times.Released)-times.Asked)
 	}
-	return max(time.Microsecond, time.Duration(result.MedianDuration(took))), nil
+	return max(time.Microsecond, time.Duration(result.Median(took))), nil
 }
 
 // each runs f for 0 to n-1, each in a task of its own, and waits for them.

@@ -97,7 +97,7 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 		if len(round) == 0 {
 			return nil
 		}
-		medians = append(medians, result.MedianDuration(round))
+		medians = append(medians, result.Median(round))
 	}
 	return medians
 }

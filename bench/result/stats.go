@@ -16,15 +16,15 @@ const tail = 0.025
 func reportedQuantiles() []float64 { return []float64{0.5, 0.75, 0.9, 0.95, 0.99, 0.999} }
 
 // Median returns the median of xs, or NaN if xs is empty.
-func Median(xs []float64) float64 {
+func Median[N ~int64 | float64](xs []N) float64 {
 	if len(xs) == 0 {
 		return math.NaN()
 	}
 	s := slices.Sorted(slices.Values(xs))
 	if n := len(s); n%2 == 0 {
-		return (s[n/2-1] + s[n/2]) / 2
+		return (float64(s[n/2-1]) + float64(s[n/2])) / 2
 	}
-	return s[len(s)/2]
+	return float64(s[len(s)/2])
 }
 
 // medianInterval returns a distribution-free 95% confidence interval for the median of
@@ -104,22 +104,11 @@ func rankOf(n int64, fraction float64) int64 {
 	return min(max(int64(math.Ceil(fraction*float64(n)-1e-9)), 1), n)
 }
 
-// MedianDuration returns the median of samples, in nanoseconds.
-func MedianDuration(samples []time.Duration) float64 {
-	xs := make([]float64, len(samples))
-	for i, s := range samples {
-		xs[i] = float64(s)
-	}
-	return Median(xs)
-}
-
 // MedianMetric returns a lower-is-better metric: the median of samples, with a confidence
-// interval if there are enough of them.
+// interval if there are enough of them. There must be at least one.
 func MedianMetric(name, unit string, samples []float64) Metric {
-	m := Metric{Name: name, Unit: unit, Better: LowerIsBetter, Samples: samples}
-	if len(samples) > 0 {
-		m.Value = Median(samples)
-		m.Low, m.High = medianInterval(samples)
+	low, high := medianInterval(samples)
+	return Metric{
+		Name: name, Unit: unit, Value: Median(samples), Low: low, High: high, Better: LowerIsBetter, Samples: samples,
 	}
-	return m
 }
