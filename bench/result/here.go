@@ -1,7 +1,7 @@
 package result
 
 import (
-	"bufio"
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,23 +14,15 @@ import (
 
 // New returns an empty result stamped with the current commit, time and machine.
 func New(kind Kind) *Result {
-	return &Result{Schema: Schema, Kind: kind, Commit: commit(), Date: time.Now().UTC().Truncate(time.Second), Machine: HostMachine()}
-}
-
-// HostMachine describes the host.
-func HostMachine() Machine {
-	return Machine{OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: cpuModel(), Cores: runtime.NumCPU(), Go: runtime.Version()}
+	host := Machine{OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: cpuModel(), Cores: runtime.NumCPU(), Go: runtime.Version()}
+	return &Result{Schema: Schema, Kind: kind, Commit: commit(), Date: time.Now().UTC().Truncate(time.Second), Machine: host}
 }
 
 // cpuModel returns the CPU's model name on Linux, and "" elsewhere.
 func cpuModel() string {
-	file, err := os.Open("/proc/cpuinfo")
-	if err != nil {
-		return ""
-	}
-	defer func() { _ = file.Close() }()
-	for lines := bufio.NewScanner(file); lines.Scan(); {
-		if key, value, ok := strings.Cut(lines.Text(), ":"); ok && strings.TrimSpace(key) == "model name" {
+	info, _ := os.ReadFile("/proc/cpuinfo") // a missing file has no lines
+	for line := range strings.Lines(string(info)) {
+		if key, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(key) == "model name" {
 			return strings.TrimSpace(value)
 		}
 	}
@@ -74,9 +66,6 @@ func commit() string {
 
 // String describes the machine in one line.
 func (m Machine) String() string {
-	cpu := m.CPU
-	if cpu == "" {
-		cpu = "unknown CPU"
-	}
+	cpu := cmp.Or(m.CPU, "unknown CPU")
 	return fmt.Sprintf("%s/%s, %s, %d cores, %s", m.OS, m.Arch, cpu, m.Cores, m.Go)
 }
