@@ -138,19 +138,18 @@ type row struct {
 
 func (c AcquireConfig) rows() (rows []row) {
 	for _, k := range c.Cases {
-		variants := []row{{Case: k}}
-		if k.contended() || len(c.Rates) > 0 {
-			variants = nil
-		}
-		for _, n := range c.Clients {
-			if k.contended() {
+		var variants []row
+		switch {
+		case k.contended():
+			for _, n := range c.Clients {
 				variants = append(variants, row{Case: k, clients: n})
 			}
-		}
-		for _, rate := range c.Rates {
-			if !k.contended() {
+		case len(c.Rates) > 0:
+			for _, rate := range c.Rates {
 				variants = append(variants, row{Case: k, rate: rate})
 			}
+		default:
+			variants = []row{{Case: k}}
 		}
 		for _, r := range variants {
 			for _, r.faults = range c.Faults {
@@ -193,7 +192,7 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 		b.addCell(&t, r.distribution(), err != nil, slices.Concat(c.labels(r), leaseLabels(c.Target))...)
 		return err
 	})
-	return b.finish(ctx, err, func() string { return acquireAnswer(b.Cells) })
+	return b.finish(ctx, err, acquireAnswer(b.Cells))
 }
 
 // acquireAnswer summarizes the first case and, if there is no curve to describe, the hand-off.

@@ -107,8 +107,8 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 }
 
 // finish closes the server, and returns the result. An interruption is not an error.
-func (b *benchmark) finish(ctx context.Context, err error, answer func() string) (*result.Result, error) {
-	b.Answer = answer()
+func (b *benchmark) finish(ctx context.Context, err error, answer string) (*result.Result, error) {
+	b.Answer = answer
 	if slices.ContainsFunc(b.Cells, func(c result.Cell) bool { return c.Overlaps > 0 }) {
 		b.Failed = true
 		if b.Kind != result.Peers { // whose answer names the lock

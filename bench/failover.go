@@ -95,12 +95,13 @@ func Failover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 	}
 	b := newBenchmark(result.Failover, c.Target)
 	if c.Subject.Application != nil {
-		return b.finish(ctx, b.applicationFailover(ctx, c), func() string { return gapAnswer(b.Cells) })
+		err := b.applicationFailover(ctx, c)
+		return b.finish(ctx, err, gapAnswer(b.Cells))
 	}
 	err := b.failover(ctx, c, func(f Failure, faults Faults) []result.Label {
 		return slices.Concat([]result.Label{{Key: result.FailureLabel, Value: string(f)}}, conditions(c.Faults).labels(faults), leaseLabels(c.Target))
 	})
-	return b.finish(ctx, err, func() string { return failoverAnswer(b.Cells) })
+	return b.finish(ctx, err, failoverAnswer(b.Cells))
 }
 
 func failoverAnswer(cells []result.Cell) string {

@@ -123,7 +123,7 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 			b.Notef("%s: %s.", names[i], t.name())
 		}
 	}
-	return b.finish(ctx, err, func() string { return compare(b.Cells, names) })
+	return b.finish(ctx, err, compare(b.Cells, names))
 }
 
 // peerNames returns a short, distinct name for each target.

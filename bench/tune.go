@@ -162,7 +162,7 @@ func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 	for _, s := range t.measured {
 		t.addSetting(s)
 	}
-	return t.finish(ctx, err, func() string { return answer })
+	return t.finish(ctx, err, answer)
 }
 
 // tuner is the state of Tune.
