@@ -6,15 +6,12 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -23,19 +20,6 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 )
-
-// Context returns a context that is canceled by the first SIGINT, SIGTERM or SIGHUP.
-// SIGHUP is left alone if it is ignored, as under nohup. A second signal kills the
-// process. The caller must call stop.
-func Context(parent context.Context) (ctx context.Context, stop func()) {
-	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) {
-		signals = append(signals, syscall.SIGHUP)
-	}
-	ctx, stop = signal.NotifyContext(parent, signals...)
-	context.AfterFunc(ctx, stop)
-	return ctx, stop
-}
 
 // Line formats a diagnostic as one line, without secrets or control characters.
 func Line(text string) string {
@@ -51,8 +35,8 @@ func ErrorLine(err error) string {
 	return line
 }
 
-// ErrorText is like ErrorLine, but keeps the lines of a program's output that follow "last output of".
-func ErrorText(err error) string {
+// errorText is like ErrorLine, but keeps the lines of a program's output that follow "last output of".
+func errorText(err error) string {
 	head, _, quotes := strings.Cut(err.Error(), "\nlast output of ")
 	if !quotes {
 		return ErrorLine(err)
@@ -124,6 +108,15 @@ func Prepare(root *cobra.Command) {
 		if c.Name() == "completion" {
 			c.Args, c.RunE = knownCommand, showHelp
 		}
+	}
+}
+
+// AddGroup adds commands to root, which its help lists under a title.
+func AddGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		root.AddCommand(cmd)
 	}
 }
 

@@ -14,8 +14,8 @@ type HandOverError struct{ Path string }
 
 func (h *HandOverError) Error() string { return "this command must be run by " + h.Path }
 
-// Exec replaces this process with that program. It returns only if that cannot be started.
-func (h *HandOverError) Exec(args ...string) error {
+// exec replaces this process with that program. It returns only if that cannot be started.
+func (h *HandOverError) exec(args ...string) error {
 	if runtime.GOOS != "windows" {
 		return &os.PathError{Op: "exec", Path: h.Path, Err: syscall.Exec(h.Path, append([]string{h.Path}, args...), os.Environ())}
 	}

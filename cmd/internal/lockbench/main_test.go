@@ -11,10 +11,18 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/slow"
+)
+
+// The documented exit codes.
+const (
+	exitOK         = 0
+	exitIncomplete = 2
+	exitCannotRun  = 3
 )
 
 // commandVariable makes the test binary act as lockbench, for tests that send it signals.
@@ -23,7 +31,7 @@ const commandVariable = "LOCKPROOF_TEST_COMMAND"
 func TestMain(m *testing.M) {
 	lookup.FullDirs = func() []string { return nil } // an installed program must not take over
 	if os.Getenv(commandVariable) != "" || len(os.Args) > 1 && os.Args[1] == clientcmd.Name {
-		os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
+		os.Exit(Main(os.Args[1:]))
 	}
 	testscript.Main(m, map[string]func(){"lockbench": func() { os.Exit(Main(os.Args[1:])) }})
 }
@@ -34,7 +42,7 @@ func TestScript(t *testing.T) { testscript.Run(t, clitest.ScriptParams()) }
 // lockbench runs the command in this process.
 func lockbench(args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	code = run(args, &out, &errs)
+	code = cli.Run(rootCommand(), args, &out, &errs)
 	return code, out.String(), errs.String()
 }
 
@@ -51,7 +59,7 @@ func TestWriteErrorFails(t *testing.T) {
 	defer full.Close()
 	for _, args := range [][]string{{"--help"}, {"--version"}, {"completion", "bash"}, quick(), quick("--json", "-")} {
 		var stderr strings.Builder
-		if code := run(args, full, &stderr); code != exitCannotRun || !strings.Contains(stderr.String(), "no space left") {
+		if code := cli.Run(rootCommand(), args, full, &stderr); code != exitCannotRun || !strings.Contains(stderr.String(), "no space left") {
 			t.Errorf("%v: exit code %d: %s", args, code, &stderr)
 		}
 	}

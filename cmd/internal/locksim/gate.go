@@ -51,7 +51,7 @@ writes annotations and a job summary.`,
 		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := f.run(cmd)
-			if reported := (exitError{}); err != nil && !errors.As(err, &reported) && onGitHub() {
+			if _, reported := errors.AsType[cli.ExitError](err); err != nil && !reported && onGitHub() {
 				fmt.Fprintln(cmd.ErrOrStderr(), annotation("error", gateTitle, errorLine(err)))
 			}
 			return err

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
@@ -292,8 +293,8 @@ func TestGateReportsUnwritableState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	exit := exitError{}
-	if err := out.finish([]report.Section{{Summary: search.Summarize(r)}}); !errors.As(err, &exit) || exit.code != exitCannotRun {
+	var exit cli.ExitError
+	if err := out.finish([]report.Section{{Summary: search.Summarize(r)}}); !errors.As(err, &exit) || exit != exitCannotRun {
 		t.Errorf("finished with %v", err)
 	}
 	var j jsonOutcome

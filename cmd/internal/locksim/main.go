@@ -3,9 +3,7 @@ package locksim
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 	"strings"
@@ -26,11 +24,6 @@ const (
 	exitCannotRun = report.ExitCannotRun
 )
 
-// exitError is a nonzero exit code whose reason has already been printed.
-type exitError struct{ code int }
-
-func (e exitError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
-
 // Help lists commands in the order in which they are added.
 func init() { cobra.EnableCommandSorting = false }
 
@@ -38,29 +31,10 @@ func init() { cobra.EnableCommandSorting = false }
 func Main(args []string) int {
 	// A dependency links in the heap profiler, which then samples allocations that nobody looks at.
 	runtime.MemProfileRate = 0
-	return run(args, os.Stdout, os.Stderr)
+	return cli.Run(rootCommand(), args, os.Stdout, os.Stderr)
 }
 
-// run executes the command line and returns the exit code.
-func run(args []string, stdout, stderr io.Writer) int {
-	ctx, stop := cli.Context(context.Background())
-	defer stop()
-	out := cli.NewOutput(stdout)
-	root := rootCommand(out, stderr)
-	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
-	if h, ok := errors.AsType[*cli.HandOverError](err); ok {
-		err = h.Exec(append([]string{root.Name()}, args...)...)
-	}
-	code := exitCode(ctx, err, stderr)
-	if err := out.Err(); err != nil && code == exitOK {
-		fmt.Fprintln(stderr, "locksim:", err)
-		return exitCannotRun
-	}
-	return code
-}
-
-func rootCommand(stdout, stderr io.Writer) *cobra.Command {
+func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "locksim",
 		Short: "Test a distributed lock under faults",
@@ -87,25 +61,11 @@ For shell completion, see locksim completion --help.`,
 			"shrink":  "use locksim replay --shrink DIR",
 		},
 	}
-	for _, g := range []struct {
-		id, title string
-		commands  []*cobra.Command
-	}{
-		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), replayCommand(), checkCommand()}},
-		{"setup", "Set up:", []*cobra.Command{initCommand(), listCommand(), doctorCommand()}},
-		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand()}},
-	} {
-		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
-		for _, cmd := range g.commands {
-			cmd.GroupID = g.id
-			root.AddCommand(cmd)
-		}
-	}
+	cli.AddGroup(root, "Test a lock:", probeCommand(), runCommand(), replayCommand(), checkCommand())
+	cli.AddGroup(root, "Set up:", initCommand(), listCommand(), doctorCommand())
+	cli.AddGroup(root, "Test in CI and at scale:", gateCommand(), sweepCommand())
 	root.AddCommand(clientcmd.New(lookup.Live()))
-	root.SetOut(stdout)
-	root.SetErr(stderr)
 	root.CompletionOptions.HiddenDefaultCmd = true
-	cli.Prepare(root)
 	return root
 }
 
@@ -124,32 +84,14 @@ func namedArgs(names ...string) cobra.PositionalArgs {
 	}
 }
 
-func exitCode(ctx context.Context, err error, stderr io.Writer) int {
-	var reported exitError
-	switch {
-	case err == nil:
-		return exitOK
-	case errors.As(err, &reported):
-		return reported.code
-	case interrupted(ctx, err):
-		fmt.Fprintln(stderr, "locksim: interrupted before there was a result")
-		return exitUnknown
-	}
-	fmt.Fprintln(stderr, "locksim:", cli.ErrorText(err))
-	return exitCannotRun
-}
-
 func errorLine(err error) string { return cli.ErrorLine(err) }
 
-// interrupted reports whether err is due to an interrupt.
-func interrupted(ctx context.Context, err error) bool {
-	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
-}
+func interrupted(ctx context.Context, err error) bool { return cli.Interrupted(ctx, err) }
 
 // exitWith converts an exit code to the error that a command returns.
 func exitWith(code int) error {
 	if code == exitOK {
 		return nil
 	}
-	return exitError{code}
+	return cli.ExitError(code)
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"encoding/xml"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 		serve(dir, os.Args[1])
 	}
 	if os.Getenv(commandVariable) != "" {
-		os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
+		os.Exit(cli.Run(rootCommand(), os.Args[1:], os.Stdout, os.Stderr))
 	}
 	testscript.Main(m, map[string]func(){"locksim": func() { os.Exit(Main(os.Args[1:])) }})
 }
@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 // locksim runs the command in this process and returns its exit code and output.
 func locksim(args ...string) (code int, stdout, stderr string) {
 	var out, err bytes.Buffer
-	code = run(args, &out, &err)
+	code = cli.Run(rootCommand(), args, &out, &err)
 	return code, out.String(), err.String()
 }
 
@@ -136,7 +136,7 @@ func publicCommands(cmd *cobra.Command) []*cobra.Command {
 }
 
 func TestHelpExamplesParse(t *testing.T) {
-	for _, cmd := range publicCommands(rootCommand(io.Discard, io.Discard)) {
+	for _, cmd := range publicCommands(rootCommand()) {
 		if cmd.Example == "" {
 			t.Errorf("%s has no example", cmd.CommandPath())
 		}
@@ -147,7 +147,7 @@ func TestHelpExamplesParse(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", line, err)
 			}
-			sub, args, err := rootCommand(io.Discard, io.Discard).Find(args)
+			sub, args, err := rootCommand().Find(args)
 			if err == nil {
 				err = cmp.Or(sub.ParseFlags(args), sub.ValidateArgs(sub.Flags().Args()))
 			}
@@ -161,7 +161,7 @@ func TestHelpExamplesParse(t *testing.T) {
 func TestOutputFits80Columns(t *testing.T) {
 	hideServers(t)
 	all := [][]string{{"list"}, {"doctor"}}
-	for _, cmd := range publicCommands(rootCommand(io.Discard, io.Discard)) {
+	for _, cmd := range publicCommands(rootCommand()) {
 		all = append(all, append(strings.Fields(cmd.CommandPath())[1:], "--help"))
 	}
 	for _, args := range all {

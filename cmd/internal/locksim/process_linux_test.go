@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
 	"github.com/lockproof/lockproof/internal/slow"
 )
@@ -151,7 +152,7 @@ func TestWriteErrorKeepsVerdict(t *testing.T) {
 		{[]string{"check", "runs/reference-sim-1"}, exitCannotRun}, {[]string{"check", "runs/natslock-sim-2"}, exitViolation},
 	} {
 		var stderr strings.Builder
-		code := run(c.args, full, &stderr)
+		code := cli.Run(rootCommand(), c.args, full, &stderr)
 		if code != c.code || !strings.Contains(stderr.String(), "no space left") {
 			t.Errorf("%v into /dev/full: exit code %d, want %d: %s", c.args, code, c.code, &stderr)
 		}

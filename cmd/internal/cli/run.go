@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+)
+
+// ExitError is a nonzero exit code whose reason has already been printed.
+type ExitError int
+
+func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
+
+// The exit codes that Run chooses itself.
+const (
+	exitInterrupted = 2
+	exitCannotRun   = 3
+)
+
+// Run prepares and executes the root command of locksim or lockbench, and returns its exit code.
+func Run(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
+	ctx, stop := signalContext()
+	defer stop()
+	out := NewOutput(stdout)
+	root.SetArgs(args)
+	root.SetOut(out)
+	root.SetErr(stderr)
+	Prepare(root)
+	err := root.ExecuteContext(ctx)
+	if h, ok := errors.AsType[*HandOverError](err); ok {
+		err = h.exec(append([]string{root.Name()}, args...)...)
+	}
+	if err == nil {
+		err = out.Err()
+	}
+	switch code, reported := errors.AsType[ExitError](err); {
+	case err == nil:
+		return 0
+	case reported:
+		return int(code)
+	case Interrupted(ctx, err):
+		fmt.Fprintln(stderr, root.Name()+": interrupted before there was a result")
+		return exitInterrupted
+	}
+	fmt.Fprintln(stderr, root.Name()+":", errorText(err))
+	return exitCannotRun
+}
+
+// signalContext returns a context that is canceled by the first SIGINT, SIGTERM or SIGHUP.
+// SIGHUP is left alone if it is ignored, as under nohup. A second signal kills the
+// process. The caller must call stop.
+func signalContext() (ctx context.Context, stop func()) {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) {
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop = signal.NotifyContext(context.Background(), signals...)
+	context.AfterFunc(ctx, stop)
+	return ctx, stop
+}
+
+// Interrupted reports whether err is due to an interrupt.
+func Interrupted(ctx context.Context, err error) bool {
+	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
+}
