@@ -15,13 +15,6 @@ import (
 	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
-// completeNames returns a completion function that offers names and no files.
-func completeNames(names []string) cobra.CompletionFunc {
-	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return names, cobra.ShellCompDirectiveNoFileComp
-	}
-}
-
 // registerCompletions adds completion to the flags shared by probe, run, gate and sweep
 // start. Registration fails only for a flag that the command does not have.
 func registerCompletions(cmd *cobra.Command) {
@@ -32,7 +25,7 @@ func registerCompletions(cmd *cobra.Command) {
 	for _, l := range libraries.All() {
 		locks = append(locks, l.Name)
 	}
-	_ = cmd.RegisterFlagCompletionFunc("subject", completeNames(locks))
+	_ = cmd.RegisterFlagCompletionFunc("subject", cobra.FixedCompletions(locks, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("backend", completeBackends)
 	_ = cmd.RegisterFlagCompletionFunc("faults", completeFaults)
 	_ = cmd.RegisterFlagCompletionFunc("workload", completeWorkload)

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/faketime"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/testbed/local"
@@ -77,7 +77,7 @@ Exit codes:
   locksim doctor --start nats dynamodb`,
 		RunE: f.run,
 	}
-	cmd.ValidArgsFunction = completeNames(liveBackendNames())
+	cmd.ValidArgsFunction = cobra.FixedCompletions(liveBackendNames(), cobra.ShellCompDirectiveNoFileComp)
 	cmd.Flags().BoolVar(&f.install, "install", false, "install the servers that are missing")
 	cmd.Flags().BoolVar(&f.start, "start", false, "start each server and test the store contract on it")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 5*time.Minute, "total timeout for all backends, without installing")
@@ -136,10 +136,7 @@ func (f *doctorFlags) run(cmd *cobra.Command, names []string) error {
 	if err == nil && (len(names) == 0 || slices.ContainsFunc(all, func(d diagnosis) bool { return d.health == healthNoSDK })) {
 		err = printExtras(cmd.Context(), cmd.OutOrStdout())
 	}
-	if err != nil {
-		return errors.Join(err, doctorResult(cmd.Context(), all))
-	}
-	return doctorResult(cmd.Context(), all)
+	return errors.Join(err, doctorResult(cmd.Context(), all))
 }
 
 // diagnose determines the health of one backend.
@@ -189,7 +186,7 @@ func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 		d.detail = missing.Detail + ": " + missing.Remedy
 		return d
 	}
-	d.detail = strings.TrimSpace(errorLine(err))
+	d.detail = strings.TrimSpace(cli.ErrorLine(err))
 	return d
 }
 
@@ -249,9 +246,6 @@ func printExtras(ctx context.Context, w io.Writer) error {
 	full, err := lookup.FindFull(ctx)
 	if err != nil {
 		full = "they need " + err.Error()
-	}
-	indented := func(text string) string {
-		return "  " + strings.ReplaceAll(humanize.Wrap(text, textWidth-2), "\n", "\n  ")
 	}
 	_, err = fmt.Fprintf(w, "\nClock faults in programs and servers:\n%s\n"+
 		"Built-in locks on servers other than NATS, lib: subjects, and Docker:\n%s\n", indented(library), indented(full))

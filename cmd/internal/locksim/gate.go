@@ -52,7 +52,7 @@ writes annotations and a job summary.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := f.run(cmd)
 			if _, reported := errors.AsType[cli.ExitError](err); err != nil && !reported && onGitHub() {
-				fmt.Fprintln(cmd.ErrOrStderr(), annotation("error", gateTitle, errorLine(err)))
+				fmt.Fprintln(cmd.ErrOrStderr(), annotation("error", gateTitle, cli.ErrorLine(err)))
 			}
 			return err
 		},
@@ -115,7 +115,7 @@ func (f *gateFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	if err := g.save(); err != nil {
-		out.errs = append(out.errs, "--state: "+errorLine(err))
+		out.errs = append(out.errs, "--state: "+cli.ErrorLine(err))
 	}
 	err = out.finish(sections)
 	for _, s := range g.details(sections) {

@@ -52,7 +52,7 @@ func listCommand() *cobra.Command {
 		Long: "List shows the names that other commands take, by default those of the first\ntwo topics. The topics are:\n\n  " +
 			strings.Join(names, ", "),
 		Example:           "  locksim list\n  locksim list faults workload",
-		ValidArgsFunction: completeNames(names),
+		ValidArgsFunction: cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp),
 		RunE:              func(cmd *cobra.Command, args []string) error { return list(cmd.OutOrStdout(), names, args) },
 	}
 }

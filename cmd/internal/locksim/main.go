@@ -84,8 +84,6 @@ func namedArgs(names ...string) cobra.PositionalArgs {
 	}
 }
 
-func errorLine(err error) string { return cli.ErrorLine(err) }
-
 func interrupted(ctx context.Context, err error) bool { return cli.Interrupted(ctx, err) }
 
 // exitWith converts an exit code to the error that a command returns.

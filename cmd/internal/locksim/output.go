@@ -150,7 +150,7 @@ func (o *output) finish(sections []report.Section) error {
 	errs := o.errs
 	failed := func(err error) {
 		if err != nil {
-			errs = append(errs, errorLine(err))
+			errs = append(errs, cli.ErrorLine(err))
 		}
 	}
 	for i := range sections {
@@ -163,7 +163,7 @@ func (o *output) finish(sections []report.Section) error {
 	failed(o.files.Close())
 	for _, p := range sections {
 		if p.NotRun != nil && !p.NotRun.Interrupted {
-			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, errorLine(p.NotRun.Err))
+			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, cli.ErrorLine(p.NotRun.Err))
 		}
 	}
 	for _, e := range errs {
@@ -188,7 +188,7 @@ func (o *output) write(errs []string, sections []report.Section) []string {
 			s.written = len(errs) + 1
 			if err := s.write(errs, sections); err != nil {
 				s.failed, again = true, true
-				errs = append(errs, errorLine(err))
+				errs = append(errs, cli.ErrorLine(err))
 			}
 		}
 	}

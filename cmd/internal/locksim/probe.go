@@ -182,7 +182,7 @@ func (f *probeFlags) update(s *probe.Summary, out *output) {
 	}
 	added, err := probe.UpdateBaseline(f.baseline, s)
 	if err != nil {
-		out.errs = append(out.errs, "--baseline: "+errorLine(err))
+		out.errs = append(out.errs, "--baseline: "+cli.ErrorLine(err))
 		return
 	}
 	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "id")+" to "+f.baseline)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +18,9 @@ import (
 
 // textWidth is the width at which text is wrapped.
 const textWidth = 80
+
+// indented wraps text, and indents it by two columns.
+func indented(text string) string { return indent("  ", humanize.Wrap(text, textWidth-2)) }
 
 // describeShrunk summarizes the clients and faults of a shrunk run.
 func describeShrunk(r *harness.Result) string {
@@ -76,8 +78,7 @@ func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 }
 
 func printRace(w io.Writer, r *harness.Result, dir string) error {
-	sentence := humanize.Wrap(failureReason(r), textWidth-2)
-	fmt.Fprintf(w, "  %s\n\n", strings.ReplaceAll(sentence, "\n", "\n  "))
+	fmt.Fprintf(w, "%s\n\n", indented(failureReason(r)))
 	fmt.Fprint(w, report.Story(r))
 	folder, err := (&output{flags: outputFlags{dir: dir}}).runFolder(r)
 	if err != nil {

@@ -252,7 +252,7 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 			}
 		}
 	}
-	if f.backend != "" && f.backend != scenario.BackendSim {
+	if f.backend != "" {
 		if err := lookup.CheckBackend(f.backend); err != nil {
 			return err
 		}
@@ -436,12 +436,8 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if err != nil {
 		return section, err
 	}
-	if s.TTL == 0 {
-		s.TTL = scenario.Duration(liveDefaultTTL)
-	}
-	if s.Duration == 0 {
-		s.Duration = scenario.Duration(liveDefaultDuration)
-	}
+	s.TTL = cmp.Or(s.TTL, scenario.Duration(liveDefaultTTL))
+	s.Duration = cmp.Or(s.Duration, scenario.Duration(liveDefaultDuration))
 	s.Processes = f.processes || s.ImpliesProcesses()
 	subject, err := lookup.Subject(cmd.Context(), s.Subject, backend, s.Processes, lookup.Trusted)
 	if err != nil {

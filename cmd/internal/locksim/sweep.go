@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
@@ -82,7 +81,7 @@ A finished sweep is reported again until locksim sweep stop removes it.`,
 	f.workers, workers.DefValue, workers.Usage = 1, "1", "number of parallel simulations in each worker of --local"
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed")
 	fl.IntVar(&f.seeds, "seeds", sweepDefaultSeeds, "number of seeds, starting at --seed")
-	registerSweepName(fl, &f.name, "name of the sweep (default derived from the lock and the settings)")
+	fl.StringVar(&f.name, "name", "", "name of the sweep (default derived from the lock and the settings)")
 	f.server.register(fl)
 	fl.IntVar(&f.local, "local", 0, "number of workers to start on this host")
 	fl.IntVar(&f.rangeSize, "range", sweepDefaultRange, "number of seeds that a worker takes at a time")
@@ -91,10 +90,6 @@ A finished sweep is reported again until locksim sweep stop removes it.`,
 	f.output.register(fl)
 	registerCompletions(cmd)
 	return cmd
-}
-
-func registerSweepName(fl *pflag.FlagSet, name *string, usage string) {
-	fl.StringVar(name, "name", "", usage)
 }
 
 // prepare validates the flags and returns the sweep that they describe.
@@ -194,7 +189,7 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 	found, err := c.Collect(working)
 	view.bar.done()
 	cancel(nil)
-	workers.wait()
+	workers.running.Wait()
 	if server.embedded != nil {
 		c.WaitForWorkers(ctx)
 	}
@@ -205,7 +200,7 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 	case interrupted(ctx, err):
 		fmt.Fprintln(out.stderr, "locksim: run the same command to resume this sweep")
 	case err != nil:
-		out.errs = append(out.errs, errorLine(err))
+		out.errs = append(out.errs, cli.ErrorLine(err))
 	}
 	if n := view.last.Dropped; n > 0 {
 		fmt.Fprintf(out.stderr, "locksim: there was no space on the server for %s; raise --runs-mb, or rerun the seeds\n",
@@ -253,7 +248,7 @@ of locksim. It may be killed at any time; its seeds then go to another worker.`,
 		},
 	}
 	fl := cmd.Flags()
-	registerSweepName(fl, &f.name, "name of the sweep; optional if the server has only one")
+	fl.StringVar(&f.name, "name", "", "name of the sweep; optional if the server has only one")
 	f.server.register(fl)
 	registerWorkers(fl, &f.workers)
 	fl.BoolVar(&f.child, "child", false, "exit when standard input is closed")
@@ -327,7 +322,7 @@ func sweepStatusCommand() *cobra.Command {
 			return nil
 		},
 	}
-	registerSweepName(cmd.Flags(), &name, "name of the sweep (default all)")
+	cmd.Flags().StringVar(&name, "name", "", "name of the sweep (default all)")
 	at.register(cmd.Flags())
 	return cmd
 }
@@ -356,7 +351,7 @@ func sweepStopCommand() *cobra.Command {
 			return nil
 		},
 	}
-	registerSweepName(cmd.Flags(), &name, "name of the sweep")
+	cmd.Flags().StringVar(&name, "name", "", "name of the sweep")
 	at.register(cmd.Flags())
 	return cmd
 }

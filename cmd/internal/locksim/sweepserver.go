@@ -1,6 +1,7 @@
 package locksim
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -72,10 +73,7 @@ const (
 
 // connect connects to the external server if there is one, and otherwise to the embedded one.
 func (f *sweepServerFlags) connect(ctx context.Context, mode serverMode) (*sweepServer, error) {
-	if url := f.url; url != "" || local.NATSURL() != "" {
-		if url == "" {
-			url = local.NATSURL()
-		}
+	if url := cmp.Or(f.url, local.NATSURL()); url != "" {
 		conn, err := natsstore.Connect(url, sweepConnectOptions()...)
 		return &sweepServer{conn: conn, url: url}, err
 	}
@@ -195,7 +193,7 @@ func startSweepWorkers(ctx context.Context, n, parallel int, server *sweepServer
 	for range n {
 		if err := w.start(); err != nil {
 			fail(err)
-			w.wait()
+			w.running.Wait()
 			return nil, err
 		}
 	}
@@ -238,5 +236,3 @@ func (w *sweepWorkers) start() error {
 	}
 	return nil
 }
-
-func (w *sweepWorkers) wait() { w.running.Wait() }

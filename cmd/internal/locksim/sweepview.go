@@ -33,10 +33,7 @@ type sweepView struct {
 func (v *sweepView) Write(lines []byte) (int, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.bar.progress != nil {
-		return v.bar.progress.Write(lines)
-	}
-	return v.out.stderr.Write(lines)
+	return v.bar.above(v.out.stderr).Write(lines)
 }
 
 const (
