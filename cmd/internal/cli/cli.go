@@ -185,3 +185,17 @@ func emptyFlag(cmd *cobra.Command) (err error) {
 	})
 	return err
 }
+
+// Positive returns an error if one of the named flags was given a value that is not more than 0. In a
+// configuration, 0 would select the default. Flags that cmd does not have are skipped.
+func Positive(cmd *cobra.Command, names ...string) error {
+	for _, name := range names {
+		if !cmd.Flags().Changed(name) {
+			continue
+		}
+		if value := cmd.Flag(name).Value.String(); value == "0" || value == "0s" || strings.HasPrefix(value, "-") {
+			return fmt.Errorf("--%s is %s and must be more than 0", name, value)
+		}
+	}
+	return nil
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -34,7 +35,7 @@ func acquireCommand() *cobra.Command {
   lockbench acquire --backend redis --subject 'exec:python3 adapter.py'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := positive(cmd, "ttl", "renew", "samples", "duration"); err != nil {
+			if err := cli.Positive(cmd, "ttl", "renew", "samples", "duration"); err != nil {
 				return err
 			}
 			if kind, _ := backend.Find(lookup.Live(), f.backend); kind.NeedsSDK {
@@ -91,7 +92,7 @@ terminate, which sends SIGTERM.`,
 			if f.application.Given() && !cmd.Flags().Changed("trials") {
 				c.Trials = 0
 			}
-			if err := positive(cmd, "ttl", "renew", "trials", "duration", "parallel"); err != nil {
+			if err := cli.Positive(cmd, "ttl", "renew", "trials", "duration", "parallel"); err != nil {
 				return err
 			}
 			c.Faults = faults.all()
@@ -141,7 +142,7 @@ too. A setting takes about eight times its ttl, and the final trial three.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			c.Network, err = faults.one(cmd)
-			if err := cmp.Or(err, positive(cmd, "max-failover", "survive")); err != nil {
+			if err := cmp.Or(err, cli.Positive(cmd, "max-failover", "survive")); err != nil {
 				return err
 			}
 			if !cmd.Flags().Changed("processes") {
@@ -180,7 +181,7 @@ first subject takes its place.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			c.Faults, err = faults.one(cmd)
-			if err := cmp.Or(err, positive(cmd, "ttl", "renew", "clients", "rounds"), lookup.CheckBackend(f.backend)); err != nil {
+			if err := cmp.Or(err, cli.Positive(cmd, "ttl", "renew", "clients", "rounds"), lookup.CheckBackend(f.backend)); err != nil {
 				return err
 			}
 			if len(names) == 0 {

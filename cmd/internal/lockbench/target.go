@@ -101,18 +101,6 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 	return out.finish(r, err)
 }
 
-// positive returns an error if one of the named flags was given a value that is not more than 0. In a
-// configuration, 0 would select the default.
-func positive(cmd *cobra.Command, names ...string) error {
-	for _, name := range names {
-		f := cmd.Flags().Lookup(name)
-		if value := f.Value.String(); f.Changed && (value == "0" || value == "0s" || strings.HasPrefix(value, "-")) {
-			return fmt.Errorf("--%s is %s and must be more than 0", name, value)
-		}
-	}
-	return nil
-}
-
 // list is a flag with comma-separated values.
 type list[T any] struct {
 	values *[]T

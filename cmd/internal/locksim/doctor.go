@@ -85,10 +85,7 @@ Exit codes:
 }
 
 func (f *doctorFlags) run(cmd *cobra.Command, names []string) error {
-	if f.timeout <= 0 {
-		return fmt.Errorf("--timeout is %s and must be more than 0", f.timeout)
-	}
-	if err := cmp.Or(require.Validate(), local.CheckDockerVariable()); err != nil {
+	if err := cmp.Or(cli.Positive(cmd, "timeout"), require.Validate(), local.CheckDockerVariable()); err != nil {
 		return err
 	}
 	kinds := lookup.Live()

@@ -84,8 +84,6 @@ ones fail the run.
 
 func (f *probeFlags) validate() error {
 	switch {
-	case f.ttl <= 0:
-		return fmt.Errorf("--ttl is %s and must be more than 0", f.ttl)
 	case f.budget < 0:
 		return fmt.Errorf("--budget is %s and must not be negative", f.budget)
 	case f.budget > 0 && len(f.only) > 0:
@@ -120,7 +118,7 @@ func (f *probeFlags) config() (c probe.Config, err error) {
 }
 
 func (f *probeFlags) run(cmd *cobra.Command) error {
-	if err := f.validate(); err != nil {
+	if err := cmp.Or(cli.Positive(cmd, "ttl"), f.validate()); err != nil {
 		return err
 	}
 	var application subjects.Subject

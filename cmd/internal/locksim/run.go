@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
@@ -213,14 +214,8 @@ func interruptedSection(ctx context.Context, subject, backend string, err error)
 
 // validate checks each flag and then their combination, and parses --workload.
 func (f *runFlags) validate(cmd *cobra.Command) error {
-	changed := cmd.Flags().Changed
-	for _, d := range []struct {
-		flag  string
-		value time.Duration
-	}{{"ttl", f.ttl}, {"renew", f.renew}, {"duration", f.duration}, {"budget", f.budget}} {
-		if changed(d.flag) && d.value <= 0 {
-			return fmt.Errorf("--%s is %s and must be more than 0", d.flag, d.value)
-		}
+	if err := cli.Positive(cmd, "ttl", "renew", "duration", "budget"); err != nil {
+		return err
 	}
 	for _, n := range []struct {
 		flag  string
@@ -233,7 +228,7 @@ func (f *runFlags) validate(cmd *cobra.Command) error {
 	if f.workers > maxWorkers {
 		return fmt.Errorf("--workers is %d and must be at most %d", f.workers, maxWorkers)
 	}
-	if err := f.validateCombination(changed); err != nil {
+	if err := f.validateCombination(cmd.Flags().Changed); err != nil {
 		return err
 	}
 	var err error
