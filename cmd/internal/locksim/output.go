@@ -3,6 +3,7 @@ package locksim
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -60,6 +61,7 @@ type output struct {
 // sink is the destination of one machine-readable result.
 type sink struct {
 	flag    string
+	path    string
 	render  func(w io.Writer, errs []string, sections ...report.Section) error
 	file    *resultfile.File // nil: standard output
 	stdout  io.Writer
@@ -70,29 +72,30 @@ type sink struct {
 // open opens the result files. It rejects one that would overwrite an input.
 func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error) {
 	o := &output{flags: f, stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr()}
-	if err := f.checkStdout(); err != nil {
-		return nil, err
+	sinks := []*sink{
+		{flag: "--json", path: f.json, render: report.JSON},
+		{flag: "--junit", path: f.junit, render: report.JUnit},
+		{flag: "--html", path: f.html, render: htmlOfFirst},
 	}
-	for _, s := range []struct {
-		path string
-		sink sink
-	}{{f.json, sink{flag: "--json", render: report.JSON}}, {f.junit, sink{flag: "--junit", render: report.JUnit}},
-		{f.html, sink{flag: "--html", render: htmlOfFirst}}} {
+	if s := slices.DeleteFunc(slices.Clone(sinks), func(s *sink) bool { return s.path != "-" }); len(s) > 1 {
+		return nil, fmt.Errorf("%s and %s cannot both be written to standard output", s[0].flag, s[1].flag)
+	}
+	for _, s := range sinks {
 		var err error
 		switch s.path {
 		case "":
 			continue
 		case "-":
-			s.sink.stdout = cmd.OutOrStdout()
+			s.stdout = cmd.OutOrStdout()
 			o.stdout = o.stderr
 		default:
-			s.sink.file, err = o.files.Create(s.sink.flag, s.path)
+			s.file, err = o.files.Create(s.flag, s.path)
 		}
 		if err != nil {
 			o.close()
 			return nil, err
 		}
-		o.sinks = append(o.sinks, &s.sink)
+		o.sinks = append(o.sinks, s)
 	}
 	if err := cmp.Or(checkFolder(f.dir), protectInputs(&o.files, inputs...), o.files.ProtectStream("standard output", os.Stdout)); err != nil {
 		o.close()
@@ -101,21 +104,6 @@ func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error)
 	// Sinks that cannot be rewritten go last.
 	slices.SortStableFunc(o.sinks, func(a, b *sink) int { return cmp.Compare(a.order(), b.order()) })
 	return o, nil
-}
-
-// checkStdout rejects more than one result on standard output.
-func (f outputFlags) checkStdout() error {
-	taken := ""
-	for _, s := range []struct{ flag, path string }{{"--json", f.json}, {"--junit", f.junit}, {"--html", f.html}} {
-		if s.path != "-" {
-			continue
-		}
-		if taken != "" {
-			return fmt.Errorf("%s and %s cannot both be written to standard output", taken, s.flag)
-		}
-		taken = s.flag
-	}
-	return nil
 }
 
 // htmlOfFirst renders the HTML report for a command that checks one history.
@@ -143,56 +131,65 @@ func checkFolder(dir string) error {
 // close closes the files and removes new ones that are still empty.
 func (o *output) close() { _ = o.files.Close() }
 
+// addError records err, if it is not nil, for finish to report.
+func (o *output) addError(err error) {
+	if err != nil {
+		o.errs = append(o.errs, cli.ErrorLine(err))
+	}
+}
+
+// finishEarly reports a run that was interrupted before it had a result. Any other error
+// is returned unchanged.
+func (o *output) finishEarly(ctx context.Context, subject, backend string, err error) error {
+	if !interrupted(ctx, err) {
+		return err
+	}
+	notRun := &report.NotRun{Subject: subject, Backend: backend, Err: err, Interrupted: true}
+	return o.finish([]report.Section{{NotRun: notRun}})
+}
+
 // finish writes the run folders, prints the report, writes the result files, and returns
 // the exit status. A failed output is reported on standard error and does not prevent the
 // others.
 func (o *output) finish(sections []report.Section) error {
-	errs := o.errs
-	failed := func(err error) {
-		if err != nil {
-			errs = append(errs, cli.ErrorLine(err))
-		}
-	}
 	for i := range sections {
-		failed(o.writeFolder(&sections[i]))
+		o.addError(o.writeFolder(&sections[i]))
 	}
 	options := terminalOptions(o.stdout)
 	options.Verbose = o.flags.verbose
-	failed(report.Terminal(o.stdout, options, sections...))
-	errs = o.write(errs, sections)
-	failed(o.files.Close())
+	o.addError(report.Terminal(o.stdout, options, sections...))
+	o.write(sections)
+	o.addError(o.files.Close())
 	for _, p := range sections {
 		if p.NotRun != nil && !p.NotRun.Interrupted {
 			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, cli.ErrorLine(p.NotRun.Err))
 		}
 	}
-	for _, e := range errs {
+	for _, e := range o.errs {
 		fmt.Fprintln(o.stderr, "locksim:", e)
 	}
-	o.errs = errs
-	return exitWith(report.ExitCode(errs, sections...))
+	return exitWith(report.ExitCode(o.errs, sections...))
 }
 
 // write writes all sinks. If one fails, the others must report that error, so files that
 // were already written are rewritten.
-func (o *output) write(errs []string, sections []report.Section) []string {
+func (o *output) write(sections []report.Section) {
 	for again := true; again; {
 		again = false
 		for _, s := range o.sinks {
-			if s.failed || s.written == len(errs)+1 {
+			if s.failed || s.written == len(o.errs)+1 {
 				continue
 			}
 			if s.written > 0 && s.order() > 0 {
 				continue // it cannot be rewritten
 			}
-			s.written = len(errs) + 1
-			if err := s.write(errs, sections); err != nil {
+			s.written = len(o.errs) + 1
+			if err := s.write(o.errs, sections); err != nil {
 				s.failed, again = true, true
-				errs = append(errs, cli.ErrorLine(err))
+				o.addError(err)
 			}
 		}
 	}
-	return errs
 }
 
 // order is 0 for a regular file, which can be rewritten, 1 for a pipe or device, and 2 for

@@ -145,11 +145,7 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 	defer out.close()
 	summary, err := f.probe(cmd.Context(), application, c, out)
 	if err != nil {
-		sections, err := interruptedSection(cmd.Context(), f.subject, f.backend, err)
-		if err != nil {
-			return err
-		}
-		return out.finish(sections)
+		return out.finishEarly(cmd.Context(), f.subject, f.backend, err)
 	}
 	summary.NoteStale(c)
 	if f.updateBaseline {

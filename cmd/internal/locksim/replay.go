@@ -91,11 +91,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	}
 	r, err := run(cmd.Context(), subject, s, lookup.Backends()...)
 	if err != nil {
-		sections, err := interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
-		if err != nil {
-			return err
-		}
-		return out.finish(sections)
+		return out.finishEarly(cmd.Context(), s.Subject, s.Backend, err)
 	}
 	if f.shrink && !r.Interrupted {
 		return shrink(cmd.Context(), subject, r, out)

@@ -142,57 +142,62 @@ func (f *runFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
-	sections, err := f.sections(cmd, out)
+	switch {
+	case f.scenario != "":
+		return f.runScenario(cmd.Context(), out)
+	case f.backend == "" || scenario.Simulated(f.backend):
+		return f.runSimulated(cmd, out)
+	}
+	live, err := f.runLive(cmd, out, f.backend, f.faults)
+	if err != nil {
+		return out.finishEarly(cmd.Context(), f.subject, f.backend, err)
+	}
+	return out.finish([]report.Section{live})
+}
+
+// runScenario runs and reports the file of --scenario.
+func (f *runFlags) runScenario(ctx context.Context, out *output) error {
+	s, err := readScenario(ctx, f.scenario)
 	if err != nil {
 		return err
 	}
-	return out.finish(sections)
+	if err := protectInputs(&out.files, append(lookup.SubjectFiles(s.Subject), f.scenario)...); err != nil {
+		return err
+	}
+	subject, err := scenarioSubject(ctx, s, lookup.Trust(f.allowExec))
+	if err != nil {
+		return inputError(f.scenario, err)
+	}
+	r, err := harness.Run(ctx, subject, s, lookup.Backends()...)
+	if err != nil {
+		return out.finishEarly(ctx, s.Subject, s.Backend, err)
+	}
+	return out.finish([]report.Section{sectionOf(r)})
 }
 
-// sections performs the runs that the flags select.
-func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, error) {
-	changed := cmd.Flags().Changed
-	if f.scenario != "" {
-		s, err := readScenario(cmd.Context(), f.scenario)
-		if err != nil {
-			return nil, err
-		}
-		if err := protectInputs(&out.files, append(lookup.SubjectFiles(s.Subject), f.scenario)...); err != nil {
-			return nil, err
-		}
-		subject, err := scenarioSubject(cmd.Context(), s, lookup.Trust(f.allowExec))
-		if err != nil {
-			return nil, inputError(f.scenario, err)
-		}
-		r, err := harness.Run(cmd.Context(), subject, s, lookup.Backends()...)
-		if err != nil {
-			return interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
-		}
-		return []report.Section{sectionOf(r)}, nil
-	}
-	if f.backend != "" && !scenario.Simulated(f.backend) {
-		live, err := f.runLive(cmd, out, f.backend, f.faults)
-		if err != nil {
-			return interruptedSection(cmd.Context(), f.subject, f.backend, err)
-		}
-		return []report.Section{live}, nil
-	}
-	simulated, err := f.runSimulated(cmd, out)
+// runSimulated runs and reports the simulated seeds and, by default, a live run after them.
+func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
+	sweep, err := f.sweep(cmd)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	simulated, err := runSweep(cmd.Context(), sweep, out)
+	if err != nil {
+		return err
 	}
 	sections := []report.Section{{Summary: simulated}}
+	changed := cmd.Flags().Changed
 	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
 	if simOnly || simulated.Interrupted {
-		return sections, nil
+		return out.finish(sections)
 	}
 	live, err := f.runLive(cmd, out, "nats", liveDefaultFaults)
 	if err != nil {
 		// Report the simulated section anyway.
-		return append(sections, report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats",
-			Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
+		live = report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats",
+			Err: err, Interrupted: interrupted(cmd.Context(), err)}}
 	}
-	return append(sections, live), nil
+	return out.finish(append(sections, live))
 }
 
 // sectionOf returns the section for one run of a scenario.
@@ -201,15 +206,6 @@ func sectionOf(r *harness.Result) report.Section {
 		return report.Section{Result: r}
 	}
 	return report.Section{Summary: search.Summarize(r)}
-}
-
-// interruptedSection returns a section for a run that was interrupted before it had a
-// result. Any other error is returned unchanged.
-func interruptedSection(ctx context.Context, subject, backend string, err error) ([]report.Section, error) {
-	if !interrupted(ctx, err) {
-		return nil, err
-	}
-	return []report.Section{{NotRun: &report.NotRun{Subject: subject, Backend: backend, Err: err, Interrupted: true}}}, nil
 }
 
 // validate checks each flag and then their combination, and parses --workload.
@@ -314,14 +310,6 @@ func (f *runFlags) simulatedBase() (scenario.Scenario, int64, error) {
 	s.TTL = cmp.Or(s.TTL, scenario.Duration(backend.ServiceTTL))
 	s.Duration = cmp.Or(s.Duration, scenario.Duration(backend.ServiceDuration))
 	return s, rate, err
-}
-
-func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) (*search.Summary, error) {
-	sweep, err := f.sweep(cmd)
-	if err != nil {
-		return nil, err
-	}
-	return runSweep(cmd.Context(), sweep, out)
 }
 
 // sweep returns the simulated sweep that the flags describe.

@@ -156,11 +156,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 		return err
 	}
 	fmt.Fprintf(out.stderr, "sweep %s; add a worker with: locksim sweep worker --name %s%s\n", remote.Name, remote.Name, server.flags)
-	sections, err := f.collect(ctx, out, sweep, remote, server)
-	if err != nil {
-		return err
-	}
-	return out.finish(sections)
+	return f.collect(ctx, out, sweep, remote, server)
 }
 
 // localBuild identifies the code that runs a sweep in this process.
@@ -175,15 +171,15 @@ func localBuild(ctx context.Context, sweep search.Sweep) (fleet.Build, error) {
 // invalidNameChars matches the characters to replace in a default sweep name.
 var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_]+`)
 
-// collect waits for the workers and returns the summary. After an error, it reports the partial results.
-func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search.Sweep, remote *fleet.Sweep, server *sweepServer) ([]report.Section, error) {
+// collect waits for the workers and reports the summary. After an error, it reports the partial results.
+func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search.Sweep, remote *fleet.Sweep, server *sweepServer) error {
 	working, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	view := newSweepView(out, sweep)
 	workers, err := startSweepWorkers(working, f.local, f.workers, server, remote.Name, view, cancel)
 	if err != nil {
 		view.bar.done()
-		return nil, err
+		return err
 	}
 	c := fleet.Collector{Sweep: remote, OnProgress: view.update, OnResult: view.printFailures}
 	found, err := c.Collect(working)
@@ -194,25 +190,26 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 		c.WaitForWorkers(ctx)
 	}
 	if err != nil && len(found.Hashes) == 0 {
-		return interruptedSection(ctx, f.subject, f.backend, err)
+		return out.finishEarly(ctx, f.subject, f.backend, err)
 	}
 	switch {
 	case interrupted(ctx, err):
 		fmt.Fprintln(out.stderr, "locksim: run the same command to resume this sweep")
 	case err != nil:
-		out.errs = append(out.errs, cli.ErrorLine(err))
+		out.addError(err)
 	}
 	if n := view.last.Dropped; n > 0 {
 		fmt.Fprintf(out.stderr, "locksim: there was no space on the server for %s; raise --runs-mb, or rerun the seeds\n",
 			humanize.Counted(int64(n), "run folder"))
 	}
-	defer tuneGC()()
+	restoreGC := tuneGC()
 	s, err := sweep.Merge(ctx, found)
+	restoreGC()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.Counters.Wall = view.last.Last.Sub(remote.Created)
-	return []report.Section{{Summary: s}}, nil
+	return out.finish([]report.Section{{Summary: s}})
 }
 
 // sweepWorkerFlags are the flags of locksim sweep worker.
