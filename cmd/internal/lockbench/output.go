@@ -15,7 +15,9 @@ import (
 
 	"github.com/lockproof/lockproof/bench/report"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -157,6 +159,13 @@ func quoted(s string) string {
 		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 	}
 	return s
+}
+
+// showStep shows the current step on one line of standard error, if that is a terminal.
+func (o *output) showStep(step string) {
+	if _, ok := cli.Terminal(o.stderr); ok && !cli.Dumb() {
+		fmt.Fprintf(o.stderr, "\r\x1b[K%.79s", humanize.Line(step))
+	}
 }
 
 // close removes the files and the directory that open created, if they are empty.

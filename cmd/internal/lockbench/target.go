@@ -94,10 +94,9 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 	if subject.Application != nil {
 		out.command += applicationLine(subject.Application)
 	}
-	status := out.status()
-	target.Progress = status.set
+	target.Progress = out.showStep
 	r, err := run(cmd.Context(), *c)
-	status.done()
+	out.showStep("")
 	return out.finish(r, err)
 }
 
