@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
@@ -39,8 +40,11 @@ func Subject(ctx context.Context, name, backend string, processes bool, t Trust)
 	if err := CheckLinked(ctx, name, backend); err != nil {
 		return subjects.Subject{}, err
 	}
-	if s, found, err := wasmSubject(ctx, name, backend); found {
-		return s, err
+	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
+		return WasmFile(ctx, name, file)
+	}
+	if program, ok := wasm.Reference(backend); ok && name == reference.Name { // a server in the simulator
+		return wasmProgram(ctx, name, program)
 	}
 	if strings.HasPrefix(name, scenario.CommandPrefix) {
 		return commandSubject(ctx, name, backend, t)

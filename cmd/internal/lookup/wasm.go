@@ -5,31 +5,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
-// wasmSubject returns the subject that a program for the simulator is: wasm:FILE, and if the backend is a
-// server in the simulator, the reference lock. found is false for any other.
-func wasmSubject(ctx context.Context, name, backend string) (s subjects.Subject, found bool, err error) {
-	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
-		s, err = WasmFile(ctx, name, file)
-		return s, true, err
-	}
-	program, ok := wasm.Reference(backend)
-	if !ok || name != reference.Name {
-		return s, false, nil
-	}
+// wasmProgram returns the subject that one of our programs for the simulator is.
+func wasmProgram(ctx context.Context, name string, program wasm.Program) (subjects.Subject, error) {
 	code, err := program.Load(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })
-	if err == nil {
-		s, err = wasm.Subject(ctx, name, code)
+	if err != nil {
+		return subjects.Subject{}, err
 	}
-	return s, true, err
+	return wasm.Subject(ctx, name, code)
 }
 
 // WasmFile returns the subject that the WebAssembly program in file is.
