@@ -31,7 +31,7 @@ func Run(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
-	Prepare(root)
+	Prepare(root) // after SetOut: the completion command keeps the writer it finds
 	err := root.ExecuteContext(ctx)
 	if h, ok := errors.AsType[*HandOverError](err); ok {
 		err = h.exec(append([]string{root.Name()}, args...)...)

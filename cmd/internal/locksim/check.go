@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/jepsen"
@@ -125,7 +126,7 @@ func historyPath(path string, r *harness.Result) (file, folder string, err error
 
 // withPath prefixes err with path, unless it is due to an interrupt.
 func withPath(ctx context.Context, path string, err error) error {
-	if interrupted(ctx, err) {
+	if cli.Interrupted(ctx, err) {
 		return err
 	}
 	return fmt.Errorf("%s: %w", path, err)

@@ -95,11 +95,7 @@ func (f *gateFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	inputs := append(lookup.SubjectFiles(f.subject), f.state)
-	if f.baseline != "" {
-		inputs = append(inputs, f.baseline)
-	}
-	out, err := f.output.open(cmd, inputs...)
+	out, err := f.output.open(cmd, append(lookup.SubjectFiles(f.subject), f.state, f.baseline)...)
 	if err != nil {
 		return err
 	}
@@ -237,7 +233,7 @@ func (g *gate) probe(ctx context.Context, out *output) report.Section {
 	s, err := runProbes(ctx, g.sweep.Subject, g.sweep.Base, g.probes, out)
 	if err != nil {
 		return report.Section{NotRun: &report.NotRun{
-			Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: fmt.Errorf("probes: %w", err), Interrupted: interrupted(ctx, err),
+			Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: fmt.Errorf("probes: %w", err), Interrupted: cli.Interrupted(ctx, err),
 		}}
 	}
 	s.NoteStale(g.probes)
@@ -247,7 +243,7 @@ func (g *gate) probe(ctx context.Context, out *output) report.Section {
 // findKnownRaces reproduces the known races. A missing one means that the harness cannot be trusted.
 func findKnownRaces(ctx context.Context, races []search.Repro) error {
 	for _, race := range races {
-		if _, err := race.Find(ctx); err != nil && !interrupted(ctx, err) {
+		if _, err := race.Find(ctx); err != nil && !cli.Interrupted(ctx, err) {
 			return fmt.Errorf("the known race %s was not found, so an ok would prove nothing: %w", race.Name, err)
 		}
 	}
@@ -259,7 +255,7 @@ func findKnownRaces(ctx context.Context, races []search.Repro) error {
 func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 	for _, s := range g.previous {
 		r, err := harness.Run(ctx, g.sweep.Subject, s, g.sweep.Backends...)
-		if interrupted(ctx, err) || err == nil && r.Interrupted {
+		if cli.Interrupted(ctx, err) || err == nil && r.Interrupted {
 			return worst, nil // the remaining failures stay in the state
 		}
 		if err != nil {

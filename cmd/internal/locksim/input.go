@@ -34,13 +34,15 @@ func openInput(path string) (io.ReadCloser, error) {
 }
 
 // protectInputs prevents the result files from overwriting inputs, which may be files, run
-// folders or "-".
+// folders or "-". It skips empty names.
 func protectInputs(files *resultfile.Set, inputs ...string) error {
 	for _, path := range inputs {
 		var err error
-		if path == stdinPath {
+		switch path {
+		case "":
+		case stdinPath:
 			err = files.ProtectStream("standard input", os.Stdin)
-		} else {
+		default:
 			err = files.Protect("the input", path,
 				filepath.Join(path, report.ScenarioFile), filepath.Join(path, report.HistoryFile), filepath.Join(path, report.VerdictFile))
 		}

@@ -2,7 +2,6 @@
 package locksim
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"runtime"
@@ -83,8 +82,6 @@ func namedArgs(names ...string) cobra.PositionalArgs {
 		return fmt.Errorf("%s takes only %s, but also got %q", cmd.CommandPath(), strings.Join(names, " "), args[len(names)])
 	}
 }
-
-func interrupted(ctx context.Context, err error) bool { return cli.Interrupted(ctx, err) }
 
 // exitWith converts an exit code to the error that a command returns.
 func exitWith(code int) error {

@@ -141,7 +141,7 @@ func (o *output) addError(err error) {
 // finishEarly reports a run that was interrupted before it had a result. Any other error
 // is returned unchanged.
 func (o *output) finishEarly(ctx context.Context, subject, backend string, err error) error {
-	if !interrupted(ctx, err) {
+	if !cli.Interrupted(ctx, err) {
 		return err
 	}
 	notRun := &report.NotRun{Subject: subject, Backend: backend, Err: err, Interrupted: true}

@@ -135,10 +135,7 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	inputs := append(lookup.SubjectFiles(f.subject), f.application.Command...)
-	if f.baseline != "" {
-		inputs = append(inputs, f.baseline)
-	}
-	out, err := f.output.open(cmd, inputs...)
+	out, err := f.output.open(cmd, append(inputs, f.baseline)...)
 	if err != nil {
 		return err
 	}

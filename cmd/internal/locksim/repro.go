@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/search"
@@ -64,7 +65,7 @@ func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 	w := cmd.OutOrStdout()
 	live, err := r.RunLive(cmd.Context(), lookup.Live()...)
 	switch {
-	case err != nil && interrupted(cmd.Context(), err):
+	case err != nil && cli.Interrupted(cmd.Context(), err):
 		fmt.Fprintln(w, "\nInterrupted before the race occurred on a real server.")
 		return exitWith(exitUnknown)
 	case err != nil:

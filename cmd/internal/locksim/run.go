@@ -195,7 +195,7 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
 	if err != nil {
 		// Report the simulated section anyway.
 		live = report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats",
-			Err: err, Interrupted: interrupted(cmd.Context(), err)}}
+			Err: err, Interrupted: cli.Interrupted(cmd.Context(), err)}}
 	}
 	return out.finish(append(sections, live))
 }

@@ -193,7 +193,7 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 		return out.finishEarly(ctx, f.subject, f.backend, err)
 	}
 	switch {
-	case interrupted(ctx, err):
+	case cli.Interrupted(ctx, err):
 		fmt.Fprintln(out.stderr, "locksim: run the same command to resume this sweep")
 	case err != nil:
 		out.addError(err)
