@@ -63,7 +63,7 @@ type Kind struct {
 	Optional bool
 	// Find describes what is installed, or returns a *MissingError. It starts nothing.
 	Find func(ctx context.Context) (string, error)
-	// Install downloads or builds the server, calling progress with a line for each step. It is
+	// Install downloads the server, calling progress with a line for each step. It is
 	// nil if only the system's package manager has the server.
 	Install func(ctx context.Context, progress func(line string)) error
 	// Start starts the server with its default settings.

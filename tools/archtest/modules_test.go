@@ -72,8 +72,6 @@ var modules = []requirements{
 		"it models a user's repository"},
 	{"examples/singleton", []string{module, module + "/backends/redis", "github.com/redis/"}, nil, "a user of one store gets one SDK", "it models a user's repository"},
 	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it models a user's repository"},
-	{"docker/kubernetes", []string{"k8s.io/", "go.etcd.io/"}, nil, "what a Kubernetes API server is built from, and nothing of ours",
-		"what a Kubernetes server requires would upgrade the other modules' dependencies"},
 }
 
 // checkModule looks at one go.mod.
@@ -154,7 +152,6 @@ func TestModuleRequirementsFindsViolations(t *testing.T) {
 		{"backends/nats/go.mod", "require github.com/aws/smithy-go v1.0.0 // indirect", "no other's"},
 		{"backends/nats/go.mod", "require " + module + "/backends/dynamodb v0.0.0", "no other's"},
 		{"backends/dynamodb/go.mod", "require github.com/nats-io/nats.go v1.0.0", "no other's"},
-		{"docker/kubernetes/go.mod", "require " + module + " v0.0.0", "nothing of ours"},
 		{"attic/go.mod", "", "without a rule"},
 	} {
 		wantFinding(t, checkModule(bad(t, c.file, "module x\n\n"+c.line+"\n")), c.file, c.want)
