@@ -12,17 +12,8 @@ import (
 	"runtime"
 )
 
-// condaPrograms can install conda-forge packages without root.
-var condaPrograms = []string{"micromamba", "mamba", "conda"}
-
-func findConda() string {
-	for _, name := range condaPrograms {
-		if program, err := exec.LookPath(name); err == nil {
-			return program
-		}
-	}
-	return ""
-}
+// findConda returns a program that can install conda-forge packages without root, or "".
+func findConda() string { return firstProgram("micromamba", "mamba", "conda") }
 
 // condaPackage is a server release on conda-forge. It is installed in its own directory in the
 // user's cache.
@@ -30,23 +21,18 @@ type condaPackage struct {
 	server, title string // "mongodb", as in LOCKPROOF_REQUIRE, and "MongoDB"
 	name          string // of the package, if it differs from server
 	version       string
-	program       string // "mongod"
-	size          string // of the download, for messages
+	program       string   // "mongod"
+	size          string   // of the download, for messages
+	places        []string // patterns of the program's usual locations outside PATH
+	otherwise     string   // how else to get it, if there is more to say than "install MongoDB"
 }
 
-// kind returns the kind of a server that start runs, given its program in PATH or from this package.
+// kind returns the kind of a server that start runs, given its program.
 func (p condaPackage) kind(start func(ctx context.Context, program string) (*Process, error)) Kind {
-	find := func() (string, error) {
-		if program, err := exec.LookPath(p.program); err == nil {
-			return program, nil
-		}
-		return p.find("no "+p.program+" in PATH", "install "+p.title)
-	}
 	return Kind{
-		Name: p.server, Optional: true, Find: findProgram(find),
-		Install: func(ctx context.Context, progress func(string)) error { return p.get(ctx, progress, find) },
+		Name: p.server, Optional: true, Find: findProgram(p.find), Install: p.get,
 		Start: func(ctx context.Context) (*Process, error) {
-			program, err := find()
+			program, err := p.find()
 			if err != nil {
 				return nil, err
 			}
@@ -60,8 +46,11 @@ func (p condaPackage) dir() (string, error) {
 	return filepath.Join(cache, p.server+"-"+p.version), err
 }
 
-// find returns the program that get installed, or a *MissingError with detail and remedy.
-func (p condaPackage) find(detail, remedy string) (string, error) {
+// find returns the program in PATH, its usual locations or the cache, or a *MissingError.
+func (p condaPackage) find() (string, error) {
+	if program := cmp.Or(firstProgram(p.program), newestRelease(p.places)); program != "" {
+		return program, nil
+	}
 	dir, err := p.dir()
 	if err != nil {
 		return "", err
@@ -73,6 +62,10 @@ func (p condaPackage) find(detail, remedy string) (string, error) {
 	if program, err := exec.LookPath(path); err == nil {
 		return program, nil
 	}
+	detail, remedy := "no "+p.program+" in PATH", cmp.Or(p.otherwise, "install "+p.title)
+	if p.places != nil {
+		detail += " or the usual locations"
+	}
 	if findConda() != "" {
 		remedy = installCommand(p.server) + ", or " + remedy
 	}
@@ -81,21 +74,21 @@ func (p condaPackage) find(detail, remedy string) (string, error) {
 
 // get installs the package, unless find already finds the program. It uses micromamba, mamba
 // or conda, which verify what they download. If none of them is in PATH, it returns the error
-// of find.
-func (p condaPackage) get(ctx context.Context, progress func(line string), find func() (string, error)) error {
-	_, missing := find()
+// of find. A failed installation leaves nothing installed.
+func (p condaPackage) get(ctx context.Context, progress func(line string)) error {
+	_, missing := p.find()
 	conda := findConda()
 	if missing == nil || conda == "" {
 		return missing
 	}
 	progress(fmt.Sprintf("installing %s %s from conda-forge (%s) with %s", p.title, p.version, p.size, filepath.Base(conda)))
-	if err := p.install(ctx, conda, find); err != nil {
+	if err := p.install(ctx, conda); err != nil {
 		return fmt.Errorf("servers: %s: %w", p.title, err)
 	}
 	return nil
 }
 
-func (p condaPackage) install(ctx context.Context, conda string, find func() (string, error)) error {
+func (p condaPackage) install(ctx context.Context, conda string) error {
 	dir, err := p.dir()
 	if err != nil {
 		return err
@@ -119,7 +112,7 @@ func (p condaPackage) install(ctx context.Context, conda string, find func() (st
 		}
 		return fmt.Errorf("%s could not install release %s: %w; output:\n%s", filepath.Base(conda), p.version, err, bytes.TrimSpace(out))
 	}
-	if _, missing := find(); missing == nil {
+	if _, missing := p.find(); missing == nil {
 		return nil // another process installed it first
 	}
 	return errors.Join(os.RemoveAll(dir), os.Rename(prefix, dir))

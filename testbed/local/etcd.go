@@ -12,20 +12,21 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// etcdVersion is the release that installEtcd installs.
-const etcdVersion = "3.4.16"
-
-var etcdPackage = condaPackage{server: "etcd", title: "etcd", version: etcdVersion, program: "etcd", size: "25 MB"}
+var etcdPackage = condaPackage{
+	server: "etcd", title: "etcd", version: "3.4.16", program: "etcd", size: "25 MB",
+	otherwise: "install etcd (Debian, Ubuntu: `apt-get install etcd-server`; macOS: `brew install etcd`), or set " +
+		EtcdVariable + " to a running one",
+}
 
 var etcdKind = Kind{
-	Name: "etcd", Variable: EtcdVariable, Find: findProgram(etcdProgram), Install: installEtcd,
+	Name: "etcd", Variable: EtcdVariable, Find: findProgram(etcdPackage.find), Install: etcdPackage.get,
 	Start: func(ctx context.Context) (*Process, error) { return StartEtcd(ctx) },
 }
 
 // StartEtcd starts the etcd in PATH or the cache with the extra command-line options. It is a single
 // member, which syncs every write.
 func StartEtcd(ctx context.Context, options ...string) (*Process, error) {
-	program, err := etcdProgram()
+	program, err := etcdPackage.find()
 	if err != nil {
 		return nil, err
 	}
@@ -67,18 +68,4 @@ func etcdProcess(program string, dir *tempdir.Dir, options []string) *Process {
 			return "etcd " + reply.Version + ", one member", err
 		},
 	}
-}
-
-// etcdProgram returns the path of the installed etcd, or a *MissingError.
-func etcdProgram() (string, error) {
-	if program, err := exec.LookPath("etcd"); err == nil {
-		return program, nil
-	}
-	return etcdPackage.find("no etcd in PATH",
-		"install etcd (Debian, Ubuntu: `apt-get install etcd-server`; macOS: `brew install etcd`), or set "+EtcdVariable+" to a running one")
-}
-
-// installEtcd installs etcd from conda-forge, unless it is already installed.
-func installEtcd(ctx context.Context, progress func(line string)) error {
-	return etcdPackage.get(ctx, progress, etcdProgram)
 }

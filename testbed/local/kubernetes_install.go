@@ -35,20 +35,13 @@ func findKubernetes() (kubernetesPrograms, error) {
 		}
 		return programs, err
 	}
-	apiServer, noAPIServer := apiServerProgram()
-	etcd, noEtcd := etcdProgram()
+	apiServer, noAPIServer := kubernetesPackage.find()
+	etcd, noEtcd := etcdPackage.find()
 	err := cmp.Or(noAPIServer, noEtcd)
 	if missing, ok := errors.AsType[*MissingError](err); ok {
 		err = &MissingError{"kubernetes", missing.Detail, kubernetesRemedy}
 	}
 	return kubernetesPrograms{apiServer, etcd}, err
-}
-
-func apiServerProgram() (string, error) {
-	if program, err := exec.LookPath(kubernetesPackage.program); err == nil {
-		return program, nil
-	}
-	return kubernetesPackage.find("no kube-apiserver in PATH", "install it")
 }
 
 func kubernetesIn(dir string) (programs kubernetesPrograms, err error) {
@@ -79,9 +72,9 @@ func installKubernetes(ctx context.Context, progress func(line string)) error {
 	if !IsMissing(missing) || findConda() == "" {
 		return missing
 	}
-	err := kubernetesPackage.get(ctx, progress, apiServerProgram)
+	err := kubernetesPackage.get(ctx, progress)
 	if err == nil {
-		err = installEtcd(ctx, progress)
+		err = etcdPackage.get(ctx, progress)
 	}
 	if err == nil || ctx.Err() != nil {
 		return err

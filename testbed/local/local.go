@@ -20,6 +20,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 )
 
 // The environment variables that name an external server. They are those of package connect.
@@ -115,6 +116,16 @@ func (k Kind) IsChild() bool {
 	}
 	_, err := k.Find(context.Background())
 	return err == nil
+}
+
+// firstProgram returns the path of the first of the programs that is installed, or "".
+func firstProgram(names ...string) string {
+	for _, name := range names {
+		if program, err := exec.LookPath(name); err == nil {
+			return program
+		}
+	}
+	return ""
 }
 
 // findProgram returns a Kind.Find for the program whose path find returns.

@@ -69,13 +69,8 @@ func startMariaDB(ctx context.Context) (*Process, error) {
 
 // mariaDBProgram returns the path of the server, or a *MissingError. Its tools must be installed too.
 func mariaDBProgram() (string, error) {
-	program, err := exec.LookPath("mariadbd")
-	if err != nil {
-		program, err = exec.LookPath("/usr/sbin/mariadbd")
-	}
-	_, noClient := exec.LookPath("mariadb")
-	_, noInstaller := exec.LookPath("mariadb-install-db")
-	if errors.Join(err, noClient, noInstaller) != nil {
+	program := firstProgram("mariadbd", "/usr/sbin/mariadbd")
+	if program == "" || firstProgram("mariadb") == "" || firstProgram("mariadb-install-db") == "" {
 		return "", &MissingError{"mariadb", "mariadbd, mariadb and mariadb-install-db are not all in PATH",
 			"install MariaDB (Debian, Ubuntu: `apt-get install mariadb-server`; macOS: `brew install mariadb`)"}
 	}

@@ -138,15 +138,9 @@ func (r mavenRelease) install(lib, dir string) error {
 // javaProgram returns the java in JAVA_HOME, as Maven does, or in PATH, or "".
 func javaProgram() string {
 	if home := os.Getenv("JAVA_HOME"); home != "" {
-		if java, err := exec.LookPath(filepath.Join(home, "bin", "java")); err == nil {
-			return java
-		}
+		return firstProgram(filepath.Join(home, "bin", "java"), "java")
 	}
-	java, err := exec.LookPath("java")
-	if err != nil {
-		return ""
-	}
-	return java
+	return firstProgram("java")
 }
 
 // findJava is javaProgram with an error for this release.

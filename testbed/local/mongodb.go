@@ -22,9 +22,19 @@ const MongoDBSet = "rs0"
 // mongoDBElection is the election timeout in milliseconds. MongoDB's default is 10s.
 const mongoDBElection = 2000
 
+var mongoDBPackage = condaPackage{
+	server: "mongodb", title: "MongoDB", version: "8.0.23", program: "mongod", size: "100 MB",
+	places: []string{ // of Homebrew and the Windows installer
+		"/opt/homebrew/opt/mongodb-community*/bin/mongod", "/usr/local/opt/mongodb-community*/bin/mongod",
+		"C:/Program Files/MongoDB/Server/*/bin/mongod.exe",
+	},
+	otherwise: "install MongoDB (https://www.mongodb.com/docs/manual/installation), or set " +
+		MongoDBVariable + " to a running one",
+}
+
 var mongoDBKind = Kind{
 	Name: "mongodb", Variable: MongoDBVariable, Docker: true,
-	Find: findProgram(mongoDBProgram), Install: installMongoDB, Start: StartMongoDB,
+	Find: findProgram(mongoDBPackage.find), Install: mongoDBPackage.get, Start: StartMongoDB,
 }
 
 // StartMongoDB starts the installed mongod as a replica set of one member, the minimum for change
@@ -42,7 +52,7 @@ func StartMongod(ctx context.Context, options ...string) (*Process, error) {
 // startMongod shortens the journal commit interval from 100ms, because linearizable reads wait for
 // the journal.
 func startMongod(ctx context.Context, primary bool, options ...string) (*Process, error) {
-	program, err := mongoDBProgram()
+	program, err := mongoDBPackage.find()
 	if err != nil {
 		return nil, err
 	}
@@ -150,35 +160,4 @@ func mongoCommand(ctx context.Context, address, name string, value any) (bson.Ra
 		err = fmt.Errorf("%s: %s", name, reply.Lookup("errmsg"))
 	}
 	return reply, err
-}
-
-// mongoDBVersion is the release that installMongoDB installs.
-const mongoDBVersion = "8.0.23"
-
-var mongoDBPackage = condaPackage{server: "mongodb", title: "MongoDB", version: mongoDBVersion, program: "mongod", size: "100 MB"}
-
-// mongoDBPlaces are the locations of mongod outside PATH, for Homebrew and the Windows
-// installer.
-var mongoDBPlaces = []string{
-	"/opt/homebrew/opt/mongodb-community*/bin/mongod", "/usr/local/opt/mongodb-community*/bin/mongod",
-	"C:/Program Files/MongoDB/Server/*/bin/mongod.exe",
-}
-
-// mongoDBProgram returns the path of the installed mongod, or a *MissingError.
-func mongoDBProgram() (string, error) {
-	if program, err := exec.LookPath("mongod"); err == nil {
-		return program, nil
-	}
-	if program := newestRelease(mongoDBPlaces); program != "" {
-		return program, nil
-	}
-	return mongoDBPackage.find("no mongod in PATH or the usual locations",
-		"install MongoDB (https://www.mongodb.com/docs/manual/installation), or set "+MongoDBVariable+" to a running one")
-}
-
-// installMongoDB installs MongoDB from conda-forge in the user's cache, unless it is already
-// installed. Without micromamba, mamba or conda the error is a *MissingError. A failed
-// installation leaves nothing installed.
-func installMongoDB(ctx context.Context, progress func(line string)) error {
-	return mongoDBPackage.get(ctx, progress, mongoDBProgram)
 }

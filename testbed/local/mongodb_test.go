@@ -40,11 +40,11 @@ func TestMongoDBMissing(t *testing.T) {
 func TestMongoDBFailedInstallLeavesNothing(t *testing.T) {
 	bin := noMongoDB(t)
 	var missing *MissingError
-	if err := installMongoDB(t.Context(), func(string) {}); !errors.As(err, &missing) {
+	if err := mongoDBPackage.get(t.Context(), func(string) {}); !errors.As(err, &missing) {
 		t.Errorf("want a MissingError, got %v", err)
 	}
 	writeScript(t, bin, "mamba", "echo 'the network is down'; exit 1")
-	if err := installMongoDB(t.Context(), func(string) {}); err == nil || !strings.Contains(err.Error(), "the network is down") {
+	if err := mongoDBPackage.get(t.Context(), func(string) {}); err == nil || !strings.Contains(err.Error(), "the network is down") {
 		t.Errorf("want what mamba output, got %v", err)
 	}
 	if entries, err := os.ReadDir(filepath.Join(os.Getenv("XDG_CACHE_HOME"), "lockproof")); err != nil || len(entries) != 0 {
@@ -64,7 +64,7 @@ func TestMongoDBInstallAndStart(t *testing.T) {
 	}
 	steps := 0
 	for range 2 {
-		if err := installMongoDB(t.Context(), func(string) { steps++ }); err != nil {
+		if err := mongoDBPackage.get(t.Context(), func(string) { steps++ }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -75,7 +75,7 @@ func TestMongoDBInstallAndStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "MongoDB " + mongoDBVersion + ", replica set rs0"; srv.Describe() != want {
+	if want := "MongoDB " + mongoDBPackage.version + ", replica set rs0"; srv.Describe() != want {
 		t.Errorf("Describe() = %q", srv.Describe())
 	}
 	if err := srv.Stop(); err != nil {

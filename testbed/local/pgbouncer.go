@@ -25,11 +25,8 @@ pool_mode = transaction
 // StartPgBouncer starts the installed PgBouncer in transaction mode in front of p, a result of
 // StartPostgres. Stop it before p.
 func StartPgBouncer(ctx context.Context, p *Process) (*Process, error) {
-	program, err := exec.LookPath("pgbouncer")
-	if err != nil {
-		program, err = exec.LookPath("/usr/sbin/pgbouncer") // not in a Debian user's PATH
-	}
-	if err != nil {
+	program := firstProgram("pgbouncer", "/usr/sbin/pgbouncer") // not in a Debian user's PATH
+	if program == "" {
 		return nil, &MissingError{"pgbouncer", "no pgbouncer in PATH",
 			"install PgBouncer (Debian, Ubuntu: `apt-get install pgbouncer`; macOS: `brew install pgbouncer`)"}
 	}

@@ -61,10 +61,8 @@ func redisProgram() (string, error) {
 }
 
 func redisTool(suffix string) (string, error) {
-	for _, name := range []string{"redis", "valkey"} {
-		if program, err := exec.LookPath(name + suffix); err == nil {
-			return program, nil
-		}
+	if program := firstProgram("redis"+suffix, "valkey"+suffix); program != "" {
+		return program, nil
 	}
 	return "", &MissingError{"redis", "redis-server and redis-cli are not both in PATH",
 		"install Redis (Debian, Ubuntu: `apt-get install redis-server`; macOS: `brew install redis`), or set " +
