@@ -1,7 +1,6 @@
 package local
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -41,17 +40,12 @@ func (p condaPackage) kind(start func(ctx context.Context, program string) (*Pro
 	}
 }
 
-func (p condaPackage) dir() (string, error) {
-	cache, err := serverCache()
-	return filepath.Join(cache, p.server+"-"+p.version), err
-}
-
 // find returns the program in PATH, its usual locations or the cache, or a *MissingError.
 func (p condaPackage) find() (string, error) {
 	if program := cmp.Or(firstProgram(p.program), newestRelease(p.places)); program != "" {
 		return program, nil
 	}
-	dir, err := p.dir()
+	dir, err := cacheDir(p.server, p.version)
 	if err != nil {
 		return "", err
 	}
@@ -89,31 +83,21 @@ func (p condaPackage) get(ctx context.Context, progress func(line string)) error
 }
 
 func (p condaPackage) install(ctx context.Context, conda string) error {
-	dir, err := p.dir()
+	dir, err := cacheDir(p.server, p.version)
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		return err
-	}
-	work, err := os.MkdirTemp(filepath.Dir(dir), "."+p.server+"-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(work)
-	// The programs locate their libraries by relative path, so the environment can be renamed.
-	prefix := filepath.Join(work, "environment")
-	cmd := exec.CommandContext(ctx, conda, "create", "--yes", "--prefix", prefix, "--override-channels",
-		"--channel", "conda-forge", cmp.Or(p.name, p.server)+"="+p.version)
-	cmd.WaitDelay = childGrace
-	if out, err := cmd.CombinedOutput(); err != nil {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
+	return staged(dir, func(work string) error {
+		// The programs locate their libraries by relative path, so the environment can be renamed.
+		prefix := filepath.Join(work, "environment")
+		cmd := exec.Command(conda, "create", "--yes", "--prefix", prefix, "--override-channels",
+			"--channel", "conda-forge", cmp.Or(p.name, p.server)+"="+p.version)
+		if err := runChild(ctx, cmd); err != nil {
+			return fmt.Errorf("%s could not install release %s: %w", filepath.Base(conda), p.version, err)
 		}
-		return fmt.Errorf("%s could not install release %s: %w; output:\n%s", filepath.Base(conda), p.version, err, bytes.TrimSpace(out))
-	}
-	if _, missing := p.find(); missing == nil {
-		return nil // another process installed it first
-	}
-	return errors.Join(os.RemoveAll(dir), os.Rename(prefix, dir))
+		if _, missing := p.find(); missing == nil {
+			return nil // another process installed it first
+		}
+		return errors.Join(os.RemoveAll(dir), os.Rename(prefix, dir))
+	})
 }

@@ -55,15 +55,6 @@ func kubernetesIn(dir string) (programs kubernetesPrograms, err error) {
 	return programs, err
 }
 
-// serverCache returns the directory for downloaded servers.
-func serverCache() (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", fmt.Errorf("servers: no cache directory: %w", err)
-	}
-	return filepath.Join(cache, "lockproof"), nil
-}
-
 // installKubernetes installs kube-apiserver and etcd from conda-forge, unless findKubernetes finds
 // them. If that is impossible, the error is a *MissingError, so that package servers can fall back
 // on kind.

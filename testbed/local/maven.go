@@ -15,8 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/lockproof/lockproof/internal/child"
 )
 
 // mavenRelease is a pinned release of a server on Maven Central.
@@ -55,8 +53,7 @@ func (r mavenRelease) fail(err error) error { return fmt.Errorf("servers: %s: %w
 
 // dir returns the installation directory.
 func (r mavenRelease) dir() (string, error) {
-	cache, err := serverCache()
-	return filepath.Join(cache, r.server+"-"+r.version), err
+	return cacheDir(r.server, r.version)
 }
 
 // installation returns the directory of the release, or a *MissingError. An outdated launcher
@@ -94,14 +91,11 @@ func (r mavenRelease) get(ctx context.Context, progress func(line string)) error
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		return r.fail(err)
-	}
-	work, err := os.MkdirTemp(filepath.Dir(dir), "."+r.server+"-")
-	if err != nil {
-		return r.fail(err)
-	}
-	defer os.RemoveAll(work)
+	return staged(dir, func(work string) error { return r.download(ctx, java, work, dir, progress) })
+}
+
+// download prepares the release in the directory work, and renames it to dir.
+func (r mavenRelease) download(ctx context.Context, java, work, dir string, progress func(string)) error {
 	lib := filepath.Join(work, "lib")
 	if err := r.fetch(ctx, work, lib, progress); err != nil {
 		return err
@@ -222,16 +216,11 @@ func (r mavenRelease) fetch(ctx context.Context, work, lib string, progress func
 		return r.fail(err)
 	}
 	progress("fetching " + r.title + " " + r.version + " (" + r.size + ") with Maven; this can take minutes")
-	cmd := exec.CommandContext(ctx, mvn, "-B", "-f", filepath.Join(work, "pom.xml"), copyGoal,
+	cmd := exec.Command(mvn, "-B", "-f", filepath.Join(work, "pom.xml"), copyGoal,
 		"-DincludeScope=runtime", "-DoutputDirectory="+lib)
-	cmd.Dir, cmd.WaitDelay = work, childGrace
-	output := &child.Tail{}
-	cmd.Stdout, cmd.Stderr = output, output
-	if err := cmd.Run(); err != nil {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		return fmt.Errorf("servers: Maven could not fetch %s %s: %w; output:\n%s", r.title, r.version, err, output)
+	cmd.Dir = work
+	if err := runChild(ctx, cmd); err != nil {
+		return fmt.Errorf("servers: Maven could not fetch %s %s: %w", r.title, r.version, err)
 	}
 	return nil
 }
