@@ -2,14 +2,12 @@ package local
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 
@@ -29,17 +27,16 @@ const JavaHeap = "-Xmx256m"
 
 var dynamoDBKind = Kind{
 	Name: "dynamodb", Variable: DynamoDBVariable, Docker: true, Install: installDynamoDB, Start: StartDynamoDB,
-	Find: func(context.Context) (string, error) { return dynamoDBRelease().source() },
+	Find: func(context.Context) (string, error) {
+		_, _, err := findDynamoDB()
+		return dynamoDBRelease + " as a child process", err
+	},
 }
 
 // StartDynamoDB starts DynamoDB Local, which exits with this process on every platform. Its tables
 // are in /dev/shm if possible, because a write to disk takes 20ms.
 func StartDynamoDB(ctx context.Context) (*Process, error) {
-	install, err := dynamoDBRelease().installation()
-	if err != nil {
-		return nil, err
-	}
-	java, err := dynamoDBRelease().findJava()
+	install, java, err := findDynamoDB()
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +60,7 @@ func StartDynamoDB(ctx context.Context) (*Process, error) {
 			if !strings.Contains(c.out.String(), "lockproof: listening on ") {
 				return "", errNotListening
 			}
-			return "DynamoDB Local " + DynamoDBVersion, dynamoDBRequest(ctx, address, "ListTables", "{}")
+			return dynamoDBRelease, dynamoDBRequest(ctx, address, "ListTables", "{}")
 		},
 	}
 	return p.started(ctx)
@@ -95,56 +92,4 @@ func dynamoDBRequest(ctx context.Context, address, operation, body string) error
 		"X-Amz-Target":  {"DynamoDB_20120810." + operation},
 	}}.send(ctx)
 	return err
-}
-
-// DynamoDBVersion is the pinned release of com.amazonaws:DynamoDBLocal. It needs Java 17.
-const DynamoDBVersion = "2.6.1"
-
-// dynamoDBSums is the sha256sum output for the release's jar, dependencies and native
-// libraries.
-//
-//go:embed dynamodblocal/SHA256SUMS
-var dynamoDBSums string
-
-//go:embed dynamodblocal/Launcher.java
-var dynamoDBLauncher []byte
-
-// dynamoDBRelease is DynamoDB Local on Maven Central.
-func dynamoDBRelease() mavenRelease {
-	return mavenRelease{
-		server:      "dynamodb",
-		title:       "DynamoDB Local",
-		version:     DynamoDBVersion,
-		size:        "50 MB",
-		java:        17,
-		jars:        []mavenJar{{"com.amazonaws", "DynamoDBLocal", DynamoDBVersion}},
-		sums:        dynamoDBSums,
-		launcher:    dynamoDBLauncher,
-		alternative: "set " + DynamoDBVariable + " to a running DynamoDB",
-	}
-}
-
-// installDynamoDB downloads DynamoDB Local with Maven to the user's cache, verifies the checksums
-// and compiles the launcher, unless it is already installed. A missing java, compiler or mvn
-// is a *MissingError. A failed download leaves nothing installed.
-func installDynamoDB(ctx context.Context, progress func(line string)) error {
-	if _, err := dynamoDBRelease().installation(); err == nil {
-		return nil
-	}
-	if err := dynamoDBPlatform(runtime.GOOS, runtime.GOARCH); err != nil {
-		return err
-	}
-	return dynamoDBRelease().get(ctx, progress)
-}
-
-// dynamoDBPlatform returns a *MissingError if the release has no native library for the
-// platform.
-func dynamoDBPlatform(goos, goarch string) error {
-	switch goos + "/" + goarch {
-	case "linux/amd64", "linux/386", "darwin/amd64", "windows/amd64", "windows/386":
-		return nil
-	}
-	return &MissingError{"dynamodb",
-		"DynamoDB Local from Maven Central has no native library for " + goos + "/" + goarch,
-		"start the image amazon/dynamodb-local and set " + DynamoDBVariable + "=http://127.0.0.1:8000"}
 }

@@ -33,7 +33,7 @@ func TLC(ctx context.Context) (java, jar string, err error) {
 	java = javaProgram()
 	if java == "" {
 		return "", "", missing("TLC runs on Java, and there is no java in PATH",
-			fmt.Sprintf("install Java (Debian: apt-get install openjdk-%d-jre-headless)", debianJava))
+			"install Java (Debian: apt-get install openjdk-17-jre-headless)")
 	}
 	jar = os.Getenv(tlcVariable)
 	if jar != "" {

@@ -12,12 +12,14 @@ import (
 )
 
 // A modified file in the cache must not be executed.
-func TestMavenAlteredInstallationIsMissing(t *testing.T) {
+func TestDynamoDBAlteredInstallationIsMissing(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
 	sum := sha256.Sum256([]byte("the jar"))
-	r := mavenRelease{server: "test", title: "Test", version: "1", sums: hex.EncodeToString(sum[:]) + "  a.jar\n", launcher: []byte("class Launcher {}")}
-	dir, err := r.dir()
+	pinned := dynamoDBSums
+	t.Cleanup(func() { dynamoDBSums = pinned })
+	dynamoDBSums = hex.EncodeToString(sum[:]) + "  a.jar\n"
+	dir, err := cacheDir("dynamodb", DynamoDBVersion)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,10 +31,10 @@ func TestMavenAlteredInstallationIsMissing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	put("Launcher.java", "class Launcher {}")
+	put("Launcher.java", string(dynamoDBLauncher))
 	put("Launcher$1.class", "compiled here")
 	put("a.jar", "the jar")
-	if got, err := r.installation(); err != nil || got != dir {
+	if got, err := dynamoDBInstallation(); err != nil || got != dir {
 		t.Fatalf("%q, %v", got, err)
 	}
 	for _, c := range []struct{ name, text, want string }{
@@ -40,12 +42,12 @@ func TestMavenAlteredInstallationIsMissing(t *testing.T) {
 		{"b.jar", "one more", "b.jar is not in the list"},
 	} {
 		put(c.name, c.text)
-		_, err := r.installation()
+		_, err := dynamoDBInstallation()
 		if err == nil || !IsMissing(err) || !strings.Contains(err.Error(), "was altered") || !strings.Contains(err.Error(), c.want) ||
-			!strings.Contains(err.Error(), "doctor --install test") {
+			!strings.Contains(err.Error(), "doctor --install dynamodb") {
 			t.Errorf("%s: %v", c.name, err)
 		}
-		if _, err := r.source(); err == nil {
+		if _, err := dynamoDBKind.Find(t.Context()); err == nil {
 			t.Errorf("%s: it is said to be there", c.name)
 		}
 		put("a.jar", "the jar")
@@ -56,21 +58,21 @@ func TestMavenAlteredInstallationIsMissing(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "a.jar")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.installation(); err == nil || !strings.Contains(err.Error(), "a.jar") {
+	if _, err := dynamoDBInstallation(); err == nil || !strings.Contains(err.Error(), "a.jar") {
 		t.Errorf("a file is gone: %v", err)
 	}
 }
 
 func TestDynamoDBCachedInstallationIsIntact(t *testing.T) {
 	slow.Test(t)
-	dir, err := dynamoDBRelease().dir()
+	dir, err := cacheDir("dynamodb", DynamoDBVersion)
 	if err != nil {
 		t.Skip(err)
 	}
 	if _, err := os.Stat(dir); err != nil {
 		t.Skip(dir + " is not there")
 	}
-	if _, err := dynamoDBRelease().installation(); err != nil {
+	if _, err := dynamoDBInstallation(); err != nil {
 		t.Error(err)
 	}
 }
