@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"strconv"
 	"sync"
 	"time"
 
@@ -43,46 +41,38 @@ type NATSConfig struct {
 	Token string
 }
 
-func (c NATSConfig) validate() error {
-	if c.Port < 0 || c.Port > 65535 {
-		return fmt.Errorf("servers: NATSConfig.Port %d is not between 0 and 65535", c.Port)
-	}
-	return nil
-}
-
 // NATS is an embedded NATS server with JetStream. It is safe for concurrent use.
 type NATS struct {
-	config NATSConfig
-	dir    string
-	temp   *tempdir.Dir // nil if the caller named dir
+	temp *tempdir.Dir // nil if the caller named a directory
 
 	mu      sync.Mutex
-	port    int
+	node    natsNode
 	ports   reservation
-	server  *server.Server // nil while shut down
 	stopped bool
 }
 
 // StartNATS starts an embedded server and waits up to 15 seconds until it is ready. It fails
 // immediately if the port is in use.
 func StartNATS(ctx context.Context, config NATSConfig) (*NATS, error) {
-	if err := config.validate(); err != nil {
-		return nil, err
+	if config.Port < 0 || config.Port > 65535 {
+		return nil, fmt.Errorf("servers: NATSConfig.Port %d is not between 0 and 65535", config.Port)
 	}
-	n := &NATS{config: config, dir: config.StoreDir, port: config.Port}
-	if n.port == 0 {
+	n, o := new(NATS), natsOptions("lockproof", config.Port, config.StoreDir)
+	o.Authorization, o.SyncAlways = config.Token, config.SyncAlways
+	n.node.options = o
+	if o.Port == 0 {
 		port, err := n.ports.reserve()
 		if err != nil {
 			return nil, err
 		}
-		n.port = port
+		o.Port = port
 	}
-	if n.dir == "" {
+	if o.StoreDir == "" {
 		dir, err := tempdir.New("nats")
 		if err != nil {
 			return nil, errors.Join(err, n.Stop())
 		}
-		n.dir, n.temp = dir.Path(), dir
+		o.StoreDir, n.temp = dir.Path(), dir
 	}
 	if err := n.Start(ctx); err != nil {
 		return nil, errors.Join(err, n.Stop())
@@ -91,18 +81,14 @@ func StartNATS(ctx context.Context, config NATSConfig) (*NATS, error) {
 }
 
 // URL returns the client URL, nats://127.0.0.1:port.
-func (n *NATS) URL() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return "nats://" + net.JoinHostPort(loopbackHost, strconv.Itoa(n.port))
-}
+func (n *NATS) URL() string { return n.node.url() }
 
 // Connect opens a named connection, which the caller must close. It reconnects forever, every
 // 50ms, and does not print asynchronous errors. opts override these defaults.
 func (n *NATS) Connect(name string, opts ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{
 		nats.Name(name),
-		nats.Token(n.config.Token),
+		nats.Token(n.node.options.Authorization),
 		nats.MaxReconnects(-1),
 		nats.ReconnectWait(50 * time.Millisecond),
 		nats.ReconnectJitter(10*time.Millisecond, 10*time.Millisecond),
@@ -124,26 +110,17 @@ func (n *NATS) Start(ctx context.Context) error {
 	if n.stopped {
 		return errNATSStopped
 	}
-	if n.server != nil {
+	if n.node.server != nil {
 		return nil
 	}
-	if err := checkPort(n.port); err != nil { // the server would only log this
-		return fmt.Errorf("servers: NATS: %w", err)
-	}
-	log := &natsLog{}
-	srv, err := server.NewServer(n.options())
-	if err != nil {
-		return fmt.Errorf("servers: NATS: %w", err)
-	}
-	srv.SetLoggerV2(log, false, false, false)
-	srv.Start()
-	if err := waitReady(ctx, srv, log); err != nil {
-		srv.Shutdown()
-		srv.WaitForShutdown()
+	if err := n.node.start(); err != nil {
 		return err
 	}
-	n.server = srv
-	return nil
+	err := n.node.waitReady(ctx)
+	if err != nil {
+		n.node.shutdown()
+	}
+	return err
 }
 
 // Shutdown stops the server and keeps its port and data for Start. Clients see
@@ -151,7 +128,7 @@ func (n *NATS) Start(ctx context.Context) error {
 func (n *NATS) Shutdown() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.shutdown()
+	n.node.shutdown()
 }
 
 // Restart is Shutdown followed by Start.
@@ -164,10 +141,7 @@ func (n *NATS) Restart(ctx context.Context) error {
 func (n *NATS) Stop() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.shutdown()
-	if n.stopped {
-		return nil
-	}
+	n.node.shutdown()
 	n.stopped = true
 	n.ports.release()
 	if n.temp == nil {
@@ -176,38 +150,74 @@ func (n *NATS) Stop() error {
 	return n.temp.Remove()
 }
 
-// shutdown is called with n.mu held.
-func (n *NATS) shutdown() {
-	if n.server == nil {
-		return
-	}
-	n.server.Shutdown()
-	n.server.WaitForShutdown()
-	awaitClosed(n.port)
-	n.server = nil
+// natsNode is one embedded server, alone or in a cluster. It keeps its ports while shut down.
+type natsNode struct {
+	options *server.Options // fixed before the first start
+	server  *server.Server  // nil while shut down
+	log     *natsLog        // of server
 }
 
-// options returns new options for each start, because the server modifies them.
-func (n *NATS) options() *server.Options {
+// natsOptions returns the options of a server with JetStream, whose data is in dir.
+func natsOptions(name string, port int, dir string) *server.Options {
 	return &server.Options{
-		ServerName:            "lockproof",
+		ServerName:            name,
 		Host:                  loopbackHost,
-		Port:                  n.port,
-		Authorization:         n.config.Token,
+		Port:                  port,
 		JetStream:             true,
-		StoreDir:              n.dir,
-		SyncAlways:            n.config.SyncAlways,
+		StoreDir:              dir,
 		NoSigs:                true,
 		DisableShortFirstPing: true,
 	}
 }
 
-// waitReady waits until srv accepts connections.
-func waitReady(ctx context.Context, srv *server.Server, log *natsLog) error {
+func (n *natsNode) url() string { return "nats://" + loopback(n.options.Port) }
+
+// ports returns the port for clients and, in a cluster, that for routes.
+func (n *natsNode) ports() []int {
+	if n.options.Cluster.Port == 0 {
+		return []int{n.options.Port}
+	}
+	return []int{n.options.Port, n.options.Cluster.Port}
+}
+
+// start starts the server unless it is running, and does not wait for it.
+func (n *natsNode) start() error {
+	if n.server != nil {
+		return nil
+	}
+	for _, port := range n.ports() {
+		if err := checkPort(port); err != nil { // the server would only log this
+			return fmt.Errorf("servers: NATS: %w", err)
+		}
+	}
+	srv, err := server.NewServer(n.options.Clone()) // the server modifies them
+	if err != nil {
+		return fmt.Errorf("servers: NATS: %w", err)
+	}
+	n.server, n.log = srv, &natsLog{}
+	srv.SetLoggerV2(n.log, false, false, false)
+	srv.Start()
+	return nil
+}
+
+func (n *natsNode) shutdown() {
+	if n.server == nil {
+		return
+	}
+	n.server.Shutdown()
+	n.server.WaitForShutdown()
+	for _, port := range n.ports() {
+		awaitClosed(port)
+	}
+	n.server = nil
+}
+
+// waitReady waits until the server accepts connections.
+func (n *natsNode) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, natsStartTimeout)
 	defer cancel()
-	for !srv.ReadyForConnections(natsReadyPoll) {
-		if line := log.fatal(); line != "" {
+	for !n.server.ReadyForConnections(natsReadyPoll) {
+		if line := n.log.fatal(); line != "" {
 			return fmt.Errorf("servers: NATS did not start: %s", line)
 		}
 		if ctx.Err() != nil {

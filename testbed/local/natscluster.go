@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -35,16 +33,6 @@ type NATSCluster struct {
 	stopped bool
 }
 
-// natsNode is one server of a cluster. It keeps its ports while shut down.
-type natsNode struct {
-	name        string
-	client      int // port
-	route       int // port
-	dir         string
-	server      *server.Server // nil while shut down
-	otherRoutes []*url.URL
-}
-
 // StartNATSCluster starts size servers, at least three, and waits up to two minutes for them
 // to elect a leader.
 func StartNATSCluster(ctx context.Context, size int) (*NATSCluster, error) {
@@ -63,12 +51,15 @@ func StartNATSCluster(ctx context.Context, size int) (*NATSCluster, error) {
 			return nil, errors.Join(err, c.Stop())
 		}
 		name := fmt.Sprintf("%s-%d", natsClusterName, i)
-		c.nodes = append(c.nodes, &natsNode{name: name, client: client, route: route, dir: filepath.Join(dir.Path(), name)})
+		o := natsOptions(name, client, filepath.Join(dir.Path(), name))
+		o.Cluster = server.ClusterOpts{Name: natsClusterName, Host: loopbackHost, Port: route}
+		c.nodes = append(c.nodes, &natsNode{options: o})
 	}
 	for _, n := range c.nodes {
 		for _, other := range c.nodes {
 			if other != n {
-				n.otherRoutes = append(n.otherRoutes, &url.URL{Scheme: "nats", Host: net.JoinHostPort(loopbackHost, strconv.Itoa(other.route))})
+				route := &url.URL{Scheme: "nats", Host: loopback(other.options.Cluster.Port)}
+				n.options.Routes = append(n.options.Routes, route)
 			}
 		}
 	}
@@ -82,7 +73,7 @@ func StartNATSCluster(ctx context.Context, size int) (*NATSCluster, error) {
 func (c *NATSCluster) URLs() []string {
 	var urls []string
 	for _, n := range c.nodes {
-		urls = append(urls, "nats://"+net.JoinHostPort(loopbackHost, strconv.Itoa(n.client)))
+		urls = append(urls, n.url())
 	}
 	return urls
 }
@@ -92,12 +83,7 @@ func (c *NATSCluster) URLs() []string {
 func (c *NATSCluster) Start(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, n := range c.nodes {
-		if err := c.start(n); err != nil {
-			return err
-		}
-	}
-	return c.await(ctx)
+	return c.start(ctx, c.nodes...)
 }
 
 // StartServer starts the named server and waits for it to join.
@@ -108,10 +94,7 @@ func (c *NATSCluster) StartServer(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.start(n); err != nil {
-		return err
-	}
-	return c.await(ctx)
+	return c.start(ctx, n)
 }
 
 // ShutdownServer stops the named server and keeps its ports and data. Names are those in a
@@ -148,61 +131,31 @@ func (c *NATSCluster) Stop() error {
 // node is called with c.mu held.
 func (c *NATSCluster) node(name string) (*natsNode, error) {
 	for _, n := range c.nodes {
-		if n.name == name {
+		if n.options.ServerName == name {
 			return n, nil
 		}
 	}
 	return nil, fmt.Errorf("servers: the NATS cluster has no server called %q", name)
 }
 
-// start is called with c.mu held.
-func (c *NATSCluster) start(n *natsNode) error {
+// start starts nodes, and waits until every running server has joined. c.mu must be held.
+func (c *NATSCluster) start(ctx context.Context, nodes ...*natsNode) error {
 	if c.stopped {
 		return errNATSStopped
 	}
-	if n.server != nil {
-		return nil
-	}
-	for _, port := range []int{n.client, n.route} {
-		if err := checkPort(port); err != nil {
-			return fmt.Errorf("servers: NATS: %w", err)
+	for _, n := range nodes {
+		if err := n.start(); err != nil {
+			return err
 		}
 	}
-	srv, err := server.NewServer(&server.Options{
-		ServerName: n.name, Host: loopbackHost, Port: n.client, JetStream: true, StoreDir: n.dir, NoSigs: true,
-		DisableShortFirstPing: true,
-		Cluster:               server.ClusterOpts{Name: natsClusterName, Host: loopbackHost, Port: n.route},
-		Routes:                n.otherRoutes,
-	})
-	if err != nil {
-		return fmt.Errorf("servers: NATS: %w", err)
-	}
-	srv.SetLoggerV2(&natsLog{}, false, false, false)
-	srv.Start()
-	n.server = srv
-	return nil
-}
-
-func (n *natsNode) shutdown() {
-	if n.server == nil {
-		return
-	}
-	n.server.Shutdown()
-	n.server.WaitForShutdown()
-	awaitClosed(n.client)
-	awaitClosed(n.route)
-	n.server = nil
-}
-
-// await waits until every running server has joined. c.mu must be held.
-func (c *NATSCluster) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, natsClusterTimeout)
 	defer cancel()
 	for _, n := range c.nodes {
 		for n.server != nil && !c.joined(n) {
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("servers: NATS server %s did not join its cluster in time: %w", n.name, context.Cause(ctx))
+				return fmt.Errorf("servers: NATS server %s did not join its cluster in time: %w",
+					n.options.ServerName, context.Cause(ctx))
 			case <-time.After(natsReadyPoll):
 			}
 		}
@@ -218,6 +171,6 @@ func (c *NATSCluster) joined(n *natsNode) bool {
 		return false
 	}
 	return slices.ContainsFunc(c.nodes, func(leader *natsNode) bool {
-		return leader.server != nil && slices.Contains(leader.server.JetStreamClusterPeers(), n.name)
+		return leader.server != nil && slices.Contains(leader.server.JetStreamClusterPeers(), n.options.ServerName)
 	})
 }
