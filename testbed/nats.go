@@ -34,47 +34,65 @@ func dialNATS(ctx context.Context, s subjects.Server, o backend.Options) (*backe
 	return (&natsBucket{o: o}).connect(ctx, 0, u.String())
 }
 
-// natsInstance is an embedded NATS server or the one at NATS_URL.
+// natsInstance is the server at NATS_URL, or one or more embedded servers. It spreads its clients
+// over them. Each client knows only one server, so it is cut off while that one is down.
 type natsInstance struct {
 	natsBucket
-	embedded *local.NATS // nil for an external server
-	url      string
+	description string
+	urls        []string
+	faults      backend.Faults
+	stop        func() error // nil for an external server
 }
 
 func openNATS(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	t := &natsInstance{url: local.NATSURL()}
-	if t.url != "" {
-		var err error
-		if t.credentials, err = nats.EnvCredentials(); err != nil {
-			return nil, err
-		}
-	} else {
-		embedded, err := local.StartNATS(ctx, local.NATSConfig{})
-		if err != nil {
-			return nil, err
-		}
-		t.embedded, t.url = embedded, embedded.URL()
+	if external := local.NATSURL(); external != "" {
+		return openExternalNATS(ctx, o, external)
 	}
-	if err := t.create(ctx, t.url, o, 1); err != nil {
+	server, err := local.StartNATS(ctx, local.NATSConfig{})
+	if err != nil {
+		return nil, err
+	}
+	t := &natsInstance{urls: []string{server.URL()}, stop: server.Stop}
+	if err := t.create(ctx, t.urls, o); err != nil {
 		return nil, errors.Join(err, t.Close())
+	}
+	t.description = "embedded nats-server " + t.version
+	t.faults = backend.Faults{
+		Stop:  func() error { server.Shutdown(); return nil },
+		Start: func() error { return server.Start(context.Background()) },
 	}
 	return t, nil
 }
 
-func (t *natsInstance) Describe() string {
-	if t.embedded != nil {
-		return "embedded nats-server " + t.version
+func openExternalNATS(ctx context.Context, o backend.Options, url string) (backend.Instance, error) {
+	credentials, err := nats.EnvCredentials()
+	if err != nil {
+		return nil, err
 	}
-	return "nats-server " + t.version + " at " + t.url
+	t := &natsInstance{natsBucket: natsBucket{credentials: credentials}, urls: []string{url}}
+	if err := t.create(ctx, t.urls, o); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	t.description = "nats-server " + t.version + " at " + url
+	return t, nil
 }
 
-func (t *natsInstance) Address(int) string {
-	address := strings.TrimPrefix(t.url, "nats://")
+func (t *natsInstance) Describe() string       { return t.description }
+func (t *natsInstance) Faults() backend.Faults { return t.faults }
+
+func (t *natsInstance) url(client int) string { return t.urls[client%len(t.urls)] }
+
+func (t *natsInstance) Address(client int) string {
+	address := strings.TrimPrefix(t.url(client), "nats://")
 	return address[strings.LastIndex(address, "@")+1:]
 }
 
 func (t *natsInstance) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
-	address, user := t.url, t.user()
+	address := t.url(client)
+	var user *url.Userinfo
+	if u, err := url.Parse(address); err == nil {
+		user = u.User
+	}
 	if via != "" {
 		address = (&url.URL{Scheme: "nats", User: user, Host: via}).String()
 	}
@@ -86,38 +104,21 @@ func (t *natsInstance) Connect(ctx context.Context, client int, via string) (*ba
 	return c, err
 }
 
-// user returns the credentials in the server's URL, if any.
-func (t *natsInstance) user() *url.Userinfo {
-	u, err := url.Parse(t.url)
-	if err != nil {
-		return nil
-	}
-	return u.User
-}
-
-func (t *natsInstance) Faults() backend.Faults {
-	if t.embedded == nil {
-		return backend.Faults{}
-	}
-	return backend.Faults{
-		Stop:  func() error { t.embedded.Shutdown(); return nil },
-		Start: func() error { return t.embedded.Start(context.Background()) },
-	}
-}
-
+// Close stops embedded servers, or deletes the buckets from an external one.
 func (t *natsInstance) Close() error {
-	err := t.disconnect(t.embedded == nil)
-	if t.embedded != nil {
-		err = errors.Join(err, t.embedded.Stop())
+	if t.stop == nil {
+		defer t.disconnect()
+		return setup.WithAdminTimeout(t.drop)
 	}
-	return err
+	t.disconnect()
+	return t.stop()
 }
 
 // natsBucket is a run's bucket on a single server or a cluster.
 type natsBucket struct {
 	o           backend.Options
-	admin       *natsgo.Conn
-	credentials []natsgo.Option // from the environment
+	admin       jetstream.JetStream // nil until connected
+	credentials []natsgo.Option     // from the environment
 	version     string
 	replicas    int
 
@@ -125,43 +126,47 @@ type natsBucket struct {
 	hasBaseline bool // the baseline bucket exists
 }
 
-// create creates the bucket.
-func (b *natsBucket) create(ctx context.Context, url string, o backend.Options, replicas int) error {
-	b.o, b.replicas = o, replicas
-	conn, err := natsgo.Connect(url, slices.Concat(b.credentials, []natsgo.Option{natsgo.Name("lockproof"), natsgo.MaxReconnects(-1)})...)
-	if err != nil {
-		return fmt.Errorf("nats at %s: %w", url, err)
-	}
-	b.admin, b.version = conn, conn.ConnectedServerVersion()
-	js, err := jetstream.New(conn)
-	if err != nil {
-		return err
-	}
-	if o.Expiry > 0 {
-		_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: o.Namespace, TTL: o.Expiry, Replicas: replicas})
-		return err
-	}
-	return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.Namespace, Replicas: replicas})
-}
-
-func (b *natsBucket) connect(ctx context.Context, client int, url string) (*backend.Connection, error) {
-	ping := setup.PingEvery(b.o)
-	conn, err := natsgo.Connect(url, slices.Concat(nats.ConnOptions(ping), b.credentials, []natsgo.Option{
-		natsgo.Name(fmt.Sprintf("c%d", client)), natsgo.RetryOnFailedConnect(true), natsgo.IgnoreDiscoveredServers(),
-	})...)
+// dial opens a connection, which the caller must close.
+func (b *natsBucket) dial(url string, options ...natsgo.Option) (jetstream.JetStream, error) {
+	conn, err := natsgo.Connect(url, slices.Concat(b.credentials, options)...)
 	if err != nil {
 		return nil, err
 	}
 	js, err := jetstream.New(conn)
 	if err != nil {
 		conn.Close()
+	}
+	return js, err
+}
+
+// create creates the bucket, with a replica on each server.
+func (b *natsBucket) create(ctx context.Context, urls []string, o backend.Options) error {
+	url := strings.Join(urls, ",")
+	js, err := b.dial(url, natsgo.Name("lockproof"), natsgo.MaxReconnects(-1))
+	if err != nil {
+		return fmt.Errorf("nats at %s: %w", url, err)
+	}
+	b.o, b.replicas = o, len(urls)
+	b.admin, b.version = js, js.Conn().ConnectedServerVersion()
+	if o.Expiry > 0 {
+		_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: o.Namespace, TTL: o.Expiry, Replicas: b.replicas})
+		return err
+	}
+	return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.Namespace, Replicas: b.replicas})
+}
+
+func (b *natsBucket) connect(ctx context.Context, client int, url string) (*backend.Connection, error) {
+	ping := setup.PingEvery(b.o)
+	js, err := b.dial(url, append(nats.ConnOptions(ping),
+		natsgo.Name(fmt.Sprintf("c%d", client)), natsgo.RetryOnFailedConnect(true), natsgo.IgnoreDiscoveredServers())...)
+	if err != nil {
 		return nil, err
 	}
 	store, err := setup.Retry(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
 		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0, Logger: setup.NoWarnings})
 	})
 	if err != nil {
-		conn.Close()
+		js.Conn().Close()
 		return nil, err
 	}
 	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
@@ -171,7 +176,7 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 		return natsBaseline(ctx, js, setup.BaselineNamespace(b.o), key)
 	}
 	return &backend.Connection{Store: store, Baseline: baseline, Close: func() {
-		conn.Close()
+		js.Conn().Close()
 		store.Close()
 	}}, nil
 }
@@ -204,31 +209,28 @@ func natsBaseline(ctx context.Context, js jetstream.JetStream, bucket, key strin
 	}, err
 }
 
-// disconnect closes the admin connection, after deleting the buckets if drop is set.
-func (b *natsBucket) disconnect(drop bool) error {
+// drop deletes the buckets.
+func (b *natsBucket) drop(ctx context.Context) error {
 	if b.admin == nil {
 		return nil
 	}
-	defer b.admin.Close()
-	if !drop {
-		return nil
+	buckets := []string{b.o.Namespace}
+	if b.hasBaseline {
+		buckets = append(buckets, setup.BaselineNamespace(b.o))
 	}
-	return setup.WithAdminTimeout(func(ctx context.Context) error {
-		js, err := jetstream.New(b.admin)
-		if err != nil {
-			return err
+	for _, bucket := range buckets {
+		if err := b.admin.DeleteKeyValue(ctx, bucket); err != nil {
+			return fmt.Errorf("delete bucket %s: %w", bucket, err)
 		}
-		buckets := []string{b.o.Namespace}
-		if b.hasBaseline {
-			buckets = append(buckets, setup.BaselineNamespace(b.o))
-		}
-		for _, bucket := range buckets {
-			if err := js.DeleteKeyValue(ctx, bucket); err != nil {
-				return fmt.Errorf("delete bucket %s: %w", bucket, err)
-			}
-		}
-		return nil
-	})
+	}
+	return nil
+}
+
+// disconnect closes the admin connection.
+func (b *natsBucket) disconnect() {
+	if b.admin != nil {
+		b.admin.Conn().Close()
+	}
 }
 
 var natsClusterKind = backend.Kind{
@@ -237,77 +239,37 @@ var natsClusterKind = backend.Kind{
 	Attach: setup.AttachWith(dialNATS), Restarts: func() bool { return true },
 }
 
-// natsClusterInstance spreads its clients over the servers. Each client knows only one server,
-// so it is cut off while that one is down.
-type natsClusterInstance struct {
-	natsBucket
-	cluster *local.NATSCluster
-}
-
 func openNATSCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
 	cluster, err := local.StartNATSCluster(ctx, setup.ClusterSize)
 	if err != nil {
 		return nil, err
 	}
-	t := &natsClusterInstance{cluster: cluster}
-	if err := t.create(ctx, strings.Join(cluster.URLs(), ","), o, setup.ClusterSize); err != nil {
+	t := &natsInstance{urls: cluster.URLs(), stop: cluster.Stop}
+	if err := t.create(ctx, t.urls, o); err != nil {
 		return nil, errors.Join(err, t.Close())
+	}
+	t.description = fmt.Sprintf("%d embedded nats-servers %s, a bucket with %[1]d replicas", setup.ClusterSize, t.version)
+	t.faults = backend.Faults{
+		Stop:     func() error { cluster.Shutdown(); return nil },
+		Start:    func() error { return cluster.Start(context.Background()) },
+		Failover: func() (func() error, error) { return t.failover(cluster) },
 	}
 	return t, nil
 }
 
-func (t *natsClusterInstance) Describe() string {
-	return fmt.Sprintf("%d embedded nats-servers %s, a bucket with %d replicas", setup.ClusterSize, t.version, setup.ClusterSize)
-}
-
-func (t *natsClusterInstance) url(client int) string {
-	urls := t.cluster.URLs()
-	return urls[client%len(urls)]
-}
-
-func (t *natsClusterInstance) Address(client int) string {
-	return strings.TrimPrefix(t.url(client), "nats://")
-}
-
-func (t *natsClusterInstance) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
-	if via == "" {
-		return t.connect(ctx, client, t.url(client))
-	}
-	return t.connect(ctx, client, "nats://"+via)
-}
-
-func (t *natsClusterInstance) Faults() backend.Faults {
-	return backend.Faults{
-		Stop:     func() error { t.cluster.Shutdown(); return nil },
-		Start:    func() error { return t.cluster.Start(context.Background()) },
-		Failover: t.failover,
-	}
-}
-
 // failover stops the server that leads the bucket's stream.
-func (t *natsClusterInstance) failover() (restore func() error, err error) {
-	var leader string
-	if err := setup.WithAdminTimeout(func(ctx context.Context) error {
-		js, err := jetstream.New(t.admin)
-		if err != nil {
-			return err
-		}
-		stream, err := setup.Retry(ctx, setup.PingEvery(t.o), func(ctx context.Context) (jetstream.Stream, error) {
-			return js.Stream(ctx, "KV_"+t.o.Namespace)
-		})
-		if err == nil {
-			leader = stream.CachedInfo().Cluster.Leader
-		}
-		return err
-	}); err != nil {
+func (b *natsBucket) failover(cluster *local.NATSCluster) (restore func() error, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), setup.AdminTimeout)
+	defer cancel()
+	stream, err := setup.Retry(ctx, setup.PingEvery(b.o), func(ctx context.Context) (jetstream.Stream, error) {
+		return b.admin.Stream(ctx, "KV_"+b.o.Namespace)
+	})
+	if err != nil {
 		return nil, fmt.Errorf("find the stream leader: %w", err)
 	}
-	if err := t.cluster.ShutdownServer(leader); err != nil {
+	leader := stream.CachedInfo().Cluster.Leader
+	if err := cluster.ShutdownServer(leader); err != nil {
 		return nil, err
 	}
-	return func() error { return t.cluster.StartServer(context.Background(), leader) }, nil
-}
-
-func (t *natsClusterInstance) Close() error {
-	return errors.Join(t.disconnect(false), t.cluster.Stop())
+	return func() error { return cluster.StartServer(context.Background(), leader) }, nil
 }
