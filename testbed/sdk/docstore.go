@@ -3,12 +3,10 @@ package sdk
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	vkit "cloud.google.com/go/firestore/apiv1"
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	awssdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	gocloud "gocloud.dev/docstore"
 	awsdynamodb "gocloud.dev/docstore/awsdynamodb/v2"
@@ -18,7 +16,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/backends/docstore/consistent"
 	"github.com/lockproof/lockproof/harness/backend"
@@ -41,12 +38,7 @@ func completeDocstoreMem(k *backend.Kind) {
 func completeDocstoreDynamoDB(k *backend.Kind) {
 	k.Open = openDocstoreDynamoDB
 	k.Attach = setup.AttachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
-		provider := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
-		open := func(via string) (*gocloud.Collection, func(), error) {
-			client, closeClient := connect.DynamoDB("http://"+via, servers.DynamoDBRegion(), provider)
-			return tableCollection(client, closeClient, s.Namespace)
-		}
-		return docstoreInstance{o: o, config: docstoreOnDynamoDB, open: open}.connect(ctx, s.Address)
+		return onDynamoDB(dynamodbInstance{access: s.Credentials, o: o}).connect(ctx, s.Address)
 	})
 }
 
@@ -66,9 +58,6 @@ func completeDocstoreFirestore(k *backend.Kind) {
 	}
 }
 
-// docstoreOnDynamoDB makes reads consistent.
-var docstoreOnDynamoDB = docstore.Config{BeforeRead: consistent.DynamoDB}
-
 // docstoreInstance is a collection that is opened separately for each client.
 type docstoreInstance struct {
 	o      backend.Options
@@ -82,28 +71,24 @@ func openDocstoreDynamoDB(ctx context.Context, o backend.Options) (backend.Insta
 	if err != nil {
 		return nil, err
 	}
-	table := dynamodbInstance{server, o, docstore.DefaultKeyField}
-	d := docstoreInstance{o: o, config: docstoreOnDynamoDB, open: func(via string) (*gocloud.Collection, func(), error) {
-		client, closeClient := table.dial(via)
-		return tableCollection(client, closeClient, o.Namespace)
-	}}
-	client, closeClient := table.dial("")
-	defer closeClient()
-	if d.access, err = dynamodbAccess(ctx, client); err != nil {
-		return nil, errors.Join(err, server.Stop())
-	}
-	instance, err := namespace{table.create, d.connect, table.drop}.on(ctx, &server.Server, o)
+	table := dynamodbInstance{server.Endpoint(), server.Credentials(), o, docstore.DefaultKeyField}
+	instance, err := namespace{table.create, onDynamoDB(table).connect, table.drop}.on(ctx, &server.Server, o)
 	if s, ok := instance.(*backend.Servers); ok {
 		s.Description, s.Inject = "gocloud.dev awsdynamodb on "+s.Description, backend.Faults{}
 	}
 	return instance, err
 }
 
-func tableCollection(client *awssdk.Client, closeClient func(), table string) (*gocloud.Collection, func(), error) {
-	// The lock does its own retries, because it must know which writes are in doubt.
-	client = awssdk.New(client.Options(), func(o *awssdk.Options) { o.Retryer = aws.NopRetryer{} })
-	c, err := awsdynamodb.OpenCollection(client, table, docstore.DefaultKeyField, "", nil)
-	return withCollection(c, closeClient, err)
+// onDynamoDB returns the collection in a table, with consistent reads.
+func onDynamoDB(table dynamodbInstance) docstoreInstance {
+	open := func(via string) (*gocloud.Collection, func(), error) {
+		client, closeClient := table.dial(via)
+		// The lock does its own retries, because it must know which writes are in doubt.
+		client = awssdk.New(client.Options(), func(o *awssdk.Options) { o.Retryer = aws.NopRetryer{} })
+		c, err := awsdynamodb.OpenCollection(client, table.o.Namespace, docstore.DefaultKeyField, "", nil)
+		return withCollection(c, closeClient, err)
+	}
+	return docstoreInstance{table.o, docstore.Config{BeforeRead: consistent.DynamoDB}, table.access, open}
 }
 
 func onFirestore(address string, o backend.Options) docstoreInstance {

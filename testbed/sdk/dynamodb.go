@@ -6,56 +6,43 @@ import (
 	"fmt"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	awssdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/internal/setup"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-func completeDynamoDB(k *backend.Kind) { k.Open, k.Attach = openDynamoDB, attachDynamoDB }
-
-// attachDynamoDB connects a client in a child process.
-func attachDynamoDB(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
-	provider := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
-	client, closeClient := connect.DynamoDB("http://"+s.Address, servers.DynamoDBRegion(), provider)
-	store, err := setup.Retry(ctx, 2*setup.PingEvery(o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, client, dynamodb.Config{Table: s.Namespace, Logger: setup.NoWarnings})
+func completeDynamoDB(k *backend.Kind) {
+	k.Attach = setup.AttachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
+		return dynamodbInstance{access: s.Credentials, o: o}.connect(ctx, s.Address)
 	})
-	if err != nil {
-		closeClient()
-		return nil, nil, err
+	k.Open = func(ctx context.Context, o backend.Options) (backend.Instance, error) {
+		server, err := servers.StartDynamoDB(ctx)
+		if err != nil {
+			return nil, err
+		}
+		d := dynamodbInstance{endpoint: server.Endpoint(), access: server.Credentials(), o: o}
+		return namespace{d.create, d.connect, d.drop}.on(ctx, &server.Server, o)
 	}
-	return store, closeClient, nil
 }
 
 type dynamodbInstance struct {
-	server *servers.DynamoDB
-	o      backend.Options
-	key    string // the table's partition key, or "" for the default
-}
-
-func openDynamoDB(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	server, err := servers.StartDynamoDB(ctx)
-	if err != nil {
-		return nil, err
-	}
-	d := dynamodbInstance{server: server, o: o}
-	return namespace{d.create, d.connect, d.drop}.on(ctx, &server.Server, o)
+	endpoint string // empty in a child process, which knows only its proxy
+	access   subjects.Credentials
+	o        backend.Options
+	key      string // the table's partition key, or "" for the default
 }
 
 // dial returns a client that connects through via, if that is not empty.
 func (d dynamodbInstance) dial(via string) (client *awssdk.Client, closeIdle func()) {
 	if via != "" {
-		via = "http://" + via
+		return servers.ConnectDynamoDB("http://"+via, d.access)
 	}
-	return d.server.Connect(via)
+	return servers.ConnectDynamoDB(d.endpoint, d.access)
 }
 
 func (d dynamodbInstance) create(ctx context.Context) error {
@@ -73,21 +60,10 @@ func (d dynamodbInstance) connect(ctx context.Context, via string) (*backend.Con
 		closeClient()
 		return nil, err
 	}
-	access, err := dynamodbAccess(ctx, client)
-	if err != nil {
-		closeClient()
-		return nil, err
-	}
 	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
 		return dynamodbBaseline(ctx, client, d.o.Namespace, key)
 	}
-	return &backend.Connection{Store: store, Access: access, Baseline: baseline, Close: closeClient}, nil
-}
-
-// dynamodbAccess returns the credentials of client.
-func dynamodbAccess(ctx context.Context, client *awssdk.Client) (subjects.Credentials, error) {
-	c, err := client.Options().Credentials.Retrieve(ctx)
-	return subjects.Credentials{User: c.AccessKeyID, Password: c.SecretAccessKey, Token: c.SessionToken}, err
+	return &backend.Connection{Store: store, Access: d.access, Baseline: baseline, Close: closeClient}, nil
 }
 
 // dynamodbBaseline returns a PutItem that is conditional on a random revision attribute.

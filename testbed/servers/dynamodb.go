@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/local"
 )
 
@@ -57,22 +58,29 @@ func hostPort(u *url.URL) string {
 // Endpoint returns the server's URL.
 func (d *DynamoDB) Endpoint() string { return d.endpoint }
 
-// Connect returns a new client and a function that closes its idle connections. If endpoint is
-// not empty, it is the URL of a proxy to use instead of the server's. For an external server,
-// AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and AWS_REGION apply if they are
-// set.
-func (d *DynamoDB) Connect(endpoint string) (client *dynamodb.Client, closeIdle func()) {
-	key, secret, session := local.DynamoDBKey, local.DynamoDBKey, ""
-	if k := os.Getenv("AWS_ACCESS_KEY_ID"); k != "" && d.External() {
-		key, secret, session = k, os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN")
+// Credentials returns the key, secret and session token of a client. For an external server,
+// AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN apply if they are set.
+func (d *DynamoDB) Credentials() subjects.Credentials {
+	if key := os.Getenv("AWS_ACCESS_KEY_ID"); key != "" && d.External() {
+		return subjects.Credentials{
+			User: key, Password: os.Getenv("AWS_SECRET_ACCESS_KEY"), Token: os.Getenv("AWS_SESSION_TOKEN"),
+		}
 	}
-	return connect.DynamoDB(cmp.Or(endpoint, d.endpoint), DynamoDBRegion(), credentials.NewStaticCredentialsProvider(key, secret, session))
+	return subjects.Credentials{User: local.DynamoDBKey, Password: local.DynamoDBKey}
 }
 
-// DynamoDBRegion returns the region that [DynamoDB.Connect] uses, in this process or a child.
-func DynamoDBRegion() string {
-	if r := os.Getenv("AWS_REGION"); r != "" && os.Getenv(local.DynamoDBVariable) != "" {
-		return r
+// Connect calls [ConnectDynamoDB] with d's credentials. If endpoint is not empty, it is the URL of
+// a proxy to use instead of the server's.
+func (d *DynamoDB) Connect(endpoint string) (client *dynamodb.Client, closeIdle func()) {
+	return ConnectDynamoDB(cmp.Or(endpoint, d.endpoint), d.Credentials())
+}
+
+// ConnectDynamoDB returns a new client, in this process or a child, and a function that closes its
+// idle connections. For an external server, AWS_REGION applies if it is set.
+func ConnectDynamoDB(endpoint string, c subjects.Credentials) (client *dynamodb.Client, closeIdle func()) {
+	region := local.DynamoDBRegion
+	if os.Getenv(local.DynamoDBVariable) != "" {
+		region = cmp.Or(os.Getenv("AWS_REGION"), region)
 	}
-	return local.DynamoDBRegion
+	return connect.DynamoDB(endpoint, region, credentials.NewStaticCredentialsProvider(c.User, c.Password, c.Token))
 }
