@@ -3,21 +3,18 @@ package sdk
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/runtime/serializer"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
 
 	"github.com/lockproof/lockproof/backends/kubernetes"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/testbed/internal/setup"
@@ -34,7 +31,7 @@ func completeAnnotations(k *backend.Kind) {
 }
 
 func completeKubernetes(k *backend.Kind, open openLayout) {
-	k.Attach = attachKubernetes(open)
+	k.Attach = setup.AttachWith(open.attach)
 	k.Open = func(ctx context.Context, o backend.Options) (backend.Instance, error) {
 		server, err := servers.StartKubernetes(ctx)
 		if err != nil {
@@ -45,42 +42,44 @@ func completeKubernetes(k *backend.Kind, open openLayout) {
 	}
 }
 
+// openLayout opens a store on a namespace.
+type openLayout func(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error)
+
 func openLeases(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error) {
 	return kubernetes.Open(ctx, config, kubernetes.Config{Namespace: namespace})
 }
 
 func openAnnotations(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error) {
 	return kubernetes.OpenAnnotations(ctx, config, kubernetes.AnnotationConfig{
-		Resource: schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}, Namespace: namespace, Name: annotatedConfigMap,
+		Resource: configMapResource, Namespace: namespace, Name: annotatedConfigMap,
 	})
 }
 
-// attachKubernetes returns a function that connects a client in a child process.
-func attachKubernetes(open openLayout) setup.AttachFunc {
-	return func(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
-		config := &rest.Config{Host: "https://" + s.Address, Username: s.User, Password: s.Password, BearerToken: s.Token}
-		if t := s.PEM; t != nil {
-			config.TLSClientConfig = rest.TLSClientConfig{
-				ServerName: t.ServerName, CAData: []byte(t.Roots), CertData: []byte(t.Certificate), KeyData: []byte(t.Key),
-			}
+// attach connects a client in a child process.
+func (open openLayout) attach(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
+	config := &rest.Config{Host: "https://" + s.Address, Username: s.User, Password: s.Password, BearerToken: s.Token}
+	if t := s.PEM; t != nil {
+		config.TLSClientConfig = rest.TLSClientConfig{
+			ServerName: t.ServerName, CAData: []byte(t.Roots), CertData: []byte(t.Certificate), KeyData: []byte(t.Key),
 		}
-		store, err := setup.Retry(ctx, 4*setup.PingEvery(o), func(ctx context.Context) (*kubernetes.Store, error) {
-			return open(ctx, config, s.Namespace)
-		})
-		if err != nil {
-			return nil, nil, err
-		}
-		return store, store.Close, nil
 	}
+	return open.connect(ctx, config, o)
+}
+
+func (open openLayout) connect(ctx context.Context, config *rest.Config, o backend.Options) (*backend.Connection, error) {
+	return openStore(ctx, 4*setup.PingEvery(o), func() {}, func(ctx context.Context) (*kubernetes.Store, error) {
+		return open(ctx, config, o.Namespace)
+	})
 }
 
 // annotatedConfigMap is the ConfigMap whose annotations hold locks.
 const annotatedConfigMap = "locks"
 
-const namespacesPath = "/api/v1/namespaces"
-
-// openLayout opens a store on a namespace.
-type openLayout func(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error)
+var (
+	namespaceResource = schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}
+	configMapResource = schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}
+	leaseResource     = schema.GroupVersionResource{Group: "coordination.k8s.io", Version: "v1", Resource: "leases"}
+)
 
 type kubernetesInstance struct {
 	server *servers.Kubernetes
@@ -90,18 +89,18 @@ type kubernetesInstance struct {
 
 // create creates the namespaces of the locks and the baselines, and the annotated ConfigMap.
 func (k *kubernetesInstance) create(ctx context.Context) error {
-	api, err := newKubernetesAPI(k.server.RESTConfig(""))
+	client, closeIdle, err := dynamicClient(k.server.RESTConfig(""))
 	if err != nil {
 		return err
 	}
-	defer api.closeIdle()
+	defer closeIdle()
 	for _, name := range k.namespaces() {
-		if _, err := api.create(ctx, namespacesPath, newObject("v1", "Namespace", name)); err != nil {
+		if _, err := createObject(ctx, client.Resource(namespaceResource), "v1", "Namespace", name); err != nil {
 			return fmt.Errorf("create namespace %s: %w", name, err)
 		}
 	}
-	configMaps := namespacesPath + "/" + k.o.Namespace + "/configmaps"
-	if _, err := api.create(ctx, configMaps, newObject("v1", "ConfigMap", annotatedConfigMap)); err != nil {
+	configMaps := client.Resource(configMapResource).Namespace(k.o.Namespace)
+	if _, err := createObject(ctx, configMaps, "v1", "ConfigMap", annotatedConfigMap); err != nil {
 		return fmt.Errorf("create config map %s in %s: %w", annotatedConfigMap, k.o.Namespace, err)
 	}
 	return nil
@@ -113,26 +112,25 @@ func (k *kubernetesInstance) namespaces() []string {
 
 func (k *kubernetesInstance) connect(ctx context.Context, via string) (*backend.Connection, error) {
 	config := k.server.RESTConfig(via)
-	store, err := setup.Retry(ctx, 4*setup.PingEvery(k.o), func(ctx context.Context) (*kubernetes.Store, error) {
-		return k.open(ctx, config, k.o.Namespace)
-	})
-	if err != nil {
-		return nil, err
-	}
 	tlsConfig, err := rest.TLSConfigFor(config)
 	if err != nil {
-		store.Close()
 		return nil, err
 	}
-	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
+	pem, err := kubernetesPEM(config)
+	if err != nil {
+		return nil, err
+	}
+	c, err := k.open.connect(ctx, config, k.o)
+	if err != nil {
+		return nil, err
+	}
+	c.Access = subjects.Credentials{
+		User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: tlsConfig, PEM: pem,
+	}
+	c.Baseline = func(ctx context.Context, key string) (backend.Swap, error) {
 		return kubernetesBaseline(ctx, config, setup.BaselineNamespace(k.o), key)
 	}
-	access := subjects.Credentials{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: tlsConfig}
-	if access.PEM, err = kubernetesPEM(config); err != nil {
-		store.Close()
-		return nil, err
-	}
-	return &backend.Connection{Store: store, Access: access, Baseline: baseline, Close: store.Close}, nil
+	return c, nil
 }
 
 // kubernetesPEM returns the certificates of config for a child process that connects through a
@@ -153,20 +151,20 @@ func kubernetesPEM(config *rest.Config) (*protocol.TLS, error) {
 // server skips an update that changes nothing, and benchmarks write the same value repeatedly,
 // so a second annotation makes every write unique.
 func kubernetesBaseline(ctx context.Context, config *rest.Config, namespace, key string) (backend.Swap, error) {
-	api, err := newKubernetesAPI(config)
+	client, _, err := dynamicClient(config)
 	if err != nil {
 		return nil, err
 	}
-	leases := "/apis/coordination.k8s.io/v1/namespaces/" + namespace + "/leases"
-	lease, err := api.create(ctx, leases, newObject("coordination.k8s.io/v1", "Lease", "baseline-"+key))
+	leases := client.Resource(leaseResource).Namespace(namespace)
+	lease, err := createObject(ctx, leases, "coordination.k8s.io/v1", "Lease", "baseline-"+key)
 	return func(ctx context.Context, value []byte) error {
-		lease.Annotations = map[string]string{"lockproof.test/value": string(value), "lockproof.test/write": rand.Text()}
-		next, err := api.update(ctx, leases+"/"+lease.Name, lease)
+		lease.SetAnnotations(map[string]string{"lockproof.test/value": string(value), "lockproof.test/write": rand.Text()})
+		next, err := leases.Update(ctx, lease, meta.UpdateOptions{})
 		if err != nil {
 			return err
 		}
-		if next.ResourceVersion == lease.ResourceVersion {
-			return fmt.Errorf("the update of %s was not stored", lease.Name)
+		if next.GetResourceVersion() == lease.GetResourceVersion() {
+			return fmt.Errorf("the update of %s was not stored", lease.GetName())
 		}
 		lease = next
 		return nil
@@ -174,69 +172,34 @@ func kubernetesBaseline(ctx context.Context, config *rest.Config, namespace, key
 }
 
 func (k *kubernetesInstance) drop(ctx context.Context) error {
-	api, err := newKubernetesAPI(k.server.RESTConfig(""))
+	client, closeIdle, err := dynamicClient(k.server.RESTConfig(""))
 	if err != nil {
 		return err
 	}
-	defer api.closeIdle()
+	defer closeIdle()
 	for _, name := range k.namespaces() {
-		err = errors.Join(err, api.remove(ctx, namespacesPath+"/"+name))
+		err = errors.Join(err, client.Resource(namespaceResource).Delete(ctx, name, meta.DeleteOptions{}))
 	}
 	return err
 }
 
-// kubernetesAPI is a REST client for objects of which only the metadata matters. The typed
-// clientset would pull in every Kubernetes API, a third of the commands' build time.
-type kubernetesAPI struct{ client *rest.RESTClient }
-
-// newKubernetesAPI returns a client without rate limiting.
-func newKubernetesAPI(config *rest.Config) (kubernetesAPI, error) {
+// dynamicClient returns a client without rate limiting. The typed clientset would pull in every
+// Kubernetes API, a third of the commands' build time.
+func dynamicClient(config *rest.Config) (client dynamic.Interface, closeIdle func(), err error) {
 	config = rest.CopyConfig(config)
-	scheme := runtime.NewScheme()
-	meta.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"})
-	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
 	config.QPS = -1
-	client, err := rest.UnversionedRESTClientFor(config)
-	return kubernetesAPI{client}, err
-}
-
-func (a kubernetesAPI) closeIdle() { utilnet.CloseIdleConnectionsFor(a.client.Client.Transport) }
-
-// newObject returns an object that has only metadata.
-func newObject(apiVersion, kind, name string) *meta.PartialObjectMetadata {
-	return &meta.PartialObjectMetadata{
-		TypeMeta:   meta.TypeMeta{APIVersion: apiVersion, Kind: kind},
-		ObjectMeta: meta.ObjectMeta{Name: name},
-	}
-}
-
-// create posts an object to the collection at path and returns it as stored.
-func (a kubernetesAPI) create(ctx context.Context, path string, object *meta.PartialObjectMetadata) (*meta.PartialObjectMetadata, error) {
-	return a.send(ctx, http.MethodPost, path, object)
-}
-
-// update replaces the object at path, unless it has changed since it was read.
-func (a kubernetesAPI) update(ctx context.Context, path string, object *meta.PartialObjectMetadata) (*meta.PartialObjectMetadata, error) {
-	return a.send(ctx, http.MethodPut, path, object)
-}
-
-func (a kubernetesAPI) send(ctx context.Context, verb, path string, object *meta.PartialObjectMetadata) (*meta.PartialObjectMetadata, error) {
-	body, err := json.Marshal(object)
+	httpClient, err := rest.HTTPClientFor(config)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	result := a.client.Verb(verb).AbsPath(path).SetHeader("Content-Type", runtime.ContentTypeJSON).Body(body).Do(ctx)
-	if err := result.Error(); err != nil {
-		return nil, err
-	}
-	response, err := result.Raw()
-	if err != nil {
-		return nil, err
-	}
-	stored := new(meta.PartialObjectMetadata)
-	return stored, json.Unmarshal(response, stored)
+	client, err = dynamic.NewForConfigAndClient(config, httpClient)
+	return client, func() { utilnet.CloseIdleConnectionsFor(httpClient.Transport) }, err
 }
 
-func (a kubernetesAPI) remove(ctx context.Context, path string) error {
-	return a.client.Delete().AbsPath(path).Do(ctx).Error()
+// createObject creates an object that has only a name, and returns it as stored.
+func createObject(
+	ctx context.Context, in dynamic.ResourceInterface, apiVersion, kind, name string,
+) (*unstructured.Unstructured, error) {
+	object := map[string]any{"apiVersion": apiVersion, "kind": kind, "metadata": map[string]any{"name": name}}
+	return in.Create(ctx, &unstructured.Unstructured{Object: object}, meta.CreateOptions{})
 }
