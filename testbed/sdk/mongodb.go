@@ -113,52 +113,44 @@ func (m mongoInstance) drop(ctx context.Context) error {
 	return nil
 }
 
-// mongoClusterInstance is a replica set whose clients discover the primary.
-type mongoClusterInstance struct {
-	mongoInstance
-	cluster   *servers.MongoDBCluster
-	failovers atomic.Int64
-	stopped   atomic.Bool
-}
-
+// openMongoDBCluster starts a replica set whose clients discover the primary.
 func openMongoDBCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
 	cluster, err := servers.StartMongoDBCluster(ctx, setup.ClusterSize)
 	if err != nil {
 		return nil, err
 	}
-	m := &mongoClusterInstance{mongoInstance: mongoInstance{cluster.Connect, o}, cluster: cluster}
+	m := mongoInstance{cluster.Connect, o}
 	if err := m.create(ctx); err != nil {
 		return nil, errors.Join(err, cluster.Stop())
 	}
-	return m, nil
+	f := &mongoFaults{cluster: cluster}
+	return &backend.Servers{
+		Description: cluster.Describe(), HostPorts: []string{cluster.Address()}, Dial: m.connect, Stop: cluster.Stop,
+		Inject: backend.Faults{Stop: f.stop, Start: f.start, Failover: f.failover},
+	}, nil
 }
 
-func (m *mongoClusterInstance) Describe() string   { return m.cluster.Describe() }
-func (m *mongoClusterInstance) Address(int) string { return m.cluster.Address() }
-func (m *mongoClusterInstance) Close() error       { return m.cluster.Stop() }
-
-func (m *mongoClusterInstance) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
-	return m.connect(ctx, via)
+// mongoFaults are the faults of a replica set.
+type mongoFaults struct {
+	cluster   *servers.MongoDBCluster
+	failovers atomic.Int64
+	stopped   atomic.Bool
 }
 
-func (m *mongoClusterInstance) Faults() backend.Faults {
-	return backend.Faults{
-		Stop: func() error {
-			m.stopped.Store(true)
-			m.cluster.Kill()
-			return nil
-		},
-		Start: func() error {
-			m.stopped.Store(false)
-			return m.cluster.Start(context.Background())
-		},
-		Failover: m.failover,
-	}
+func (m *mongoFaults) stop() error {
+	m.stopped.Store(true)
+	m.cluster.Kill()
+	return nil
+}
+
+func (m *mongoFaults) start() error {
+	m.stopped.Store(false)
+	return m.cluster.Start(context.Background())
 }
 
 // failover alternates between killing the primary and partitioning it from the other
 // members. It does nothing while the cluster is stopped.
-func (m *mongoClusterInstance) failover() (restore func() error, err error) {
+func (m *mongoFaults) failover() (restore func() error, err error) {
 	if m.stopped.Load() {
 		return func() error { return nil }, nil
 	}
