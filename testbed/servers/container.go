@@ -56,8 +56,7 @@ type runningContainer struct {
 	out     *child.Tail
 	drained chan struct{} // closed at the end of the output
 	address string
-	once    sync.Once
-	stopErr error
+	stop    func() error // stops the container and waits until it is removed; idempotent
 }
 
 // start starts a Server in a container.
@@ -94,6 +93,7 @@ func (i image) startContainer(ctx context.Context) (*runningContainer, error) {
 		return nil, err
 	}
 	c := &runningContainer{image: i, engine: engine, out: &child.Tail{}, drained: make(chan struct{})}
+	c.stop = sync.OnceValue(func() error { return i.wrapError(c.remove()) })
 	if err := c.start(ctx); err != nil {
 		if c.input != nil && ctx.Err() == nil {
 			c.drainOutput()
@@ -126,10 +126,7 @@ func (c *runningContainer) start(ctx context.Context) error {
 		return errors.New("the image has no configuration")
 	}
 	command := slices.Concat(inspected.Config.Entrypoint, c.image.command)
-	port, err := network.ParsePort(c.image.exposed())
-	if err != nil {
-		return err
-	}
+	port := network.MustParsePort(c.image.exposed())
 	tmpfs := make(map[string]string)
 	for _, folder := range c.image.tmpfs {
 		tmpfs[folder] = "rw"
@@ -195,16 +192,6 @@ func (c *runningContainer) drainOutput() {
 	case <-c.drained:
 	case <-time.After(outputGrace):
 	}
-}
-
-// stop stops the container and waits until it is removed. It is idempotent.
-func (c *runningContainer) stop() error {
-	c.once.Do(func() {
-		if err := c.remove(); err != nil {
-			c.stopErr = c.image.wrapError(err)
-		}
-	})
-	return c.stopErr
 }
 
 func (c *runningContainer) remove() error {

@@ -67,8 +67,12 @@ func (i image) missing(detail, remedy string) error {
 	return &local.MissingError{Server: i.server, Detail: detail, Remedy: remedy}
 }
 
-// wrapError reports that Docker is available but failed. The result is not a *MissingError.
+// wrapError reports that Docker is available but failed. The result is not a *MissingError, and is
+// nil if err is.
 func (i image) wrapError(err error) error {
+	if err == nil {
+		return nil
+	}
 	return fmt.Errorf("servers: %s in Docker: %w (set %s=off to run without Docker)", i.server, err, local.DockerVariable)
 }
 

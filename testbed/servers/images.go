@@ -37,8 +37,8 @@ type image struct {
 
 // The pinned images. Where no digest was available, the tag names a single release.
 var (
-	// dynamoDBImage has the same release and settings as the child process, including separate
-	// tables for each key and region. It responds to a plain GET with 400.
+	// dynamoDBImage has the same release and settings as the child process, including one set of
+	// tables for all keys and regions. It responds to a plain GET with 400.
 	dynamoDBImage = image{
 		server: "dynamodb", reference: "amazon/dynamodb-local:" + local.DynamoDBVersion, port: 8000,
 		command: []string{local.JavaHeap, "-Djava.library.path=DynamoDBLocal_lib",
@@ -138,7 +138,7 @@ func (i image) pull(ctx context.Context, progress func(line string)) error {
 		return err
 	}
 	defer engine.Close()
-	if err := i.present(ctx, engine); err == nil || !local.IsMissing(err) {
+	if err := i.present(ctx, engine); !local.IsMissing(err) {
 		return err
 	}
 	progress("pulling the image " + i.reference)
@@ -164,11 +164,8 @@ func (i image) source(ctx context.Context) (string, error) {
 // present returns a *MissingError unless the engine has the image.
 func (i image) present(ctx context.Context, engine *dockerClient) error {
 	_, err := engine.ImageInspect(ctx, i.reference)
-	switch {
-	case errdefs.IsNotFound(err):
+	if errdefs.IsNotFound(err) {
 		return i.missing("the Docker engine has no image "+i.reference, "run `docker pull "+i.reference+"`")
-	case err != nil:
-		return i.wrapError(err)
 	}
-	return nil
+	return i.wrapError(err)
 }
