@@ -54,10 +54,10 @@ type taskWaiter struct {
 	wake sim.Signal
 }
 
-// Wait implements memkubernetes.Waiter. A watch notices a closed client at the next event.
+// Wait implements fakekubernetes.Waiter. A watch notices a closed client at the next event.
 func (t *taskWaiter) Wait(_ context.Context, d time.Duration) { t.node.Await(&t.wake, d) }
 
-// Wake implements memkubernetes.Waiter.
+// Wake implements fakekubernetes.Waiter.
 func (t *taskWaiter) Wake() { t.wake.Wake() }
 
 // kubernetesRequests classifies a request as a read, a write or a watch.

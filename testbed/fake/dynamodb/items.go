@@ -242,21 +242,18 @@ func (s *Server) updateItem(r *updateItemRequest) (any, error) {
 	case returnUpdatedNew:
 		attributes = updated(row, paths)
 	}
-	if attributes == nil {
+	if len(attributes) == 0 {
 		return struct{}{}, nil
 	}
 	return map[string]any{"Attributes": attributes}, nil
 }
 
-// updated returns the top-level attributes in which paths exist, or nil if there
-// are none. An attribute is returned whole even if only part of it was written.
+// updated returns the top-level attributes in which paths exist. An attribute is
+// returned whole even if only part of it was written.
 func updated(row item, paths []path) item {
-	var found item
+	found := item{}
 	for _, p := range paths {
 		if _, exists := p.lookup(value{kind: kindMap, fields: row}); exists {
-			if found == nil {
-				found = item{}
-			}
 			found[p[0].name] = row[p[0].name]
 		}
 	}

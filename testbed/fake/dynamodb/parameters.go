@@ -51,19 +51,9 @@ func (p placeholders) open(expressions ...*string) (*parameters, error) {
 
 // close returns an error if a placeholder is unused.
 func (p *parameters) close() error {
-	var names, values []string
-	for name := range p.names {
-		if !p.used[name] {
-			names = append(names, name)
-		}
-	}
-	for name := range p.values {
-		if !p.used[name] {
-			values = append(values, name)
-		}
-	}
-	slices.Sort(names)
-	slices.Sort(values)
+	used := func(name string) bool { return p.used[name] }
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(p.names)), used)
+	values := slices.DeleteFunc(slices.Sorted(maps.Keys(p.values)), used)
 	switch {
 	case len(names) > 0:
 		return invalid("Value provided in ExpressionAttributeNames unused in expressions: keys: {%s}", strings.Join(names, ", "))

@@ -169,23 +169,22 @@ func comparePaths(a, b path) int { return slices.CompareFunc(a, b, compareSteps)
 // apply returns the item after an update. All operands are evaluated on the
 // original item.
 func apply(actions []action, row item) (item, error) {
-	after := value{kind: kindMap, fields: row}
-	written := make(map[*action]value)
-	for i := range actions {
-		v, err := actions[i].result(row)
+	type assignment struct {
+		path  path
+		value value
+	}
+	var order []assignment
+	for _, a := range actions {
+		v, err := a.result(row)
 		if err != nil {
 			return nil, err
 		}
-		written[&actions[i]] = v
+		order = append(order, assignment{a.path, v})
 	}
 	// List elements are set in index order and removed in reverse order, so that
 	// every index refers to the original item.
-	var order []*action
-	for i := range actions {
-		order = append(order, &actions[i])
-	}
-	slices.SortFunc(order, func(a, b *action) int {
-		removesA, removesB := written[a].kind == "", written[b].kind == ""
+	slices.SortFunc(order, func(a, b assignment) int {
+		removesA, removesB := a.value.kind == "", b.value.kind == ""
 		switch {
 		case removesA && removesB:
 			return comparePaths(b.path, a.path)
@@ -196,9 +195,10 @@ func apply(actions []action, row item) (item, error) {
 		}
 		return comparePaths(a.path, b.path)
 	})
+	after := value{kind: kindMap, fields: row}
 	for _, a := range order {
 		var err error
-		if after, err = assign(after, a.path, written[a]); err != nil {
+		if after, err = assign(after, a.path, a.value); err != nil {
 			return nil, err
 		}
 	}

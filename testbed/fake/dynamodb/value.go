@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -24,12 +25,6 @@ const (
 	kindBinaries kind = "BS"
 )
 
-// The text of a kindBool or kindNull.
-const (
-	yes = "true"
-	no  = "false"
-)
-
 // elements returns the element kind of a set.
 func (k kind) elements() (of kind, isSet bool) {
 	switch k {
@@ -46,7 +41,7 @@ func (k kind) elements() (of kind, isSet bool) {
 // value is an immutable attribute value.
 type value struct {
 	kind   kind
-	text   string           // a string, number or binary; yes or no for a bool or null
+	text   string           // a string, number or binary; "true" or "false" for a bool or null
 	list   []value          // of a list or set
 	fields map[string]value // of a map
 }
@@ -91,7 +86,7 @@ func (v *value) decode(b json.RawMessage) error {
 		if v.kind == kindNull && !is {
 			return invalid("One or more parameter values were invalid: Null attribute value types must have the value of true")
 		}
-		*v = truth(v.kind, is)
+		v.text = strconv.FormatBool(is)
 		return nil
 	case kindList:
 		return json.Unmarshal(b, &v.list)
@@ -146,7 +141,7 @@ func (v value) MarshalJSON() ([]byte, error) {
 	case kindString, kindNumber, kindBinary:
 		content = v.json()
 	case kindBool, kindNull:
-		content = v.text == yes
+		content = v.text == "true"
 	case kindList:
 		content = append([]value{}, v.list...) // never null
 	case kindMap:
@@ -166,13 +161,6 @@ func (v value) json() string {
 		return base64.StdEncoding.EncodeToString([]byte(v.text))
 	}
 	return v.text
-}
-
-func truth(k kind, is bool) value {
-	if is {
-		return value{kind: k, text: yes}
-	}
-	return value{kind: k, text: no}
 }
 
 // has reports whether a list or set has an element.

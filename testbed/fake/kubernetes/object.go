@@ -107,7 +107,7 @@ func same(a, b *object) bool {
 func encode(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic(fmt.Sprintf("memkubernetes: %v", err)) // all types here can be marshalled
+		panic(fmt.Sprintf("fake kubernetes: %v", err)) // all types here can be marshalled
 	}
 	return text
 }

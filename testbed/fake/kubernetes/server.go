@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -82,10 +83,7 @@ func (s *Server) CreateNamespace(name string) {
 func (s *Server) Restart() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cache = cache{objects: state{}, revision: s.revision, oldest: s.revision}
-	for key, o := range s.objects {
-		s.cache.objects[key] = o
-	}
+	s.cache = cache{objects: maps.Clone(s.objects), revision: s.revision, oldest: s.revision}
 }
 
 // maxBody limits a request body, in bytes.
@@ -153,12 +151,9 @@ func (s *Server) handle(c *call) (code int, resp any, err error) {
 }
 
 func (s *Server) get(c *call) (*object, error) {
-	from := s.objects
-	if version := c.param("resourceVersion"); version != "" {
-		if _, err := s.cached(version); err != nil {
-			return nil, err
-		}
-		from = s.cache.objects
+	from, _, err := s.source(c)
+	if err != nil {
+		return nil, err
 	}
 	o := from[c.key()]
 	if o == nil {
@@ -167,13 +162,18 @@ func (s *Server) get(c *call) (*object, error) {
 	return o, nil
 }
 
-// cached returns the cache's revision, for a read that requires at least version.
-func (s *Server) cached(version string) (uint64, error) {
+// source returns the objects that a read sees, and their revision. A read that requires at
+// least some resourceVersion is served from the cache.
+func (s *Server) source(c *call) (state, uint64, error) {
+	version := c.param("resourceVersion")
+	if version == "" {
+		return s.objects, s.revision, nil
+	}
 	asked, err := strconv.ParseUint(version, 10, 64)
 	if err != nil || asked > s.cache.revision {
-		return 0, notSupported("a read at the resourceVersion %q, when the cache has %d", version, s.cache.revision)
+		return nil, 0, notSupported("a read at the resourceVersion %q, when the cache has %d", version, s.cache.revision)
 	}
-	return s.cache.revision, nil
+	return s.cache.objects, s.cache.revision, nil
 }
 
 // list is a list of objects.
@@ -191,13 +191,9 @@ type listMetadata struct {
 }
 
 func (s *Server) list(c *call) (*list, error) {
-	from, revision := s.objects, s.revision
-	if version := c.param("resourceVersion"); version != "" {
-		var err error
-		if revision, err = s.cached(version); err != nil {
-			return nil, err
-		}
-		from = s.cache.objects
+	from, revision, err := s.source(c)
+	if err != nil {
+		return nil, err
 	}
 	l := &list{Kind: c.kind.name + "List", APIVersion: c.kind.apiVersion(), Items: []any{}}
 	if c.partial {
@@ -226,16 +222,11 @@ func (s *Server) list(c *call) (*list, error) {
 
 // selected returns the objects that match a call, sorted by name.
 func (s state) selected(c *call) []*object {
-	var keys []string
-	for key, o := range s {
-		if c.selects(o) {
-			keys = append(keys, key)
+	var found []*object
+	for _, key := range slices.Sorted(maps.Keys(s)) {
+		if c.selects(s[key]) {
+			found = append(found, s[key])
 		}
-	}
-	slices.Sort(keys)
-	found := make([]*object, len(keys))
-	for i, key := range keys {
-		found[i] = s[key]
 	}
 	return found
 }

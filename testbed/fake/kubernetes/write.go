@@ -206,10 +206,9 @@ func applyPatch(contentType string, old, patch []byte) ([]byte, error) {
 
 // store stores o as a new version, unless the call is a dry run.
 func (s *Server) store(c *call, o *object) *object {
-	if c.dryRun {
-		return o
+	if !c.dryRun {
+		s.change(c.key(), o)
 	}
-	s.change(c.key(), o)
 	return o
 }
 
