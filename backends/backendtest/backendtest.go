@@ -25,10 +25,12 @@
 package backendtest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
@@ -57,18 +59,10 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Prefix == "" {
-		o.Prefix = "backendtest"
-	}
-	if o.Parallel == 0 {
-		o.Parallel = 8
-	}
-	if o.Rounds == 0 {
-		o.Rounds = 25
-	}
-	if o.Timeout == 0 {
-		o.Timeout = 10 * time.Second
-	}
+	o.Prefix = cmp.Or(o.Prefix, "backendtest")
+	o.Parallel = cmp.Or(o.Parallel, 8)
+	o.Rounds = cmp.Or(o.Rounds, 25)
+	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	if o.Log == nil {
 		o.Log = func(string, ...any) {}
 	}
@@ -161,14 +155,10 @@ func Run(ctx context.Context, store lock.Store, options Options) error {
 // Cases returns all cases, the most basic first, so that the first failure is the
 // most informative.
 func Cases() []Case {
-	var all []Case
-	for _, group := range [][]Case{
+	return slices.Concat(
 		basicCases(), revisionCases(), deleteCases(), keyCases(), valueCases(),
 		contentionCases(), contextCases(), watchCases(), waitCancelCases(), listCases(),
-	} {
-		all = append(all, group...)
-	}
-	return all
+	)
 }
 
 // errCaseTimeout is the context cause when a case times out.

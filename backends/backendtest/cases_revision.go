@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/lockproof/lockproof/lock"
@@ -76,10 +77,8 @@ func revisionsNeverRepeat(ctx context.Context, e *env) error {
 		if err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
-		for before, old := range earlier {
-			if old == revision {
-				return fmt.Errorf("incarnation %d got revision %q, which incarnation %d had", round, revision, before)
-			}
+		if before := slices.Index(earlier, revision); before >= 0 {
+			return fmt.Errorf("incarnation %d got revision %q, which incarnation %d had", round, revision, before)
 		}
 		if round > 0 {
 			got, err := e.other.CompareAndSwap(ctx, key, earlier[round-1], []byte("late"))

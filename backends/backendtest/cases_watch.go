@@ -96,12 +96,10 @@ func (e *env) settle(ctx context.Context, key string) {
 
 // await waits up to Options.Timeout for a Wait to return.
 func (e *env) await(done <-chan waitResult) (waitResult, error) {
-	timer := time.NewTimer(e.options.Timeout)
-	defer timer.Stop()
 	select {
 	case w := <-done:
 		return w, nil
-	case <-timer.C:
+	case <-time.After(e.options.Timeout):
 		return waitResult{}, fmt.Errorf("Wait did not return within %v", e.options.Timeout)
 	}
 }
@@ -447,16 +445,9 @@ func waitNoGoroutineLeak(ctx context.Context, e *env) error {
 // goroutinesBelow waits up to Options.Timeout for the number of goroutines to fall
 // below n, and returns the number.
 func (e *env) goroutinesBelow(n int) int {
-	deadline := time.NewTimer(e.options.Timeout)
-	defer deadline.Stop()
-	again := time.NewTicker(5 * time.Millisecond)
-	defer again.Stop()
-	for runtime.NumGoroutine() >= n {
-		select {
-		case <-again.C:
-		case <-deadline.C:
-			return runtime.NumGoroutine()
-		}
+	deadline := time.Now().Add(e.options.Timeout)
+	for runtime.NumGoroutine() >= n && time.Now().Before(deadline) {
+		time.Sleep(5 * time.Millisecond)
 	}
 	return runtime.NumGoroutine()
 }

@@ -82,12 +82,10 @@ func (e *env) mustReturn(ctx context.Context, f func() error) error {
 		return err
 	case <-ctx.Done():
 	}
-	timer := time.NewTimer(e.options.Timeout)
-	defer timer.Stop()
 	select {
 	case err := <-done:
 		return err
-	case <-timer.C:
+	case <-time.After(e.options.Timeout):
 		return fmt.Errorf("a call did not return within %v after its context was done (%w)", e.options.Timeout, context.Cause(ctx))
 	}
 }
