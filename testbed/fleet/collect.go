@@ -68,9 +68,9 @@ func (c *Collector) Status(ctx context.Context) (Progress, error) {
 	if err := c.poll(ctx); err != nil {
 		return c.progress, err
 	}
-	queue, err := c.queue(ctx)
+	queue, err := c.Sweep.consumer(ctx)
 	if err == nil {
-		c.progress.InFlight = queue.NumAckPending
+		c.progress.InFlight = queue.CachedInfo().NumAckPending
 	}
 	return c.progress, err
 }
@@ -83,10 +83,11 @@ func (c *Collector) complete() bool {
 // a result is missing anyway, the queue was filled only in part or the server lost
 // messages, so it is refilled.
 func (c *Collector) pollAndRefill(ctx context.Context) error {
-	queue, err := c.queue(ctx)
+	consumer, err := c.Sweep.consumer(ctx)
 	if err != nil {
 		return err
 	}
+	queue := consumer.CachedInfo()
 	c.progress.InFlight = queue.NumAckPending
 	if err := c.poll(ctx); err != nil || c.complete() || queue.NumAckPending > 0 || queue.NumPending > 0 {
 		return err
@@ -108,17 +109,13 @@ func (c *Collector) pollAndRefill(ctx context.Context) error {
 	return c.enqueue(ctx)
 }
 
-// queue returns the state of the queue's consumer.
-func (c *Collector) queue(ctx context.Context) (info *jetstream.ConsumerInfo, err error) {
-	s := c.Sweep
-	err = retry(ctx, nil, func(ctx context.Context) error {
-		queue, err := s.js.Consumer(ctx, queuePrefix+s.Name, consumerName)
-		if err == nil {
-			info = queue.CachedInfo()
-		}
+// consumer returns the consumer that all workers share, with its current state as CachedInfo.
+func (s *Sweep) consumer(ctx context.Context) (queue jetstream.Consumer, err error) {
+	err = retry(ctx, nil, func(ctx context.Context) (err error) {
+		queue, err = s.js.Consumer(ctx, queuePrefix+s.Name, consumerName)
 		return err
 	})
-	return info, wrapError(s.Name, err)
+	return queue, wrapError(s.Name, err)
 }
 
 // enqueue publishes each range that has no result and is not already queued.
@@ -153,10 +150,10 @@ func (c *Collector) enqueue(ctx context.Context) error {
 	return nil
 }
 
-// state returns the state of a stream.
-func (s *Sweep) state(ctx context.Context, stream jetstream.Stream) (state jetstream.StreamState, err error) {
+// state returns the state of the result stream.
+func (s *Sweep) state(ctx context.Context) (state jetstream.StreamState, err error) {
 	err = retry(ctx, nil, func(ctx context.Context) error {
-		info, err := stream.Info(ctx)
+		info, err := s.results.Info(ctx)
 		if err == nil {
 			state = info.State
 		}
@@ -169,7 +166,7 @@ func (s *Sweep) state(ctx context.Context, stream jetstream.Stream) (state jetst
 // server restart.
 func (c *Collector) poll(ctx context.Context) error {
 	s := c.Sweep
-	state, err := s.state(ctx, s.results)
+	state, err := s.state(ctx)
 	if err != nil {
 		return wrapError(s.Name, err)
 	}
@@ -233,8 +230,8 @@ func (c *Collector) WaitForWorkers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*fetchTimeout)
 	defer cancel()
 	for {
-		queue, err := c.queue(ctx)
-		if err != nil || queue.NumWaiting == 0 || sleep(ctx, retryInterval) != nil {
+		queue, err := c.Sweep.consumer(ctx)
+		if err != nil || queue.CachedInfo().NumWaiting == 0 || sleep(ctx, retryInterval) != nil {
 			return
 		}
 	}

@@ -46,12 +46,10 @@ func withTimeout(ctx context.Context, request func(context.Context) error) error
 
 // sleep waits for d, or returns the cause of ctx if it is done first.
 func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	}
 }

@@ -40,12 +40,9 @@ func (w *Worker) Work(ctx context.Context, build Build) error {
 	if err := s.Spec.Build.checkCompatible(build); err != nil {
 		return fmt.Errorf("cannot join sweep %s: %w", s.Name, err)
 	}
-	var queue jetstream.Consumer
-	if err := retry(ctx, nil, func(ctx context.Context) (err error) {
-		queue, err = s.js.Consumer(ctx, queuePrefix+s.Name, consumerName)
+	queue, err := s.consumer(ctx)
+	if err != nil {
 		return err
-	}); err != nil {
-		return wrapError(s.Name, err)
 	}
 	w.timeout = queue.CachedInfo().Config.AckWait
 	for {
@@ -76,13 +73,13 @@ func fetch(ctx context.Context, queue jetstream.Consumer) (jetstream.Msg, error)
 	case errors.Is(err, jetstream.ErrConsumerDeleted):
 		return nil, nil // the sweep was removed; finished detects that
 	}
-	return nil, sleep(ctx, min(retryInterval, fetchTimeout))
+	return nil, sleep(ctx, retryInterval)
 }
 
 // finished reports whether the sweep is complete, aborted or removed.
 func (w *Worker) finished(ctx context.Context) (bool, error) {
 	s := w.Sweep
-	state, err := s.state(ctx, s.results)
+	state, err := s.state(ctx)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		w.Log("the sweep was removed")
 		return true, nil
