@@ -51,7 +51,11 @@ func (m *mongoMember) name() string { return m.bridge.Addr().String() }
 func StartMongoDBCluster(ctx context.Context, size int) (*MongoDBCluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, mongoDBClusterTimeout)
 	defer cancel()
-	c := &MongoDBCluster{open: make(map[*mongoConn]struct{})}
+	gateway, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("servers: MongoDB replica set: %w", err)
+	}
+	c := &MongoDBCluster{gateway: gateway, open: make(map[*mongoConn]struct{})}
 	if err := c.start(ctx, size); err != nil {
 		return nil, errors.Join(fmt.Errorf("servers: MongoDB replica set: %w", err), c.Stop())
 	}
@@ -59,11 +63,6 @@ func StartMongoDBCluster(ctx context.Context, size int) (*MongoDBCluster, error)
 }
 
 func (c *MongoDBCluster) start(ctx context.Context, size int) error {
-	gateway, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	c.gateway = gateway
 	var hosts []string
 	for range size {
 		// With test commands enabled, members send their port when they connect.
@@ -81,7 +80,7 @@ func (c *MongoDBCluster) start(ctx context.Context, size int) error {
 	for _, m := range c.members {
 		c.serve(m.bridge, func(p *mongoConn) { c.routeMember(p, m) })
 	}
-	c.serve(gateway, c.routeClient)
+	c.serve(c.gateway, c.routeClient)
 	first := c.members[0].server
 	c.description = fmt.Sprintf("%s, replica set %s of %d members", first.Describe(), local.MongoDBSet, size)
 	if err := local.InitiateMongoDB(ctx, first.Address(), hosts...); err != nil {
