@@ -64,6 +64,15 @@ var pythonLocks = []lock{
 			Note: "The README names memory storage as the default and offers file storage, but does not mention restarts. " +
 				"A search of a copy of GitHub's issues found none of this project.",
 			Report: "nats-semaphore-lost-bucket.md",
+		}, {
+			Title:    "Before Python 3.12, an acquire can miss its timeout",
+			Findings: []string{"lock/any/call-hangs", ".*/no-fault/call-hangs"},
+			Cause: "The timeout cancels the acquire once, and `asyncio.wait_for` in nats-py drops a cancellation that comes together with a reply. " +
+				"The acquire then waits until it gets the slot. A busy host makes that likely. Python 3.12.1 does not show it.",
+			Script: "lost_timeout.py",
+			Status: undocumented,
+			Note:   "The cause is CPython's issue 86296. A search of a copy of GitHub's issues found none of this project.",
+			Report: "nats-semaphore-lost-timeout.md",
 		}},
 	},
 	{
