@@ -1,16 +1,9 @@
 package sim
 
 import (
+	"hash/fnv"
 	"math/bits"
 )
-
-// Chooser makes every choice of a run. Everything else is determined by the Config.
-type Chooser interface {
-	// Choose returns a number in [0, n). The stream names what is chosen, so that
-	// one kind of choice does not depend on how many of another kind were made. It
-	// is not called if n is 0 or 1.
-	Choose(stream string, n uint64) uint64
-}
 
 // The world's own choice streams. Their names seed their generators and must not change.
 const (
@@ -35,11 +28,9 @@ const (
 
 // hashName is FNV-1a. It must never change: seeds depend on it.
 func hashName(name string) uint64 {
-	h := uint64(14695981039346656037)
-	for i := range len(name) {
-		h = (h ^ uint64(name[i])) * 1099511628211
-	}
-	return h
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(name))
+	return h.Sum64()
 }
 
 // scramble is the finalizer of splitmix64 (Steele, Lea, Flood 2014).
@@ -49,10 +40,13 @@ func scramble(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// source is a splitmix64 generator.
-type source struct{ state uint64 }
+// stream is the splitmix64 generator of one kind of choice.
+type stream struct {
+	hash  uint64 // of its name
+	state uint64
+}
 
-func (s *source) choose(n uint64) uint64 {
+func (s *stream) choose(n uint64) uint64 {
 	s.state += 0x9e3779b97f4a7c15
 	// Lemire's multiplication without its rejection step: the bias is below
 	// n / 2^64, and the cost is fixed, whatever n.
@@ -60,51 +54,36 @@ func (s *source) choose(n uint64) uint64 {
 	return hi
 }
 
-// Random is a Chooser with a separate generator for each stream, seeded with the seed
-// and the stream's name. It is not safe for concurrent use.
+// Random makes every choice of a run; everything else is determined by the Config. It has a separate
+// generator for each stream, seeded with the seed and the stream's name. It is not safe for
+// concurrent use.
 type Random struct {
 	seed    uint64
-	streams map[string]*source // looked up, never ranged over
+	streams map[string]*stream // looked up, never ranged over
 }
 
 // NewRandom returns a Random. Any seed is valid.
 func NewRandom(seed uint64) *Random {
-	return &Random{seed: seed, streams: make(map[string]*source, 16)}
+	return &Random{seed: seed, streams: make(map[string]*stream, 16)}
 }
 
-// Choose implements Chooser.
+// Choose returns a number in [0, n), or 0 if n is 0. The stream names what is chosen, so that one
+// kind of choice does not depend on how many of another kind were made.
 func (r *Random) Choose(stream string, n uint64) uint64 {
 	if n <= 1 {
 		return 0
 	}
-	return r.source(stream).choose(n)
+	return r.stream(stream).choose(n)
 }
 
-// source returns the generator of one stream, so that the world needs to look it up
+// stream returns the generator of one stream, so that the world needs to look it up
 // only once.
-func (r *Random) source(stream string) *source {
-	s, ok := r.streams[stream]
+func (r *Random) stream(name string) *stream {
+	s, ok := r.streams[name]
 	if !ok {
-		s = &source{state: scramble(scramble(r.seed) ^ hashName(stream))}
-		r.streams[stream] = s
+		hash := hashName(name)
+		s = &stream{hash: hash, state: scramble(scramble(r.seed) ^ hash)}
+		r.streams[name] = s
 	}
 	return s
 }
-
-// stream is one resolved stream of the world's Chooser.
-type stream struct {
-	name    string
-	hash    uint64
-	source  *source // set for a Random: the fast path
-	chooser Chooser
-}
-
-func newStream(c Chooser, name string) *stream {
-	s := &stream{name: name, hash: hashName(name), chooser: c}
-	if r, ok := c.(*Random); ok {
-		s.source = r.source(name)
-	}
-	return s
-}
-
-var _ Chooser = (*Random)(nil)

@@ -13,7 +13,7 @@ var (
 	_ fault.Chooser = (*sim.Random)(nil)
 )
 
-func draws(c sim.Chooser, stream string, n uint64, times int) []uint64 {
+func draws(c *sim.Random, stream string, n uint64, times int) []uint64 {
 	var out []uint64
 	for range times {
 		out = append(out, c.Choose(stream, n))

@@ -46,7 +46,7 @@ func allFaults(seed uint64) fault.Plan {
 
 // storm runs three clients under every kind of fault, doing everything a client
 // can do, for two virtual seconds.
-func storm(t *testing.T, c sim.Chooser, seed uint64) *sim.World {
+func storm(t *testing.T, c *sim.Random, seed uint64) *sim.World {
 	t.Helper()
 	w := newWorld(t, sim.Config{Chooser: c, Clients: 3, Plan: allFaults(seed),
 		Latency: sim.LatencyConfig{Min: 200 * time.Microsecond, Max: 2 * time.Millisecond, Departure: time.Millisecond},

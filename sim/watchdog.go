@@ -23,9 +23,8 @@ const (
 // Run runs the simulation up to and including true time until, which must not be
 // negative. Time advances to until even if nothing is left to happen.
 //
-// It returns an error that wraps ErrStuck if a task is stuck, one with the node and the
-// stack if a task or observer panics, and the error of the Chooser's Err method, if it
-// has one. After an error every further Run returns the same one.
+// It returns an error that wraps ErrStuck if a task is stuck, and one with the node and the
+// stack if a task or observer panics. After an error every further Run returns the same one.
 //
 // The loop runs in its own goroutine so that Run can return even if a task does not. Run
 // waits for that goroutine, unless it is stuck: then it is abandoned.

@@ -19,7 +19,7 @@ const Epoch = 50 * 365 * 24 * time.Hour
 // Config describes a world. Chooser and Clients are required.
 type Config struct {
 	// Chooser makes every choice.
-	Chooser Chooser
+	Chooser *Random
 	// Plan lists the faults to inject.
 	Plan fault.Plan
 	// Clients is the number of client nodes, 1 to 4096.
@@ -136,9 +136,8 @@ func (c *Config) validate() error {
 // called from tasks, from observers, and between calls of Run, never from
 // another goroutine.
 type World struct {
-	config  Config
-	leader  int // index of the leader among the servers
-	chooser Chooser
+	config Config
+	leader int // index of the leader among the servers
 
 	now     time.Duration
 	queue   queue
@@ -158,7 +157,6 @@ type World struct {
 	loss, duplicate, throttle, failover      *stream
 	stale, waking, refusal, watching         *stream
 	tampering, preempting, timingOut         *stream
-	streams                                  map[string]*stream // World.Choose
 	hash                                     uint64
 	counters                                 Counters
 	trace                                    func(time.Duration, string)
@@ -190,7 +188,7 @@ func New(c Config) (*World, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	w := &World{config: c, chooser: c.Chooser, hash: hashName("lockproof.sim/v1"), streams: make(map[string]*stream, 8)}
+	w := &World{config: c, hash: hashName("lockproof.sim/v1")}
 	for _, s := range []struct {
 		at   **stream
 		name string
@@ -201,7 +199,7 @@ func New(c Config) (*World, error) {
 		{&w.refusal, streamRefusal}, {&w.watching, streamWatch}, {&w.tampering, streamTamper},
 		{&w.preempting, streamPreempt}, {&w.timingOut, streamTimeout},
 	} {
-		*s.at = newStream(c.Chooser, s.name)
+		*s.at = c.Chooser.stream(s.name)
 	}
 	var end context.CancelFunc
 	w.ended, end = context.WithCancel(context.Background())
@@ -238,27 +236,14 @@ func (w *World) Stop() { w.stopped = true }
 // Choose draws from a stream of the world's Chooser and adds the choice to Hash. It is
 // for choices of the workload.
 func (w *World) Choose(stream string, n uint64) uint64 {
-	s, ok := w.streams[stream]
-	if !ok {
-		s = newStream(w.chooser, stream)
-		w.streams[stream] = s
-	}
-	return w.choose(s, n)
+	return w.choose(w.config.Chooser.stream(stream), n)
 }
 
 func (w *World) choose(s *stream, n uint64) uint64 {
 	if n <= 1 {
 		return 0
 	}
-	var v uint64
-	if s.source != nil {
-		v = s.source.choose(n)
-	} else {
-		v = s.chooser.Choose(s.name, n)
-		if v >= n {
-			panic(fmt.Sprintf("sim: Chooser answered %d to %q of %d", v, s.name, n))
-		}
-	}
+	v := s.choose(n)
 	w.counters.Choices++
 	w.mix(s.hash + v)
 	return v
