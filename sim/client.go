@@ -106,13 +106,7 @@ func (c *call) String() string {
 }
 
 func (w *World) newCall(kind opKind, key string) *call {
-	var c *call
-	if last := len(w.freeCalls) - 1; last >= 0 {
-		c = w.freeCalls[last]
-		w.freeCalls = w.freeCalls[:last]
-	} else {
-		c = &call{}
-	}
+	c := reuse(&w.freeCalls)
 	c.kind, c.key = kind, key
 	return c
 }

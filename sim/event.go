@@ -145,17 +145,22 @@ func (q *queue) down(i int, s slot) {
 	s.ev.pos = i
 }
 
+// reuse removes and returns an element of a pool, or returns a new one if the pool is empty.
+func reuse[T any](pool *[]*T) *T {
+	last := len(*pool) - 1
+	if last < 0 {
+		return new(T)
+	}
+	x := (*pool)[last]
+	*pool = (*pool)[:last]
+	return x
+}
+
 // newEvent returns an event from the pool.
 func (w *World) newEvent(kind eventKind, n *Node) *event {
-	var ev *event
-	if last := len(w.freeEvents) - 1; last >= 0 {
-		ev = w.freeEvents[last]
-		w.freeEvents = w.freeEvents[:last]
-	} else {
-		ev = &event{pos: -1}
-	}
+	ev := reuse(&w.freeEvents)
 	w.lastEvent++
-	ev.id, ev.kind, ev.node = w.lastEvent, kind, n
+	ev.id, ev.pos, ev.kind, ev.node = w.lastEvent, -1, kind, n
 	return ev
 }
 

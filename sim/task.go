@@ -13,7 +13,7 @@ import (
 //
 // Exactly one side has control at a time: next passes it to the worker until the task
 // blocks or ends, and yield passes it back. The worker's goroutine is started by
-// newWorker, ended by stop, and never runs at the same time as its caller.
+// World.resume, ended by stop, and never runs at the same time as its caller.
 type worker struct {
 	next  func() (struct{}, bool)
 	stop  func()
@@ -22,12 +22,6 @@ type worker struct {
 	task     *task
 	panicked any    // the task's panic value
 	stack    []byte // where
-}
-
-func newWorker() *worker {
-	p := &worker{}
-	p.next, p.stop = iter.Pull(p.loop)
-	return p
 }
 
 func (p *worker) loop(yield func(struct{}) bool) {
@@ -104,13 +98,7 @@ type task struct {
 
 // spawn makes f a ready task of n.
 func (w *World) spawn(n *Node, f func()) *task {
-	var t *task
-	if last := len(w.freeTasks) - 1; last >= 0 {
-		t = w.freeTasks[last]
-		w.freeTasks = w.freeTasks[:last]
-	} else {
-		t = &task{}
-	}
+	t := reuse(&w.freeTasks)
 	w.lastTask++
 	w.counters.Tasks++
 	t.id, t.node, t.f, t.state = w.lastTask, n, f, taskReady
@@ -240,15 +228,13 @@ func (w *World) step(t *task) {
 
 func (w *World) resume(t *task) {
 	if t.worker == nil {
-		if last := len(w.freeWorkers) - 1; last >= 0 {
-			t.worker = w.freeWorkers[last]
-			w.freeWorkers = w.freeWorkers[:last]
-		} else {
-			t.worker = newWorker()
-		}
+		t.worker = reuse(&w.freeWorkers)
 		t.worker.task = t
 	}
 	p := t.worker
+	if p.next == nil {
+		p.next, p.stop = iter.Pull(p.loop)
+	}
 	t.state = taskRunning
 	w.current = t
 	p.next()
