@@ -130,7 +130,7 @@ func (l *Listener) Pending() bool { return len(l.backlog) > 0 }
 
 // Close frees the port. Connections that were not accepted are reset.
 func (l *Listener) Close() {
-	l.node.listeners = slices.DeleteFunc(l.node.listeners, func(other *Listener) bool { return other == l })
+	l.node.listeners = without(l.node.listeners, l)
 	for _, c := range l.backlog {
 		c.abort()
 	}
@@ -243,7 +243,7 @@ func (c *Conn) Close() {
 	if c.err == nil {
 		c.err = ErrConnClosed
 	}
-	c.forget()
+	c.node.conns = without(c.node.conns, c)
 }
 
 // CloseWrite ends the stream to the other end.
@@ -251,11 +251,6 @@ func (c *Conn) CloseWrite() {
 	if c.err == nil {
 		c.send(&message{kind: messageEnd, call: call{kind: opTrip}})
 	}
-}
-
-// forget removes an end that its process has closed from its node's list.
-func (c *Conn) forget() {
-	c.node.conns = slices.DeleteFunc(c.node.conns, func(other *Conn) bool { return other == c })
 }
 
 // fail breaks this end.

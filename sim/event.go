@@ -1,6 +1,9 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 type eventKind uint8
 
@@ -154,6 +157,14 @@ func reuse[T any](pool *[]*T) *T {
 	x := (*pool)[last]
 	*pool = (*pool)[:last]
 	return x
+}
+
+// without removes one occurrence of x from list, in place, and keeps the order of the rest.
+func without[T comparable](list []T, x T) []T {
+	if i := slices.Index(list, x); i >= 0 {
+		return slices.Delete(list, i, i+1)
+	}
+	return list
 }
 
 // newEvent returns an event from the pool.

@@ -242,13 +242,7 @@ func (s *server) register(ev *event, e *entry) {
 
 // forget drops the registration of a Wait whose caller is gone.
 func (s *server) forget(c *call) {
-	e := c.wait
-	for i, x := range e.waiters {
-		if x == c {
-			e.waiters = append(e.waiters[:i], e.waiters[i+1:]...)
-			break
-		}
-	}
+	c.wait.waiters = without(c.wait.waiters, c)
 	c.wait = nil
 	s.w.release(c)
 }

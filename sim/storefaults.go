@@ -191,14 +191,6 @@ func (s *server) restoreExpiry(e *entry) {
 	}
 }
 
-// without removes one occurrence of x from list.
-func without(list []time.Duration, x time.Duration) []time.Duration {
-	if i := slices.Index(list, x); i >= 0 {
-		return slices.Delete(list, i, i+1)
-	}
-	return list
-}
-
 // Tamper is a change of a record made by something other than a client of the lock.
 type Tamper struct {
 	At  time.Duration // true time

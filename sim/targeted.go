@@ -118,9 +118,7 @@ func (p *activeFault) count(c *call, at fault.Moment) bool {
 // arm makes a targeted fault wait for its moment.
 func (n *Node) arm(i int) { n.armed = append(n.armed, i) }
 
-func (n *Node) disarm(i int) {
-	n.armed = slices.DeleteFunc(n.armed, func(x int) bool { return x == i })
-}
+func (n *Node) disarm(i int) { n.armed = without(n.armed, i) }
 
 // fireDelayed fires a fault that had to wait for its Amount.
 func (w *World) fireDelayed(i int) {

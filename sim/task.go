@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"runtime/debug"
+	"slices"
 	"time"
 )
 
@@ -200,12 +201,7 @@ func (w *World) detach(t *task) {
 		t.call = nil
 	}
 	if a := t.awaiting; a != nil {
-		for i, j := range a.joiners {
-			if j == t {
-				a.joiners = append(a.joiners[:i], a.joiners[i+1:]...)
-				break
-			}
-		}
+		a.joiners = without(a.joiners, t)
 		t.awaiting = nil
 	}
 }
@@ -273,13 +269,7 @@ func (w *World) finish(t *task) {
 // kill ends every task of a node. Each is resumed once in the call that it is blocked
 // in, which panics; deferred functions run, but can no longer block.
 func (w *World) kill(n *Node) {
-	kept := w.ready[:0]
-	for _, t := range w.ready {
-		if t.node != n {
-			kept = append(kept, t)
-		}
-	}
-	w.ready = kept
+	w.ready = slices.DeleteFunc(w.ready, func(t *task) bool { return t.node == n })
 	n.deferred = n.deferred[:0]
 	for t := n.firstLive; t != nil; t = t.next {
 		t.killed = true
