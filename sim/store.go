@@ -34,27 +34,29 @@ type server struct {
 
 // entry is one key. It stays when the key is deleted.
 type entry struct {
-	key       string
-	hash      uint64
-	exists    bool
-	record    lock.Record
-	writtenAt time.Duration
-	writes    uint64 // per-key revision counter; not reset by deletion
-	waiters   []*call
-	expiry    *event    // set if the bucket has a TTL and the key exists
-	versions  []version // oldest first, if the plan needs them
+	state
+	key      string
+	hash     uint64
+	waiters  []*call
+	expiry   *event    // set if the bucket has a TTL and the key exists
+	versions []version // oldest first, if the plan needs them
 	// undone are the revisions that fault.LostWrite took back, and that may be given again.
 	undone []lock.Revision
 }
 
-// version is the state of an entry from the given time on.
-type version struct {
-	at        time.Duration
+// state is what a key holds at one time.
+type state struct {
 	exists    bool
 	record    lock.Record
 	writtenAt time.Duration
-	counter   uint64 // the store's revision counter
-	writes    uint64 // the key's revision counter
+	writes    uint64 // per-key revision counter; not reset by deletion
+}
+
+// version is the state of an entry from the given time on.
+type version struct {
+	state
+	at      time.Duration
+	counter uint64 // the store's revision counter
 }
 
 func newServer(w *World) *server {
@@ -149,11 +151,11 @@ func (s *server) apply(c *call, e *entry) (lock.Record, error) {
 	}
 }
 
-func (e *entry) read() (lock.Record, error) {
-	if !e.exists {
+func (s *state) read() (lock.Record, error) {
+	if !s.exists {
 		return lock.Record{}, lock.ErrNotFound
 	}
-	return e.record, nil
+	return s.record, nil
 }
 
 func (s *server) conflict(e *entry) error {
@@ -293,10 +295,7 @@ func (s *server) readCached(c *call, e *entry) (lock.Record, error) {
 		return e.read()
 	}
 	s.w.counters.StaleWaits++
-	if !v.exists {
-		return lock.Record{}, lock.ErrNotFound
-	}
-	return v.record, nil
+	return v.read()
 }
 
 // Peek returns the current record of key, for observers: it sends no message and takes

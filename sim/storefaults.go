@@ -99,9 +99,7 @@ func (s *server) retainFor(f fault.Fault) {
 // saveVersion saves the current version of e and prunes those no longer needed.
 func (s *server) saveVersion(e *entry) {
 	now := s.w.now
-	e.versions = append(e.versions, version{
-		at: now, exists: e.exists, record: e.record, writtenAt: e.writtenAt, counter: s.counter, writes: e.writes,
-	})
+	e.versions = append(e.versions, version{state: e.state, at: now, counter: s.counter})
 	if len(e.versions)%64 != 0 {
 		return
 	}
@@ -134,10 +132,7 @@ func (s *server) read(e *entry) (lock.Record, error) {
 	if v.record.Revision != e.record.Revision {
 		w.counters.StaleReads++
 	}
-	if !v.exists {
-		return lock.Record{}, lock.ErrNotFound
-	}
-	return v.record, nil
+	return v.read()
 }
 
 // rollBack undoes all writes since the given time ago, as a failover to a lagging replica
@@ -161,8 +156,7 @@ func (s *server) rollBack(ago time.Duration) {
 			continue
 		}
 		s.w.counters.LostWrites++
-		e.writes = v.writes
-		e.exists, e.record, e.writtenAt = v.exists, v.record, v.writtenAt
+		e.state = v.state
 		s.changed(e)
 		if e.exists {
 			s.restoreExpiry(e)
