@@ -124,13 +124,10 @@ func (w *World) apply(p *activeFault, sign int64) {
 	if f.Target == fault.Store {
 		w.store.applyFault(f, sign)
 		w.applyToServers(p, sign)
-		return
-	}
-	n := w.nodes[f.Target]
-	if !n.applyFault(f, sign) {
+	} else if n := w.nodes[f.Target]; !n.applyFault(f, sign) {
 		n.link.applyFault(f, sign)
 	}
-	if sign < 0 && len(w.blocked) > 0 {
+	if sign < 0 {
 		w.unblock()
 	}
 }
@@ -156,9 +153,6 @@ func (w *World) applyToServers(f *activeFault, sign int64) {
 			n.crash()
 			n.restart()
 		}
-	}
-	if sign < 0 && len(w.blocked) > 0 {
-		w.unblock()
 	}
 }
 
@@ -218,13 +212,10 @@ func (l *link) applyFault(f fault.Fault, sign int64) {
 			l.unhold()
 		}
 	}
-	l.faulty = l.cutRequests|l.cutReplies|l.holds != 0
 	for class := range classes {
-		t := &l.byClass[class]
 		if f.Selector.Ops.Has(class.ops()) {
-			t.apply(f.Kind, sign*f.Amount)
+			l.byClass[class].apply(f.Kind, sign*f.Amount)
 		}
-		l.faulty = l.faulty || *t != classFaults{}
 	}
 }
 

@@ -23,7 +23,6 @@ type link struct {
 	w           *World
 	distance    time.Duration // added to each round trip to the store
 	broken      bool          // the connection has to be opened again
-	faulty      bool          // any of the fault fields below is set
 	byClass     [classes]classFaults
 	cutRequests int
 	cutReplies  int
@@ -48,10 +47,8 @@ func (l *link) transit(c *call) time.Duration {
 	if c.kind != opTrip {
 		d += l.distance / 2
 	}
-	if l.faulty {
-		t := &l.byClass[c.kind.class()]
-		d += time.Duration(t.extra) + time.Duration(l.w.choose(l.w.jitter, uint64(t.jitter)+1))
-	}
+	t := &l.byClass[c.kind.class()]
+	d += time.Duration(t.extra) + time.Duration(l.w.choose(l.w.jitter, uint64(t.jitter)+1))
 	d += c.extraDelay
 	c.extraDelay = 0
 	return d
@@ -73,7 +70,7 @@ func (l *link) request(ev *event) {
 		w.lose(ev, &w.counters.LostRequests)
 		return
 	}
-	if l.faulty && c.kind != opTrip {
+	if c.kind != opTrip {
 		t := &l.byClass[c.kind.class()]
 		if l.cutRequests > 0 || w.perMille(w.loss, t.loseRequest) {
 			w.lose(ev, &w.counters.LostRequests)
@@ -119,7 +116,7 @@ func (l *link) reply(ev *event) {
 	if c.hit != "" && l.interceptReply(ev) {
 		return
 	}
-	if c.lost || l.faulty && c.kind != opTrip && (l.cutReplies > 0 || w.perMille(w.loss, l.byClass[c.kind.class()].loseReply)) {
+	if c.lost || c.kind != opTrip && (l.cutReplies > 0 || w.perMille(w.loss, l.byClass[c.kind.class()].loseReply)) {
 		c.lost = false
 		w.lose(ev, &w.counters.LostReplies)
 		return
@@ -174,9 +171,7 @@ func (l *link) unhold() {
 
 func (w *World) lose(ev *event, count *uint64) {
 	*count++
-	if w.trace != nil {
-		w.tracef("%s lost %s", ev.node, ev.call)
-	}
+	w.tracef("%s lost %s", ev.node, ev.call)
 	c := ev.call
 	c.node.link.broken = true
 	w.freeEvent(ev)

@@ -250,10 +250,8 @@ func (n *Node) running(ctx context.Context, what string) *task {
 	if t.node != n {
 		panic(fmt.Sprintf("sim: %s of %s called from a task of %s", what, n, t.node))
 	}
-	if ctx != nil {
-		if _, ok := ctx.Deadline(); ok {
-			panic("sim: " + what + " called with a deadline in wall-clock time: no run could be repeated")
-		}
+	if _, ok := ctx.Deadline(); ok {
+		panic("sim: " + what + " called with a deadline in wall-clock time: no run could be repeated")
 	}
 	return t
 }

@@ -202,9 +202,7 @@ func (s *server) tampered(e *entry) {
 	w := s.w
 	w.counters.Tampered++
 	w.mix(e.hash + s.counter)
-	if w.trace != nil {
-		w.tracef("tampered with %s", e.key)
-	}
+	w.tracef("tampered with %s", e.key)
 	if w.onTamper != nil {
 		w.onTamper(Tamper{At: w.now, Key: e.key})
 	}

@@ -135,9 +135,7 @@ func (w *World) fire(i int, c *call) {
 	n.disarm(i)
 	w.counters.Firings++
 	w.mix(uint64(w.now) + uint64(i))
-	if w.trace != nil {
-		w.tracef("fire %s", p.Fault)
-	}
+	w.tracef("fire %s", p.Fault)
 	if c != nil && c.logged != 0 {
 		w.log.Hit(c.logged, p.Kind)
 	}
