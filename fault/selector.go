@@ -78,26 +78,26 @@ func allMoments() []Moment { return []Moment{Before, Sent, Applied, Answered} }
 func (o Ops) Has(class Ops) bool { return o == AllOps || o == class }
 
 // checkSelector validates a selector for the kind.
-func (i Info) checkSelector(s Selector) *fieldError {
+func (i Info) checkSelector(s Selector) error {
 	switch {
 	case s.Ops != AllOps && !i.ByOps:
-		return fieldErrorf("Ops", "%q is invalid; %s applies to every request", s.Ops, i.Kind)
+		return fmt.Errorf("Ops: %q is invalid; %s applies to every request", s.Ops, i.Kind)
 	case s.Ops != AllOps && !slices.Contains(namedOps(), s.Ops):
-		return fieldErrorf("Ops", "%q is not one of %s", s.Ops, orList(namedOps()))
+		return fmt.Errorf("Ops: %q is not one of %s", s.Ops, orList(namedOps()))
 	case len(i.Moments) == 0 && (s.Moment != "" || s.Nth != 0):
-		return fieldErrorf("Moment", "%s is invalid; %s begins at its start", s.moment(), i.Kind)
+		return fmt.Errorf("Moment: %s is invalid; %s begins at its start", s.moment(), i.Kind)
 	case len(i.Moments) == 0 && s.Op != "":
-		return fieldErrorf("Op", "%q is invalid; only a targeted fault selects an operation", s.Op)
+		return fmt.Errorf("Op: %q is invalid; only a targeted fault selects an operation", s.Op)
 	case len(i.Moments) == 0:
 		return nil
 	case s.Moment == "":
-		return fieldErrorf("Moment", "missing; %s takes %s, as in %s:1", i.Kind, orList(i.Moments), i.Moments[0])
+		return fmt.Errorf("Moment: missing; %s takes %s, as in %s:1", i.Kind, orList(i.Moments), i.Moments[0])
 	case !slices.Contains(i.Moments, s.Moment):
-		return fieldErrorf("Moment", "%q is invalid; %s takes %s", s.Moment, i.Kind, orList(i.Moments))
+		return fmt.Errorf("Moment: %q is invalid; %s takes %s", s.Moment, i.Kind, orList(i.Moments))
 	case s.Op != "" && s.Moment == Before:
-		return fieldErrorf("Op", "%q is invalid with %s; a request's operation is known once it is sent", s.Op, Before)
+		return fmt.Errorf("Op: %q is invalid with %s; a request's operation is known once it is sent", s.Op, Before)
 	case s.Nth < 1 || s.Nth > maxNth:
-		return fieldErrorf("Nth", "%d is invalid; it must be from 1 to %d", s.Nth, maxNth)
+		return fmt.Errorf("Nth: %d is invalid; it must be from 1 to %d", s.Nth, maxNth)
 	}
 	return nil
 }

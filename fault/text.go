@@ -177,10 +177,7 @@ func parseFields(words []string) (Fault, error) {
 	} else if info.Unit != NoUnit && info.MinAmount != 0 {
 		return f, fmt.Errorf("Amount: missing; %s takes %s", f.Kind, info.amountRange())
 	}
-	if p := f.check(); p != nil {
-		return f, p
-	}
-	return f, nil
+	return f, f.check()
 }
 
 // parseTime parses a Start or Duration, which must be unsigned.

@@ -16,62 +16,50 @@ type Limits struct {
 	End time.Duration
 }
 
-// fieldError is a validation error for one field of a fault.
-type fieldError struct {
-	field string
-	text  string
-}
-
-func (p *fieldError) Error() string { return p.field + ": " + p.text }
-
-func fieldErrorf(field, format string, args ...any) *fieldError {
-	return &fieldError{field, fmt.Sprintf(format, args...)}
-}
-
 // Validate checks the fault on its own. The error names the invalid field.
 func (f Fault) Validate() error {
-	if p := f.check(); p != nil {
-		return fmt.Errorf("fault %q: %w", f.String(), p)
+	if err := f.check(); err != nil {
+		return fmt.Errorf("fault %q: %w", f.String(), err)
 	}
 	return nil
 }
 
-func (f Fault) check() *fieldError {
+func (f Fault) check() error {
 	info := Describe(f.Kind)
 	if info.Kind == "" {
-		return &fieldError{"Kind", unknownKind(f.Kind).Error()}
+		return fmt.Errorf("Kind: %w", unknownKind(f.Kind))
 	}
 	switch {
 	case info.OnStore && f.Target != Store:
-		return fieldErrorf("Target", "%s is a fault of the store, not of %s", f.Kind, targetName(f.Target))
+		return fmt.Errorf("Target: %s is a fault of the store, not of %s", f.Kind, targetName(f.Target))
 	case !info.OnStore && f.Target == Store:
-		return fieldErrorf("Target", "%s is a fault of a client, not of the store", f.Kind)
+		return fmt.Errorf("Target: %s is a fault of a client, not of the store", f.Kind)
 	case !info.OnStore && f.Target < 0:
-		return fieldErrorf("Target", "%d is not a client index", f.Target)
+		return fmt.Errorf("Target: %d is not a client index", f.Target)
 	case f.Start < 0:
-		return fieldErrorf("Start", "%s is before the run", f.Start)
+		return fmt.Errorf("Start: %s is before the run", f.Start)
 	case f.Duration < 0:
-		return fieldErrorf("Duration", "%s is negative", f.Duration)
+		return fmt.Errorf("Duration: %s is negative", f.Duration)
 	case info.Duration == Lasting && f.Duration == 0, info.Duration == Instant && f.Duration != 0:
-		return fieldErrorf("Duration", "%s is invalid; %s takes %s", f.Duration, f.Kind, info.Duration)
+		return fmt.Errorf("Duration: %s is invalid; %s takes %s", f.Duration, f.Kind, info.Duration)
 	case f.Duration > math.MaxInt64-f.Start:
-		return fieldErrorf("Duration", "%s overflows the end time", f.Duration)
+		return fmt.Errorf("Duration: %s overflows the end time", f.Duration)
 	}
-	if p := info.checkAmount(f.Amount); p != nil {
-		return p
+	if err := info.checkAmount(f.Amount); err != nil {
+		return err
 	}
 	return info.checkSelector(f.Selector)
 }
 
-func (i Info) checkAmount(n int64) *fieldError {
+func (i Info) checkAmount(n int64) error {
 	if i.Unit == NoUnit {
 		if n != 0 {
-			return fieldErrorf("Amount", "%d is invalid; %s takes none", n, i.Kind)
+			return fmt.Errorf("Amount: %d is invalid; %s takes none", n, i.Kind)
 		}
 		return nil
 	}
 	if n == 0 && i.MinAmount != 0 || n < i.MinAmount || n > i.MaxAmount {
-		return fieldErrorf("Amount", "%s is invalid; %s takes %s", i.amount(n), i.Kind, i.amountRange())
+		return fmt.Errorf("Amount: %s is invalid; %s takes %s", i.amount(n), i.Kind, i.amountRange())
 	}
 	return nil
 }
@@ -92,33 +80,35 @@ func (i Info) amountRange() string {
 // instant. The error names the fault, counted from 1, and the field.
 func Validate(plan Plan, l Limits) error {
 	for i, f := range plan {
-		p := f.check()
-		if p == nil {
-			p = f.within(l)
+		err := f.check()
+		if err == nil {
+			err = f.within(l)
 		}
-		if p == nil && i > 0 && f.Start < plan[i-1].Start {
-			p = fieldErrorf("Start", "%s is before %s, the start of the fault before it; sort the plan", f.Start, plan[i-1].Start)
+		if err == nil && i > 0 && f.Start < plan[i-1].Start {
+			err = fmt.Errorf("Start: %s is before %s, the start of the fault before it; sort the plan",
+				f.Start, plan[i-1].Start)
 		}
-		if p != nil {
-			return fmt.Errorf("fault %d (%s): %w", i+1, f, p)
+		if err != nil {
+			return fmt.Errorf("fault %d (%s): %w", i+1, f, err)
 		}
 	}
 	return checkOverlaps(plan)
 }
 
-func (f Fault) within(l Limits) *fieldError {
+func (f Fault) within(l Limits) error {
 	if f.Target >= l.Clients {
 		if l.Clients <= 0 {
-			return fieldErrorf("Target", "%s does not exist; there are no clients", targetName(f.Target))
+			return fmt.Errorf("Target: %s does not exist; there are no clients", targetName(f.Target))
 		}
-		return fieldErrorf("Target", "%s does not exist; the last of %d clients is %s",
+		return fmt.Errorf("Target: %s does not exist; the last of %d clients is %s",
 			targetName(f.Target), l.Clients, targetName(l.Clients-1))
 	}
 	if f.Start > l.End {
-		return fieldErrorf("Start", "%s is after %s, when every fault must have ended", f.Start, l.End)
+		return fmt.Errorf("Start: %s is after %s, when every fault must have ended", f.Start, l.End)
 	}
 	if f.End() > l.End {
-		return fieldErrorf("Duration", "%s ends at %s, after %s, when every fault must have ended", f.Duration, f.End(), l.End)
+		return fmt.Errorf("Duration: %s ends at %s, after %s, when every fault must have ended",
+			f.Duration, f.End(), l.End)
 	}
 	return nil
 }
@@ -134,8 +124,8 @@ func checkOverlaps(plan Plan) error {
 	for i, f := range plan {
 		at := place{f.Kind, f.Target}
 		if j, ok := last[at]; ok && overlap(plan[j], f) {
-			return fmt.Errorf("fault %d (%s): %w", i+1, f,
-				fieldErrorf("Start", "%s overlaps fault %d (%s) of the same kind and target", f.Start, j+1, plan[j]))
+			return fmt.Errorf("fault %d (%s): Start: %s overlaps fault %d (%s) of the same kind and target",
+				i+1, f, f.Start, j+1, plan[j])
 		}
 		last[at] = i
 	}
