@@ -231,17 +231,14 @@ func ParseKinds(s string) ([]Kind, error) {
 			return nil, errors.New(`fault "none" cannot be combined with others`)
 		}
 		if !slices.Contains(vocabulary(), word) {
-			return nil, unknownWord(word)
+			return nil, unknownWord("fault", word, vocabulary())
 		}
 		words = append(words, word)
 	}
 	var kinds []Kind
 	for _, info := range table {
-		for _, word := range words {
-			if info.matches(word) {
-				kinds = append(kinds, info.Kind)
-				break
-			}
+		if slices.ContainsFunc(words, info.matches) {
+			kinds = append(kinds, info.Kind)
 		}
 	}
 	return kinds, nil
@@ -266,33 +263,27 @@ func vocabulary() []string {
 	for _, g := range Groups() {
 		words = append(words, string(g))
 	}
+	return append(words, kindNames()...)
+}
+
+func kindNames() []string {
+	var names []string
 	for _, k := range Kinds() {
-		words = append(words, string(k))
+		names = append(names, string(k))
 	}
-	return words
+	return names
 }
 
 // unknownWord returns a one-line error that lists the accepted words.
-func unknownWord(word string) error {
+func unknownWord(what, word string, accepted []string) error {
 	hint := ""
-	if near := nearest(word, vocabulary()); near != "" {
+	if near := nearest(word, accepted); near != "" {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
-	return fmt.Errorf("unknown fault %q%s (accepted: %s)", word, hint, strings.Join(vocabulary(), ", "))
+	return fmt.Errorf("unknown %s %q%s (accepted: %s)", what, word, hint, strings.Join(accepted, ", "))
 }
 
-// unknownKind is like unknownWord, but accepts only kinds.
-func unknownKind(k Kind) error {
-	var names []string
-	for _, known := range Kinds() {
-		names = append(names, string(known))
-	}
-	hint := ""
-	if near := nearest(string(k), names); near != "" {
-		hint = fmt.Sprintf("; did you mean %q?", near)
-	}
-	return fmt.Errorf("unknown kind %q%s (accepted: %s)", k, hint, strings.Join(names, ", "))
-}
+func unknownKind(k Kind) error { return unknownWord("kind", string(k), kindNames()) }
 
 // nearest returns the first word with the smallest edit distance to given, or "" if more than half
 // of given would have to change.

@@ -106,20 +106,20 @@ func (s Selector) moment() string { return string(s.Moment) + ":" + strconv.Itoa
 
 // String returns the selector as it appears in a fault's text form, such as "writes sent:2". It is
 // empty for the zero Selector.
-func (s Selector) String() string { return strings.TrimPrefix(s.words(), " ") }
+func (s Selector) String() string { return strings.Join(s.words(), " ") }
 
-func (s Selector) words() string {
-	var b strings.Builder
+func (s Selector) words() []string {
+	var words []string
 	if s.Ops != AllOps {
-		b.WriteString(" " + string(s.Ops))
+		words = append(words, string(s.Ops))
 	}
 	if s.Op != "" {
-		b.WriteString(" " + opPrefix + url.QueryEscape(s.Op))
+		words = append(words, opPrefix+url.QueryEscape(s.Op))
 	}
 	if s.Moment != "" || s.Nth != 0 {
-		b.WriteString(" " + s.moment())
+		words = append(words, s.moment())
 	}
-	return b.String()
+	return words
 }
 
 // parseSelector parses and removes a selector from the end of words.

@@ -22,22 +22,15 @@ import (
 // A zero duration, an optional amount of zero and AllOps are omitted. Signed amounts always include
 // their sign. OP is escaped as in a URL query, so a space is "+".
 func (f Fault) String() string {
-	var b strings.Builder
-	b.WriteString(f.Start.String())
+	words := []string{f.Start.String()}
 	if f.Duration != 0 {
-		b.WriteString(" +")
-		b.WriteString(f.Duration.String())
+		words = append(words, "+"+f.Duration.String())
 	}
-	b.WriteByte(' ')
-	b.WriteString(string(f.Kind))
-	b.WriteByte(' ')
-	b.WriteString(targetName(f.Target))
-	if amount := f.amountText(); amount != "" {
-		b.WriteByte(' ')
-		b.WriteString(amount)
+	words = append(words, string(f.Kind), targetName(f.Target))
+	if info := Describe(f.Kind); f.Amount != 0 || info.MinAmount != 0 {
+		words = append(words, info.amount(f.Amount))
 	}
-	b.WriteString(f.Selector.words())
-	return b.String()
+	return strings.Join(append(words, f.Selector.words()...), " ")
 }
 
 // String returns the plan as text, one fault per line, each ending with a newline. [Parse] reads it back.
@@ -76,23 +69,8 @@ func targetName(target int) string {
 	return "c" + strconv.Itoa(target)
 }
 
-// amountText formats the amount in its kind's unit. It must also handle invalid faults, which
-// errors quote.
-func (f Fault) amountText() string {
-	info := Describe(f.Kind)
-	if info.Unit == NoUnit {
-		if f.Amount == 0 {
-			return ""
-		}
-		return strconv.FormatInt(f.Amount, 10)
-	}
-	if info.MinAmount == 0 && f.Amount == 0 {
-		return ""
-	}
-	return info.amount(f.Amount)
-}
-
-// amount formats n in the kind's unit, with a sign if the amount is signed.
+// amount formats n in the kind's unit, with a sign if the amount is signed. It must also handle
+// invalid faults, which errors quote.
 func (i Info) amount(n int64) string {
 	sign := ""
 	if i.MinAmount < 0 && n > 0 {
@@ -174,7 +152,7 @@ func parseFields(words []string) (Fault, error) {
 		if f.Amount, err = info.parseAmount(words[2]); err != nil {
 			return f, err
 		}
-	} else if info.Unit != NoUnit && info.MinAmount != 0 {
+	} else if info.MinAmount != 0 {
 		return f, fmt.Errorf("Amount: missing; %s takes %s", f.Kind, info.amountRange())
 	}
 	return f, f.check()
