@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -166,16 +167,13 @@ func (g GenerateConfig) candidates(c Chooser) []candidate {
 // swarm returns the candidates to include, at least one.
 func swarm(candidates []candidate, keepPercent int64) []candidate {
 	var kept []candidate
-	nearest := candidates[0]
 	for _, cand := range candidates {
 		if cand.roll < keepPercent {
 			kept = append(kept, cand)
 		}
-		if cand.roll < nearest.roll {
-			nearest = cand
-		}
 	}
 	if len(kept) == 0 {
+		nearest := slices.MinFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.roll, b.roll) })
 		return []candidate{nearest}
 	}
 	return kept
@@ -183,7 +181,6 @@ func swarm(candidates []candidate, keepPercent int64) []candidate {
 
 // generator holds the state shared by all kinds of one plan.
 type generator struct {
-	GenerateConfig
 	sizes
 	// keepPercent is the probability that a kind is included.
 	keepPercent int64
@@ -195,7 +192,7 @@ type generator struct {
 
 func newGenerator(c Chooser, g GenerateConfig) *generator {
 	draw := source{c, planStream}
-	gen := &generator{GenerateConfig: g, sizes: newSizes(g), minCount: 1}
+	gen := &generator{sizes: newSizes(g), minCount: 1}
 	gen.keepPercent = [...]int64{20, 50, 80}[draw.below(3)]
 	// Longer runs get more faults: in the busiest plans, up to one of each kind per two TTLs.
 	leases := int64(g.Until / g.TTL)

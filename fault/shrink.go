@@ -47,10 +47,8 @@ func Shrink(plan Plan, budget int, stillFails func(Plan) bool) Plan {
 func tightLimits(plan Plan) Limits {
 	var l Limits
 	for _, f := range plan {
-		if f.Target >= 0 {
-			// If Target+1 overflows, the plan fails validation.
-			l.Clients = max(l.Clients, f.Target+1)
-		}
+		// If Target+1 overflows, the plan fails validation.
+		l.Clients = max(l.Clients, f.Target+1)
 		l.End = max(l.End, f.Start, f.End())
 	}
 	return l
@@ -144,10 +142,8 @@ func (s *shrinker) weaken(i int, info Info) {
 	set := func(n int64) bool {
 		return s.alter(i, func(f *Fault) { f.Amount = n })
 	}
-	if info.Unit == PerMille {
-		if amount == certain || set(certain) {
-			return
-		}
+	if info.Unit == PerMille && (amount == certain || set(certain)) {
+		return
 	}
 	sign := int64(1)
 	if amount < 0 {
@@ -160,9 +156,7 @@ func (s *shrinker) weaken(i int, info Info) {
 	if info.MinAmount == 0 {
 		least = 0
 	}
-	if info.Unit != NoUnit {
-		lower(sign*amount, least, steps, func(n int64) bool { return set(sign * n) })
-	}
+	lower(sign*amount, least, steps, func(n int64) bool { return set(sign * n) })
 }
 
 // lowerNth makes a targeted fault fire on an earlier request.

@@ -27,11 +27,9 @@ func (s source) oneIn(n int64) bool { return s.below(n) == 0 }
 
 // sizes draws durations and amounts that are interesting for a given TTL.
 type sizes struct {
-	config GenerateConfig
+	GenerateConfig
 	// grain is the granularity of times, for readability: a power of ten, at most TTL/10000.
 	grain time.Duration
-	// timeout is the request timeout.
-	timeout time.Duration
 }
 
 func newSizes(g GenerateConfig) sizes {
@@ -39,11 +37,10 @@ func newSizes(g GenerateConfig) sizes {
 	for grain*10 <= g.TTL/10_000 {
 		grain *= 10
 	}
-	timeout := g.RequestTimeout
-	if timeout == 0 {
-		timeout = max(grain, g.TTL/6)
+	if g.RequestTimeout == 0 {
+		g.RequestTimeout = max(grain, g.TTL/6)
 	}
-	return sizes{g, grain, timeout}
+	return sizes{g, grain}
 }
 
 // between draws a time from lo to hi, both inclusive, in steps of a grain.
@@ -75,8 +72,8 @@ func (z sizes) around(draw source, d time.Duration) time.Duration {
 // span draws a duration near a boundary in the life of a lease: a missed heartbeat (TTL/3), the
 // holder's local expiry (TTL minus drift), takeover (TTL, or TTL plus drift), or long after.
 func (z sizes) span(draw source) time.Duration {
-	ttl := z.config.TTL
-	drift := scalePPM(ttl, z.config.MaxClockDriftPPM)
+	ttl := z.TTL
+	drift := scalePPM(ttl, z.MaxClockDriftPPM)
 	switch draw.below(9) {
 	case 0:
 		return z.around(draw, ttl/3)
@@ -103,7 +100,7 @@ func scalePPM(d time.Duration, ppm int64) time.Duration {
 
 // duration draws a Duration that is valid for the kind and fits in the run.
 func (z sizes) duration(draw source, info *Info) time.Duration {
-	until := z.config.Until
+	until := z.Until
 	switch info.Duration {
 	case Instant:
 		return 0
@@ -111,11 +108,11 @@ func (z sizes) duration(draw source, info *Info) time.Duration {
 		if draw.oneIn(5) {
 			return 0
 		}
-		return min(until, z.between(draw, z.grain, 2*z.config.TTL))
+		return min(until, z.between(draw, z.grain, 2*z.TTL))
 	}
 	// A fault that lets the lock make progress may last for the whole run. It displaces all others
 	// of its kind and target, so this is not done if there are few plans.
-	mayLast := info.Unit != NoUnit && !z.config.EveryKind
+	mayLast := info.Unit != NoUnit && !z.EveryKind
 	if mayLast && draw.oneIn(5) {
 		return until
 	}
@@ -129,7 +126,7 @@ func (z sizes) amount(draw source, info *Info, d time.Duration) int64 {
 		return z.rate(draw)
 	case PerMille:
 		n := permille(draw)
-		if d == z.config.Until {
+		if d == z.Until {
 			return min(n, maxWholeRunPerMille) // a run that loses everything tests nothing
 		}
 		return n
@@ -152,7 +149,7 @@ func (z sizes) amount(draw source, info *Info, d time.Duration) int64 {
 // timeout, requests are slow; around half, they time out just before or after the reply; around the
 // timeout, just before or after they are applied; beyond that, they may outlive a lease.
 func (z sizes) latency(draw source, d time.Duration) time.Duration {
-	ttl, half := z.config.TTL, z.timeout/2
+	ttl, half := z.TTL, z.RequestTimeout/2
 	least := min(time.Millisecond, max(1, half))
 	var n time.Duration
 	switch draw.below(9) {
@@ -165,15 +162,15 @@ func (z sizes) latency(draw source, d time.Duration) time.Duration {
 	case 4:
 		n = z.around(draw, half)
 	case 5:
-		n = z.around(draw, z.timeout)
+		n = z.around(draw, z.RequestTimeout)
 	case 6:
-		n = z.between(draw, half, 2*z.timeout)
+		n = z.between(draw, half, 2*z.RequestTimeout)
 	case 7:
 		n = z.between(draw, least, ttl)
 	default:
 		n = ttl
 	}
-	if d == z.config.Until {
+	if d == z.Until {
 		return max(1, min(n, half-half/10)) // a run in which everything times out tests nothing
 	}
 	return max(1, n)
@@ -182,12 +179,12 @@ func (z sizes) latency(draw source, d time.Duration) time.Duration {
 // fireDelay draws how long after a request a targeted fault fires: usually at once, otherwise
 // around the next renewal or the end of the lease that the request extended.
 func (z sizes) fireDelay(draw source) time.Duration {
-	ttl := z.config.TTL
+	ttl := z.TTL
 	switch draw.below(8) {
 	case 0:
 		return z.around(draw, ttl/3)
 	case 1:
-		return z.around(draw, ttl-scalePPM(ttl, z.config.MaxClockDriftPPM))
+		return z.around(draw, ttl-scalePPM(ttl, z.MaxClockDriftPPM))
 	case 2:
 		return z.upTo(draw, ttl)
 	}
@@ -209,7 +206,7 @@ func permille(draw source) int64 {
 
 // delay draws a delay or an age from 1 ms to the TTL, covering short and long values alike.
 func (z sizes) delay(draw source) time.Duration {
-	ttl := z.config.TTL
+	ttl := z.TTL
 	least := min(time.Millisecond, ttl)
 	switch draw.below(6) {
 	case 0:
@@ -244,9 +241,9 @@ func (z sizes) shift(draw source) int64 {
 	case 4:
 		d = day * time.Duration(1+draw.below(30))
 	case 5:
-		d = z.around(draw, z.config.TTL/time.Duration(2+draw.below(2)))
+		d = z.around(draw, z.TTL/time.Duration(2+draw.below(2)))
 	default:
-		d = z.around(draw, z.config.TTL*time.Duration(1+draw.below(4)))
+		d = z.around(draw, z.TTL*time.Duration(1+draw.below(4)))
 	}
 	n := min(int64(d), maxShift)
 	if draw.oneIn(2) {
@@ -256,13 +253,13 @@ func (z sizes) shift(draw source) int64 {
 }
 
 // maxRate returns the largest drift that the lock tolerates.
-func (z sizes) maxRate() int64 { return min(z.config.MaxClockDriftPPM, -minRate) }
+func (z sizes) maxRate() int64 { return min(z.MaxClockDriftPPM, -minRate) }
 
 // rate returns the configured clock rate, or draws one within the lock's tolerance, biased toward
 // the extremes.
 func (z sizes) rate(draw source) int64 {
-	if z.config.ClockRatePPM != 0 {
-		return z.config.ClockRatePPM
+	if z.ClockRatePPM != 0 {
+		return z.ClockRatePPM
 	}
 	n := z.maxRate()
 	if draw.oneIn(3) {

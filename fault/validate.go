@@ -135,13 +135,7 @@ func checkOverlaps(plan Plan) error {
 // overlap reports whether two faults are active at the same time. A fault with no duration is
 // active at its start.
 func overlap(a, b Fault) bool {
-	if a.Start == b.Start {
-		return true
-	}
-	if a.Start > b.Start {
-		a, b = b, a
-	}
-	return b.Start < a.End()
+	return a.Start == b.Start || a.Start < b.End() && b.Start < a.End()
 }
 
 // Sort sorts the plan in place into a canonical order: by start, kind, target, duration, amount and

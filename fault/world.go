@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // World is the environment in which a run takes place.
@@ -94,11 +95,8 @@ func CheckInjectable(kinds []Kind, w World) error {
 func (p Plan) Kinds() []Kind {
 	var found []Kind
 	for _, k := range Kinds() {
-		for _, f := range p {
-			if f.Kind == k {
-				found = append(found, k)
-				break
-			}
+		if slices.ContainsFunc(p, func(f Fault) bool { return f.Kind == k }) {
+			found = append(found, k)
 		}
 	}
 	return found
