@@ -23,11 +23,8 @@ func Mutants() []subjects.Subject {
 	}
 	clocked := func(name, summary string, now func(subjects.Env) func() time.Duration) subjects.Subject {
 		return mutant(name, summary, "mutual-exclusion", func(env subjects.Env) (subjects.Locker, error) {
-			clock := now(env)
-			rt := otherClock{env.Runtime, clock}
-			return newLocker(env, env.Store, rt, func(l refLease) subjects.Lease {
-				return clockedLease{l, env.Runtime, &clock}
-			})
+			clock := &otherClock{env.Runtime, now(env)}
+			return newLocker(env, env.Store, clock, func(l refLease) subjects.Lease { return clockedLease{l, clock} })
 		})
 	}
 	stored := func(name, summary, breaks string, swap func(subjects.Env) swapFunc) subjects.Subject {
@@ -42,7 +39,7 @@ func Mutants() []subjects.Subject {
 	}
 	staleData := mutant("data-remembered", "returns the data that its client stored last, ignoring other writers",
 		"data-kept", func(env subjects.Env) (subjects.Locker, error) {
-			cache := &dataCache{data: map[string][]byte{}}
+			cache := new(sync.Map)
 			return newLocker(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return cachingLease{l, cache} })
 		})
 	return append(append(semaphoreMutants(), downgradeMutants()...), unsortedMutant(), skewMutant(),
@@ -162,40 +159,29 @@ func (c otherClock) Now() time.Duration { return c.now() }
 // which ValidUntil is defined.
 type clockedLease struct {
 	refLease
-	runtime lock.Runtime
-	other   *func() time.Duration
+	clock *otherClock
 }
 
 func (l clockedLease) ValidUntil() (time.Duration, bool) {
 	until, _ := l.refLease.ValidUntil()
-	return l.runtime.Now() + until - (*l.other)(), true
-}
-
-// dataCache holds the data that one client has stored, by lock name.
-type dataCache struct {
-	mu   sync.Mutex
-	data map[string][]byte
+	return l.clock.Runtime.Now() + until - l.clock.Now(), true
 }
 
 // cachingLease prefers the client's cached data to the record.
 type cachingLease struct {
 	refLease
-	cache *dataCache
+	cache *sync.Map // the data that one client has stored, by lock name
 }
 
 func (l cachingLease) Data() []byte {
-	l.cache.mu.Lock()
-	defer l.cache.mu.Unlock()
-	if data, ok := l.cache.data[l.l.Name()]; ok {
-		return data
+	if data, ok := l.cache.Load(l.l.Name()); ok {
+		return data.([]byte)
 	}
 	return l.refLease.Data()
 }
 
 func (l cachingLease) SetData(data []byte) {
-	l.cache.mu.Lock()
-	l.cache.data[l.l.Name()] = data
-	l.cache.mu.Unlock()
+	l.cache.Store(l.l.Name(), data)
 	l.refLease.SetData(data)
 }
 
