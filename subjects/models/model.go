@@ -5,8 +5,7 @@ package models
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/hex"
+	"fmt"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
@@ -58,10 +57,7 @@ func (l *modelLease) Lost() context.Context             { return l.lost }
 
 // randomID returns 128 random bits in hexadecimal, as a stand-in for a UUID.
 func randomID(rt lock.Runtime) string {
-	var b [16]byte
-	binary.BigEndian.PutUint64(b[:8], rt.Uint64())
-	binary.BigEndian.PutUint64(b[8:], rt.Uint64())
-	return hex.EncodeToString(b[:])
+	return fmt.Sprintf("%016x%016x", rt.Uint64(), rt.Uint64())
 }
 
 // monotonicRuntime is a runtime with the clock and timers of package time, which on Linux stop
