@@ -24,7 +24,7 @@ func writeBenchfmt(b *bytes.Buffer, r *result.Result) error {
 			fmt.Fprintf(b, "# %s: %s\n", f.Name, oneLine(f.Value))
 		}
 	}
-	for _, note := range notes(r) {
+	for _, note := range r.Notes {
 		fmt.Fprintf(b, "# %s\n", oneLine(note))
 	}
 	var config []benchfmt.Config

@@ -24,14 +24,13 @@ type page struct {
 	Caption string
 	Chart   template.HTML
 	Table   table
-	Notes   []string
 	Facts   []fact
 }
 
 // writeHTML writes r, which must be sanitized, as a self-contained page with the chart c, if that is not nil.
 // The page has no scripts, and its content security policy forbids loading anything.
 func writeHTML(w io.Writer, r *result.Result, c *chart) error {
-	p := page{Result: r, CSS: template.CSS(pageStyle), Setup: setup(r), Table: newTable(r), Notes: notes(r), Facts: facts(r)}
+	p := page{Result: r, CSS: template.CSS(pageStyle), Setup: setup(r), Table: newTable(r), Facts: facts(r)}
 	if c != nil {
 		p.Caption, p.Chart = c.caption, template.HTML(c.svg) // its text is escaped
 	}

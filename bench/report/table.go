@@ -250,15 +250,6 @@ func facts(r *result.Result) []fact {
 	return slices.DeleteFunc(all, func(f fact) bool { return f.Value == "" })
 }
 
-// notes returns the notes of r and of its cells.
-func notes(r *result.Result) []string {
-	all := slices.Clone(r.Notes)
-	for _, c := range r.Cells {
-		all = append(all, c.Notes...)
-	}
-	return all
-}
-
 // sanitized returns a copy of r whose text is safe for a terminal. A result file is untrusted.
 func sanitized(r *result.Result) *result.Result {
 	clean := func(texts ...*string) {
@@ -280,7 +271,6 @@ func sanitized(r *result.Result) *result.Result {
 	for i := range c.Cells {
 		one := &c.Cells[i]
 		clean(&one.Name, &one.Remark)
-		cleanAll(&one.Notes)
 		one.Labels, one.Distributions = slices.Clone(one.Labels), slices.Clone(one.Distributions)
 		for j := range one.Labels {
 			clean(&one.Labels[j].Key, &one.Labels[j].Value)

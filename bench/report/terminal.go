@@ -26,7 +26,7 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 	r = sanitized(r)
 	t := newTable(r)
 	head := slices.Concat(paragraph(r.Answer), paragraph(r.Settings...), paragraph(setup(r)))
-	tail := notes(r)
+	tail := r.Notes
 	if verbose {
 		tail = append(tail, otherMetrics(r)...)
 	}

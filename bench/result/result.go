@@ -85,8 +85,7 @@ type Cell struct {
 	// Overloaded is set if the host stalled so much that the figures describe it rather than the lock.
 	Overloaded bool `json:"overloaded,omitempty"`
 	// Remark is a few words to show beside the figures, such as "partial".
-	Remark string   `json:"remark,omitempty"`
-	Notes  []string `json:"notes,omitempty"`
+	Remark string `json:"remark,omitempty"`
 }
 
 // Label is a parameter, such as ttl=1s.

@@ -150,7 +150,7 @@ func (w *workspace) benchmark(ctx context.Context, l lock, arguments []string, d
 	}
 	return &timing{
 		stamp: w.stamp(), Samples: d.Count, Median: time.Duration(median.Value), Max: time.Duration(d.Max),
-		Overlaps: cell.Overlaps, Notes: slices.Concat(res.Notes, cell.Notes),
+		Overlaps: cell.Overlaps, Notes: res.Notes,
 	}, nil
 }
 
