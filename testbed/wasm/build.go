@@ -32,12 +32,7 @@ func Build(ctx context.Context, dir, file string, tags ...string) (netPatched bo
 }
 
 func buildWASI(ctx context.Context, dir, file string, tags, env []string) (netPatched bool, err error) {
-	work, err := os.MkdirTemp("", "lockproof-")
-	if err != nil {
-		return false, err
-	}
-	defer os.RemoveAll(work)
-	flag, netPatched, err := overlay(ctx, dir, work)
+	patch, err := netPatch(ctx, dir)
 	if err != nil {
 		return false, err
 	}
@@ -45,10 +40,7 @@ func buildWASI(ctx context.Context, dir, file string, tags, env []string) (netPa
 	if len(tags) > 0 {
 		flags = append(flags, "-tags="+strings.Join(tags, ","))
 	}
-	if netPatched {
-		flags = append(flags, flag)
-	}
-	return netPatched, goBuild(ctx, dir, file, flags, append(env, "GOOS=wasip1", "GOARCH=wasm"), explain)
+	return patch != nil, goBuild(ctx, dir, file, patch, flags, append(env, "GOOS=wasip1", "GOARCH=wasm"), explain)
 }
 
 // BuildNative compiles the main package in dir for the host into file.
@@ -56,38 +48,42 @@ func buildWASI(ctx context.Context, dir, file string, tags, env []string) (netPa
 // timePatched reports whether clock faults reach the program's time.Now. It is false on systems other
 // than Linux, and for an installation of Go that this package cannot patch.
 func BuildNative(ctx context.Context, dir, file string) (timePatched bool, err error) {
-	work, err := os.MkdirTemp("", "lockproof-")
+	patch, err := timePatch(ctx, dir)
 	if err != nil {
 		return false, err
 	}
-	defer os.RemoveAll(work)
-	flags, err := timeOverlay(ctx, dir, work)
-	if err != nil {
-		return false, err
-	}
-	return flags != nil, goBuild(ctx, dir, file, flags, nil, func(output string) string { return output })
+	return patch != nil, goBuild(ctx, dir, file, patch, nil, nil, func(output string) string { return output })
 }
 
-// timeOverlay writes a patch of package time to the directory work, and returns the go build flags that
-// apply it, or nil if there can be none.
-func timeOverlay(ctx context.Context, dir, work string) (flags []string, err error) {
+// An overlay has files that replace or extend one package of the standard library, by path.
+type overlay map[string][]byte
+
+// timePatch returns a patch of package time, or nil if there can be none.
+func timePatch(ctx context.Context, dir string) (overlay, error) {
 	env, err := goEnv(ctx, dir)
 	// The go command refuses to patch a toolchain that it has downloaded into the module cache.
 	if err != nil || env.GOOS != "linux" || strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
 		return nil, err
 	}
-	files, err := faketime.GoOverlay(env.GOROOT)
-	if err != nil || files == nil {
-		return nil, err
-	}
-	flag, err := writeOverlay(work, files)
-	return []string{flag}, err
+	return faketime.GoOverlay(env.GOROOT)
 }
 
 // killGrace is how long the go command may take to exit after it is interrupted.
 const killGrace = 5 * time.Second
 
-func goBuild(ctx context.Context, dir, file string, flags, env []string, explain func(output string) string) error {
+func goBuild(ctx context.Context, dir, file string, patch overlay, flags, env []string, explain func(string) string) error {
+	if patch != nil {
+		work, err := os.MkdirTemp("", "lockproof-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(work)
+		flag, err := patch.write(work)
+		if err != nil {
+			return err
+		}
+		flags = append(flags, flag)
+	}
 	output, err := runGo(ctx, dir, file, flags, env)
 	if err != nil && outsideWorkspace.Match(output) {
 		output, err = runGo(ctx, dir, file, flags, append(slices.Clone(env), "GOWORK=off"))
@@ -98,15 +94,9 @@ func goBuild(ctx context.Context, dir, file string, flags, env []string, explain
 	return err
 }
 
-var errNoGo = errors.New("no go command in PATH; install Go (https://go.dev/dl)")
-
 func runGo(ctx context.Context, dir, file string, flags, env []string) (output []byte, err error) {
-	tool, err := exec.LookPath("go")
-	if err != nil {
-		return nil, errNoGo
-	}
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", file}, flags...)
-	cmd := exec.CommandContext(ctx, tool, append(args, ".")...)
+	cmd := exec.CommandContext(ctx, "go", append(args, ".")...)
 	cmd.Dir, cmd.WaitDelay = dir, killGrace
 	cmd.Env = append(os.Environ(), env...)
 	output, err = cmd.CombinedOutput()
@@ -161,34 +151,31 @@ const socketHook = `
 		return fd, err
 	}`
 
-// overlay writes a patch of package net to the directory work, and returns the go build flag
-// that applies it. known is false if this version of package net cannot be patched.
-func overlay(ctx context.Context, dir, work string) (flag string, known bool, err error) {
+// netPatch returns a patch of package net, or nil if this version of it cannot be patched.
+func netPatch(ctx context.Context, dir string) (overlay, error) {
 	env, err := goEnv(ctx, dir)
 	if err != nil {
-		return "", false, err
+		return nil, err
 	}
 	fake := filepath.Join(env.GOROOT, "src", "net", "net_fake.go")
 	text, err := os.ReadFile(fake)
 	if err != nil {
-		return "", false, err
+		return nil, err
 	}
 	at := socketFunction.FindIndex(text)
 	if at == nil {
-		return "", false, nil
+		return nil, nil
 	}
-	flag, err = writeOverlay(work, map[string][]byte{
+	return overlay{
 		fake: slices.Concat(text[:at[1]], []byte(socketHook), text[at[1]:]),
 		filepath.Join(filepath.Dir(fake), "simulated_wasip1.go"): simulatedNet,
-	})
-	return flag, true, err
+	}, nil
 }
 
-// writeOverlay writes the files of one package to the directory work, and returns the go build flag
-// that puts them at their paths.
-func writeOverlay(work string, files map[string][]byte) (flag string, err error) {
+// write writes the files to the directory work, and returns the go build flag that puts them at their paths.
+func (o overlay) write(work string) (flag string, err error) {
 	replace := map[string]string{}
-	for path, text := range files {
+	for path, text := range o {
 		replace[path] = filepath.Join(work, filepath.Base(path))
 		if err := os.WriteFile(replace[path], text, 0o600); err != nil {
 			return "", err
@@ -211,7 +198,7 @@ func goEnv(ctx context.Context, dir string) (env toolchain, err error) {
 	cmd.Dir = dir
 	out, err := cmd.Output()
 	if errors.Is(err, exec.ErrNotFound) {
-		return env, errNoGo
+		return env, errors.New("no go command in PATH; install Go (https://go.dev/dl)")
 	}
 	if err == nil {
 		err = json.Unmarshal(out, &env)
