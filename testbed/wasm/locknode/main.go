@@ -14,22 +14,10 @@ import (
 
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/locktest/guest"
-	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/testbed/wasm/locknode/node"
 )
 
-func main() {
-	reference := reference.Subject()
-	open := reference.New
-	reference.New = func(env guest.Env) (guest.Locker, error) {
-		store, err := dial(env)
-		if err != nil {
-			return nil, err
-		}
-		env.Store = store
-		return open(env)
-	}
-	guest.Run(reference)
-}
+func main() { node.Run(dial) }
 
 type dialer struct{ env guest.Env }
 

@@ -13,22 +13,10 @@ import (
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/locktest/guest"
-	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/testbed/wasm/locknode/node"
 )
 
-func main() {
-	reference := reference.Subject()
-	open := reference.New
-	reference.New = func(env guest.Env) (guest.Locker, error) {
-		store, err := connect(env)
-		if err != nil {
-			return nil, err
-		}
-		env.Store = store
-		return open(env)
-	}
-	guest.Run(reference)
-}
+func main() { node.Run(connect) }
 
 func connect(env guest.Env) (*dynamodb.Store, error) {
 	client := sdk.New(sdk.Options{

@@ -12,26 +12,15 @@ import (
 	"github.com/lockproof/lockproof/backends/kubernetes"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/testbed/wasm/locknode/node"
 )
 
-func main() {
-	reference := reference.Subject()
-	open := reference.New
-	reference.New = func(env guest.Env) (guest.Locker, error) {
-		store, err := connect(env)
-		if err != nil {
-			return nil, err
-		}
-		env.Store = subjects.CASOnly(store)
-		return open(env)
-	}
-	guest.Run(reference)
-}
+func main() { node.Run(connect) }
 
-func connect(env guest.Env) (*kubernetes.Store, error) {
+func connect(env guest.Env) (subjects.RawStore, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), env.Settings.TTL)
 	defer cancel()
 	config := &rest.Config{Host: "http://" + env.Server.Address, Dial: env.Server.Dial}
-	return kubernetes.Open(ctx, config, kubernetes.Config{Namespace: env.Server.Namespace})
+	store, err := kubernetes.Open(ctx, config, kubernetes.Config{Namespace: env.Server.Namespace})
+	return subjects.CASOnly(store), err
 }
