@@ -41,9 +41,8 @@ type event struct {
 
 	// Timers on a node's clock (evWake, evAlarm) are rescheduled when its rate changes;
 	// the node keeps a list of them.
-	target     time.Duration // elapsed reading of the node's clock
-	notBefore  time.Duration // true time; lateness after a suspend
-	prev, next *event
+	target    time.Duration // elapsed reading of the node's clock
+	notBefore time.Duration // true time; lateness after a suspend
 }
 
 // slot is a queue element. It holds the sort key, so that comparisons need not load the event.

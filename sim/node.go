@@ -27,16 +27,15 @@ type Node struct {
 	starts      []func()
 	crashes     []func()
 
-	deferred            []*task  // ready, but the node is stopped
-	undeparted          []*event // requests that wait for the node to run
-	armed               []int    // armed targeted faults, as indexes into the plan
-	late                []func() // timeouts that were due while the node was stopped
-	firstLive, lastLive *task
-	firstCtx, lastCtx   *task
-	listeners           []*Listener
-	conns               []*Conn // open ends of the process
-	firstTimer          *event
-	lastTimer           *event
+	deferred   []*task  // ready, but the node is stopped
+	undeparted []*event // requests that wait for the node to run
+	armed      []int    // armed targeted faults, as indexes into the plan
+	late       []func() // timeouts that were due while the node was stopped
+	tasks      []*task  // live, in the order of their start
+	cancelable []*task  // blocked with a context that can end the wait, in the order of blocking
+	listeners  []*Listener
+	conns      []*Conn  // open ends of the process
+	timers     []*event // on the node's clock, in the order in which they were set
 }
 
 // maxUptime bounds how long before the run a host was booted.
@@ -185,13 +184,7 @@ func (n *Node) setAlarm(local time.Duration, f func(), t *timeout) Alarm {
 // setTimer queues ev for the moment at which the node's oscillator reads target.
 func (n *Node) setTimer(ev *event, target time.Duration) {
 	ev.target = target
-	ev.prev = n.lastTimer
-	if ev.prev != nil {
-		ev.prev.next = ev
-	} else {
-		n.firstTimer = ev
-	}
-	n.lastTimer = ev
+	n.timers = append(n.timers, ev)
 	n.w.queue.push(n.due(ev), ev)
 }
 
@@ -201,17 +194,7 @@ func (n *Node) due(ev *event) time.Duration {
 
 // dropTimer removes and frees a timer.
 func (w *World) dropTimer(ev *event) {
-	n := ev.node
-	if ev.prev != nil {
-		ev.prev.next = ev.next
-	} else {
-		n.firstTimer = ev.next
-	}
-	if ev.next != nil {
-		ev.next.prev = ev.prev
-	} else {
-		n.lastTimer = ev.prev
-	}
+	ev.node.timers = without(ev.node.timers, ev)
 	w.queue.remove(ev)
 	w.freeEvent(ev)
 }
@@ -219,7 +202,7 @@ func (w *World) dropTimer(ev *event) {
 // setRate adds ppm to the error of the node's oscillator and reschedules its timers.
 func (n *Node) setRate(ppm int64) {
 	n.clock.addRate(n.w.now, ppm)
-	for ev := n.firstTimer; ev != nil; ev = ev.next {
+	for _, ev := range n.timers {
 		if ev.pos >= 0 {
 			n.w.queue.move(ev, n.due(ev))
 		}

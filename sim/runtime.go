@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
@@ -152,7 +153,7 @@ func (n *Node) resume() {
 func (n *Node) delaySleepers() {
 	w := n.w
 	now := n.clock.elapsed(w.now)
-	for ev := n.firstTimer; ev != nil; ev = ev.next {
+	for _, ev := range n.timers {
 		switch {
 		case ev.kind == evTick: // its timer was stopped during the suspend
 			ev.target += now - n.clock.suspendedAt
@@ -181,12 +182,10 @@ func (n *Node) crash() {
 	n.incarnation++
 	n.link.broken = true
 	w.counters.Crashes++
-	for ev := n.firstTimer; ev != nil; {
-		next := ev.next
+	for _, ev := range slices.Clone(n.timers) {
 		if ev.kind == evAlarm {
 			w.dropTimer(ev)
 		}
-		ev = next
 	}
 	clear(n.late)
 	n.late = n.late[:0]

@@ -92,9 +92,6 @@ type task struct {
 	call     *call           // in a store call or round trip
 	awaiting *task           // in a join
 	signal   *Signal         // in Await
-
-	prev, next       *task // the node's live tasks
-	ctxPrev, ctxNext *task // the node's tasks whose ctx can end their wait
 }
 
 // spawn makes f a ready task of n.
@@ -103,13 +100,7 @@ func (w *World) spawn(n *Node, f func()) *task {
 	w.lastTask++
 	w.counters.Tasks++
 	t.id, t.node, t.f, t.state = w.lastTask, n, f, taskReady
-	t.prev = n.lastLive
-	if t.prev != nil {
-		t.prev.next = t
-	} else {
-		n.firstLive = t
-	}
-	n.lastLive = t
+	n.tasks = append(n.tasks, t)
 	w.enqueue(t)
 	return t
 }
@@ -139,13 +130,7 @@ func (w *World) park(t *task, ctx context.Context) {
 	t.ended = false
 	if ctx != nil && ctx != context.Background() {
 		t.ctx = ctx
-		t.ctxPrev = t.node.lastCtx
-		if t.ctxPrev != nil {
-			t.ctxPrev.ctxNext = t
-		} else {
-			t.node.firstCtx = t
-		}
-		t.node.lastCtx = t
+		t.node.cancelable = append(t.node.cancelable, t)
 	}
 	t.state = taskBlocked
 	t.worker.yield(struct{}{})
@@ -155,34 +140,24 @@ func (w *World) park(t *task, ctx context.Context) {
 }
 
 func (w *World) unlinkContext(t *task) {
-	if t.ctx == nil {
-		return
+	if t.ctx != nil {
+		t.ctx = nil
+		t.node.cancelable = without(t.node.cancelable, t)
 	}
-	n := t.node
-	if t.ctxPrev != nil {
-		t.ctxPrev.ctxNext = t.ctxNext
-	} else {
-		n.firstCtx = t.ctxNext
-	}
-	if t.ctxNext != nil {
-		t.ctxNext.ctxPrev = t.ctxPrev
-	} else {
-		n.lastCtx = t.ctxPrev
-	}
-	t.ctx, t.ctxPrev, t.ctxNext = nil, nil, nil
 }
 
 // endContexts wakes the node's tasks whose context has ended. It is called after
 // everything that may have ended one: each step of a task of the node, each observer.
 func (w *World) endContexts(n *Node) {
-	for t := n.firstCtx; t != nil; {
-		next := t.ctxNext
-		if t.ctx.Err() != nil {
-			t.ended = true
-			w.detach(t)
-			w.wake(t)
+	for i := 0; i < len(n.cancelable); {
+		t := n.cancelable[i]
+		if t.ctx.Err() == nil {
+			i++
+			continue
 		}
-		t = next
+		t.ended = true
+		w.detach(t)
+		w.wake(t) // which removes it from the list
 	}
 }
 
@@ -247,17 +222,7 @@ func (w *World) finish(t *task) {
 		j.awaiting = nil
 		w.wake(j)
 	}
-	n := t.node
-	if t.prev != nil {
-		t.prev.next = t.next
-	} else {
-		n.firstLive = t.next
-	}
-	if t.next != nil {
-		t.next.prev = t.prev
-	} else {
-		n.lastLive = t.prev
-	}
+	t.node.tasks = without(t.node.tasks, t)
 	if t.worker != nil {
 		t.worker.task = nil
 		w.freeWorkers = append(w.freeWorkers, t.worker)
@@ -271,13 +236,13 @@ func (w *World) finish(t *task) {
 func (w *World) kill(n *Node) {
 	w.ready = slices.DeleteFunc(w.ready, func(t *task) bool { return t.node == n })
 	n.deferred = n.deferred[:0]
-	for t := n.firstLive; t != nil; t = t.next {
+	for _, t := range n.tasks {
 		t.killed = true
 		w.unlinkContext(t)
 		w.detach(t)
 	}
-	for n.firstLive != nil {
-		t := n.firstLive
+	for len(n.tasks) > 0 {
+		t := n.tasks[0]
 		if t.worker != nil && t.state != taskDone {
 			w.heartbeat(n)
 			w.resume(t)
