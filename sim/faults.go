@@ -273,6 +273,4 @@ func (s *server) applyFault(f fault.Fault, sign int64) {
 	if !begins && s.down == 0 && s.restarting == 0 {
 		s.notifyAll()
 	}
-	// brokenAt is never reset, so faulty stays true after a restart or failover.
-	s.faulty = s.brokenAt >= 0 || s.down > 0 || s.throttle != [classes]int64{} || s.refuse != [classes]int64{}
 }

@@ -20,7 +20,6 @@ type server struct {
 	entries []*entry          // in the order of their first use
 	counter uint64            // revision of the last write
 
-	faulty     bool // any of the fault fields below is set
 	down       int
 	restarting int
 	failing    int // in failover
@@ -80,7 +79,7 @@ func (s *server) entry(key string) *entry {
 // arrive serves the request of ev, which becomes its reply.
 func (s *server) arrive(ev *event) {
 	c := ev.call
-	if s.faulty && !s.admit(ev) {
+	if !s.admit(ev) {
 		return
 	}
 	e := s.entry(c.key)
