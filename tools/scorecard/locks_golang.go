@@ -21,8 +21,9 @@ var clientGo = lock{
 		"The newest release, v0.38.0, needs Go 1.27 and was not run.",
 	docs: clientGoDocs,
 	bugs: []bug{{
-		Title:    "A leader that lost its Lease takes it back, and is never told",
-		Findings: []string{"renewal/any/never-told"},
+		Title: "A leader that lost its Lease takes it back, and is never told",
+		// To a script that waits for the next grant, the Lease that was taken back is stuck.
+		Findings: []string{"renewal/any/never-told", `B\.release\+pass/after-fault/stuck`},
 		Cause: "`renew` calls `tryAcquireOrRenew`, which also acquires a Lease that another leader has held and released meanwhile, " +
 			"so the leader's context is not canceled. " +
 			"It takes a pause of the leader, or a delay of the reply to its acquire, that is longer than the lease.",

@@ -8,11 +8,11 @@ var (
 // redissonInterrupted is in code that all of Redisson's locks share, so two rows have it and its script.
 var redissonInterrupted = bug{
 	Title:    "An interrupted acquire leaves a lock that is renewed for ever",
-	Findings: []string{"(acquire|reentry|downgrade)/canceled/stuck", "release/late/stuck"},
+	Findings: []string{"(acquire|reentry|downgrade)/canceled/stuck", "release/(late|interrupted)/stuck"},
 	Cause: "If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire. " +
 		"When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as the client lives. " +
 		"An interrupted reentry likewise leaves one hold too many. " +
-		"A finding that names a late release is a waiter that was interrupted just as the release woke it.",
+		"A finding that names a release is a waiter that was interrupted just as the release woke it.",
 	Script: "../redisson/InterruptedLock.java",
 	Status: reported, Source: "https://github.com/redisson/redisson/issues/7272", Report: "redisson-interrupted-lock.md",
 	Note: "Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.",
