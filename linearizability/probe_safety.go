@@ -343,8 +343,13 @@ func (c *probeCheck) displaces(next tenure) bool {
 }
 
 // toldInTime checks that a holder is told within a lease after its own has ended, at the latest. That needs a
-// clock, and no server. Only a pause keeps it from knowing.
+// clock, and no server. Only a pause keeps it from knowing, or a reentry that it is waiting for.
 func (c *probeCheck) toldInTime(h tenure, ended, to time.Duration) {
+	for _, k := range c.calls {
+		if k.op == history.OpReenter && k.grant == h.id && k.from <= ended {
+			ended = max(ended, min(k.to, to))
+		}
+	}
 	for _, f := range c.faults {
 		if f.op == history.OpPause && f.hits(h.client) && f.from < to {
 			ended = max(ended, min(f.to, to))

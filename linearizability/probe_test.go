@@ -149,6 +149,10 @@ var probeCases = []struct{ history, want string }{
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
 		"lost c0 1003 Since=1; reenter! c0 1011-1012; resume c0 1013; pause! c0 1100-2200; acquire c2 1101-2100; release c2 2101-2102",
 		"never-told told-late (stale-holder)"},
+	// A holder that waits for its reentry cannot ask. That excuses no silence before or after.
+	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2-3000 fail; acquire c1 4-1000; lost c0 4000", "(stale-holder)"},
+	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2-3000 fail; acquire c1 4-1000; lost c0 4001", "told-late (stale-holder)"},
+	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2500-3000 fail; acquire c1 4-1000; lost c0 3001", "told-late (stale-holder)"},
 	// A rival that does not count excuses no silence about the next one.
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012; acquire c2 1013-1014",
 		"never-told told-late (stale-holder)"},
