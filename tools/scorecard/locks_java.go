@@ -25,7 +25,15 @@ var javaLocks = []lock{
 		usage: "`RLock` without a lease time, so the watchdog renews it. It waits in `lockInterruptibly`, " +
 			"and the holder asks `isHeldByCurrentThread`.",
 		docs: "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md",
-		bugs: []bug{redissonInterrupted},
+		bugs: []bug{redissonInterrupted, {
+			Title:    "With a short watchdog timeout, one unanswered renewal lets a later lock expire",
+			Findings: []string{`A2\.try.*/after-fault/lease-lost`},
+			Cause: "One `RenewalTask` renews all locks of a client, and starts a round only when the last has ended. " +
+				"It takes a watchdog timeout below the command timeout of 3 s, as in the probes; the default is 30 s.",
+			Script: "StalledWatchdog.java",
+			Status: undocumented, Report: "redisson-stalled-watchdog.md",
+			Note: "A search of a copy of GitHub's issues found none with this cause.",
+		}},
 	},
 	{
 		id: "redisson-read-write", title: "Redisson read-write lock", library: redisson,
