@@ -141,7 +141,7 @@ func (*card) Method() []string {
 		"A violation is harm that a lock must prevent, such as two holders within a lease, or a lock that nobody can acquire after the fault has ended. " +
 			"Violations are counted by cause, and only if a script without Lockproof shows the same harm, and its control does not. " +
 			"Documented means that the authors warn of it, reported that their issue tracker has it, and undocumented that we found it in neither. " +
-			"A bug that is missed by probes was found in the library's source or issues; the libraries were not searched equally for those.",
+			"A bug that is missed by probes was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
 		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
 			"A limitation is harm that no lock with that API could have avoided, such as a paused holder that outlives its lease. It may mean two holders. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
