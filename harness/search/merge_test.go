@@ -38,10 +38,11 @@ func TestSweepSumsEvidence(t *testing.T) {
 			coverage.Accesses = coverage.Grants // as in a run
 			shard.record(n, &harness.Result{Verdict: linearizability.Check(t.Context(), history.Params{}, h), Coverage: coverage})
 			text, err := json.Marshal(shard.Properties)
-			if shard.Properties = nil; err == nil {
-				err = json.Unmarshal(text, &shard.Properties)
-			}
 			if err != nil {
+				t.Fatal(err)
+			}
+			shard.Properties = nil
+			if err := json.Unmarshal(text, &shard.Properties); err != nil {
 				t.Fatal(err)
 			}
 			shards = append(shards, shard)
