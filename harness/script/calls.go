@@ -269,7 +269,10 @@ func clientVerbs() []verb {
 	}, {
 		verbClose, "closes its client", Releasing,
 		func(m *model, h Holder) bool { return m.Closes && m.has(h) && !m.ended },
-		(*model).end, func(_ int, h Handle) Action { return Do(Close(h), Finish(OfVictim), Release(OfVictim)) },
+		(*model).end,
+		func(_ int, h Handle) Action {
+			return Do(Do(Close(h), Finish(OfVictim)).If(Holding.Of(h)), Release(OfVictim))
+		},
 	}, {
 		// After a fault, it is the victim's successor that crashes.
 		verbCrash, "crashes", "",
