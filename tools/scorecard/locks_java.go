@@ -26,10 +26,10 @@ var javaLocks = []lock{
 			"and the holder asks `isHeldByCurrentThread`.",
 		docs: "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md",
 		bugs: []bug{redissonInterrupted, {
-			Title:    "With a short watchdog timeout, one unanswered renewal lets a later lock expire",
+			Title:    "One silent connection lets a lock that is taken over another expire",
 			Findings: []string{`A2\.try.*/after-fault/lease-lost`},
-			Cause: "One `RenewalTask` renews all locks of a client, and starts a round only when the last has ended. " +
-				"It takes a watchdog timeout below the command timeout of 3 s, as in the probes; the default is 30 s.",
+			Cause: "One `RenewalTask` renews all exclusive locks of a client, and starts a round only when the last has ended. " +
+				"A renewal is retried on the same connection, so this happens with the default settings.",
 			Script: "StalledWatchdog.java",
 			Status: undocumented, Report: "redisson-stalled-watchdog.md",
 			Note: "A search of a copy of GitHub's issues found none with this cause.",

@@ -65,13 +65,13 @@ var pythonLocks = []lock{
 				"A search of a copy of GitHub's issues found none of this project.",
 			Report: "nats-semaphore-lost-bucket.md",
 		}, {
-			Title:    "Before Python 3.12, an acquire can miss its timeout",
+			Title:    "Before Python 3.12, a bug in asyncio can make an acquire miss its timeout",
 			Findings: []string{"lock/any/call-hangs", ".*/no-fault/call-hangs"},
 			Cause: "The timeout cancels the acquire once, and `asyncio.wait_for` in nats-py drops a cancellation that comes together with a reply. " +
-				"The acquire then waits until it gets the slot. A busy host makes that likely. Python 3.12.1 does not show it.",
+				"The acquire then waits until it gets the slot. The script provokes it with short timeouts and a busy event loop.",
 			Script: "lost_timeout.py",
 			Status: undocumented,
-			Note:   "The cause is CPython's issue 86296. A search of a copy of GitHub's issues found none of this project.",
+			Note:   "The library uses asyncio correctly; the defect is CPython's issue 86296. A search of a copy of GitHub's issues found none of this project.",
 			Report: "nats-semaphore-lost-timeout.md",
 		}},
 	},

@@ -1,5 +1,5 @@
-// One renewal gets no reply. Until it times out the watchdog renews nothing, so a lock that is taken
-// meanwhile, over a connection that works, expires under its holder.
+// The connection of one renewal goes silent. While the watchdog waits for it, it renews nothing, so a lock
+// that is taken meanwhile, over a connection that works, expires under its holder. All settings are defaults.
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.util.concurrent.TimeUnit;
@@ -10,14 +10,16 @@ import org.redisson.config.Config;
 
 public class StalledWatchdog {
   static final String SERVER = System.getenv().getOrDefault("SERVER", "127.0.0.1:6379");
-  static final AtomicBoolean dropNextScript = new AtomicBoolean();
+  static final AtomicBoolean silenceNextScript = new AtomicBoolean();
 
   static void forward(Socket from, Socket to) {
     new Thread(() -> {
       try (from; to) {
         var buffer = new byte[65536];
+        boolean silent = false;
         for (int n; (n = from.getInputStream().read(buffer)) > 0; ) {
-          if (!new String(buffer, 0, n).contains("EVAL") || !dropNextScript.getAndSet(false)) {
+          silent = silent || new String(buffer, 0, n).contains("EVAL") && silenceNextScript.getAndSet(false);
+          if (!silent) {
             to.getOutputStream().write(buffer, 0, n);
           }
         }
@@ -44,31 +46,34 @@ public class StalledWatchdog {
   }
 
   static RedissonClient connect(String address) {
-    var config = new Config().setLockWatchdogTimeout(2000);
+    var config = new Config();
     config.useSingleServer().setAddress("redis://" + address);
     return Redisson.create(config);
   }
 
-  /** A takes two locks. Returns whether B gets the second while A has not unlocked it. */
-  static boolean twoHolders(RedissonClient a, RedissonClient b, boolean drop) throws Exception {
+  /** A takes a lock, whose renewal goes silent. Returns whether B gets a second lock that owner then takes. */
+  static boolean twoHolders(RedissonClient a, RedissonClient owner, RedissonClient b) throws Exception {
     var name = "stalled-" + System.nanoTime();
     a.getLock(name + "-first").lock();
-    dropNextScript.set(drop);
-    while (dropNextScript.get()) {
+    silenceNextScript.set(true);
+    while (silenceNextScript.get()) {
       Thread.sleep(10);
     }
-    a.getLock(name).lock();
-    return b.getLock(name).tryLock(6, TimeUnit.SECONDS);
+    owner.getLock(name).lock();
+    return b.getLock(name).tryLock(45, TimeUnit.SECONDS);
   }
 
   public static void main(String[] args) throws Exception {
-    RedissonClient a = connect(proxy()), b = connect(SERVER);
-    boolean control = twoHolders(a, b, false), provoked = twoHolders(a, b, true);
+    RedissonClient first = connect(proxy()), b = connect(SERVER);
+    boolean control = twoHolders(first, connect(SERVER), b);
+    first.shutdown();
+    var a = connect(proxy());
+    boolean provoked = twoHolders(a, a, b);
     if (!control && provoked) {
-      System.out.println("control: with no request lost, A kept its second lock for three watchdog timeouts of 2 s");
-      System.out.println("reproduced: after one renewal of its first lock was lost, A took a second, and B got that before A had unlocked it");
+      System.out.println("control: a client with a watchdog of its own kept the second lock for 45 s");
+      System.out.println("reproduced: after one connection had gone silent, A took a second lock over another, and B got that before A had unlocked it");
     } else {
-      System.out.println("not reproduced: two holders without a fault: " + control + "; after a lost renewal: " + provoked);
+      System.out.println("not reproduced: two holders with another watchdog: " + control + "; with the same: " + provoked);
     }
     System.exit(0);
   }
