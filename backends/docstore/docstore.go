@@ -51,8 +51,8 @@
 // retry of an applied write.
 //
 // Disable retries where the driver allows it, especially if locks are deleted on
-// release: set the AWS SDK's Retryer to aws.NopRetryer{}, and CallOptions.Commit of
-// the Firestore client to nil.
+// release: give the AWS client the option SendOnce of package backends/dynamodb, and
+// set CallOptions.Commit of the Firestore client to nil.
 //
 // The definite errors are failed conditions, invalid requests and permission
 // errors. Everything else is indefinite.

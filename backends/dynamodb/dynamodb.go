@@ -146,7 +146,7 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 		return nil, fmt.Errorf("dynamodb: %w: %w", lock.ErrRefused, err)
 	}
 	s := &Store{
-		client:    dynamodb.New(client.Options(), sendOnce),
+		client:    dynamodb.New(client.Options(), SendOnce),
 		config:    config,
 		absent:    aws.String("attribute_not_exists(#k)"),
 		unchanged: aws.String("#r = :old"),

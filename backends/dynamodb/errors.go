@@ -17,8 +17,9 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// sendOnce disables the SDK's retries and wraps its HTTP client in a sender.
-func sendOnce(o *dynamodb.Options) {
+// SendOnce is an option of dynamodb.New that disables the SDK's retries, and avoids a race in the SDK that
+// they would hide. Open applies it by itself; it is for a client that package docstore uses.
+func SendOnce(o *dynamodb.Options) {
 	o.Retryer = aws.NopRetryer{}
 	o.HTTPClient = sender{o.HTTPClient}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	vkit "cloud.google.com/go/firestore/apiv1"
-	"github.com/aws/aws-sdk-go-v2/aws"
 	awssdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	gocloud "gocloud.dev/docstore"
 	awsdynamodb "gocloud.dev/docstore/awsdynamodb/v2"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/backends/docstore/consistent"
+	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/internal/setup"
@@ -84,7 +84,7 @@ func onDynamoDB(table dynamodbInstance) docstoreInstance {
 	open := func(via string) (*gocloud.Collection, func(), error) {
 		client, closeClient := table.dial(via)
 		// The lock does its own retries, because it must know which writes are in doubt.
-		client = awssdk.New(client.Options(), func(o *awssdk.Options) { o.Retryer = aws.NopRetryer{} })
+		client = awssdk.New(client.Options(), dynamodb.SendOnce)
 		c, err := awsdynamodb.OpenCollection(client, table.o.Namespace, docstore.DefaultKeyField, "", nil)
 		return withCollection(c, closeClient, err)
 	}

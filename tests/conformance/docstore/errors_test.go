@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -25,6 +24,7 @@ import (
 	"gocloud.dev/docstore/gcpfirestore"
 
 	"github.com/lockproof/lockproof/backends/docstore"
+	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
@@ -300,7 +300,7 @@ func TestLostReplyWithoutRetriesIsIndefinite(t *testing.T) {
 		proxy := storetest.Proxy(t, d.address())
 		client, closeIdle := dynamo.Connect("http://" + proxy.Addr())
 		t.Cleanup(closeIdle)
-		client = sdk.New(client.Options(), func(o *sdk.Options) { o.Retryer = aws.NopRetryer{} })
+		client = sdk.New(client.Options(), dynamodb.SendOnce)
 		coll, err := awsdynamodb.OpenCollection(client, table, "ID", "", nil)
 		lost(t, closing(t, coll, err), d.config, proxy, !overHTTP2)
 	})

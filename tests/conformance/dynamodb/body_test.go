@@ -116,13 +116,18 @@ func TestResponseBeforeRequestWriteCompletes(t *testing.T) {
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", value); err != nil {
 		t.Fatal(err)
 	}
-	proxied := open(t, sdk.New(client.Options(), func(o *sdk.Options) {
+	delayed := func(o *sdk.Options) {
 		o.HTTPClient = &late{
 			ctx: t.Context(), finished: make(chan struct{}), resumed: make(chan struct{}), dropped: make(chan struct{}),
 		}
-	}), dynamodb.Config{Table: table, Unchecked: true})
+	}
+	proxied := open(t, sdk.New(client.Options(), delayed), dynamodb.Config{Table: table, Unchecked: true})
 	record, err := proxied.Get(t.Context(), "k")
 	if err != nil || !bytes.Equal(record.Value, value) {
 		t.Fatalf("%d bytes, %v", len(record.Value), err)
+	}
+	// A driver of docstore uses the client directly.
+	if _, err := sdk.New(client.Options(), delayed, dynamodb.SendOnce).Scan(t.Context(), &sdk.ScanInput{TableName: &table}); err != nil {
+		t.Error(err)
 	}
 }
