@@ -183,7 +183,7 @@ var cases = []realBug{
 		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
 		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
 		want:    []string{".*(expiry|pass|crash).*/no-fault/stuck"},
-		only:    []string{"A.try+B.wait+pass"},
+		only:    []string{"A.try+B.wait+A.crash"},
 		others:  map[string]string{"acquire/canceled/stuck": "Real, and the same bug: the lock of the canceled acquire expires, and the waiter sleeps on."},
 		first:   "at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.",
 	},
