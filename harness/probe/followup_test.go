@@ -7,11 +7,13 @@ import (
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 // On a real server, a fault may lead to another situation than the one for which its continuation was generated.
 func TestContinuationsAreHarmlessInAnySituation(t *testing.T) {
+	slow.Simulation(t)
 	for name, subject := range map[string]subjects.Subject{
 		"reference": builtIn(t, "reference"),
 		"reentrant": toy{reentrant: true, renews: true}.subject(),
