@@ -165,7 +165,7 @@ func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure Failure, faults
 	median := time.Duration(result.Median(t.samples))
 	// A lock may be tied to a connection, and is then free as soon as its holder crashes.
 	if t.stuck > 0 || len(t.samples) > 0 && (median > 2*s.TTL || median < s.TTL/3 && failure == Partition) {
-		b.Notef("%s does not seem to use the ttl that it is given: a failover should take about %s. Check that its adapter passes the ttl on.",
+		b.Notef("%s does not seem to use the ttl that it is given, or adds delays of its own: a failover should take about %s.",
 			s.target.name(), s.TTL)
 	}
 }
