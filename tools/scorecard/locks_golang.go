@@ -111,6 +111,7 @@ var consul = lock{
 	id: "consul", title: "Consul api.Lock", library: consulAPI,
 	version: version{number: "v1.34.5"},
 	usage: "A `Lock` with its own session for each acquire, and a lock delay of one lease. The holder stops when the channel that `Lock` returns is closed. " +
+		"Failover is long because a session lasts up to twice its ttl, and a waiter that meets the lock delay sleeps for 5s. " +
 		"The newest release, v1.35.0, needs Go 1.26.9 and was not run.",
 	docs: "https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock",
 	bugs: []bug{{

@@ -56,7 +56,8 @@ var nodeLocks = []lock{
 		version: version{number: "1.1.2"},
 		ttl:     "2s", // the server's minimum
 		usage: "An `Election` for each lock, with one campaign for each acquire. A try resigns when it sees another leader. " +
-			"The leader stops when its campaign reports an error.",
+			"The leader stops when its campaign reports an error. " +
+			"Failover takes about 2s with one lock. With many, canceled watches open the client's circuit breaker for 5s.",
 		docs: "https://microsoft.github.io/etcd3/classes/election.html",
 		bugs: []bug{{
 			Title:    "After a lost reply, a candidate waits for itself and blocks all others",
