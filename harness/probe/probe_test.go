@@ -148,6 +148,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{manual: true, renewalOnlyReads: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},
 		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},
 		{toy{renews: true, wakeUpIsHandOff: true}, "A.acquire+B.wait+C.wait+C.cancel/no-fault/two-holders", ""},
+		{toy{renews: true, renewalsAddUp: true}, "marathon-crash/no-fault/stuck", "marathon-crash"},
 		{toy{failsSometimes: true}, "A.acquire/no-fault/call-fails", ""},
 		{toy{renews: true, waitFails: true}, "B.acquire+A.wait/no-fault/call-fails", ""},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},

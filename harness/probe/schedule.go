@@ -69,7 +69,7 @@ const (
 func (e *engine) roundOf(p script.Probe) round {
 	f, _ := p.Injected(0)
 	switch {
-	case p.Script == script.Marathon:
+	case strings.HasPrefix(p.Script, script.Marathon):
 		return longRound
 	case strings.HasSuffix(p.Script, "burst"):
 		return burstRound

@@ -38,6 +38,7 @@ type toy struct {
 	sharedByThreads    bool
 	innerReleaseFrees  bool
 	renewsOnce         bool
+	renewalsAddUp      bool // each adds a lease to what is left
 	renewalOnlyReads   bool // a manual renewal succeeds without a write
 	wakeUpIsHandOff    bool // a waiter that gives up wakes the next, which takes the lock unchecked
 	waitFails          bool // after one lease
@@ -167,6 +168,9 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 			return nil, err
 		}
 	}
+	if c.renewalsAddUp && !o.Try {
+		c.awaitSurplus(ctx, name)
+	}
 	l := &toyLease{c: c, name: name, value: fmt.Append(nil, rt.Uint64()), stop: func() {}}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	if c.ownerIsClient {
@@ -222,6 +226,23 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 			return nil, err
 		}
 	}
+}
+
+// awaitSurplus sleeps for the time that renewals have added, since the store has one expiry for all keys.
+func (c *toyClient) awaitSurplus(ctx context.Context, name string) {
+	var r lock.Record
+	_ = c.call(ctx, func(ctx context.Context) (err error) {
+		r, err = c.env.Store.Get(ctx, name+"-renewals")
+		return err
+	})
+	_ = c.env.Runtime.Sleep(ctx, time.Duration(len(r.Value))*(c.env.Settings.TTL-c.env.Settings.RenewEvery))
+}
+
+func (c *toyClient) storeRenewals(name string, n int) {
+	_ = c.call(context.Background(), func(ctx context.Context) error {
+		_, err := c.env.Store.Put(ctx, name+"-renewals", make([]byte, n))
+		return err
+	})
 }
 
 func (c *toyClient) wakeIfCanceled(ctx context.Context, l *toyLease) {
@@ -280,6 +301,9 @@ func (l *toyLease) grant(sent time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	join := c.env.Runtime.Go(func() {
 		for n := 0; l.awaitRenewal(ctx, n) == nil && (l.renew() || c.renewsAfterRelease) && !c.renewsOnce; n++ {
+			if c.renewalsAddUp {
+				c.storeRenewals(l.name, n+1)
+			}
 		}
 	})
 	l.stop = func() {
@@ -375,6 +399,9 @@ func (l *toyLease) Release(ctx context.Context) error {
 		return c.env.Runtime.Sleep(ctx, time.Hour)
 	}
 	l.stop()
+	if c.renewalsAddUp {
+		c.storeRenewals(l.name, 0)
+	}
 	c.inUse.Add(-1)
 	defer l.lose(lock.ErrReleased)
 	if c.sharedByThreads {

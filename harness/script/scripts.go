@@ -48,7 +48,7 @@ func scripts() []Script {
 	holdFor := func(s Span) []Action {
 		return []Action{Acquire(Victim, "a"), holdAgainstContender("a", s).As(Step{Name: StepHold}), handOver("a"), fallSilent()}
 	}
-	held, contended := calls("A.acquire+B.wait+pass"), calls("A.acquire+B.wait+A.release")
+	held, contended, crashed := calls("A.acquire+B.wait+pass"), calls("A.acquire+B.wait+A.release"), calls("A.acquire+A.crash+B.acquire")
 	return []Script{
 		{Name: Once, Title: "A single acquire", Calls: calls("A.acquire"), Actions: []Action{Acquire(Victim, "a"), challenge("a")}},
 		{Name: Waiter, Title: "A hand-off", Calls: contended, Actions: []Action{
@@ -56,7 +56,7 @@ func scripts() []Script {
 		}},
 		{Name: Hold, Title: "A long hold", Calls: held, Actions: holdFor(LongHold)},
 		// While the lease is being measured, the observer's refusals show how long it lasts at least.
-		{Name: Crashed, Title: "A holder's crash", Calls: calls("A.acquire+A.crash+B.acquire"), Needs: []Condition{Not(Is(Permanent))}, Actions: []Action{
+		{Name: Crashed, Title: "A holder's crash", Calls: crashed, Needs: []Condition{Not(Is(Permanent))}, Actions: []Action{
 			Acquire(Victim, "a"), Crash(Victim), Acquire(Contender, "b").For(NoWait),
 			Repeat(Try(Observer, "c"), Await("b").For(PeriodBound.Times(0.04))).
 				For(TakeoverLimit.Times(1)).Until(Granted.Of("b"), Granted.Of("c")).If(Not(Is(Measured))),
@@ -73,6 +73,10 @@ func scripts() []Script {
 			Do(Wait(Instant), Release("a").For(NoWait)).If(Holding.Of("b")), Release("b"),
 		}},
 		{Name: Marathon, Title: "A very long hold", Calls: held, Needs: []Condition{Is(Renewed)}, Actions: holdFor(LongestHold)},
+		// Renewals that add to the lease show only once nobody releases it.
+		{Name: Marathon + "-crash", Title: "A crash after a very long hold", Calls: crashed, Needs: []Condition{Is(Renewed), Not(Is(Permanent))}, Actions: []Action{
+			Acquire(Victim, "a"), Wait(LongestHold), Crash(Victim), Acquire(Contender, "b"),
+		}},
 		// The contender acquires again for as long as it is faster than the victim, which waits for several leases.
 		{Name: "long-wait", Title: "A long wait", Calls: append(contended, calls("A.try+pass")...), Needs: []Condition{Not(Is(Renewed))}, Actions: []Action{
 			Acquire(Contender, "a"), Enqueue(Victim, "b"),
