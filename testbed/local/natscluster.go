@@ -163,14 +163,35 @@ func (c *NATSCluster) start(ctx context.Context, nodes ...*natsNode) error {
 	return nil
 }
 
-// joined reports whether a running server accepts connections and could host a stream. The
-// meta leader considers a server offline until its first statistics arrive, and until then
-// refuses a stream that needs all servers.
+// joined reports whether a running server accepts connections, has caught up with its streams,
+// and could host another. The meta leader considers a server offline until its first statistics
+// arrive, and until then refuses a stream that needs all servers.
 func (c *NATSCluster) joined(n *natsNode) bool {
-	if !n.server.ReadyForConnections(natsReadyPoll) || !n.server.JetStreamIsCurrent() {
+	if !n.server.ReadyForConnections(natsReadyPoll) || !n.server.JetStreamIsCurrent() || slices.ContainsFunc(c.nodes, n.lagsBehind) {
 		return false
 	}
 	return slices.ContainsFunc(c.nodes, func(leader *natsNode) bool {
 		return leader.server != nil && slices.Contains(leader.server.JetStreamClusterPeers(), n.options.ServerName)
 	})
+}
+
+// lagsBehind reports whether leader leads a stream of which the replica on n is not current.
+// A server that has just started does not know that yet, and calls itself healthy.
+func (n *natsNode) lagsBehind(leader *natsNode) bool {
+	if leader.server == nil {
+		return false
+	}
+	info, err := leader.server.Jsz(&server.JSzOptions{Accounts: true, Streams: true, StreamLeaderOnly: true})
+	if err != nil {
+		return true
+	}
+	lags := func(p *server.PeerInfo) bool { return p.Name == n.options.ServerName && !p.Current }
+	for _, account := range info.AccountDetails {
+		for _, stream := range account.Streams {
+			if stream.Cluster != nil && slices.ContainsFunc(stream.Cluster.Replicas, lags) {
+				return true
+			}
+		}
+	}
+	return false
 }

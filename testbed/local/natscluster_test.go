@@ -91,8 +91,21 @@ func TestNATSClusterSurvivesLeaderLoss(t *testing.T) {
 	if now := streamLeader(t, js); now == leader {
 		t.Errorf("the leader is %s still, which was shut down", now)
 	}
+	eventually(t, "write without the leader", func(ctx context.Context) error {
+		_, err := kv.Put(ctx, "missed", nil)
+		return err
+	})
 	if err := c.StartServer(t.Context(), leader); err != nil {
 		t.Fatal(err)
+	}
+	stream, err := js.Stream(t.Context(), "KV_b")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, replica := range stream.CachedInfo().Cluster.Replicas {
+		if replica.Name == leader && !replica.Current {
+			t.Errorf("the restarted server has not caught up: %+v", replica)
+		}
 	}
 	c.Shutdown()
 	if err := c.Start(t.Context()); err != nil {
