@@ -2,9 +2,12 @@ package live
 
 import (
 	"bytes"
+	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
+	"syscall"
 	"testing"
 )
 
@@ -15,6 +18,26 @@ func stateOf(id int) byte {
 		return 'Z'
 	}
 	return stat[bytes.LastIndexByte(stat, ')')+2]
+}
+
+func TestChildrenOfAProgramDieWithUs(t *testing.T) {
+	const variable = "LIVE_TEST_IS_PARENT"
+	if os.Getenv(variable) != "" {
+		lines := make(chan string)
+		if _, err := StartProgram([]string{"sh", "-c", "sleep 600 & echo $!; wait"}, os.Environ(), func(line string) { lines <- line }); err != nil {
+			t.Fatal(err)
+		}
+		fmt.Println(<-lines)
+		_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+	}
+	parent := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	parent.Env = append(os.Environ(), variable+"=1")
+	output, _ := parent.Output()
+	id, err := strconv.Atoi(string(bytes.TrimSpace(output)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the child has ended", func() bool { return stateOf(id) == 'Z' })
 }
 
 func TestProcessBehindWrapper(t *testing.T) {

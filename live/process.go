@@ -33,7 +33,8 @@ type Process struct {
 	// creates its own. It is set when the program sends its first message.
 	groups atomic.Pointer[[]int]
 	// mark is set if its descendants may detach.
-	mark child.Mark
+	mark     child.Mark
+	orphaned atomic.Bool
 
 	mu      sync.Mutex
 	stops   int    // calls of Stop not yet undone by Continue

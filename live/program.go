@@ -2,11 +2,13 @@ package live
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -39,10 +41,15 @@ func StartProgram(command, env []string, onLine func(string)) (*Process, error) 
 	}()
 	started := make(chan struct{})
 	defer close(started)
+	var unguard func()
 	err = child.Start(p.cmd, func(err error) {
 		<-started
 		p.result = err
+		for p.spares() && len(p.mark.Processes()) > 0 {
+			time.Sleep(orphanPoll)
+		}
 		p.signal(kill)
+		unguard()
 		_ = ours.SetReadDeadline(time.Now().Add(exitTimeout)) // in case a descendant has escaped
 		<-drained
 		close(p.done)
@@ -51,6 +58,7 @@ func StartProgram(command, env []string, onLine func(string)) (*Process, error) 
 		return nil, fmt.Errorf("the program cannot be started: %w", err)
 	}
 	p.mark.Set(p.PID())
+	unguard = child.GuardGroup(p.PID())
 	return p, nil
 }
 
@@ -71,6 +79,27 @@ func (p *Process) readLines(output *os.File, onLine func(string)) {
 
 // Terminate sends SIGTERM to the program, but not to its children, as a container runtime does.
 func (p *Process) Terminate() { _ = p.cmd.Process.Signal(syscall.SIGTERM) } // it may have exited
+
+// orphanPoll is how soon the exit of the last orphan is noticed.
+const orphanPoll = 100 * time.Millisecond
+
+// Orphan kills the program, but not its descendants. Done is closed once they have exited too, or after Kill. On
+// other systems than Linux it returns an error that wraps errors.ErrUnsupported.
+func (p *Process) Orphan() error {
+	if runtime.GOOS != "linux" {
+		return fmt.Errorf("%w: orphans can be tracked only on Linux", errors.ErrUnsupported)
+	}
+	p.orphaned.Store(true)
+	_ = p.cmd.Process.Kill() // it may have exited
+	return nil
+}
+
+// spares reports whether the descendants may outlive the program.
+func (p *Process) spares() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.orphaned.Load() && !p.killed
+}
 
 // Result returns how the program has ended: nil for exit status 0. Done must be closed.
 func (p *Process) Result() error { return p.result }

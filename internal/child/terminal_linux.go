@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenTerminal returns both ends of a pseudoterminal; see pts(4). It makes cmd the leader of a session that is
-// controlled by its standard output, and so is hung up if this process dies.
+// OpenTerminal returns both ends of a pseudoterminal; see pts(4). It makes cmd the leader of a session without a
+// controlling terminal, as a supervisor does. With one, its exit would send SIGHUP to its children.
 func OpenTerminal(cmd *exec.Cmd) (ours, theirs *os.File, err error) {
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -28,6 +28,16 @@ func OpenTerminal(cmd *exec.Cmd) (ours, theirs *os.File, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, ours.Close())
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Ctty: syscall.Stdout}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return ours, theirs, nil
+}
+
+// GuardGroup has a process group killed if this process dies before it calls release. Without a shell it does nothing.
+func GuardGroup(group int) (release func()) {
+	guard := exec.Command("/bin/sh", "-c", "read -r _; kill -9 -"+strconv.Itoa(group))
+	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if _, err := guard.StdinPipe(); err != nil || guard.Start() != nil {
+		return func() {}
+	}
+	return func() { _, _ = guard.Process.Kill(), guard.Wait() }
 }

@@ -11,3 +11,6 @@ import (
 func OpenTerminal(_ *exec.Cmd) (ours, theirs *os.File, err error) {
 	return os.Pipe()
 }
+
+// GuardGroup does nothing on this system.
+func GuardGroup(int) (release func()) { return func() {} }
