@@ -103,7 +103,7 @@ const (
 	// OpClaim records that a replica wrote the record of Lock: ok, or info if the outcome is unknown. Value is the
 	// lease that it took, in nanoseconds, or 0 if it left the lock free.
 	OpClaim
-	// OpTerminate is a fault like OpPause: the replica gets SIGTERM at the invoke, and is killed by the ok.
+	// OpTerminate is a fault like OpPause: the replica's main process gets a signal at the invoke, and is killed by the ok.
 	OpTerminate
 	// OpExit records the end of a replica's process: ok for status 0, fail for any other, and info if it was killed.
 	OpExit

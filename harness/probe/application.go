@@ -119,7 +119,9 @@ func (e *engine) planApplication(calm *harness.Result) {
 	}
 	starting, leading, waiting := splitRequests(calm)
 	hasServer, work := len(calm.Requests) > 0, e.Profile.Work
-	possible := func(f replica.Fault) bool { return hasServer || f.Inject.Kind != "" || f.Terminates }
+	possible := func(f replica.Fault) bool {
+		return hasServer || f.Inject.Kind != "" || f.Terminates || f.Trigger == replica.Orphaned
+	}
 	plan(script.Point{Step: replica.Leader}, possible)
 	answerable := slices.ContainsFunc(leading, func(q wire.Request) bool { return q.Conflicts })
 	answers := func(f replica.Fault) bool {
@@ -218,6 +220,9 @@ func describeApplication(p script.Probe, s linearizability.Symptom) (title, advi
 		cause += " in a standby"
 	}
 	switch {
+	case f.Trigger == replica.Orphaned && s.Kind != linearizability.Overwrite:
+		return cause + " leaves its children running",
+			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
 	case s.Kind == linearizability.StaleHolder:
 		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
 	case s.Kind == linearizability.Overwrite:

@@ -53,6 +53,10 @@ func (f Fault) AtRequests() bool { return f.Inject.Selector.Moment != "" }
 // paused is the trigger of a pause. A replica that is slow to stop afterwards may well stop in time while it runs.
 const paused script.Trigger = "paused"
 
+// Orphaned is the trigger of a crash that spares the program's children, as kill -9 and the OOM killer do. It has
+// findings of its own, since a container or a systemd unit rules it out.
+const Orphaned script.Trigger = "orphaned"
+
 // Crash is the name of the fault by which the time of a takeover is measured.
 const Crash = script.VictimCrash
 
@@ -65,6 +69,7 @@ func Faults() []Fault {
 		{Name: "partition", Trigger: script.Interrupted, Steps: []string{Leader, Standby, Starting}, Inject: fault.Fault{Kind: fault.Partition},
 			Cause: "A partition", Begins: "is cut off from the server", Ends: "can reach the server again"},
 		{Name: Crash, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.Crash}, Cause: "A crash"},
+		{Name: "orphan", Trigger: Orphaned, Steps: leader, Lasts: true, Cause: "A crash of the main process", Begins: "is killed, but its children are not"},
 		{Name: "terminate", Trigger: script.Canceled, Steps: leader, Terminates: true, Cause: "SIGTERM"},
 		{Name: "pause", Trigger: paused, Steps: either, Inject: fault.Fault{Kind: fault.Pause},
 			Cause: "A pause", Begins: "is paused", Ends: "resumes"},

@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
@@ -143,17 +144,11 @@ func TestServices(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var kinds []string
-		for _, f := range s.Findings {
-			if f.Fails() {
-				kinds = append(kinds, f.Kind)
-			}
-		}
 		if status, _ := s.Verdict(); status == linearizability.Unknown && slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 }) {
 			t.Skip("the host is too busy")
 		}
-		if status, why := s.Verdict(); strings.Join(kinds, " ") != want.kind || want.kind == "" && status != linearizability.OK {
-			t.Fatalf("got %q, %s %s; want %q", kinds, status, why, want.kind)
+		if status, why := s.Verdict(); violations(s) != want.kind || want.kind == "" && status != linearizability.OK {
+			t.Fatalf("got %q, %s %s; want %q", violations(s), status, why, want.kind)
 		}
 		if s.Profile.Lease.D() != lease || want.kind == "" && s.Profile.Work.LockRequests != `lock-\d+(\s|$)` {
 			t.Errorf("measured %+v", s.Profile)
@@ -204,6 +199,44 @@ func TestJobs(t *testing.T) {
 			t.Errorf("got %s %s, and %+v", got, why, s.Profile.Work)
 		}
 	})
+}
+
+// The process that is killed may be the one that locks, the one that works, or only a launcher.
+func TestOrphans(t *testing.T) {
+	t.Parallel()
+	const loop, lock = "while :; do echo tick; sleep 0.1; done", "exec 9>{shared}/lock; flock 9; "
+	sideBySide(t, map[string]string{
+		lock + "(" + loop + ") 9>&- & wait":                  "leader/orphaned/late-work",
+		lock + "sleep 600 >/dev/null 2>&1 & " + loop:         "leader/orphaned/stuck",
+		lock + "(" + loop + ") & wait":                       "",
+		lock + "while :; do echo tick; sleep 0.1 9>&-; done": "",
+	}, func(t *testing.T, program, want string) {
+		if strings.HasSuffix(want, "stuck") {
+			slow.Test(t)
+		}
+		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", program}, Work: "tick"}, "leader/0/crash", "leader/0/orphan")
+		if err != nil {
+			t.Fatal(err)
+		}
+		status, why := s.Verdict()
+		if status == linearizability.Unknown && strings.Contains(why, "stalled") {
+			t.Skip("the host is too busy")
+		}
+		if got := violations(s); got != want || want == "" && status != linearizability.OK {
+			t.Errorf("got %q, %s %s; want %q", got, status, why, want)
+		}
+	})
+}
+
+// violations returns the kinds of the findings that fail a run.
+func violations(s *probe.Summary) string {
+	var kinds []string
+	for _, f := range s.Findings {
+		if f.Fails() {
+			kinds = append(kinds, f.Kind)
+		}
+	}
+	return strings.Join(kinds, " ")
 }
 
 func TestSetUpErrors(t *testing.T) {

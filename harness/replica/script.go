@@ -443,6 +443,12 @@ func (p *player) begin(victim *replica, terminate, fired func()) (end func() err
 	case f.Kind == "" && p.fault.Terminates:
 		fired()
 		terminate()
+	case p.fault.Trigger == Orphaned: // the fault is over at once: what the children do is the program's matter
+		p.fired.Store(true)
+		p.note(history.Event{Op: history.OpTerminate, Phase: history.Invoke, Detail: p.fault.Begins})
+		victim.wanted.Store(false)
+		err = process.Orphan()
+		p.note(history.Event{Op: history.OpTerminate, Phase: history.OK})
 	case f.Kind == "":
 		fired()
 		for _, proxy := range victim.proxies {
