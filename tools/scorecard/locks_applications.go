@@ -9,6 +9,12 @@ const leaderElectionDocs = "https://pkg.go.dev/k8s.io/client-go@v0.34.3/tools/le
 // generalWarning begins the note of a bug that leaderElectionDocs does not name.
 const generalWarning = `Only in general: client-go's election "does not guarantee that only one client is acting as a leader". `
 
+// etcdLockNotes warns that a lease does not guarantee mutual exclusion.
+const etcdLockNotes = "https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease"
+
+// supervisorNote ends the note of a bug that needs an orphan.
+const supervisorNote = "It cannot happen in a container or a systemd unit that ends with that process."
+
 // The versions must be those that applicationScript installs.
 var applications = []lock{
 	{
@@ -49,7 +55,7 @@ var applications = []lock{
 			Cause: "With a command, `lockUntilSignal` waits only for that to end, and does not watch its session. " +
 				"After an outage or a pause that is longer than `--ttl`, the command runs beside that of the next holder for as long as it likes.",
 			Script: "command_goes_on.py",
-			Status: documented, Source: "https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease", Report: "etcdctl-command-goes-on.md",
+			Status: documented, Source: etcdLockNotes, Report: "etcdctl-command-goes-on.md",
 			Note: "Only in general: etcd warns that a lease does not guarantee mutual exclusion, and the command gets " +
 				"`ETCD_LOCK_REV`, with which it can fence. " +
 				`The README of etcdctl does not promise to stop it, but says that the lock "will be held until etcdctl is terminated". ` +
@@ -62,6 +68,13 @@ var applications = []lock{
 			Status:   reported, Source: "https://github.com/etcd-io/etcd/pull/11408", Report: "etcdctl-expired-waiter.md",
 			Note: "That pull request added the check in 2019, but 3.4.16, the newest release on conda-forge, does not have it. " +
 				"The script does not show the bug with etcdctl 3.7.5.",
+		}, {
+			Title:    "The command runs on if etcdctl alone is killed",
+			Findings: []string{"leader/orphaned/late-work"},
+			Cause:    "Nothing ties the command to etcdctl. After `kill -9`, the lease expires, and the command runs beside that of the next holder.",
+			Script:   "orphaned_command.py",
+			Status:   documented, Source: etcdLockNotes, Report: "etcdctl-orphaned-command.md",
+			Note: "Only by the same general warning. " + supervisorNote,
 		}},
 	},
 	{
@@ -80,6 +93,13 @@ var applications = []lock{
 			Note: "The issue is open. We cut the link to the agent, which is usually on the same host; issue 9788 reports " +
 				"90 s of overlap if the agent is cut off. " +
 				"1.7.3 is from 2020. No newer command was run, but the source of its `api.Lock` has the same gap in api v1.35.0.",
+		}, {
+			Title:    "The child runs on if consul lock alone is killed",
+			Findings: []string{"leader/orphaned/late-work"},
+			Cause:    "Nothing ties the child to `consul lock`. After `kill -9`, the session expires, and the child runs beside that of the next holder.",
+			Script:   "orphaned_command.py",
+			Status:   reported, Source: "https://github.com/hashicorp/consul/issues/2489", Report: "consul-lock-orphaned-command.md",
+			Note: "That issue is closed, and is about signals that can be caught. " + supervisorNote,
 		}},
 	},
 	{
