@@ -24,7 +24,7 @@ func TestChildrenOfAProgramDieWithUs(t *testing.T) {
 	const variable = "LIVE_TEST_IS_PARENT"
 	if os.Getenv(variable) != "" {
 		lines := make(chan string)
-		if _, err := StartProgram([]string{"sh", "-c", "sleep 600 & echo $!; wait"}, os.Environ(), func(line string) { lines <- line }); err != nil {
+		if _, err := StartProgram([]string{"sh", "-c", `sleep 0.1; env -i setsid sh -c 'echo $$; exec sleep 600' & wait`}, os.Environ(), func(line string) { lines <- line }); err != nil {
 			t.Fatal(err)
 		}
 		fmt.Println(<-lines)

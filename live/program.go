@@ -58,7 +58,7 @@ func StartProgram(command, env []string, onLine func(string)) (*Process, error) 
 		return nil, fmt.Errorf("the program cannot be started: %w", err)
 	}
 	p.mark.Set(p.PID())
-	unguard = child.GuardGroup(p.PID())
+	unguard = p.mark.Guard(p.PID())
 	return p, nil
 }
 

@@ -2,6 +2,7 @@ package child
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"strconv"
@@ -32,9 +33,11 @@ func OpenTerminal(cmd *exec.Cmd) (ours, theirs *os.File, err error) {
 	return ours, theirs, nil
 }
 
-// GuardGroup has a process group killed if this process dies before it calls release. Without a shell it does nothing.
-func GuardGroup(group int) (release func()) {
-	guard := exec.Command("/bin/sh", "-c", "read -r _; kill -9 -"+strconv.Itoa(group))
+// Guard has a process group and the marked processes killed if this process dies before it calls release. Without a
+// shell it does nothing.
+func (m Mark) Guard(group int) (release func()) {
+	const script = `read -r _; kill -9 -%d; cd /proc && kill -9 $(grep -lsaE '%s|^Max file locks +%d ' [0-9]*/environ [0-9]*/limits | cut -d/ -f1)`
+	guard := exec.Command("/bin/sh", "-c", fmt.Sprintf(script, group, m.Variable(), m))
 	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if _, err := guard.StdinPipe(); err != nil || guard.Start() != nil {
 		return func() {}

@@ -12,5 +12,5 @@ func OpenTerminal(_ *exec.Cmd) (ours, theirs *os.File, err error) {
 	return os.Pipe()
 }
 
-// GuardGroup does nothing on this system.
-func GuardGroup(int) (release func()) { return func() {} }
+// Guard does nothing on this system.
+func (Mark) Guard(int) (release func()) { return func() {} }
