@@ -353,6 +353,10 @@ func (p *player) disturb(successors ...*replica) {
 		p.awaitWork(successors...)
 	case p.until(p.expiry(), p.progressed(successors...)):
 		p.wait(p.lease / 3)
+		if victim := p.replicas[script.Victim]; p.fault.Trigger == Orphaned { // a child that is idle may work yet
+			works := p.progressed(victim)
+			p.until(p.patience(), func() bool { return works() || victim.process.Load() == nil })
+		}
 	}
 	heal()
 }
