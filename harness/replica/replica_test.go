@@ -206,11 +206,11 @@ func TestOrphans(t *testing.T) {
 	t.Parallel()
 	const loop, lock = "while :; do echo tick; sleep 0.1; done", "exec 9>{shared}/lock; flock 9; "
 	sideBySide(t, map[string]string{
-		lock + "(" + loop + ") 9>&- & wait":                                                "leader/orphaned/late-work",
-		lock + "(while kill -0 $$; do sleep 0.1; done; sleep 4; echo tick) 9>&- & " + loop: "leader/orphaned/late-work",
-		lock + "sleep 600 >/dev/null 2>&1 & " + loop:                                       "leader/orphaned/stuck",
-		lock + "(" + loop + ") & wait":                                                     "",
-		lock + "while :; do echo tick; sleep 0.1 9>&-; done":                               "",
+		lock + "(" + loop + ") 9>&- & wait":                                                   "leader/orphaned/late-work",
+		lock + "(while kill -0 $$; do sleep 0.1; done; sleep 4; " + loop + ") 9>&- & " + loop: "leader/orphaned/late-work",
+		lock + "sleep 600 >/dev/null 2>&1 & " + loop:                                          "leader/orphaned/stuck",
+		lock + "(" + loop + ") & wait":                                                        "",
+		lock + "while :; do echo tick; sleep 0.1 9>&-; done":                                  "",
 	}, func(t *testing.T, program, want string) {
 		if strings.Contains(program, "& "+loop) { // an idle child is watched for long
 			slow.Test(t)
