@@ -69,7 +69,6 @@ func Faults() []Fault {
 		{Name: "partition", Trigger: script.Interrupted, Steps: []string{Leader, Standby, Starting}, Inject: fault.Fault{Kind: fault.Partition},
 			Cause: "A partition", Begins: "is cut off from the server", Ends: "can reach the server again"},
 		{Name: Crash, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.Crash}, Cause: "A crash"},
-		{Name: "orphan", Trigger: Orphaned, Steps: leader, Lasts: true, Cause: "A crash of the main process", Begins: "is killed, but its children are not"},
 		{Name: "terminate", Trigger: script.Canceled, Steps: leader, Terminates: true, Cause: "SIGTERM"},
 		{Name: "pause", Trigger: paused, Steps: either, Inject: fault.Fault{Kind: fault.Pause},
 			Cause: "A pause", Begins: "is paused", Ends: "resumes"},
@@ -106,6 +105,8 @@ func Faults() []Fault {
 			Brief: true, Cause: "A restart of the server", Begins: "stops", Ends: "starts again"},
 		{Name: "server-outage", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Kind: fault.StoreRestart, Target: fault.Store},
 			Cause: "An outage of the server", Begins: "stops", Ends: "starts again"},
+		// This is last so that its advice, to accept the finding, is not given for other faults too.
+		{Name: "orphan", Trigger: Orphaned, Steps: leader, Lasts: true, Cause: "A crash of the main process", Begins: "is killed, but its children are not"},
 	}
 }
 
