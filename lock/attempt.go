@@ -237,9 +237,18 @@ func (a *attempt) heldError(v *view, waited bool) *HeldError {
 	return e
 }
 
-// contended reports whether the attempt is past its wait limit for a held lock, on a store that answers.
-func (a *attempt) contended() bool {
-	return a.o.waitLimit > 0 && a.c.rt.Now() >= a.deadline && a.failures == 0 && a.lastReply != nil && a.lastReply.held > 0
+// lastSeen returns the attempt's last reply. If it has spent its time behind another write of the client and has
+// none, it returns what the client has learned since the attempt began, or nil.
+func (a *attempt) lastSeen() *view {
+	if v := a.local.view(); a.lastReply == nil && v.since > a.began {
+		return v
+	}
+	return a.lastReply
+}
+
+// contended reports whether the attempt is past its wait limit for a lock that is held in v, on a store that answers.
+func (a *attempt) contended(v *view) bool {
+	return a.o.waitLimit > 0 && a.c.rt.Now() >= a.deadline && a.failures == 0 && v != nil && v.held > 0
 }
 
 // finalError returns the error of an attempt that ended with err. As long as the record
@@ -248,9 +257,9 @@ func (a *attempt) finalError(op string, err error) error {
 	if held, ok := err.(*HeldError); ok && a.caller.Err() == nil { //nolint:errorlint // a wrapped one is the cause of a context
 		return held
 	}
-	switch {
-	case a.contended() && !provesFailure(err):
-		err = fmt.Errorf("%w: %w: %w", err, ErrContended, &indefiniteError{a.heldError(a.lastReply, false)})
+	switch v := a.lastSeen(); {
+	case a.contended(v) && !provesFailure(err):
+		err = fmt.Errorf("%w: %w: %w", err, ErrContended, &indefiniteError{a.heldError(v, false)})
 	case len(a.sent) == 0 && !a.unanswered:
 	case errors.Is(err, ErrWaitLimit) && a.caller.Err() == nil:
 		err = fmt.Errorf("not known to have failed: %w", ErrWaitLimit)

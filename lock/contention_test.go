@@ -395,6 +395,22 @@ func TestWaitLimitOfDistantWaiterNamesHolder(t *testing.T) {
 	})
 }
 
+// The call spends its time behind another write of its client, and gets no reply of its own.
+func TestWaitLimitBehindOwnWriteNamesHolder(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["neither"], ttl/10)
+		c := newClient(t, s, lock.Config{TTL: ttl})
+		mustRelease(t, mustAcquire(t, c, "k"))
+		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
+		go func() { _, _ = c.TryAcquire(t.Context(), "k") }()
+		time.Sleep(ttl / 100)
+		_, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/20))
+		if !errors.Is(err, lock.ErrWaitLimit) || !strings.Contains(err.Error(), `held by "holder"`) {
+			t.Error(err)
+		}
+	})
+}
+
 func TestCanceledAcquireBlamesSilentStore(t *testing.T) {
 	for wait, want := range map[time.Duration]bool{ttl / 100: false, ttl / 3: true} {
 		run(t, wait.String(), func(t *testing.T) {
