@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 )
 
 // maxInOperands limits the operands of IN.
@@ -260,7 +261,9 @@ func (e *expression) resolve(row item) (v value, exists bool) {
 	v, exists = e.args[0].resolve(row)
 	n := len(v.list) + len(v.fields)
 	switch v.kind {
-	case kindString, kindBinary:
+	case kindString: // as DynamoDB Local counts
+		n = len(utf16.Encode([]rune(v.text)))
+	case kindBinary:
 		n = len(v.text)
 	case "", kindNumber, kindBool, kindNull:
 		return value{}, false

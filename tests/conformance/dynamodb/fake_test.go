@@ -152,6 +152,9 @@ func TestFakeMatchesDynamoDBLocal(t *testing.T) {
 			both(anyRequest(t))
 		}
 		both("Scan", object{"ConsistentRead": true})
+		// Generated requests rarely compare a size with the right number.
+		both("PutItem", object{"Item": object{"k": object{"S": "1"}, "a": object{"S": "é😀"}}})
+		both("Scan", object{"ConsistentRead": true, "FilterExpression": "size(a) = :n", "ExpressionAttributeValues": object{":n": object{"N": "3"}}})
 	})
 }
 
