@@ -87,7 +87,7 @@ const orphanPoll = 100 * time.Millisecond
 // other systems than Linux it returns an error that wraps errors.ErrUnsupported.
 func (p *Process) Orphan() error {
 	if runtime.GOOS != "linux" {
-		return fmt.Errorf("%w: orphans can be tracked only on Linux", errors.ErrUnsupported)
+		return fmt.Errorf("orphans can be tracked only on Linux: %w", errors.ErrUnsupported)
 	}
 	p.orphaned.Store(true)
 	_ = p.cmd.Process.Kill() // it may have exited
