@@ -23,8 +23,10 @@ func stateOf(id int) byte {
 func TestChildrenOfAProgramDieWithUs(t *testing.T) {
 	const variable = "LIVE_TEST_IS_PARENT"
 	if os.Getenv(variable) != "" {
+		// It detaches a child once it has its mark.
+		const script = `until grep -q '^Max file locks *[0-9]' /proc/$$/limits; do :; done; env -i setsid sh -c 'echo $$; exec sleep 600' & wait`
 		lines := make(chan string)
-		if _, err := StartProgram([]string{"sh", "-c", `sleep 0.1; env -i setsid sh -c 'echo $$; exec sleep 600' & wait`}, os.Environ(), func(line string) { lines <- line }); err != nil {
+		if _, err := StartProgram([]string{"sh", "-c", script}, os.Environ(), func(line string) { lines <- line }); err != nil {
 			t.Fatal(err)
 		}
 		fmt.Println(<-lines)
