@@ -74,7 +74,7 @@ var applications = []lock{
 			Cause:    "Nothing ties the command to etcdctl. After `kill -9`, the lease expires, and the command runs beside that of the next holder.",
 			Script:   "orphaned_command.py",
 			Status:   documented, Source: etcdLockNotes, Report: "etcdctl-orphaned-command.md",
-			Note: "Only by the same general warning. " + supervisorNote,
+			Note: "By the same general warning. Its README does not promise to stop the command. " + supervisorNote,
 		}},
 	},
 	{
@@ -98,8 +98,8 @@ var applications = []lock{
 			Findings: []string{"leader/orphaned/late-work"},
 			Cause:    "Nothing ties the child to `consul lock`. After `kill -9`, the session expires, and the child runs beside that of the next holder.",
 			Script:   "orphaned_command.py",
-			Status:   reported, Source: "https://github.com/hashicorp/consul/issues/2489", Report: "consul-lock-orphaned-command.md",
-			Note: "That issue is closed, and is about signals that can be caught. " + supervisorNote,
+			Status:   undocumented, Report: "consul-lock-orphaned-command.md",
+			Note: "Issue 2489, which is closed, asked the same only for signals that can be caught. " + supervisorNote,
 		}},
 	},
 	{

@@ -1,5 +1,6 @@
 """If consul lock alone is killed, its command runs on, beside the command of the next holder."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -29,7 +30,8 @@ def pair(lock):
 
 
 control, orphaned = pair(f"control-{os.getpid()}"), pair(f"orphaned-{os.getpid()}")
-control[0].kill_command()
+with contextlib.suppress(ProcessLookupError):  # it may have ended with its parent
+    control[0].kill_command()
 end = time.monotonic() + 90
 while not (control[1].ticks() and orphaned[1].ticks()) and time.monotonic() < end:
     time.sleep(0.1)
