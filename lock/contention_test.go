@@ -379,15 +379,29 @@ func TestDistantWaiterIsGrantedDespiteCrashLoop(t *testing.T) {
 	})
 }
 
+// tappedLink calls onWrite before it sends a write.
+type tappedLink struct {
+	*link
+	onWrite func()
+}
+
+func (l tappedLink) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	l.onWrite()
+	return l.link.CompareAndSwap(ctx, key, old, value)
+}
+
 func TestWaitLimitOfDistantWaiterNamesHolder(t *testing.T) {
 	run(t, "", func(t *testing.T) {
-		s := newLink(memory.New(), allCaps["neither"], ttl/10)
-		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
-		time.AfterFunc(ttl/2-ttl/50, func() { // its write comes between those of the waiter
-			startAcquire(t.Context(), newClient(t, s.Store, config("near")), "k")
-		})
+		mem, limit := memory.New(), time.Now().Add(ttl/2)
+		mustAcquire(t, newClient(t, mem, config("holder")), "k")
+		near := newClient(t, mem, config("near"))
+		s := tappedLink{newLink(mem, allCaps["neither"], ttl/10), func() {
+			if !time.Now().Before(limit) { // overtake the withdrawal, which there is no time to repeat
+				startAcquire(t.Context(), near, "k")
+			}
+		}}
 		time.Sleep(ttl / 10)
-		_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(t.Context(), "k", lock.WithWaitLimit(ttl*4/10))
+		_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(t.Context(), "k", lock.WithWaitLimit(time.Until(limit)))
 		if !errors.Is(err, lock.ErrWaitLimit) || !errors.Is(err, lock.ErrContended) || errors.Is(err, lock.ErrHeld) ||
 			errors.Is(err, lock.ErrUnreachable) || !strings.Contains(err.Error(), `held by "holder"`) {
 			t.Error(err)
@@ -404,7 +418,8 @@ func TestWaitLimitBehindOwnWriteNamesHolder(t *testing.T) {
 		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
 		go func() { _, _ = c.TryAcquire(t.Context(), "k") }()
 		time.Sleep(ttl / 100)
-		_, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/20))
+		// With its overtime of ttl/6, this ends just after the try's two round trips at their slowest.
+		_, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/15))
 		if !errors.Is(err, lock.ErrWaitLimit) || !strings.Contains(err.Error(), `held by "holder"`) {
 			t.Error(err)
 		}
