@@ -28,7 +28,8 @@ func TestWorkloadCoversAllOperations(t *testing.T) {
 	tasks, several := 0, 0
 	s := fixture.Default(t, reference.Name, "all")
 	s.Locks = 3
-	for seed := first; seed < first+uint64(fixture.Count(20, 10)); seed++ {
+	seeds := max(20, fixture.Count(20, 10)) // no single seed shows everything
+	for seed := first; seed < first+uint64(seeds); seed++ {
 		asking, holding := map[int]map[int]bool{}, map[int]int{}
 		for _, e := range simulated(t, fixture.Draw(t, s, seed)).History {
 			ops[e.Op]++
