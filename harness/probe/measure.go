@@ -218,14 +218,16 @@ func measureLease(m *history.Profile, r *harness.Result) {
 	m.Lease = max(m.Lease, scenario.Duration(lease))
 }
 
-// measureHold adds a run of script.Hold to m. The lease is renewed if it lasted half as long again as one
-// that is not, if a request extended it, or if the lock reports renewals.
+// measureHold adds a run of script.Hold to m. The lease is renewed if it lasted for the whole hold, if a
+// request extended it, or if the lock reports renewals. Lasting half as long again as a crashed holder's counts
+// too, unless the lease is declared fixed: a store that rounds times can make one twice as long as another.
 func (e *engine) measureHold(m *history.Profile, r *harness.Result) {
 	first, next, ok := succession(r.History)
 	hold, _ := findStep(r, script.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Renews })
 	lease := max(m.Takeover, e.Scenario.TTL).D()
-	if reports || !ok || e.subject.Lease == protocol.AutoRenewed || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
+	outlasted := e.subject.Lease != protocol.Fixed && time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2
+	if reports || !ok || e.subject.Lease == protocol.AutoRenewed || extended(r, first, next, lease) || outlasted || time.Duration(next.At) > hold.To {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {
 			m.RenewEvery, e.renewals = shorter(m.RenewEvery, every), stepRequests(r, script.StepHold)
