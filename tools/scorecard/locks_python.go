@@ -157,7 +157,7 @@ var pythonLocks = []lock{
 			Report: "git-remote-s3-late-release.md",
 		}, {
 			Title:    "Two clients can both take over a stale lock",
-			Findings: []string{"acquire/(late|interrupted)/two-holders"},
+			Findings: []string{"acquire/(late|interrupted)/two-holders", "takeover-burst/no-fault/two-holders"},
 			Cause: "`acquire_lock` reads the lock's age and then deletes it without a condition. If another client takes it over in between, " +
 				"that client's new lock is deleted, and both hold it.",
 			Script: "double_takeover.py",
