@@ -27,9 +27,10 @@ var javaLocks = []lock{
 		docs: "https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md",
 		bugs: []bug{redissonInterrupted, {
 			Title:    "One silent connection lets a lock that is taken over another expire",
-			Findings: []string{`A2\.try.*/after-fault/lease-lost`},
+			Findings: []string{`A2\.try.*/after-fault/lease-lost`, "retry/any/lease-lost"},
 			Cause: "One `RenewalTask` renews all exclusive locks of a client, and starts a round only when the last has ended. " +
-				"A renewal is retried on the same connection, so this happens with the default settings.",
+				"A renewal is retried on the same connection, so this happens with the default settings. " +
+				"A reset stalls the round for a few seconds, which harms only a lease as short as that of the probes.",
 			Script: "StalledWatchdog.java",
 			Status: undocumented, Report: "redisson-stalled-watchdog.md",
 			Note: "A search of a copy of GitHub's issues found none with this cause.",
