@@ -19,7 +19,8 @@ type Config struct {
 	RenewEvery time.Duration
 	// RequestTimeout is the longest wait for the store's answer to a request. Default TTL/2, since
 	// no lease can be kept on a slower store. The wait is at most 15 s until the store has proved
-	// slow. After each tenth of it, or two round trips, the request is sent again beside the first.
+	// slow. After a tenth of it, or two round trips, the request is sent again beside the first.
+	// That delay then doubles, but shrinks again for a renewal whose lease is about to end.
 	RequestTimeout time.Duration
 	// PollEvery is the longest time between two reads of a waiter that does not watch the
 	// record. It reads more often while the lock changes hands quickly. Default TTL/10, at

@@ -21,6 +21,7 @@ type options struct {
 	minHold         time.Duration
 	manualRenewal   bool
 	deleteOnRelease bool
+	grace           time.Duration
 	warnLeft        time.Duration
 	warn            func(*Lease)
 	healthCheck     func(context.Context) error
@@ -105,6 +106,17 @@ func WithWarning(left time.Duration, f func(*Lease)) Option {
 		return func(o *options) { o.err = errors.New("WithWarning needs a positive duration and a function") }
 	}
 	return func(o *options) { o.warnLeft, o.warn = left, f }
+}
+
+// WithGrace declares that the holder stops its work d before its lease ends. The client then
+// repeats an unanswered renewal in time for that, and not only in time for the end. The lease
+// itself is no shorter, and a Handle does not include d. The default is the time given to
+// WithWarning, or 0.
+func WithGrace(d time.Duration) Option {
+	if d < 0 {
+		return func(o *options) { o.err = fmt.Errorf("WithGrace: %s is negative", d) }
+	}
+	return func(o *options) { o.grace = d }
 }
 
 // WithData stores data with the grant, as Lease.SetData would afterwards. After a wait that

@@ -37,6 +37,7 @@ func TestOptionsValidation(t *testing.T) {
 		"TTL 1.5ms must be":               {lock.WithTTL(1500 * time.Microsecond)},
 		"TTL 10000h0m0s must be":          {lock.WithTTL(10_000 * time.Hour)},
 		"WithMinHold: -1s":                {lock.WithMinHold(-time.Second)},
+		"WithGrace: -1s":                  {lock.WithGrace(-time.Second)},
 		"WithWarning needs":               {lock.WithWarning(time.Second, nil)},
 		"combined with WithManualRenewal": {lock.WithMinHold(time.Second), lock.WithManualRenewal()},
 	} {

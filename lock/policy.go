@@ -36,7 +36,7 @@ const (
 	// maxOvertime bounds the time after a wait limit in which an Acquire leaves the queue.
 	maxOvertime = 5 * time.Second
 	// retriesPerLease is how often a failing renewal is tried in a TTL. The time between two
-	// tries adds to an outage; with its jitter it is that between two sends of a request.
+	// tries adds to an outage; with its jitter it is the shortest between two sends of a request.
 	retriesPerLease = 25
 )
 

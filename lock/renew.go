@@ -64,6 +64,18 @@ func (l *Lease) untilRenewal() time.Duration {
 	return l.sentAt + l.c.cfg.RenewEvery - now
 }
 
+// timeToRenew returns how long a renewal may still take: until the holder's grace period
+// begins, and after that until the lease ends.
+func (l *Lease) timeToRenew(now time.Duration) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	left, grace := l.end-now, cmp.Or(l.o.grace, l.o.warnLeft)
+	if left > grace {
+		return left - grace
+	}
+	return left
+}
+
 // heartbeat renews the lease until ctx is done.
 func (l *Lease) heartbeat(ctx context.Context) {
 	c := l.c
@@ -127,6 +139,7 @@ func (l *Lease) renewWithEdit(ctx context.Context, background bool) error {
 		return err
 	}
 	defer l.calls.unlock()
+	ctx = context.WithValue(ctx, renewingKey{}, l)
 	e := l.pendingEdit()
 	if e != nil && e.refused && background {
 		e = nil

@@ -12,7 +12,8 @@ import (
 const (
 	// firstTimeout bounds a request to a store that has been fast, however long the TTL.
 	firstTimeout = 15 * time.Second
-	// sendsPerTimeout is how often a request is sent at most before it times out.
+	// sendsPerTimeout is how often a request is sent at most before it times out. Only a renewal
+	// whose lease is about to end comes close to that.
 	sendsPerTimeout = 10
 	// maxCopies bounds a client's copies in flight, which a stalled store has to work off.
 	maxCopies = 32
@@ -46,6 +47,37 @@ func (c *Client) conflictTime() time.Duration {
 		return c.roundTrip()
 	}
 	return 2 * c.roundTrip() // the record has to be read
+}
+
+// copySchedule decides when an unanswered request is sent again. The delays double, because
+// a store that has only stalled must work off every copy before it can answer new requests.
+type copySchedule struct {
+	timeout  time.Duration // of the request
+	backoff  time.Duration // the next delay, if no lease is at stake
+	shortest time.Duration
+	renewing *Lease // that the request is to extend, or nil
+}
+
+// renewingKey is the context key of the *Lease that the context's requests are to extend.
+type renewingKey struct{}
+
+func (c *Client) newCopySchedule(ctx context.Context, timeout time.Duration) copySchedule {
+	shortest := max(timeout/sendsPerTimeout, 2*c.roundTrip())
+	// One slow answer shows that the store has a backlog, to which copies would only add.
+	first := max(shortest, 2*time.Duration(c.latency.last.Load()))
+	renewing, _ := ctx.Value(renewingKey{}).(*Lease)
+	return copySchedule{timeout: timeout, backoff: first, shortest: shortest, renewing: renewing}
+}
+
+// next returns the time from a send at now until the next. A renewal waits for at most half
+// of the time that it has left, so that backing off does not shorten the outage it survives.
+func (s *copySchedule) next(now time.Duration) time.Duration {
+	delay := s.backoff
+	s.backoff = min(2*s.backoff, s.timeout)
+	if s.renewing != nil {
+		delay = min(delay, s.renewing.timeToRenew(now)/2)
+	}
+	return max(delay, s.shortest)
 }
 
 // answer is the store's answer to a request: err is nil, ErrConflict or ErrNotFound.
@@ -83,9 +115,10 @@ func (c *Client) request(ctx context.Context, send func(context.Context) (Record
 		return err
 	}
 	var copies waitGroup
-	began, every := c.rt.Now(), max(timeout/sendsPerTimeout, 2*c.roundTrip())
-	cancelStart := copies.spawnWithin(c.rt, every, func() {
-		for d := began + every - c.rt.Now(); c.rt.Sleep(race, d) == nil && c.rt.Now() < began+timeout; d = every {
+	began, schedule := c.rt.Now(), c.newCopySchedule(ctx, timeout)
+	delay := schedule.next(began)
+	cancelStart := copies.spawnWithin(c.rt, delay, func() {
+		for d := began + delay - c.rt.Now(); c.rt.Sleep(race, d) == nil && c.rt.Now() < began+timeout; d = schedule.next(c.rt.Now()) {
 			copies.spawnWithin(c.rt, 0, func() {
 				defer c.copies.Add(-1)
 				if c.copies.Add(1) <= maxCopies {

@@ -23,7 +23,7 @@ func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o option
 	lease, first, err := a.tryEach(ctx)
 	held := first
 	if held != nil && o.wait > 0 {
-		lease, err = client.AcquireAny(ctx, o.lockNames(), o.mode(), lock.WithWaitLimit(o.wait))
+		lease, err = client.AcquireAny(ctx, o.lockNames(), append(o.leaseOptions(), lock.WithWaitLimit(o.wait))...)
 		if !errors.Is(err, lock.ErrWaitLimit) {
 			return lease, err
 		}
@@ -56,7 +56,7 @@ type acquirer struct {
 func (a acquirer) tryEach(ctx context.Context) (*lock.Lease, []*lock.HeldError, error) {
 	var all []*lock.HeldError
 	for _, name := range a.lockNames() {
-		lease, err := a.client.TryAcquire(ctx, name, a.mode())
+		lease, err := a.client.TryAcquire(ctx, name, a.leaseOptions()...)
 		held, ok := errors.AsType[*lock.HeldError](err)
 		if !ok {
 			return lease, nil, err
@@ -111,7 +111,7 @@ func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Leas
 				return nil, err
 			case err == nil && s.alive(info):
 			case err == nil && a.rt.Now() >= s.freeAt:
-				if lease, err := a.client.TryAcquire(ctx, s.Name, a.mode()); !errors.Is(err, lock.ErrHeld) {
+				if lease, err := a.client.TryAcquire(ctx, s.Name, a.leaseOptions()...); !errors.Is(err, lock.ErrHeld) {
 					return lease, err
 				}
 			default:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -390,4 +391,49 @@ func TestConflictMessages(t *testing.T) {
 			}
 		}
 	})
+}
+
+// silentStore loses every request until a given time.
+type silentStore struct {
+	lock.Store
+	until atomic.Pointer[time.Time]
+}
+
+// deliver returns nil if a request that is sent now arrives, and otherwise waits for ctx.
+func (s *silentStore) deliver(ctx context.Context) error {
+	if until := s.until.Load(); until == nil || !time.Now().Before(*until) {
+		return nil
+	}
+	<-ctx.Done()
+	return lock.CauseOf(ctx)
+}
+
+func (s *silentStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	if err := s.deliver(ctx); err != nil {
+		return lock.Record{}, err
+	}
+	return s.Store.Get(ctx, key)
+}
+
+func (s *silentStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if err := s.deliver(ctx); err != nil {
+		return "", err
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestLeaseIsRenewedBeforeSIGTERMWithAnyGrace(t *testing.T) {
+	for grace := time.Second; grace <= defaultTTL/maxGraceDivisor; grace += time.Second {
+		inFleet(t, func(f *fleet) {
+			store, plan := &silentStore{Store: f.store}, schedule{ttl: defaultTTL, grace: grace}
+			f.store = store
+			lease := f.hold("--grace " + grace.String()).lease
+			untilSIGTERM := plan.terminateAt(lease.ValidUntil()) - f.rt.Now()
+			store.until.Store(new(time.Now().Add(untilSIGTERM - defaultTTL/14)))
+			time.Sleep(untilSIGTERM)
+			if plan.terminateAt(lease.ValidUntil()) <= f.rt.Now() {
+				f.Errorf("--grace %s: not renewed in time", grace)
+			}
+		})
+	}
 }

@@ -91,11 +91,14 @@ func (o *options) lockNames() []string {
 	return names
 }
 
-func (o *options) mode() lock.Option {
+// leaseOptions returns the options of every acquire.
+func (o *options) leaseOptions() []lock.Option {
+	mode := lock.Exclusive
 	if o.shared {
-		return lock.WithMode(lock.Shared)
+		mode = lock.Shared
 	}
-	return lock.WithMode(lock.Exclusive)
+	plan := schedule{ttl: o.ttl, grace: o.grace}
+	return []lock.Option{lock.WithMode(mode), lock.WithGrace(plan.margin() + plan.grace)}
 }
 
 func (o *options) config(hooks lock.Hooks) lock.Config {

@@ -97,7 +97,7 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 // less than Grace remains after that, acquire releases the lease and campaigns again.
 func (e *Election) acquire(ctx context.Context) (*lock.Lease, error) {
 	for {
-		lease, err := e.client.Acquire(ctx, e.name, lock.WithHealthCheck(e.cfg.HealthCheck))
+		lease, err := e.client.Acquire(ctx, e.name, lock.WithGrace(e.cfg.Grace), lock.WithHealthCheck(e.cfg.HealthCheck))
 		if err != nil {
 			return nil, err
 		}

@@ -244,3 +244,22 @@ func TestHungLeaderIsReplaced(t *testing.T) {
 		}
 	})
 }
+
+// The bound is that of Config.Grace, wherever it falls between the copies of a renewal.
+func TestTermSurvivesOutageWithAnyGrace(t *testing.T) {
+	for grace := ttl / 20; grace < ttl*2/3; grace += ttl / 20 {
+		synctest.Test(t, func(t *testing.T) {
+			own := &partitionStore{Store: memory.New()}
+			e, _ := election.New(own, "scheduler", election.Config{Lock: lock.Config{TTL: ttl, Runtime: fakeRuntime{}}, Grace: grace})
+			defer e.Close(t.Context())
+			term, _ := e.Campaign(t.Context())
+			own.cut.Store(true)
+			time.Sleep(ttl*9/10 - grace)
+			own.cut.Store(false)
+			time.Sleep(ttl)
+			if err := context.Cause(term.Context()); err != nil {
+				t.Errorf("grace %s: %v", grace, err)
+			}
+		})
+	}
+}
