@@ -97,19 +97,12 @@ func (d *Driver) addWorld(r *Result, since time.Duration) {
 	}
 	p.Lateness, p.NoticeSlack = lateness, liveNoticeSlack
 	r.History = append(r.History, serverStalls(r, d.run.external())...)
-	redacted := map[string]string{"": ""} // polls, renewals and replies repeat, and redacting is slow
-	redact := func(text *string) {
-		if _, known := redacted[*text]; !known {
-			redacted[*text] = d.live.secrets.String(*text)
+	redacted := map[string]string{"": ""} // polls and renewals repeat, and redacting is slow
+	for i, e := range r.History {
+		if _, known := redacted[e.Detail]; !known {
+			redacted[e.Detail] = d.live.secrets.String(e.Detail)
 		}
-		*text = redacted[*text]
-	}
-	for i := range r.History {
-		redact(&r.History[i].Detail)
-	}
-	for i := range r.Requests {
-		redact(&r.Requests[i].Text)
-		redact(&r.Requests[i].Reply)
+		r.History[i].Detail = redacted[e.Detail]
 	}
 	for _, s := range slices.Backward(d.live.slots) { // the victim is last
 		s.program.mu.Lock()

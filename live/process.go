@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
@@ -151,7 +152,7 @@ func (p *Process) keepStray(text []byte) {
 		return
 	}
 	if len(text) > maxStray {
-		text = slices.Concat(text[:maxStray], []byte("..."))
+		text = []byte(redact.FromProcess().Slice(string(text), 0, maxStray) + "...")
 	}
 	fmt.Fprintf(&p.output, "(stdout) %s\n", text)
 	p.mu.Lock()

@@ -62,16 +62,25 @@ func StartProgram(command, env []string, onLine func(string)) (*Process, error) 
 	return p, nil
 }
 
-// readLines passes on the lines of output until its end, and closes it. A line that is too long is split.
+// maxOutputLine is the length from which a line of output is split.
+const maxOutputLine = 1 << 20
+
+// readLines passes on the lines of output until its end, and closes it.
 func (p *Process) readLines(output *os.File, onLine func(string)) {
 	defer output.Close()
 	r := bufio.NewReaderSize(output, chunkSize)
+	var text []byte
 	for {
-		b, _, err := r.ReadLine()
-		if err != nil {
+		b, more, err := r.ReadLine()
+		text = append(text, b...)
+		if more && len(text) < maxOutputLine {
+			continue
+		}
+		if err != nil && len(text) == 0 {
 			return
 		}
-		line := strings.Trim(escape.ReplaceAllString(string(b), ""), "\r")
+		line := strings.Trim(escape.ReplaceAllString(string(text), ""), "\r")
+		text = text[:0]
 		fmt.Fprintln(&p.output, line)
 		onLine(line)
 	}

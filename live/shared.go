@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
@@ -75,7 +76,7 @@ func (s *Shared) deliverNext() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m.channel < 1 || m.channel > s.last {
-		return s.process.withOutput(fmt.Errorf("sent a message without the channel of a client: %.200q", m.line))
+		return s.process.withOutput(fmt.Errorf("sent a message without the channel of a client: %.200q", redact.String(string(m.line))))
 	}
 	if c := s.channels[m.channel]; c != nil {
 		c.received = append(c.received, m.line)

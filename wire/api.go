@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // An api describes the requests and responses of a service that uses HTTP. Of headers and bodies it
@@ -92,6 +94,10 @@ func (p plainHTTP) request(r *http.Request, body []byte) Request {
 	return q
 }
 
+// maxVerb is the length of the longest word in a path that says what a request does, such as "destroy". It
+// stays in the operation even if a password is the same word.
+const maxVerb = 7
+
 // pathPattern returns the path without the keys and ids in it, which differ between runs.
 func pathPattern(r *http.Request) string {
 	if strings.HasPrefix(r.URL.Path, "/v1/kv/") {
@@ -102,7 +108,9 @@ func pathPattern(r *http.Request) string {
 	}
 	segments := strings.Split(r.URL.Path, "/")
 	for i, s := range segments {
-		if strings.ContainsAny(s, "0123456789") && !apiVersion().MatchString(s) {
+		isID := strings.ContainsAny(s, "0123456789") && !apiVersion().MatchString(s)
+		// An operation names probes and findings, so it is not masked later.
+		if isID || len(s) > maxVerb && redact.String(s) != s {
 			segments[i] = "*"
 		}
 	}

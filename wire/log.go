@@ -13,7 +13,8 @@ import (
 )
 
 // Request is one request of a client, with its reply. Times are true times; 0 means that it did not
-// happen. No field contains credentials.
+// happen. Logins are left out, but Text and Reply may have whole secrets of the process, since probes match and
+// compare them. They must be passed to redact.String before they are shown.
 type Request struct {
 	Client int `json:"client"`
 	// Server is the index of the server, if there are several.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // statement is SQL with the text of its parameters.
@@ -61,5 +63,5 @@ func cutMiddle(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}
-	return cut(s, limit/2) + strings.ToValidUTF8(s[len(s)-limit/2:], "")
+	return cut(s, limit/2) + strings.ToValidUTF8(redact.FromProcess().Slice(s, len(s)-limit/2, len(s)), "")
 }

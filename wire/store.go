@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // StoreCall returns the request for a client's call of a store method, such as "Get". old is the
@@ -31,7 +33,7 @@ func StoreReply(revision string, value []byte) string {
 }
 
 // recordID matches a random id in a record. Its first eight digits are enough to print.
-var recordID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
+var recordID = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
 
 // maxRecordText is the number of characters of a record that are logged. That is enough for a holder
 // and a few waiters.
@@ -42,12 +44,13 @@ func recordText(value []byte) string {
 	if len(value) == 0 {
 		return ""
 	}
-	text := recordID.ReplaceAllString(string(value), "$1...")
+	secrets := redact.FromProcess()
+	text := secrets.Abbreviate(string(value), recordID, func(id string) string { return id[:8] + "..." })
 	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
 		text = fmt.Sprintf("%+q", text)
 	}
 	if len(text) > maxRecordText {
-		text = text[:maxRecordText] + "..."
+		text = secrets.Slice(text, 0, maxRecordText) + "..."
 	}
 	return ": " + text
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // Lengths in bytes, chosen so that a request fits in two lines of a terminal.
@@ -42,7 +44,7 @@ func tidy(s string, limit int) string {
 	if mentionsCredential(s) {
 		s = password().ReplaceAllString(s, "$1***")
 	}
-	return cut(longID().ReplaceAllStringFunc(s, func(id string) string {
+	return cut(redact.FromProcess().Abbreviate(s, longID(), func(id string) string {
 		if !strings.ContainsAny(id, "0123456789") {
 			return id
 		}
@@ -55,12 +57,12 @@ func mentionsCredential(s string) bool {
 	return strings.Contains(s, "passw") || strings.Contains(s, "secret")
 }
 
-// cut returns at most limit bytes of s, and marks an omission.
+// cut returns at most limit bytes of s, and marks an omission. It leaves no part of a secret that could not be masked later.
 func cut(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}
-	return strings.ToValidUTF8(s[:limit-len("...")], "") + "..."
+	return strings.ToValidUTF8(redact.FromProcess().Slice(s, 0, limit-len("...")), "") + "..."
 }
 
 // line returns s as one printable line of bounded length.

@@ -3,9 +3,11 @@ package child
 import (
 	"strings"
 	"sync"
+
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
-// TailSize is how many bytes a Tail keeps.
+// TailSize is how many bytes a Tail shows.
 const TailSize = 8 << 10
 
 // Tail keeps the end of what a process writes, for error messages. The zero value is ready to
@@ -20,15 +22,17 @@ func (t *Tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.kept = append(t.kept, p...)
-	if over := len(t.kept) - TailSize; over > 0 {
+	if over := len(t.kept) - TailSize - redact.Reach; over > 0 { // a secret may begin before what is shown
 		t.kept = append(t.kept[:0], t.kept[over:]...)
 	}
 	return len(p), nil
 }
 
-// String returns what was kept, without space around it.
+// String returns the end of the output, without secrets and without space around it.
 func (t *Tail) String() string {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	return strings.TrimSpace(string(t.kept))
+	kept := string(t.kept)
+	t.mu.Unlock()
+	secrets := redact.FromProcess()
+	return strings.TrimSpace(secrets.String(secrets.Slice(kept, max(0, len(kept)-TailSize), len(kept))))
 }

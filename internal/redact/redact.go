@@ -5,14 +5,20 @@
 // That alone is not enough: a client library that fails to parse a URL quotes pieces
 // of it as a host, a port or a path. So it also masks the secrets that the process was
 // given, in whole and in pieces, wherever they appear.
+//
+// Code that shortens text must do so with [Redactor.Slice] or [Redactor.Abbreviate], or mask
+// the text first, because the remains of a secret cannot be recognized later.
 package redact
 
 import (
+	"encoding/json"
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Mask replaces a secret, as in url.URL.Redacted.
@@ -34,6 +40,8 @@ var (
 	// A key that was given in place of the name of its file.
 	armored  = regexp.MustCompile(`(?s)-----BEGIN [A-Z ]+-----(.+)-----END`)
 	nkeySeed = regexp.MustCompile(`\b(S[OAU][A-Z2-7]{56})\b`)
+	// What Abbreviate leaves of a secret.
+	aliased = regexp.MustCompile(`(` + Mask + `~[0-9a-f]{4})`)
 )
 
 var (
@@ -53,13 +61,28 @@ var (
 )
 
 // Redactor masks secrets in text. The zero value masks only what has the form of a
-// credential.
-type Redactor struct{ secrets map[string]bool }
+// credential. It is safe for concurrent use.
+type Redactor struct {
+	mu    sync.RWMutex
+	whole map[string]bool // the secrets that are recognized only as a whole
+	parts map[string]bool // every run of partSize bytes in the other secrets
+}
+
+// partSize is the length from which a part of a secret is masked by itself. That finds a secret which a
+// program has wrapped, cut or escaped in its own way. Shorter parts, such as "postgres", occur by chance.
+const partSize = 12
 
 // New returns a Redactor for the secrets in environment variables, given as
 // NAME=VALUE, and in the value of --server among command-line arguments.
 func New(environ, args []string) *Redactor {
 	r := new(Redactor)
+	r.AddVariables(environ)
+	r.addArguments(args)
+	return r
+}
+
+// AddVariables adds the secrets in environment variables, given as NAME=VALUE.
+func (r *Redactor) AddVariables(environ []string) {
 	env := map[string]string{}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
@@ -77,12 +100,14 @@ func New(environ, args []string) *Redactor {
 	}
 	_, password, _ := strings.Cut(env["ETCDCTL_USER"], ":")
 	r.Add(password)
+}
+
+func (r *Redactor) addArguments(args []string) {
 	for i, arg := range args {
 		if address, ok := strings.CutPrefix(arg, "--server="); ok || i > 0 && args[i-1] == "--server" {
 			r.addAddress(address)
 		}
 	}
-	return r
 }
 
 // AddCommand adds the secrets in another program's command line, with a shell's quotes: passwords in URLs, bearer
@@ -100,8 +125,25 @@ func (r *Redactor) AddCommand(line string) {
 	}
 }
 
-// FromProcess returns a Redactor for the environment and arguments of this process.
-func FromProcess() *Redactor { return New(os.Environ(), os.Args) }
+// process has the secrets of this process, and the environment that was last added to them.
+var process struct {
+	sync.Mutex
+	secrets Redactor
+	environ []string
+}
+
+// FromProcess returns the one Redactor of this process. It has the secrets in the environment and the
+// arguments, and those that any caller has added. It never forgets one.
+func FromProcess() *Redactor {
+	process.Lock()
+	defer process.Unlock()
+	if environ := os.Environ(); process.environ == nil || !slices.Equal(environ, process.environ) {
+		process.environ = environ
+		process.secrets.AddVariables(environ)
+		process.secrets.addArguments(os.Args)
+	}
+	return &process.secrets
+}
 
 // String is short for FromProcess().String(text).
 func String(text string) string { return FromProcess().String(text) }
@@ -109,18 +151,50 @@ func String(text string) string { return FromProcess().String(text) }
 // HasCredential reports whether text contains something in the form of a credential.
 func HasCredential(text string) bool { return new(Redactor).String(text) != text }
 
-// Add adds a secret, along with its quoted and percent-encoded forms. It ignores "".
+// Add adds a secret, along with its lines and its escaped forms. It ignores "".
 func (r *Redactor) Add(secret string) {
 	if secret == "" {
 		return
 	}
-	if r.secrets == nil {
-		r.secrets = map[string]bool{}
+	// A variable may name the file that has the secret. Other paths begin like that one.
+	_, err := os.Stat(secret)
+	isFile := err == nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.whole == nil {
+		r.whole, r.parts = map[string]bool{}, map[string]bool{}
 	}
-	quoted := strconv.Quote(secret)
-	for _, form := range []string{secret, quoted[1 : len(quoted)-1], url.QueryEscape(secret), url.User(secret).String()} {
-		r.secrets[form] = true
+	for _, form := range forms(secret) {
+		if len(form) < partSize || isFile {
+			r.whole[form] = true
+			continue
+		}
+		for i := range len(form) - partSize + 1 {
+			r.parts[form[i:i+partSize]] = true
+		}
 	}
+}
+
+// forms returns the ways in which a secret, or one of its lines, is commonly written.
+func forms(secret string) []string {
+	const minLine = 4 // a shorter line is punctuation, such as the brace of a JSON object
+	unquoted := func(s string) string { return s[1 : len(s)-1] }
+	inJSON, _ := json.Marshal(secret) // a string cannot fail
+	all := []string{
+		secret, unquoted(string(inJSON)), unquoted(strconv.QuoteToASCII(secret)), url.QueryEscape(secret), url.User(secret).String(),
+		strings.ReplaceAll(secret, "'", "''"), strings.ReplaceAll(secret, "/", `\/`), strings.Join(strings.Fields(secret), " "),
+	}
+	for line := range strings.Lines(secret) {
+		line = strings.TrimSpace(line)
+		if len(line) >= minLine {
+			all = append(all, line)
+		}
+	}
+	for _, form := range all { // an error or a request log may quote any of them
+		all = append(all, unquoted(strconv.Quote(form)))
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(form string) bool { return form == "" })
 }
 
 // addAddress adds the secrets in a URL, a list of URLs or a connection string. It
@@ -173,33 +247,75 @@ const minEmbedded = 8
 
 // String returns text with each secret replaced by Mask.
 func (r *Redactor) String(text string) string {
-	// Secrets may overlap, so all are found before any is replaced.
+	return replace(text, r.find(text), func(_, _ int) string { return Mask })
+}
+
+// find reports for each byte of text whether it belongs to a secret. Secrets may overlap, so all must be
+// found before any is replaced.
+func (r *Redactor) find(text string) []bool {
 	hidden := make([]bool, len(text))
 	hide := func(from, to int) {
 		for i := from; i < to; i++ {
 			hidden[i] = true
 		}
 	}
-	for _, pattern := range []*regexp.Regexp{urlPassword, urlToken, parameter, badEscape, armored, nkeySeed} {
+	for _, pattern := range patternsFor(text) {
 		for _, match := range pattern.FindAllStringSubmatchIndex(text, -1) {
 			hide(match[2], match[3])
 		}
 	}
-	for secret := range r.secrets {
-		for from := range len(text) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for from := range len(text) - partSize + 1 {
+		if r.parts[text[from:from+partSize]] {
+			hide(from, from+partSize)
+		}
+	}
+	for secret := range r.whole {
+		for from := index(text, secret, 0); from >= 0; from = index(text, secret, from+1) {
 			to := from + len(secret)
-			if strings.HasPrefix(text[from:], secret) && (len(secret) >= minEmbedded || !insideWord(text, from) && !insideWord(text, to)) {
+			isWord := !insideWord(text, from) && !insideWord(text, to)
+			if isWord || len(secret) >= minEmbedded {
 				hide(from, to)
 			}
 		}
 	}
+	return hidden
+}
+
+// patternsFor returns the patterns of credentials, without the slow ones that cannot match text. A proxy
+// waits for them at each long request.
+func patternsFor(text string) []*regexp.Regexp {
+	patterns := []*regexp.Regexp{urlPassword, badEscape, armored, nkeySeed, aliased}
+	if strings.Contains(text, "@") {
+		patterns = append(patterns, urlToken)
+	}
+	lower := strings.ToLower(text)
+	if strings.Contains(lower, "passw") || strings.Contains(lower, "secret") || strings.Contains(lower, "_token") {
+		patterns = append(patterns, parameter)
+	}
+	return patterns
+}
+
+// index returns the offset of the first instance of s in text at or after from, or -1.
+func index(text, s string, from int) int {
+	if i := strings.Index(text[from:], s); i >= 0 {
+		return from + i
+	}
+	return -1
+}
+
+// replace returns text with each run of hidden bytes replaced by the result of mask.
+func replace(text string, hidden []bool, mask func(from, to int) string) string {
 	var b strings.Builder
-	for i := range len(text) {
-		switch {
-		case !hidden[i]:
-			b.WriteByte(text[i])
-		case i == 0 || !hidden[i-1]:
-			b.WriteString(Mask)
+	for from, to := 0, 0; from < len(text); from = to {
+		for to < len(text) && hidden[to] == hidden[from] {
+			to++
+		}
+		if hidden[from] {
+			b.WriteString(mask(from, to))
+		} else {
+			b.WriteString(text[from:to])
 		}
 	}
 	return b.String()

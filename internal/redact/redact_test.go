@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -30,6 +31,9 @@ func TestString(t *testing.T) {
 		{"LOCKPROOF_POSTGRES_URL=postgres://h/db?password=abc&x=y", "wrong: abc", "wrong: xxxxx"},
 		{`PGPASSWORD=a"b`, `"a\"b" a%22b`, `"xxxxx" xxxxx`},
 		{"KUBECONFIG=user:\n  token: abc", "no file user:\n  token: abc", "no file xxxxx"},
+		{"A_SECRET={\n  first\n  second\n}", "log: second }", "log: xxxxx }"},
+		{"A_TOKEN=0123456789abcdefghijklmnop", "0123456789abc\ndefghijklmnop 3456789abcdefg...", "xxxxx\nxxxxx xxxxx..."},
+		{"A_PASSWORD=a'<é/b", `a''<é/b a'\u003cé/b a'<\u00e9/b a'<é\/b a'<\\u00e9/b`, "xxxxx xxxxx xxxxx xxxxx xxxxx"},
 		{"NATS_USER=abc", "token abc", "token xxxxx"},
 		{"ETCDCTL_USER=root:abc", "root abc", "root xxxxx"},
 		{"AWS_SESSION_TOKEN=12345678", "a12345678b", "axxxxxb"},
@@ -55,6 +59,14 @@ func TestStringKeepsHostsAndPorts(t *testing.T) {
 		if got := New(nil, []string{"--server", address}).String(address); got != address {
 			t.Errorf("got %s, want %s", got, address)
 		}
+	}
+}
+
+func TestStringKeepsPathsBesideASecretFile(t *testing.T) {
+	dir := t.TempDir()
+	other := filepath.Dir(dir)
+	if got := New([]string{"A_SECRET=" + dir}, nil).String(other); got != other {
+		t.Errorf("got %s", got)
 	}
 }
 

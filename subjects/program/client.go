@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
@@ -220,10 +221,11 @@ func (c *Client) readLoop() {
 const maxQuoted = 200
 
 func quoteLine(line []byte) string {
-	if len(line) > maxQuoted {
-		return fmt.Sprintf("%q...", line[:maxQuoted])
+	text := redact.String(string(line))
+	if len(text) > maxQuoted {
+		return fmt.Sprintf("%q...", text[:maxQuoted])
 	}
-	return fmt.Sprintf("%q", line)
+	return fmt.Sprintf("%q", text)
 }
 
 // handle processes one message from the program.

@@ -13,6 +13,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // requestTimeout bounds one request to a server, which may not be up yet.
@@ -61,7 +63,7 @@ func (r httpRequest) send(ctx context.Context) ([]byte, error) {
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err == nil && response.StatusCode/100 != 2 {
-		err = fmt.Errorf("%s %s: %s: %.200s", method, r.url, response.Status, body)
+		err = fmt.Errorf("%s %s: %s: %.200s", method, r.url, response.Status, redact.String(string(body)))
 	}
 	return body, err
 }

@@ -31,7 +31,7 @@ var layers = []layer{
 	{dir: "history", only: []string{"internal"}},
 	{dir: "internal/historytest", only: []string{"history"}},
 	{dir: "linearizability", only: []string{"internal", "history"}, external: true},
-	{dir: "subjects", only: []string{"lock", "history"}, external: true},
+	{dir: "subjects", only: []string{"internal/redact", "lock", "history"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault", "wire"}},
 	{dir: "sim/wasi/network", only: []string{}}, // linked into the programs under test
 	{dir: "sim/wasi", only: []string{"fault", "sim"}, external: true},

@@ -92,7 +92,7 @@ func TestResultTextIsEscaped(t *testing.T) {
 func TestNATSPassword(t *testing.T) {
 	slow.Test(t)
 	guarded, err := server.NewServer(&server.Options{
-		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(), Username: "ann", Password: "secret",
+		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(), Username: "ann", Password: "S3CRET",
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -102,11 +102,11 @@ func TestNATSPassword(t *testing.T) {
 	defer guarded.Shutdown()
 	t.Setenv("NATS_URL", "nats://"+guarded.Addr().String())
 	t.Setenv("NATS_USER", "ann")
-	t.Setenv("NATS_PASSWORD", "wrong")
-	if code, _, stderr := lockbench("acquire", "--json", "-"); code != exitCannotRun || !strings.Contains(stderr, "Authorization") || strings.Contains(stderr, "wrong") {
+	t.Setenv("NATS_PASSWORD", "WR0NG")
+	if code, _, stderr := lockbench("acquire", "--json", "-"); code != exitCannotRun || !strings.Contains(stderr, "Authorization") || strings.Contains(stderr, "WR0NG") {
 		t.Errorf("with a wrong password: exit code %d: %s", code, stderr)
 	}
-	t.Setenv("NATS_PASSWORD", "secret")
+	t.Setenv("NATS_PASSWORD", "S3CRET")
 	args := quick()
 	args[2] = "nats"
 	if code, stdout, stderr := lockbench(args...); code != exitOK {

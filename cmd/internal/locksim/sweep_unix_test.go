@@ -197,7 +197,7 @@ func manifestArgs(t *testing.T, name string) []string {
 // The example manifests form a sweep, using the credentials that their Secret provides.
 func TestSweepKubernetesManifests(t *testing.T) {
 	slow.Test(t)
-	authServer, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(), Username: "ann", Password: "secret"})
+	authServer, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(), Username: "ann", Password: "S3CRET"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestSweepKubernetesManifests(t *testing.T) {
 	defer authServer.WaitForShutdown()
 	defer authServer.Shutdown()
 	t.Setenv("NATS_USER", "ann")
-	t.Setenv("NATS_PASSWORD", "secret")
+	t.Setenv("NATS_PASSWORD", "S3CRET")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s := &sweepCluster{url: "nats://" + authServer.Addr().String(), ctx: ctx, timeout: time.Minute}

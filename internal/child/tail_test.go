@@ -1,0 +1,22 @@
+package child
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestTailMasksSecretsAtItsStart(t *testing.T) {
+	const token, key = "QQQQQQQQ.QQQQQQQQ", "-----BEGIN PRIVATE KEY-----\nQQ\nQQ\n-----END PRIVATE KEY-----"
+	t.Setenv("TAIL_TOKEN", token)
+	for _, secret := range []string{token, key} {
+		for shown := range len(secret) + 1 {
+			var tail Tail
+			fmt.Fprint(&tail, strings.Repeat("-", 3*TailSize), secret[:3])
+			fmt.Fprint(&tail, secret[3:], strings.Repeat(".", TailSize-shown))
+			if got := tail.String(); strings.Contains(got, "Q") {
+				t.Fatalf("got %.80q", got)
+			}
+		}
+	}
+}
