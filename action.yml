@@ -18,7 +18,7 @@ inputs:
     description: A file that lists accepted findings, as written by locksim probe --update-baseline.
     default: ""
   args:
-    description: More flags for locksim probe, separated by white space. Quotes are not interpreted.
+    description: More flags for locksim probe, separated by white space, such as "--env NAME" to pass a variable to the application. Quotes are not interpreted.
     default: ""
   build:
     description: A shell command to run first, with locksim and lockbench in PATH, such as "locksim init --native --out bin --build mylock".

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 )
 
 // Application is an unmodified program of which only one replica may work at a time. Its commands may contain the
@@ -18,15 +19,26 @@ type Application struct {
 	// beside them, again whenever it exits.
 	Setup string `json:"setup,omitempty"`
 	Load  string `json:"load,omitempty"`
+	// Env has variables for all three commands, which get few others. NAME=VALUE may contain placeholders, and NAME
+	// stands for the variable of this process. They override those that the harness sets.
+	Env []string `json:"env,omitempty"`
 }
 
-// Validate returns an error if a has no command, or an invalid pattern.
+var variableName = regexp.MustCompile(`^[A-Za-z_][\w.-]*(=|$)`)
+
+// Validate returns an error if a has no command, an invalid pattern or an invalid variable.
 func (a *Application) Validate() error {
 	if len(a.Command) == 0 {
 		return errors.New("the application has no command")
 	}
 	if _, err := regexp.Compile(a.Work); err != nil {
 		return fmt.Errorf("the pattern of work: %w", err)
+	}
+	for _, variable := range a.Env {
+		if !variableName.MatchString(variable) {
+			name, _, _ := strings.Cut(variable, "=") // the value may be secret
+			return fmt.Errorf("%q is not the name of a variable; --env takes NAME or NAME=VALUE", name)
+		}
 	}
 	return nil
 }

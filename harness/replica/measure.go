@@ -27,7 +27,7 @@ func (p *player) watchFirstRun(victim, contender *replica) {
 	for range firstUnits { // a load may have run out, or the pattern match only at the start
 		working := p.progressed(victim, contender)
 		if !p.until(startLimit, func() bool { return working() || victim.exits > 0 }) {
-			p.fail(p.failure(victim, "the program has stopped working without any fault; give it something to do with --load, or check --work"))
+			p.fail(p.failure(victim, "the program has stopped working without any fault; give it something to do with --load, or check --work"+reduced))
 		}
 	}
 	if p.locked(func() bool { return victim.exits > 0 }) {
@@ -62,12 +62,13 @@ func (w *world) measure(victim, contender *replica) error {
 	polls := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool {
 		return q.Client != contender.index || work.Job && (q.Lease == 0 || int64(q.Sent) > last)
 	})
-	work.LockRequests = w.lockPattern(r.Requests, polls)
+	exact, masked := w.lockPattern(r.Requests, polls)
+	work.LockRequests = masked
 	m := history.Profile{Renewed: true, Work: work}
-	w.ofLock = regexp.MustCompile(work.LockRequests)
+	w.ofLock = regexp.MustCompile(exact)
 	for _, q := range r.Requests {
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
-		if q.Client == victim.index && q.Lease > 0 && w.ofLock.MatchString(q.Text) && (polled || work.LockRequests != "") {
+		if q.Client == victim.index && q.Lease > 0 && w.namesLock(q) && (polled || work.LockRequests != "") {
 			m.Lease, m.Deadline = history.Duration(q.Lease), true
 		}
 	}
@@ -94,12 +95,14 @@ func first(h history.Events, op history.Op, client int) history.Event {
 	return history.Event{}
 }
 
-// lockPattern returns a regular expression for the lock's requests, or "". On Kubernetes they are those for Leases.
+// lockPattern returns a regular expression for the lock's requests, or "", and the same without secrets. On Kubernetes
+// they are the requests for Leases.
 // Elsewhere they have the lock's name: the word that a standby sends most often, of those that the leader sends too.
 // One request is enough if it asks for a lease, and if that is refused, it outweighs all heartbeats.
-func (w *world) lockPattern(requests, polls []wire.Request) string {
+func (w *world) lockPattern(requests, polls []wire.Request) (exact, masked string) {
 	if slices.ContainsFunc(requests, func(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }) {
-		return `^(get|create|update|patch|delete) leases `
+		const leases = `^(get|create|update|patch|delete) leases `
+		return leases, leases
 	}
 	led, counts, name := map[string]bool{}, map[string]int{}, ""
 	for _, q := range requests {
@@ -120,9 +123,12 @@ func (w *world) lockPattern(requests, polls []wire.Request) string {
 		}
 	}
 	if name == "" {
-		return ""
+		return "", ""
 	}
-	return strings.NewReplacer(w.lock, `lock-\d+`, w.namespace, `lockproof-\w+`).Replace(regexp.QuoteMeta(name)) + `(\s|$)`
+	pattern := func(name string) string {
+		return strings.NewReplacer(w.lock, `lock-\d+`, w.namespace, `lockproof-\w+`).Replace(regexp.QuoteMeta(name)) + `(\s|$)`
+	}
+	return pattern(name), pattern(w.secrets.String(name))
 }
 
 var (

@@ -249,6 +249,7 @@ func TestSetUpErrors(t *testing.T) {
 	const loop = "while :; do echo tick; sleep 0.1; done"
 	sideBySide(t, map[string]subjects.Application{
 		"exits before it works.*no config":  shell("echo no config; exit 1"),
+		"reduced environment.*--env NAME":   shell("exit 1"),
 		"without its proxy":                 shell(loop),
 		"collide on a port":                 shell("echo 'bind: address already in use'; exit 1"),
 		"--work must say":                   {Command: []string{"true"}},
@@ -264,15 +265,13 @@ func TestSetUpErrors(t *testing.T) {
 	})
 }
 
-func TestEnvironment(t *testing.T) {
-	t.Setenv("DATABASE_URL", "postgres://production")
-	t.Setenv("KUBECONFIG", "/production")
-	t.Setenv("MY_SECRET_KEY", "hunter2hunter2")
+func TestDetachedProcessesEnd(t *testing.T) {
+	t.Parallel()
 	pids := filepath.Join(t.TempDir(), "pids")
 	script := `sleep 0.2; (env -i setsid sleep 600 & echo $! >>` + pids + `); sleep 0.2; TOKEN=hunter3;` +
-		`echo "db=$DATABASE_URL $KUBECONFIG $MY_SECRET_KEY $TOKEN {name} {unknown} ${port}."; false`
+		`echo "$TOKEN {name} {unknown} ${port}."; false`
 	_, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", script}, Work: "tick"})
-	if err == nil || !strings.Contains(err.Error(), "db= /") || !strings.Contains(err.Error(), "/replica-0/kubeconfig xxxxx xxxxx replica-0 {unknown} .") {
+	if err == nil || !strings.Contains(err.Error(), "xxxxx replica-0 {unknown} .") {
 		t.Errorf("got %v", err)
 	}
 	text, _ := os.ReadFile(pids)
@@ -283,6 +282,26 @@ func TestEnvironment(t *testing.T) {
 	}
 	if len(text) == 0 {
 		t.Error("no process has detached")
+	}
+}
+
+// A password may be a word of the lock's name. The lock's requests must be found all the same.
+func TestSecretInLockName(t *testing.T) {
+	t.Parallel()
+	command := []string{"env", "MY_PASSWORD=swordfish", os.Args[0], serviceFlag, "never-stops", "{address}", "swordfish:{lock}"}
+	a := subjects.Application{Command: command, Work: "^tick"}
+	s, err := run(t, backend.TCPPrefix+startStore(t), a, "leader/1/error-reply")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.Profile.Lease.D() != lease || s.Profile.Work.LockRequests != `xxxxx:lock-\d+(\s|$)` {
+		t.Errorf("measured %+v", s.Profile)
+	}
+	// A replay has only the masked pattern.
+	lab := &replica.Lab{Application: &a}
+	r, err := lab.Play(t.Context(), s.Probes[0].Scenario)
+	if err != nil || len(r.Requests) == 0 {
+		t.Errorf("the replay found no requests of the lock: %v", err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -38,6 +39,8 @@ type Lab struct {
 	// starting counts the probes whose processes start, which takes much CPU time, and running all.
 	starting, running atomic.Int32
 	memory            atomic.Uint64
+	// ofLock is the pattern of the lock's requests as it was measured. In the profile, its secrets are masked.
+	ofLock atomic.Pointer[regexp.Regexp]
 }
 
 // maxMemory is how many bytes the servers and replicas of all probes may use together.
@@ -77,6 +80,10 @@ func (lab *Lab) Play(ctx context.Context, s scenario.Scenario) (*harness.Result,
 	lab.admit(ctx)
 	defer lab.running.Add(-1)
 	w := &world{scenario: s, app: lab.Application, secrets: secretsOf(lab.Application)}
+	measures := s.Probe.Profile.Work == (history.Work{})
+	if !measures {
+		w.ofLock = lab.ofLock.Load()
+	}
 	p := &player{world: w, ctx: ctx, probe: *s.Probe, fault: f, lease: Params(s).TTL}
 	p.started = sync.OnceFunc(func() { lab.starting.Add(-1) })
 	defer p.started()
@@ -84,6 +91,9 @@ func (lab *Lab) Play(ctx context.Context, s scenario.Scenario) (*harness.Result,
 	p.err = w.open(ctx, lab.Backends, f)
 	if p.err == nil {
 		p.play()
+		if measures {
+			lab.ofLock.Store(w.ofLock)
+		}
 		if lab.memory.Load() == 0 {
 			lab.memory.Store(child.Memory(child.Tree(os.Getpid())[1:]))
 		}
@@ -245,7 +255,7 @@ func (p *player) setUp() {
 		setup.Kill()
 		r.output = setup.Output()
 		if setup.Result() != nil {
-			p.fail(p.failure(r, "the set-up command failed: %v", setup.Result()))
+			p.fail(p.failure(r, "the set-up command failed: %v"+reduced, setup.Result()))
 		}
 		r.output = ""
 	}
@@ -270,11 +280,11 @@ func (p *player) lead(r *replica) {
 		p.fail(p.failure(r, bypassed))
 	case p.locked(works):
 	case p.locked(func() bool { return r.exits >= exits }):
-		p.fail(p.failure(r, "the program exits before it works; it must stay in the foreground, and --work must match what it prints"))
+		p.fail(p.failure(r, "the program exits before it works; it must stay in the foreground, and --work must match what it prints"+reduced))
 	case len(r.proxies) > 0 && !r.connected():
-		p.fail(p.failure(r, "the program has not connected to its server within %s; pass it {address}, {url} or {kubeconfig}", limit))
+		p.fail(p.failure(r, "the program has not connected to its server within %s; pass it {address}, {url} or {kubeconfig}"+reduced, limit))
 	default:
-		p.fail(p.failure(r, "the program has not worked %d times within %s; check --work, or give it something to do with --load", units, limit))
+		p.fail(p.failure(r, "the program has not worked %d times within %s; check --work, or give it something to do with --load"+reduced, units, limit))
 	}
 }
 

@@ -5,6 +5,9 @@
 //	script.go       when replicas start, and faults begin and end
 //	world.go        the server, the processes and the record
 //	environment.go  placeholders and variables
+//	inherit.go      the variables that a program gets from this process
+//	stores.go       the variables by which programs find servers
+//	secrets.go      the secrets in an application's commands
 //	measure.go      what a run without faults says about the program, or about its set-up
 package replica
 
@@ -41,7 +44,7 @@ type world struct {
 	app       *subjects.Application
 	isWork    func(wire.Request) bool
 	work      *regexp.Regexp // nil if no output is work
-	ofLock    *regexp.Regexp
+	ofLock    *regexp.Regexp // see namesLock
 	secrets   *redact.Redactor
 	instance  backend.Instance
 	namespace string
@@ -57,6 +60,8 @@ type world struct {
 	scanned wire.ID
 	// awaited are the requests that are work if they succeed, and have no reply yet.
 	awaited []wire.ID
+	// maskedLeases are the names of Leases that have a secret in them.
+	maskedLeases []string
 
 	mu       sync.Mutex
 	history  history.Events
@@ -107,8 +112,10 @@ func (w *world) open(ctx context.Context, backends []backend.Kind, f Fault) (err
 	} else if w.scenario.Backend != kubernetes {
 		return setupError("on this backend, --work must say which lines of output, or which requests, are work")
 	}
-	if w.ofLock, err = regexp.Compile(w.scenario.Probe.Profile.Work.LockRequests); err != nil {
-		return err
+	if w.ofLock == nil {
+		if w.ofLock, err = regexp.Compile(w.scenario.Probe.Profile.Work.LockRequests); err != nil {
+			return err
+		}
 	}
 	kind, err := backend.Find(backends, w.scenario.Backend)
 	if err != nil || kind.Open == nil {
@@ -233,8 +240,8 @@ func (w *world) note(e history.Event) {
 	if w.advances(e) {
 		r.progress = max(r.progress, at)
 	}
-	e.Detail = w.secrets.String(e.Detail)
-	e.Detail = strings.ToValidUTF8(e.Detail[:min(len(e.Detail), maxText)], "")
+	e.Detail = w.secrets.Slice(e.Detail, 0, min(len(e.Detail), maxText))
+	e.Detail = strings.ToValidUTF8(w.secrets.String(e.Detail), "")
 	w.history = append(w.history, e)
 }
 
@@ -244,8 +251,9 @@ func (w *world) start(r *replica) error {
 	if r.index != load {
 		w.note(history.Event{Op: history.OpStart, Phase: history.Info, Client: r.index, Detail: "starts"})
 	}
+	var keys redact.KeyFilter
 	p, err := live.StartProgram(command, variables, func(line string) {
-		e := history.Event{Op: history.OpOutput, Phase: history.Info, Client: r.index, Detail: line}
+		e := history.Event{Op: history.OpOutput, Phase: history.Info, Client: r.index, Detail: keys.Line(line)}
 		if w.work != nil && w.work.MatchString(line) {
 			e.Op = history.OpWork
 		}
@@ -254,7 +262,7 @@ func (w *world) start(r *replica) error {
 		}
 	})
 	if err != nil {
-		return setupError("%v", err)
+		return setupError("%v"+reduced, err)
 	}
 	r.killed.Store(nil)
 	r.process.Store(p)
@@ -342,11 +350,33 @@ func (w *world) scan() {
 
 // isLockRequest reports whether q is one of the lock's own requests.
 func (w *world) isLockRequest(q wire.Request) bool {
-	return !q.Background && !w.isWork(q) && w.ofLock.MatchString(q.Text)
+	return !q.Background && !w.isWork(q) && w.namesLock(q)
+}
+
+// namesLock reports whether q matches the pattern of the lock's requests. A replay has only the stored pattern, in
+// which a secret is masked.
+func (w *world) namesLock(q wire.Request) bool {
+	if w.ofLock.MatchString(q.Text) {
+		return true
+	}
+	stored := w.scenario.Probe.Profile.Work.LockRequests
+	return w.ofLock.String() == stored && strings.Contains(stored, redact.Mask) && w.ofLock.MatchString(w.secrets.String(q.Text))
 }
 
 // leaseWrite matches a write of a Kubernetes Lease, and its name.
 var leaseWrite = regexp.MustCompile(`^(?:create|update|patch|delete) leases (\S+)`)
+
+// leaseName returns the name of a Lease for the history. One that is masked gets a number, so that it differs from others.
+func (w *world) leaseName(name string) string {
+	masked := w.secrets.String(name)
+	if masked == name {
+		return name
+	}
+	if !slices.Contains(w.maskedLeases, name) {
+		w.maskedLeases = append(w.maskedLeases, name)
+	}
+	return fmt.Sprintf("%s#%d", masked, slices.Index(w.maskedLeases, name)+1)
+}
 
 // record returns what has happened so far. Its requests are those of the lock.
 func (w *world) record() *harness.Result {
@@ -356,11 +386,10 @@ func (w *world) record() *harness.Result {
 	w.mu.Unlock()
 	r := &harness.Result{Scenario: w.scenario, Server: w.secrets.String(w.instance.Describe()), Outcome: new(harness.Outcome)}
 	for _, q := range w.log.Since(0) {
-		if q.Background || !w.ofLock.MatchString(q.Text) { // work that names the lock may renew it too
+		if q.Background || !w.namesLock(q) { // work that names the lock may renew it too
 			continue
 		}
 		if !w.isWork(q) {
-			q.Text, q.Reply = w.secrets.String(q.Text), w.secrets.String(q.Reply)
 			r.Requests = append(r.Requests, q)
 		}
 		if q.Delivered == 0 {
@@ -372,7 +401,7 @@ func (w *world) record() *harness.Result {
 		}
 		h = append(h, e)
 		if name := leaseWrite.FindStringSubmatch(q.Text); name != nil && !errorReply.MatchString(q.Reply) {
-			e.Op, e.Lock = history.OpClaim, name[1]
+			e.Op, e.Lock = history.OpClaim, w.leaseName(name[1])
 			if q.Reply != "" {
 				e.Phase = history.OK
 			}

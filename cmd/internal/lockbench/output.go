@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -125,7 +126,7 @@ func commandLine(cmd *cobra.Command) string {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch list, repeated := f.Value.(pflag.SliceValue); {
 		case f.Name == "out" || f.Name == "json" || f.Name == "verbose":
-		case f.Name == "setup" || f.Name == "load": // see applicationLine
+		case slices.Contains([]string{"work", "setup", "load", "env"}, f.Name): // see applicationLine
 		case f.Value.Type() == "bool":
 			words = append(words, strings.TrimSuffix("--"+f.Name+"="+f.Value.String(), "=true"))
 		case repeated:
@@ -142,7 +143,10 @@ func commandLine(cmd *cobra.Command) string {
 // applicationLine returns the end of the command line for an application, without its secrets.
 func applicationLine(a *subjects.Application) (line string) {
 	a = replica.WithoutSecrets(a)
-	for _, flag := range [][2]string{{"setup", a.Setup}, {"load", a.Load}} {
+	for _, variable := range a.Env {
+		line += " --env " + quoted(variable)
+	}
+	for _, flag := range [][2]string{{"work", a.Work}, {"setup", a.Setup}, {"load", a.Load}} {
 		if flag[1] != "" {
 			line += " --" + flag[0] + " " + quoted(flag[1])
 		}

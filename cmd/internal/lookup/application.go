@@ -28,7 +28,10 @@ KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
 
   {url} {address} {host} {port} {user} {password} {kubeconfig}   its server
   {lock} {namespace} {shared}     names and a directory that the replicas share
-  {name} {dir} {free-port}        its own name, directory and port`
+  {name} {dir} {free-port}        its own name, directory and port
+
+The program, --setup and --load get an empty HOME and few of your variables,
+such as PATH. --env passes more. This is no sandbox.`
 
 // ApplicationFlags are the flags and arguments that describe an application.
 type ApplicationFlags struct{ subjects.Application }
@@ -38,16 +41,19 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Work, "work", "", "a `regexp` for the lines of output, or the requests, that are the program's work")
 	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server for the program")
 	fl.StringVar(&f.Load, "load", "", "a shell `command` that gives the program work; it is repeated when it exits")
+	fl.StringArrayVar(&f.Env, "env", nil, "pass the variable `NAME[=VALUE]` to the program, --setup and --load (repeatable)")
 }
 
 // Args is a cobra.PositionalArgs that takes the arguments after "--" for the command.
 func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	f.Command = args
-	switch changed := cmd.Flags().Changed; {
+	changed := cmd.Flags().Changed
+	described := slices.ContainsFunc([]string{"work", "setup", "load", "env"}, changed)
+	switch {
 	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
 		return fmt.Errorf("%s takes no argument, but got %q; a program follows --", cmd.CommandPath(), args[0])
-	case len(args) == 0 && (cmd.ArgsLenAtDash() == 0 || changed("work") || changed("setup") || changed("load")):
-		return errors.New("--work, --setup and --load describe a program, which must follow --")
+	case len(args) == 0 && (cmd.ArgsLenAtDash() == 0 || described):
+		return errors.New("--work, --setup, --load and --env describe a program, which must follow --")
 	case len(args) > 0 && (changed("subject") || changed("processes")):
 		return errors.New("the program after -- is the subject; drop --subject and --processes")
 	}
@@ -65,6 +71,9 @@ func (f *ApplicationFlags) Subject(ctx context.Context, backendName string) (s s
 	}
 	if scenario.Simulated(backendName) {
 		return s, errors.New("an application needs a real server: select one with --backend")
+	}
+	if err := replica.CheckEnv(&f.Application, backendName); err != nil {
+		return s, err
 	}
 	if _, err := exec.LookPath(f.Command[0]); err != nil {
 		return s, fmt.Errorf("the program cannot be started: %w", err)
@@ -93,9 +102,13 @@ func (f *ApplicationFlags) Subject(ctx context.Context, backendName string) (s s
 func StoredApplication(ctx context.Context, a *subjects.Application, backendName string, t Trust) (subjects.Subject, error) {
 	commands := slices.DeleteFunc([]string{strings.Join(a.Command, " "), a.Setup, a.Load}, func(c string) bool { return c == "" })
 	if t == Untrusted {
-		return subjects.Subject{}, fmt.Errorf("the scenario starts the programs %q; allow that with --allow-exec", commands)
+		what := fmt.Sprintf("the programs %q", commands)
+		if len(a.Env) > 0 {
+			what += fmt.Sprintf(" with the variables %q", a.Env)
+		}
+		return subjects.Subject{}, fmt.Errorf("the scenario starts %s; allow that with --allow-exec", what)
 	}
-	if strings.Contains(strings.Join(commands, " "), redact.Mask) {
+	if strings.Contains(strings.Join(slices.Concat(commands, a.Env), " ")+a.Work, redact.Mask) {
 		return subjects.Subject{}, errors.New("a secret was removed from the scenario's command; run locksim probe again, with --only")
 	}
 	return (&ApplicationFlags{*a}).Subject(ctx, backendName)

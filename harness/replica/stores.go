@@ -1,0 +1,138 @@
+package replica
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// A store says how programs usually find a kind of server. Its variables are NAME=VALUE, with placeholders.
+type store struct {
+	url string
+	// variables decide which server a program reaches. They are always set, because a loader of .env files fills in
+	// only those that are not, and because clients default to localhost.
+	variables []string
+	// settings are set only if this is the store under test.
+	settings []string
+}
+
+// awsVariables have made-up keys, so that a client which ignores the endpoint is refused by AWS.
+var awsVariables = []string{
+	"AWS_ENDPOINT_URL={url}", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
+	"AWS_ACCESS_KEY_ID={user}", "AWS_SECRET_ACCESS_KEY={password}",
+	"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull, // Java finds the real home without HOME
+}
+
+var sqlVariables = []string{"DATABASE_URL={url}", "DB_HOST={host}", "DB_PORT={port}"}
+
+func with(shared []string, more ...string) []string { return slices.Concat(shared, more) }
+
+// stores has the store of each backend, by the first word of its name, and some servers that are no backends.
+var stores = map[string]store{
+	"consul":   {url: "http://{address}", variables: []string{"CONSUL_HTTP_ADDR={address}"}},
+	"docstore": {url: "http://{address}", variables: []string{"FIRESTORE_EMULATOR_HOST={address}"}},
+	"dynamodb": {url: "http://{address}", variables: with(awsVariables, "AWS_ENDPOINT_URL_DYNAMODB={url}", "LOCKPROOF_DYNAMODB_ENDPOINT={url}")},
+	"etcd":     {url: "http://{address}", variables: []string{"ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}"}},
+	kubernetes: {
+		url: "https://{address}", variables: []string{"KUBECONFIG={kubeconfig}", "KUBERNETES_MASTER={url}"},
+		settings: []string{"POD_NAMESPACE={namespace}"},
+	},
+	"mariadb": {url: "mysql://{user}@{address}/{namespace}", variables: with(sqlVariables,
+		"MYSQL_URL={url}", "MYSQL_HOST={host}", "MYSQL_TCP_PORT={port}", "MYSQL_PORT={port}", "MYSQL_UNIX_PORT="+os.DevNull,
+	)},
+	"mongodb": {url: "mongodb://{address}/?directConnection=true", variables: []string{
+		"MONGODB_URI={url}", "MONGODB_URL={url}", "MONGO_URI={url}", "MONGO_URL={url}",
+	}},
+	"nats": {url: "nats://{address}", variables: []string{"NATS_URL={url}"}},
+	"postgres": {
+		url: "postgresql://{user}@{address}/postgres?sslmode=disable",
+		variables: with(sqlVariables,
+			"LOCKPROOF_POSTGRES_URL={url}", "POSTGRES_URL={url}", "POSTGRES_HOST={host}", "POSTGRES_PORT={port}",
+			"PGHOST={host}", "PGPORT={port}", "PGHOSTADDR=", // any value would override the host of every URL
+		),
+		settings: []string{"PGUSER={user}", "PGDATABASE=postgres", "PGSSLMODE=disable"},
+	},
+	"redis": {url: "redis://{address}/0", variables: []string{
+		"REDIS_URL={url}", "LOCKPROOF_REDIS_URL={url}", "REDIS_HOST={host}", "REDIS_PORT={port}",
+		"BROKER_URL={url}", "CELERY_BROKER_URL={url}", "CELERY_RESULT_BACKEND=", // any value would turn results on
+	}},
+	"s3":        {url: "http://{address}", variables: with(awsVariables, "AWS_ENDPOINT_URL_S3={url}")},
+	"zookeeper": {url: "zk://{address}", variables: []string{"ZOOKEEPER_HOSTS={address}"}},
+
+	"amqp":  {url: "amqp://{address}/", variables: []string{"AMQP_URL={url}", "RABBITMQ_URL={url}"}},
+	"aws":   {url: "http://{address}", variables: []string{"AWS_ENDPOINT_URL_SNS={url}", "AWS_ENDPOINT_URL_SQS={url}", "AWS_ENDPOINT_URL_STS={url}"}},
+	"kafka": {variables: []string{"KAFKA_BOOTSTRAP_SERVERS={address}", "KAFKA_BROKERS={address}"}},
+	"vault": {url: "http://{address}", variables: []string{"VAULT_ADDR={url}"}},
+}
+
+// storeOf returns the store of a backend. It is the zero store if the kind of server is unknown.
+func storeOf(backendName string) store {
+	kind, _, _ := strings.Cut(backendName, "-")
+	return stores[kind]
+}
+
+// closedAddress stands for every server but the one under test. Its port belongs to an obsolete protocol, and
+// unlike a port that is merely free, it is never given to another probe.
+const (
+	closedHost, closedPort = "127.0.0.1", "1"
+	closedAddress          = closedHost + ":" + closedPort
+)
+
+// closedVariables returns the variables of all stores, with values that lead to closedAddress.
+func closedVariables(kubeconfigFile string) (variables []string) {
+	e := &environment{values: map[string]string{
+		"address": closedAddress, "host": closedHost, "port": closedPort,
+		"user": "locksim", "password": "locksim", "namespace": "locksim", "kubeconfig": kubeconfigFile,
+	}}
+	for _, kind := range slices.Sorted(maps.Keys(stores)) {
+		e.values["url"] = e.expand(stores[kind].url)
+		for _, variable := range stores[kind].variables {
+			variables = append(variables, e.expand(variable))
+		}
+	}
+	return variables
+}
+
+// CheckEnv returns an error if a passes on a variable of this process that is not set, or one that says where the
+// store of the backend is. The user's value would lead the program past its proxy, to the user's own server.
+func CheckEnv(a *subjects.Application, backendName string) error {
+	for _, name := range a.Env {
+		if strings.Contains(name, "=") {
+			continue
+		}
+		for _, variable := range storeOf(backendName).variables {
+			if strings.HasPrefix(variable, name+"=") && serverPlaceholder.MatchString(variable) {
+				return fmt.Errorf("--env %s would lead the program to your own server; it gets %s without this flag", name, variable)
+			}
+		}
+		if _, ok := os.LookupEnv(name); !ok {
+			return fmt.Errorf("--env %s: no such variable is set; export it, or write NAME=VALUE", name)
+		}
+	}
+	return nil
+}
+
+// kubeconfig returns a file whose only cluster is at address if the backend can be one, and otherwise at closedAddress.
+func kubeconfig(backendName, address, namespace string, access subjects.Credentials) []byte {
+	type object = map[string]any
+	cluster := object{"server": "http://" + closedAddress}
+	switch {
+	case access.PEM != nil:
+		cluster = object{"server": "https://" + address, "certificate-authority-data": []byte(access.PEM.Roots)}
+	case strings.HasPrefix(backendName, kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
+		cluster = object{"server": "http://" + address}
+	}
+	named := func(kind string, value object) []object { return []object{{"name": "locksim", kind: value}} }
+	file, _ := json.Marshal(object{ // these types cannot fail
+		"apiVersion": "v1", "kind": "Config", "current-context": "locksim",
+		"clusters": named("cluster", cluster), "users": named("user", object{"token": access.Token}),
+		"contexts": named("context", object{"cluster": "locksim", "user": "locksim", "namespace": namespace}),
+	})
+	return file
+}
