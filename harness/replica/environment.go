@@ -104,7 +104,8 @@ func (e *environment) expand(text string) string {
 // command returns the words of a command with their placeholders replaced, and the variables for it.
 func (e *environment) command(words ...string) (command, variables []string) {
 	variables = e.variables
-	if filepath.Base(words[0]) == "etcdctl" && slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, "--endpoints") }) {
+	line := strings.Join(words, " ") // a word may be a script
+	if strings.Contains(line, "etcdctl") && strings.Contains(line, "--endpoints") {
 		// It refuses to get its endpoints twice.
 		variables = slices.DeleteFunc(slices.Clone(variables), func(v string) bool { return strings.HasPrefix(v, "ETCDCTL_ENDPOINTS=") })
 	}

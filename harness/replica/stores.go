@@ -54,7 +54,7 @@ var stores = map[string]store{
 		url: "postgresql://{user}@{address}/postgres?sslmode=disable",
 		variables: with(sqlVariables,
 			"LOCKPROOF_POSTGRES_URL={url}", "POSTGRES_URL={url}", "POSTGRES_HOST={host}", "POSTGRES_PORT={port}",
-			"PGHOST={host}", "PGPORT={port}", "PGHOSTADDR=", // any value would override the host of every URL
+			"PGHOST={host}", "PGPORT={port}", // some drivers refuse PGHOSTADDR and PGSERVICE, even if they are empty
 		),
 		settings: []string{"PGUSER={user}", "PGDATABASE=postgres", "PGSSLMODE=disable"},
 	},
