@@ -172,7 +172,6 @@ func (a *Acquisition) attempt(ctx context.Context, t *task, cancel func()) error
 	lease, err := call.locker.Acquire(call.ctx, a.name, o)
 	times.Granted = a.d.Now()
 	g := call.returned(lease, err)
-	call.tasks.returned()
 	call.cleanup()
 	if g == nil {
 		return err

@@ -35,7 +35,6 @@ type grant struct {
 	lease subjects.Lease
 	event history.Event // client, process, lock, token and number
 	lock  int
-	tasks *lockTasks // of the locker that granted it
 	// endIsFinal is the lock's promise that an ended belief never resumes.
 	endIsFinal bool
 	requests   *requestCounter // of the acquire and the renewals after it
@@ -282,7 +281,6 @@ func (a *acquireCall) granted(e history.Event, lease subjects.Lease) *grant {
 	c := a.t.c
 	e.Phase, e.Token, e.Grant = history.OK, lease.Token(), c.run.rec.newGrant()
 	g := &grant{c: c, lease: lease, event: e, lock: a.lock, endIsFinal: c.run.promises.EndIsFinal, requests: a.requests}
-	g.tasks = a.tasks
 	g.event.Renews, g.event.Requests, g.event.Value = false, 0, 0
 	c.mu.Lock()
 	a.ended = true

@@ -66,7 +66,6 @@ func newFakeRun(final bool) *fakeRun {
 
 func (p *fakeRun) client(index int) *client {
 	c := &client{run: p.run, m: stoppedMachine{boot: -100}, index: index, grants: map[subjects.Lease]*grant{}}
-	c.lockTasks = &lockTasks{c: c}
 	c.newTask()
 	c.rt, c.locker = stoppedRuntime{}, lockerFunc(nil)
 	return c

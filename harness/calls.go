@@ -19,7 +19,6 @@ type acquireCall struct {
 	event      history.Event // of its invoke
 	locker     subjects.Locker
 	closes     int // client.closes at the invoke
-	tasks      *lockTasks
 	renews     bool
 	downgrades uint64          // the token of the grant being downgraded, or 0
 	ctx        context.Context // the call's
@@ -60,7 +59,7 @@ func (t *task) beginNamedAcquire(ctx context.Context, name string, o *subjects.O
 		c.mu.Unlock()
 		return nil
 	}
-	a.closes, a.tasks = c.closes, c.lockTasks.called()
+	a.closes = c.closes
 	a.event = history.Event{
 		Client: c.index, Process: t.process, Lock: name, Op: history.OpAcquire, Phase: history.Invoke,
 		Try: o.Try, Limit: o.WaitLimit > 0,
@@ -210,7 +209,6 @@ func (t *task) acquireOrError(ctx context.Context, i int, o subjects.Options) (*
 func (a *acquireCall) call(o subjects.Options) (*grant, error) {
 	lease, err := a.locker.Acquire(a.ctx, a.event.Lock, o)
 	g := a.returned(lease, err)
-	a.tasks.returned()
 	a.cleanup()
 	return g, err
 }
@@ -234,7 +232,6 @@ func (t *task) do(ctx context.Context, i int) bool {
 		released = g.end(history.OpRelease, history.Invoke)
 		return nil
 	})
-	a.tasks.returned()
 	switch {
 	case g == nil:
 		a.returned(nil, err)
@@ -267,7 +264,7 @@ func (t *task) releaseWith(ctx context.Context, g *grant, call func(context.Cont
 		return nil
 	}
 	callCtx, requests := t.c.run.countRequests(ctx)
-	err := g.tasks.during(func() error { return call(callCtx) })
+	err := call(callCtx)
 	switch {
 	case !released:
 	case err == nil:
@@ -328,7 +325,7 @@ func (g *grant) renew(ctx context.Context) error {
 		return errors.ErrUnsupported
 	}
 	g.manualRenewals.Add(1)
-	err := g.tasks.during(func() error { return r.Renew(g.requests.attach(ctx)) })
+	err := r.Renew(g.requests.attach(ctx))
 	g.manualRenewals.Add(-1)
 	if err == nil && g.dataWrites > 0 {
 		g.recordData(history.OpStore, history.OK, g.dataValue())

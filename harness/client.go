@@ -22,13 +22,12 @@ type client struct {
 	rt    lock.Runtime
 	env   subjects.Env
 
-	mu        sync.Mutex
-	locker    subjects.Locker // nil while it is being closed
-	closes    int             // number of closes
-	lockTasks *lockTasks      // of the current locker
-	dead      bool
-	tasks     []*task
-	grants    map[subjects.Lease]*grant
+	mu     sync.Mutex
+	locker subjects.Locker // nil while it is being closed
+	closes int             // number of closes
+	dead   bool
+	tasks  []*task
+	grants map[subjects.Lease]*grant
 }
 
 // task is one goroutine of a client, and one process in the history. It has at most one call in
@@ -171,8 +170,15 @@ func (t *task) close(ctx context.Context) {
 		c.m.die(c.randomDuration("exit/for", c.run.scenario.TTL.D()))
 		_ = c.rt.Sleep(context.Background(), forever)
 	}
-	c.lockTasks.closed(e.Process)
 	c.reopen()
+}
+
+// open opens a lock for the client.
+func (c *client) open() (subjects.Locker, error) {
+	if c.run.subject.Program != nil {
+		return c.m.launch(c.env)
+	}
+	return c.run.subject.New(c.env)
 }
 
 // reopen opens a new lock for a client that was closed.
@@ -194,9 +200,6 @@ func (c *client) reopen() {
 func (t *task) inspect(ctx context.Context, i int) {
 	t.c.mu.Lock()
 	inspector, ok := t.c.locker.(subjects.Inspector)
-	if ok {
-		defer t.c.lockTasks.called().returned() // it may have tasks, and a close does not end it
-	}
 	t.c.mu.Unlock()
 	if !ok {
 		return

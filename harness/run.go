@@ -227,14 +227,6 @@ func (r *run) dropUncheckable(p *history.Promises) (unchecked [][2]string) {
 		p.Recovery = 0
 		skip(linearizability.Recovery, "stale reads or faulty clocks may cause an overlap at any time")
 	}
-	if p.TasksEnd > 0 && r.external() {
-		p.TasksEnd = 0
-		skip(linearizability.NoTaskLeak, "the tasks of a library or program are not visible")
-	}
-	if p.Requests != (history.RequestBudget{}) && r.external() {
-		p.Requests = history.RequestBudget{}
-		skip(linearizability.RequestBudget, "the requests of a library or program are not visible")
-	}
 	return unchecked
 }
 

@@ -212,10 +212,8 @@ func TestProgramVerdicts(t *testing.T) {
 }
 
 func TestProgramUncheckedPromises(t *testing.T) {
-	promises := history.Promises{
-		TasksEnd: time.Second, Requests: history.RequestBudget{Acquire: 1}, GrantsFree: true, ShortestBelief: time.Millisecond,
-	}
-	names := []string{linearizability.NoTaskLeak, linearizability.RequestBudget, linearizability.NoSpuriousRefusal, linearizability.LeaseKept}
+	promises := history.Promises{GrantsFree: true, ShortestBelief: time.Millisecond}
+	names := []string{linearizability.NoSpuriousRefusal, linearizability.LeaseKept}
 	for _, promises.Holders = range []int{1, 2} {
 		s, err := expiring{promises: promises}.sweep(t, "none", 1)
 		if err != nil {

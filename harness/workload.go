@@ -329,7 +329,6 @@ func (t *task) convertToShared(ctx context.Context, g *grant, noRenewal bool) (*
 		g.recordRelease(history.Info, err.Error(), 0)
 	}
 	reader := a.returned(lease, err)
-	a.tasks.returned()
 	a.cleanup()
 	return reader, err
 }

@@ -56,9 +56,6 @@ const (
 	// OpClose closes the process's client: invoke, then ok, fail or info. It abandons every open
 	// acquire of the client. Its effect on the client's grants is recorded as releases.
 	OpClose
-	// OpTasks records that a closed client with no calls in progress still has tasks running:
-	// invoke, then ok when the last one exits.
-	OpTasks
 	// OpLoad (ok) records that the holder of Grant read Value from the data stored with the lock.
 	OpLoad
 	// OpStore sets that data to Value: invoke when the holder passes it to the lock, which
@@ -115,7 +112,7 @@ const (
 func (o Op) OfProbe() bool { return OpDelay <= o && o <= OpSkip }
 
 var opNames = [...]string{"invalid", "acquire", "renew", "release", "expire", "lost", "crash", "read", "write",
-	"resume", "give-up", "ask", "inspect", "tamper", "close", "tasks", "load", "store",
+	"resume", "give-up", "ask", "inspect", "tamper", "close", "load", "store",
 	"delay", "cut", "pause", "skew", "outage", "breach", "stall", "start", "request", "extend", "reenter", "leave",
 	"downgrade", "repeat", "cancel", "work", "output", "claim", "terminate", "exit", "skip"}
 
@@ -206,7 +203,7 @@ type Event struct {
 	// Detail is free text. Checkers may quote it, but no verdict depends on it.
 	Detail string
 	// Requests is set on the return of an acquire, renew or release: the number of requests
-	// that the call sent to the store, or 0 if unknown.
+	// that the call sent to the store, or 0 if unknown, or if the server was too slow to time the call.
 	Requests int32
 	// The one-byte fields are grouped to save memory: there may be a million events.
 	Op     Op
@@ -376,7 +373,7 @@ func (e *Event) Validate() error {
 		return fmt.Errorf("value %d is out of range", e.Value)
 	case e.Mode > Shared:
 		return fmt.Errorf("mode %d is unknown", e.Mode)
-	case e.Lock == "" && e.Op != OpCrash && e.Op != OpClose && e.Op != OpTasks && !e.Op.OfProbe():
+	case e.Lock == "" && e.Op != OpCrash && e.Op != OpClose && !e.Op.OfProbe():
 		return errors.New("lock is missing")
 	case len(e.Lock) > maxLockLen:
 		return fmt.Errorf("lock name is longer than %d bytes", maxLockLen)
@@ -420,7 +417,7 @@ func (e *Event) checkPhase() error {
 			return fmt.Errorf("%v invoke: phase must be ok, fail or info", e.Op)
 		}
 		return e.checkNoGrant()
-	case OpInspect, OpClose, OpTasks:
+	case OpInspect, OpClose:
 		return e.checkNoGrant()
 	case OpAsk, OpLoad:
 		if e.Phase != OK {

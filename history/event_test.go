@@ -14,7 +14,7 @@ import (
 func validEvents() map[string]history.Event {
 	all := map[string]history.Event{}
 	for ops, phases := range map[string][]history.Phase{
-		"acquire renew release inspect close tasks":          {history.Invoke, history.OK, history.Fail, history.Info},
+		"acquire renew release inspect close":                {history.Invoke, history.OK, history.Fail, history.Info},
 		"expire lost resume crash give-up tamper":            {history.Info},
 		"delay cut pause skew outage breach stall terminate": {history.Invoke, history.OK},
 		"extend reenter leave downgrade repeat":              {history.Invoke, history.OK, history.Fail, history.Info},
@@ -26,7 +26,7 @@ func validEvents() map[string]history.Event {
 			for _, phase := range phases {
 				e := history.Event{At: 5, Lock: "a", Phase: phase}
 				e.Op, _ = historytest.Named(name, history.OpSkip)
-				if !slices.Contains(strings.Fields("acquire inspect close tasks crash give-up tamper "+ofWorld), name) || e.Op == history.OpAcquire && phase == history.OK {
+				if !slices.Contains(strings.Fields("acquire inspect close crash give-up tamper "+ofWorld), name) || e.Op == history.OpAcquire && phase == history.OK {
 					e.Grant = 1
 				}
 				all[name+" "+phase.String()] = e
@@ -56,7 +56,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		return strings.ReplaceAll("acquire P,renew P,release P,inspect P,close P,", "P", phase)
 	}
 	for fields, allowed := range map[string]string{
-		"Lock=":          "crash,close,tasks,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
+		"Lock=":          "crash,close,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
 		"Holder=1":       "acquire fail,inspect ok",
 		"Since=1":        "acquire ok,renew ok,ask,lost",
 		"Until=1":        "acquire info,renew info,release info",
@@ -134,7 +134,7 @@ func TestEventString(t *testing.T) {
 
 func TestConstantStrings(t *testing.T) {
 	got := fmt.Sprint(history.OpSkip, history.OpSkip+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
-	if want := "skip op(39) info phase(5) exclusive shared held proof(3)"; got != want {
+	if want := "skip op(38) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -298,8 +298,8 @@ func (p *Params) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Set sets a field by its name in the file header, as in ttl=10s, notice_slack=500ms,
-// promises.tokens=true or promises.requests.acquire=3.
+// Set sets a field by its name in the file header, as in ttl=10s, notice_slack=500ms or
+// promises.tokens=true.
 //
 // Setting ttl or max_clock_drift_ppm also updates ShortestLease and ShortestBelief if they had
 // the values of LeasePromises, or were Forever and the lock now has a ttl. Other promises are

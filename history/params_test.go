@@ -14,8 +14,8 @@ import (
 
 const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
 	StoreContractBroken Holders=1 ShortestLease=11 ShortestBelief=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
-	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient HandsOver RenewalOff FencedOnly Acquire=17 Renew=18 Requests.Release=19
-	Wait=20 Contention=21 Periodic=3 Period=32 Reconnect=5 HandOff=22 Exact TasksEnd=23 Recovery=24; lost-writes c-1 13-13; lost-writes c-1 14-14;
+	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient HandsOver RenewalOff FencedOnly
+	Reconnect=5 HandOff=22 Exact Recovery=24; lost-writes c-1 13-13; lost-writes c-1 14-14;
 	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12;
 	MaxRoundTrip=25 MaxQuietRoundTrip=26 MaxOutage=27 WaitRoundTrips=28; round-trip c0 15; outage c-1 16-17`
 
@@ -50,7 +50,7 @@ func TestSet(t *testing.T) {
 	p.Promises.Tokens = true
 	for _, s := range []string{
 		"ttl=10s", "max_clock_drift_ppm=10000", "notice_slack=500ms", "clients=5",
-		"promises.shortest_belief=9s", "promises.release=gone", "promises.no_retake=false", "promises.requests.acquire=3",
+		"promises.shortest_belief=9s", "promises.release=gone", "promises.no_retake=false",
 	} {
 		name, value, _ := strings.Cut(s, "=")
 		if err := p.Set(name, value); err != nil {
@@ -60,7 +60,7 @@ func TestSet(t *testing.T) {
 	want := history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, NoticeSlack: 500 * time.Millisecond, Clients: 5,
 		Promises: history.LeasePromises(10*time.Second, 10_000)}
 	want.Promises.ShortestBelief, want.Promises.Release, want.Promises.NoRetake = 9*time.Second, history.ReleaseProvesGone, false
-	want.Promises.Tokens, want.Promises.Requests.Acquire = true, 3
+	want.Promises.Tokens = true
 	if p.Promises != want.Promises || p.TTL != want.TTL || p.MaxClockDriftPPM != want.MaxClockDriftPPM || p.NoticeSlack != want.NoticeSlack || p.Clients != want.Clients {
 		t.Errorf("got  %+v\nwant %+v", p, want)
 	}
@@ -125,9 +125,9 @@ func TestValidateParams(t *testing.T) {
 		return p.Validate()
 	}
 	for fields, hi := range map[string]int64{
-		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestBelief CallLimit RenewEvery HandOff FairAfter TasksEnd Recovery": 1 << 60,
-		"Clients Holders WaitGrants Acquire Renew Requests.Release Wait Contention Periodic Period":                                                     1 << 20,
-		"MaxClockDriftPPM": 999_999, "LivenessTTLs": 1_000_000, "Release": 2,
+		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestBelief CallLimit RenewEvery HandOff FairAfter Recovery": 1 << 60,
+		"Clients Holders WaitGrants": 1 << 20,
+		"MaxClockDriftPPM":           999_999, "LivenessTTLs": 1_000_000, "Release": 2,
 	} {
 		for _, field := range strings.Fields(fields) {
 			checkRange(t, field+"=#", 0, hi, check)
@@ -174,8 +174,7 @@ func TestPromisesString(t *testing.T) {
 		"FairAfter=1 FairPerClient":                    and + "no waiter overtaken by one that arrived 1ns later, one place in that order per client",
 		"MaxRoundTrip=1 MaxOutage=2":                   and + "leases kept at a round trip of 1ns, or through an outage of 2ns",
 		"Recovery=1":                                   and + "recovery from a lost write within 1ns",
-		"HandOff=1 TasksEnd=1":                         and + "hand-off to a waiter within 1ns, no leaked task 1ns after a close",
-		"Acquire=1 Wait=2":                             and + "request budgets: acquire 1, renew 0, release 0, wait 2, contention 0",
+		"HandOff=1":                                    and + "hand-off to a waiter within 1ns",
 	} {
 		if p, _ := historytest.Parse(fields); p.Promises.String() != want {
 			t.Errorf("%s:\n got %s\nwant %s", fields, p.Promises, want)

@@ -105,8 +105,6 @@ type Promises struct {
 	// It requires Tokens, which protect a resource that compares them, or a ShortestLease, during
 	// which the store grants the lock to no other client.
 	FencedOnly bool
-	// Requests limits the number of requests per call. A zero field means no limit.
-	Requests RequestBudget
 	// HandOff is the maximum time an undisturbed client waits for a free lock, measured from the
 	// release or from when another client abandoned its acquire. 0 means no limit.
 	HandOff time.Duration
@@ -114,28 +112,10 @@ type Promises struct {
 	// bound on its remaining lease, and that a lease reports its remaining validity. Without it,
 	// these may be missing or rounded.
 	Exact bool
-	// TasksEnd is the maximum time that a closed client's tasks keep running after all its calls
-	// have returned. 0 means no limit.
-	TasksEnd time.Duration
 	// Recovery is the maximum time for which holders may overlap after the store has lost an
 	// acknowledged write (Params.LostWrites), or the record was changed from outside (OpTamper).
 	// 0 means no limit.
 	Recovery time.Duration
-}
-
-// RequestBudget is the maximum number of requests of undisturbed calls.
-type RequestBudget struct {
-	// Acquire applies to an uncontended acquire, Renew and Release to one call each.
-	Acquire, Renew, Release int
-	// Wait is the number of additional requests of a waiting acquire for each grant to
-	// another client and each poll interval.
-	Wait int
-	// Contention is the number of additional requests of a renewal or release for each other
-	// grant or acquire of the lock within the preceding TTL, whose write may conflict with it.
-	Contention int
-	// Periodic is the number of additional requests of a release whose token is a multiple of Period,
-	// and of one in Period releases of readers, who share their tokens.
-	Periodic, Period int
 }
 
 // Forever is the ShortestLease of a lock whose grants never expire.
@@ -178,7 +158,7 @@ func (p *Promises) Validate() error {
 		{"shortest_lease", p.ShortestLease}, {"shortest_belief", p.ShortestBelief},
 		{"call_limit", p.CallLimit}, {"renew_every", p.RenewEvery},
 		{"hand_off", p.HandOff}, {"fair_after", p.FairAfter},
-		{"tasks_end", p.TasksEnd}, {"recovery", p.Recovery},
+		{"recovery", p.Recovery},
 		{"max_round_trip", p.MaxRoundTrip}, {"max_quiet_round_trip", p.MaxQuietRoundTrip}, {"max_outage", p.MaxOutage},
 	} {
 		if d.d < 0 || int64(d.d) > maxTime {
@@ -189,10 +169,7 @@ func (p *Promises) Validate() error {
 		name string
 		n    int
 	}{
-		{"holders", p.Holders}, {"wait_grants", p.WaitGrants}, {"acquire", p.Requests.Acquire}, {"renew", p.Requests.Renew},
-		{"release", p.Requests.Release}, {"wait", p.Requests.Wait}, {"contention", p.Requests.Contention},
-		{"periodic", p.Requests.Periodic}, {"period", p.Requests.Period},
-		{"wait_round_trips", p.WaitRoundTrips},
+		{"holders", p.Holders}, {"wait_grants", p.WaitGrants}, {"wait_round_trips", p.WaitRoundTrips},
 	} {
 		if n.n < 0 || n.n > MaxClients {
 			return fmt.Errorf("promises: %s %d is out of range", n.name, n.n)
@@ -237,10 +214,8 @@ type promisesJSON struct {
 	Replicated     bool         `json:"replicated,omitempty"`
 	RenewalOff     bool         `json:"renewal_off,omitempty"`
 	FencedOnly     bool         `json:"fenced_only,omitempty"`
-	Requests       *budgetJSON  `json:"requests,omitempty"`
 	HandOff        Duration     `json:"hand_off,omitzero"`
 	Exact          bool         `json:"exact,omitempty"`
-	TasksEnd       Duration     `json:"tasks_end,omitzero"`
 	Recovery       Duration     `json:"recovery,omitzero"`
 
 	MaxRoundTrip      Duration `json:"max_round_trip,omitzero"`
@@ -249,50 +224,30 @@ type promisesJSON struct {
 	WaitRoundTrips    int      `json:"wait_round_trips,omitempty"`
 }
 
-type budgetJSON struct {
-	Acquire int `json:"acquire,omitempty"`
-	Renew   int `json:"renew,omitempty"`
-	Release int `json:"release,omitempty"`
-	Wait    int `json:"wait,omitempty"`
-
-	Contention int `json:"contention,omitempty"`
-	Periodic   int `json:"periodic,omitempty"`
-	Period     int `json:"period,omitempty"`
-}
-
 func (p Promises) toJSON() *promisesJSON {
-	j := &promisesJSON{
+	return &promisesJSON{
 		Holders: p.Holders, ShortestLease: Duration(p.ShortestLease), ShortestBelief: Duration(p.ShortestBelief), Release: p.Release,
 		NoRetake: p.NoRetake, EndIsFinal: p.EndIsFinal, LossNotice: p.LossNotice, Tokens: p.Tokens,
 		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: Duration(p.CallLimit),
 		RenewEvery: Duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
-		FairAfter: Duration(p.FairAfter), HandOff: Duration(p.HandOff), TasksEnd: Duration(p.TasksEnd), Exact: p.Exact,
+		FairAfter: Duration(p.FairAfter), HandOff: Duration(p.HandOff), Exact: p.Exact,
 		FairPerClient: p.FairPerClient, Recovery: Duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
 		MaxRoundTrip: Duration(p.MaxRoundTrip), MaxQuietRoundTrip: Duration(p.MaxQuietRoundTrip),
 		MaxOutage: Duration(p.MaxOutage), HandsOver: p.HandsOver, Replicated: p.Replicated,
 	}
-	if p.Requests != (RequestBudget{}) {
-		b := budgetJSON(p.Requests)
-		j.Requests = &b
-	}
-	return j
 }
 
 func (j *promisesJSON) promises() Promises {
-	p := Promises{
+	return Promises{
 		Holders: j.Holders, ShortestLease: time.Duration(j.ShortestLease), ShortestBelief: time.Duration(j.ShortestBelief), Release: j.Release,
 		NoRetake: j.NoRetake, EndIsFinal: j.EndIsFinal, LossNotice: j.LossNotice, Tokens: j.Tokens,
 		KeepsTrying: j.KeepsTrying, GrantsFree: j.GrantsFree, CallLimit: time.Duration(j.CallLimit),
 		RenewEvery: time.Duration(j.RenewEvery), WaitGrants: j.WaitGrants, RenewalOff: j.RenewalOff, FencedOnly: j.FencedOnly,
-		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), TasksEnd: time.Duration(j.TasksEnd), Exact: j.Exact,
+		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), Exact: j.Exact,
 		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery), WaitRoundTrips: j.WaitRoundTrips,
 		MaxRoundTrip: time.Duration(j.MaxRoundTrip), MaxQuietRoundTrip: time.Duration(j.MaxQuietRoundTrip),
 		MaxOutage: time.Duration(j.MaxOutage), HandsOver: j.HandsOver, Replicated: j.Replicated,
 	}
-	if j.Requests != nil {
-		p.Requests = RequestBudget(*j.Requests)
-	}
-	return p
 }
 
 // MarshalJSON writes the promises as in the header of a history.
@@ -363,11 +318,6 @@ func (p Promises) String() string {
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
 	add(p.Replicated, "no grant before a replica has it")
 	add(p.Exact, "exact answers about leases")
-	add(p.TasksEnd > 0, "no leaked task %s after a close", humanize.Time(int64(p.TasksEnd)))
 	add(p.Recovery > 0, "recovery from a lost write within %s", humanize.Time(int64(p.Recovery)))
-	if b := p.Requests; b != (RequestBudget{}) {
-		add(true, "request budgets: acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
-		add(b.Period > 0, "%d more for one release in %d", b.Periodic, b.Period)
-	}
 	return strings.Join(all, ", ")
 }

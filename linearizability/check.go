@@ -118,8 +118,6 @@ var properties = [...]struct {
 		"A free lock is not refused as held."},
 	{HandOff, Liveness, (*Checker).handOff, "`hand_off`",
 		"An undisturbed client does not wait long for a free lock."},
-	{NoTaskLeak, Liveness, (*Checker).noTaskLeak, "`tasks_end`",
-		"A closed client's background tasks end in time."},
 	{Starvation, Liveness, (*Checker).starvation, "`wait_grants`",
 		"While a client waits, only a limited number of grants go to others."},
 	{Fairness, Liveness, (*Checker).fairness, "`fair_after`",
@@ -128,8 +126,6 @@ var properties = [...]struct {
 		"A running holder sends renewals often enough."},
 	{LeaseRenewed, Liveness, (*Checker).leaseRenewed, "`max_round_trip`",
 		"A running holder whose store answers in time keeps its lease, whatever other clients do."},
-	{RequestBudget, Cost, (*Checker).requestBudget, "`requests`",
-		"An undisturbed call sends no more requests than promised."},
 }
 
 const numProperties = len(properties)
@@ -173,7 +169,7 @@ func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
 func assumesOneHolder(property string) bool {
 	switch property {
 	case ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
-		NoSpuriousRefusal, HandOff, Fairness, RequestBudget:
+		NoSpuriousRefusal, HandOff, Fairness:
 		return true
 	}
 	return false
@@ -184,6 +180,5 @@ func assumesOneHolder(property string) bool {
 func explicitlyPromised(p *history.Promises, property string) bool {
 	return map[string]bool{
 		HolderAnswers: p.Exact, NoSpuriousRefusal: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
-		RequestBudget: p.Requests != history.RequestBudget{},
 	}[property]
 }

@@ -84,7 +84,7 @@ func (c *Checker) Coverage(p history.Params, h history.Events) Coverage {
 			}
 			continue
 		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk,
-			history.OpInspect, history.OpTamper, history.OpClose, history.OpTasks, history.OpLoad, history.OpStore:
+			history.OpInspect, history.OpTamper, history.OpClose, history.OpLoad, history.OpStore:
 			continue
 		}
 		lock, known := x.byName[e.Lock]

@@ -4,7 +4,7 @@
 //
 // # Properties
 //
-// A verdict has one [Property] for each name from [MutualExclusion] to [RequestBudget].
+// A verdict has one [Property] for each name from [MutualExclusion] to [LeaseRenewed].
 // docs/reference/properties.md gives the class and meaning of each, and the promise that enables it.
 //
 // A property that the lock does not promise (see [history.Promises]) is n/a. Weaker promises never

@@ -382,8 +382,5 @@ func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises
 	strong.FairAfter, weak.FairAfter = time.Duration(limit), time.Duration(slack)
 	limit, slack = bound("recovery", genTTL)
 	strong.Recovery, weak.Recovery = time.Duration(limit), time.Duration(slack)
-	limit, slack = bound("requests", 5)
-	strong.Requests, weak.Requests = history.RequestBudget{Acquire: int(limit), Wait: 1, Renew: int(limit), Release: int(limit)},
-		history.RequestBudget{Acquire: int(slack), Wait: 1, Renew: int(slack), Release: int(slack)}
 	return strong, weak
 }

@@ -317,7 +317,7 @@ func (x *index) add(i int, e *history.Event) error {
 		l.tampered = append(l.tampered, e.At)
 		return nil
 	}
-	if e.Op == history.OpTasks || e.Op.OfProbe() {
+	if e.Op.OfProbe() {
 		return nil // their checkers read these events directly
 	}
 	p := x.process(e)

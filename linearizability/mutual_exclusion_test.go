@@ -190,7 +190,7 @@ func TestSemaphoreSkipsSingleHolderProperties(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-by-one-nanosecond.jsonl")
 	p.Promises.Holders, p.Promises.Tokens = 2, true
 	v := Check(context.Background(), p, h)
-	for _, name := range []string{ProtectedEffectFenced, DataKept, HolderAnswers, NoSpuriousRefusal, HandOff, Fairness, RequestBudget} {
+	for _, name := range []string{ProtectedEffectFenced, DataKept, HolderAnswers, NoSpuriousRefusal, HandOff, Fairness} {
 		if property, _ := v.Property(name); property.Verdict != NotApplicable || !strings.Contains(property.Detail, "2 clients can hold the lock") {
 			t.Errorf("%s: %v: %s", name, property.Verdict, property.Detail)
 		}

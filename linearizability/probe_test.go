@@ -471,7 +471,7 @@ func TestProbeExemptionsAreCounted(t *testing.T) {
 		"fixed; End=4020; acquire c0 0-; stall c-1 5-6":                               {Progress, "checked 1"},
 		"renewed; End=9000; acquire c1 0-1; acquire c0 2-":                            {Progress, "checked 1; exempted 1 may-be-held"},
 		"fixed; cut! c1 0-1; acquire c0 2-100 info":                                   {CallReturns, "checked 0; exempted 1 disturbed"},
-		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {NoTaskLeak, "checked 1"},
+		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {CallReturns, "checked 4"},
 		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try":                {NoSpuriousRefusal, "checked 1"},
 		"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10":                   {HandOff, "checked 0; exempted 1 may-be-held"},
 		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000":                {LossNotice, "checked 2"}, // told-late and never-told

@@ -83,7 +83,7 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 		}
 		switch e.Op {
 		case history.OpRead, history.OpWrite, history.OpRenew, history.OpAsk,
-			history.OpInspect, history.OpTamper, history.OpTasks, history.OpLoad, history.OpStore:
+			history.OpInspect, history.OpTamper, history.OpLoad, history.OpStore:
 			continue
 		case history.OpGiveUp:
 			w.demand(x.byName[e.Lock], e.Client).canceled = !e.Limit

@@ -177,7 +177,7 @@ func (c *Checker) leaseRenewed(_ context.Context, p *history.Params) Property {
 	var readers intervalSet
 	for lock := range x.locks {
 		l := &x.locks[lock]
-		x.collectBusy(&c.busy, l, &p.Promises, false)
+		x.collectBusy(&c.busy, l, &p.Promises)
 		x.collectReaders(&readers, l)
 		for _, at := range l.grants {
 			g := &x.grants[at]

@@ -33,12 +33,6 @@ func (w *intervalSet) overlapping(from, to int64) int {
 	return began - over
 }
 
-// endedIn counts the intervals that ended within [from, to).
-func (w *intervalSet) endedIn(from, to int64) int {
-	before := func(at int64) int { return sort.Search(len(w.to), func(i int) bool { return w.to[i] >= at }) }
-	return before(to) - before(from)
-}
-
 // noSpuriousRefusal checks that a lock is not refused as held if no client can have held it
 // during the call. Concurrent acquires may have held it without knowing, as may those that never
 // returned.
@@ -57,7 +51,7 @@ func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Proper
 	property := Property{}
 	for lock := range x.locks {
 		l := &x.locks[lock]
-		x.collectBusy(&c.busy, l, &p.Promises, false)
+		x.collectBusy(&c.busy, l, &p.Promises)
 		for _, at := range l.grants {
 			if g := &x.grants[at]; c.busy.overlapping(g.invoke, g.ok) == 1 {
 				x.tally.count(notExempt) // it was free, and was granted
@@ -108,11 +102,10 @@ func (x *index) mayBeQueued(l *lockIndex, client int32, at int64) bool {
 	})
 }
 
-// collectBusy fills w with the intervals in which a lock may have been held or was requested. With
-// queue, an acquire with an unknown outcome outlasts the grants that may have passed it.
-func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises, queue bool) {
+// collectBusy fills w with the intervals in which a lock may have been held or was requested.
+func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises) {
 	w.reset()
-	gone, left := x.writersAfter(l, false), x.writersAfter(l, queue)
+	gone := x.writersAfter(l, false)
 	for _, at := range l.grants {
 		g := &x.grants[at]
 		to := gone(g.ok)
@@ -128,7 +121,7 @@ func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises, q
 		case t.failed:
 			w.add(t.call, t.ret)
 		default:
-			w.add(t.call, max(left(t.appliedBy()), t.finished))
+			w.add(t.call, max(gone(t.appliedBy()), t.finished))
 		}
 	}
 	w.sort()

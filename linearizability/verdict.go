@@ -73,8 +73,8 @@ func Worst(a, b Status) Status {
 	return a
 }
 
-// Class is a category of properties. Reports keep the classes apart, because a slow or expensive
-// lock is not an unsafe one.
+// Class is a category of properties. Reports keep the classes apart, because a slow lock
+// is not an unsafe one.
 type Class string
 
 // The classes.
@@ -82,7 +82,6 @@ const (
 	Safety   Class = "safety"
 	Notice   Class = "notice"
 	Liveness Class = "liveness"
-	Cost     Class = "cost"
 )
 
 // The names of the properties, in the order of Verdict.Properties.
@@ -105,12 +104,10 @@ const (
 	AcquirePersists         = "acquire-persists"
 	NoSpuriousRefusal       = "no-spurious-refusal"
 	HandOff                 = "hand-off"
-	NoTaskLeak              = "no-task-leak"
 	Starvation              = "starvation"
 	Fairness                = "fairness"
 	RenewalInterval         = "renewal-interval"
 	LeaseRenewed            = "lease-renewed"
-	RequestBudget           = "request-budget"
 )
 
 // Property is the result for one property.

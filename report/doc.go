@@ -36,7 +36,7 @@
 //	              absent unless true; an interrupted run is never "ok"
 //	ttl_ns
 //	classes       the worst verdict of each class of properties: safety, notice,
-//	              liveness, cost
+//	              liveness
 //	properties[]  name, class, verdict (also "n/a"), detail; lock, at, count,
 //	              size_ns, events, informational where they apply
 //	coverage      acquires, grants, contended, expired, takeovers, lost,

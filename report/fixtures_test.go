@@ -128,11 +128,11 @@ func violating() *harness.Result {
 		{Name: lin.TokenOrder, Verdict: lin.OK, Detail: "tokens rose in 4 grants"},
 		{Name: lin.LossNotice, Verdict: lin.NotApplicable, Detail: "no holder reached an end of validity, and no notice is promised"},
 		{Name: lin.Progress, Verdict: lin.Unknown, Detail: "nobody wanted a lock after 40s"},
-		{Name: lin.RequestBudget, Verdict: lin.OK, Detail: "no call took more requests than the protocol needs"},
+		{Name: lin.CallReturns, Verdict: lin.OK, Detail: "every release, renewal and close returned in time"},
 	}}
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		p.Class = map[string]lin.Class{lin.LossNotice: lin.Notice, lin.Progress: lin.Liveness, lin.RequestBudget: lin.Cost}[p.Name]
+		p.Class = map[string]lin.Class{lin.LossNotice: lin.Notice, lin.Progress: lin.Liveness, lin.CallReturns: lin.Liveness}[p.Name]
 		if p.Class == "" {
 			p.Class = lin.Safety
 		}

@@ -110,8 +110,8 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 func TestClassesInAllFormats(t *testing.T) {
 	r := passing()
 	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Name == lin.RequestBudget {
-			p.Verdict, p.Detail = lin.Violation, "an acquire took 9 requests, and needs 3"
+		if p := &r.Verdict.Properties[i]; p.Name == lin.CallReturns {
+			p.Verdict, p.Detail = lin.Violation, "a release returned 9s late"
 		}
 	}
 	r.Verdict.Verdict = lin.Violation
@@ -122,7 +122,7 @@ func TestClassesInAllFormats(t *testing.T) {
 	if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Section{Result: r}) }), &doc); err != nil {
 		t.Fatal(err)
 	}
-	if doc.Classes["safety"] != lin.OK || doc.Classes["cost"] != lin.Violation || len(doc.Classes) != 4 || doc.Failures[0].Class != lin.Cost {
+	if doc.Classes["safety"] != lin.OK || doc.Classes["liveness"] != lin.Violation || len(doc.Classes) != 3 || doc.Failures[0].Class != lin.Liveness {
 		t.Errorf("%+v", doc)
 	}
 	var x junitSuites
@@ -130,14 +130,14 @@ func TestClassesInAllFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range x.Suites[0].Cases {
-		if (c.Failure != nil) != (c.Class == "lockproof.reference.nats.cost") {
+		if (c.Failure != nil) != (c.Class == "lockproof.reference.nats.liveness" && c.Name == lin.CallReturns) {
 			t.Errorf("%s of class %s fails: %v", c.Name, c.Class, c.Failure != nil)
 		}
 	}
 	text := string(render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{Verbose: true}, Section{Result: r}) }))
 	page := string(htmlOf(t, r))
 	at := 0
-	for _, class := range []string{"safety", "notice", "liveness", "cost"} {
+	for _, class := range []string{"safety", "notice", "liveness"} {
 		heading := strings.Index(text, "properties: "+class+"\n")
 		if heading < at || !strings.Contains(page, `scope="rowgroup">`+class+"</th>") {
 			t.Errorf("heading %s is missing or out of order", class)

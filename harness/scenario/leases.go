@@ -138,7 +138,6 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.RenewEvery = time.Duration(bound(int64(a.RenewEvery), int64(b.RenewEvery)))
 	a.HandOff = time.Duration(bound(int64(a.HandOff), int64(b.HandOff)))
 	a.FairAfter = time.Duration(bound(int64(a.FairAfter), int64(b.FairAfter)))
-	a.TasksEnd = time.Duration(bound(int64(a.TasksEnd), int64(b.TasksEnd)))
 	a.Recovery = time.Duration(bound(int64(a.Recovery), int64(b.Recovery)))
 	a.MaxRoundTrip, a.MaxOutage = min(a.MaxRoundTrip, b.MaxRoundTrip), min(a.MaxOutage, b.MaxOutage)
 	a.MaxQuietRoundTrip = min(a.MaxQuietRoundTrip, b.MaxQuietRoundTrip)
@@ -147,12 +146,5 @@ func commonPromises(a, b history.Promises) history.Promises {
 		a.WaitRoundTrips = 0
 	}
 	a.FairPerClient = (a.FairAfter > 0 || a.WaitGrants > 0) && (a.FairPerClient || b.FairPerClient)
-	a.Requests.Acquire = count(a.Requests.Acquire, b.Requests.Acquire)
-	a.Requests.Renew = count(a.Requests.Renew, b.Requests.Renew)
-	a.Requests.Release = count(a.Requests.Release, b.Requests.Release)
-	a.Requests.Wait = count(a.Requests.Wait, b.Requests.Wait)
-	a.Requests.Contention = count(a.Requests.Contention, b.Requests.Contention)
-	a.Requests.Periodic = count(a.Requests.Periodic, b.Requests.Periodic)
-	a.Requests.Period = min(a.Requests.Period, b.Requests.Period)
 	return a
 }

@@ -17,7 +17,7 @@ import (
 // Parse builds a history from items separated by semicolons. Times are in nanoseconds, and
 // events are sorted by time, then by their order in the script. It panics on a syntax error.
 //
-//	TTL=100 Tokens NoRetake=0     fields of Params, Promises or RequestBudget
+//	TTL=100 Tokens NoRetake=0     fields of Params or Promises
 //	acquire c0 1-2                a call of client 0 that returns ok; "1-" never returns
 //	acquire c1 3-4 fail Holder=1  another phase, and fields of Event
 //	expire c0 9                   a single event
@@ -37,7 +37,7 @@ func Parse(text string) (history.Params, history.Events) {
 			continue
 		}
 		for _, w := range words {
-			SetField(w, &s.p, &s.p.Promises, &s.p.Promises.Requests)
+			SetField(w, &s.p, &s.p.Promises)
 		}
 	}
 	return s.p, Sort(s.h)
@@ -121,7 +121,7 @@ func (s *scriptState) defaults(e history.Event) history.Event {
 	}
 	switch e.Op {
 	case history.OpAcquire, history.OpInspect, history.OpTamper, history.OpRequest:
-	case history.OpCrash, history.OpClose, history.OpTasks, history.OpDelay, history.OpCut, history.OpPause, history.OpSkew,
+	case history.OpCrash, history.OpClose, history.OpDelay, history.OpCut, history.OpPause, history.OpSkew,
 		history.OpOutage, history.OpBreach, history.OpStall, history.OpStart, history.OpSkip:
 		e.Lock = ""
 	case history.OpGiveUp:

@@ -30,7 +30,7 @@
     <testcase name="progress" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
-    <testcase name="request-budget" classname="lockproof.reference.sim.cost" time="0.000">
+    <testcase name="call-returns" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
     <system-out>no violation in 300 seeds</system-out>
@@ -64,7 +64,7 @@
     <testcase name="progress" classname="lockproof.reference.nats.liveness" time="0.000">
       <system-out>ok: held throughout</system-out>
     </testcase>
-    <testcase name="request-budget" classname="lockproof.reference.nats.cost" time="0.000">
+    <testcase name="call-returns" classname="lockproof.reference.nats.liveness" time="0.000">
       <system-out>ok: held throughout</system-out>
     </testcase>
     <system-out>7 properties held&#xA;Promised: mutual exclusion, leases of at least 10s, belief of at least 10s, a successful release proves that the lock was held, no grant to a client that holds the lock, an ended lease stays ended, fencing tokens.</system-out>

@@ -30,7 +30,7 @@
     <testcase name="progress" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
-    <testcase name="request-budget" classname="lockproof.reference.sim.cost" time="0.000">
+    <testcase name="call-returns" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
     <system-out>2 of 300 seeds ended unknown; lock-linearizability: seed 58: gave up on lock orders after 1000000 steps</system-out>

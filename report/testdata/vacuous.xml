@@ -30,7 +30,7 @@
     <testcase name="progress" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
-    <testcase name="request-budget" classname="lockproof.reference.sim.cost" time="0.000">
+    <testcase name="call-returns" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
     <testcase name="not-vacuous" classname="lockproof.reference.sim" time="0.000">

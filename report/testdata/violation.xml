@@ -30,7 +30,7 @@
     <testcase name="progress" classname="lockproof.reference.sim.liveness" time="0.000">
       <error message="seed 42: nobody wanted a lock after 40s" type="unknown">seed 42: mutual-exclusion: c0 held orders 212ms-18.512s (grant 1); c1 acquired it at 17.05s (grant 2): overlap 1.462s&#xA;locksim replay &#39;runs/reference 42&#39;&#xA;</error>
     </testcase>
-    <testcase name="request-budget" classname="lockproof.reference.sim.cost" time="0.000">
+    <testcase name="call-returns" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
     <system-out>1 of 300 seeds failed; mutual-exclusion: seed 42: c0 held orders 212ms-18.512s (grant 1); c1 acquired it at 17.05s (grant 2): overlap 1.462s</system-out>

@@ -187,19 +187,13 @@ func (f features) promises(s subjects.Settings) history.Promises {
 		}
 	}
 	if f.has(deleteOnRelease) {
-		p.Tokens, p.Exact, p.Requests = false, false, history.RequestBudget{}
+		p.Tokens, p.Exact = false, false
 		extend(deleteOnRelease, &p.HandOff, s.TTL) // see combined.mayReturn
 	}
 	// ForceRelease and Run do not tell whether the lease was still held. Nor can a call that has no
 	// WithDeleteOnRelease, while others use it.
 	if f.has(forceRelease|electionRun) || f.has(deleteOnRelease) && f.has(syncLocker|campaign) {
 		p.Release = history.ReleaseProvesGone
-	}
-	if f.has(acquireAll | adopt | forceRelease | successor | electionRun | campaign | shortLived | panics | largeData | minHold) {
-		p.Requests = history.RequestBudget{} // one call of the workload is several of the lock
-	}
-	if f.has(canceledContext) {
-		p.Requests.Release = 0 // the history does not show the cancellation, after which the client retries
 	}
 	// A waiter is passed on purpose, or queues twice, or its process has more than one local queue.
 	if f.has(successor | acquireAll | panics | electionRun | campaign | syncLocker) {
@@ -211,11 +205,8 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	extend(acquireAll, &p.HandOff, p.HandOff)
 	extend(acquireAll|adopt|forceRelease|electionRun, &p.CallLimit, 2*p.CallLimit) // several steps, each with its own limit
 	extend(minHold, &p.CallLimit, s.TTL/holdFraction)
-	if f.has(canceledContext | longerTTL) { // Close may stop waiting for a Release with a canceled context
-		p.TasksEnd += 2 * s.RequestTimeout
-	}
-	for _, limit := range []*time.Duration{&p.CallLimit, &p.RenewEvery, &p.HandOff, &p.FairAfter, &p.TasksEnd} {
-		extend(blockingHooks, limit, 3*s.TTL/blockFraction) // up to three hooks in a row; Close does not wait for them
+	for _, limit := range []*time.Duration{&p.CallLimit, &p.RenewEvery, &p.HandOff, &p.FairAfter} {
+		extend(blockingHooks, limit, 3*s.TTL/blockFraction) // up to three hooks in a row
 	}
 	return p
 }

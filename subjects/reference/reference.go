@@ -40,9 +40,6 @@ func referencePromises(s subjects.Settings) history.Promises {
 	p.CallLimit = s.TTL + margin + 4*s.RequestTimeout + 2*s.PollEvery
 	// Of two concurrent renewals of one lease, the later request counts.
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
-	// The first write may use a stale revision; the client then reads the record and writes again.
-	// Every 32nd release reads the key for pauses. If that exists, it deletes it and announces the pause.
-	p.Requests = history.RequestBudget{Acquire: 3, Renew: 1, Release: 1, Wait: 16, Contention: 2, Periodic: 3, Period: 32}
 	// Time for the entries of crashed waiters to expire, one poll, and one conflicting request.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
 	// Time to write a queue entry, which may conflict many times.
@@ -53,7 +50,6 @@ func referencePromises(s subjects.Settings) history.Promises {
 	// It then queues behind at most 64 others.
 	p.WaitRoundTrips, p.WaitGrants = 2*(16+1), 2*32+64
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
-	p.TasksEnd = time.Millisecond
 	p.Exact = true
 	p.Recovery = s.TTL // a lease that rests on a lost write is not renewed
 	return p
