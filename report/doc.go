@@ -31,6 +31,8 @@
 //	              many were undecided
 //	seeds_wanted  how many were requested; absent for a time budget and for a
 //	              single run
+//	repeat        the command that runs the same seeds again; absent unless the
+//	              first was drawn by --seed random
 //	vacuous       why an ok would prove nothing; absent otherwise
 //	interrupted, store_contract_broken
 //	              absent unless true; an interrupted run is never "ok"

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -20,7 +21,7 @@ func TestFolderRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.Replay != "locksim replay "+shellQuote(dir) {
+	if f.Replay != "locksim replay "+humanize.ShellQuote(dir) {
 		t.Errorf("replay line %q", f.Replay)
 	}
 	got, err := ReadFolder(dir)

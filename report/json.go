@@ -35,6 +35,7 @@ type jsonRun struct {
 	Seed                *uint64         `json:"seed,omitempty"`
 	Seeds               int             `json:"seeds"`
 	Wanted              int             `json:"seeds_wanted,omitempty"`
+	Repeat              string          `json:"repeat,omitempty"`
 	Failed              int             `json:"failed"`
 	Undecided           int             `json:"undecided"`
 	Vacuous             string          `json:"vacuous,omitempty"`
@@ -136,9 +137,6 @@ func document(errs []string, sections []Section) any {
 	return doc
 }
 
-// Message returns the headline of the worst section, as in the "message" field of [JSON].
-func Message(sections ...Section) string { return combine(runsOf(sections)).Message }
-
 func runsOf(sections []Section) []jsonRun {
 	runs := make([]jsonRun, len(sections))
 	for i, p := range sections {
@@ -155,7 +153,7 @@ func (v *view) json() jsonRun {
 		Seeds: v.numRuns(), Wanted: v.wanted, Failed: v.failed, Undecided: v.undecided, Vacuous: v.vacuous, Interrupted: v.interrupted,
 		StoreContractBroken: v.storeBroken, TTL: v.ttl, TraceHash: hexHash(v.traceHash),
 		Classes: classesOf(v.properties), Properties: append([]lin.Property{}, v.properties...), Failures: append([]Failure{}, v.failures...),
-		Mechanisms: v.mechanisms, NotTested: v.notTested,
+		Mechanisms: v.mechanisms, NotTested: v.notTested, Repeat: v.repeat,
 		Throughput: &jsonThroughput{
 			StoreOps: c.StoreOps, Events: c.Events, VirtualSeconds: rounded(c.Virtual.Seconds()),
 			WallSeconds: rounded(c.Wall.Seconds()), StoreOpsPerSecond: rounded(perSecond(c.StoreOps, c.Wall)),

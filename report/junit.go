@@ -106,6 +106,9 @@ func (v *view) junit() junitSuite {
 	if !v.bareHistory {
 		s.Properties = append(s.Properties, junitProperty{"seed", strconv.FormatUint(v.seed, 10)})
 	}
+	if v.repeat != "" {
+		s.Properties = append(s.Properties, junitProperty{"repeat", v.repeat})
+	}
 	if v.traceHash != 0 {
 		s.Properties = append(s.Properties, junitProperty{"trace_hash", hexHash(v.traceHash)})
 	}

@@ -2,13 +2,13 @@ package report
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // ReplayLine returns the command that repeats a scenario from its flags. The scenario
@@ -16,13 +16,13 @@ import (
 // replayed from a file.
 func ReplayLine(s scenario.Scenario) string {
 	d := scenario.Scenario{}.WithDefaults()
-	words := []string{"locksim run --subject " + shellQuote(s.Subject)}
+	words := []string{"locksim run --subject " + humanize.ShellQuote(s.Subject)}
 	add := func(differs bool, flag, value string) {
 		if differs {
-			words = append(words, flag+" "+shellQuote(value))
+			words = append(words, flag+" "+humanize.ShellQuote(value))
 		}
 	}
-	words = append(words, "--backend "+shellQuote(s.Backend))
+	words = append(words, "--backend "+humanize.ShellQuote(s.Backend))
 	if s.Processes && !s.ImpliesProcesses() && !scenario.Simulated(s.Backend) {
 		words = append(words, "--processes")
 	}
@@ -33,7 +33,7 @@ func ReplayLine(s scenario.Scenario) string {
 	add(server || s.Duration != d.Duration, "--duration", s.Duration.String())
 	add(s.RenewEvery.D() != s.TTL.D()/3, "--renew", s.RenewEvery.String())
 	add(s.MaxClockDriftPPM != d.MaxClockDriftPPM, "--max-clock-drift", fmt.Sprintf("%dppm", s.MaxClockDriftPPM))
-	words = append(words, "--faults "+shellQuote(faultsFlag(s.Kinds)))
+	words = append(words, "--faults "+humanize.ShellQuote(faultsFlag(s.Kinds)))
 	var workload []string
 	for _, w := range s.ChangedWorkload() {
 		workload = append(workload, w.Name+"="+w.Text(&s.Workload))
@@ -65,20 +65,9 @@ func faultsFlag(kinds []fault.Kind) string {
 	return strings.Join(words, ",")
 }
 
-// literalWord matches what a shell takes as one literal word. It expands a tilde only at the start.
-var literalWord = regexp.MustCompile(`^[\w./,:=+@%-][\w./,:=+@%~-]*$`)
-
-// shellQuote quotes s unless it is a literalWord.
-func shellQuote(s string) string {
-	if literalWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
 // replayFolderLine returns the command that repeats the run of a folder.
 func replayFolderLine(dir string, s scenario.Scenario) string {
-	line := "locksim replay " + shellQuote(dir)
+	line := "locksim replay " + humanize.ShellQuote(dir)
 	if s.StartsCommand() {
 		line += " --allow-exec"
 	}

@@ -40,6 +40,8 @@ type Section struct {
 	Mismatch string
 	// NotTested lists default faults that could not be injected, each with its reason and remedy.
 	NotTested []string
+	// Repeat is the command that runs the same seeds again. It is set if the first was drawn at random.
+	Repeat string
 }
 
 // NotRun describes a section that could not be run or was interrupted before it had a result.
@@ -78,6 +80,7 @@ type view struct {
 	// sample is the run whose folder and page are written, or nil.
 	sample     *harness.Result
 	reportPath string
+	repeat     string
 	// caveats are reasons for an unknown verdict other than a property.
 	caveats []caveat
 	// probes is set for a section about one or more probes.
@@ -107,7 +110,9 @@ func (p Section) view() view {
 	var v view
 	switch {
 	case p.NotRun != nil:
-		return p.NotRun.view()
+		v = p.NotRun.view()
+		v.repeat = p.Repeat
+		return v
 	case p.Probes != nil:
 		v = p.probesView()
 	case isProbe(p.Result):
@@ -121,7 +126,7 @@ func (p Section) view() view {
 	default:
 		return view{headline: headline{lead: "nothing was run"}}
 	}
-	v.reportPath, v.notTested = p.ReportPath, p.NotTested
+	v.reportPath, v.notTested, v.repeat = p.ReportPath, p.NotTested, p.Repeat
 	for _, what := range p.NotTested {
 		v.notes = append(v.notes, "not tested: "+what)
 	}
@@ -185,7 +190,7 @@ func (p Section) sweepView() view {
 	s := p.Summary
 	v := view{
 		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed,
-		seeds: s.Seeds, wanted: s.Requested, gaps: s.HasGaps(), failed: s.Failed,
+		seeds: s.Seeds, wanted: s.Requested, gaps: s.Gaps, failed: s.Failed,
 		undecided: s.UndecidedCount, verdict: s.Verdict, properties: sweepProperties(s), coverage: &s.Coverage,
 		latencies: s.Latencies, counters: s.Counters,
 		ttl: s.Base.TTL.D(), traceHash: s.HashOfHashes, vacuous: s.Vacuous, interrupted: s.Interrupted,

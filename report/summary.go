@@ -177,6 +177,9 @@ func (t *terminal) footer(v *view) {
 	if v.reportPath != "" {
 		t.unwrapped("report", v.reportPath)
 	}
+	if v.repeat != "" {
+		t.unwrapped("repeat", v.repeat)
+	}
 	if len(v.failures) > 0 && v.failures[0].Replay != "" {
 		t.unwrapped("replay", v.failures[0].Replay)
 	}

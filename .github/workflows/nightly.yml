@@ -42,10 +42,9 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache: full
-      - run: echo "LOCKPROOF_SEED=$((GITHUB_RUN_NUMBER * 100000000))" >>"$GITHUB_ENV"
-      - run: go run ./cmd/locksim run --seed "$LOCKPROOF_SEED" --budget 30m --out runs/seeds
+      - run: go run ./cmd/locksim run --seed random --budget 30m --out runs/seeds
       - if: ${{ !cancelled() }}
-        run: LOCKPROOF_FUZZ_TIME=200000x .ci/run unit fuzz
+        run: LOCKPROOF_SEED=$((GITHUB_RUN_NUMBER * 100000000)) LOCKPROOF_FUZZ_TIME=200000x .ci/run unit fuzz
       - if: failure()
         uses: actions/upload-artifact@v6
         with:

@@ -169,7 +169,7 @@ func (p *ShardResult) runsOf(seeds []uint64) []*harness.Result {
 func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 	s := &Summary{
 		Base: first, Seeds: len(p.Hashes), Coverage: p.Coverage, Latencies: p.Latencies, Counters: p.Counters,
-		Sample: p.runs[first.Seed], Failures: p.Failures(), Failed: len(p.Failed), FailedSeeds: p.Failed,
+		Sample: p.runs[first.Seed], Failures: p.Failures(), Failed: len(p.Failed),
 		Undecided: p.runsOf(p.Undecided), UndecidedCount: p.UndecidedCount,
 	}
 	for _, m := range p.Mechanisms {
@@ -184,15 +184,11 @@ func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 		}
 	}
 	for n := range s.Seeds {
-		s.HashOfHashes = (s.HashOfHashes ^ p.Hashes[n]) * 0x100000001b3
+		hash, ran := p.Hashes[n]
+		s.HashOfHashes = (s.HashOfHashes ^ hash) * 0x100000001b3
+		s.Gaps = s.Gaps || !ran
 	}
-	s.Next = first.Seed
-	for n := 0; ; n++ {
-		if _, ran := p.Hashes[n]; !ran {
-			return s
-		}
-		s.Next++
-	}
+	return s
 }
 
 func addCounters(c *harness.Counters, o harness.Counters) {

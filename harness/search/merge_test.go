@@ -2,7 +2,6 @@ package search
 
 import (
 	"encoding/json"
-	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -91,20 +90,19 @@ func TestMergeKeepsUndecidedRuns(t *testing.T) {
 	}
 }
 
-// A sweep that stops early may leave gaps. Resuming from Next must skip no seed.
-func TestMergeNextSeed(t *testing.T) {
+// A sweep that stops early may leave gaps.
+func TestMergeFindsGaps(t *testing.T) {
 	for _, c := range []struct {
 		ran  []int
-		next uint64
 		gaps bool
-	}{{nil, 100, false}, {[]int{0, 1, 2}, 103, false}, {[]int{0, 1, 3, 4}, 102, true}, {[]int{1, 2}, 100, true}} {
+	}{{nil, false}, {[]int{0, 1, 2}, false}, {[]int{0, 1, 3, 4}, true}, {[]int{1, 2}, true}} {
 		shards := []*ShardResult{NewShardResult(), NewShardResult()}
 		for i, n := range c.ran {
 			shards[1-i%2].record(n, resultWith(uint64(100+n), linearizability.Violation))
 		}
 		s := merge(scenario.Scenario{Seed: 100}, shards)
-		if s.Next != c.next || s.HasGaps() != c.gaps || len(s.FailedSeeds) != len(c.ran) || !slices.IsSorted(s.FailedSeeds) {
-			t.Errorf("of %v: next %d, gaps %v, failed %v", c.ran, s.Next, s.HasGaps(), s.FailedSeeds)
+		if s.Gaps != c.gaps || s.Failed != len(c.ran) {
+			t.Errorf("of %v: gaps %v, %d failed", c.ran, s.Gaps, s.Failed)
 		}
 	}
 }

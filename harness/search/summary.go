@@ -37,11 +37,9 @@ type Summary struct {
 	// Failures are the first few failing runs, by seed. Failed is the total number.
 	Failures []*harness.Result
 	Failed   int
-	// FailedSeeds lists the seeds of all failing runs of a sweep, in increasing order.
-	FailedSeeds []uint64
-	// Next is the first seed that the sweep did not run. A sweep that stopped early may have run some
-	// later ones.
-	Next uint64
+	// Gaps reports whether the sweep skipped seeds below the highest one it ran. Which ones depends on
+	// the timing of its workers.
+	Gaps bool
 	// Mechanisms are the distinct ways in which runs failed, ordered by first seed.
 	Mechanisms []Mechanism
 	// Undecided are the first few runs with an unknown verdict, by seed. UndecidedCount is the
@@ -62,10 +60,6 @@ type Broken struct {
 	// Seeds is the number of runs that violated it.
 	Seeds int
 }
-
-// HasGaps reports whether the sweep skipped seeds below the highest one it ran. Which ones depends on
-// the timing of its workers.
-func (s *Summary) HasGaps() bool { return s.Next-s.Base.Seed < uint64(s.Seeds) }
 
 // Summarize returns the summary of a single run.
 func Summarize(r *harness.Result) *Summary {

@@ -157,7 +157,7 @@ func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) (*Summ
 		s.Groups = append(s.Groups, turn.Kinds)
 	}
 	s.Interrupted = ctx.Err() != nil && !finished
-	if s.Interrupted || s.HasGaps() {
+	if s.Interrupted || s.Gaps {
 		s.HashOfHashes = 0 // it would depend on which seeds were run
 	}
 	s.conclude()

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -58,7 +57,7 @@ func (f outputFlags) open(cmd *cobra.Command, backend string, inputs ...string) 
 	if f.dir == "" && f.json == "" {
 		f.dir = newFolder(cmd.Name(), backend)
 	}
-	o := &output{stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr(), command: commandLine(cmd), dir: f.dir, verbose: f.verbose}
+	o := &output{stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr(), command: cli.CommandLine(cmd, "work", "setup", "load", "env"), dir: f.dir, verbose: f.verbose}
 	if f.dir != "" {
 		for dir := filepath.Clean(f.dir); !exists(dir); dir = filepath.Dir(dir) {
 			o.created = append(o.created, dir)
@@ -120,49 +119,23 @@ func writable(dir string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// commandLine returns the command line that repeats the run, without the output flags.
-func commandLine(cmd *cobra.Command) string {
-	words := []string{cmd.CommandPath()}
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		switch list, repeated := f.Value.(pflag.SliceValue); {
-		case f.Name == "out" || f.Name == "json" || f.Name == "verbose":
-		case slices.Contains([]string{"work", "setup", "load", "env"}, f.Name): // see applicationLine
-		case f.Value.Type() == "bool":
-			words = append(words, strings.TrimSuffix("--"+f.Name+"="+f.Value.String(), "=true"))
-		case repeated:
-			for _, value := range list.GetSlice() {
-				words = append(words, "--"+f.Name, quoted(value))
-			}
-		default:
-			words = append(words, "--"+f.Name, quoted(f.Value.String()))
-		}
-	})
-	return strings.Join(words, " ")
-}
-
-// applicationLine returns the end of the command line for an application, without its secrets.
+// applicationLine returns the end of the command line for an application, with the flags that
+// describe it, and without its secrets.
 func applicationLine(a *subjects.Application) (line string) {
 	a = replica.WithoutSecrets(a)
 	for _, variable := range a.Env {
-		line += " --env " + quoted(variable)
+		line += " --env " + humanize.ShellQuote(variable)
 	}
 	for _, flag := range [][2]string{{"work", a.Work}, {"setup", a.Setup}, {"load", a.Load}} {
 		if flag[1] != "" {
-			line += " --" + flag[0] + " " + quoted(flag[1])
+			line += " --" + flag[0] + " " + humanize.ShellQuote(flag[1])
 		}
 	}
 	line += " --"
 	for _, word := range a.Command {
-		line += " " + quoted(word)
+		line += " " + humanize.ShellQuote(word)
 	}
 	return line
-}
-
-func quoted(s string) string {
-	if s == "" || strings.ContainsAny(s, " '\"$") {
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-	}
-	return s
 }
 
 // showStep shows the current step on one line of standard error, if that is a terminal.

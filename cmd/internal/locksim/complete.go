@@ -15,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
-// registerCompletions adds completion to the flags shared by probe, run, gate and sweep
-// start. Registration fails only for a flag that the command does not have.
+// registerCompletions adds completion to the flags shared by probe, run and sweep start.
+// Registration fails only for a flag that the command does not have.
 func registerCompletions(cmd *cobra.Command) {
 	var locks []string
 	for _, s := range registry.All() {
@@ -28,6 +28,7 @@ func registerCompletions(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("subject", cobra.FixedCompletions(locks, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("backend", completeBackends)
 	_ = cmd.RegisterFlagCompletionFunc("faults", completeFaults)
+	_ = cmd.RegisterFlagCompletionFunc("seed", cobra.FixedCompletions([]string{"random"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("workload", completeWorkload)
 }
 

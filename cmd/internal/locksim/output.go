@@ -56,6 +56,7 @@ type output struct {
 	sinks  []*sink
 	files  resultfile.Set
 	errs   []string // write errors; a command may add its own before finish
+	repeat string   // see report.Section.Repeat
 }
 
 // sink is the destination of one machine-readable result.
@@ -153,6 +154,7 @@ func (o *output) finishEarly(ctx context.Context, subject, backend string, err e
 // others.
 func (o *output) finish(sections []report.Section) error {
 	for i := range sections {
+		sections[i].Repeat = o.repeat
 		o.addError(o.writeFolder(&sections[i]))
 	}
 	options := terminalOptions(o.stdout)

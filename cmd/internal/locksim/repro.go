@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -21,7 +23,9 @@ import (
 const textWidth = 80
 
 // indented wraps text, and indents it by two columns.
-func indented(text string) string { return indent("  ", humanize.Wrap(text, textWidth-2)) }
+func indented(text string) string {
+	return "  " + strings.ReplaceAll(humanize.Wrap(text, textWidth-2), "\n", "\n  ")
+}
 
 // describeShrunk summarizes the clients and faults of a shrunk run.
 func describeShrunk(r *harness.Result) string {
@@ -79,7 +83,9 @@ func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 }
 
 func printRace(w io.Writer, r *harness.Result, dir string) error {
-	fmt.Fprintf(w, "%s\n\n", indented(failureReason(r)))
+	if p, ok := linearizability.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
+		fmt.Fprintf(w, "%s\n\n", indented(p.Name+": "+p.Detail))
+	}
 	fmt.Fprint(w, report.Story(r))
 	folder, err := (&output{flags: outputFlags{dir: dir}}).runFolder(r)
 	if err != nil {

@@ -32,7 +32,7 @@ type runFlags struct {
 	backend   string
 	faults    string
 	clockRate string
-	seed      uint64
+	seed      seedFlag
 	seeds     int
 	budget    time.Duration
 	clients   int
@@ -75,9 +75,12 @@ embedded NATS server under clock faults, partitions and latency. With --seed,
 that backend.
 
 A seed determines the faults and every choice that the clients make. Use
---workload to change what the clients do; see locksim list workload.`,
+--workload to change what the clients do; see locksim list workload.
+
+Every run starts from the same seed, unless you pass --seed random. Run then
+draws the first seed, and prints it with the command that repeats the run.`,
 		Example: `  locksim run --subject natslock --seeds 50
-  locksim run --budget 5m --faults clock,network --junit results.xml
+  locksim run --seed random --budget 5m --faults clock --junit results.xml
   locksim run --seeds 1000 --workload hold=30s,die=10%
   locksim run --backend nats --subject 'exec:python3 mylock.py'`,
 		Args: namedArgs(),
@@ -87,7 +90,7 @@ A seed determines the faults and every choice that the clients make. Use
 	registerSubject(fl, &f.subject)
 	fl.StringVar(&f.backend, "backend", "", backendUsage)
 	f.registerSettings(fl)
-	fl.Uint64Var(&f.seed, "seed", 1, "first seed; without --seeds, the only one")
+	f.seed.register(fl, "first seed; without --seeds or --budget, the only one")
 	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")
 	fl.DurationVar(&f.budget, "budget", 0, "run as many seeds as fit into this time, divided evenly among fault groups")
 	fl.StringVar(&f.scenario, "scenario", "", "run the scenario in this file, - for standard input")
@@ -181,6 +184,7 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
 	if err != nil {
 		return err
 	}
+	f.seed.announce(cmd, out)
 	simulated, err := runSweep(cmd.Context(), sweep, out)
 	if err != nil {
 		return err
@@ -254,8 +258,8 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 	if changed("budget") && changed("seeds") {
 		return errors.New("--budget and --seeds cannot be combined")
 	}
-	if limit := uint64(math.MaxUint64); changed("seeds") && f.seed > limit-uint64(f.seeds-1) {
-		return fmt.Errorf("--seeds %d starting at --seed %d exceed the largest seed, %d", f.seeds, f.seed, limit)
+	if limit := uint64(math.MaxUint64); changed("seeds") && f.seed.first > limit-uint64(f.seeds-1) {
+		return fmt.Errorf("--seeds %d starting at --seed %d exceed the largest seed, %d", f.seeds, f.seed.first, limit)
 	}
 	return nil
 }
@@ -324,7 +328,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 		return sweep, err
 	}
 	sweep = search.Sweep{
-		Subject: subject, Base: f.withWorkload(s), Backends: lookup.Backends(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
+		Subject: subject, Base: f.withWorkload(s), Backends: lookup.Backends(), First: f.seed.first, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
 		Shrink: s.Backend == scenario.BackendSim, // too slow with a server: each run takes a second
 	}
 	switch {
@@ -436,6 +440,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if err := s.ValidateFor(subject); err != nil {
 		return section, err
 	}
+	f.seed.announce(cmd, out)
 	section.Summary, err = f.runLiveSeeds(cmd, out, subject, s, rate)
 	return section, err
 }
@@ -455,13 +460,13 @@ func untestedKinds(subject subjects.Subject) []string {
 func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subjects.Subject, s scenario.Scenario, rate int64) (_ *search.Summary, err error) {
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// Run one seed at a time: concurrent runs would disturb each other's timing.
-		sweep := search.Sweep{Subject: subject, Base: s, Backends: lookup.Live(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
+		sweep := search.Sweep{Subject: subject, Base: s, Backends: lookup.Live(), First: f.seed.first, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
 			sweep.Seeds = f.seeds
 		}
 		return runSweep(cmd.Context(), sweep, out)
 	}
-	if s, err = s.Draw(subject, f.seed, rate); err != nil {
+	if s, err = s.Draw(subject, f.seed.first, rate); err != nil {
 		return nil, err
 	}
 	bar := out.progress("running on "+s.Backend, int64(s.Length()/time.Second)+1)

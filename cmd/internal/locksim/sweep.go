@@ -68,7 +68,10 @@ func sweepStartCommand() *cobra.Command {
 		Short: "Start or resume a sweep, and wait for its result",
 		Long: `Start queues the seeds, waits for the workers to run them, and reports like
 locksim run. If it is interrupted or killed, the same command resumes the sweep.
-A finished sweep is reported again until locksim sweep stop removes it.`,
+A finished sweep is reported again until locksim sweep stop removes it.
+
+With --seed random, each start draws a new sweep, and prints the command that
+resumes it.`,
 		Example: "  locksim sweep start --local 4 --seeds 100000",
 		Args:    namedArgs(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
@@ -79,7 +82,7 @@ A finished sweep is reported again until locksim sweep stop removes it.`,
 	f.registerSettings(fl)
 	workers := fl.Lookup("workers")
 	f.workers, workers.DefValue, workers.Usage = 1, "1", "number of parallel simulations in each worker of --local"
-	fl.Uint64Var(&f.seed, "seed", 1, "first seed")
+	f.seed.register(fl, "first seed")
 	fl.IntVar(&f.seeds, "seeds", sweepDefaultSeeds, "number of seeds, starting at --seed")
 	fl.StringVar(&f.name, "name", "", "name of the sweep (default derived from the lock and the settings)")
 	f.server.register(fl)
@@ -132,6 +135,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
+	f.seed.announce(cmd, out)
 	build, err := localBuild(ctx, sweep)
 	if err != nil {
 		return err
@@ -193,6 +197,8 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 		return out.finishEarly(ctx, f.subject, f.backend, err)
 	}
 	switch {
+	case cli.Interrupted(ctx, err) && f.seed.drawn:
+		fmt.Fprintf(out.stderr, "locksim: run the command with --seed %d to resume this sweep\n", f.seed.first)
 	case cli.Interrupted(ctx, err):
 		fmt.Fprintln(out.stderr, "locksim: run the same command to resume this sweep")
 	case err != nil:

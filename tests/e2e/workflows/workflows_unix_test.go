@@ -70,7 +70,7 @@ func (r userRepo) run(t *testing.T, command string, want int) string {
 	bin := filepath.Join(string(r), "gobin")
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", command)
 	cmd.Dir = string(r)
-	cmd.Env = append(cmd.Environ(), "GOWORK=", "GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"), "GITHUB_ACTIONS=true", "GITHUB_STEP_SUMMARY=summary.md")
+	cmd.Env = append(cmd.Environ(), "GOWORK=", "GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != want {
 		t.Fatalf("%s: %v, want exit code %d\n%s", command, err, want, out)
@@ -78,8 +78,7 @@ func (r userRepo) run(t *testing.T, command string, want int) string {
 	return string(out)
 }
 
-// violation matches the first line of a violation. The examples have races, and the lock of
-// natslock also never expires.
+// violation matches the first line of a violation. The locks have races, and may also stay locked.
 var violation = regexp.MustCompile(`(?:(?:mutual-exclusion|progress):|: probe) (.+)`)
 
 // replay runs the command that pattern finds in out. It must show a violation that out reports.
@@ -106,18 +105,22 @@ func TestWorkflowLock(t *testing.T) {
 	repo.run(t, "grep -rq 'locktest.seed=' _artifacts", 0)
 }
 
-func TestWorkflowGate(t *testing.T) {
+func TestWorkflowNightly(t *testing.T) {
 	slow.Test(t)
-	repo, out := newUserRepo(t, "natslock"), ""
-	for _, command := range workflowCommands(t, "gate.yml") {
-		if !strings.HasPrefix(command, "locksim gate") {
-			repo.run(t, command, 0)
-			continue
-		}
-		// The expression is the budget. However short, it has one seed for each group of faults.
-		out = repo.run(t, regexp.MustCompile(`\$\{\{.*\}\}`).ReplaceAllString(command, "1ns"), 1)
+	root, err := filepath.Abs(checkout)
+	if err != nil {
+		t.Fatal(err)
 	}
-	repo.replay(t, out, `locksim run --subject .*`)
+	// In place of the action and the user's library, this installs locksim and selects a lock
+	// that fails with nearly every seed.
+	repo := userRepo(t.TempDir())
+	repo.run(t, "go -C '"+root+"' install ./cmd/locksim", 0)
+	t.Setenv("SUBJECT", "doclock-reused")
+	t.Setenv("BACKEND", "sim")
+	commands := workflowCommands(t, "nightly.yml")
+	// The last budget counts. However short, it has one seed for each group of faults.
+	out := repo.run(t, commands[len(commands)-1]+" --budget 1ns", 1)
+	repo.replay(t, out, `locksim run .*--seed \d+.*`)
 	repo.replay(t, out, `locksim replay .*`)
-	repo.run(t, "ls run/report.html .lockproof/gate.json", 0)
+	repo.run(t, "ls run/report.html", 0)
 }
