@@ -6,5 +6,5 @@
 // against those promises.
 //
 // [Write] and [Read] use the JSON Lines format described in docs/reference/histories.md: a header with the
-// Params, then one event per line. Package jepsen imports Jepsen histories.
+// Params, then one event per line.
 package history

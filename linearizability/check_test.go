@@ -38,6 +38,8 @@ var badHistories = map[string]struct {
 	violated []string
 	says     string
 }{
+	"bad-jepsen-two-holders": {[]string{MutualExclusion, LockLinearizability}, "c1 acquired it at 4ms (grant 2): overlap 1ms"},
+	"bad-jepsen-tokens-fall": {[]string{LockLinearizability, TokenOrder}, "token 6"},
 	"bad-mutual-exclusion-by-one-nanosecond": {[]string{MutualExclusion},
 		"c0 held a 1s-5s (grant 1); c1 acquired it at 5s (grant 2): overlap 1ns"},
 	"bad-mutual-exclusion-three-holders-of-two": {[]string{MutualExclusion},

@@ -18,7 +18,6 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/history/jepsen"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -33,11 +32,10 @@ func checkCommand() *cobra.Command {
 		Long: `Check runs the checkers on a recorded history.
 
 HISTORY is a history.jsonl written by a program in any language (see
-docs/reference/histories.md), a Jepsen mutex history in EDN or JSON, or - for
-standard input. It may be compressed with gzip. Given a run folder, check reads
-the history in it.`,
+docs/reference/histories.md), or - for standard input. It may be compressed with
+gzip. Given a run folder, check reads the history in it.`,
 		Example: `  locksim check history.jsonl --html report.html
-  zcat history.edn.gz | locksim check - --set ttl=10s`,
+  zcat history.jsonl.gz | locksim check - --set ttl=10s`,
 		Args: namedArgs("HISTORY|DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error { return runCheck(cmd, args[0], set, o) },
 	}
@@ -151,7 +149,11 @@ type historyFile struct {
 	events history.Events
 }
 
-// readHistoryFile reads a history in Lockproof's or Jepsen's format, which may be gzipped.
+// jepsenStart matches the start of a history of Jepsen: after any comments and brackets, a map
+// in EDN or an operation in JSON.
+var jepsenStart = regexp.MustCompile(`^(?:[\s,\[(]|;.*\n)*(?:#[\w./_]*\s*\{|\{[\s,]*:|\{[^}]*"f"\s*:)`)
+
+// readHistoryFile reads a history, which may be gzipped.
 func readHistoryFile(r io.Reader) (f historyFile, err error) {
 	in := bufio.NewReader(r)
 	if magic, err := in.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
@@ -161,15 +163,13 @@ func readHistoryFile(r io.Reader) (f historyFile, err error) {
 		}
 		in = bufio.NewReader(unpacked)
 	}
-	// This is enough to detect the format: comments before the first map are short.
 	begin, err := in.Peek(4 << 10)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return f, err
 	}
-	read := history.Read
-	if jepsen.Detect(begin) {
-		read = jepsen.Read
+	if jepsenStart.Match(begin) {
+		return f, errors.New("check cannot read EDN or Jepsen histories; convert it to the format in docs/reference/histories.md")
 	}
-	f.params, f.events, err = read(in)
+	f.params, f.events, err = history.Read(in)
 	return f, err
 }

@@ -77,12 +77,13 @@ func TestCheckReadsHistory(t *testing.T) {
 
 func TestCheckRejectsGzipBomb(t *testing.T) {
 	t.Chdir(t.TempDir())
-	var member bytes.Buffer
-	z := gzip.NewWriter(&member)
-	_, err := z.Write(bytes.Repeat([]byte(";"), 1<<20)) // a comment in EDN
+	var bomb bytes.Buffer
+	z := gzip.NewWriter(&bomb)
+	event := `{"at":1,"client":0,"process":0,"op":"crash","phase":"info","detail":"` + strings.Repeat("x", 1<<19) + "\"}\n"
+	_, err := z.Write([]byte(`{"schema":"lockproof.history/v1"}` + "\n" + strings.Repeat(event, 48)))
 	if err := errors.Join(err, z.Close()); err != nil {
 		t.Fatal(err)
 	}
-	write(t, "bomb.gz", strings.Repeat(member.String(), 32))
+	write(t, "bomb.gz", bomb.String())
 	wantRejected(t, "expands more than", "check", "bomb.gz")
 }
