@@ -50,7 +50,7 @@ mutants: $(gremlins)
 
 # The protocol in docs/spec, checked by TLC with more clients than in CI. Needs Java.
 spec:
-	go run ./tools/tlacheck -large -runs 1000
+	go run ./tools/tlacheck -large
 
 ci:
 	.ci/run

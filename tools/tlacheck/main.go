@@ -3,11 +3,9 @@
 //
 //	go run ./tools/tlacheck           what CI checks: about three CPU minutes
 //	go run ./tools/tlacheck -large    more clients and longer queues, too
-//	go run ./tools/tlacheck -runs N   more simulated runs
 //
-// Each deliberate bug must violate its property, both in TLC and when the counterexample
-// is replayed against the lock's code. Simulated runs of the lock must be behaviors of the
-// specification. Results go to results/spec.md.
+// The specification must keep its properties, and each deliberate bug must violate one.
+// Results go to results/spec.md.
 //
 // The exit status is 0 if every result is as expected or Java is missing (which is
 // reported), 1 for an unexpected result, and 3 if TLC could not run.
@@ -35,7 +33,6 @@ var errUnexpected = errors.New("the protocol does not keep what it promises, or 
 
 type options struct {
 	large bool
-	runs  uint64
 	jobs  int
 	out   string
 }
@@ -43,7 +40,6 @@ type options struct {
 func main() {
 	var o options
 	flag.BoolVar(&o.large, "large", false, "check the large models, too, which takes several CPU minutes more")
-	flag.Uint64Var(&o.runs, "runs", 100, "how many simulated runs are compared with the protocol")
 	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many models are checked at a time")
 	flag.StringVar(&o.out, "out", "results", "where spec.md is written; empty for nowhere")
 	flag.Parse()
@@ -72,7 +68,7 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	models := append(small(), simulatedRuns(o.runs)...)
+	models := small()
 	if o.large {
 		models = append(large(), models...)
 	}

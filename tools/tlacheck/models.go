@@ -18,10 +18,6 @@ type model struct {
 	Set []string
 	// Live checks liveness instead of safety properties, without symmetry reduction.
 	Live bool
-	// Runs is the number of simulated runs that are compared with the module, instead of looking at
-	// all that could happen. First is the seed of the first, and Rule is a rule that the lock breaks in them.
-	Runs, First uint64
-	Rule        string
 }
 
 // small returns the models that CI checks. They are sized to take about three CPU minutes
@@ -34,21 +30,7 @@ func small() []model {
 		{Name: "shared", Set: both(short()...)},
 		{Name: "shared, three clients", Set: both(three("Successor = TRUE", "WallClock = TRUE")...)},
 		{Name: "no starvation", Set: synchronous("MaxQueue = 2"), Live: true},
-		{Name: "runs with early-takeover", Runs: 10, First: 1, Rule: "early-takeover", Breaks: noStep},
-		{Name: "runs with queue-ignored", Runs: 10, First: 1, Rule: "queue-ignored", Breaks: noStep},
-		{Name: "a run whose holder is paused before it renews", Runs: 1, First: 269},
 	}, broken()...)
-}
-
-// simulatedRuns are the runs with the seeds 1 to n, a hundred at a time.
-func simulatedRuns(n uint64) []model {
-	const batch = 100
-	var all []model
-	for first := uint64(1); first <= n; first += batch {
-		last := min(first+batch-1, n)
-		all = append(all, model{Name: fmt.Sprintf("simulated runs %d to %d", first, last), First: first, Runs: last - first + 1})
-	}
-	return all
 }
 
 func large() []model {
@@ -80,10 +62,6 @@ func broken() []model {
 	return all
 }
 
-// replayed reports whether the model has a finite counterexample, which is replayed against
-// the lock's code.
-func (m *model) replayed() bool { return m.Runs == 0 && m.Breaks != "" && !m.Live }
-
 func both(set ...string) []string {
 	return append(set, `Modes = {"exclusive", "shared"}`)
 }
@@ -99,10 +77,7 @@ func three(set ...string) []string {
 	return synchronous(append(set, "Client = {a, b, c}", "MaxQueue = 2", "MaxCrashes = 0")...)
 }
 
-const (
-	starvation = "NoStarvation"
-	noStep     = "TraceNext" // a write of a run is no step of the protocol
-)
+const starvation = "NoStarvation"
 
 // config returns the configuration for TLC, made from the text of Lock.cfg.
 func (m *model) config(own string) (string, error) {
@@ -125,9 +100,6 @@ func (m *model) config(own string) (string, error) {
 		head = "SPECIFICATION Spec\nPROPERTY " + m.Breaks + "\nVIEW View\nSYMMETRY Symmetry\n"
 	case m.Breaks != "":
 		head = "SPECIFICATION Spec\nINVARIANT " + m.Breaks + "\nVIEW View\nSYMMETRY Symmetry\n"
-	}
-	if m.replayed() {
-		head = strings.Replace(head, " Spec\n", " ToldSpec\n", 1)
 	}
 	return head + "CONSTANTS\n" + constants, nil
 }

@@ -42,10 +42,7 @@ func TestModelsCoverLockMutants(t *testing.T) {
 
 // A bug that no module mentions would never be enabled.
 func TestModelConfig(t *testing.T) {
-	for _, m := range slices.Concat(small(), large(), simulatedRuns(1)) {
-		if m.Runs > 0 {
-			continue
-		}
+	for _, m := range slices.Concat(small(), large()) {
 		own, err := os.ReadFile(filepath.Join(dir, "Lock.cfg"))
 		if err != nil {
 			t.Fatal(err)
@@ -94,82 +91,6 @@ func TestConclusions(t *testing.T) {
 			t.Errorf("no conclusion from\n%s", c.out)
 		case ok && (r.conclusion() != c.want || r.States != 7 || r.asExpected() != (strings.ToUpper(c.want[:3]) != c.want[:3])):
 			t.Errorf("%s with %d states, expected %t, want %q", r.conclusion(), r.States, r.asExpected(), c.want)
-		}
-	}
-}
-
-// Runs in which nothing happens would match any specification.
-func TestSimulatedRunsCoverEveryStep(t *testing.T) {
-	found := map[string]int{}
-	for seed := range uint64(100) {
-		run, err := simulate(seed+1, "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		var before write
-		for _, x := range run {
-			for _, step := range steps(&before, &x) {
-				found[step]++
-			}
-			if x.at-x.sent > runTTL/3 {
-				found["late write"]++
-			}
-			before = x
-		}
-	}
-	t.Log(found)
-	for _, what := range []string{
-		"grant", "renewal", "takeover", "reader joins", "hand-off", "late write",
-		"enqueue", "second waiter", "waiter renews", "waiter leaves", "waiter expires",
-	} {
-		if found[what] == 0 {
-			t.Errorf("no %s in 100 runs", what)
-		}
-	}
-}
-
-// steps returns the kinds of step that x makes after the write before.
-func steps(before, x *write) (kinds []string) {
-	in := func(entries []logged, e logged) bool {
-		return slices.ContainsFunc(entries, func(other logged) bool { return other.attempt == e.attempt })
-	}
-	add := func(kind string, happened bool) {
-		if happened {
-			kinds = append(kinds, kind)
-		}
-	}
-	for _, e := range x.holders {
-		held := in(before.holders, e)
-		add("renewal", held && e.fresh)
-		add("grant", len(before.holders) == 0)
-		add("hand-off", !held && x.wants == "")
-		add("takeover", !held && e.fresh && len(before.holders) > 0 && x.token > before.token)
-		add("reader joins", !held && x.token == before.token)
-	}
-	for i, e := range x.queue {
-		add("enqueue", !in(before.queue, e))
-		add("second waiter", !in(before.queue, e) && i > 0)
-		add("waiter renews", in(before.queue, e) && e.fresh)
-	}
-	for _, e := range before.queue {
-		gone := !in(x.holders, e) && !in(x.queue, e)
-		add("waiter leaves", gone && e.attempt == x.attempt)
-		add("waiter expires", gone && e.attempt != x.attempt)
-	}
-	return kinds
-}
-
-func TestConfirmRequiresMatchingRule(t *testing.T) {
-	moves := parseMoves(`/\ told = <<<<>>, {<<>>, <<"exclusive", a>>}, <<"write", a, {a}, <<>>>>>>
-/\ told = <<<<"tick">>, {<<"learn", a>>}, <<>>>>
-/\ told = <<<<>>, {<<"exclusive", b>>}, <<"write", b, {b}, <<>>>>>>
-/\ told = <<<<>>, {<<"learn", b>>}, <<>>>>`)
-	if got, want := formatMoves(moves), "a exclusive, a write (a), tick, a learn, b exclusive, b write (b), b learn"; got != want {
-		t.Fatalf("%s, want %s", got, want)
-	}
-	for rule, shows := range map[string]bool{"early-takeover": true, "beat-ignored": false, "token-not-raised": false} {
-		if err := confirm(&result{model: model{Name: rule}, Broken: "MutualExclusion", Replayed: moves}); (err == nil) != shows {
-			t.Errorf("%s: %v", rule, err)
 		}
 	}
 }

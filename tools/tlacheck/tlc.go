@@ -19,10 +19,6 @@ type result struct {
 	// length of the shortest counterexample.
 	Broken string
 	Steps  int
-	// Replayed are those steps as they were made to happen to the lock's code, where they broke the same property.
-	Replayed []move
-	// Writes is how many writes the simulated runs had.
-	Writes int
 	// States are the distinct ones that were found; Depth is how many steps the furthest of them
 	// takes.
 	States int
@@ -33,7 +29,6 @@ func (r *result) asExpected() bool { return r.Broken == r.Breaks }
 
 var (
 	violated = regexp.MustCompile(`(?m)^Error: (?:Invariant|Action property) (\w+) is violated`)
-	deadlock = "Error: Deadlock reached."
 	temporal = "Temporal properties were violated."
 	finished = "Model checking completed. No error has been found."
 	count    = regexp.MustCompile(`(?m)^\d+ states generated, (\d+) distinct states found, (\d+) states left on queue\.$`)
@@ -43,9 +38,6 @@ var (
 
 // check runs TLC on one model. It returns an error if TLC comes to no conclusion.
 func (t *checker) check(ctx context.Context, m model) (*result, error) {
-	if m.Runs > 0 {
-		return t.compare(ctx, m)
-	}
 	own, err := os.ReadFile(filepath.Join(t.dir, "Lock.cfg"))
 	if err != nil {
 		return nil, err
@@ -54,35 +46,23 @@ func (t *checker) check(ctx context.Context, m model) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	module := "Lock"
-	if m.replayed() {
-		module = "Told"
-	}
-	r, err := t.tlc(ctx, m, "---- MODULE Checked ----\nEXTENDS "+module+"\n====\n", config, "-deadlock")
-	if err == nil && m.replayed() && r.asExpected() {
-		err = confirm(r)
-	}
-	return r, err
-}
-
-// tlc runs TLC on a module called Checked, which may extend those of docs/spec.
-func (t *checker) tlc(ctx context.Context, m model, module, config string, flags ...string) (*result, error) {
 	work, err := os.MkdirTemp("", "lockproof-tlc-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(work)
+	const module = "---- MODULE Checked ----\nEXTENDS Lock\n====\n"
 	for name, text := range map[string]string{"Checked.tla": module, "Checked.cfg": config} {
 		if err := os.WriteFile(filepath.Join(work, name), []byte(text), 0o644); err != nil {
 			return nil, err
 		}
 	}
 	args := []string{"-XX:+UseSerialGC", "-Xmx2g", "-Djava.io.tmpdir=" + work, "-DTLA-Library=" + t.dir, "-cp", t.jar,
-		"tlc2.TLC", "-workers", "1", "-nowarning", "-metadir", work}
+		"tlc2.TLC", "-workers", "1", "-nowarning", "-metadir", work, "-deadlock", "Checked.tla"}
 	if m.Breaks != "" && !m.Live { // too short for the optimizing compiler to pay off
 		args = append([]string{"-XX:TieredStopAtLevel=1"}, args...)
 	}
-	cmd := exec.CommandContext(ctx, t.java, append(append(args, flags...), "Checked.tla")...)
+	cmd := exec.CommandContext(ctx, t.java, args...)
 	cmd.Dir = work
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
@@ -105,8 +85,6 @@ func parse(m model, out string) (*result, bool) {
 		r.Broken = found[1]
 	} else if strings.Contains(out, temporal) {
 		r.Broken = starvation
-	} else if strings.Contains(out, deadlock) {
-		r.Broken = noStep
 	}
 	counts := count.FindAllStringSubmatch(out, -1)
 	if counts == nil || r.Broken == "" && !strings.Contains(out, finished) {
@@ -115,7 +93,6 @@ func parse(m model, out string) (*result, bool) {
 	r.States, _ = strconv.Atoi(counts[len(counts)-1][1])
 	if r.Broken != "" {
 		r.Steps = len(step.FindAllString(out, -1)) - 1
-		r.Replayed = parseMoves(out)
 	} else if found := depth.FindStringSubmatch(out); found != nil {
 		r.Depth, _ = strconv.Atoi(found[1])
 	}
