@@ -86,7 +86,7 @@ func (s *session) open(w window, t *tally) bool {
 	return s.Err() == nil && s.Now() < w.most && (t.count() < w.target || s.Now() < w.least)
 }
 
-// rounds is the number of consecutive parts into which samples are split for result.Diff, whose test needs
+// rounds is the number of consecutive parts into which samples are split for benchstat, whose test needs
 // values that are nearly independent.
 const rounds = 10
 

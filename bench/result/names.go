@@ -1,6 +1,6 @@
 package result
 
-// The names in a result are part of the file format: Diff matches by name.
+// The names in a result are part of the file format: benchstat compares results by name.
 
 // Names of distributions.
 const (

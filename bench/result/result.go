@@ -114,7 +114,7 @@ type Metric struct {
 	Low    float64   `json:"low,omitempty"`
 	High   float64   `json:"high,omitempty"`
 	Better Direction `json:"better,omitempty"`
-	// Samples are the per-round values behind Value, if any. Diff compares them.
+	// Samples are the per-round values behind Value, if any. benchstat compares them.
 	Samples []float64 `json:"samples,omitempty"`
 	// Overlaps is like Cell.Overlaps, for a metric that has trials of its own.
 	Overlaps int `json:"overlaps,omitempty"`

@@ -10,11 +10,10 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// errFailed means that a result was printed that fails the command: two holders at once, needs that no
-// setting meets, or a regression.
+// errFailed means that a result was printed that fails the command: two holders at once, or needs
+// that no setting meets.
 const errFailed = cli.ExitError(1)
 
 // errIncomplete means that a partial result was printed.
@@ -36,8 +35,8 @@ locksim can test, with or without faults, and advises on lease settings.
 
 Exit codes:
   0  success
-  1  two holders at once, no setting meets the needs, or diff --gate failed
-  2  interrupted, or too few samples to report or compare
+  1  two holders at once, or no setting meets the needs
+  2  interrupted, or too few samples to report
   3  could not run, or could not write a result`,
 		Example: `  lockbench acquire --latency 0,10ms,50ms
   lockbench failover --backend redis --subject 'exec:python3 adapter.py'
@@ -46,7 +45,7 @@ Exit codes:
 	}
 	cli.AddGroup(root, "Measure a lock:", acquireCommand(), failoverCommand(), peersCommand())
 	cli.AddGroup(root, "Choose lease settings:", tuneCommand())
-	cli.AddGroup(root, "Work with results:", showCommand(), diffCommand())
+	cli.AddGroup(root, "Work with results:", showCommand())
 	root.AddCommand(clientcmd.New(lookup.Live()))
 	return root
 }
@@ -59,12 +58,10 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("%s takes no argument, but %q was given", cmd.CommandPath(), args[0])
 }
 
-// fileArgs requires exactly n file arguments.
-func fileArgs(n int) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) != n {
-			return fmt.Errorf("%s takes %s, but got %d", cmd.CommandPath(), humanize.Counted(n, "file"), len(args))
-		}
-		return nil
+// oneFile requires exactly one argument.
+func oneFile(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return fmt.Errorf("%s takes 1 file, but got %d", cmd.CommandPath(), len(args))
 	}
+	return nil
 }

@@ -81,10 +81,8 @@ func TestResultTextIsEscaped(t *testing.T) {
 		if err := os.WriteFile(forged, text.ReplaceAll(b, []byte(`$1\u001b`)), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		for _, args := range [][]string{{"show", forged}, {"diff", original, forged}, {"diff", forged, forged}} {
-			if code, stdout, stderr := lockbench(args...); code != exitOK || strings.Contains(stdout, "\x1b") {
-				t.Errorf("%q: exit code %d: %.200q %s", args, code, stdout, stderr)
-			}
+		if code, stdout, stderr := lockbench("show", forged); code != exitOK || strings.Contains(stdout, "\x1b") {
+			t.Errorf("%s: exit code %d: %.200q %s", name, code, stdout, stderr)
 		}
 	}
 }

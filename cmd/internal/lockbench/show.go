@@ -19,7 +19,7 @@ func showCommand() *cobra.Command {
 		Short: "Print a result file, or render it as HTML and SVG",
 		Example: `  lockbench show result.json
   lockbench show result.json --out report`,
-		Args: fileArgs(1),
+		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := readResult(args[0])
 			if err != nil {
