@@ -48,7 +48,6 @@ func All() []backend.Kind {
 		forLibraries("consul", backend.HTTP, "Consul, with sessions from 100ms"),
 		forLibraries("s3", backend.HTTP, "the S3 gateway of SeaweedFS"),
 		redisQuorumKind, redisReplicaKind, natsClusterKind,
-		storeOnly("mongodb-cluster", "mongodb", clusterFaults, "", "a replica set of three MongoDB servers"),
 		storeOnly("kubernetes-annotation", "kubernetes", serverFaults, backend.TLS, "Kubernetes, with all locks in one ConfigMap"),
 		firestoreKind(),
 		storeOnly("docstore-dynamodb", "dynamodb", serverFaults, backend.HTTP, "a gocloud.dev collection on DynamoDB"),

@@ -16,11 +16,8 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// MongoDBSet is the name of the replica sets that this package initiates.
-const MongoDBSet = "rs0"
-
-// mongoDBElection is the election timeout in milliseconds. MongoDB's default is 10s.
-const mongoDBElection = 2000
+// mongoDBSet is the name of the replica sets that this package initiates.
+const mongoDBSet = "rs0"
 
 var mongoDBPackage = condaPackage{
 	server: "mongodb", title: "MongoDB", version: "8.0.23", program: "mongod", size: "100 MB",
@@ -40,7 +37,7 @@ var mongoDBKind = Kind{
 // StartMongoDB starts the installed mongod as a replica set of one member, the minimum for change
 // streams and majority writes.
 func StartMongoDB(ctx context.Context) (*Process, error) {
-	return startMongod(ctx, true, "--replSet", MongoDBSet)
+	return startMongod(ctx, true, "--replSet", mongoDBSet)
 }
 
 // StartMongod starts the installed mongod with the extra command-line options, and initiates no
@@ -97,23 +94,13 @@ func MakeMongoDBPrimary(ctx context.Context, address, host string) (description 
 	}
 	if primary, _ := hello.Lookup("isWritablePrimary").BooleanOK(); primary {
 		release, err := mongoDBRelease(ctx, address)
-		return release + ", replica set " + MongoDBSet, err
+		return release + ", replica set " + mongoDBSet, err
 	}
 	if hello.Lookup("setName").IsZero() {
-		err = InitiateMongoDB(ctx, address, host)
+		members := bson.A{bson.M{"_id": 0, "host": host}}
+		_, err = mongoCommand(ctx, address, "replSetInitiate", bson.M{"_id": mongoDBSet, "members": members})
 	}
 	return "", errors.Join(errors.New("no primary yet"), err)
-}
-
-// InitiateMongoDB asks the server at address to initiate a replica set of hosts.
-func InitiateMongoDB(ctx context.Context, address string, hosts ...string) error {
-	var members bson.A
-	for i, host := range hosts {
-		members = append(members, bson.M{"_id": i, "host": host})
-	}
-	settings := bson.M{"electionTimeoutMillis": mongoDBElection, "heartbeatIntervalMillis": mongoDBElection / 4}
-	_, err := mongoCommand(ctx, address, "replSetInitiate", bson.M{"_id": MongoDBSet, "members": members, "settings": settings})
-	return err
 }
 
 func mongoDBRelease(ctx context.Context, address string) (string, error) {

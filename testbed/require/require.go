@@ -26,7 +26,7 @@ const variable = "LOCKPROOF_REQUIRE"
 // build tag leaves out. Package testbed, which imports this one, tests that none is missing.
 var names = []string{
 	"consul", "docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd",
-	"file", "firestore", "kubernetes", "kubernetes-annotation", "mariadb", "memory", "mongodb", "mongodb-cluster",
+	"file", "firestore", "kubernetes", "kubernetes-annotation", "mariadb", "memory", "mongodb",
 	"nats", "nats-cluster", "none", "pgbouncer", "postgres", "redis", "redis-quorum", "redis-replica", "s3",
 	"sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
 	// Not servers, but tests are skipped without them too:

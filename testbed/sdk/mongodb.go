@@ -3,9 +3,7 @@ package sdk
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"sync/atomic"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -23,17 +21,10 @@ func completeMongoDB(k *backend.Kind) {
 	k.Attach = attachByName("mongodb", func(s subjects.Server) string { return "mongodb://" + s.Address })
 }
 
-func completeMongoDBCluster(k *backend.Kind) {
-	k.Open, k.Restarts = openMongoDBCluster, func() bool { return true }
-	k.Attach = setup.AttachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
-		return mongoInstance{servers.ConnectMongoDBCluster, o}.connect(ctx, s.Address)
-	})
-}
-
-// mongoInstance is a run's collection on a single server or a replica set.
+// mongoInstance is a run's collection.
 type mongoInstance struct {
-	dial func(via string) (client *mongo.Client, closeClient func(), err error)
-	o    backend.Options
+	server *servers.MongoDB
+	o      backend.Options
 }
 
 func openMongoDB(ctx context.Context, o backend.Options) (backend.Instance, error) {
@@ -41,18 +32,12 @@ func openMongoDB(ctx context.Context, o backend.Options) (backend.Instance, erro
 	if err != nil {
 		return nil, err
 	}
-	m := mongoInstance{server.Connect, o}
-	return namespace{create: m.create, drop: m.drop, connect: func(ctx context.Context, via string) (*backend.Connection, error) {
-		c, err := m.connect(ctx, via)
-		if err == nil {
-			c.Access.User, c.Access.Password, c.Access.TLS = server.Credentials()
-		}
-		return c, err
-	}}.on(ctx, &server.Server, o)
+	m := mongoInstance{server, o}
+	return namespace{create: m.create, drop: m.drop, connect: m.connect}.on(ctx, &server.Server, o)
 }
 
 func (m mongoInstance) create(ctx context.Context) error {
-	client, closeClient, err := m.dial("")
+	client, closeClient, err := m.server.Connect("")
 	if err != nil {
 		return err
 	}
@@ -61,7 +46,7 @@ func (m mongoInstance) create(ctx context.Context) error {
 }
 
 func (m mongoInstance) connect(ctx context.Context, via string) (*backend.Connection, error) {
-	client, closeClient, err := m.dial(via)
+	client, closeClient, err := m.server.Connect(via)
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +58,7 @@ func (m mongoInstance) connect(ctx context.Context, via string) (*backend.Connec
 	if err != nil {
 		return nil, err
 	}
+	c.Access.User, c.Access.Password, c.Access.TLS = m.server.Credentials()
 	c.Baseline = func(ctx context.Context, key string) (backend.Swap, error) {
 		return mongodbBaseline(ctx, database.Collection(setup.BaselineNamespace(m.o)), key)
 	}
@@ -100,7 +86,7 @@ func mongodbBaseline(ctx context.Context, collection *mongo.Collection, key stri
 }
 
 func (m mongoInstance) drop(ctx context.Context) error {
-	client, closeClient, err := m.dial("")
+	client, closeClient, err := m.server.Connect("")
 	if err != nil {
 		return err
 	}
@@ -111,53 +97,4 @@ func (m mongoInstance) drop(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// openMongoDBCluster starts a replica set whose clients discover the primary.
-func openMongoDBCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	cluster, err := servers.StartMongoDBCluster(ctx, setup.ClusterSize)
-	if err != nil {
-		return nil, err
-	}
-	m := mongoInstance{cluster.Connect, o}
-	if err := m.create(ctx); err != nil {
-		return nil, errors.Join(err, cluster.Stop())
-	}
-	f := &mongoFaults{cluster: cluster}
-	return &backend.Servers{
-		Description: cluster.Describe(), HostPorts: []string{cluster.Address()}, Dial: m.connect, Stop: cluster.Stop,
-		Inject: backend.Faults{Stop: f.stop, Start: f.start, Failover: f.failover},
-	}, nil
-}
-
-// mongoFaults are the faults of a replica set.
-type mongoFaults struct {
-	cluster   *servers.MongoDBCluster
-	failovers atomic.Int64
-	stopped   atomic.Bool
-}
-
-func (m *mongoFaults) stop() error {
-	m.stopped.Store(true)
-	m.cluster.Kill()
-	return nil
-}
-
-func (m *mongoFaults) start() error {
-	m.stopped.Store(false)
-	return m.cluster.Start(context.Background())
-}
-
-// failover alternates between killing the primary and partitioning it from the other
-// members. It does nothing while the cluster is stopped.
-func (m *mongoFaults) failover() (restore func() error, err error) {
-	if m.stopped.Load() {
-		return func() error { return nil }, nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), setup.AdminTimeout)
-	defer cancel()
-	if m.failovers.Add(1)%2 == 0 {
-		return m.cluster.IsolatePrimary(ctx)
-	}
-	return m.cluster.KillPrimary(ctx)
 }

@@ -28,7 +28,7 @@ func All() []backend.Kind {
 	complete := map[string]func(*backend.Kind){
 		"dynamodb": completeDynamoDB, "kubernetes": completeLeases, "kubernetes-annotation": completeAnnotations,
 		"redis": completeRedis, "redis-replica": completeRedisReplica, "postgres": completePostgres, "etcd": completeEtcd,
-		"mongodb": completeMongoDB, "mongodb-cluster": completeMongoDBCluster,
+		"mongodb":            completeMongoDB,
 		"docstore-firestore": completeDocstoreFirestore, "docstore-dynamodb": completeDocstoreDynamoDB, "docstore-mem": completeDocstoreMem,
 	}
 	kinds := testbed.All()

@@ -26,7 +26,6 @@ var testbedOnly = map[string]string{
 	"docstore-mem":          "it ends with the process",
 	"redis-replica":         "it is the same store as redis",
 	"nats-cluster":          "it is the same store as nats",
-	"mongodb-cluster":       "it is the same store as mongodb",
 	"docstore-dynamodb":     "dynamodb is the better way to the same server",
 	"docstore-firestore":    "lockrun does not know it yet",
 	"kubernetes-annotation": "it needs an object to annotate",
