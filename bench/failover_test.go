@@ -94,7 +94,7 @@ func TestFailoverClockSkewReachesWallClockLock(t *testing.T) {
 }
 
 func TestFailoverChecksTheOldHolder(t *testing.T) {
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(builtIn(t, "leaderelection-alone")), Failures: []bench.Failure{bench.Crash, bench.Pause}, Trials: 20}))
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(builtIn(t, "lockgate-2020")), Failures: []bench.Failure{bench.Crash, bench.Pause}, Trials: 20}))
 	if r.Cells[0].Overlaps != 0 || r.Cells[1].Overlaps == 0 {
 		t.Errorf("%+v", r.Cells)
 	}

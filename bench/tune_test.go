@@ -145,12 +145,59 @@ func TestTuneNamesTheLibrarysSettings(t *testing.T) {
 	}
 }
 
-// With ReleaseOnCancel, a leader that is cut off stops only after its lease has expired.
+// lateStopLease has no deadline. Its loss signal replaces that of the lease.
+type lateStopLease struct {
+	subjects.Lease
+	lost context.Context
+}
+
+func (lateStopLease) ValidUntil() (time.Duration, bool) { return 0, false }
+func (l lateStopLease) Lost() context.Context           { return l.lost }
+
+// stopsLate returns a lock that behaves like client-go with ReleaseOnCancel. A holder gives up a
+// third of the ttl before its lease ends, but stops only once the store answers again. So it stops in
+// time after a short outage, and too late during a long one.
+func stopsLate(t *testing.T) subjects.Subject {
+	subject := variant(t, "late-stop", nil, nil)
+	open := subject.New
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		locker, err := open(env)
+		return lockerFunc(func(ctx context.Context, name string) (subjects.Lease, error) {
+			lease, err := locker.Acquire(ctx, name, subjects.Options{})
+			if err != nil {
+				return nil, err
+			}
+			lost, lose := context.WithCancel(context.Background())
+			env.Runtime.Go(func() {
+				defer lose()
+				for {
+					until, _ := lease.ValidUntil()
+					left := until - env.Settings.TTL/3 - env.Runtime.Now()
+					if left <= 0 || env.Runtime.Sleep(lease.Lost(), left) != nil {
+						break
+					}
+				}
+				for answered := false; !answered; {
+					ctx, cancel := subjects.WithTimeout(context.Background(), env.Runtime, 200*ms)
+					_, err := env.Store.Get(ctx, "any")
+					cancel()
+					answered = errors.Is(err, lock.ErrNotFound) || env.Runtime.Sleep(context.Background(), 10*ms) != nil
+				}
+			})
+			return lateStopLease{lease, lost}, nil
+		}), err
+	}
+	return subject
+}
+
 func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
-	for name, want := range map[string]bool{"leaderelection-alone": true, "reference": false} {
-		r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(builtIn(t, name)), TTLs: []time.Duration{15 * s}, Renewals: []bench.Renewal{{Every: 2 * s}}}))
-		if strings.Contains(r.Answer, "A longer outage can lead to two holders") != want {
-			t.Errorf("%s: %s", name, r.Answer)
+	for _, c := range []struct {
+		subject subjects.Subject
+		warns   bool
+	}{{stopsLate(t), true}, {builtIn(t, "reference"), false}} {
+		r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(c.subject), TTLs: []time.Duration{15 * s}, Renewals: []bench.Renewal{{Every: 2 * s}}}))
+		if strings.Contains(r.Answer, "A longer outage can lead to two holders") != c.warns {
+			t.Errorf("%s: %s", c.subject.Name, r.Answer)
 		}
 	}
 }

@@ -133,31 +133,6 @@ func (r Repro) RunLive(ctx context.Context, backends ...backend.Kind) (*harness.
 
 // modelRaces returns the known races in the models of published locks, one per mechanism.
 func modelRaces() []Repro {
-	return append(protocolRaces(), sourceRaces()...)
-}
-
-// sourceRaces returns the races in models that were written from a library's source.
-func sourceRaces() []Repro {
-	election := models.LeaderElectionAlone()
-	cutOff := newRace("leaderelection-late-release", models.LeaderElection(), "",
-		"client-go v0.36.3: a leader that was cut off gives up the lease of the next one",
-		"It stops renewing in time and begins to release. The network delays its read until another client leads, and it releases the Lease that it then reads.", fault.Hold)
-	cutOff.Sim = cutOff.Sim.WithLongHolds()
-	return []Repro{
-		cutOff.withFirstSeed(101),
-		newRace("leaderelection-old-release", models.LeaderElection(), "",
-			"client-go v0.36.3: a leader that was paused gives up the lease of the next one",
-			"On shutdown it reads the Lease and releases it. It checks the holder in its cached record, not in the one it has just read.", fault.Pause),
-		newRace("leaderelection-stops-last", election, harness.CauseOverstayed,
-			"client-go v0.36.3: a leader that is cut off tries to release before it stops",
-			"It stops renewing in time, but its work's context is cancelled only after the release, which gets no response either.", fault.Partition).withFirstSeed(264),
-		newRace("leaderelection-paused", election, harness.CausePaused, "client-go v0.36.3: a leader that was paused believes in an expired lease",
-			"It learns that the lease has expired only when renewals have failed for RenewDeadline.", fault.Pause),
-	}
-}
-
-// protocolRaces returns the races in models that were written from a description.
-func protocolRaces() []Repro {
 	return []Repro{
 		newRace("natslock-unanswered-put", models.NATSLock(), harness.CauseNoWrite, "natslock v0.1.1: a Put without a response counts as a success",
 			"The Put request was lost. The client assumed that it held the lock anyway, and so did the next one, which found no record.", fault.LoseRequest),

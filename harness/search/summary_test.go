@@ -123,7 +123,7 @@ func TestMechanismCauses(t *testing.T) {
 		{"natslock", "none", "the next holder wrote over the record of the holder, without a condition", 5, 5},
 		{"natslock", "lose-request", "a client was granted the lock without a write to its record", 5, 25},
 		{"dynamolock", "suspend", harness.CauseSuspended, 5, 25},
-		{"leaderelection-alone", "pause", harness.CausePaused, 5, 5},
+		{"lockgate-2020", "pause", harness.CausePaused, 5, 5},
 		{"natslock", "pause", "the store expired the record of the holder", 5, 25},
 		{"early-takeover", "none", harness.CauseEarlyGrant, 2, 10}, // more waiters would write in between
 	} {

@@ -59,20 +59,3 @@ func (l *modelLease) Lost() context.Context             { return l.lost }
 func randomID(rt lock.Runtime) string {
 	return fmt.Sprintf("%016x%016x", rt.Uint64(), rt.Uint64())
 }
-
-// monotonicRuntime is a runtime with the clock and timers of package time, which on Linux stop
-// during suspend.
-type monotonicRuntime struct {
-	lock.Runtime
-	monotonic func() time.Duration
-}
-
-func (r monotonicRuntime) Now() time.Duration { return r.monotonic() }
-
-func (r monotonicRuntime) Sleep(ctx context.Context, d time.Duration) error {
-	for end := r.monotonic() + d; ; {
-		if err := r.Runtime.Sleep(ctx, end-r.monotonic()); err != nil || r.monotonic() >= end {
-			return err
-		}
-	}
-}

@@ -149,7 +149,6 @@ func TestRequestSequences(t *testing.T) {
 		{models.DynamoLock(), sequence{"get, put-if", "put-if", "put-if", "", "get", polls(21, "get") + "put-if"}},
 		{models.LockGate2020(), sequence{"get, create", "get, cas", "get, cas", "", "get", polls(9, "get") + "cas"}},
 		{models.LockGate(), sequence{"get, create", "get, cas", "get, cas", "", "get, get, cas", polls(5, "get, get, cas") + "get, get, cas"}},
-		{models.LeaderElection(), sequence{"get, create", "cas, cas, cas", "get, cas", "", "get", polls(6, "get") + "cas"}},
 	} {
 		t.Run(want.subject.Name, func(t *testing.T) {
 			if diff := cmp.Diff(want.sequence, sequenceOf(t, want.subject)); diff != "" {
@@ -162,7 +161,6 @@ func TestRequestSequences(t *testing.T) {
 func TestConcurrentRelease(t *testing.T) {
 	for _, subject := range []subjects.Subject{
 		models.NATSLock(), models.DocLock(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
-		models.LeaderElection(),
 	} {
 		w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 		if err != nil {

@@ -27,7 +27,6 @@ func Variants() []subjects.Subject {
 func Models() []subjects.Subject {
 	return []subjects.Subject{
 		models.NATSLock(), models.DocLock(), models.DocLockReused(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
-		models.LeaderElection(), models.LeaderElectionAlone(),
 	}
 }
 

@@ -61,8 +61,8 @@ func (g *gate) hold() (open func()) {
 
 // A paused leader releases the Lease when it stops, even if another candidate leads by
 // then: it rereads the Lease for its resource version, but checks the holder that it had
-// cached. The leaderelection model does the same. If this test fails, client-go has fixed
-// the bug; note that in results/track-record.md.
+// cached. If this test fails, client-go has fixed the bug; note that in
+// results/track-record.md.
 //
 //	a  leads ────── held back ─────────── gives up ──► the Lease of b has no holder
 //	b  waits ─────────────────── leads ────────────────────────────────────────────
