@@ -2,7 +2,6 @@ package etcdmutex
 
 import (
 	"net/url"
-	"os"
 	"testing"
 	"time"
 
@@ -11,24 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/locktest"
-	"github.com/lockproof/lockproof/locktest/guest"
 )
-
-// clientVariable makes the test binary one client of TestMutexInProcesses.
-const clientVariable = "ETCDMUTEX_CLIENT"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(clientVariable) != "" {
-		guest.Run(Subject()) // never returns
-	}
-	os.Exit(m.Run())
-}
-
-// Each client is a process, which can be paused and killed.
-func TestMutexInProcesses(t *testing.T) {
-	t.Setenv(clientVariable, "1")
-	locktest.Run(t, locktest.Program(t, os.Args[0]), locktest.On(backend.Server("etcd", startEtcd(t))), locktest.Baseline("known.txt"))
-}
 
 func TestMutex(t *testing.T) {
 	locktest.Run(t, Subject(), locktest.On(backend.Server("etcd", startEtcd(t))), locktest.Baseline("known.txt"))

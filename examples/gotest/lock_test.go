@@ -1,10 +1,13 @@
 // Package gotest runs locks on the ready-made servers of package testbed, from go test in
 // a module of its own:
 //
-//	GOWORK=off go test -C examples/gotest
+//	GOWORK=off go test -C examples/gotest -run TestInProcess
+//	GOWORK=off go test -C examples/gotest -run TestProgram -locktest.probe=acquire/2/delay-request
 package gotest
 
 import (
+	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/lockproof/lockproof/locktest"
@@ -12,14 +15,17 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// TestWasm compiles a lock and its unmodified client library to WebAssembly, and runs them
-// against the real NATS server in the simulator. It fails, because that lock has a race.
-// In your own repository, put the test next to the main package and pass ".".
-func TestWasm(t *testing.T) {
-	locktest.Run(t, testbed.Wasm(t, "../natslock"), locktest.On(testbed.Backend(t, "sim:nats")))
+// TestInProcess runs a lock in this process against an embedded NATS server.
+func TestInProcess(t *testing.T) {
+	locktest.Run(t, reference.Subject(), locktest.On(testbed.Backend(t, "nats")), locktest.Faults("all"))
 }
 
-// TestNative runs a lock in this process against an embedded NATS server, in real time.
-func TestNative(t *testing.T) {
-	locktest.Run(t, reference.Subject(), locktest.On(testbed.Backend(t, "nats")), locktest.Faults("all"))
+// TestProgram builds an adapter and probes it. Its clients are processes, so they can be paused
+// and killed. The test fails, because that lock has a race.
+func TestProgram(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "natslock")
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../natslock", "-o", program).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	locktest.Run(t, locktest.Program(t, program), locktest.On(testbed.Backend(t, "nats")), locktest.Faults("probe"))
 }

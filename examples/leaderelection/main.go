@@ -1,11 +1,12 @@
-// Command leaderelection wraps client-go's unmodified LeaderElector with a LeaseLock. It
-// runs in the simulator, where every run is reproducible:
+// Command leaderelection adapts client-go's unmodified LeaderElector, with a LeaseLock, to the
+// adapter kit for Go. From the root of the repository:
 //
-//	go run ./cmd/locksim init --build ./examples/leaderelection
-//	go run ./cmd/locksim run --backend sim:kubernetes --subject wasm:leaderelection.wasm --ttl 15s --duration 3m --faults pause --seed 14
+//	locksim doctor --install kubernetes
+//	locksim init --build examples/leaderelection --out bin
+//	locksim run --backend kubernetes --subject exec:bin/leaderelection --ttl 3s --faults none
 //
-// The run finds that a paused leader, when it stops, releases its successor's Lease
-// (ReleaseOnCancel), so that a third client leads at the same time as the successor.
+// Use locksim probe in place of run to try every fault at every request. The section client-go of
+// results/scorecard.md has what the probes find in this library.
 package main
 
 import (
@@ -21,112 +22,106 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/klog/v2"
 
-	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/locktest/guest"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
 )
 
-func main() {
-	guest.Run(subjects.Subject{Name: "client-go's leader election", New: open, RealServer: true, LossSignal: true, Promises: promises})
+func main() { lockproof.RunMany(newAdapter) }
+
+// newAdapter returns the adapter of one client.
+func newAdapter() lockproof.Adapter[*election] {
+	c := new(client)
+	return lockproof.Adapter[*election]{
+		Name: "client-go's leader election", Lease: "renewed", LossCallback: true, Promises: promises,
+		Connect: c.connect, TryAcquire: c.try, Acquire: c.campaign,
+		Release: func(_ context.Context, e *election) error {
+			e.resign()
+			return nil // the library only logs a failure
+		},
+	}
 }
 
 // promises returns only what the package documents: it "does not guarantee that only one
 // client is acting as a leader". But candidates wait until a Lease has been unchanged for
 // LeaseDuration, and a leader that cannot renew steps down after RenewDeadline.
-func promises(s subjects.Settings) history.Promises {
-	return history.Promises{
-		ShortestLease: history.LeasePromises(renewDeadline(s), s.MaxClockDriftPPM).ShortestLease, FencedOnly: true,
-	}
+func promises(env lockproof.Env) map[string]any {
+	return map[string]any{"shortest_lease": renewDeadline(env).String(), "fenced_only": true}
 }
 
 // Kubernetes defaults to a LeaseDuration of 15s, a RenewDeadline of 10s and a RetryPeriod of
 // 2s. Here the first is the run's ttl, which should be whole seconds, and the others scale
 // with it.
-func renewDeadline(s subjects.Settings) time.Duration { return s.TTL * 10 / 15 }
-func retryPeriod(s subjects.Settings) time.Duration   { return s.TTL * 2 / 15 }
+func renewDeadline(env lockproof.Env) time.Duration { return env.TTL * 10 / 15 }
+func retryPeriod(env lockproof.Env) time.Duration   { return env.TTL * 2 / 15 }
 
-func open(env guest.Env) (guest.Locker, error) {
-	config := &rest.Config{
-		Host: "http://" + env.Server.Address,
-		// Connect through the network that injects the faults.
-		Dial: env.Server.Dial,
-		// As resourcelock.NewFromKubeconfig sets it.
-		Timeout: renewDeadline(env.Settings) / 2,
-	}
-	config.ContentType = "application/json" // the fake API server does not speak protobuf
-	client, err := coordination.NewForConfig(config)
-	if err != nil {
-		return nil, err
-	}
-	return &locker{env, client}, nil
+type client struct{ leases coordination.LeasesGetter }
+
+func (c *client) connect(env lockproof.Env) (err error) {
+	c.leases, err = coordination.NewForConfig(&rest.Config{
+		Host: "https://" + env.Address, BearerToken: env.Token,
+		TLSClientConfig: rest.TLSClientConfig{
+			ServerName: env.TLS["server_name"], CAData: []byte(env.TLS["roots"]),
+			CertData: []byte(env.TLS["certificate"]), KeyData: []byte(env.TLS["key"]),
+		},
+		QPS:     -1,                     // the default limit is too low for a short ttl
+		Timeout: renewDeadline(env) / 2, // as resourcelock.NewFromKubeconfig sets it
+	})
+	return err
 }
 
-type locker struct {
-	env    guest.Env
-	client coordination.LeasesGetter
+// election is a running LeaderElector.
+type election struct {
+	stop context.CancelFunc
+	done chan struct{}
 }
 
-// Acquire campaigns until elected. A LeaderElector cannot try just once, so with o.Try it gets
-// one request timeout.
-func (l *locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
-	if o.Try {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, l.env.Settings.RequestTimeout, &lock.HeldError{Name: name})
-		defer cancel()
-	}
+// resign ends the election, which releases the Lease (ReleaseOnCancel).
+func (e *election) resign() {
+	e.stop()
+	<-e.done
+}
+
+// try campaigns for one RetryPeriod, because a LeaderElector cannot try just once.
+func (c *client) try(ctx context.Context, call *lockproof.Call) (*election, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, retryPeriod(call.Env), lockproof.ErrHeld)
+	defer cancel()
+	return c.campaign(ctx, call)
+}
+
+// campaign runs a LeaderElector, and waits until it leads.
+func (c *client) campaign(ctx context.Context, call *lockproof.Call) (*election, error) {
 	leads := make(chan context.Context, 1)
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Lock: &resourcelock.LeaseLock{
-			LeaseMeta:  metav1.ObjectMeta{Namespace: l.env.Server.Namespace, Name: name},
-			Client:     l.client,
-			LockConfig: resourcelock.ResourceLockConfig{Identity: l.env.Owner + "_" + rand.Text()},
+			LeaseMeta:  metav1.ObjectMeta{Namespace: call.Namespace, Name: call.Name},
+			Client:     c.leases,
+			LockConfig: resourcelock.ResourceLockConfig{Identity: call.Owner + "_" + rand.Text()},
 		},
-		LeaseDuration: l.env.Settings.TTL, RenewDeadline: renewDeadline(l.env.Settings), RetryPeriod: retryPeriod(l.env.Settings),
+		LeaseDuration: call.TTL, RenewDeadline: renewDeadline(call.Env), RetryPeriod: retryPeriod(call.Env),
 		ReleaseOnCancel: true,
 		Callbacks: leaderelection.LeaderCallbacks{
-			OnStartedLeading: func(ctx context.Context) { leads <- ctx },
+			OnStartedLeading: func(leading context.Context) { leads <- leading },
 			OnStoppedLeading: func() {},
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	run, stop := context.WithCancelCause(klog.NewContext(context.Background(), logr.Discard()))
-	done := make(chan struct{})
+	running, stop := context.WithCancel(klog.NewContext(context.Background(), logr.Discard()))
+	e := &election{stop, make(chan struct{})}
 	go func() {
-		defer close(done)
-		elector.Run(run)
+		defer close(e.done)
+		elector.Run(running)
 	}()
 	select {
 	case leading := <-leads:
-		return &lease{leading, stop, done}, nil
+		context.AfterFunc(leading, func() {
+			if running.Err() == nil { // otherwise the leader has resigned
+				call.Lost()
+			}
+		})
+		return e, nil
 	case <-ctx.Done():
-		stop(lock.ErrReleased)
-		<-done
+		e.resign()
 		return nil, context.Cause(ctx)
 	}
-}
-
-// lease is the time from OnStartedLeading until its context ends.
-type lease struct {
-	leading context.Context
-	stop    context.CancelCauseFunc
-	done    chan struct{}
-}
-
-// Token returns 0: a Lease counts its transitions, but the leader does not see the count.
-func (l *lease) Token() uint64 { return 0 }
-
-// ValidUntil returns false: the leader does not know its deadline.
-func (l *lease) ValidUntil() (at time.Duration, bounded bool) { return 0, false }
-
-// Lost returns the context passed to OnStartedLeading.
-func (l *lease) Lost() context.Context { return l.leading }
-
-// Release ends the election, which releases the Lease (ReleaseOnCancel). A failure is only logged.
-func (l *lease) Release(context.Context) error {
-	l.stop(lock.ErrReleased)
-	<-l.done
-	return nil
 }

@@ -1,104 +1,71 @@
 // Command natslock is a common but racy lock on a NATS key-value bucket: Get, and if the lock
-// is free, Put. It uses nats.go unmodified. It runs against the real NATS server in the
-// simulator, where every run is reproducible:
+// is free, Put. It uses nats.go and the adapter kit for Go. From the root of the repository:
 //
-//	go run ./cmd/locksim init --build ./examples/natslock
-//	go run ./cmd/locksim probe --backend sim:nats --subject wasm:natslock.wasm
-//	go run ./cmd/locksim run --backend sim:nats --subject wasm:natslock.wasm --seeds 50
+//	locksim init --build examples/natslock --out bin
+//	locksim probe --backend nats --subject exec:bin/natslock --only acquire/2/delay-request
 //
-// examples/gotest does the same from go test.
+// That probe shows the race on a real NATS server every time. It holds back one client's Put
+// until another client has also found the lock free and has taken it. Without --only, all
+// probes run.
+//
+// examples/gotest runs the same probe from go test.
 package main
 
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/locktest/guest"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
 )
 
-func main() {
-	guest.Run(subjects.Subject{Name: "natslock", New: open, RealServer: true, Promises: promises})
-}
+func main() { lockproof.RunMany(newAdapter) }
 
-// promises says that the key never expires, so that probes do not wait for a crashed holder's lock.
-func promises(subjects.Settings) history.Promises {
-	return history.Promises{ShortestLease: history.Forever}
-}
-
-func open(env guest.Env) (guest.Locker, error) {
-	conn, err := nats.Connect("nats://"+env.Server.Address, nats.Timeout(env.Settings.RequestTimeout),
-		nats.MaxReconnects(-1), nats.ReconnectWait(env.Settings.PollEvery))
-	if err != nil {
-		return nil, err
+// newAdapter returns the adapter of one client. A lock that is held is represented by its key.
+func newAdapter() lockproof.Adapter[string] {
+	c := new(client)
+	return lockproof.Adapter[string]{
+		Name:    "Get, then Put, on NATS",
+		Connect: c.connect, TryAcquire: c.tryAcquire, Release: c.release, Disconnect: func() { c.conn.Close() },
+		// The key never expires, so probes need not wait for the lock of a crashed holder.
+		Promises: func(lockproof.Env) map[string]any { return map[string]any{"shortest_lease": "forever"} },
 	}
-	js, err := jetstream.New(conn)
-	if err == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), env.Settings.TTL)
-		defer cancel()
-		var bucket jetstream.KeyValue
-		if bucket, err = js.KeyValue(ctx, env.Server.Namespace); err == nil {
-			return &locker{env, bucket}, nil
-		}
-	}
-	conn.Close()
-	return nil, err
 }
 
-type locker struct {
-	env    guest.Env
+type client struct {
+	conn   *nats.Conn
 	bucket jetstream.KeyValue
 }
 
-// Acquire waits until the lock is free and takes it. Another client can do the same between Get and Put.
-func (l *locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
-	for {
-		entry, err := l.bucket.Get(ctx, name)
-		if errors.Is(err, jetstream.ErrKeyNotFound) {
-			if _, err := l.bucket.Put(ctx, name, []byte(l.env.Owner)); err != nil {
-				return nil, err
-			}
-			held, end := context.WithCancelCause(context.Background())
-			return &lease{l, name, held, end}, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if o.Try {
-			return nil, &lock.HeldError{Name: name, Owner: string(entry.Value())}
-		}
-		select {
-		case <-time.After(l.env.Settings.PollEvery):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+func (c *client) connect(env lockproof.Env) (err error) {
+	c.conn, err = nats.Connect("nats://"+env.Address, nats.MaxReconnects(-1), nats.ReconnectWait(env.PollEvery))
+	if err != nil {
+		return err
 	}
+	js, err := jetstream.New(c.conn)
+	if err == nil {
+		c.bucket, err = js.KeyValue(context.Background(), env.Namespace)
+	}
+	if err != nil {
+		c.conn.Close()
+	}
+	return err
 }
 
-type lease struct {
-	locker *locker
-	name   string
-	held   context.Context
-	end    context.CancelCauseFunc
+// tryAcquire takes the lock if it is free. Another client can do the same between Get and Put.
+func (c *client) tryAcquire(ctx context.Context, call *lockproof.Call) (key string, err error) {
+	_, err = c.bucket.Get(ctx, call.Name)
+	if err == nil {
+		return "", lockproof.ErrHeld
+	}
+	if !errors.Is(err, jetstream.ErrKeyNotFound) {
+		return "", err
+	}
+	_, err = c.bucket.PutString(ctx, call.Name, call.Owner)
+	return call.Name, err
 }
 
-// Token returns 0: there are no fencing tokens.
-func (l *lease) Token() uint64 { return 0 }
-
-// ValidUntil returns false: the holder knows no expiry.
-func (l *lease) ValidUntil() (at time.Duration, bounded bool) { return 0, false }
-
-// Lost returns a context that is done only on release: this lock does not detect loss.
-func (l *lease) Lost() context.Context { return l.held }
-
-// Release deletes the key, even if another client now holds the lock.
-func (l *lease) Release(ctx context.Context) error {
-	l.end(lock.ErrReleased)
-	return l.locker.bucket.Delete(ctx, l.name)
-}
+// release deletes the key, even if another client now holds the lock.
+func (c *client) release(ctx context.Context, key string) error { return c.bucket.Delete(ctx, key) }
