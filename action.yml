@@ -21,7 +21,7 @@ inputs:
     description: More flags for locksim probe, separated by white space, such as "--env NAME" to pass a variable to the application. Quotes are not interpreted.
     default: ""
   build:
-    description: A shell command to run first, with locksim and lockbench in PATH, such as "locksim init --native --out bin --build mylock".
+    description: A shell command to run first, with locksim and lockbench in PATH, such as "locksim init --out bin --build mylock".
     default: ""
 
 runs:

@@ -91,10 +91,8 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 	t.progress("starting %s", humanize.Counted(n, "client"))
 	return b.lab.Run(ctx, harness.Script{Subject: t.Subject, Scenario: t.scenario(n), Skewed: skewed, Play: func(d *harness.Driver) error {
 		b.Server = d.Server()
-		if t.Backend == scenario.BackendSim {
-			b.Server = "the simulated store"
-		}
 		if scenario.Simulated(t.Backend) {
+			b.Server = "the simulated store"
 			b.Notef("All figures are predicted by the simulator, where a round trip takes 1 to 3ms.")
 		}
 		s := &session{Driver: d, Settings: d.Settings(), target: t, clients: n}

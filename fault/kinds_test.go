@@ -73,15 +73,14 @@ func TestUncovered(t *testing.T) {
 
 func TestInjectable(t *testing.T) {
 	rejected := map[World][]Kind{
-		Sim:         {TargetedConflict},
-		SimPrograms: {DuplicateRequest, Throttle, Refuse, StaleRead, ForeignRecord, RemoveRecord, RestoreRecord, TargetedConflict},
+		Sim: {TargetedConflict},
 		LiveOneProcess: {ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
 			ForeignRecord, RemoveRecord, RestoreRecord, TargetedPause},
 		LiveLibrary: {ClockOffset, ClockRate, ClockJump, ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
 			ForeignRecord, RemoveRecord, RestoreRecord, TargetedPause},
 		LiveProcesses: {ClockStop, ClockBack, Suspend, StaleRead, LostWrite, ForeignRecord, RemoveRecord, RestoreRecord},
 	}
-	for _, w := range []World{Sim, SimPrograms, LiveOneProcess, LiveLibrary, LiveProcesses} {
+	for _, w := range []World{Sim, LiveOneProcess, LiveLibrary, LiveProcesses} {
 		var got []Kind
 		for _, k := range Kinds() {
 			ok, reason := Injectable(k, w)

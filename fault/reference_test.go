@@ -26,9 +26,6 @@ func TestReferencePage(t *testing.T) {
 		if !info.InAll() {
 			marks += "*"
 		}
-		if !can(fault.SimPrograms) {
-			marks += "†"
-		}
 		live := "no"
 		if can(fault.LiveOneProcess) {
 			live = "yes"

@@ -13,8 +13,6 @@ type World string
 const (
 	// Sim is the deterministic simulator.
 	Sim World = "sim"
-	// SimPrograms is the simulator running unmodified programs, which communicate over connections.
-	SimPrograms World = "sim-programs"
 	// LiveOneProcess is a real server with all clients in the harness's process.
 	LiveOneProcess World = "live-one-process"
 	// LiveLibrary is a real server with unmodified client libraries in the harness's process.
@@ -28,14 +26,12 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 	if Describe(k).Kind == "" {
 		return false, fmt.Sprintf("unknown fault %q", k)
 	}
-	if k == TargetedConflict && (w == Sim || w == SimPrograms) {
+	if k == TargetedConflict && w == Sim {
 		return false, "only the proxy of a real server answers with a protocol's error for contention"
 	}
 	switch w {
 	case Sim:
 		return true, ""
-	case SimPrograms:
-		return injectableIntoPrograms(k)
 	case LiveOneProcess, LiveLibrary, LiveProcesses:
 	default:
 		return false, fmt.Sprintf("unknown world %q", w)
@@ -62,18 +58,6 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 		}
 	case Pause, TargetedPause:
 		return false, "clients in one process cannot be paused individually; each needs a process of its own"
-	}
-	return true, ""
-}
-
-func injectableIntoPrograms(k Kind) (ok bool, reason string) {
-	switch k {
-	case DuplicateRequest:
-		return false, "a connection delivers every byte once"
-	case Throttle, Refuse, StaleRead:
-		return false, "the simulator does not control the server's responses"
-	case ForeignRecord, RemoveRecord, RestoreRecord:
-		return false, "the simulator has no access to the server's records"
 	}
 	return true, ""
 }

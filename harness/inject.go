@@ -89,7 +89,7 @@ func FaultOp(f fault.Fault) history.Op {
 func (d *Driver) inject(f fault.Fault, fired func()) (end func() error, err error) {
 	switch op := FaultOp(f); {
 	case op == history.OpBreach && d.live == nil:
-		return nil, unsupported("the simulated servers keep their contract in probes")
+		return nil, unsupported("the simulated store keeps its contract in probes")
 	case d.live == nil:
 		return d.sim.Inject(f, fired)
 	case op == history.OpBreach && f.Kind == fault.LostWrite:

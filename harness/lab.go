@@ -97,7 +97,7 @@ func (lab *Lab) Run(ctx context.Context, s Script) error {
 	}
 	s.Scenario.Workload = scenario.Workload{Ask: 1000} // no random choices
 	if scenario.Simulated(s.Scenario.Backend) {
-		return lab.simulate(ctx, s)
+		return simulateScript(ctx, s)
 	}
 	if err := lab.open(ctx, s); err != nil {
 		return redact.FromProcess().Error(err)
@@ -325,24 +325,23 @@ func (lab *Lab) stop(l *liveRun) (err error) {
 	return err
 }
 
-// simulate plays a script in a new simulated world, as a task of one more client, which no fault affects.
-func (lab *Lab) simulate(ctx context.Context, s Script) error {
+// simulateScript plays a script in a new simulated world, as a task of one more client, which no fault affects.
+func simulateScript(ctx context.Context, s Script) error {
 	clients, settings := s.Scenario.Clients, s.Scenario
 	settings.Clients++
-	if settings.Backend == scenario.BackendSim && settings.World == nil {
+	if settings.World == nil {
 		settings.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true}
 	}
-	w, service, err := (&Runner{Backends: lab.Backends}).newWorld(ctx, s.Subject, settings)
+	w, err := new(Runner).newWorld(s.Subject, settings)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
 	r := newRun(settings, s.Subject, w.Now)
-	r.service = service
 	r.forScripts(w.Now, true)
 	w.LogRequests(r.requests)
 	// Each world has the same lock names, so that a script can be repeated exactly.
-	d := &Driver{run: r, sim: w, ctx: ctx, lab: new(Lab), server: r.serverDescription(), clients: clients}
+	d := &Driver{run: r, sim: w, ctx: ctx, lab: new(Lab), server: simulatedServer, clients: clients}
 	var played bool
 	var playErr error
 	r.dispatcher.submit(clients, func(_ context.Context, c *client) {
@@ -356,9 +355,7 @@ func (lab *Lab) simulate(ctx context.Context, s Script) error {
 		}
 		played = true
 	})
-	if err = r.startService(w); err == nil {
-		err = r.startClients(w)
-	}
+	err = r.startClients(w)
 	for err == nil && !played { // after ctx has ended too, so that the script can finish
 		err = r.runTo(context.WithoutCancel(ctx), w, w.Now()+settings.TTL.D()/4)
 	}

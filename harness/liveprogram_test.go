@@ -1,18 +1,22 @@
 package harness_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/locktest/guest"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -24,20 +28,50 @@ func TestMain(m *testing.M) {
 	case "":
 		os.Exit(m.Run())
 	case "library":
-		guest.Run(libraryLock())
+		lockproof.Run(libraryAdapter())
 	case "expiring":
-		lock := libraryLock()
-		lock.BucketTTL = true
-		guest.Run(lock)
+		adapter := libraryAdapter()
+		adapter.NeedsExpiry = true
+		lockproof.Run(adapter)
 	case "picky": // its promises are invalid with a short ttl
-		lock := libraryLock()
-		lock.Promises = func(s subjects.Settings) history.Promises {
-			return history.Promises{ShortestLease: s.TTL - time.Second}
+		adapter := libraryAdapter()
+		adapter.Promises = func(env lockproof.Env) map[string]any {
+			return map[string]any{"shortest_lease": (env.TTL - time.Second).String()}
 		}
-		guest.Run(lock)
+		lockproof.Run(adapter)
 	case "exits":
 		fmt.Fprintln(os.Stderr, "no licence found")
 		os.Exit(3)
+	}
+}
+
+// libraryAdapter is libraryLock for the adapter kit.
+func libraryAdapter() lockproof.Adapter[subjects.Lease] {
+	acquire := func(ctx context.Context, call *lockproof.Call, o subjects.Options) (subjects.Lease, error) {
+		dial := func(ctx context.Context) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", call.Address)
+		}
+		lease, err := libraryLocker{call.Namespace, lockLibrary{dial}}.Acquire(ctx, call.Name, o)
+		if errors.Is(err, lock.ErrHeld) {
+			return nil, lockproof.ErrHeld
+		}
+		if err == nil {
+			context.AfterFunc(lease.Lost(), call.Lost)
+		}
+		return lease, err
+	}
+	return lockproof.Adapter[subjects.Lease]{
+		LossCallback: true, Token: subjects.Lease.Token,
+		Promises: func(lockproof.Env) map[string]any {
+			return map[string]any{"tokens": true, "fenced_only": true, "end_is_final": true}
+		},
+		TryAcquire: func(ctx context.Context, call *lockproof.Call) (subjects.Lease, error) {
+			return acquire(ctx, call, subjects.Options{Try: true})
+		},
+		Acquire: func(ctx context.Context, call *lockproof.Call) (subjects.Lease, error) {
+			return acquire(ctx, call, subjects.Options{})
+		},
+		Release: func(ctx context.Context, lease subjects.Lease) error { return lease.Release(ctx) },
 	}
 }
 

@@ -53,19 +53,11 @@ func (t *task) playOpening(ctx context.Context) bool {
 func (c *client) awaitStage(ctx context.Context, stage int32) bool {
 	r := c.run
 	for r.opening.stage.Load() < stage {
-		if !r.faultsDeferred() && r.rec.now() >= r.scenario.Opening.End() {
-			return false // the client that is waited for may have crashed
-		}
 		if c.rt.Sleep(ctx, r.pollInterval()) != nil {
 			return false
 		}
 	}
 	return true
-}
-
-// faultsDeferred reports whether no fault begins before stageLongHold. The simulator's plan cannot be delayed.
-func (r *run) faultsDeferred() bool {
-	return !scenario.Simulated(r.scenario.Backend) || r.control != nil
 }
 
 // playHolder runs the script of c0.
@@ -155,7 +147,7 @@ func (t *task) playContender(ctx context.Context, o *scenario.Opening) {
 		return
 	}
 	var g *grant
-	if r.promises.GrantsFree && !scenario.Simulated(r.scenario.Backend) {
+	if r.promises.GrantsFree {
 		g = t.tryAlone(ctx)
 	}
 	if g == nil {
@@ -212,7 +204,7 @@ func (t *task) acquireFirst(ctx context.Context) *grant {
 			return g // the store was reached
 		}
 	}
-	if r.faultsDeferred() && ctx.Err() == nil {
+	if ctx.Err() == nil {
 		r.fail(fmt.Errorf("%w: a single client cannot acquire the lock without faults: %w", ErrSetup, err))
 	}
 	return nil

@@ -67,7 +67,7 @@ func TestProgramClockVerification(t *testing.T) {
 		{"reported wrong", nil, []string{"1"}, "wall_ns"},
 		{"not preloaded", []string{"env", "-u", "LD_PRELOAD"}, nil, "does not load libfaketime"},
 		{"not preloaded, reported", []string{"env", "-u", "LD_PRELOAD"}, []string{"now"}, "does not load libfaketime"},
-		{"Go", []string{os.Args[0]}, nil, "locksim init --native --build"},
+		{"Go", []string{os.Args[0]}, nil, "locksim init --build"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			subject, err := Command(t.Context(), "wall", append(test.wrapper, wallClockProgram(t, test.report...)...)...)

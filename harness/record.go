@@ -28,7 +28,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		}
 	}
 	r := &Result{
-		SubjectDigest: d.run.subject.Digest, SubjectFile: d.run.subject.File, Server: d.server,
+		SubjectDigest: d.run.subject.Digest, Server: d.server,
 		History: d.run.rec.take(since, locks), Requests: d.Log(since), Outcome: new(Outcome),
 	}
 	end := d.Now() - since
@@ -70,7 +70,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	r.History = append(r.History, requestEvents(r.Requests, locks)...)
 	d.addWorld(r, since)
 	slices.SortStableFunc(r.History, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
-	checked := &run{scenario: d.run.scenario, subject: d.run.subject, service: d.run.service, rec: &recorder{history: r.History}}
+	checked := &run{scenario: d.run.scenario, subject: d.run.subject, rec: &recorder{history: r.History}}
 	if checked.external() || d.live == nil { // as in liveRun.result
 		checked.setDisturbed(p, nil, r.Firings)
 	}

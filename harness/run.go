@@ -33,7 +33,7 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	var r *Result
 	var err error
 	if scenario.Simulated(s.Backend) {
-		r, err = Simulate(ctx, subject, s, backends...)
+		r, err = Simulate(ctx, subject, s)
 	} else {
 		r, err = (&Runner{Backends: backends}).runLive(ctx, subject, s, LogNothing)
 	}
@@ -54,12 +54,12 @@ var errProbe = errors.New("the scenario is a probe, which package probe runs")
 
 // Simulate runs a scenario in the simulator and checks its history. Unlike Run, it neither looks for
 // set-up errors nor explains a violation.
-func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind) (*Result, error) {
+func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
 	watch := stopwatch.Start()
-	r, err := (&Runner{Backends: backends}).simulate(ctx, subject, s, LogWrites)
+	r, err := new(Runner).simulate(ctx, subject, s, LogWrites)
 	if err == nil {
 		_, r.Counters.CPUTime = watch.Read(1)
 	}
@@ -109,8 +109,7 @@ type run struct {
 	rec      *recorder
 	resource *resource
 	locks    []string
-	requests *wire.Log        // nil unless requests are logged
-	service  *backend.Service // nil unless the server is a program in the simulator
+	requests *wire.Log // nil unless requests are logged
 	health   serverHealth
 	opening  openingState
 	contract contractCheck
@@ -164,14 +163,14 @@ func (r *run) failure() error {
 // external reports whether the lock is a client library or a program, whose requests and goroutines
 // the harness does not see.
 func (r *run) external() bool {
-	return r.subject.RealServer || r.subject.Program != nil || r.service != nil
+	return r.subject.RealServer || r.subject.Program != nil
 }
 
 // params returns the facts about the run that the checkers need.
 func (r *run) params(end time.Duration) history.Params {
 	s := r.scenario
 	p := history.Params{
-		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.HealAt() + r.recovery(), End: end,
+		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.HealAt(), End: end,
 		LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(), NoticeSlack: time.Millisecond,
 		Promises: r.promises, Clients: s.Clients,
 	}
@@ -213,12 +212,6 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 func (r *run) dropUncheckable(p *history.Promises) (unchecked [][2]string) {
 	skip := func(property, why string) { unchecked = append(unchecked, [2]string{property, why}) }
 	late := r.scenario.World != nil && (r.scenario.World.WatchLag > 0 || r.scenario.World.PreemptEvery > 0)
-	if r.service != nil && r.service.WatchLag > 0 {
-		late = true
-		if p.HandOff > 0 {
-			p.HandOff += 2 * r.service.WatchLag // as in allowForVariant
-		}
-	}
 	if p.FairAfter > 0 && late {
 		p.FairAfter, p.FairPerClient = 0, p.FairPerClient && p.WaitGrants > 0
 		skip(linearizability.Fairness, "in this world a waiter may learn late of a free lock")
@@ -243,9 +236,6 @@ func (r *run) setDisturbed(p *history.Params, plan fault.Plan, firings []sim.Fir
 	after := s.RequestTimeout.D() + 2*s.PollEvery.D()
 	for _, i := range faultIntervals(plan, firings, s.MaxClockDriftPPM, p.HealAt) {
 		i.To += after
-		if i.Client == history.AllClients {
-			i.To += r.recovery()
-		}
 		p.Disturbed = append(p.Disturbed, i)
 	}
 	if r.external() {

@@ -24,6 +24,9 @@ var ErrSetup = errors.New("set-up error")
 // default to a minute or less.
 const maxFixedLease = 70 * time.Second
 
+// maxWarmUp is how long a control run allows for its clients to connect.
+const maxWarmUp = 30 * time.Second
+
 // CheckSetup returns an error that wraps ErrSetup if r's verdict is caused by the set-up. A symptom
 // alone could be a bug in the lock, so it confirms the cause with control runs. properties are the
 // results of r or of its sweep; they ensure that a set-up error never hides two concurrent holders.
@@ -55,7 +58,7 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 	case r.Bypassed:
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
 			"connect only to the server address that the harness gives, or limit the faults to pause and crash", ErrSetup)
-	case r.Coverage.Grants == 0 && (s.Opening == nil || scenario.Simulated(s.Backend)):
+	case r.Coverage.Grants == 0 && s.Opening == nil:
 		_, err := c.run(ctx, s.TTL, 0, s.TTL.D())
 		return err
 	case releaseError(r.History) != "":

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
@@ -44,6 +43,7 @@ type expiring struct {
 
 // expiringKey is the key of one world.
 type expiringKey struct {
+	world  *sim.World
 	holder *expiringClient
 	until  time.Duration
 }
@@ -56,26 +56,29 @@ func (e expiring) sweep(t *testing.T, faults string, seeds int) (*search.Summary
 
 func (e expiring) newSweep(t *testing.T, faults string, seeds int) search.Sweep {
 	t.Helper()
-	var key *expiringKey
-	store := backend.Simulated("key", "", func(context.Context) (*backend.Service, error) {
-		key = new(expiringKey)
-		return &backend.Service{Hosts: []string{"key"}, Start: func(*sim.Node, backend.Options, func(error)) func() bool {
-			return func() bool { return true }
-		}}, nil
-	})
+	var key expiringKey
 	subject := subjects.Subject{
-		Name: "expiring", SimulatedServer: true, Promises: func(subjects.Settings) history.Promises { return e.promises },
+		Name: "expiring", Promises: func(subjects.Settings) history.Promises { return e.promises },
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			n := env.Node.(*sim.Node)
+			if key.world != n.World() {
+				key = expiringKey{world: n.World()}
+			}
 			env.Monotonic = n.Local
-			return program.Start(env, &expiringClient{expiring: e, node: n, key: key, settings: env.Settings}, nil).Locker(), nil
+			return program.Start(env, &expiringClient{expiring: e, node: n, key: &key, settings: env.Settings}, nil).Locker(), nil
 		},
 	}
+	// The harness must treat the lock as it does a program, whose requests it cannot see. A subject that
+	// says so from the start is refused by the simulator, so this one says it as a feature of each run.
+	external := subject
+	external.RealServer = true
+	subject.DrawFeatures = func(func(uint64) uint64) []string { return []string{"external"} }
+	subject.WithFeatures = func([]string) (subjects.Subject, error) { return external, nil }
 	base := scenario.Scenario{
-		Subject: subject.Name, Backend: store.Name, Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(12 * time.Second),
+		Subject: subject.Name, Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(12 * time.Second),
 	}.WithDefaults()
 	base.Workload.Parallel, base.Workload.Abandon = 0, 1000
-	return search.Sweep{Subject: subject, Base: base, Backends: []backend.Kind{store}, First: 1, Seeds: seeds}
+	return search.Sweep{Subject: subject, Base: base, First: 1, Seeds: seeds}
 }
 
 // expiringClient is a program.Transport to one client, which has one lease at a time.
@@ -85,7 +88,7 @@ type expiringClient struct {
 	key      *expiringKey
 	settings subjects.Settings
 	lines    [][]byte
-	wake     sim.Signal
+	wake     context.CancelFunc // of a Receive that waits
 
 	cancel     context.CancelFunc
 	unreleased bool
@@ -97,7 +100,9 @@ func (c *expiringClient) Close() {}
 
 func (c *expiringClient) Receive() ([]byte, error) {
 	for len(c.lines) == 0 {
-		c.node.Await(&c.wake, -1)
+		var asleep context.Context
+		asleep, c.wake = context.WithCancel(context.Background())
+		_ = c.node.Runtime().Sleep(asleep, time.Hour)
 	}
 	line := c.lines[0]
 	c.lines = c.lines[1:]
@@ -110,7 +115,9 @@ func (c *expiringClient) Send(line []byte) error {
 		a.ID = r.ID
 		line, _ := json.Marshal(a)
 		c.lines = append(c.lines, line)
-		c.wake.Wake()
+		if c.wake != nil {
+			c.wake()
+		}
 	}
 	switch r.Type {
 	case protocol.Init:
@@ -158,7 +165,7 @@ func (c *expiringClient) acquire(ctx context.Context, try bool) protocol.Respons
 	if c.lease != nil {
 		lease = c.lease(lease)
 	}
-	*c.key = expiringKey{c, w.Now() + lease}
+	c.key.holder, c.key.until = c, w.Now()+lease
 	c.unreleased, c.until = true, c.now()+lease*98/100
 	return c.state()
 }
@@ -243,8 +250,12 @@ func TestProgramPromisesWithoutEvidence(t *testing.T) {
 // The holder sleeps past the end of validity that it last reported, but by its own clock time is left.
 func TestProgramQueriedAfterSuspend(t *testing.T) {
 	sw := expiring{monotonic: true}.newSweep(t, "none", 5)
-	sw.FixedPlan, sw.Base.Opening, sw.Base.Duration = true, &scenario.Opening{HoldFor: sw.Base.TTL}, 2*sw.Base.TTL
-	sw.Base.Plan = fault.Plan{{Kind: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second}}
+	sw.FixedPlan, sw.Base.Clients, sw.Base.Duration = true, 2, 3*sw.Base.TTL
+	sw.Base.Workload.ThinkMax = scenario.Duration(time.Millisecond)
+	sw.Base.Plan = fault.Plan{
+		{Kind: fault.Pause, Target: 1, Duration: 500 * time.Millisecond}, // so that c0 is the holder
+		{Kind: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second},
+	}
 	s := sweep(t, sw)
 	if s.Failed != s.Seeds || property(t, s, linearizability.MutualExclusion).Size < int64(time.Millisecond) {
 		t.Errorf("%d of %d seeds failed, want two holders in each, for more than an instant: %+v", s.Failed, s.Seeds, s.Broken)

@@ -3,15 +3,11 @@ package harness
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/internal/stopwatch"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
@@ -22,19 +18,21 @@ import (
 	"github.com/lockproof/lockproof/wire"
 )
 
+// simulatedServer is the Result.Server of a simulated run.
+const simulatedServer = "simulated"
+
 // simMachine is one incarnation of a simulated node.
 type simMachine struct {
 	w       *sim.World
 	n       *sim.Node
 	index   int
 	setting subjects.Settings
-	server  subjects.Server
 }
 
 func (m *simMachine) env() subjects.Env {
 	return subjects.Env{
 		Client: m.index, Owner: ownerName(m.index), Store: m.n.Store(), Runtime: m.n.Runtime(),
-		Monotonic: m.n.Monotonic, Wall: m.n.Wall, Settings: m.setting, Server: m.server, Node: m.n,
+		Monotonic: m.n.Monotonic, Wall: m.n.Wall, Settings: m.setting, Node: m.n,
 	}
 }
 
@@ -89,59 +87,46 @@ func (m *simMachine) die(d time.Duration) { m.n.Crash(d) }
 
 // launch implements machine. Scenario.ValidateFor refuses such a subject.
 func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
-	return nil, errors.New("a native program cannot run in the simulator")
+	return nil, errors.New("a program cannot run in the simulator")
 }
 
-// newWorld creates the world of a scenario. service is the server that runs in the
-// world, if any.
-func (rn *Runner) newWorld(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (w *sim.World, service *backend.Service, err error) {
+// newWorld creates the world of a scenario.
+func (rn *Runner) newWorld(subject subjects.Subject, s scenario.Scenario) (*sim.World, error) {
 	cfg := variantConfig(s.World)
 	cfg.Chooser, cfg.Plan, cfg.Clients = sim.NewRandom(s.Seed), s.Plan, s.Clients
 	cfg.StuckAfter = rn.StuckAfter
 	if subject.BucketTTL {
 		cfg.Store.BucketTTL = s.TTL.D()
 	}
-	if service, err = loadService(ctx, s, rn.Backends); err != nil {
-		return nil, nil, err
-	}
-	if service != nil {
-		cfg.Servers = len(service.Hosts)
-	}
-	if w, err = sim.New(cfg); err != nil {
-		return nil, nil, err
-	}
-	return w, service, nil
+	return sim.New(cfg)
 }
 
 func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (*Result, error) {
 	watch := stopwatch.Start()
 	s = s.WithVariant(subject)
-	w, service, err := rn.newWorld(ctx, subject, s)
+	w, err := rn.newWorld(subject, s)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
 	r := newRun(s, subject, w.Now)
-	r.service, r.control = service, rn.control
+	r.control = rn.control
 	w.OnTamper(r.recordTamper)
 	var writes []sim.Write
 	if log >= LogWrites {
 		w.OnWrite(func(x sim.Write) { writes = append(writes, x) })
 	}
-	if log == LogRequests || service != nil { // a server is too slow to run again for an explanation
+	if log == LogRequests {
 		r.requests = wire.NewLog(w.Now, nil)
 		w.LogRequests(r.requests)
 	}
 	r.rec.history = rn.history[:0]
-	if err := r.startService(w); err != nil {
-		return nil, err
-	}
 	if err := r.startClients(w); err != nil {
 		return nil, err
 	}
 	if err = r.runTo(ctx, w, s.HealAt()); err == nil {
 		w.Heal()
-		err = r.runTo(ctx, w, s.Length()+r.recovery())
+		err = r.runTo(ctx, w, s.Length())
 	}
 	if errors.Is(err, sim.ErrStuck) {
 		rn.history = nil
@@ -152,15 +137,14 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	}
 	r.rec.close()
 	rn.history = r.rec.history
-	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File,
-		Server: r.serverDescription(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
+	result := &Result{Scenario: s, Server: simulatedServer, Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	result.Firings = w.Firings()
 	result.Params.LostWrites = append(result.Params.LostWrites, w.AmbiguousWrites()...)
 	allowForVariant(s.World, &result.Params, result.Firings)
 	setOutages(&result.Params, s, result.Firings)
 	r.setDisturbed(&result.Params, s.Plan, result.Firings)
 	counters := w.Counters()
-	if w.Now() < s.Length()+r.recovery() {
+	if w.Now() < s.Length() {
 		result.markInterrupted()
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -203,7 +187,7 @@ func (r *run) startClients(w *sim.World) error {
 			}
 		})
 		n.OnStart(func() {
-			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.Settings(i), server: r.serviceAddress(i)})
+			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.Settings(i)})
 			if err != nil {
 				r.fail(err)
 				w.Stop()
@@ -221,9 +205,6 @@ func (r *run) startClients(w *sim.World) error {
 
 // variantConfig returns the part of the simulator's configuration that depends on v.
 func variantConfig(v *scenario.Variant) sim.Config {
-	if v == nil { // a real server runs in the simulator
-		return sim.Config{}
-	}
 	latency := sim.LatencyConfig{Handshake: v.Handshake}
 	for _, p := range v.Clients {
 		latency.Distances = append(latency.Distances, p.Distance.D())
@@ -240,10 +221,10 @@ func variantConfig(v *scenario.Variant) sim.Config {
 // allowForVariant extends the limits in p by the delays that v causes, and adds the targeted pauses
 // that fired.
 func allowForVariant(v *scenario.Variant, p *history.Params, firings []sim.Firing) {
-	if v != nil && p.Promises.HandOff > 0 {
+	if p.Promises.HandOff > 0 {
 		p.Promises.HandOff += 2 * v.WatchLag.D() // a late response with a stale record
 	}
-	if v != nil && v.PreemptEvery > 0 {
+	if v.PreemptEvery > 0 {
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
 	allowForPauses(p, firings)
@@ -252,7 +233,7 @@ func allowForVariant(v *scenario.Variant, p *history.Params, firings []sim.Firin
 // setOutages states in p what the simulated network and store did to each client, if a promise
 // depends on it.
 func setOutages(p *history.Params, s scenario.Scenario, firings []sim.Firing) {
-	if s.World == nil || p.Promises.MaxRoundTrip == 0 && p.Promises.WaitRoundTrips == 0 {
+	if p.Promises.MaxRoundTrip == 0 && p.Promises.WaitRoundTrips == 0 {
 		return
 	}
 	for i := range s.Clients {
@@ -294,86 +275,6 @@ func (r *run) lockForKey(key string) string {
 	return r.locks[i]
 }
 
-// loadService loads the server of a scenario's simulated backend. It returns nil for the simulated
-// store.
-func loadService(ctx context.Context, s scenario.Scenario, backends []backend.Kind) (*backend.Service, error) {
-	if s.Backend == scenario.BackendSim {
-		return nil, nil
-	}
-	k, err := backend.Find(backends, s.Backend)
-	if err != nil {
-		return nil, err
-	}
-	if k.Load == nil {
-		return nil, fmt.Errorf("backend %s cannot be simulated", s.Backend)
-	}
-	service, err := k.Load(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("backend %s: %w", s.Backend, err)
-	}
-	return service, nil
-}
-
-// serviceNamespace is the namespace of every run. Each run has its own server.
-const serviceNamespace = "lockproof"
-
-// maxWarmUp is how long a server may take to accept connections in the absence of faults.
-const maxWarmUp = 30 * time.Second
-
-// startService starts the run's simulated server, if it has one, and waits until clients can connect.
-func (r *run) startService(w *sim.World) error {
-	if r.service == nil {
-		return nil
-	}
-	o := backend.Options{Namespace: serviceNamespace, PingEvery: r.scenario.TTL.D() / 2}
-	if r.subject.BucketTTL {
-		o.Expiry = r.scenario.TTL.D()
-	}
-	var servers []func() (ready bool)
-	for _, n := range w.Servers() {
-		servers = append(servers, r.service.Start(n, o, func(err error) {
-			r.fail(fmt.Errorf("backend %s: %w", r.scenario.Backend, err))
-			w.Stop()
-		}))
-	}
-	for !slices.ContainsFunc(servers, func(ready func() bool) bool { return ready() }) {
-		if err := errors.Join(w.Run(w.Now()+time.Millisecond), r.failure()); err != nil {
-			return err
-		}
-		if w.Now() > r.scenario.HealAt()+maxWarmUp {
-			return fmt.Errorf("backend %s is not ready after %s without faults", r.scenario.Backend, maxWarmUp)
-		}
-	}
-	return nil
-}
-
-// serviceAddress returns how a client's program reaches its server.
-func (r *run) serviceAddress(client int) subjects.Server {
-	if r.service == nil {
-		return subjects.Server{}
-	}
-	return subjects.Server{
-		Address: net.JoinHostPort(r.service.Hosts[client%len(r.service.Hosts)], strconv.Itoa(r.service.Port)), Namespace: serviceNamespace,
-		Credentials: r.service.Access,
-	}
-}
-
-// serverDescription returns the value for Result.Server.
-func (r *run) serverDescription() string {
-	if r.service == nil {
-		return "simulated"
-	}
-	return r.service.Description + ", simulated network"
-}
-
-// recovery returns how long the server may need after a fault of the store.
-func (r *run) recovery() time.Duration {
-	if r.service == nil {
-		return 0
-	}
-	return r.service.Recovery
-}
-
 // stuckResult returns the result of a run in which the subject got stuck: it loops forever, or blocks
 // outside of its Runtime and Store. That is a violation by the subject, and not an error that
 // would end a sweep.
@@ -387,8 +288,7 @@ func (r *run) stuckResult(ctx context.Context, cause error) *Result {
 		end = time.Duration(r.rec.history[last].At)
 	}
 	result := &Result{
-		Scenario: r.scenario, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File,
-		Server: r.serverDescription(), Params: r.params(end), History: r.rec.history, Stuck: cause.Error(),
+		Scenario: r.scenario, Server: simulatedServer, Params: r.params(end), History: r.rec.history, Stuck: cause.Error(),
 	}
 	result.Params.HealAt = min(result.Params.HealAt, end)
 	r.check(ctx, result, new(linearizability.Checker))

@@ -16,8 +16,8 @@
 // A pass means that these probes and seeds found no violation; it is not a proof. A vacuous test, in
 // which nothing relevant happened, fails, and so does one that the checkers cannot decide.
 //
-// To test an unmodified client library, on a real server or compiled to WebAssembly, see
-// [On]. Package testbed provides the servers; locktest itself links no SDK.
+// To test an unmodified client library, which needs a real server, see [On]. Package
+// testbed provides the servers; locktest itself links no SDK.
 //
 // The package adds these flags to the test binary:
 //
@@ -68,9 +68,8 @@ type config struct {
 	baseline string
 }
 
-// Seeds sets the number of seeds per subtest. The default is 200, or with [On], 20 for a
-// server in the simulator and 1 for a real one. With -short, a tenth of the seeds run,
-// but no fewer than 20.
+// Seeds sets the number of seeds per subtest. The default is 200, or 1 with [On]. With
+// -short, a tenth of the seeds run, but no fewer than 20.
 func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
 
 // Budget runs each subtest for d instead of for a number of seeds. The speed of the host
@@ -96,7 +95,7 @@ func Scenario(edit func(*scenario.Scenario)) Option {
 	return func(c *config) { c.edits = append(c.edits, edit) }
 }
 
-// On runs the lock on a backend instead of the simulated store, which is how to test an
+// On runs the lock on a real server instead of the simulated store, which is how to test an
 // unmodified client library. The backend is one of package testbed, or a server that the
 // test has started:
 //
@@ -106,10 +105,8 @@ func Scenario(edit func(*scenario.Scenario)) Option {
 // injected into this lock on this backend. Naming a fault that cannot be injected fails the test.
 // Failing runs are not shrunk.
 //
-// On a real server each seed takes about 40s, beginning with a [scenario.Opening], and is
-// not reproducible: the command printed after a failure repeats the faults and the
-// workload, but not the timing. On a server in the simulator, such as "sim:nats", the
-// subject must be a WebAssembly program and every seed is reproducible.
+// Each seed takes about 40s, beginning with a [scenario.Opening], and is not reproducible:
+// the command printed after a failure repeats the faults and the workload, but not the timing.
 func On(kind backend.Kind) Option { return func(c *config) { c.backend = &kind } }
 
 // Run tests a lock, with one subtest of t for each argument of [Faults].
@@ -132,7 +129,7 @@ func Run(t *testing.T, subject subjects.Subject, options ...Option) {
 				c.probe(t, subject)
 			case *probeFlag != "":
 				t.Skip("-locktest.probe selects only probes")
-			case c.live():
+			case c.backend != nil:
 				c.runLive(t, subject, faults)
 			default:
 				c.simulate(t, subject, faults)
@@ -141,18 +138,12 @@ func Run(t *testing.T, subject subjects.Subject, options ...Option) {
 	}
 }
 
-// live reports whether the backend is a real server.
-func (c *config) live() bool { return c.backend != nil && c.backend.Load == nil }
-
 // base returns the scenario that the test's edits start from.
 func (c *config) base(subject subjects.Subject) scenario.Scenario {
 	s := scenario.Scenario{Subject: subject.Name}
-	switch {
-	case c.live():
+	if c.backend != nil {
 		s.Backend, s.TTL, s.Duration = c.backend.Name, scenario.Duration(liveTTL), scenario.Duration(liveDuration)
 		s.Clients, s.Processes = liveClients, subject.Program != nil
-	case c.backend != nil:
-		s.Backend, s.TTL, s.Duration = c.backend.Name, scenario.Duration(backend.ServiceTTL), scenario.Duration(backend.ServiceDuration)
 	}
 	return s
 }
@@ -240,13 +231,7 @@ func (c *config) complete(s scenario.Scenario, subject subjects.Subject) (_ scen
 // newSweep returns the sweep of a simulated subtest.
 func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search.Sweep, err error) {
 	sweep = search.Sweep{Subject: subject, Workers: runtime.GOMAXPROCS(0), StopAfter: 1}
-	base, seeds := c.base(subject), defaultSeeds
-	if c.backend != nil {
-		sweep.Backends, seeds = []backend.Kind{*c.backend}, backend.ServiceSeeds
-		if faults, err = c.backend.ExpandFaults(faults); err != nil {
-			return sweep, err
-		}
-	}
+	base := c.base(subject)
 	if base.Kinds, err = fault.ParseKinds(faults); err != nil {
 		return sweep, err
 	}
@@ -258,7 +243,7 @@ func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search
 		base.Kinds, sweep.FixedPlan = base.Plan.Kinds(), true
 	}
 	sweep.Base = base
-	sweep.First, sweep.Seeds, sweep.Budget = c.seedRange(seeds)
+	sweep.First, sweep.Seeds, sweep.Budget = c.seedRange(defaultSeeds)
 	return sweep, nil
 }
 
@@ -273,8 +258,6 @@ func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string)
 	switch {
 	case err != nil:
 		t.Fatal(err)
-	case len(sum.Failures) > 0 && c.backend != nil:
-		reportRun(t, sum.Failures[0]) // shrinking takes hundreds of runs, here of seconds each
 	case len(sum.Failures) > 0:
 		reportShrunk(t, subject, sum.Failures[0])
 	case sum.Verdict == linearizability.Unknown && sum.Vacuous != "" && *seedFlag == 0:

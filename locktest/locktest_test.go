@@ -1,7 +1,6 @@
 package locktest_test
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/models"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -74,13 +72,6 @@ func TestChild(t *testing.T) {
 		locktest.Run(t, models.NATSLock(), locktest.Faults([]string{}...))
 	case "zero backend":
 		locktest.Run(t, reference.Subject(), locktest.On(backend.Kind{}))
-	case "native":
-		idle := backend.Simulated("idle", "", func(context.Context) (*backend.Service, error) {
-			return &backend.Service{Hosts: []string{"idle"}, Start: func(*sim.Node, backend.Options, func(error)) func() bool {
-				return func() bool { return true }
-			}}, nil
-		})
-		locktest.Run(t, reference.Subject(), locktest.On(idle), locktest.Faults("none"))
 	}
 }
 
@@ -186,7 +177,6 @@ func TestMisconfiguredTestFails(t *testing.T) {
 	for role, want := range map[string]string{
 		"no subtests":  "Faults is empty",
 		"zero backend": "the backend has no name",
-		"native":       "backend sim:idle needs a WebAssembly program",
 	} {
 		t.Run(role, func(t *testing.T) {
 			if out := child(t, role); !strings.Contains(out, want) {

@@ -29,11 +29,11 @@ type abbreviator struct {
 	values map[string][]string
 }
 
-// namespacePattern matches the namespace of a live or simulated server.
-const namespacePattern = `lockproof(?:[-_][[:xdigit:]]{16})?`
+// namespacePattern matches the namespace of a run on a real server.
+const namespacePattern = `lockproof[-_][[:xdigit:]]{16}`
 
 var (
-	namespace = regexp.MustCompile(`lockproof[-_][[:xdigit:]]{16}`)
+	namespace = regexp.MustCompile(namespacePattern)
 	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
 	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
 	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)

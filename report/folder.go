@@ -54,7 +54,6 @@ func (f *Folder) HasReport() bool { return f.hasReport }
 type verdictFile struct {
 	Schema      string           `json:"schema"`
 	Subject     string           `json:"subject_sha256,omitempty"`
-	SubjectFile string           `json:"subject_file,omitempty"`
 	Server      string           `json:"server,omitempty"`
 	TraceHash   string           `json:"trace_hash,omitempty"`
 	Interrupted bool             `json:"interrupted,omitempty"`
@@ -275,7 +274,7 @@ func visualize(w io.Writer, r *harness.Result) error {
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
-	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, SubjectFile: r.SubjectFile, Server: r.Server,
+	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, Server: r.Server,
 		TraceHash: hexHash(r.TraceHash), Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.Outcome != nil {
 		secrets, outcome := redact.FromProcess(), *r.Outcome
@@ -335,7 +334,7 @@ func ReadFolder(dir string) (*harness.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.SubjectDigest, r.SubjectFile = v.Subject, v.SubjectFile
+	r.SubjectDigest = v.Subject
 	r.Server, r.Interrupted, r.Counters, r.Verdict = v.Server, v.Interrupted, v.Counters, v.Verdict
 	if r.TraceHash, err = parseHash(v.TraceHash); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, VerdictFile), err)

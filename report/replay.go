@@ -23,7 +23,7 @@ func ReplayLine(s scenario.Scenario) string {
 		}
 	}
 	words = append(words, "--backend "+humanize.ShellQuote(s.Backend))
-	if s.Processes && !s.ImpliesProcesses() && !scenario.Simulated(s.Backend) {
+	if s.Processes && !s.ImpliesProcesses() {
 		words = append(words, "--processes")
 	}
 	add(s.Clients != d.Clients, "--clients", strconv.Itoa(s.Clients))

@@ -25,8 +25,8 @@ func TestReplayLines(t *testing.T) {
 	if got, want := ReplayLine(s), "locksim run --subject natslock --backend sim --clients 9 --renew 2s --max-clock-drift 500ppm --faults none --workload hold=1m0s,try=0.5% --seed 7"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	s = scenario.Scenario{Backend: "sim:nats", Processes: true, Seed: 7}.WithDefaults()
-	if got, want := ReplayLine(s), "locksim run --subject reference --backend sim:nats --ttl 10s --duration 2m0s --faults none --seed 7"; got != want {
+	s = scenario.Scenario{Backend: "nats", Processes: true, Seed: 7}.WithDefaults()
+	if got, want := ReplayLine(s), "locksim run --subject reference --backend nats --processes --ttl 10s --duration 2m0s --faults none --seed 7"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if got, want := replayFolderLine("mine", scenario.Scenario{Subject: "exec:./x"}), "locksim replay mine --allow-exec"; got != want {

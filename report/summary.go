@@ -138,7 +138,7 @@ func (t *terminal) list(label string, items []string) {
 // countsUnanswered reports whether the number of unanswered requests is known. It is not
 // for a bare history, or for clients that talk to the server directly.
 func (v *view) countsUnanswered() bool {
-	return v.counters.StoreOps > 0 && !v.processes && !strings.HasPrefix(v.backend, "sim:")
+	return v.counters.StoreOps > 0 && !v.processes
 }
 
 // covered returns the coverage counts that give an ok its meaning.

@@ -108,7 +108,7 @@ func TestTerminalGroupsPropertiesByClass(t *testing.T) {
 
 // A run whose requests are not observed must not claim that all were answered.
 func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
-	for backend, want := range map[string]bool{scenario.BackendSim: true, "nats": true, "nats with processes": false, "sim:nats": false} {
+	for backend, want := range map[string]bool{scenario.BackendSim: true, "nats": true, "nats with processes": false} {
 		r := &harness.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
 		r.Counters.StoreOps, r.Verdict.Verdict = 5, lin.OK

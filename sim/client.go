@@ -80,12 +80,10 @@ type call struct {
 	lost        bool          // a targeted fault drops its next message
 	extraDelay  time.Duration // a targeted fault delays its next message by this
 
-	logged    wire.ID    // its request in World.log
-	conn      *Conn      // the end that sends it, if it is a frame
-	hit       fault.Kind // what a targeted fault does to its next message, apart from lost and extraDelay
-	hitBy     *injection // that fault, if it was injected
-	rejection []byte     // the reply of a TargetedReject on conn
-	wasReset  bool       // the client gets an error instead of the reply
+	logged   wire.ID    // its request in World.log
+	hit      fault.Kind // what a targeted fault does to its next message, apart from lost and extraDelay
+	hitBy    *injection // that fault, if it was injected
+	wasReset bool       // the client gets an error instead of the reply
 
 	key   string
 	old   lock.Revision

@@ -3,7 +3,6 @@ package sim_test
 import (
 	"context"
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
@@ -147,9 +146,8 @@ func TestStormReachesEveryCounter(t *testing.T) {
 		w.Close()
 	}
 	t.Logf("%+v", all)
-	programs := []string{"Dials", "Messages", "BrokenConns"} // there are none in the storm
 	for _, name := range zeros(all) {
-		if !slices.Contains(programs, name) {
+		if name != "BrokenConns" { // the storm has no targeted resets
 			t.Errorf("%s never happened", name)
 		}
 	}

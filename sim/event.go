@@ -18,12 +18,10 @@ const (
 	evFaultEnd                        //
 	evExpire                          // a key's bucket TTL
 	evFire                            // a targeted fault that waited for its Amount
-	evTick                            // a Node.Await times out
-	evConn                            // something happens to a connection
 )
 
 var eventNames = [...]string{"", "wake", "depart", "arrive", "reply", "alarm", "observe", "fault-start",
-	"fault-end", "expire", "fire-due", "tick", "connection"}
+	"fault-end", "expire", "fire-due"}
 
 // event is a scheduled event. Which fields are used depends on the kind; fields avoid the
 // allocation of a closure. Events are recycled, and id distinguishes one use from the next.

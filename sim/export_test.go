@@ -10,3 +10,6 @@ func Workers(w *World) int { return len(w.freeWorkers) }
 
 // Pending returns how many events are queued.
 func Pending(w *World) int { return len(w.queue.slots) }
+
+// Paused reports whether the process is stopped by a pause or suspend.
+func (n *Node) Paused() bool { return n.stopped > 0 }

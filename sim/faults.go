@@ -16,7 +16,6 @@ type activeFault struct {
 	reached    int    // how often the moment of a targeted fault has occurred
 	key        *entry // where a foreign record was written
 	original   lock.Record
-	restore    func()     // ends the failover of a cluster
 	injection  *injection // nil for a fault of Config.Plan
 }
 
@@ -123,36 +122,8 @@ func (w *World) apply(p *activeFault, sign int64) {
 	}
 	if f.Target == fault.Store {
 		w.store.applyFault(f, sign)
-		w.applyToServers(p, sign)
 	} else if n := w.nodes[f.Target]; !n.applyFault(f, sign) {
 		n.link.applyFault(f, sign)
-	}
-	if sign < 0 {
-		w.unblock()
-	}
-}
-
-// applyToServers applies a store fault to the server nodes. A restart restarts their processes, and
-// a lost write is a power loss.
-func (w *World) applyToServers(f *activeFault, sign int64) {
-	if f.Kind == fault.StoreFailover && w.config.Servers > 0 {
-		if sign > 0 {
-			f.restore = w.failOver()
-		} else {
-			f.restore()
-		}
-	}
-	for _, n := range w.Servers() {
-		switch {
-		case f.Kind == fault.StoreRestart && sign > 0:
-			n.crash()
-		case f.Kind == fault.StoreRestart:
-			n.restart()
-		case f.Kind == fault.LostWrite:
-			n.powerLosses++
-			n.crash()
-			n.restart()
-		}
 	}
 }
 

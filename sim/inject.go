@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
@@ -15,7 +14,7 @@ type injection struct {
 	fired   func()
 	request wire.ID // the Nth request, once it has been sent
 	firing  int     // index in World.firings, or -1 until it has fired
-	atEnd   func()  // releases the held message, or resets its connection
+	atEnd   func()  // releases the held message
 	ended   bool
 }
 
@@ -26,13 +25,12 @@ type injection struct {
 // errors.ErrUnsupported.
 //
 // A targeted fault fires when the target's Nth matching request since Inject reaches the moment
-// Sent or Applied. Background requests do not count. Unlike a fault of the plan, it always acts on
-// that message:
+// Sent or Applied. Unlike a fault of the plan, it always acts on that message:
 //
-//	delay, pause          the message, and the rest of its stream, is held until end; a held request
-//	                      is delivered even if its client has gone
-//	lose-request, -reply  it is dropped, with the rest of its stream; end resets its connection
-//	crash, partition      it does not arrive (on a connection: not before the partition ends)
+//	delay, pause          the message is held until end; a held request is delivered even if its
+//	                      client has gone
+//	lose-request, -reply  it is dropped
+//	crash, partition      it does not arrive
 //
 // Once Inject or LogRequests has been called, any task or callback may cancel a context that a task
 // of another node waits with.
@@ -67,23 +65,17 @@ func (w *World) Inject(f fault.Fault, fired func()) (end func() error, err error
 
 // whyNotInjectable returns why Inject does not support the valid fault f, or "" if it does.
 func (w *World) whyNotInjectable(f fault.Fault) string {
-	servers, moment := w.config.Servers, f.Selector.Moment
+	moment := f.Selector.Moment
 	switch {
-	case f.Kind == fault.StaleRead || f.Kind == fault.RestoreRecord || f.Kind == fault.LostWrite && servers == 0:
+	case f.Kind == fault.StaleRead || f.Kind == fault.RestoreRecord || f.Kind == fault.LostWrite:
 		return "the store keeps old versions only for the faults of the plan"
-	case f.Kind == fault.StoreFailover && servers == 1:
-		return "there is one server, and none to fail over to"
 	case f.Kind == fault.Crash && w.current != nil && w.current.node.index == f.Target:
 		return "a task cannot crash its own process"
 	case targeted(f.Kind) && (f.Amount != 0 || moment != fault.Sent && moment != fault.Applied):
 		return "it can fire only at the instant at which a request is sent or applied"
-	case targeted(f.Kind) && w.log == nil && len(w.nodes[f.Target].conns) > 0:
-		return "the client connected before LogRequests was called"
-	case servers > 0 || f.Kind == fault.TargetedConflict:
-		_, reason := fault.Injectable(f.Kind, fault.SimPrograms)
-		return reason
 	}
-	return ""
+	_, reason := fault.Injectable(f.Kind, fault.Sim)
+	return reason
 }
 
 // outsideTask calls f as an observer, even from a task. A crash runs the tasks that it unwinds, after
@@ -194,58 +186,4 @@ func (l *link) interceptReply(ev *event) bool {
 func (c *call) reset() {
 	c.node.w.counters.BrokenConns++
 	c.answered, c.wasReset, c.record, c.err = true, true, lock.Record{}, errReset
-}
-
-// intercept applies a targeted fault to a frame. It returns false if the frame is to be transmitted.
-func (c *Conn) intercept(m *message) bool {
-	switch kind, in := m.call.takeHit(); kind {
-	case fault.TargetedDelay, fault.TargetedPause:
-		c.held, c.lingers = append(c.held, m), c.isClient
-		in.onEnd(c.releaseHeld)
-	case fault.TargetedLoseRequest, fault.TargetedLoseReply:
-		c.lostMessage = true
-		in.onEnd(c.resetBoth)
-	case fault.TargetedReset:
-		c.resetBoth()
-	case fault.TargetedReject:
-		c.reject(m)
-	case fault.TargetedCrash: // the crash resets the connection
-	default:
-		return false
-	}
-	return true
-}
-
-// lingerTime is how long after a held request the server learns that its client has gone. Servers
-// may discard the requests of a closed connection.
-const lingerTime = 20 * time.Millisecond
-
-// releaseHeld transmits the held messages.
-func (c *Conn) releaseHeld() {
-	held := c.held
-	c.held = nil
-	for _, m := range held {
-		if c.isClient && m.kind != messageData {
-			m.call.extraDelay += lingerTime
-		}
-		c.transmit(m)
-	}
-}
-
-// prepareRejection sets the reply with which a TargetedReject would answer request. It returns false
-// if there is none, or if a part of the request or of another reply has already been transmitted.
-func (c *Conn) prepareRejection(request *call) (ok bool) {
-	if c.ahead > 0 || c.peer.ahead > 0 || c.decoder.Protocol() == "h2" { // which would need Conn.Withdraw
-		return false
-	}
-	request.rejection, ok = c.decoder.Reject(request.logged)
-	return ok
-}
-
-// reject answers the request of m in place of the server.
-func (c *Conn) reject(m *message) {
-	c.node.w.counters.Throttled++
-	c.unread -= len(m.data)
-	c.peer.unread += len(m.call.rejection)
-	c.peer.transmit(&message{kind: messageData, data: m.call.rejection, call: call{kind: m.call.kind}, requests: m.requests})
 }

@@ -159,10 +159,10 @@ func TestInjectCrashFromTask(t *testing.T) {
 }
 
 func TestInjectUnsupported(t *testing.T) {
-	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Servers: 1})
+	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 	for _, f := range []fault.Fault{
-		{Kind: fault.StoreFailover, Target: fault.Store},
-		{Kind: fault.Throttle, Target: fault.Store, Amount: 1},
+		{Kind: fault.StaleRead, Target: fault.Store, Amount: 1},
+		{Kind: fault.LostWrite, Target: fault.Store, Amount: 1},
 		{Kind: fault.TargetedPause, Selector: fault.Selector{Moment: fault.Before, Nth: 1}},
 		{Kind: fault.TargetedConflict, Selector: fault.Selector{Moment: fault.Sent, Nth: 1}},
 	} {

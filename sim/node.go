@@ -15,8 +15,6 @@ type Node struct {
 	index       int
 	incarnation uint64 // of the process
 	crashed     int    // active crash faults
-	isolated    int    // active faults that partition a server from its peers
-	powerLosses uint64
 	suspended   int
 	stopped     int // pauses and suspends: no task runs while it is not 0
 	clock       clock
@@ -33,8 +31,6 @@ type Node struct {
 	late       []func() // timeouts that were due while the node was stopped
 	tasks      []*task  // live, in the order of their start
 	cancelable []*task  // blocked with a context that can end the wait, in the order of blocking
-	listeners  []*Listener
-	conns      []*Conn  // open ends of the process
 	timers     []*event // on the node's clock, in the order in which they were set
 }
 
@@ -71,9 +67,6 @@ func (n *Node) Index() int { return n.index }
 
 // Incarnation returns how often the process has crashed.
 func (n *Node) Incarnation() uint64 { return n.incarnation }
-
-// PowerLosses returns how often the host has lost power, and with it any unsynced data.
-func (n *Node) PowerLosses() uint64 { return n.powerLosses }
 
 // Go starts a task in the node's process. The returned function waits until f
 // has returned; it may be called from tasks only. If the process is down, f
@@ -128,9 +121,6 @@ func (n *Node) Store() *ClientStore { return n.client }
 
 // Crashed reports whether the process is down.
 func (n *Node) Crashed() bool { return n.crashed > 0 }
-
-// Paused reports whether the process is stopped by a pause or suspend.
-func (n *Node) Paused() bool { return n.stopped > 0 }
 
 // OnStart runs f as a task now, and again whenever the process restarts.
 func (n *Node) OnStart(f func()) {
@@ -237,26 +227,4 @@ func (n *Node) running(ctx context.Context, what string) *task {
 		panic("sim: " + what + " called with a deadline in wall-clock time: no run could be repeated")
 	}
 	return t
-}
-
-// Servers returns the server nodes.
-func (w *World) Servers() []*Node { return w.nodes[w.config.Clients:] }
-
-// SetLeader records that this server is now the leader of its cluster, and so the target of the
-// next failover. Initially the first server is.
-func (n *Node) SetLeader() { n.w.leader = n.index - n.w.config.Clients }
-
-func (n *Node) isServer() bool { return n.index >= n.w.config.Clients }
-
-// failOver removes the leader from its cluster and returns a function that brings it back. The
-// leader is either crashed or partitioned from the other servers. In the latter case clients can
-// still reach it, and it may believe for a while that it is the leader.
-func (w *World) failOver() (restore func()) {
-	n := w.Server(w.leader)
-	if w.Choose("failover", 2) == 0 {
-		n.crash()
-		return n.restart
-	}
-	n.isolated++
-	return func() { n.isolated-- }
 }

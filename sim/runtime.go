@@ -154,12 +154,10 @@ func (n *Node) delaySleepers() {
 	w := n.w
 	now := n.clock.elapsed(w.now)
 	for _, ev := range n.timers {
-		switch {
-		case ev.kind == evTick: // its timer was stopped during the suspend
-			ev.target += now - n.clock.suspendedAt
-		case ev.kind != evWake:
+		if ev.kind != evWake {
 			continue
-		case ev.target-now < lateAfterSuspend:
+		}
+		if ev.target-now < lateAfterSuspend {
 			left := min(lateAfterSuspend, max(0, ev.target-n.clock.suspendedAt))
 			ev.notBefore = w.now + time.Duration(w.choose(w.waking, uint64(left)+1))
 		}
@@ -193,7 +191,6 @@ func (n *Node) crash() {
 		w.observe(f)
 	}
 	w.kill(n)
-	n.closeConns()
 }
 
 // restart starts a new incarnation of the process.

@@ -62,7 +62,7 @@ func (n *Node) reach(c *call, at fault.Moment) {
 		if !p.selects(c, n.w.log) || !p.count(c, at) {
 			continue
 		}
-		if p.Kind == fault.TargetedConflict || p.Kind == fault.TargetedReject && c.conn != nil && !c.conn.prepareRejection(c) {
+		if p.Kind == fault.TargetedConflict {
 			continue
 		}
 		switch {
@@ -76,10 +76,9 @@ func (n *Node) reach(c *call, at fault.Moment) {
 	}
 }
 
-// byRequest reports whether the fault counts logged requests. Other targeted faults count every
-// write to a connection.
+// byRequest reports whether the fault needs the log of requests.
 func (p *activeFault) byRequest() bool {
-	return p.injection != nil || p.Selector.Op != "" || p.Kind == fault.TargetedReset || p.Kind == fault.TargetedReject
+	return p.injection != nil || p.Selector.Op != ""
 }
 
 // selects reports whether the fault counts the request of c.
@@ -89,11 +88,10 @@ func (p *activeFault) selects(c *call, log *wire.Log) bool {
 		return false
 	case !p.byRequest():
 		return true
-	case c.logged == 0:
+	case c.logged == 0: // it was sent before the log began, or has not been sent yet
 		return false
 	}
-	r := log.Get(c.logged)
-	return !r.Background && (p.Selector.Op == "" || r.Op == p.Selector.Op)
+	return p.Selector.Op == "" || log.Get(c.logged).Op == p.Selector.Op
 }
 
 // count records that a selected request has reached a moment, and reports whether the fault is due.

@@ -2,11 +2,9 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"runtime/debug"
 	"slices"
-	"time"
 )
 
 // worker is a coroutine that runs one task after another. Workers are reused, because
@@ -40,13 +38,6 @@ func (p *worker) loop(yield func(struct{}) bool) {
 type unwinding struct{}
 
 func (unwinding) Error() string { return "sim: this process has crashed" }
-
-// IsUnwinding reports whether err is or wraps the panic value that a blocking call raises in a
-// crashed process. Code that recovers such a panic must let the task exit.
-func IsUnwinding(err error) bool {
-	var u unwinding
-	return errors.As(err, &u)
-}
 
 func (p *worker) run() {
 	returned := false
@@ -91,7 +82,6 @@ type task struct {
 	timer    *event          // in Sleep
 	call     *call           // in a store call or round trip
 	awaiting *task           // in a join
-	signal   *Signal         // in Await
 }
 
 // spawn makes f a ready task of n.
@@ -163,10 +153,6 @@ func (w *World) endContexts(n *Node) {
 
 // detach removes a blocked task from whatever it waits for. A request that it sent stays in flight.
 func (w *World) detach(t *task) {
-	if t.signal != nil {
-		t.signal.task = nil
-		t.signal = nil
-	}
 	if t.timer != nil {
 		w.dropTimer(t.timer)
 		t.timer = nil
@@ -249,43 +235,4 @@ func (w *World) kill(n *Node) {
 		}
 		w.finish(t)
 	}
-}
-
-// Signal wakes a task that waits in Node.Await. Its zero value is ready for use. It belongs
-// to one node, and at most one task waits for it at a time.
-type Signal struct{ task *task }
-
-// Wake wakes the task waiting on s, if any. It may be called from tasks and observers. A wake-up is
-// not remembered, so a task must check its condition before it waits; nothing can run in between.
-func (s *Signal) Wake() {
-	t := s.task
-	if t == nil {
-		return
-	}
-	w := t.node.w
-	w.detach(t)
-	w.wake(t)
-}
-
-// Await blocks the calling task until s wakes it or Monotonic has advanced by d, and reports
-// whether it was woken. A negative d means no timeout. Like an operating system's timers, and
-// unlike Runtime.Sleep, it does not count time spent suspended.
-func (n *Node) Await(s *Signal, d time.Duration) (woken bool) {
-	t := n.running(context.Background(), "Await")
-	if s.task != nil {
-		panic("sim: two tasks wait for one Signal")
-	}
-	s.task, t.signal = t, s
-	if d >= 0 {
-		ev := n.w.newEvent(evTick, n)
-		ev.task, t.timer = t, ev
-		e := n.clock.elapsed(n.w.now)
-		n.setTimer(ev, e+min(d, never-e))
-	}
-	n.w.park(t, nil)
-	woken = t.signal == nil
-	if !woken {
-		s.task, t.signal = nil, nil
-	}
-	return woken
 }

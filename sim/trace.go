@@ -8,7 +8,7 @@ import (
 // Counters count what happened, so that an uneventful run is not mistaken for a
 // successful one.
 type Counters struct {
-	StoreOps     uint64 // store calls made by clients, including those to server nodes
+	StoreOps     uint64 // store calls made by clients
 	RoundTrips   uint64 // calls of Node.RoundTrip
 	Events       uint64 // delivered
 	Switches     uint64 // steps of tasks
@@ -36,9 +36,7 @@ type Counters struct {
 	StaleReads   uint64 // reads answered with a version that was not the current one
 	LostWrites   uint64 // keys rolled back by fault.LostWrite
 	Expired      uint64 // keys removed by the bucket TTL
-	Dials        uint64 // connections that programs tried to make
-	Messages     uint64 // written to connections
-	BrokenConns  uint64 // connections broken by a lost message
+	BrokenConns  uint64 // store calls that a targeted fault reset
 	Crashes      uint64
 	Restarts     uint64
 	Pauses       uint64

@@ -24,9 +24,6 @@ type Config struct {
 	Plan fault.Plan
 	// Clients is the number of client nodes, 1 to 4096.
 	Clients int
-	// Servers is the number of server nodes, which clients connect to with Node.Dial. Store faults
-	// apply to them.
-	Servers int
 	Latency LatencyConfig
 	Store   StoreConfig
 	// PreemptEvery n makes about one in n calls of Runtime.Now preempt the calling task, before or
@@ -120,16 +117,7 @@ func (c *Config) validate() error {
 	if slices.ContainsFunc(c.Latency.Distances, func(d time.Duration) bool { return d < 0 }) {
 		return errors.New("sim: Latency.Distances must not be negative")
 	}
-	if c.Servers < 0 || c.Clients+c.Servers > 4096 {
-		return fmt.Errorf("sim: Servers %d must be between 0 and 4096 minus Clients", c.Servers)
-	}
-	if err := validatePlan(c.Plan, c.Clients); err != nil || c.Servers == 0 {
-		return err
-	}
-	if c.Servers == 1 && slices.Contains(c.Plan.Kinds(), fault.StoreFailover) {
-		return fmt.Errorf("sim: fault %s cannot be injected: there is one server, and none to fail over to", fault.StoreFailover)
-	}
-	return fault.CheckInjectable(c.Plan.Kinds(), fault.SimPrograms)
+	return validatePlan(c.Plan, c.Clients)
 }
 
 // World is one simulated world. Its methods, and those of its nodes, may be
@@ -137,7 +125,6 @@ func (c *Config) validate() error {
 // another goroutine.
 type World struct {
 	config Config
-	leader int // index of the leader among the servers
 
 	now     time.Duration
 	queue   queue
@@ -147,8 +134,7 @@ type World struct {
 	store   *server
 	plan    []activeFault // Config.Plan, then the injected faults
 
-	log     *wire.Log // nil unless requests are logged
-	byFrame bool      // connections carry whole frames, so that a fault can hit one request
+	log *wire.Log // nil unless requests are logged
 	// scripted reports that any step or event may end a context of any node. Checking that costs
 	// time, so otherwise only observers and the node's own tasks may.
 	scripted bool
@@ -164,8 +150,7 @@ type World struct {
 	ambiguousWrites                          []time.Duration
 	onTamper                                 func(Tamper)
 	firings                                  []Firing
-	blocked                                  []*Conn // whose messages wait for the end of a fault
-	untilPreempt                             uint64  // calls of Now
+	untilPreempt                             uint64 // calls of Now
 	freeEvents                               []*event
 	freeTasks                                []*task
 	ended                                    context.Context // a canceled context, shared by stopped timeouts
@@ -206,7 +191,7 @@ func New(c Config) (*World, error) {
 	end()
 	w.store = newServer(w)
 	w.drawPreemption()
-	for i := range c.Clients + c.Servers {
+	for i := range c.Clients {
 		w.nodes = append(w.nodes, newNode(w, i))
 	}
 	w.armPlan(c.Plan)
@@ -215,9 +200,6 @@ func New(c Config) (*World, error) {
 
 // Node returns the node of client i.
 func (w *World) Node(i int) *Node { return w.nodes[i] }
-
-// Server returns the node of server i.
-func (w *World) Server(i int) *Node { return w.nodes[w.config.Clients+i] }
 
 // Now returns the true time since the start.
 func (w *World) Now() time.Duration { return w.now }
@@ -247,15 +229,6 @@ func (w *World) choose(s *stream, n uint64) uint64 {
 	w.counters.Choices++
 	w.mix(s.hash + v)
 	return v
-}
-
-// AddToHash adds b, typically a program's input or output, to Hash.
-func (w *World) AddToHash(b []byte) {
-	h := uint64(len(b))
-	for _, c := range b {
-		h = (h ^ uint64(c)) * 1099511628211
-	}
-	w.mix(h)
 }
 
 // maxAtInstant is the maximum number of steps in one instant. More means that a task
@@ -310,7 +283,7 @@ func (w *World) deliver(ev *event) {
 	w.counters.Events++
 	w.mixEvent(ev)
 	switch ev.kind {
-	case evWake, evTick:
+	case evWake:
 		ev.node.wakeSleeper(ev)
 	case evDepart:
 		ev.node.depart(ev)
@@ -325,7 +298,7 @@ func (w *World) deliver(ev *event) {
 		}
 		w.dropTimer(ev)
 		w.observe(f)
-	case evObserve, evConn:
+	case evObserve:
 		f := ev.f
 		w.freeEvent(ev)
 		w.observe(f)

@@ -87,8 +87,6 @@ type Subject struct {
 	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex.
 	// It is empty for a subject that is linked into this program.
 	Digest string
-	// File is the absolute path of the subject's WebAssembly file, if it has one.
-	File string
 	// Mutant marks the reference lock with one injected bug. Breaks names the property that the
 	// subject is expected to violate.
 	Mutant bool
@@ -129,9 +127,6 @@ type Subject struct {
 	// Env.Server. It cannot run in the simulator, and clock faults do not affect it because it
 	// reads the process's clock.
 	RealServer bool
-	// SimulatedServer means that the lock connects through Env.Server to a server in the simulator,
-	// as a WebAssembly program does. Backends such as sim:nats accept no other subject.
-	SimulatedServer bool
 	// UsesOracle means that the subject needs Env.Oracle, and so the simulated store.
 	UsesOracle bool
 	// DrawFeatures, if set, draws the names of the features that one run uses; choose returns a

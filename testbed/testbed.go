@@ -1,14 +1,9 @@
 // Package testbed provides ready-made backends for testing locks: real servers that it
-// finds or starts ([All]), and servers that run in the simulator ([Simulated]).
+// finds or starts ([All]).
 //
 // With package locktest, a test runs a lock on a real server:
 //
 //	locktest.Run(t, subject, locktest.On(testbed.Backend(t, "nats")))
-//
-// or compiles the main package in its directory to WebAssembly and runs it in the
-// simulator, where every run is reproducible:
-//
-//	locktest.Run(t, testbed.Wasm(t, "."), locktest.On(testbed.Backend(t, "sim:nats")))
 //
 // The package links no SDK but that of NATS. So on other servers it runs only locks that make their
 // own connections, and only if the server is a child process. Package testbed/sdk has the same
@@ -16,15 +11,11 @@
 package testbed
 
 import (
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/internal/setup"
 	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
 // Default faults of the backends that are reached through a proxy.
@@ -33,7 +24,7 @@ const (
 	clusterFaults = serverFaults + ",store-failover"
 )
 
-// All returns the backends that run in real time, the most common first.
+// All returns the backends, the most common first.
 func All() []backend.Kind {
 	return []backend.Kind{
 		natsKind,
@@ -56,13 +47,7 @@ func All() []backend.Kind {
 	}
 }
 
-// Simulated returns the backends whose server runs in the simulator. Their subjects must
-// be WebAssembly programs.
-func Simulated() []backend.Kind {
-	return []backend.Kind{simNATSKind, simNATSClusterKind, simDynamoDBKind, simKubernetesKind}
-}
-
-// Backend returns the real or simulated backend with the given name, for locktest.On.
+// Backend returns the backend with the given name, for locktest.On.
 // `locksim list` prints the names. Each run starts and stops its own server.
 //
 // If the server is not installed, Backend skips the test and says how to get it, or
@@ -70,38 +55,5 @@ func Simulated() []backend.Kind {
 // server.
 func Backend(t testing.TB, name string) backend.Kind {
 	t.Helper()
-	return setup.Backend(t, name, append(All(), Simulated()...), local.Kinds())
-}
-
-// Wasm compiles the main package in dir to WebAssembly with the given build tags, and
-// returns it as a subject for the [Simulated] backends. The program is usually written
-// with package locktest/guest. Wasm needs the go command, and fails the test if the
-// package does not compile.
-//
-// The go test cache does not track the imports of a package other than the one under
-// test. Put the test next to the main package, or pass -count=1.
-func Wasm(t testing.TB, dir string, tags ...string) subjects.Subject {
-	t.Helper()
-	dir, err := filepath.Abs(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	name := filepath.Base(dir) + ".wasm"
-	file := filepath.Join(t.TempDir(), name)
-	netPatched, err := wasm.Build(t.Context(), dir, file, tags...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !netPatched {
-		t.Log("package net cannot reach the simulated network with this version of Go; use Env.Server.Dial")
-	}
-	code, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	subject, err := wasm.Subject(t.Context(), wasm.Prefix+name, code)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return subject
+	return setup.Backend(t, name, All(), local.Kinds())
 }

@@ -23,7 +23,7 @@ const (
 	idEnds = 4
 )
 
-// The patterns are compiled on first use, because every WebAssembly guest links this package.
+// The patterns are compiled on first use.
 var (
 	userinfo = pattern(`:\\?/\\?/[^/\s"']*@`) // JSON may escape a slash
 	password = pattern(`(?i)((?:password|passwd|secret\w*)\\*["']?\s*[=:]\s*|password\s+e?\B)("[^"]*"?|'(?:[^']|'')*'?|[^\s&,;]+)`)

@@ -46,8 +46,6 @@ type Kind struct {
 	Restarts func() bool
 	// Open finds or starts the server and creates the namespace. It returns when ctx ends.
 	Open func(ctx context.Context, o Options) (Instance, error)
-	// Load is set instead of Open for a server that runs in the simulator (Simulated).
-	Load func(ctx context.Context) (*Service, error)
 }
 
 // Values of Kind.Protocol.

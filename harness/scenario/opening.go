@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/sim"
 )
 
 // Opening is a script that precedes the random workload and faults. A run against a server is too short
@@ -39,9 +38,6 @@ const (
 	// releaseLeases is Opening.ReleaseFor in leases: time for c0 to reconnect, and for a successor to
 	// get the lock.
 	releaseLeases = 2
-	// openingOneIn n gives one in n seeds an opening if the server is simulated. Such runs come in
-	// sweeps, and the other seeds test faults during client startup.
-	openingOneIn = 4
 )
 
 // End returns the time at which the opening ends, or 0 if o is nil.
@@ -59,6 +55,8 @@ func (s Scenario) validateOpening() error {
 	switch o := s.Opening; {
 	case o == nil:
 		return nil
+	case Simulated(s.Backend):
+		return errors.New("opening: only a run on a real server can have one")
 	case s.Clients < 2:
 		return errors.New("opening: needs at least 2 clients")
 	case min(o.HoldAt, o.HoldFor, o.ReleaseFor) < 0 || max(o.HoldAt, o.HoldFor, o.ReleaseFor).D() > maxDuration:
@@ -71,20 +69,16 @@ func (s Scenario) validateOpening() error {
 // made shorter than the default gets none.
 func (s Scenario) withOpening() Scenario {
 	s.Opening = nil
-	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 ||
-		Simulated(s.Backend) && sim.NewRandom(s.Seed).Choose("opening", openingOneIn) != 0 {
+	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 {
 		return s
 	}
 	length := openingLeases * s.TTL
-	s.Opening = &Opening{HoldAt: s.TTL / 2, HoldFor: length}
+	s.Opening = &Opening{HoldAt: s.TTL / 2, HoldFor: length, ReleaseFor: releaseLeases * s.TTL}
 	var cut fault.Plan
 	if f, ok := cutOffFault(s.Kinds); ok {
-		f.Start, f.Duration = s.Opening.End(), length.D()
+		f.Start, f.Duration = s.Opening.HoldEnd(), length.D()
 		cut = fault.Plan{f}
 		s.Opening.HoldFor += length
-	}
-	if !Simulated(s.Backend) { // a sweep has enough random pauses for late releases
-		s.Opening.ReleaseFor = releaseLeases * s.TTL
 	}
 	s.Plan = slices.Concat(cut, delayed(s.Plan, s.Opening.End()))
 	return s
@@ -96,7 +90,7 @@ func cutOffFault(kinds []fault.Kind) (fault.Fault, bool) {
 	const always = 1000 // per mille
 	for _, f := range []fault.Fault{
 		{Kind: fault.Partition}, {Kind: fault.PartitionRequests}, {Kind: fault.Hold}, {Kind: fault.LoseRequest, Amount: always},
-		{Kind: fault.Pause}, {Kind: fault.Suspend}, {Kind: fault.PartitionReplies}, {Kind: fault.LoseReply, Amount: always},
+		{Kind: fault.Pause}, {Kind: fault.PartitionReplies}, {Kind: fault.LoseReply, Amount: always},
 		{Kind: fault.Crash},
 	} {
 		if slices.Contains(kinds, f.Kind) {

@@ -34,14 +34,8 @@ const Schema = "lockproof.scenario/v1"
 // BackendSim is the backend whose store is simulated.
 const BackendSim = "sim"
 
-// SimulatedPrefix begins the name of every backend that is a server running in the simulator.
-const SimulatedPrefix = "sim:"
-
-// Simulated reports whether a backend runs in the simulator, either as the simulated store or as a
-// simulated server. All other backends run in real time.
-func Simulated(backendName string) bool {
-	return backendName == BackendSim || strings.HasPrefix(backendName, SimulatedPrefix)
-}
+// Simulated reports whether a backend runs in the simulator. All other backends run in real time.
+func Simulated(backendName string) bool { return backendName == BackendSim }
 
 // Duration is a time.Duration that is encoded in JSON as text, such as "10s".
 type Duration = history.Duration
@@ -145,10 +139,8 @@ func (s Scenario) WithDefaults() Scenario {
 		if slices.Contains(s.Kinds, fault.Crash) {
 			s.Workload.Die = 50
 		}
-		if s.Backend != BackendSim {
-			s.Workload.intensify(ttl)
-		}
 		if !Simulated(s.Backend) {
+			s.Workload.intensify(ttl)
 			// A live run may have only one seed, so exercise every feature, with exactly the given
 			// ttl.
 			s.Workload.Shared, s.Workload.Data, s.Workload.Spread = 1000, 1000, 0
@@ -253,9 +245,6 @@ func (s Scenario) faultWorld() fault.World {
 	case s.Processes:
 		return fault.LiveProcesses
 	}
-	if Simulated(s.Backend) {
-		return fault.SimPrograms
-	}
 	return fault.LiveOneProcess
 }
 
@@ -287,8 +276,6 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	switch {
 	case subject.UsesOracle && s.Backend != BackendSim:
 		return fmt.Errorf("subject %s needs the simulated store, not backend %s", s.Subject, s.Backend)
-	case strings.HasPrefix(s.Backend, SimulatedPrefix) && !subject.SimulatedServer:
-		return fmt.Errorf("backend %s needs a WebAssembly program; subject %s cannot connect to it", s.Backend, s.Subject)
 	case subject.Program != nil:
 		return s.validateProgram(subject)
 	case s.Processes:
@@ -420,7 +407,7 @@ func (s Scenario) ImpliesProcesses() bool {
 // validateProgram returns an error if the scenario cannot run with a subject that is a program.
 func (s Scenario) validateProgram(subject subjects.Subject) error {
 	if s.Backend == BackendSim {
-		return fmt.Errorf("subject %s is a native program and needs a real server; it cannot run in the simulator", s.Subject)
+		return fmt.Errorf("subject %s is a program and needs a real server; it cannot run in the simulator", s.Subject)
 	}
 	if !s.Processes {
 		return fmt.Errorf("subject %s is a program, but the scenario does not set processes", s.Subject)

@@ -112,7 +112,7 @@ func (sw *Sweep) rerun(ctx context.Context, p *ShardResult) error {
 			continue
 		}
 		n := int(seed - sw.First)
-		r, err := sw.runSeed(ctx, n, &harness.Runner{StuckAfter: sw.stuckAfter, Backends: sw.Backends})
+		r, err := sw.runSeed(ctx, n, &harness.Runner{StuckAfter: sw.stuckAfter})
 		if err != nil {
 			return err
 		}

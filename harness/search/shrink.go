@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -23,10 +22,10 @@ const (
 
 // Shrink searches for the smallest scenario that violates the same property as r, with the same cause
 // or lack of one. It tries fewer and shorter faults, a shorter run, fewer clients and a simpler
-// variant. It returns a failing run, which may have a different seed. subject must be r's subject, and
-// backends must contain r's backend unless that is scenario.BackendSim.
-func Shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, backends ...backend.Kind) (*harness.Result, error) {
-	return shrink(ctx, subject, r, shrinkOptions{planRuns: shrinkBudget, backends: backends})
+// variant. It returns a failing run, which may have a different seed. r must be a simulated run of
+// subject.
+func Shrink(ctx context.Context, subject subjects.Subject, r *harness.Result) (*harness.Result, error) {
+	return shrink(ctx, subject, r, shrinkOptions{planRuns: shrinkBudget})
 }
 
 type shrinkOptions struct {
@@ -34,7 +33,6 @@ type shrinkOptions struct {
 	planRuns int
 	// keepFault keeps at least one fault, because a failure without any would be a different bug.
 	keepFault bool
-	backends  []backend.Kind
 }
 
 func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, opts shrinkOptions) (*harness.Result, error) {
@@ -48,7 +46,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 			return false
 		}
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
-		again, err := harness.Simulate(ctx, subject, s, opts.backends...)
+		again, err := harness.Simulate(ctx, subject, s)
 		if err != nil || again.Interrupted || again.Stuck != "" {
 			return false
 		}
@@ -60,10 +58,6 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 		}
 		best = again
 		return true
-	}
-	if s := r.Scenario; s.Opening != nil {
-		s.Opening, s.Duration = nil, scenario.Duration(s.HealAt())
-		try(s)
 	}
 	s := best.Scenario
 	s.Plan = nil

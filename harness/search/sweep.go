@@ -177,7 +177,7 @@ func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 	var simplest *harness.Result
 	for i := range s.Mechanisms[:min(len(s.Mechanisms), maxFailures)] {
 		m := &s.Mechanisms[i]
-		small, err := shrink(ctx, sw.Subject, m.Run, shrinkOptions{planRuns: sweepShrinkBudget, backends: sw.Backends})
+		small, err := shrink(ctx, sw.Subject, m.Run, shrinkOptions{planRuns: sweepShrinkBudget})
 		if err != nil {
 			return
 		}
@@ -299,7 +299,7 @@ func (sw *Sweep) runSeed(ctx context.Context, n int, b *harness.Runner) (*harnes
 	if r.Interrupted || r.Verdict.Verdict != linearizability.Violation || r.Stuck != "" {
 		return r, nil
 	}
-	again, err := (&harness.Runner{Backends: sw.Backends}).Run(ctx, sw.Subject, s, harness.LogWrites)
+	again, err := new(harness.Runner).Run(ctx, sw.Subject, s, harness.LogWrites)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}

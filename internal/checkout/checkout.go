@@ -1,4 +1,4 @@
-// Package checkout finds source code that a command is about to build.
+// Package checkout finds files of the repository, for its tools and tests.
 package checkout
 
 import (
@@ -6,9 +6,6 @@ import (
 	"os"
 	"path/filepath"
 )
-
-// Clone names a checkout and says how to get one, for error messages.
-const Clone = "a checkout of the repository (git clone https://github.com/lockproof/lockproof)"
 
 // Find returns the working directory or the nearest one above it that contains file, a
 // slash-separated relative path. It skips a directory that is shared by all

@@ -2,7 +2,7 @@
 // the timers that use it are not affected.
 //
 // A program that reads the time through the C library gets it from libfaketime, by LD_PRELOAD. A Go
-// program does not use the C library, and needs the patch of package time that [GoOverlay] returns.
+// program does not use the C library, and needs the patch of package time that [BuildGo] applies.
 // Any other program ignores the offset silently, so callers must verify it, by asking the program for
 // its time or with [Clock.Reaches].
 package faketime

@@ -128,9 +128,9 @@ func TestReaches(t *testing.T) {
 	for _, test := range []struct{ name, script, want string }{
 		{"dynamic", "exec cat", ""},
 		{"wrapped", "cat; true", ""},
-		{"Go", echoVariable + `=1 exec "$SELF"`, "locksim init --native --build"},
-		{"wrapped Go", goProgram + "; true", "locksim init --native --build"},
-		{"Go in a pipeline", goProgram + " | cat", "locksim init --native --build"},
+		{"Go", echoVariable + `=1 exec "$SELF"`, "locksim init --build"},
+		{"wrapped Go", goProgram + "; true", "locksim init --build"},
+		{"Go in a pipeline", goProgram + " | cat", "locksim init --build"},
 		{"without the library", "env -u LD_PRELOAD cat; true", "cat does not load libfaketime"},
 		{"in another group", "env -u LD_PRELOAD setsid cat; true", "cat does not load libfaketime"},
 		{"without the settings", "env -u FAKETIME_TIMESTAMP_FILE cat; true", "cat lacks the settings"},
@@ -182,7 +182,7 @@ func TestGoOverlayKnowsThisGo(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	if files, err := GoOverlay(strings.TrimSpace(string(root))); files == nil {
+	if files, err := goOverlay(strings.TrimSpace(string(root))); files == nil {
 		t.Errorf("time.Now cannot be patched: %v", err)
 	}
 }

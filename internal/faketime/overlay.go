@@ -19,10 +19,10 @@ var offsetSource []byte
 // nowFunction is the beginning of time.Now.
 const nowFunction = "func Now() Time {\n\tsec, nsec, mono := "
 
-// GoOverlay returns the files, by path, to replace or add in the Go installation goroot so that time.Now
+// goOverlay returns the files, by path, to replace or add in the Go installation goroot so that time.Now
 // follows a Clock. A program that is built with them and started without Clock.Env is unaffected. The
 // result is nil if this version of Go cannot be patched.
-func GoOverlay(goroot string) (map[string][]byte, error) {
+func goOverlay(goroot string) (map[string][]byte, error) {
 	dir := filepath.Join(goroot, "src", "time")
 	source, err := os.ReadFile(filepath.Join(dir, "time.go"))
 	if err != nil {

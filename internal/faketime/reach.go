@@ -42,7 +42,7 @@ func (c *Clock) reachesProcess(dir string, mapped []byte) error {
 	name := filepath.Base(path)
 	if _, err := buildinfo.ReadFile(exe); err == nil {
 		// With cgo it does load libfaketime, but never calls it.
-		return Unsupportedf("%s is a Go program, which ignores libfaketime; build it with locksim init --native --build DIR, and start it directly", name)
+		return Unsupportedf("%s is a Go program, which ignores libfaketime; build it with locksim init --build DIR, and start it directly", name)
 	}
 	if _, err := installed(); err != nil {
 		return err

@@ -1,7 +1,7 @@
 // Package program adapts a program that speaks the subject protocol (docs/reference/subject-protocol.md) to
-// subjects.Locker. The program may be a child process or run on a simulated node.
+// subjects.Locker.
 //
-// Like every subject, it uses only subjects.Env, so it can run in the simulator.
+// Like every subject, it uses only subjects.Env, so its tests can run in the simulator.
 package program
 
 import (

@@ -167,9 +167,8 @@ func TestIncompatibleBuildIsRejected(t *testing.T) {
 	s := startSweep(t, conn, run, Config{})
 	same := testBuild(t, run)
 	for build, want := range map[Build]string{
-		{Version: "v2", Fingerprint: same.Fingerprint}:                     "v2",
-		{Version: "v1", Fingerprint: "0"}:                                  "another build of v1",
-		{Version: "v1", Fingerprint: same.Fingerprint, Subject: "swapped"}: "program has changed",
+		{Version: "v2", Fingerprint: same.Fingerprint}: "v2",
+		{Version: "v1", Fingerprint: "0"}:              "another build of v1",
 	} {
 		if err := (&Worker{Sweep: s, Run: run}).Work(t.Context(), build); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a worker of %s: %v", build, err)

@@ -36,8 +36,7 @@ func NewSpec(sweep search.Sweep, build Build, size int) Spec {
 	return Spec{specSchema, build, sweep.Base, sweep.First, sweep.Seeds, sweep.ClockRatePPM, size}
 }
 
-// Sweep returns the sweep to run. The caller must add the subject and the backends, which
-// a Spec only names.
+// Sweep returns the sweep to run. The caller must add the subject, which a Spec only names.
 func (s Spec) Sweep() search.Sweep {
 	return search.Sweep{Base: s.Base, First: s.First, Seeds: s.Seeds, ClockRatePPM: s.ClockRatePPM}
 }
@@ -96,27 +95,18 @@ type Build struct {
 	// Binary is a hash of the executable. A coordinator reuses results only if it matches;
 	// a worker's may differ.
 	Binary string `json:"binary"`
-	// Subject is the Digest of the subject.
-	Subject string `json:"subject,omitempty"`
 	// Fingerprint is a hash of the sweep's first runs. It detects a platform that simulates differently.
 	Fingerprint string `json:"probe"`
 }
 
 func (b Build) String() string { return b.Version + " (" + b.Fingerprint + ")" }
 
-// The number of runs in a fingerprint. With a server in the simulator, each run takes about a second.
-const (
-	fingerprintRuns         = 8
-	fingerprintRunsOnServer = 1
-)
+// fingerprintRuns is the number of runs in a fingerprint.
+const fingerprintRuns = 8
 
 // NewBuild returns the Build of this program. It runs the first seeds of the sweep for the fingerprint.
 func NewBuild(ctx context.Context, sweep search.Sweep, version, binary string) (Build, error) {
-	runs := fingerprintRuns
-	if sweep.Base.Backend != scenario.BackendSim {
-		runs = fingerprintRunsOnServer
-	}
-	p, err := sweep.RunShard(ctx, 0, min(runs, sweep.Seeds))
+	p, err := sweep.RunShard(ctx, 0, min(fingerprintRuns, sweep.Seeds))
 	if err != nil {
 		return Build{}, err
 	}
@@ -126,14 +116,12 @@ func NewBuild(ctx context.Context, sweep search.Sweep, version, binary string) (
 			fmt.Fprintf(h, "%016x", p.Hashes[n])
 		}
 	}
-	return Build{version, binary, sweep.Subject.Digest, fmt.Sprintf("%016x", h.Sum64())}, nil
+	return Build{version, binary, fmt.Sprintf("%016x", h.Sum64())}, nil
 }
 
 // checkCompatible returns an error if the two builds may simulate differently.
 func (b Build) checkCompatible(o Build) error {
 	switch {
-	case b.Subject != o.Subject:
-		return fmt.Errorf("the subject's program has changed: its SHA-256 was %.12s and is %.12s", b.Subject, o.Subject)
 	case b.Version == o.Version && b.Fingerprint == o.Fingerprint:
 		return nil
 	case b.Version == o.Version:

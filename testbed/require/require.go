@@ -28,7 +28,7 @@ var names = []string{
 	"consul", "docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd",
 	"file", "firestore", "kubernetes", "kubernetes-annotation", "mariadb", "memory", "mongodb",
 	"nats", "nats-cluster", "none", "pgbouncer", "postgres", "redis", "redis-quorum", "redis-replica", "s3",
-	"sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
+	"zookeeper",
 	// Not servers, but tests are skipped without them too:
 	"java", "libfaketime", "node", "python",
 }

@@ -58,7 +58,7 @@ func Stores() []backend.Kind {
 // Backend is like testbed.Backend.
 func Backend(t testing.TB, name string) backend.Kind {
 	t.Helper()
-	return setup.Backend(t, name, append(All(), testbed.Simulated()...), servers.Kinds())
+	return setup.Backend(t, name, All(), servers.Kinds())
 }
 
 // namespace is a run's data on a server.

@@ -366,7 +366,7 @@ func TestBackendRequiredByEitherName(t *testing.T) {
 }
 
 func TestEveryBackendCanBeRequired(t *testing.T) {
-	for _, k := range append(sdk.All(), testbed.Simulated()...) {
+	for _, k := range sdk.All() {
 		t.Setenv("LOCKPROOF_REQUIRE", k.Name+","+k.Server)
 		if err := require.Validate(); err != nil {
 			t.Error(err)
@@ -379,7 +379,7 @@ func TestBackendSkipsWithoutServer(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	t.Setenv("LOCKPROOF_REDIS_URL", "")
 	t.Setenv("LOCKPROOF_REQUIRE", "")
-	for name, want := range map[string]bool{"redis": false, "nats": true, "sim:nats": true} {
+	for name, want := range map[string]bool{"redis": false, "nats": true} {
 		found := false
 		t.Run(name, func(t *testing.T) { found = sdk.Backend(t, name).Name == name })
 		if found != want {

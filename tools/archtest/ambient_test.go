@@ -91,7 +91,6 @@ var packageVariables = map[string]string{
 	"lock.processStart": "anchors the monotonic clock, once",
 	"sim.eventNames":    "a table that is never written",
 	"sim.opNames":       "a table that is never written",
-	"wasi.systemCalls":  "a table that is never written",
 }
 
 // checkNothingAmbient forbids global state, so that a scenario runs the same way in any

@@ -33,10 +33,7 @@ var layers = []layer{
 	{dir: "linearizability", only: []string{"internal", "history"}, external: true},
 	{dir: "subjects", only: []string{"internal/redact", "lock", "history"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault", "wire"}},
-	{dir: "sim/wasi/network", only: []string{}}, // linked into the programs under test
-	{dir: "sim/wasi", only: []string{"fault", "sim"}, external: true},
 	{dir: "live", only: []string{"internal", "lock", "fault", "wire", "history", "subjects"}},
-	{dir: "locktest/guest", only: []string{"lock", "history", "subjects", "live", "sim/wasi/network"}},
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
 	{dir: "harness/script", only: []string{"fault", "history"}},
 	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "harness/script"}},
@@ -47,7 +44,6 @@ var layers = []layer{
 	{dir: "harness/probe"},
 	{dir: "report", only: []string{"internal", "lock", "fault", "wire", "history", "linearizability", "harness"}, external: true},
 	{dir: "locktest"},
-	{dir: "testbed/fake", only: []string{}, external: true},
 	{dir: "testbed", external: true},
 	{dir: "bench", external: true},
 	{dir: "cmd", external: true},

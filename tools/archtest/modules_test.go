@@ -29,7 +29,6 @@ var modules = []requirements{
 		"github.com/fsnotify/fsnotify",            // the file store's watch
 		"github.com/gofrs/flock",                  // locks on temporary directories
 		"github.com/mattn/go-runewidth",           // columns of a terminal
-		"github.com/tetratelabs/wazero",           // runs programs in the simulator; it has no dependencies
 		"golang.org/x/net",                        // HPACK, which imports only the standard library
 		"golang.org/x/sys",                        // clocks and locks of the system
 	}, []string{

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -54,8 +53,7 @@ func New(kinds []backend.Kind) *cobra.Command {
 				env.Store = raw
 				return open(env)
 			}
-			guest.Run(s)
-			return nil
+			return serve(s, os.Stdin, os.Stdout)
 		},
 	}
 }

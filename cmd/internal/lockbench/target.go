@@ -30,7 +30,7 @@ type targetFlags struct {
 	output           outputFlags
 }
 
-const subjectUsage = "a name from locksim list, exec:COMMAND or wasm:FILE"
+const subjectUsage = "a name from locksim list, or exec:COMMAND"
 
 func (f *targetFlags) register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.backend, "backend", "nats", "store to measure on: a name from locksim list, or "+lookup.TCPBackend)
@@ -49,13 +49,13 @@ func (f *targetFlags) registerLease(fl *pflag.FlagSet) {
 
 // canRunProcesses reports whether the clients of a built-in lock can be processes on the backend.
 func (f *targetFlags) canRunProcesses() bool {
-	kind, err := backend.Find(lookup.Backends(), f.backend)
+	kind, err := backend.Find(lookup.Live(), f.backend)
 	return err == nil && kind.Attach != nil
 }
 
 // hasStore reports whether a built-in lock can run on the backend.
 func (f *targetFlags) hasStore() bool {
-	kind, err := backend.Find(lookup.Backends(), f.backend)
+	kind, err := backend.Find(lookup.Live(), f.backend)
 	return err != nil || !kind.NoStore || kind.NeedsSDK // the simulator is not among the kinds
 }
 
@@ -82,7 +82,7 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 	if err != nil {
 		return err
 	}
-	*target = bench.Target{Subject: subject, Backend: f.backend, Backends: lookup.Backends(), TTL: f.ttl, RenewEvery: f.renew}
+	*target = bench.Target{Subject: subject, Backend: f.backend, Backends: lookup.Live(), TTL: f.ttl, RenewEvery: f.renew}
 	if err := (*c).Validate(); err != nil {
 		return err
 	}

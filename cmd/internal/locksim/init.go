@@ -28,14 +28,9 @@ func initCommand() *cobra.Command {
 the kit that it uses. Both need only the language's standard library. Replace
 the lock with yours at the four places marked EDIT. No file is overwritten.
 
-With --build it compiles the main package in DIR into two programs:
-
-  NAME        for --subject exec:./NAME, on real servers
-  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)
-
-Unlike the output of go build, NAME has a wall clock that faults can offset.
-If the lock cannot be compiled for the simulator, init explains why; use
---native to leave it out.`,
+With --build it compiles the main package in DIR, for --subject exec:./NAME.
+Unlike the output of go build, the program has a wall clock that faults can
+offset.`,
 		Example: `  locksim init python
   locksim init java test/lock
   locksim init --build ./mylock --out bin`,
@@ -46,7 +41,7 @@ If the lock cannot be compiled for the simulator, init explains why; use
 			case cmd.Flags().Changed("build"):
 				return nil
 			case cmd.Flags().NFlag() > 0:
-				return errors.New("--out, --native and --wasm-tags need --build")
+				return errors.New("--out needs --build")
 			case len(args) < 2:
 				return namedArgs(choice)(cmd, args)
 			}

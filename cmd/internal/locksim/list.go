@@ -16,9 +16,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed"
 	"github.com/lockproof/lockproof/testbed/libraries"
-	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
 // A topic is a kind of name that locksim list can show.
@@ -83,7 +81,6 @@ func list(w io.Writer, names, asked []string) error {
 func listSubjects() *table.Table {
 	t := table.New("name", "description").Wrap(1)
 	t.Add(scenario.CommandPrefix+"COMMAND", "your lock, behind an adapter (locksim init)")
-	t.Add(wasm.Prefix+"FILE", "your Go lock, for the simulator (locksim init --build)")
 	for _, l := range libraries.All() {
 		t.Add(l.Name, l.Summary+" (--backend "+l.Backend+")")
 	}
@@ -106,9 +103,6 @@ func listBackends() *table.Table {
 	}
 	t.Add(lookup.TCPBackend, "any running server, or several with commas")
 	t.Add(scenario.BackendSim, "the deterministic simulator")
-	for _, k := range testbed.Simulated() {
-		t.Add(k.Name, k.Summary)
-	}
 	return t
 }
 

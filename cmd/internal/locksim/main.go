@@ -52,7 +52,6 @@ For shell completion, see locksim completion --help.`,
   locksim run                                # test our lock under random faults
   locksim replay nats-get-put                # see a known race, step by step`,
 		Annotations: map[string]string{
-			"build":   "use locksim init --build DIR",
 			"explore": "use locksim probe, or locksim run --seeds N",
 			"matrix":  "use locksim probe --subject NAME; results/scorecard.md has the models",
 			"repro":   "use locksim replay RACE",

@@ -101,7 +101,7 @@ func (f *probeFlags) validate() error {
 }
 
 func (f *probeFlags) config() (c probe.Config, err error) {
-	c = probe.Config{Backends: lookup.Backends(), Strict: f.strict, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
+	c = probe.Config{Backends: lookup.Live(), Strict: f.strict, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
 	if f.baseline == "" {
 		return c, nil
 	}

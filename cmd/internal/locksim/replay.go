@@ -76,11 +76,11 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	case f.shrink && !scenario.Simulated(s.Backend):
 		return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 	}
-	subject, err := recordedSubject(cmd.Context(), s, recorded, lookup.Trust(f.allowExec))
+	subject, err := scenarioSubject(cmd.Context(), s, lookup.Trust(f.allowExec))
 	if err != nil {
 		return inputError(path, err)
 	}
-	out, err := f.output.open(cmd, append(lookup.SubjectFiles(s.Subject), subject.File, path)...)
+	out, err := f.output.open(cmd, append(lookup.SubjectFiles(s.Subject), path)...)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	if s.Probe != nil {
 		run = probe.Replay
 	}
-	r, err := run(cmd.Context(), subject, s, lookup.Backends()...)
+	r, err := run(cmd.Context(), subject, s, lookup.Live()...)
 	if err != nil {
 		return out.finishEarly(cmd.Context(), s.Subject, s.Backend, err)
 	}
@@ -112,7 +112,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, ou
 	if r.Verdict.Verdict != linearizability.Violation {
 		return fmt.Errorf("the run does not fail, so it cannot be shrunk: its verdict is %s", r.Verdict.Verdict)
 	}
-	small, err := search.Shrink(ctx, subject, r, lookup.Backends()...)
+	small, err := search.Shrink(ctx, subject, r)
 	if err != nil && small == r {
 		return err
 	}

@@ -119,7 +119,7 @@ const backendUsage = "sim, a server (see locksim list), tcp://HOST:PORT[,...] or
 
 func registerSubject(fl *pflag.FlagSet, subject *string) {
 	fl.StringVar(subject, "subject", "reference",
-		"lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
+		"lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND)")
 }
 
 func registerProcesses(fl *pflag.FlagSet, processes *bool) {
@@ -171,7 +171,7 @@ func (f *runFlags) runScenario(ctx context.Context, out *output) error {
 	if err != nil {
 		return inputError(f.scenario, err)
 	}
-	r, err := harness.Run(ctx, subject, s, lookup.Backends()...)
+	r, err := harness.Run(ctx, subject, s, lookup.Live()...)
 	if err != nil {
 		return out.finishEarly(ctx, s.Subject, s.Backend, err)
 	}
@@ -296,30 +296,10 @@ func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error
 	return s, rate, nil
 }
 
-// simulatedBase is base for a simulated run. On a server in the simulator, the defaults
-// are as short as those of a live run.
-func (f *runFlags) simulatedBase() (scenario.Scenario, int64, error) {
-	backendName, faults := cmp.Or(f.backend, scenario.BackendSim), f.faults
-	if backendName == scenario.BackendSim {
-		return f.base(backendName, faults)
-	}
-	k, err := backend.Find(lookup.Backends(), backendName)
-	if err != nil {
-		return scenario.Scenario{}, 0, err
-	}
-	if faults, err = k.ExpandFaults(faults); err != nil {
-		return scenario.Scenario{}, 0, err
-	}
-	s, rate, err := f.base(backendName, faults)
-	s.TTL = cmp.Or(s.TTL, scenario.Duration(backend.ServiceTTL))
-	s.Duration = cmp.Or(s.Duration, scenario.Duration(backend.ServiceDuration))
-	return s, rate, err
-}
-
 // sweep returns the simulated sweep that the flags describe.
 func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 	changed := cmd.Flags().Changed
-	s, rate, err := f.simulatedBase()
+	s, rate, err := f.base(scenario.BackendSim, f.faults)
 	if err != nil {
 		return sweep, err
 	}
@@ -328,15 +308,10 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 		return sweep, err
 	}
 	sweep = search.Sweep{
-		Subject: subject, Base: f.withWorkload(s), Backends: lookup.Backends(), First: f.seed.first, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
-		Shrink: s.Backend == scenario.BackendSim, // too slow with a server: each run takes a second
+		Subject: subject, Base: f.withWorkload(s), First: f.seed.first, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers, Shrink: true,
 	}
-	switch {
-	case changed("seeds"):
-	case changed("seed"):
+	if changed("seed") && !changed("seeds") {
 		sweep.Seeds = 1
-	case s.Backend != scenario.BackendSim:
-		sweep.Seeds = backend.ServiceSeeds
 	}
 	if f.budget > 0 {
 		sweep.Seeds, sweep.Budget, sweep.Rotation = 0, f.budget, f.budgetScenarios(s, rate)
@@ -347,7 +322,9 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 // runSweep runs a sweep and shows its progress.
 func runSweep(ctx context.Context, sweep search.Sweep, out *output) (*search.Summary, error) {
 	bar, label := &progressBar{}, "simulating"
-	if !scenario.Simulated(sweep.Base.Backend) {
+	if scenario.Simulated(sweep.Base.Backend) {
+		defer tuneGC()()
+	} else {
 		label = "running on " + sweep.Base.Backend
 	}
 	if sweep.Budget > 0 {
@@ -359,9 +336,6 @@ func runSweep(ctx context.Context, sweep search.Sweep, out *output) (*search.Sum
 		sweep.Progress = func(done, failed int) { bar.set(int64(done), failed) }
 	}
 	defer bar.done()
-	if sweep.Base.Backend == scenario.BackendSim {
-		defer tuneGC()() // not for wasm programs, which have large heaps
-	}
 	return sweep.Run(ctx)
 }
 

@@ -2,20 +2,12 @@ package locksim
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"strings"
 
 	"github.com/spf13/pflag"
 
-	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
 // registerAllowExec registers the flag that lets a scenario file start a program.
@@ -34,28 +26,6 @@ func scenarioSubject(ctx context.Context, s scenario.Scenario, t lookup.Trust) (
 	}
 	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, t)
 	if err != nil {
-		return subject, err
-	}
-	return subject, s.ValidateFor(subject)
-}
-
-// recordedSubject is scenarioSubject for a recorded run; recorded may be nil. If the
-// subject's wasm file is not found from this directory, it uses the recorded path, but
-// only if the file there has the recorded hash: that path is not shown in any report.
-func recordedSubject(ctx context.Context, s scenario.Scenario, recorded *harness.Result, t lookup.Trust) (subjects.Subject, error) {
-	subject, err := scenarioSubject(ctx, s, t)
-	if !errors.Is(err, fs.ErrNotExist) || !strings.HasPrefix(s.Subject, wasm.Prefix) || recorded == nil || recorded.SubjectFile == "" {
-		return subject, err
-	}
-	digest, err := resultfile.Digest(recorded.SubjectFile, cli.MaxProgramSize)
-	if err != nil {
-		return subject, err
-	}
-	if digest != recorded.SubjectDigest {
-		return subject, fmt.Errorf("%q is not the program that was recorded; to run another one, change to a directory that has %q",
-			recorded.SubjectFile, strings.TrimPrefix(s.Subject, wasm.Prefix))
-	}
-	if subject, err = lookup.WasmFile(ctx, s.Subject, recorded.SubjectFile); err != nil {
 		return subject, err
 	}
 	return subject, s.ValidateFor(subject)

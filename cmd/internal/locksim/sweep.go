@@ -77,8 +77,7 @@ resumes it.`,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or wasm:FILE")
-	fl.StringVar(&f.backend, "backend", scenario.BackendSim, "sim, or a server in the simulator: sim:nats, sim:dynamodb or sim:kubernetes")
+	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list")
 	f.registerSettings(fl)
 	workers := fl.Lookup("workers")
 	f.workers, workers.DefValue, workers.Usage = 1, "1", "number of parallel simulations in each worker of --local"
@@ -100,8 +99,8 @@ func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep search.Sweep, err e
 	if err := f.validate(cmd); err != nil {
 		return sweep, err
 	}
-	if !scenario.Simulated(f.backend) || strings.HasPrefix(f.subject, scenario.CommandPrefix) {
-		return sweep, fmt.Errorf("%s on %s needs a real server, but a sweep runs in the simulator; use locksim run --backend", f.subject, f.backend)
+	if strings.HasPrefix(f.subject, scenario.CommandPrefix) {
+		return sweep, fmt.Errorf("%s needs a real server, but a sweep runs in the simulator; use locksim run --backend", f.subject)
 	}
 	switch {
 	case f.local < 0 || f.local > maxWorkers:
@@ -129,8 +128,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, append(lookup.SubjectFiles(f.subject), filepath.Join(f.server.dir, portFile),
-		filepath.Join(f.server.dir, tokenFile))...)
+	out, err := f.output.open(cmd, filepath.Join(f.server.dir, portFile), filepath.Join(f.server.dir, tokenFile))
 	if err != nil {
 		return err
 	}
@@ -194,7 +192,7 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 		c.WaitForWorkers(ctx)
 	}
 	if err != nil && len(found.Hashes) == 0 {
-		return out.finishEarly(ctx, f.subject, f.backend, err)
+		return out.finishEarly(ctx, f.subject, scenario.BackendSim, err)
 	}
 	switch {
 	case cli.Interrupted(ctx, err) && f.seed.drawn:
@@ -276,7 +274,7 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	if sweep.Subject, err = lookup.Subject(ctx, sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {
 		return fmt.Errorf("sweep %s: %w", remote.Name, err)
 	}
-	sweep.Backends, sweep.Workers = lookup.Backends(), f.workers
+	sweep.Workers = f.workers
 	defer tuneGC()()
 	build, err := localBuild(ctx, sweep)
 	if err != nil {

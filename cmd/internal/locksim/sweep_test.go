@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/fleet"
 	"github.com/lockproof/lockproof/testbed/local"
 )
@@ -90,37 +88,6 @@ func TestSweepServerErrors(t *testing.T) {
 		code, stdout, stderr := locksim(append([]string{"sweep"}, strings.Fields(c.args)...)...)
 		if code != exitCannotRun || !strings.Contains(stderr, c.says) || strings.Contains(stderr, "wrong") {
 			t.Errorf("%s: exit code %d, does not say %q: %s%s", c.args, code, c.says, stdout, stderr)
-		}
-	}
-}
-
-func TestSweepReusesOnlySameProgram(t *testing.T) {
-	slow.Test(t)
-	dir := t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "lock.wasm"), "./testdata/grantall")
-	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	t.Chdir(dir)
-	t.Setenv("NATS_URL", "")
-	t.Setenv(commandVariable, "1") // the worker is this test binary
-	start := strings.Fields("sweep start --local 1 --seeds 2 --subject wasm:lock.wasm --backend sim:dynamodb --faults none --duration 2s --clients 2")
-	sweep := func(out string, wantReuse bool) {
-		t.Helper()
-		code, _, stderr := locksim(append(start, "--out", out)...)
-		if code != exitViolation || strings.Contains(stderr, "reusing stored results for 2 of 2") != wantReuse {
-			t.Fatalf("%s: exit code %d, want reuse %t:\n%s", out, code, wantReuse, stderr)
-		}
-	}
-	sweep("first", false)
-	sweep("again", true)
-	// A custom section changes no trace, like a bug that the first seeds do not reach.
-	write(t, "lock.wasm", read(t, "lock.wasm")+"\x00\x03\x01xy")
-	sweep("swapped", false)
-	for _, args := range [][]string{{"replay", "first"}, {"sweep", "status"}} {
-		if _, stdout, stderr := locksim(args...); strings.Count(stdout+stderr, "program has changed") != 1 {
-			t.Errorf("%q does not say once that the program changed:\n%s%s", args, stdout, stderr)
 		}
 	}
 }

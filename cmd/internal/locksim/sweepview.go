@@ -113,9 +113,6 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 	if sweep.Subject, err = lookup.Subject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {
 		return err
 	}
-	if sweep.Subject.Digest != remote.Spec.Build.Subject {
-		fmt.Fprintln(w, "  the subject's program has changed since this sweep started")
-	}
 	for _, seed := range failed[:min(len(failed), maxListed)] {
 		s, err := sweep.Scenario(seed)
 		if err != nil {

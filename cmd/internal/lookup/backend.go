@@ -20,13 +20,10 @@ var (
 	Servers = local.Kinds
 )
 
-// Backends lists the backends with a server, live or in the simulator.
-func Backends() []backend.Kind { return append(Live(), testbed.Simulated()...) }
-
 // BackendNames lists the values of --backend.
 func BackendNames() []string {
 	names := []string{scenario.BackendSim}
-	for _, k := range Backends() {
+	for _, k := range Live() {
 		names = append(names, k.Name)
 	}
 	return names

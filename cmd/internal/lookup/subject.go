@@ -19,9 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
-	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
 // Trust reports whether a subject may start a program on the host.
@@ -34,17 +32,10 @@ const (
 	Trusted Trust = true
 )
 
-// Subject returns the named subject for a backend. A wasm subject needs no trust,
-// because it cannot reach anything outside the simulator.
+// Subject returns the named subject for a backend.
 func Subject(ctx context.Context, name, backend string, processes bool, t Trust) (subjects.Subject, error) {
 	if err := CheckLinked(ctx, name, backend); err != nil {
 		return subjects.Subject{}, err
-	}
-	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
-		return WasmFile(ctx, name, file)
-	}
-	if program, ok := wasm.Reference(backend); ok && name == reference.Name { // a server in the simulator
-		return wasmProgram(ctx, name, program)
 	}
 	if strings.HasPrefix(name, scenario.CommandPrefix) {
 		return commandSubject(ctx, name, backend, t)
@@ -70,7 +61,7 @@ func commandSubject(ctx context.Context, name, backend string, t Trust) (s subje
 	case redact.HasCredential(command):
 		return s, errors.New("the subject's command contains a password, which would appear in reports; pass it in the environment")
 	case scenario.Simulated(backend):
-		return s, fmt.Errorf("subject %q is a native program and needs a real server: select one with --backend", name)
+		return s, fmt.Errorf("subject %q is a program and needs a real server: select one with --backend", name)
 	case t == Untrusted:
 		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
 	}
@@ -90,12 +81,9 @@ func digestFiles(paths []string) string {
 	return fmt.Sprintf("%x", h.Sum(nil))
 }
 
-// SubjectFiles returns the paths that may make up a subject: its wasm file, or its
-// executable and arguments, any of which may name a script or an archive.
+// SubjectFiles returns the paths that may make up a subject: its executable and
+// arguments, any of which may name a script or an archive.
 func SubjectFiles(name string) []string {
-	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
-		return []string{file}
-	}
 	command, ok := strings.CutPrefix(name, scenario.CommandPrefix)
 	words, err := SplitWords(command)
 	if !ok || err != nil {

@@ -1,4 +1,4 @@
-package wasm
+package faketime
 
 import (
 	"bufio"
@@ -7,10 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -32,19 +32,43 @@ func main() {
 }
 `
 
-func TestBuildNativePatchesPackageTime(t *testing.T) {
+func write(t *testing.T, dir, name, text string) {
+	t.Helper()
+	file := filepath.Join(dir, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestBuildGoBelowForeignWorkspace(t *testing.T) {
+	slow.Test(t)
+	dir := t.TempDir()
+	write(t, dir, "go.work", "go 1.26.0\n\nuse ./other\n")
+	write(t, dir, "other/go.mod", "module example.com/other\n\ngo 1.26.0\n")
+	write(t, dir, "go.mod", "module example.com/mylock\n\ngo 1.26.0\n")
+	write(t, dir, "main.go", "package main\n\nfunc main() {}\n")
+	if _, err := BuildGo(t.Context(), dir, filepath.Join(dir, "mylock")); err != nil {
+		t.Error(err)
+	}
+	write(t, dir, "main.go", "package main\n\nfunc main() { missing() }\n")
+	if _, err := BuildGo(t.Context(), dir, filepath.Join(dir, "mylock")); err == nil || !strings.Contains(err.Error(), "undefined: missing") {
+		t.Errorf("error %v, want the compiler's message", err)
+	}
+}
+
+func TestBuildGoPatchesPackageTime(t *testing.T) {
 	slow.Test(t)
 	dir := t.TempDir()
 	write(t, dir, "go.mod", "module example.com/clock\n\ngo 1.26.0\n")
 	write(t, dir, "main.go", clockProgram)
 	file := filepath.Join(dir, "clock")
-	if patched, err := BuildNative(t.Context(), dir, file); err != nil || !patched {
+	if patched, err := BuildGo(t.Context(), dir, file); err != nil || !patched {
 		t.Fatalf("patched: %t, %v", patched, err)
 	}
 	if out, err := exec.Command(file).CombinedOutput(); err != nil {
 		t.Errorf("without a clock: %v\n%s", err, out)
 	}
-	clock, err := faketime.New()
+	clock, err := New()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +94,7 @@ func TestBuildNativePatchesPackageTime(t *testing.T) {
 		if _, err := fmt.Fscanln(lines, &wall, &elapsed); err != nil {
 			t.Fatal(err)
 		}
-		if !faketime.Shows(time.Unix(0, wall), offset, from, time.Now()) || elapsed < 0 || elapsed > time.Since(started) {
+		if !Shows(time.Unix(0, wall), offset, from, time.Now()) || elapsed < 0 || elapsed > time.Since(started) {
 			t.Errorf("offset %s: the wall clock is off by %s, and %s have elapsed", offset, time.Unix(0, wall).Sub(from), elapsed)
 		}
 	}

@@ -1,26 +1,23 @@
-package guest
+package clientcmd
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/sim/wasi/network"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// server handles the harness's requests.
+// server handles the harness's requests for one client of a built-in subject. The harness knows the
+// subject, so it sends no describe, and only the requests that lookup declares for it.
 type server struct {
 	subject subjects.Subject
 	clock   *live.Clock
@@ -96,8 +93,6 @@ func (s *server) send(a protocol.Response) {
 // handle handles a request, in a goroutine if it may block.
 func (s *server) handle(r protocol.Request) {
 	switch r.Type {
-	case protocol.Describe:
-		s.send(s.describe(r))
 	case protocol.Init:
 		s.send(s.init(r))
 	case protocol.Clock:
@@ -112,7 +107,7 @@ func (s *server) handle(r protocol.Request) {
 		if cancel != nil {
 			cancel()
 		}
-	case protocol.Acquire, protocol.Reenter, protocol.Downgrade:
+	case protocol.Acquire:
 		go s.acquire(s.beginCall(r), r)
 	case protocol.Renew:
 		ctx := s.beginCall(r)
@@ -125,37 +120,6 @@ func (s *server) handle(r protocol.Request) {
 	default:
 		s.send(protocol.Response{Type: protocol.Error, ID: r.ID, Message: fmt.Sprintf("unknown request %q", r.Type), Definite: true})
 	}
-}
-
-func (s *server) describe(r protocol.Request) protocol.Response {
-	if r.Settings == nil {
-		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "describe needs settings"}
-	}
-	promises, err := s.subject.PromisesFor(settings(*r.Settings)).MarshalJSON()
-	if err != nil {
-		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
-	}
-	can := []protocol.Capability{protocol.CanRenew, protocol.CanClose}
-	for _, c := range []struct {
-		has bool
-		protocol.Capability
-	}{
-		{s.subject.SharedMode, protocol.CanShare}, {!s.subject.RealServer, protocol.CanSetClock}, {s.subject.BucketTTL, protocol.NeedsExpiry},
-		{s.subject.LossSignal, protocol.CanSignalLoss}, {s.subject.Reentrant, protocol.CanReenter}, {s.subject.Downgrades, protocol.CanDowngrade},
-		{s.subject.ReadInWrite, protocol.CanReadInWrite},
-	} {
-		if c.has {
-			can = append(can, c.Capability)
-		}
-	}
-	a := protocol.Response{
-		Type: protocol.OK, ID: r.ID, Protocol: protocol.Version, Name: s.subject.Name, Promises: promises, Can: can,
-		LeaseKind: s.subject.Lease,
-	}
-	if s.readsHostWall() {
-		a.Wall = int64(hostWall())
-	}
-	return a
 }
 
 func settings(s protocol.Settings) subjects.Settings {
@@ -175,39 +139,14 @@ func (s *server) init(r protocol.Request) protocol.Response {
 		Client: r.Client, Owner: r.Owner, Runtime: live.NewRuntime(s.clock), Monotonic: s.clock.Monotonic, Wall: s.clock.Wall,
 		Settings: settings(*r.Settings), Observe: observer{s}, Fail: fail,
 	}
-	if s.readsHostWall() {
-		s.env.Wall = hostWall
-	}
 	if r.Server != nil {
-		config, err := tlsConfig(r.Server.TLS)
-		if err != nil {
-			return protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
-		}
 		s.env.Server = subjects.Server{
-			Address: r.Server.Address, Addresses: r.Server.Addresses, Directory: r.Server.Directory,
-			Namespace: r.Server.Namespace, Lifetime: context.Background(), Dial: dialer(r.Server),
-			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password,
-				Token: r.Server.Token, TLS: config, PEM: r.Server.TLS},
+			Address: r.Server.Address, Namespace: r.Server.Namespace,
+			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, PEM: r.Server.TLS},
 		}
 	}
 	go s.open()
 	return a
-}
-
-// readsHostWall reports whether clock faults change the wall clock of package time, and not s.clock.
-func (s *server) readsHostWall() bool { return s.subject.RealServer && runtime.GOOS != "wasip1" }
-
-// hostWall reads the wall clock of package time.
-func hostWall() time.Duration { return time.Duration(time.Now().UnixNano()) }
-
-// dialer returns a function that connects only to the client's proxies.
-func dialer(s *protocol.Server) func(ctx context.Context, network, address string) (net.Conn, error) {
-	return func(ctx context.Context, _, address string) (net.Conn, error) {
-		if !slices.Contains(s.Addresses, address) {
-			address = s.Address
-		}
-		return network.Dial(ctx, "tcp", address)
-	}
 }
 
 // fail exits because the lock cannot be tested.
@@ -217,19 +156,14 @@ func fail(err error) {
 }
 
 // Opening the lock is retried every openRetryDelay until openTimeout or 15 ttls have passed,
-// whichever is later. No live partition lasts that long, but a simulated one may last for the
-// whole run.
+// whichever is later. No partition lasts that long.
 const (
 	openRetryDelay = 100 * time.Millisecond
 	openTimeout    = 15 * time.Second
-	openTimeoutSim = time.Hour
 )
 
 func (s *server) open() {
 	timeout := max(openTimeout, 15*s.env.Settings.TTL)
-	if runtime.GOOS == "wasip1" {
-		timeout = openTimeoutSim
-	}
 	for start := time.Now(); ; {
 		locker, err := s.subject.New(s.env)
 		if err == nil {
@@ -278,7 +212,6 @@ type heldLease struct {
 	releaseFailed atomic.Bool
 }
 
-// acquire handles a request that grants a lease.
 func (s *server) acquire(ctx context.Context, r protocol.Request) {
 	defer s.endCall(r.ID)
 	select {
@@ -288,13 +221,12 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 		return
 	}
 	started := callTime()
-	lease, err := s.obtain(ctx, r)
+	lease, err := s.locker.Acquire(ctx, r.Lock, subjects.Options{
+		Try: r.Try, Shared: r.Shared, NoRenewal: r.NoRenewal, WaitLimit: time.Duration(r.WaitLimit),
+	})
 	ended := callTime()
 	if err != nil {
 		a := errorResponse(r.ID, err)
-		if a.Type == protocol.Held && r.Type == protocol.Downgrade {
-			a = protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
-		}
 		a.Started, a.Ended = started, ended
 		s.send(a)
 		return
@@ -313,37 +245,10 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 }
 
 // callTime reads the clock for Response.Started and Ended. It returns 0 if the harness does not share the
-// clock, and in the simulator, where the pipe takes no time and a reading could change the schedule.
+// clock.
 func callTime() int64 {
-	if runtime.GOOS == "wasip1" {
-		return 0
-	}
 	reading, _ := protocol.Monotonic()
 	return int64(reading)
-}
-
-// obtain makes the call that r asks for.
-func (s *server) obtain(ctx context.Context, r protocol.Request) (subjects.Lease, error) {
-	if r.Type == protocol.Acquire {
-		return s.locker.Acquire(ctx, r.Lock, subjects.Options{
-			Try: r.Try, Shared: r.Shared, NoRenewal: r.NoRenewal, WaitLimit: time.Duration(r.WaitLimit),
-		})
-	}
-	h := s.lease(r.Lease)
-	if h == nil {
-		return nil, lock.ErrLost
-	}
-	if outer, ok := h.Lease.(subjects.ReadReentrant); ok && r.Type == protocol.Reenter && r.Shared {
-		return outer.ReenterShared(ctx)
-	}
-	if outer, ok := h.Lease.(subjects.Reentrant); ok && r.Type == protocol.Reenter && !r.Shared {
-		return outer.Reenter(ctx)
-	}
-	if writer, ok := h.Lease.(subjects.Downgrader); ok && r.Type == protocol.Downgrade {
-		defer s.forget(r.Lease)
-		return writer.Downgrade(ctx)
-	}
-	return nil, fmt.Errorf("a lease of type %T cannot %s", h.Lease, r.Type)
 }
 
 // forget removes a lease that has ended.
