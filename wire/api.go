@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -28,11 +29,11 @@ func apiOf(r *http.Request) api {
 	if service, op, _ := strings.Cut(r.Header.Get("X-Amz-Target"), "."); strings.HasPrefix(service, "DynamoDB") {
 		return dynamoDB{op}
 	}
-	if path := kubernetesPath().FindStringSubmatch(r.URL.Path); path != nil {
+	if path := kubernetesPath.FindStringSubmatch(r.URL.Path); path != nil {
 		return kubernetes{resource: path[1] + path[3], name: path[2]}
 	}
 	return plainHTTP{
-		consul: consulPath().MatchString(r.URL.Path), s3: isS3(r),
+		consul: consulPath.MatchString(r.URL.Path), s3: isS3(r),
 		conditionalWrite: r.Method != http.MethodGet && r.Method != http.MethodHead && r.Header.Get("If-Match")+r.Header.Get("If-None-Match") != "",
 	}
 }
@@ -58,10 +59,10 @@ var (
 	// shownParameters are the parameters of Consul and S3 whose values are shown.
 	shownParameters = []string{"acquire", "release", "cas", "index", "wait", "prefix", "versionId"}
 
-	apiVersion  = pattern(`^v\d[a-z]*\d?$`)
-	consulPath  = pattern(`^/v1/(kv|session)/`)
-	consulField = pattern(`"(ID|Session|ModifyIndex|TTL|LockDelay|Behavior)": ?"?([\w.-]+)`)
-	s3Error     = pattern(`<Code>(\w+)</Code>`)
+	apiVersion  = regexp.MustCompile(`^v\d[a-z]*\d?$`)
+	consulPath  = regexp.MustCompile(`^/v1/(kv|session)/`)
+	consulField = regexp.MustCompile(`"(ID|Session|ModifyIndex|TTL|LockDelay|Behavior)": ?"?([\w.-]+)`)
+	s3Error     = regexp.MustCompile(`<Code>(\w+)</Code>`)
 )
 
 func (p plainHTTP) request(r *http.Request, body []byte) Request {
@@ -108,7 +109,7 @@ func pathPattern(r *http.Request) string {
 	}
 	segments := strings.Split(r.URL.Path, "/")
 	for i, s := range segments {
-		isID := strings.ContainsAny(s, "0123456789") && !apiVersion().MatchString(s)
+		isID := strings.ContainsAny(s, "0123456789") && !apiVersion.MatchString(s)
 		// An operation names probes and findings, so it is not masked later.
 		if isID || len(s) > maxVerb && redact.String(s) != s {
 			segments[i] = "*"
@@ -123,7 +124,7 @@ func (p plainHTTP) fields(body []byte) string {
 		return ""
 	}
 	var fields []string
-	for _, m := range consulField().FindAllSubmatch(body, maxItems) {
+	for _, m := range consulField.FindAllSubmatch(body, maxItems) {
 		fields = append(fields, string(m[1])+"="+string(m[2]))
 	}
 	return strings.Join(fields, " ")
@@ -133,7 +134,7 @@ func (p plainHTTP) reply(status int, header http.Header, body []byte) string {
 	if answer := strings.TrimSpace(string(body)); answer == "true" || answer == "false" {
 		return statusText(status) + ": " + answer
 	}
-	code := s3Error().FindSubmatch(body[:min(len(body), maxScanned)])
+	code := s3Error.FindSubmatch(body[:min(len(body), maxScanned)])
 	if code != nil && status >= http.StatusBadRequest {
 		return "error " + string(code[1])
 	}
@@ -182,7 +183,7 @@ func (it item) String() string {
 	return tidy(strings.Join(attributes, " "), maxLine)
 }
 
-var placeholder = pattern(`[#:]\w+`)
+var placeholder = regexp.MustCompile(`[#:]\w+`)
 
 func (d dynamoDB) request(_ *http.Request, body []byte) Request {
 	var r struct {
@@ -193,7 +194,7 @@ func (d dynamoDB) request(_ *http.Request, body []byte) Request {
 	}
 	_ = json.Unmarshal(body, &r) // the server will say what is wrong with it
 	expand := func(expression string) string {
-		return tidy(placeholder().ReplaceAllStringFunc(expression, func(name string) string {
+		return tidy(placeholder.ReplaceAllStringFunc(expression, func(name string) string {
 			return cmp.Or(r.ExpressionAttributeNames[name], r.ExpressionAttributeValues.attribute(name))
 		}), maxPart)
 	}
@@ -235,7 +236,7 @@ type kubernetes struct{ resource, name string }
 
 // kubernetesPath matches a resource, a name and a subresource. Outside of a namespace it requires a
 // group, since many other services have paths under /api/v1.
-var kubernetesPath = pattern(`^(?:/api/v1/namespaces/[^/]+|/apis/[^/]+/v\d\w*(?:/namespaces/[^/]+)?)/([a-z]+)(?:/([^/]+)(/[a-z]+)?)?$`)
+var kubernetesPath = regexp.MustCompile(`^(?:/api/v1/namespaces/[^/]+|/apis/[^/]+/v\d\w*(?:/namespaces/[^/]+)?)/([a-z]+)(?:/([^/]+)(/[a-z]+)?)?$`)
 
 // object has the fields of a Lease, of a Status and of DeleteOptions that are shown.
 type object struct {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,10 +135,10 @@ func (f http2Frame) header(d *hpack.Decoder) (h http.Header, ok bool) {
 	return h, err == nil
 }
 
-var grpcPath = pattern(`^/(?:\w+\.)+(\w+/\w+)$`)
+var grpcPath = regexp.MustCompile(`^/(?:\w+\.)+(\w+/\w+)$`)
 
 func newHTTP2Stream(number uint32, h http.Header) *http2Stream {
-	if method := grpcPath().FindStringSubmatch(h.Get(":path")); method != nil {
+	if method := grpcPath.FindStringSubmatch(h.Get(":path")); method != nil {
 		return &http2Stream{number: number, method: method[1]}
 	}
 	target, err := url.ParseRequestURI(h.Get(":path"))

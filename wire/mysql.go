@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -185,7 +186,7 @@ func (d *mySQL) execute(c *Conn, body reader) ID {
 	flags := body.little(1)
 	body.little(4) // the number of iterations, which is 1
 	var n uint64
-	for _, token := range myToken().FindAllString(s.sql, -1) {
+	for _, token := range myToken.FindAllString(s.sql, -1) {
 		if token == "?" {
 			n++
 		}
@@ -262,12 +263,12 @@ func myValue(b *reader, kind byte) string {
 
 var (
 	// myToken matches a placeholder, or a part of SQL in which a question mark is none.
-	myToken = pattern(`(?s)\?|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|/\*.*?\*/|(?:-- |#)[^\n]*`)
+	myToken = regexp.MustCompile(`(?s)\?|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|/\*.*?\*/|(?:-- |#)[^\n]*`)
 	// myCredential matches SQL from a word that a password may follow.
-	myCredential   = pattern(`(?is)(identified\s|passw).*`)
-	myLockFunction = pattern(`(?i)\b(GET_LOCK|RELEASE_LOCK|RELEASE_ALL_LOCKS|IS_FREE_LOCK|IS_USED_LOCK)\s*\(`)
+	myCredential   = regexp.MustCompile(`(?is)(identified\s|passw).*`)
+	myLockFunction = regexp.MustCompile(`(?i)\b(GET_LOCK|RELEASE_LOCK|RELEASE_ALL_LOCKS|IS_FREE_LOCK|IS_USED_LOCK)\s*\(`)
 	// mySettings matches the queries with which drivers learn about the server.
-	mySettings = pattern(`(?i)^SELECT (@@|VERSION\(\)$|DATABASE\(\)$)`)
+	mySettings = regexp.MustCompile(`(?i)^SELECT (@@|VERSION\(\)$|DATABASE\(\)$)`)
 )
 
 // request describes the statement, with its parameters in place of their placeholders. A function on
@@ -276,16 +277,16 @@ func (s *myStatement) request(parameters []string) Request {
 	if mentionsCredential(s.sql) {
 		parameters = nil
 	}
-	sql := myToken().ReplaceAllStringFunc(myCredential().ReplaceAllString(s.sql, "$1***"), func(token string) string {
+	sql := myToken.ReplaceAllStringFunc(myCredential.ReplaceAllString(s.sql, "$1***"), func(token string) string {
 		if token == "?" && len(parameters) > 0 {
 			token, parameters = parameters[0], parameters[1:]
 		}
 		return token
 	})
 	r := sqlRequest([]statement{{sql: sql}})
-	if function := myLockFunction().FindStringSubmatch(s.sql); function != nil {
+	if function := myLockFunction.FindStringSubmatch(s.sql); function != nil {
 		r.Op, r.Background = r.Op+" "+strings.ToUpper(function[1]), false
-	} else if mySettings().MatchString(r.Text) {
+	} else if mySettings.MatchString(r.Text) {
 		r.Background = true
 	}
 	return r
@@ -342,7 +343,7 @@ func (d *mySQL) readGreeting(b reader) {
 func myError(b reader, s *myStatement) string {
 	b.little(1)
 	text := fmt.Sprint("error ", b.little(2))
-	if s == nil || mentionsCredential(s.sql) || myCredential().MatchString(s.sql) {
+	if s == nil || mentionsCredential(s.sql) || myCredential.MatchString(s.sql) {
 		return text
 	}
 	b.bytes(len("#HY000"))

@@ -3,6 +3,7 @@ package wire
 import (
 	"crypto/sha1" //nolint:gosec // Redis names scripts by SHA-1
 	"encoding/hex"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -54,12 +55,12 @@ func (s *scriptCache) keep(hash, summary string) {
 }
 
 // scriptCall matches a command in the Lua API of Redis or Valkey.
-var scriptCall = pattern(`(?:redis|server)\.p?call\s*\(\s*["'](\w+)`)
+var scriptCall = regexp.MustCompile(`(?:redis|server)\.p?call\s*\(\s*["'](\w+)`)
 
 // summarize returns the commands that a script calls, as in "(get del)", or else its beginning.
 func summarize(script string) string {
 	var commands []string
-	for _, call := range scriptCall().FindAllStringSubmatch(script, maxItems) {
+	for _, call := range scriptCall.FindAllStringSubmatch(script, maxItems) {
 		if name := strings.ToLower(call[1]); !slices.Contains(commands, name) {
 			commands = append(commands, name)
 		}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,11 +12,11 @@ import (
 // statement is SQL with the text of its parameters.
 type statement struct{ sql, parameters string }
 
-var sqlComment = pattern(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
+var sqlComment = regexp.MustCompile(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
 
 // plainSQL returns SQL on one line, without comments.
 func plainSQL(sql string) string {
-	return strings.Trim(words(sqlComment().ReplaceAllStringFunc(sql, func(s string) string {
+	return strings.Trim(words(sqlComment.ReplaceAllStringFunc(sql, func(s string) string {
 		if s[0] == '\'' {
 			return s
 		}

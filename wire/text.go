@@ -5,7 +5,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -23,28 +22,23 @@ const (
 	idEnds = 4
 )
 
-// The patterns are compiled on first use.
 var (
-	userinfo = pattern(`:\\?/\\?/[^/\s"']*@`) // JSON may escape a slash
-	password = pattern(`(?i)((?:password|passwd|secret\w*)\\*["']?\s*[=:]\s*|password\s+e?\B)("[^"]*"?|'(?:[^']|'')*'?|[^\s&,;]+)`)
+	userinfo = regexp.MustCompile(`:\\?/\\?/[^/\s"']*@`) // JSON may escape a slash
+	password = regexp.MustCompile(`(?i)((?:password|passwd|secret\w*)\\*["']?\s*[=:]\s*|password\s+e?\B)("[^"]*"?|'(?:[^']|'')*'?|[^\s&,;]+)`)
 	// longID matches a UUID, or a word that is too long for a name or a time in nanoseconds.
-	longID = pattern(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[[:alnum:]]{20,}`)
+	longID = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[[:alnum:]]{20,}`)
 )
-
-func pattern(expr string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
-}
 
 // tidy removes credentials from text, shortens its random ids, and cuts it to limit bytes.
 func tidy(s string, limit int) string {
 	if strings.Contains(s, "@") {
-		s = userinfo().ReplaceAllString(s, "://***@")
+		s = userinfo.ReplaceAllString(s, "://***@")
 	}
 	s = cut(s, maxScanned)
 	if mentionsCredential(s) {
-		s = password().ReplaceAllString(s, "$1***")
+		s = password.ReplaceAllString(s, "$1***")
 	}
-	return cut(redact.FromProcess().Abbreviate(s, longID(), func(id string) string {
+	return cut(redact.FromProcess().Abbreviate(s, longID, func(id string) string {
 		if !strings.ContainsAny(id, "0123456789") {
 			return id
 		}
