@@ -1,0 +1,156 @@
+// Package verdicts_test checks recorded histories against their expected verdicts. See README.md.
+package verdicts_test
+
+import (
+	"compress/gzip"
+	"encoding/csv"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// maxBytes bounds the corpus, which every clone contains.
+const maxBytes = 5_000_000
+
+// An entry is a row of a table in testdata. The table's other columns describe the recording.
+type entry struct {
+	file  string
+	grade string
+	rules string // "GRADE:RULE" for each rule that fails, sorted and separated by spaces
+}
+
+func TestVerdicts(t *testing.T) {
+	for _, e := range readEntries(t) {
+		name := strings.TrimSuffix(strings.TrimPrefix(filepath.ToSlash(e.file), "testdata/"), ".jsonl.gz")
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			params, events := readHistory(t, e.file)
+			v := linearizability.Check(t.Context(), params, events)
+			if v.Malformed != "" {
+				t.Fatalf("malformed history: %s", v.Malformed)
+			}
+			if grade, rules := gradeOf(v), failedRules(v); grade != e.grade || rules != e.rules {
+				t.Errorf("got %s [%s], want %s [%s]", grade, rules, e.grade, e.rules)
+			}
+		})
+	}
+}
+
+func TestCorpusIsListedAndSmall(t *testing.T) {
+	listed := map[string]bool{}
+	for _, e := range readEntries(t) {
+		listed[e.file] = true
+	}
+	var size int64
+	err := filepath.WalkDir("testdata", func(file string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		if filepath.Ext(file) != ".tsv" && !listed[file] {
+			t.Errorf("%s is in no table, so nothing checks it", file)
+		}
+		info, err := d.Info()
+		if err == nil {
+			size += info.Size()
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if size > maxBytes {
+		t.Errorf("the corpus has %d bytes, want at most %d", size, maxBytes)
+	}
+}
+
+// gradeOf returns the grade of a whole history. A warning or a limitation leaves the verdict ok.
+func gradeOf(v linearizability.Verdict) string {
+	if v.Verdict == linearizability.OK && len(v.Symptoms) > 0 {
+		return symptomGrade(v.Symptoms[0])
+	}
+	return v.Verdict.String()
+}
+
+func symptomGrade(s linearizability.Symptom) string {
+	switch {
+	case s.Limitation:
+		return "limitation"
+	case s.Warning:
+		return "warning"
+	case s.Undecided:
+		return "unknown"
+	}
+	return "violation"
+}
+
+// failedRules returns the symptoms of a probe or the failed properties of a random run, as in entry.rules.
+func failedRules(v linearizability.Verdict) string {
+	var rules []string
+	for _, s := range v.Symptoms {
+		rules = append(rules, symptomGrade(s)+":"+string(s.Kind))
+	}
+	if len(rules) == 0 {
+		for _, p := range v.Properties {
+			failed := p.Verdict == linearizability.Violation || p.Verdict == linearizability.Unknown
+			if failed && !p.Informational {
+				rules = append(rules, p.Verdict.String()+":"+p.Name)
+			}
+		}
+	}
+	slices.Sort(rules)
+	return strings.Join(rules, " ")
+}
+
+// readEntries returns the rows of all tables. The histories of testdata/NAME.tsv are in testdata/NAME.
+func readEntries(t *testing.T) []entry {
+	t.Helper()
+	tables, err := filepath.Glob("testdata/*.tsv")
+	if err != nil || len(tables) == 0 {
+		t.Fatalf("found no tables: %v", err)
+	}
+	var entries []entry
+	for _, table := range tables {
+		text, err := os.ReadFile(table)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := csv.NewReader(strings.NewReader(string(text)))
+		r.Comma = '\t'
+		rows, err := r.ReadAll()
+		if err != nil {
+			t.Fatalf("%s: %v", table, err)
+		}
+		if len(rows) < 2 || len(rows[0]) < 3 {
+			t.Fatalf("%s needs a header and a row, each with a history, a grade and rules", table)
+		}
+		for _, row := range rows[1:] {
+			file := filepath.Join(strings.TrimSuffix(table, ".tsv"), row[0]+".jsonl.gz")
+			entries = append(entries, entry{file: file, grade: row[1], rules: row[2]})
+		}
+	}
+	return entries
+}
+
+func readHistory(t *testing.T, file string) (history.Params, history.Events) {
+	t.Helper()
+	f, err := os.Open(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	text, err := gzip.NewReader(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	params, events, err := history.Read(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return params, events
+}
