@@ -151,7 +151,7 @@ type historyFile struct {
 
 // jepsenStart matches the start of a history of Jepsen: after any comments and brackets, a map
 // in EDN or an operation in JSON.
-var jepsenStart = regexp.MustCompile(`^(?:[\s,\[(]|;.*\n)*(?:#[\w./_]*\s*\{|\{[\s,]*:|\{[^}]*"f"\s*:)`)
+var jepsenStart = regexp.MustCompile(`^(?:[\s,\[(]|;.*\n)*(?:#[\w./]*\s*\{|\{[\s,]*:|\{[^}]*"f"\s*:)`)
 
 // readHistoryFile reads a history, which may be gzipped.
 func readHistoryFile(r io.Reader) (f historyFile, err error) {
