@@ -351,12 +351,14 @@ func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Durati
 	failover := func(s *setting) time.Duration { return s.failover }
 	survives := func(s *setting) time.Duration { return s.survives }
 	switch {
-	case len(m) > 1 && latest.meets(n), latest.failover < 0, m.broken():
+	case latest.failover < 0, m.broken():
 		return 0
 	case n.MaxFailover > 0: // the longest ttl that is fast enough survives the longest outage
 		for next := minTunedTTL; next <= maxTunedTTL && m.predict(next, failover) <= n.MaxFailover; {
 			ttl, next = next, nextRoundTTL(next)
 		}
+	case len(m) > 1 && latest.meets(n):
+		return 0
 	case last.survives > 0:
 		for ttl = first.ttl; ttl < maxTunedTTL && m.predict(ttl, survives) < n.Survive; {
 			ttl = nextRoundTTL(ttl)
