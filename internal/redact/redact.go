@@ -46,6 +46,8 @@ var (
 
 var (
 	secretVariable = regexp.MustCompile(`(PASSWORD|PASSWD|_PASS|_PWD|CLI_AUTH|(^|_)(SECRET|TOKEN)|(SECRET|SECRET_ACCESS|API|PRIVATE)_?KEY(_BASE)?)$`)
+	// randomKey matches a value that looks generated. Other keys, such as that of a lock, must stay readable.
+	randomKey = regexp.MustCompile(`^[\w+/=-]{16,}$`)
 	// argumentName matches a flag or a variable up to its value, and argumentValue that.
 	argumentName    = regexp.MustCompile(`([\w.-]+)(=| +)`)
 	argumentValue   = regexp.MustCompile(`^(?:"([^"]*)"|'([^']*)'|([^\s;&|'"]+))`)
@@ -81,6 +83,20 @@ func New(environ, args []string) *Redactor {
 	return r
 }
 
+// asVariable returns the name of a flag or a variable in the form of API_KEY.
+func asVariable(name string) string {
+	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))
+}
+
+// isSecret reports whether the value of a flag or a variable is a secret as a whole.
+func isSecret(name, value string) bool {
+	name = asVariable(name)
+	if strings.HasSuffix(name, "_KEY") && randomKey.MatchString(value) && strings.ContainsAny(value, "0123456789") {
+		return true
+	}
+	return secretVariable.MatchString(name)
+}
+
 // AddVariables adds the secrets in environment variables, given as NAME=VALUE.
 func (r *Redactor) AddVariables(environ []string) {
 	env := map[string]string{}
@@ -89,9 +105,9 @@ func (r *Redactor) AddVariables(environ []string) {
 		env[name] = value
 		switch {
 		case name == "LOCKPROOF_TOKEN": // a fencing token
-		case secretVariable.MatchString(name), name == "KUBECONFIG" && strings.Contains(value, "\n"): // the file, not its name
+		case isSecret(name, value), name == "KUBECONFIG" && strings.Contains(value, "\n"): // the file, not its name
 			r.Add(value)
-		case addressVariable.MatchString(name):
+		case addressVariable.MatchString(asVariable(name)):
 			r.addAddress(value)
 		}
 	}
@@ -114,10 +130,13 @@ func (r *Redactor) addArguments(args []string) {
 // tokens, and the values of flags and variables whose names suggest one, such as --api-key.
 func (r *Redactor) AddCommand(line string) {
 	for _, m := range argumentName.FindAllStringSubmatchIndex(line, -1) {
-		name, value := line[m[2]:m[3]], argumentValue.FindStringSubmatch(line[m[1]:])
-		named := (line[m[4]] == '=' || name[0] == '-') && secretVariable.MatchString(strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name)))
-		if len(value) > 3 && !strings.HasPrefix(value[3], "--") && (named || name == "Bearer" || name == "Basic") {
-			r.Add(value[1] + value[2] + value[3])
+		name, match := line[m[2]:m[3]], argumentValue.FindStringSubmatch(line[m[1]:])
+		if match == nil || strings.HasPrefix(match[3], "--") {
+			continue
+		}
+		value, isArgument := match[1]+match[2]+match[3], line[m[4]] == '=' || name[0] == '-'
+		if isArgument && isSecret(name, value) || name == "Bearer" || name == "Basic" {
+			r.Add(value)
 		}
 	}
 	for _, password := range urlPassword.FindAllStringSubmatch(line, -1) {

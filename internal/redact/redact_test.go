@@ -34,6 +34,10 @@ func TestString(t *testing.T) {
 		{"A_SECRET={\n  first\n  second\n}", "log: second }", "log: xxxxx }"},
 		{"A_TOKEN=0123456789abcdefghijklmnop", "0123456789abc\ndefghijklmnop 3456789abcdefg...", "xxxxx\nxxxxx xxxxx..."},
 		{"A_PASSWORD=a'<é/b", `a''<é/b a'\u003cé/b a'<\u00e9/b a'<é\/b a'<\\u00e9/b`, "xxxxx xxxxx xxxxx xxxxx xxxxx"},
+		{"db_password=abc", "wrong: abc", "wrong: xxxxx"},
+		{"npm_config_api-token=abc", "wrong: abc", "wrong: xxxxx"},
+		{"db_url=postgres://u:abc@h", "wrong: abc", "wrong: xxxxx"},
+		{"STRIPE_KEY=sk_live_0123abcdEFGH", "wrong: sk_live_0123abcdEFGH", "wrong: xxxxx"},
 		{"NATS_USER=abc", "token abc", "token xxxxx"},
 		{"ETCDCTL_USER=root:abc", "root abc", "root xxxxx"},
 		{"AWS_SESSION_TOKEN=12345678", "a12345678b", "axxxxxb"},
@@ -51,6 +55,16 @@ func TestStringKeepsOtherText(t *testing.T) {
 	const text = "token=7: password authentication failed for ann at postgres://ann@h, nats://h:1 in /go"
 	if got := r.String(text); got != text {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestStringKeepsKeysOfAStore(t *testing.T) {
+	for _, key := range []string{"leader1", "nightly-report-of-sales", "billing:v2:scheduler:lock"} {
+		r := New([]string{"LOCK_KEY=" + key}, nil)
+		r.AddCommand("./job --key " + key)
+		if got := r.String(key); got != key {
+			t.Errorf("got %s, want %s", got, key)
+		}
 	}
 }
 
