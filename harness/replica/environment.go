@@ -22,8 +22,9 @@ var placeholder = regexp.MustCompile(`\$?\{[a-z-]+\}`)
 var serverPlaceholder = regexp.MustCompile(`\{(url|address|host|port|kubeconfig)\}`)
 
 // reduced ends the error for a command that may have failed for lack of a variable.
-const reduced = "; commands get a reduced environment and an empty HOME, and other stores than the backend are at the closed port " +
-	closedAddress + "; pass a variable with --env NAME or --env NAME=VALUE"
+const reduced = "\nnote: commands get a reduced environment and an empty HOME" +
+	"\nnote: stores other than the backend are at the closed port " + closedAddress +
+	"\nnote: pass a variable with --env NAME or --env NAME=VALUE"
 
 // An environment is what a replica, or a command beside the replicas, is told about its world.
 type environment struct {
@@ -71,8 +72,12 @@ var ownVariables = []string{
 // proxied returns text in which the address of each server of w is replaced by that of its proxy.
 func (w *world) proxied(text string, addresses []string) string {
 	for i, server := range backend.Addresses(w.instance, 0) {
+		spellings := regexp.QuoteMeta(server)
+		if host, port, _ := net.SplitHostPort(server); host == "localhost" || host == "127.0.0.1" {
+			spellings = `(?:localhost|127\.0\.0\.1):` + port
+		}
 		// Neither mydb:5432 nor db:54321 is db:5432.
-		address := regexp.MustCompile(`(^|[^\w.-])` + regexp.QuoteMeta(server) + `\b`)
+		address := regexp.MustCompile(`(^|[^\w.-])` + spellings + `\b`)
 		text = address.ReplaceAllString(text, "${1}"+addresses[i])
 	}
 	return text

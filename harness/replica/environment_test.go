@@ -28,6 +28,7 @@ func environmentOf(t *testing.T, backendName string, a subjects.Application) map
 	}
 	t.Setenv("OTHER_URL", server.Name+"0")
 	t.Setenv("SAME_URL", server.Name)
+	t.Setenv("ALIAS_URL", strings.Replace(server.Name, "127.0.0.1", "localhost", 1))
 	kind := backend.Kind{Name: backendName, Open: server.Open}
 	subject := subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a}
 	_, err = probe.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, probe.Config{Backends: []backend.Kind{kind}})
@@ -65,9 +66,11 @@ func TestEnvironmentLeadsToNoOtherServer(t *testing.T) {
 	wantVariables(t, env, map[string]string{
 		"FILES": "", "AWS_PROFILE": "", "HTTP_PROXY": "", "XDG_CONFIG_HOME": "", "MY_DB": "", "OTHER_URL": "", "PGUSER": "",
 		"AWS_ENDPOINT_URL": env["LOCKSIM_URL"], "AWS_ENDPOINT_URL_S3": env["LOCKSIM_URL"], "SAME_URL": "tcp://" + env["LOCKSIM_ADDRESS"],
-		"PGPORT": "1", "MYSQL_TCP_PORT": "1",
+		"ALIAS_URL": "tcp://" + env["LOCKSIM_ADDRESS"], "PGPORT": "1", "MYSQL_TCP_PORT": "1", "MONGO_PORT": "1",
 	})
-	for _, name := range strings.Fields("DATABASE_URL REDIS_URL CELERY_BROKER_URL AWS_ENDPOINT_URL_DYNAMODB KUBERNETES_MASTER KUBECONFIG_TEXT") {
+	const closed = `DATABASE_URL REDIS_URL CELERY_BROKER_URL AWS_ENDPOINT_URL_DYNAMODB KUBERNETES_MASTER KUBECONFIG_TEXT
+		REDIS_URI REDIS_ADDR VALKEY_URL DB_URL DATABASE_DSN SQLALCHEMY_DATABASE_URI POSTGRES_URI NATS_ADDRESS`
+	for _, name := range strings.Fields(closed) {
 		if !strings.Contains(env[name]+"/", "127.0.0.1:1/") && !strings.Contains(env[name], `127.0.0.1:1"`) {
 			t.Errorf("%s is %q, want the closed port", name, env[name])
 		}

@@ -250,7 +250,7 @@ func TestSetUpErrors(t *testing.T) {
 	sideBySide(t, map[string]subjects.Application{
 		"exits before it works.*no config":  shell("echo no config; exit 1"),
 		"reduced environment.*--env NAME":   shell("exit 1"),
-		"without its proxy":                 shell(loop),
+		"without its proxy.*--env NAME":     shell(loop),
 		"collide on a port":                 shell("echo 'bind: address already in use'; exit 1"),
 		"--work must say":                   {Command: []string{"true"}},
 		"set-up command failed.*no table":   {Command: []string{"true"}, Work: "tick", Setup: "echo no table; false"},

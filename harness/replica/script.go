@@ -290,7 +290,8 @@ func (p *player) lead(r *replica) {
 
 // The set-up errors that can show in several places.
 const (
-	bypassed  = "the program gets its lock without its proxy, so no fault reaches it; pass it {address}, {url} or {kubeconfig}"
+	bypassed = "the program takes no lock, or gets its lock without its proxy, where no fault reaches it; " +
+		"pass it {address}, {url} or {kubeconfig}" + reduced
 	neverAsks = "the second replica never asks the server for the lock; if the replicas collide on a port or a file, " +
 		"give each its own with {free-port} and {dir}, and if the lock is a file, use --backend none"
 )

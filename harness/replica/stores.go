@@ -29,43 +29,51 @@ var awsVariables = []string{
 	"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull, // Java finds the real home without HOME
 }
 
-var sqlVariables = []string{"DATABASE_URL={url}", "DB_HOST={host}", "DB_PORT={port}"}
+var sqlVariables = with(named("DATABASE", "DB"), "SQLALCHEMY_DATABASE_URI={url}")
+
+// named returns the variables that programs commonly derive from the names of a store, such as REDIS_URL.
+func named(names ...string) (variables []string) {
+	for _, name := range names {
+		for _, suffix := range []string{
+			"URL={url}", "URI={url}", "DSN={url}", "ADDR={address}", "ADDRESS={address}", "HOST={host}", "PORT={port}",
+		} {
+			variables = append(variables, name+"_"+suffix)
+		}
+	}
+	return variables
+}
 
 func with(shared []string, more ...string) []string { return slices.Concat(shared, more) }
 
 // stores has the store of each backend, by the first word of its name, and some servers that are no backends.
 var stores = map[string]store{
-	"consul":   {url: "http://{address}", variables: []string{"CONSUL_HTTP_ADDR={address}"}},
+	"consul":   {url: "http://{address}", variables: with(named("CONSUL"), "CONSUL_HTTP_ADDR={address}")},
 	"docstore": {url: "http://{address}", variables: []string{"FIRESTORE_EMULATOR_HOST={address}"}},
 	"dynamodb": {url: "http://{address}", variables: with(awsVariables, "AWS_ENDPOINT_URL_DYNAMODB={url}", "LOCKPROOF_DYNAMODB_ENDPOINT={url}")},
-	"etcd":     {url: "http://{address}", variables: []string{"ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}"}},
+	"etcd":     {url: "http://{address}", variables: with(named("ETCD"), "ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}")},
 	kubernetes: {
 		url: "https://{address}", variables: []string{"KUBECONFIG={kubeconfig}", "KUBERNETES_MASTER={url}"},
 		settings: []string{"POD_NAMESPACE={namespace}"},
 	},
-	"mariadb": {url: "mysql://{user}@{address}/{namespace}", variables: with(sqlVariables,
-		"MYSQL_URL={url}", "MYSQL_HOST={host}", "MYSQL_TCP_PORT={port}", "MYSQL_PORT={port}", "MYSQL_UNIX_PORT="+os.DevNull,
+	"mariadb": {url: "mysql://{user}@{address}/{namespace}", variables: with(
+		slices.Concat(sqlVariables, named("MYSQL", "MARIADB")), "MYSQL_TCP_PORT={port}", "MYSQL_UNIX_PORT="+os.DevNull,
 	)},
-	"mongodb": {url: "mongodb://{address}/?directConnection=true", variables: []string{
-		"MONGODB_URI={url}", "MONGODB_URL={url}", "MONGO_URI={url}", "MONGO_URL={url}",
-	}},
-	"nats": {url: "nats://{address}", variables: []string{"NATS_URL={url}"}},
+	"mongodb": {url: "mongodb://{address}/?directConnection=true", variables: named("MONGODB", "MONGO")},
+	"nats":    {url: "nats://{address}", variables: named("NATS")},
 	"postgres": {
 		url: "postgresql://{user}@{address}/postgres?sslmode=disable",
-		variables: with(sqlVariables,
-			"LOCKPROOF_POSTGRES_URL={url}", "POSTGRES_URL={url}", "POSTGRES_HOST={host}", "POSTGRES_PORT={port}",
+		variables: with(slices.Concat(sqlVariables, named("POSTGRES", "POSTGRESQL")), "LOCKPROOF_POSTGRES_URL={url}",
 			"PGHOST={host}", "PGPORT={port}", // some drivers refuse PGHOSTADDR and PGSERVICE, even if they are empty
 		),
 		settings: []string{"PGUSER={user}", "PGDATABASE=postgres", "PGSSLMODE=disable"},
 	},
-	"redis": {url: "redis://{address}/0", variables: []string{
-		"REDIS_URL={url}", "LOCKPROOF_REDIS_URL={url}", "REDIS_HOST={host}", "REDIS_PORT={port}",
+	"redis": {url: "redis://{address}/0", variables: with(named("REDIS", "VALKEY"), "LOCKPROOF_REDIS_URL={url}",
 		"BROKER_URL={url}", "CELERY_BROKER_URL={url}", "CELERY_RESULT_BACKEND=", // any value would turn results on
-	}},
+	)},
 	"s3":        {url: "http://{address}", variables: with(awsVariables, "AWS_ENDPOINT_URL_S3={url}")},
-	"zookeeper": {url: "zk://{address}", variables: []string{"ZOOKEEPER_HOSTS={address}"}},
+	"zookeeper": {url: "zk://{address}", variables: with(named("ZOOKEEPER"), "ZOOKEEPER_HOSTS={address}")},
 
-	"amqp":  {url: "amqp://{address}/", variables: []string{"AMQP_URL={url}", "RABBITMQ_URL={url}"}},
+	"amqp":  {url: "amqp://{address}/", variables: named("AMQP", "RABBITMQ")},
 	"aws":   {url: "http://{address}", variables: []string{"AWS_ENDPOINT_URL_SNS={url}", "AWS_ENDPOINT_URL_SQS={url}", "AWS_ENDPOINT_URL_STS={url}"}},
 	"kafka": {variables: []string{"KAFKA_BOOTSTRAP_SERVERS={address}", "KAFKA_BROKERS={address}"}},
 	"vault": {url: "http://{address}", variables: []string{"VAULT_ADDR={url}"}},
@@ -128,11 +136,11 @@ func kubeconfig(backendName, address, namespace string, access subjects.Credenti
 	case strings.HasPrefix(backendName, kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
 		cluster = object{"server": "http://" + address}
 	}
-	named := func(kind string, value object) []object { return []object{{"name": "locksim", kind: value}} }
+	listOf := func(kind string, value object) []object { return []object{{"name": "locksim", kind: value}} }
 	file, _ := json.Marshal(object{ // these types cannot fail
 		"apiVersion": "v1", "kind": "Config", "current-context": "locksim",
-		"clusters": named("cluster", cluster), "users": named("user", object{"token": access.Token}),
-		"contexts": named("context", object{"cluster": "locksim", "user": "locksim", "namespace": namespace}),
+		"clusters": listOf("cluster", cluster), "users": listOf("user", object{"token": access.Token}),
+		"contexts": listOf("context", object{"cluster": "locksim", "user": "locksim", "namespace": namespace}),
 	})
 	return file
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,14 +36,18 @@ func ErrorLine(err error) string {
 	return line
 }
 
-// errorText is like ErrorLine, but keeps the lines of a program's output that follow "last output of".
+// details matches the start of the part of an error that has several lines.
+var details = regexp.MustCompile(`\n(note:|last output of) `)
+
+// errorText is like ErrorLine, but keeps the lines of notes and of a program's output.
 func errorText(err error) string {
-	head, _, quotes := strings.Cut(err.Error(), "\nlast output of ")
-	if !quotes {
+	message := redact.String(err.Error())
+	at := details.FindStringIndex(message)
+	if at == nil {
 		return ErrorLine(err)
 	}
-	text := Line(head)
-	for line := range strings.Lines(redact.String(err.Error()[len(head)+1:])) {
+	text := Line(message[:at[0]])
+	for line := range strings.Lines(message[at[0]+1:]) {
 		text += "\n  " + Line(line)
 	}
 	return text
