@@ -41,7 +41,9 @@ Exit codes:
 		Example: `  lockbench acquire --latency 0,10ms,50ms
   lockbench failover --backend redis --subject 'exec:python3 adapter.py'
   lockbench tune --max-failover 15s --survive 5s`,
-		Annotations: map[string]string{"agent": distantServer, "machines": distantServer},
+		Annotations: map[string]string{
+			"agent": distantServer, "machines": distantServer, "diff": "use benchstat on the two result.bench files",
+		},
 	}
 	cli.AddGroup(root, "Measure a lock:", acquireCommand(), failoverCommand(), peersCommand())
 	cli.AddGroup(root, "Choose lease settings:", tuneCommand())

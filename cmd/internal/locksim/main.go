@@ -53,6 +53,7 @@ For shell completion, see locksim completion --help.`,
   locksim replay nats-get-put                # see a known race, step by step`,
 		Annotations: map[string]string{
 			"explore": "use locksim probe, or locksim run --seeds N",
+			"gate":    "use locksim run --seed random",
 			"matrix":  "use locksim probe --subject NAME; results/scorecard.md has the models",
 			"repro":   "use locksim replay RACE",
 			"servers": "use locksim doctor --install BACKEND",
