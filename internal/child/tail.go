@@ -1,6 +1,7 @@
 package child
 
 import (
+	"bytes"
 	"strings"
 	"sync"
 
@@ -26,6 +27,14 @@ func (t *Tail) Write(p []byte) (int, error) {
 		t.kept = append(t.kept[:0], t.kept[over:]...)
 	}
 	return len(p), nil
+}
+
+// Contains reports whether the end of the output has text. Unlike String it sees what is masked,
+// since a weak password can be a word of the message that the caller waits for.
+func (t *Tail) Contains(text string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return bytes.Contains(t.kept, []byte(text))
 }
 
 // String returns the end of the output, without secrets and without space around it.

@@ -20,3 +20,12 @@ func TestTailMasksSecretsAtItsStart(t *testing.T) {
 		}
 	}
 }
+
+func TestTailFindsTextThatItMasks(t *testing.T) {
+	t.Setenv("TAIL_PASSWORD", "server")
+	var tail Tail
+	fmt.Fprintln(&tail, "server: ready")
+	if got := tail.String(); got != "xxxxx: ready" || !tail.Contains("server: ready") || tail.Contains("stopped") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/subjects"
@@ -57,7 +56,7 @@ func StartDynamoDB(ctx context.Context) (*Process, error) {
 				"Launcher", strconv.Itoa(port), tables.Path()), nil
 		},
 		ping: func(ctx context.Context, address string, c *childProcess) (string, error) {
-			if !strings.Contains(c.out.String(), "lockproof: listening on ") {
+			if !c.out.Contains("lockproof: listening on ") {
 				return "", errNotListening
 			}
 			return dynamoDBRelease, dynamoDBRequest(ctx, address, "ListTables", "{}")

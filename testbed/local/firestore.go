@@ -49,7 +49,7 @@ func StartFirestore(ctx context.Context) (*Process, error) {
 				"start", "--host=127.0.0.1", "--port="+strconv.Itoa(port)), nil
 		},
 		ping: func(ctx context.Context, address string, c *childProcess) (string, error) {
-			if !strings.Contains(c.out.String(), "now running") {
+			if !c.out.Contains("now running") {
 				return "", errNotListening
 			}
 			return strings.TrimSpace("Firestore emulator " + install.version), PingFirestore(ctx, address)
