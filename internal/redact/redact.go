@@ -131,7 +131,7 @@ func (r *Redactor) addArguments(args []string) {
 func (r *Redactor) AddCommand(line string) {
 	for _, m := range argumentName.FindAllStringSubmatchIndex(line, -1) {
 		name, match := line[m[2]:m[3]], argumentValue.FindStringSubmatch(line[m[1]:])
-		if match == nil || strings.HasPrefix(match[3], "--") {
+		if len(match) < 4 || strings.HasPrefix(match[3], "--") {
 			continue
 		}
 		value, isArgument := match[1]+match[2]+match[3], line[m[4]] == '=' || name[0] == '-'
