@@ -134,8 +134,10 @@ func (r *Redactor) AddCommand(line string) {
 		if len(match) < 4 || strings.HasPrefix(match[3], "--") {
 			continue
 		}
-		value, isArgument := match[1]+match[2]+match[3], line[m[4]] == '=' || name[0] == '-'
-		if isArgument && isSecret(name, value) || name == "Bearer" || name == "Basic" {
+		value := match[1] + match[2] + match[3]
+		isArgument := line[m[4]] == '=' || name[0] == '-'
+		isAuthScheme := name == "Bearer" || name == "Basic"
+		if isAuthScheme || isArgument && isSecret(name, value) {
 			r.Add(value)
 		}
 	}
