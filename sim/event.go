@@ -18,10 +18,11 @@ const (
 	evFaultEnd                        //
 	evExpire                          // a key's bucket TTL
 	evFire                            // a targeted fault that waited for its Amount
+	evServe                           // a store of finite speed has worked on a request for long enough
 )
 
 var eventNames = [...]string{"", "wake", "depart", "arrive", "reply", "alarm", "observe", "fault-start",
-	"fault-end", "expire", "fire-due"}
+	"fault-end", "expire", "fire-due", "serve"}
 
 // event is a scheduled event. Which fields are used depends on the kind; fields avoid the
 // allocation of a closure. Events are recycled, and id distinguishes one use from the next.

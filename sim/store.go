@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 
 // server is the store: a map of keys whose revisions are the values of one counter, or
 // of a counter for each key (StoreConfig.RevisionsPerKey). It serves one request at a
-// time, at the instant it arrives, so the order of arrival is the linearization order.
+// time, and that order is the linearization order.
 //
 // A stored value is never changed in place, so versions can share it; a client gets a
 // copy.
@@ -19,6 +20,7 @@ type server struct {
 	keys    map[string]*entry // looked up, never ranged over
 	entries []*entry          // in the order of their first use
 	counter uint64            // revision of the last write
+	backlog []*event          // with a ServiceTime: the request in service, then those that wait
 
 	down       int
 	restarting int
@@ -76,8 +78,34 @@ func (s *server) entry(key string) *entry {
 	return e
 }
 
-// arrive serves the request of ev, which becomes its reply.
+// arrive serves the request of ev. If that takes time, the request waits behind those that were sent before it.
 func (s *server) arrive(ev *event) {
+	if s.w.config.Store.ServiceTime == 0 {
+		s.execute(ev)
+		return
+	}
+	i := len(s.backlog)
+	for i > 1 && s.backlog[i-1].call.departedAt > ev.call.departedAt {
+		i--
+	}
+	ev.kind, s.backlog = evServe, slices.Insert(s.backlog, i, ev)
+	if i == 0 {
+		s.w.queue.push(s.w.now+s.w.config.Store.ServiceTime, ev)
+	}
+}
+
+// serveNext completes the first request of the backlog, and starts on the next.
+func (s *server) serveNext() {
+	ev := s.backlog[0]
+	s.backlog = s.backlog[1:]
+	if len(s.backlog) > 0 {
+		s.w.queue.push(s.w.now+s.w.config.Store.ServiceTime, s.backlog[0])
+	}
+	s.execute(ev)
+}
+
+// execute serves the request of ev, which becomes its reply.
+func (s *server) execute(ev *event) {
 	c := ev.call
 	if !s.admit(ev) {
 		return

@@ -82,6 +82,9 @@ type StoreConfig struct {
 	// has already changed, as lock.Watcher allows. If it is 0, a Wait gets the current record at
 	// once.
 	WatchLag time.Duration
+	// ServiceTime is how long the store works on each request. It serves the oldest first,
+	// even those whose caller has given up. If it is 0, the store is infinitely fast.
+	ServiceTime time.Duration
 }
 
 func (c *Config) validate() error {
@@ -108,7 +111,8 @@ func (c *Config) validate() error {
 		value time.Duration
 	}{
 		{"Latency.Departure", c.Latency.Departure}, {"StuckAfter", c.StuckAfter}, {"Store.BucketTTL", c.Store.BucketTTL},
-		{"Store.Retry", c.Store.Retry}, {"Store.WatchLag", c.Store.WatchLag}, {"PreemptEvery", time.Duration(c.PreemptEvery)},
+		{"Store.Retry", c.Store.Retry}, {"Store.WatchLag", c.Store.WatchLag}, {"Store.ServiceTime", c.Store.ServiceTime},
+		{"PreemptEvery", time.Duration(c.PreemptEvery)},
 	} {
 		if d.value < 0 {
 			return fmt.Errorf("sim: %s %v must not be negative", d.name, d.value)
@@ -289,6 +293,8 @@ func (w *World) deliver(ev *event) {
 		ev.node.depart(ev)
 	case evArrive:
 		w.arrive(ev)
+	case evServe:
+		w.store.serveNext()
 	case evReply:
 		ev.node.link.deliver(ev)
 	case evAlarm:
