@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -76,7 +77,7 @@ func (c *client) loop(ctx context.Context) {
 	if !first.playOpening(ctx) {
 		return
 	}
-	if c.run.promises.NoRetake && c.chance("parallel", c.run.scenario.Workload.Parallel) {
+	if c.run.promises.NoRetake && c.habit() != scenario.Solitary && c.chance("parallel", c.run.scenario.Workload.Parallel) {
 		for range 1 + c.m.choose("parallel/tasks", 2) {
 			c.rt.Go(func() { c.newTask().loop(ctx) })
 		}

@@ -213,7 +213,7 @@ func variantConfig(v *scenario.Variant) sim.Config {
 		PreemptEvery: v.PreemptEvery, Latency: latency,
 		Store: sim.StoreConfig{
 			Watch: v.Watch, ConflictReturnsCurrent: v.ConflictReturnsCurrent, RevisionsPerKey: v.RevisionsPerKey,
-			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(),
+			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(), ServiceTime: v.ServiceTime.D(),
 		},
 	}
 }
@@ -237,11 +237,11 @@ func setOutages(p *history.Params, s scenario.Scenario, firings []sim.Firing) {
 		return
 	}
 	for i := range s.Clients {
-		p.RoundTrips = append(p.RoundTrips, sim.MaxRoundTrip+s.World.Client(i).Distance.D())
+		p.RoundTrips = append(p.RoundTrips, sim.MaxRoundTrip+s.World.Client(i).Distance.D()+s.World.ServiceTime.D())
 	}
 	p.Reconnect = time.Duration(s.World.Handshake) * slices.Max(p.RoundTrips)
 	for _, i := range faultIntervals(s.Plan, firings, s.MaxClockDriftPPM, p.HealAt) {
-		i.To += p.Reconnect
+		i.To += p.Reconnect + s.Backlog()
 		p.Outages = append(p.Outages, i)
 	}
 }

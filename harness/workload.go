@@ -47,6 +47,8 @@ func (t *task) loop(ctx context.Context) {
 		switch c.habit() {
 		case scenario.Occasional:
 			think *= time.Duration(4 * c.run.scenario.Clients)
+		case scenario.Solitary:
+			turn = t.solitaryTurn
 		case scenario.Impatient, scenario.ShortLived, scenario.CrashLooping, scenario.Busy:
 			if c.run.rec.now() >= c.run.scenario.HasteAt() {
 				think, turn = c.pace()/2, t.hastyTurn
@@ -64,6 +66,19 @@ func (t *task) loop(ctx context.Context) {
 
 func (c *client) habit() scenario.Habit { return c.run.scenario.World.Client(c.index).Habit }
 
+// isReader reports whether all the client's acquires are shared.
+func (c *client) isReader() bool { return c.run.scenario.World.Client(c.index).Reader }
+
+// solitaryTurn holds the client's own lock for several leases.
+func (t *task) solitaryTurn(ctx context.Context) {
+	c := t.c
+	if g := t.acquire(ctx, c.index%len(c.run.locks), subjects.Options{Try: c.role().TryOnly}); g != nil {
+		ttl := c.run.scenario.TTL.D()
+		_ = c.rt.Sleep(g.lease.Lost(), 2*ttl+c.randomDuration("hold", 4*ttl))
+		t.release(ctx, g)
+	}
+}
+
 // pace returns the longest step of a hasty turn, such that the record changes during most round trips
 // of the farthest client.
 func (c *client) pace() time.Duration {
@@ -77,7 +92,7 @@ func (t *task) hastyTurn(ctx context.Context) {
 	c := t.c
 	i := int(c.m.choose("lock", uint64(len(c.run.locks))))
 	step := c.randomDuration("hasty", c.pace())
-	o := subjects.Options{Try: c.role().TryOnly}
+	o := subjects.Options{Try: c.role().TryOnly, Shared: c.isReader()}
 	switch {
 	case c.habit() == scenario.CrashLooping:
 		c.rt.Go(func() {
@@ -120,8 +135,11 @@ func (t *task) turn(ctx context.Context) {
 	}
 	o := subjects.Options{Try: c.chance("try", w.Try), NoRenewal: c.run.promises.RenewalOff && c.chance("abandon", w.Abandon)}
 	o.Try = o.Try || c.role().TryOnly
-	o.Shared = c.run.scenario.Readers && c.m.choose("shared", 2) == 0
-	if !o.Try && !o.NoRenewal && !o.Shared && c.chance("do", w.Do) && t.do(ctx, i) {
+	o.Shared = c.isReader() || c.run.scenario.Readers && c.m.choose("shared", 2) == 0
+	if c.habit() == scenario.Hurried && !o.Try {
+		o.WaitLimit = c.randomDuration("hurry", c.run.scenario.TTL.D()/2)
+	}
+	if o == (subjects.Options{}) && c.chance("do", w.Do) && t.do(ctx, i) {
 		return
 	}
 	g := t.acquire(ctx, i, o)

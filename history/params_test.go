@@ -14,7 +14,7 @@ import (
 
 const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
 	StoreContractBroken Holders=1 ShortestLease=11 ShortestBelief=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
-	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient HandsOver RenewalOff FencedOnly
+	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient Reserves RenewalOff FencedOnly
 	Reconnect=5 HandOff=22 Exact Recovery=24; lost-writes c-1 13-13; lost-writes c-1 14-14;
 	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12;
 	MaxRoundTrip=25 MaxQuietRoundTrip=26 MaxOutage=27 WaitRoundTrips=28; round-trip c0 15; outage c-1 16-17`

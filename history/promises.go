@@ -59,6 +59,9 @@ type Promises struct {
 	KeepsTrying bool
 	// GrantsFree promises that a free lock is never refused as held.
 	GrantsFree bool
+	// Reserves weakens GrantsFree and Exact: a free lock may be refused, without naming a holder, while it is
+	// the turn of a waiter. Its queue is only advice, so it weakens FairAfter too: a disturbed client may overtake.
+	Reserves bool
 	// CallLimit is the maximum duration of a release, renewal or close, and of an acquire after
 	// its caller gave up. 0 means no limit.
 	CallLimit time.Duration
@@ -78,8 +81,9 @@ type Promises struct {
 	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
 	// absence of faults. 0 means no limit.
 	WaitGrants int
-	// WaitRoundTrips weakens WaitGrants: grants count only once they have passed the waiter in this
-	// many of its own round trips.
+	// WaitRoundTrips is how many round trips of every client, one after the other, an undisturbed acquire
+	// may need to take its place among the waiters. WaitGrants and FairAfter apply after that. One that
+	// does not wait returns by then, or one poll later. 0 means that they apply at once, and no limit for a try.
 	WaitRoundTrips int
 	// FairAfter promises that an undisturbed waiter is not overtaken by an acquire that began at
 	// least this much later. 0 means no fairness.
@@ -89,10 +93,6 @@ type Promises struct {
 	// clients only once the client's earlier blocking acquires of that lock have returned, and the
 	// exclusive leases granted to them have ended. It is still not overtaken by its own client.
 	FairPerClient bool
-	// HandsOver weakens progress and FairAfter for a lock that passes to its first waiter in the
-	// store, even if that has crashed or given up. A client then counts as waiting only if its tries
-	// are at most a TTL apart, and an acquire with a wait limit may take over ahead of the queue.
-	HandsOver bool
 	// Replicated promises that the lock is granted only once a replica of the server has the grant, so that a
 	// failover does not lose it. Only probes check it.
 	Replicated bool
@@ -205,12 +205,12 @@ type promisesJSON struct {
 	Tokens         bool         `json:"tokens,omitempty"`
 	KeepsTrying    bool         `json:"keeps_trying,omitempty"`
 	GrantsFree     bool         `json:"grants_free,omitempty"`
+	Reserves       bool         `json:"reserves,omitempty"`
 	CallLimit      Duration     `json:"call_limit,omitzero"`
 	RenewEvery     Duration     `json:"renew_every,omitzero"`
 	WaitGrants     int          `json:"wait_grants,omitempty"`
 	FairAfter      Duration     `json:"fair_after,omitzero"`
 	FairPerClient  bool         `json:"fair_per_client,omitempty"`
-	HandsOver      bool         `json:"hands_over,omitempty"`
 	Replicated     bool         `json:"replicated,omitempty"`
 	RenewalOff     bool         `json:"renewal_off,omitempty"`
 	FencedOnly     bool         `json:"fenced_only,omitempty"`
@@ -233,7 +233,7 @@ func (p Promises) toJSON() *promisesJSON {
 		FairAfter: Duration(p.FairAfter), HandOff: Duration(p.HandOff), Exact: p.Exact,
 		FairPerClient: p.FairPerClient, Recovery: Duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
 		MaxRoundTrip: Duration(p.MaxRoundTrip), MaxQuietRoundTrip: Duration(p.MaxQuietRoundTrip),
-		MaxOutage: Duration(p.MaxOutage), HandsOver: p.HandsOver, Replicated: p.Replicated,
+		MaxOutage: Duration(p.MaxOutage), Reserves: p.Reserves, Replicated: p.Replicated,
 	}
 }
 
@@ -246,7 +246,7 @@ func (j *promisesJSON) promises() Promises {
 		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), Exact: j.Exact,
 		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery), WaitRoundTrips: j.WaitRoundTrips,
 		MaxRoundTrip: time.Duration(j.MaxRoundTrip), MaxQuietRoundTrip: time.Duration(j.MaxQuietRoundTrip),
-		MaxOutage: time.Duration(j.MaxOutage), HandsOver: j.HandsOver, Replicated: j.Replicated,
+		MaxOutage: time.Duration(j.MaxOutage), Reserves: j.Reserves, Replicated: j.Replicated,
 	}
 }
 
@@ -304,6 +304,7 @@ func (p Promises) String() string {
 	add(p.Tokens, "fencing tokens")
 	add(p.KeepsTrying, "waiting until granted or given up")
 	add(p.GrantsFree, "a free lock is not refused")
+	add(p.Reserves, "unless it is reserved for a waiter")
 	add(p.RenewalOff, "leases without renewal")
 	add(p.CallLimit > 0, "calls that return within %s", humanize.Time(int64(p.CallLimit)))
 	add(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
@@ -311,10 +312,9 @@ func (p Promises) String() string {
 	add(p.MaxQuietRoundTrip > 0, "or of %s without contention", humanize.Time(int64(p.MaxQuietRoundTrip)))
 	add(p.MaxOutage > 0, "or through an outage of %s", humanize.Time(int64(p.MaxOutage)))
 	add(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
-	add(p.WaitRoundTrips > 0, "counted after %s", humanize.Counted(p.WaitRoundTrips, "round trip"))
+	add(p.WaitRoundTrips > 0, "a place in the queue within %s of every client", humanize.Counted(p.WaitRoundTrips, "round trip"))
 	add(p.FairAfter > 0, "no waiter overtaken by one that arrived %s later", humanize.Time(int64(p.FairAfter)))
 	add(p.FairPerClient, "one place in that order per client")
-	add(p.HandsOver, "hand-over to waiters that may be dead")
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
 	add(p.Replicated, "no grant before a replica has it")
 	add(p.Exact, "exact answers about leases")

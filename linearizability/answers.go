@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -256,19 +255,13 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 	return property
 }
 
-// nearRoundTrips is how many round trips of a client near the store fit into a ttl. Among such clients,
-// a withdrawal gets through in time, so an acquire that reports the holder must also fail definitely.
-const nearRoundTrips = 100
-
 // checkWaitLimit describes what is wrong with the reason that an acquire gave for failing, or
 // returns "". It may report a wait limit that it did not reach, or reach its limit without
 // reporting that another client held the lock throughout.
 func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *history.Params) string {
 	e, ret := &x.h[k.at], &x.h[k.ret]
 	limited := k.gaveUp >= 0 && x.h[k.gaveUp].Limit
-	far := func(roundTrip time.Duration) bool { return roundTrip > p.TTL/nearRoundTrips }
-	slow := slices.ContainsFunc(p.RoundTrips, far) || countDisturbed(disturbances, e.At, ret.At) > 0
-	reported := ret.Held && (ret.Phase == history.Fail || slow)
+	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, e.At, ret.At) > 0)
 	switch {
 	case ret.Limit && !limited:
 		return "reported its wait limit before reaching it" + detailSuffix(ret.Detail)
@@ -278,7 +271,8 @@ func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *hist
 		return "" // it may have had no time to withdraw, and so cannot report a definite failure
 	}
 	l := &x.locks[x.byName[e.Lock]]
-	if g := x.heldThroughout(l, x.grantsBefore(l, e.At), e.At-int64(p.TTL)/2, ret.At); g != nil {
+	g := x.heldThroughout(l, x.grantsBefore(l, e.At), e.At-int64(p.TTL)/2, ret.At)
+	if g != nil && (g.mode == history.Exclusive || e.Mode == history.Exclusive) {
 		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s",
 			g.client, g.id, detailSuffix(ret.Detail))
 	}
@@ -317,6 +311,11 @@ func (x *index) checkHolder(k *call, disturbances []history.Interval, p *history
 		}
 		return ""
 	case ret.Phase != history.OK && !refused:
+		return ""
+	case refused && ret.Holder == 0 && x.mayBeReserved(l, k.at, ret.At, p):
+		if g := x.heldThroughout(l, known, e.At, ret.At); g != nil {
+			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)", g.client, humanize.Time(g.ok), g.id)
+		}
 		return ""
 	case !refused && ret.Holder == 0:
 		if g := x.heldThroughout(l, known, e.At, ret.At); g != nil {

@@ -111,7 +111,7 @@ var properties = [...]struct {
 	{Progress, Liveness, (*Checker).progress, "",
 		"Once the faults have healed, a requested lock or permit is granted in time."},
 	{CallReturns, Liveness, (*Checker).callReturns, "`call_limit`",
-		"A release, renewal, close or canceled acquire returns in time."},
+		"A release, renewal, close or canceled acquire returns in time, and with `wait_round_trips` so does a try."},
 	{AcquirePersists, Liveness, (*Checker).acquirePersists, "`keeps_trying`",
 		"A blocking acquire retries until it is granted or canceled."},
 	{NoSpuriousRefusal, Liveness, (*Checker).noSpuriousRefusal, "`grants_free`, and `release: gone` or `held`",

@@ -4,13 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // starvation checks that no client waits while more than WaitGrants grants go to other clients,
-// once faults have healed and grants have passed it in WaitRoundTrips of its round trips. With
+// once faults have healed and it has had the time to join the queue. With
 // FairPerClient, a wait counts from when it is first in its client's local queue.
 func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	x := &c.index
@@ -25,6 +26,7 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	if p.Promises.FairPerClient {
 		local = x.localWaits(int64(p.TTL))
 	}
+	joining := timeToJoin(p)
 	checked, count, worst := 0, 0, 0
 	var worstCall *call
 	var worstFrom int64
@@ -37,22 +39,18 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 		if from > e.At {
 			x.tally.count(exemptDisturbed)
 		}
-		from = max(from, local[k.at].first)
+		from = max(from, local[k.at].first) + joining
 		if to <= from {
 			continue
 		}
-		if p.Promises.WaitRoundTrips > 0 && e.Client >= len(p.RoundTrips) {
-			x.tally.count(exemptNotMeasured)
+		if tooFar(p, e.Client) {
+			x.tally.count(exemptTooFar)
 			continue
 		}
 		checked++
 		n := x.grantsToOthers(e, from, x.waitsBefore(k), limit)
 		if n > 0 {
 			x.tally.count(notExempt)
-		}
-		if n > limit && p.Promises.WaitRoundTrips > 0 {
-			from = x.afterLostRaces(e.Lock, period{from, to}, p.Promises.WaitRoundTrips, int64(p.RoundTrips[e.Client]))
-			n = x.grantsToOthers(e, from, x.waitsBefore(k), limit)
 		}
 		if n > limit {
 			count++
@@ -81,17 +79,13 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: from, Count: count, Size: to - from, Events: sortedUnique(events)}
 }
 
-// afterLostRaces returns the end of the first n round trips of a wait that each begin with a grant,
-// or the end of the wait if it has fewer.
-func (x *index) afterLostRaces(lock string, wait period, n int, roundTrip int64) int64 {
-	for range n {
-		lo, hi := x.grantsIn(lock, wait.from, wait.to)
-		if lo >= hi {
-			return wait.to
-		}
-		wait.from = x.grants[x.locks[x.byName[lock]].grants[lo]].ok + roundTrip
+// timeToJoin returns how long an undisturbed acquire may need to take its place among the waiters.
+func timeToJoin(p *history.Params) int64 {
+	var all time.Duration
+	for _, roundTrip := range p.RoundTrips {
+		all = min(all+roundTrip, history.Forever)
 	}
-	return wait.from
+	return int64(min(float64(p.Promises.WaitRoundTrips)*float64(all), float64(history.Forever)))
 }
 
 // grantsToOthers counts the grants of e's lock to other clients between two times. The count is
@@ -111,9 +105,9 @@ func (x *index) grantsToOthers(e *history.Event, from, to int64, limit int) int 
 }
 
 // fairness checks that after a release, an undisturbed waiter is not overtaken by an acquire that
-// began FairAfter later. Readers do not overtake each other, because they hold the lock together.
-// Non-blocking acquires may overtake, and with HandsOver so may those with a wait limit if nobody
-// holds the lock. After an expiry, the client that has watched the lease longest may be first.
+// began FairAfter after it had the time to join the queue. Readers do not overtake each other, because
+// they hold the lock together. Non-blocking acquires may overtake, and so may the last try of one that has
+// reached its wait limit. After an expiry, the client that has watched the lease longest may be first.
 // A wait is exempt if more than one other client was disturbed during it: if every waiter ahead
 // is silent, those behind may lose their order.
 //
@@ -134,6 +128,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	if p.Promises.FairPerClient {
 		local = x.localWaits(after)
 	}
+	after += timeToJoin(p)
 	checked, count := 0, 0
 	property := Property{}
 	for k, e := range x.waits {
@@ -143,7 +138,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		}
 		until := x.waitEnd(k)
 		long := until > w.first+after
-		if long && (joinsLate(p, e.Client) || x.heldFromAfar(p, e, w.first, until)) {
+		if long && tooFar(p, e.Client) {
 			x.tally.count(exemptTooFar)
 			long = false
 		}
@@ -162,7 +157,11 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		checked++
 		var g *grant
 		if long {
-			g = x.overtakenBy(p, e, w.first+after, x.waitsBefore(k))
+			g = x.overtakenBy(e, w.first+after, x.waitsBefore(k))
+		}
+		if g != nil && p.Promises.Reserves && !undisturbed(disturbances, g.client, g.invoke, g.ok) {
+			x.tally.count(exemptDisturbed) // it may have been unable to see the queue
+			g = nil
 		}
 		if g == nil && followed && x.orderExemption(disturbances, k, e.At) == notExempt {
 			g = x.overtakenLocally(e, w.behind, x.waitsBefore(k))
@@ -171,13 +170,9 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 			continue
 		}
 		count++
-		if until-e.At <= property.Size {
-			continue
+		if until-e.At > property.Size {
+			property = x.overtakingViolation(k, g)
 		}
-		property = Property{Verdict: Violation, Lock: e.Lock, At: g.ok, Size: until - e.At,
-			Events: sortedUnique([]int{int(k.at), int(g.invokeEvent), int(g.okEvent), int(max(k.at, k.ret))}),
-			Detail: fmt.Sprintf("c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
-				e.Client, e.Lock, humanize.Time(e.At), humanize.Time(until), g.client, humanize.Time(g.invoke), humanize.Time(g.ok), g.id)}
 	}
 	switch {
 	case checked == 0:
@@ -190,27 +185,13 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	return property
 }
 
-// joinsLate reports whether a client may need longer than FairAfter to join a queue: it can lose
-// every race to a nearer one, or it is not near the store.
-func joinsLate(p *history.Params, client int) bool {
-	if client >= len(p.RoundTrips) {
-		return false
-	}
-	own := p.RoundTrips[client]
-	return own > slices.Min(p.RoundTrips) || own > p.Promises.FairAfter/nearRoundTrips
-}
-
-// heldFromAfar reports whether a client that joins late held the lock during the wait e, before that was
-// overtaken. Its renewals get through only if waiters hold back the writes that keep them in order.
-func (x *index) heldFromAfar(p *history.Params, e *history.Event, from, to int64) bool {
-	if g := x.overtakenBy(p, e, from+int64(p.Promises.FairAfter), to); g != nil {
-		to = g.ok
-	}
-	_, hi := x.grantsIn(e.Lock, from, to)
-	return slices.ContainsFunc(x.locks[x.byName[e.Lock]].grants[:hi], func(at int32) bool {
-		g := &x.grants[at]
-		return joinsLate(p, int(g.client)) && g.beliefEnd > from-int64(p.TTL)
-	})
+// overtakingViolation describes how the grant g overtook the wait k.
+func (x *index) overtakingViolation(k *call, g *grant) Property {
+	e, until := &x.h[k.at], x.waitEnd(k)
+	return Property{Verdict: Violation, Lock: e.Lock, At: g.ok, Size: until - e.At,
+		Events: sortedUnique([]int{int(k.at), int(g.invokeEvent), int(g.okEvent), int(max(k.at, k.ret))}),
+		Detail: fmt.Sprintf("c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
+			e.Client, e.Lock, humanize.Time(e.At), humanize.Time(until), g.client, humanize.Time(g.invoke), humanize.Time(g.ok), g.id)}
 }
 
 // orderExemption returns why a wait may have lost its place in the order at or after from.
@@ -227,19 +208,49 @@ func (x *index) orderExemption(disturbances []history.Interval, k *call, from in
 
 // overtakenBy returns a grant of e's lock whose blocking acquire was invoked at or after from and
 // returned before until, or nil.
-func (x *index) overtakenBy(p *history.Params, e *history.Event, from, until int64) *grant {
+func (x *index) overtakenBy(e *history.Event, from, until int64) *grant {
 	lo, hi := x.grantsIn(e.Lock, from, until)
 	all := x.locks[x.byName[e.Lock]].grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := &x.grants[all[i]], &x.grants[all[i-1]]
-		call := &x.h[g.invokeEvent]
-		// It may take over from a dead waiter, whose grant the history does not show.
-		mayTakeOver := p.Promises.HandsOver && call.Limit && before.beliefEnd <= g.ok
-		if g.invoke >= from && !call.Try && !mayTakeOver && (g.mode == history.Exclusive || e.Mode == history.Exclusive) &&
-			(before.mode == history.Shared && g.mode == history.Shared ||
-				before.mode == history.Exclusive && before.releasePhase == history.OK && before.released <= g.ok) {
+		conflicts := g.mode == history.Exclusive || e.Mode == history.Exclusive
+		if g.invoke < from || !conflicts {
+			continue
+		}
+		readers := before.mode == history.Shared && g.mode == history.Shared
+		joined := readers && (before.token == g.token || before.beliefEnd > g.ok)
+		if (joined || x.releasedBy(all[:i], g.ok)) && !x.wasTry(g) {
 			return g
 		}
 	}
 	return nil
+}
+
+// releasedBy reports whether the last of the grants, and the readers that shared it, were released by
+// the given time. Otherwise the next grant may be a takeover.
+func (x *index) releasedBy(grants []int32, at int64) bool {
+	last := &x.grants[grants[len(grants)-1]]
+	for _, i := range slices.Backward(grants) {
+		g := &x.grants[i]
+		if g != last && (g.mode == history.Exclusive || g.token != last.token) {
+			break
+		}
+		if g.releasePhase != history.OK || g.released > at {
+			return false
+		}
+	}
+	return true
+}
+
+// wasTry reports whether g went to an acquire that did not wait, or that had reached its wait limit.
+func (x *index) wasTry(g *grant) bool {
+	if x.h[g.invokeEvent].Try {
+		return true
+	}
+	for k := range x.allCalls {
+		if k.at == g.invokeEvent {
+			return k.gaveUp >= 0 && x.h[k.gaveUp].Limit
+		}
+	}
+	return false
 }

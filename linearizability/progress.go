@@ -17,19 +17,17 @@ import (
 //
 // Each client's demand counts separately, because only a client that keeps watching can detect a
 // dead holder. A client that retries after a refusal counts as watching, unless its attempts are
-// more than half the bound apart. With HandsOver the limit is a TTL if it canceled one or a waiter has
-// crashed: the lock may have passed to that waiter, which then has to be watched for a TTL more.
+// more than half the bound apart.
 type lockProgress struct {
 	believers int
 	// free is the time since which the lock has had no holder, freeAt the event that ended the
 	// last belief.
-	free        int64
-	freeAt      int
-	abandonedAt int64 // when a waiting client last crashed
-	granted     bool  // there was a grant after HealAt
-	wanted      bool
-	idle        idlePermit
-	demands     []int32 // positions in progressChecker.demands
+	free    int64
+	freeAt  int
+	granted bool // there was a grant after HealAt
+	wanted  bool
+	idle    idlePermit
+	demands []int32 // positions in progressChecker.demands
 }
 
 // demand is one client's demand for one lock: its number of open acquires, when the demand
@@ -38,7 +36,6 @@ type demand struct {
 	open        int
 	from, idle  int64
 	fromAt      int
-	canceled    bool // its last acquire was
 	lock        int32
 	incarnation int32 // the client's incarnation when the demand started
 }
@@ -53,15 +50,14 @@ type longStall struct {
 
 // progressChecker is the state of the progress check.
 type progressChecker struct {
-	x                *index
-	heal, bound, ttl int64
-	holders          int
-	handsOver        bool
-	roundTrips       []time.Duration
-	locks            []lockProgress // by lock
-	demands          []demand
-	byPair           map[[2]int32]int32 // finds a demand by lock and client
-	incarnations     []int32            // per client, the number of crashes and closes
+	x            *index
+	heal, bound  int64
+	holders      int
+	roundTrips   []time.Duration
+	locks        []lockProgress // by lock
+	demands      []demand
+	byPair       map[[2]int32]int32 // finds a demand by lock and client
+	incarnations []int32            // per client, the number of crashes and closes
 }
 
 // progress checks that after HealAt no lock stays requested and free for longer than the bound.
@@ -72,9 +68,9 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: NotApplicable, Detail: "ttl or liveness bound not given"}
 	}
 	x := &c.index
-	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, ttl: int64(p.TTL),
+	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound,
 		holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
-		byPair: map[[2]int32]int32{}, roundTrips: p.RoundTrips, handsOver: p.Promises.HandsOver}
+		byPair: map[[2]int32]int32{}, roundTrips: p.RoundTrips}
 	crashes := x.crashes
 	for i := range x.h {
 		e := &x.h[i]
@@ -83,10 +79,7 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 		}
 		switch e.Op {
 		case history.OpRead, history.OpWrite, history.OpRenew, history.OpAsk,
-			history.OpInspect, history.OpTamper, history.OpLoad, history.OpStore:
-			continue
-		case history.OpGiveUp:
-			w.demand(x.byName[e.Lock], e.Client).canceled = !e.Limit
+			history.OpInspect, history.OpTamper, history.OpLoad, history.OpStore, history.OpGiveUp:
 			continue
 		case history.OpClose:
 			w.restart(e.Client)
@@ -102,7 +95,6 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 						return w.violation(found)
 					}
 					d.open-- // its next incarnation starts over
-					s.abandonedAt = e.At
 					s.idle.open--
 				}
 				if found := w.updatePermits(crashes[0].lock, i, e.At); found != nil {
@@ -144,11 +136,7 @@ func (w *progressChecker) advance(i int, e *history.Event) *longStall {
 	}
 	d := w.demand(lock, e.Client)
 	if e.Phase == history.Invoke {
-		gap := w.bound / 2
-		if w.handsOver && (d.canceled || s.abandonedAt > max(d.from, 0)) {
-			gap = min(gap, w.ttl)
-		}
-		d.start(i, e.At, gap, w.incarnationOf(e.Client))
+		d.start(i, e.At, w.bound/2, w.incarnationOf(e.Client))
 		s.idle.open++
 		return nil
 	}
@@ -222,7 +210,6 @@ func (d *demand) start(i int, at, maxGap int64, incarnation int32) {
 		d.from, d.fromAt, d.incarnation = at, i, incarnation
 	}
 	d.open++
-	d.canceled = false
 }
 
 // endBelief records the end of a belief.

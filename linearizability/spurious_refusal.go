@@ -63,7 +63,7 @@ func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Proper
 				continue
 			}
 			refused++
-			if !x.tally.count(x.refusalExemption(&c.busy, l, t)) {
+			if !x.tally.count(x.refusalExemption(&c.busy, l, t, p)) {
 				continue
 			}
 			if count == 0 {
@@ -81,24 +81,46 @@ func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Proper
 }
 
 // refusalExemption returns why a lock may not have been free when it refused an acquire.
-func (x *index) refusalExemption(w *intervalSet, l *lockIndex, t *attempt) exemption {
+func (x *index) refusalExemption(w *intervalSet, l *lockIndex, t *attempt, p *history.Params) exemption {
 	switch {
 	case w.overlapping(t.call, t.ret) > 1: // the refused acquire counts too
 		return exemptMayBeHeld
 	case x.damagedDuring(l.name, t.call, t.ret):
 		return exemptTampered
-	case t.holder >= 0 && x.mayBeQueued(l, t.holder, t.call):
+	case t.holder < 0 && x.mayBeReserved(l, t.callEvent, t.ret, p):
 		return exemptMayBeHeld
 	}
 	return notExempt
 }
 
-// mayBeQueued reports whether an acquire of the client with an unknown outcome may still have been in
-// the lock's queue at the given time, and so have been granted the lock after others that passed it.
-func (x *index) mayBeQueued(l *lockIndex, client int32, at int64) bool {
-	gone := x.writersAfter(l, true)
-	return slices.ContainsFunc(l.attempts, func(t attempt) bool {
-		return t.client == client && !t.failed && !t.inspect && !x.h[t.callEvent].Try && t.call < at && at < gone(t.appliedBy())
+// mayBeReserved reports whether another call may have had a place in the lock's queue between the event
+// call and the time ret. A lock that promises Reserves then refuses without naming a holder.
+//
+// A call needs as long to leave the queue as to join it. One that was disturbed, or that can lose every race
+// to a nearer client, may fail to. Its place then lasts until a later call has waited its turn.
+func (x *index) mayBeReserved(l *lockIndex, call int32, ret int64, p *history.Params) bool {
+	if !p.Promises.Reserves {
+		return false
+	}
+	from, gone, disturbances := x.h[call].At, x.writersAfter(l, true), x.disturbances(p)
+	queued := func(client int32, began, ended int64, unknown bool) bool {
+		outrun := int(client) < len(p.RoundTrips) && p.RoundTrips[client] > slices.Min(p.RoundTrips)
+		left := ended + timeToJoin(p)
+		if unknown || outrun || !undisturbed(disturbances, client, began, left) {
+			left = gone(ended)
+		}
+		return began <= ret && from <= left
+	}
+	return slices.ContainsFunc(l.grants, func(at int32) bool {
+		g := &x.grants[at]
+		if g.mode == history.Shared { // a reader may queue to renew or release
+			return queued(g.client, g.invoke, min(x.end, max(g.beliefEnd, g.released)), false)
+		}
+		return queued(g.client, g.invoke, g.ok, false)
+	}) || slices.ContainsFunc(l.attempts, func(t attempt) bool {
+		waits := t.mode == history.Shared || !x.h[t.callEvent].Try
+		other := t.callEvent != call && !t.inspect
+		return other && waits && queued(t.client, t.call, min(x.end, max(t.appliedBy(), t.finished)), !t.failed)
 	})
 }
 

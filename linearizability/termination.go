@@ -10,6 +10,7 @@ import (
 
 // callReturns checks that calls return within CallLimit: a release, renewal or close after its
 // invoke, and an acquire after its caller gave up. Client pauses and host stalls do not count.
+// With WaitRoundTrips, an undisturbed acquire that does not wait has a limit too.
 //
 //	acquire |--------give-up - - - limit|          due by here
 //	release |- - - limit|                          due by here
@@ -18,63 +19,68 @@ func (c *Checker) callReturns(_ context.Context, p *history.Params) Property {
 	if p.Promises.CallLimit == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a call may take any time"}
 	}
-	limit := int64(p.Promises.CallLimit)
-	w := worstCall{}
+	w, disturbances := worstCall{}, x.disturbances(p)
 	for k := range x.allCalls {
-		from, bounded := x.limitStart(k)
-		if !bounded {
+		from, limit := x.limitOf(k, p, disturbances)
+		if limit == 0 {
 			continue
 		}
 		until := x.timeOrEnd(k.ret)
 		if due, missed := x.checkDeadline(int32(x.h[k.at].Client), from, until, limit, x.cutShort(k.ret)); missed {
-			w.add(k, until-due, due)
+			w.add(lateCall{k, from, limit, until - due, due})
 		}
 	}
 	if w.count > 0 {
-		return x.lateCallViolation(&w, p)
+		return x.lateCallViolation(&w)
 	}
 	if x.tally[notExempt] == 0 {
 		return Property{Verdict: NotApplicable, Detail: "no call was due before the run ended"}
 	}
-	return Property{Verdict: OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(x.tally[notExempt], "call"), humanize.Time(limit))}
+	return Property{Verdict: OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(x.tally[notExempt], "call"), humanize.Time(int64(p.Promises.CallLimit)))}
+}
+
+// lateCall is a call whose limit ran from a given time, and that returned after it was due.
+type lateCall struct {
+	call                   *call
+	from, limit, late, due int64
 }
 
 // worstCall counts the late calls and keeps the most overdue.
 type worstCall struct {
-	count     int
-	call      *call
-	late, due int64
+	count int
+	lateCall
 }
 
-func (w *worstCall) add(k *call, late, due int64) {
+func (w *worstCall) add(c lateCall) {
 	w.count++
-	if w.call == nil || late > w.late {
-		w.call, w.late, w.due = k, late, due
+	if w.call == nil || c.late > w.late {
+		w.lateCall = c
 	}
 }
 
-// limitStart returns the time from which a call's limit runs, if it has one.
-func (x *index) limitStart(k *call) (from int64, bounded bool) {
-	switch e := &x.h[k.at]; e.Op {
-	case history.OpAcquire:
-		if k.gaveUp < 0 {
-			return 0, false
-		}
-		return max(e.At, x.h[k.gaveUp].At), true
-	case history.OpRelease, history.OpRenew, history.OpClose:
-		return e.At, true
+// limitOf returns how long a call may take, or 0 if it has no limit, and the time from which that runs.
+func (x *index) limitOf(k *call, p *history.Params, disturbances []history.Interval) (from, limit int64) {
+	switch e := &x.h[k.at]; {
+	case e.Op == history.OpRelease, e.Op == history.OpRenew, e.Op == history.OpClose:
+		return e.At, int64(p.Promises.CallLimit)
+	case e.Op != history.OpAcquire:
+	case k.gaveUp >= 0:
+		return max(e.At, x.h[k.gaveUp].At), int64(p.Promises.CallLimit)
+	case e.Try && timeToJoin(p) > 0 && undisturbed(disturbances, int32(e.Client), e.At, x.timeOrEnd(k.ret)):
+		return e.At, timeToJoin(p) + int64(p.PollEvery)
 	}
-	return 0, false
+	return 0, 0
 }
 
-func (x *index) lateCallViolation(w *worstCall, p *history.Params) Property {
-	e := &x.h[w.call.at]
-	from, _ := x.limitStart(w.call)
+func (x *index) lateCallViolation(w *worstCall) Property {
+	e, from := &x.h[w.call.at], w.from
 	what := fmt.Sprintf("c%d's %v at %s", e.Client, e.Op, humanize.Time(e.At))
 	if e.Lock != "" {
 		what = fmt.Sprintf("c%d's %v of %s at %s", e.Client, e.Op, e.Lock, humanize.Time(e.At))
 	}
-	if e.Op == history.OpAcquire {
+	if e.Op == history.OpAcquire && w.call.gaveUp < 0 {
+		what += ", which does not wait,"
+	} else if e.Op == history.OpAcquire {
 		what += ", given up at " + humanize.Time(from) + ","
 	}
 	events, until := []int{int(w.call.at)}, x.end
@@ -91,7 +97,7 @@ func (x *index) lateCallViolation(w *worstCall, p *history.Params) Property {
 		events = append(events, int(w.call.gaveUp))
 	}
 	detail := fmt.Sprintf("%s %s, %s late, limit %s%s", what, end, humanize.Time(w.late),
-		humanize.Time(int64(p.Promises.CallLimit)), x.stallNote(from, until))
+		humanize.Time(w.limit), x.stallNote(from, until))
 	detail += countNote("worst", w.count)
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: w.due, Count: w.count, Size: w.late, Events: sortedUnique(events)}
 }

@@ -15,6 +15,8 @@ type Client struct {
 	// Distance is added to each of its round trips to the store.
 	Distance Duration `json:"distance,omitzero"`
 	Habit    Habit    `json:"habit,omitempty"`
+	// Reader makes all its acquires shared.
+	Reader bool `json:"reader,omitempty"`
 }
 
 // Habit is a way in which a client departs from the workload.
@@ -27,6 +29,10 @@ const (
 	Lingering Habit = "lingering"
 	// Occasional clients think for so long that the lock is often uncontended.
 	Occasional Habit = "occasional"
+	// Hurried clients give every wait a deadline of up to half a lease.
+	Hurried Habit = "hurried"
+	// Solitary clients have a lock to themselves, and hold it for several leases at a time.
+	Solitary Habit = "solitary"
 	// Impatient clients give up after a short wait, and ask again at once.
 	Impatient Habit = "impatient"
 	// ShortLived clients are impatient, and each time a new client, which knows nothing of the lock.
@@ -37,7 +43,7 @@ const (
 	Busy Habit = "busy"
 )
 
-var habits = []Habit{Lingering, Occasional, Impatient, ShortLived, CrashLooping, Busy}
+var habits = []Habit{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
 
 const (
 	// maxHandshake is more round trips than TCP, TLS and a login take together.
@@ -69,10 +75,15 @@ func (v *Variant) MaxDistance() (d time.Duration) {
 // take too long to simulate for a whole run.
 func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 
+// copesWithDistance reports whether a random run can have clients that are far from the store.
+func (s Scenario) copesWithDistance(p history.Promises) bool {
+	return p.MaxRoundTrip > 2*sim.MaxRoundTrip && s.Probe == nil
+}
+
 // drawClients draws the clients and the handshake of a run, up to the limits of what the subject
 // promises to cope with. c0 is always the holder whose lease is at risk.
 func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
-	if s.Workload.Uneven == 0 || p.MaxRoundTrip <= 2*sim.MaxRoundTrip || s.Probe != nil {
+	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
 		return nil, 0
 	}
 	r := sim.NewRandom(s.Seed)
@@ -97,9 +108,9 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 			others = own
 		}
 		for i := range clients {
-			clients[i] = Client{others, Occasional}
+			clients[i] = Client{Distance: others, Habit: Occasional}
 		}
-		clients[0] = Client{own, Lingering}
+		clients[0] = Client{Distance: own, Habit: Lingering}
 	case kind == 1 && s.Leases == nil:
 		handshake = maxHandshake/3 + choose(maxHandshake*2/3+1)
 		distance := upTo(p.MaxRoundTrip * tripsPerConnect / time.Duration(handshake))
@@ -140,6 +151,9 @@ const outageSeeds = 10
 
 // drawOutages returns a plan of outages that a holder must survive, more than a lease apart, or nil.
 func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
+	if s.population(p) == fleet {
+		return s.drawStalls(p)
+	}
 	r := sim.NewRandom(s.Seed)
 	if p.MaxOutage == 0 || s.Backend != BackendSim || r.Choose("outages", outageSeeds) > 0 {
 		return nil
@@ -149,15 +163,16 @@ func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 		{Kind: fault.StoreDown, Target: fault.Store},
 		{Kind: fault.Hold},
 	}, func(f fault.Fault) bool { return !slices.Contains(s.Kinds, f.Kind) })
-	// nearly returns between three quarters of d and d.
-	nearly := func(d time.Duration) time.Duration {
-		return (d - time.Duration(r.Choose("outages", uint64(d/4)+1))).Truncate(time.Microsecond)
-	}
 	gap := s.TTL.D() * 3 / 2
-	for at := nearly(gap); len(kinds) > 0 && at+p.MaxOutage <= s.Duration.D(); at += nearly(gap) {
+	for at := nearly(r, "outages", gap); len(kinds) > 0 && at+p.MaxOutage <= s.Duration.D(); at += nearly(r, "outages", gap) {
 		f := kinds[r.Choose("outages", uint64(len(kinds)))]
-		f.Start, f.Duration = at, nearly(p.MaxOutage)
+		f.Start, f.Duration = at, nearly(r, "outages", p.MaxOutage)
 		plan, at = append(plan, f), f.End()
 	}
 	return plan
+}
+
+// nearly draws between three quarters of d and d.
+func nearly(r fault.Chooser, stream string, d time.Duration) time.Duration {
+	return (d - time.Duration(r.Choose(stream, uint64(d/4)+1))).Truncate(time.Microsecond)
 }

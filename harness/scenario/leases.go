@@ -133,7 +133,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	} {
 		*both.a = *both.a && both.b
 	}
-	a.FencedOnly, a.HandsOver = a.FencedOnly || b.FencedOnly, a.HandsOver || b.HandsOver
+	a.FencedOnly, a.Reserves = a.FencedOnly || b.FencedOnly, a.Reserves || b.Reserves
 	a.CallLimit = time.Duration(bound(int64(a.CallLimit), int64(b.CallLimit)))
 	a.RenewEvery = time.Duration(bound(int64(a.RenewEvery), int64(b.RenewEvery)))
 	a.HandOff = time.Duration(bound(int64(a.HandOff), int64(b.HandOff)))
@@ -142,9 +142,9 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.MaxRoundTrip, a.MaxOutage = min(a.MaxRoundTrip, b.MaxRoundTrip), min(a.MaxOutage, b.MaxOutage)
 	a.MaxQuietRoundTrip = min(a.MaxQuietRoundTrip, b.MaxQuietRoundTrip)
 	a.WaitGrants, a.WaitRoundTrips = count(a.WaitGrants, b.WaitGrants), max(a.WaitRoundTrips, b.WaitRoundTrips)
-	if a.WaitGrants == 0 {
-		a.WaitRoundTrips = 0
+	a.FairPerClient = a.FairPerClient || b.FairPerClient
+	if a.FairAfter == 0 && a.WaitGrants == 0 {
+		a.FairPerClient, a.WaitRoundTrips = false, 0
 	}
-	a.FairPerClient = (a.FairAfter > 0 || a.WaitGrants > 0) && (a.FairPerClient || b.FairPerClient)
 	return a
 }

@@ -89,9 +89,9 @@ func TestCommonPromises(t *testing.T) {
 	if got := scenario.CommonPromises(all, history.Promises{FencedOnly: true}); !got.FencedOnly {
 		t.Error("FencedOnly was lost")
 	}
-	all.HandsOver = false // so does HandsOver
-	if got := scenario.CommonPromises(all, history.Promises{HandsOver: true}); !got.HandsOver {
-		t.Error("HandsOver was lost")
+	all.Reserves = false // so does Reserves
+	if got := scenario.CommonPromises(all, history.Promises{Reserves: true}); !got.Reserves {
+		t.Error("Reserves was lost")
 	}
 	all.Holders = 0 // and more holders
 	if got := scenario.CommonPromises(history.Promises{Holders: 2}, history.Promises{Holders: 3}); got.Holders != 3 {

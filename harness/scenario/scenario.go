@@ -48,6 +48,8 @@ type Scenario struct {
 	Seed    uint64 `json:"seed"`
 	Clients int    `json:"clients"`
 	Locks   int    `json:"locks"`
+	// AskedFor has the numbers of clients and locks before Draw raised them for a crowd, or is nil.
+	AskedFor *Size `json:"asked_for,omitempty"`
 	// Processes reports whether each client runs in its own process, against a server.
 	Processes bool `json:"processes,omitempty"`
 
@@ -134,7 +136,7 @@ func (s Scenario) WithDefaults() Scenario {
 			HoldMax: Duration(ttl), ThinkMax: Duration(ttl / 2), EffectEvery: Duration(ttl / 8),
 			Try: 150, GiveUp: 100, WaitLimit: 100, Abandon: 100, Ask: 1000, Renew: 30, Another: 50,
 			Do: 100, Inspect: 50, Close: 20, Parallel: 250, Spread: 500, Shared: 250, Data: 250, Transfer: 250, Downgrade: 500,
-			Uneven: 400,
+			Uneven: 400, Crowd: 50,
 		}
 		if slices.Contains(s.Kinds, fault.Crash) {
 			s.Workload.Die = 50
@@ -297,14 +299,11 @@ func (s Scenario) WithFeatures(subject subjects.Subject) (subjects.Subject, erro
 	return subject.WithFeatures(s.Features)
 }
 
-// Draw returns s with the given seed and everything generated from it: the variant, the features,
-// per-client settings, the opening, and a plan with faults of s.Kinds. If ratePPM is not 0, it is the
-// rate of all clock-rate faults.
+// Draw returns s with the given seed and everything generated from it: a crowd, the variant, the
+// features, per-client settings, the opening, and a plan with faults of s.Kinds. If ratePPM is not 0,
+// it is the rate of all clock-rate faults.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
-	s.Seed, s.ClockRatePPM, s.Leases = seed, ratePPM, s.drawLeases(seed)
-	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
-		s.Leases = nil
-	}
+	s.Seed, s.ClockRatePPM = seed, ratePPM
 	s.Features = nil
 	if subject.DrawFeatures != nil {
 		r := sim.NewRandom(seed)
@@ -313,6 +312,11 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 		if subject, err = s.WithFeatures(subject); err != nil {
 			return s, err
 		}
+	}
+	s = s.withCrowd(subject)
+	s.Leases = s.drawLeases(seed)
+	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
+		s.Leases = nil
 	}
 	s.Processes = subject.Program != nil && s.Backend != BackendSim
 	s.Readers = subject.SharedMode && s.Workload.Shared > 0 && sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared
@@ -342,7 +346,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 // flags.
 func (s Scenario) Seeded(subject subjects.Subject) bool {
 	drawn, err := Scenario{
-		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, TTL: s.TTL, RenewEvery: s.RenewEvery,
+		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, AskedFor: s.AskedFor, TTL: s.TTL, RenewEvery: s.RenewEvery,
 		MaxClockDriftPPM: s.MaxClockDriftPPM, Duration: s.Duration, Workload: s.Workload, Kinds: s.Kinds,
 	}.WithDefaults().Draw(subject, s.Seed, s.ClockRatePPM)
 	return err == nil && reflect.DeepEqual(drawn, s)

@@ -29,6 +29,8 @@ type Variant struct {
 	Clients []Client `json:"clients,omitempty"`
 	// Handshake is the number of round trips that opening a connection takes.
 	Handshake int `json:"handshake,omitempty"`
+	// ServiceTime is how long the store works on each request, while the others wait.
+	ServiceTime Duration `json:"service_time,omitzero"`
 }
 
 // drawVariant draws the variant for the scenario's seed. Each choice has its own stream.
@@ -48,7 +50,14 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
 		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
 	}
-	v.Clients, v.Handshake = s.drawClients(s.Promises(subject))
+	switch p := s.Promises(subject); s.population(p) {
+	case crowd:
+		v.Clients = s.drawCrowd(p, subject.SharedMode)
+	case fleet:
+		v.Clients, v.ServiceTime = s.drawFleet(p)
+	default:
+		v.Clients, v.Handshake = s.drawClients(p)
+	}
 	return v
 }
 
@@ -73,6 +82,8 @@ func (s Scenario) validateVariant() error {
 		return fmt.Errorf("world: watch_lag %s must be between 0 and the ttl %s", v.WatchLag, s.TTL)
 	case v.WatchLag > 0 && !v.Watch:
 		return fmt.Errorf("world: watch_lag %s needs watch", v.WatchLag)
+	case v.ServiceTime < 0 || v.ServiceTime > s.TTL:
+		return fmt.Errorf("world: service_time %s must be between 0 and the ttl %s", v.ServiceTime, s.TTL)
 	case v.PreemptEvery < 0 || v.PreemptEvery > 1_000_000:
 		return fmt.Errorf("world: preempt_every %d must be between 0 and 1000000", v.PreemptEvery)
 	case v.Handshake < 0 || v.Handshake > maxHandshake:

@@ -13,7 +13,7 @@ import (
 
 // Each seed's variant is stored in its scenario, and every feature occurs about as often as intended.
 func TestVariantDistribution(t *testing.T) {
-	const seeds = 2000
+	const seeds = 6000
 	counts := map[string]int{}
 	note := func(what string, yes bool) {
 		if yes {
@@ -40,6 +40,11 @@ func TestVariantDistribution(t *testing.T) {
 		note("preempt", v.PreemptEvery > 0)
 		note("all of them", v.Watch && v.ConflictReturnsCurrent && v.RevisionsPerKey && v.Retry > 0 && v.WatchLag > 0 && v.PreemptEvery > 0)
 		note("none of them", reflect.DeepEqual(*v, scenario.Variant{Clients: []scenario.Client{{Habit: scenario.Lingering}}}))
+		if s.AskedFor != nil {
+			note("crowd", v.ServiceTime == 0)
+			note("fleet", v.ServiceTime > 0)
+			continue
+		}
 		note("uneven", v.MaxDistance() > 0)
 		note("handshake", v.Handshake > 0)
 		note(string(v.Client(1).Habit), true)
@@ -48,6 +53,7 @@ func TestVariantDistribution(t *testing.T) {
 		"watch": {2, 3}, "current": {1, 2}, "revisions": {1, 2}, "retry": {1, 4}, "lag": {1, 6}, "preempt": {1, 3},
 		"uneven": {2, 5}, "handshake": {1, 15}, "occasional": {1, 15},
 		"impatient": {8, 105}, "short-lived": {8, 105}, "busy": {8, 105}, "crash-looping": {4, 105},
+		"crowd": {3, 80}, "fleet": {1, 80},
 	} {
 		if want := seeds * parts[0] / parts[1]; counts[what] < want*8/10 || counts[what] > want*12/10 {
 			t.Errorf("%s: in %d of %d seeds, want about %d", what, counts[what], seeds, want)

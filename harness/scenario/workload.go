@@ -43,6 +43,9 @@ type Workload struct {
 	// Uneven is the probability that a simulated run has far clients, a slow store or slow
 	// connections (Variant.Clients), if the subject promises to cope with them.
 	Uneven uint64 `json:"uneven_permille,omitempty"`
+	// Crowd is the probability that such a run has between 8 and 32 clients, however few were asked for.
+	// They contend for the same locks, or each has its own on a store of finite speed.
+	Crowd uint64 `json:"crowd_permille,omitempty"`
 	// Shared is the probability that a run has shared acquires (Scenario.Readers).
 	Shared uint64 `json:"shared_permille,omitempty"`
 	// Data is the probability that a run uses the lock's data (Scenario.Data).
@@ -107,6 +110,7 @@ func WorkloadSettings() []WorkloadSetting {
 		{"parallel", "share of processes that use their client from several goroutines", nil, func(w *Workload) *uint64 { return &w.Parallel }},
 		{"spread", "share of runs whose clients have different lease settings", nil, func(w *Workload) *uint64 { return &w.Spread }},
 		{"uneven", "share of simulated runs with far clients or a slow store", nil, func(w *Workload) *uint64 { return &w.Uneven }},
+		{"crowd", "share of simulated runs with 8 to 32 clients, or on a busy store", nil, func(w *Workload) *uint64 { return &w.Crowd }},
 		{"shared", "share of runs in which half of the acquires are shared", nil, func(w *Workload) *uint64 { return &w.Shared }},
 		{"data", "share of runs whose holders use the data stored with the lock", nil, func(w *Workload) *uint64 { return &w.Data }},
 		{"transfer", "share of releases that name the next holder", nil, func(w *Workload) *uint64 { return &w.Transfer }},

@@ -143,6 +143,7 @@ func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	}
 	steps := []func(*scenario.Variant){
 		func(v *scenario.Variant) { v.Handshake = 0 },
+		func(v *scenario.Variant) { v.ServiceTime = 0 },
 		func(v *scenario.Variant) { v.Clients = v.Clients[:min(len(v.Clients), s.Clients)] },
 		func(v *scenario.Variant) { v.PreemptEvery = 0 },
 		func(v *scenario.Variant) { v.WatchLag = 0 },
@@ -154,6 +155,7 @@ func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	for i := range min(len(s.World.Clients), s.Clients, fewClients) {
 		steps = append(steps,
 			func(v *scenario.Variant) { v.Clients[i].Habit = "" },
+			func(v *scenario.Variant) { v.Clients[i].Reader = false },
 			func(v *scenario.Variant) { v.Clients[i].Distance = 0 })
 	}
 	for _, simplify := range steps {

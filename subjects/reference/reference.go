@@ -43,12 +43,12 @@ func referencePromises(s subjects.Settings) history.Promises {
 	// Time for the entries of crashed waiters to expire, one poll, and one conflicting request.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
 	// Time to write a queue entry, which may conflict many times.
-	p.FairAfter, p.FairPerClient, p.HandsOver = s.TTL, true, true
+	p.FairAfter, p.FairPerClient = s.PollEvery, true
 	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = s.TTL/10, s.TTL*2/5, s.TTL/2
 	// A waiter that keeps losing its writes asks for a pause after 16 of them. Each takes a read as
 	// well, and so does asking. A pause can come at every 32nd grant, and the waiter may just miss one.
 	// It then queues behind at most 64 others.
-	p.WaitRoundTrips, p.WaitGrants = 2*(16+1), 2*32+64
+	p.WaitRoundTrips, p.WaitGrants = 12, 64
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
 	p.Exact = true
 	p.Recovery = s.TTL // a lease that rests on a lost write is not renewed
