@@ -163,6 +163,8 @@ func (a *acquireCall) returned(lease subjects.Lease, err error) *grant {
 	}
 	var held *lock.HeldError
 	switch {
+	case errors.As(err, &held) && held.Reserved:
+		e.Phase, e.Held, e.Detail, e.Value = history.Fail, true, "", int64(held.FreeIn)
 	case errors.As(err, &held):
 		e.Phase, e.Held, e.Holder, e.Detail = history.Fail, true, ownerIndex(held.Owner)+1, ""
 		e.Token, e.Value = held.Token, int64(held.FreeIn)

@@ -18,8 +18,9 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 }
 
 // TryAcquire is like Acquire, but returns a *HeldError instead of waiting for other
-// holders, and gives up after four failed requests or one that times out. A reader
-// may wait for a few round trips, to let the renewal of another one through.
+// holders or for the queue. It gives up after four failed requests or one that times out,
+// and with ErrContended if its writes keep losing to others. A reader may wait for a few
+// round trips, to let other readers through that are in the queue.
 //
 // The client remembers since when it has seen each heartbeat, for up to 65,536 locks, so
 // calling TryAcquire repeatedly on the same Client takes over from a dead holder.
@@ -29,7 +30,10 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 
 // start runs an attempt. It cleans up if run fails, or if a hook panics.
 func (c *Client) start(ctx context.Context, op, name string, o options, run func(*attempt, context.Context) (*Lease, error)) (*Lease, error) {
-	c, err := c.withOptions(name, &o)
+	c, err := c.withOptions(&o)
+	if err == nil && !o.gate {
+		err = checkName(name)
+	}
 	if err == nil && o.mode == Exclusive && c.holdsShared(ctx, name) {
 		err = ErrUpgrade
 	}
@@ -40,7 +44,8 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 	if err != nil {
 		return nil, fmt.Errorf("%s lock %q: %w", op, name, err)
 	}
-	a := &attempt{claim: claim{c: c, local: c.locals.open(name), serial: serial, o: o}, caller: ctx, began: c.rt.Now(), patience: o.waitLimit}
+	now := c.rt.Now()
+	a := &attempt{claim: c.newClaim(name, serial, o), caller: ctx, began: now, steppedAt: now, callerEndsAt: never}
 	var l *Lease
 	returned := false
 	defer func() {
@@ -52,6 +57,9 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 			c.cleanUp(ctx, serial, l.free)
 		}
 	}()
+	if hook := c.cfg.Hooks.Acquiring; hook != nil {
+		hook(name)
+	}
 	if l, err = run(a, running); err != nil {
 		err = a.finalError(op, err)
 	}
@@ -74,10 +82,9 @@ func (c *Client) start(ctx context.Context, op, name string, o options, run func
 // abort ends an attempt that got no lease.
 func (a *attempt) abort() {
 	if a.turn != nil {
-		a.local.gaveUp.Store(a.local.view().token)
 		a.turn.unlock()
 	}
-	if len(a.sent) == 0 {
+	if len(a.sent) == 0 && !a.queued() {
 		a.c.locals.close(a.local)
 		return
 	}

@@ -142,7 +142,7 @@ func TestAcquireLeavesForeignRecordUnchanged(t *testing.T) {
 		for _, err := range []error{acquireErr, inspectErr} {
 			var format *lock.FormatError
 			if !errors.As(err, &format) || format.Name != "k" || !errors.Is(err, lock.ErrRefused) ||
-				!strings.Contains(err.Error(), `the record of lock "k" is not a lock record of format 1: not JSON`) {
+				!strings.Contains(err.Error(), `the record of lock "k" is not a lock record of format 2: invalid character`) {
 				t.Errorf("got %v", err)
 			}
 		}
@@ -302,13 +302,28 @@ func TestTryAcquireFailsAfterFourFailures(t *testing.T) {
 func TestAcquireByClonesKeepsRecordReadable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newTestClients(t, "a")
-		mustAcquire(t, p[0].Client, "k")
+		l := mustAcquire(t, p[0].Client, "k")
 		for range 3 {
-			startAcquire(t.Context(), newClientOn(t, mem, noJitterRuntime{}, config("b")), "k")
+			s := newStore(mem)
+			s.caps = allCaps["watch"]
+			startAcquire(t.Context(), newClientOn(t, s, noJitterRuntime{}, config("b")), "k", shared())
 			synctest.Wait()
 		}
-		if got := waiters(t, p[0].Client); got != "b b b" {
-			t.Errorf("the queue is %q", got)
+		if got := waiters(t, p[0].Client); got != "b" {
+			t.Errorf("the queue is %q, want one ticket for all clones", got)
+		}
+		mustRelease(t, l)
+		time.Sleep(ttl)
+		if info := inspect(t, p[0].Client); !info.Held() {
+			t.Errorf("no clone holds the lock: %+v", info)
+		}
+		for range 2 {
+			s := newStore(mem)
+			s.caps = allCaps["watch"]
+			mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("b")), "other", shared())
+		}
+		if info, err := p[0].Inspect(t.Context(), "other"); err != nil || len(info.Holders) != 2 {
+			t.Errorf("two clones that read: %+v, %v", info, err)
 		}
 	})
 }

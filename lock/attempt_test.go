@@ -3,6 +3,7 @@ package lock_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -120,11 +121,11 @@ func TestWaitFailsOnForeignRecord(t *testing.T) {
 	})
 }
 
-// losingStore lets the holder renew before each write.
+// losingStore lets another client write the key before each write.
 type losingStore struct{ *link }
 
 func (s losingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if _, err := s.Put(context.WithoutCancel(ctx), key, []byte(heldBy("b-1", 1, int(s.requests.Load())))); err != nil {
+	if _, err := s.Put(context.WithoutCancel(ctx), key, fmt.Appendf(nil, `{"v":2,"token":%d}`, s.requests.Load())); err != nil {
 		return "", err
 	}
 	return s.link.CompareAndSwap(ctx, key, old, value)
@@ -143,7 +144,7 @@ func TestBackoffBoundsRequestsUnderConflicts(t *testing.T) {
 }
 
 // Without jitter the backoff is three quarters of PollEvery (900 ms here) after the fifth
-// consecutive failure, and half as long after each one before it. A write that succeeds resets it.
+// consecutive failure, and half as long after each one before it. A request that succeeds resets it.
 func TestBackoffDoublesUpToPollEvery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
@@ -152,16 +153,16 @@ func TestBackoffDoublesUpToPollEvery(t *testing.T) {
 		var gaps []time.Duration
 		last := time.Duration(0)
 		s.set(func(call) effect {
-			if gaps, last = append(gaps, fakeNow()-last), fakeNow(); len(gaps) == 7 || len(gaps) == 8 {
-				return pass // the read and the write that join the queue
+			if gaps, last = append(gaps, fakeNow()-last), fakeNow(); len(gaps) == 7 {
+				return pass
 			}
 			return unavailable
 		})
 		startAcquire(t.Context(), newClientOn(t, s, noJitterRuntime{}, config("a")), "k")
 		time.Sleep(5 * time.Second)
 		s.set(nil)
-		want := []time.Duration{0, 42187500, 84375000, 168750000, 337500000, 675000000, 675000000, 0}
-		if !slices.Equal(gaps[:8], want) || gaps[9] != want[1] {
+		want := []time.Duration{0, 42187500, 84375000, 168750000, 337500000, 675000000, 675000000}
+		if !slices.Equal(gaps[:7], want) || gaps[8] != want[1] {
 			t.Errorf("intervals %v, want %v, a poll and %v", gaps, want, want[1])
 		}
 	})
@@ -199,9 +200,7 @@ func TestWaitLimit(t *testing.T) {
 		if !strings.HasPrefix(err.Error(), "wait limit reached: lock ") {
 			t.Errorf("got %q", err)
 		}
-		if got := record(t, a.store); strings.Contains(got, "queue") {
-			t.Errorf("after the limit: %s", got)
-		}
+		wantKeys(t, mem, "k")
 	})
 }
 
@@ -373,11 +372,11 @@ func TestWaitLimitIgnoresHolderFromStaleWatch(t *testing.T) {
 	})
 }
 
-// The try only removes an expired holder, so it writes no entry of its own.
+// The try takes over without a reply, and all its later requests are refused.
 func TestTryErrorIsNotDefiniteWhileWriteIsUnanswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"x","ttl_ms":1000}],"queue":[{"id":"y","ttl_ms":9000}]}`)
+		tamper(t, a.store, `{"v":2,"token":1,"mode":"exclusive","holders":[{"id":"x","ttl_ms":1000}]}`)
 		inspect(t, a.Client)
 		time.Sleep(2 * time.Second)
 		written := false

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// claim is one entry of a record from the side of the client that writes it, from the
-// first write of an Acquire until the release. It is not safe for concurrent use.
+// claim is one entry of a lease record from the side of the client that writes it, from the
+// start of an Acquire until the release. It is not safe for concurrent use.
 //
 // A write without a reply is in doubt: it was applied, will be, or never will be. Every
 // write of the entry has its own sequence number, so the record shows which one was
@@ -25,6 +25,17 @@ type claim struct {
 	sent       []sentWrite // those that are in the record, or in doubt
 	nextSeq    uint64
 	unanswered bool // a write got no reply, nor has any request since
+	taking     races
+	waiter
+}
+
+// newClaim returns a claim on the named lock. The caller must close its local.
+func (c *Client) newClaim(name string, serial uint64, o options) claim {
+	t, local := ticket{entry: entry{owner: c.cfg.Owner, mode: o.mode}}, c.locals.open(name)
+	if o.deleteOnRelease {
+		local.singleUse.Store(true)
+	}
+	return claim{c: c, local: local, serial: serial, o: o, waiter: waiter{ticket: t, endsAt: never}}
 }
 
 // sentWrite is a write of a claim's entry.
@@ -35,8 +46,6 @@ type sentWrite struct {
 	at      time.Duration // when it was sent
 	base    Revision      // that it replaces
 	applied bool
-	queued  bool // as a waiter
-	first   bool // the client had not measured a round trip yet
 }
 
 // A change returns the record to write in place of base, or false if there is nothing to
@@ -68,6 +77,21 @@ func (r reply) err() error { return cmp.Or(r.readErr, r.writeErr) }
 // update tries once to apply f to the latest view. Unless the response to the write
 // includes the record or rules out a change, it then reads the record.
 func (k *claim) update(ctx context.Context, f change) reply {
+	return k.complete(ctx, k.send(ctx, f), k.read)
+}
+
+// complete returns r with a view, by read if r needs one.
+func (k *claim) complete(ctx context.Context, r reply, read func(context.Context) reply) reply {
+	rejected := errors.Is(r.writeErr, ErrRefused) || errors.Is(r.writeErr, ErrUnavailable)
+	if r.view == nil && r.readErr == nil && !rejected {
+		later := read(ctx)
+		r.view, r.readErr = later.view, later.readErr
+	}
+	return r
+}
+
+// send writes the result of f, if there is one.
+func (k *claim) send(ctx context.Context, f change) reply {
 	c := k.c
 	// The write ahead may hang for a longer RequestTimeout than this lease can afford.
 	if k.local.writing.lockWithin(ctx, c.rt, c.cfg.RenewEvery) {
@@ -79,12 +103,9 @@ func (k *claim) update(ctx context.Context, f change) reply {
 	now, seq := c.rt.Now(), k.nextSeq
 	next, ok := f(base, now)
 	if !ok {
-		return k.read(ctx)
+		return reply{}
 	}
-	if base.abandoned(now) && next.held > 0 && next.entries[0].observed {
-		next = next.charged(100) // the next waiter may be dead too, so its credit needs a new heartbeat
-	}
-	v, resent, err := c.write(ctx, k.local, base, next.charged(0), k.o.deleteOnRelease)
+	v, resent, err := c.write(ctx, k.local, base, next, k.o.deleteOnRelease)
 	k.unanswered = k.unanswered || !Definite(err)
 	r := reply{outcome: inDoubt, base: base, view: v, writeErr: err}
 	switch {
@@ -92,6 +113,7 @@ func (k *claim) update(ctx context.Context, f change) reply {
 		r.outcome = applied
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrNotFound):
 		r.writeErr = nil
+		k.taking.lose(now)
 		if !resent { // or it may have conflicted with its own copy
 			r.outcome = conflicted
 		}
@@ -101,16 +123,45 @@ func (k *claim) update(ctx context.Context, f change) reply {
 	case errors.Is(err, ErrRefused):
 		k.sent = slices.DeleteFunc(k.sent, func(w sentWrite) bool { return w.seq >= seq })
 		return reply{writeErr: err}
-	case errors.Is(err, ErrUnavailable):
-		return r
 	}
-	if v == nil {
-		read := k.read(ctx)
-		r.view, r.readErr = read.view, read.readErr
-		return r
+	if v != nil {
+		k.settle(v)
 	}
-	k.settle(v)
 	return r
+}
+
+// insist is update for a holder, whose write must get through. Only readers have to compete for
+// that. One that is outrun by others takes a ticket, which keeps further readers from joining.
+func (k *claim) insist(ctx context.Context, f change) reply {
+	r := k.send(ctx, func(base *view, now time.Duration) (state, bool) {
+		s, ok := f(base, now)
+		if k.posted {
+			s.served = k.served(base, now)
+		}
+		return s, ok
+	})
+	if r.outcome == applied {
+		k.taking = races{}
+		k.leaveQueueLater(ctx)
+	}
+	if r.outcome != conflicted || k.o.mode != Shared {
+		return k.complete(ctx, r, k.read)
+	}
+	now := k.c.rt.Now()
+	if p := k.position(k.local.view(), now); p.own == nil || now >= k.postAt(p) {
+		if k.taking.outrun(k.c) && now >= k.postAt(p) {
+			k.post(ctx, p)
+		}
+		r.view = nil // it may be old by now, and a ticket needs the queue's revision
+	}
+	return k.complete(ctx, r, k.readBoth)
+}
+
+// readBoth reads the lease record and the queue in one round trip.
+func (k *claim) readBoth(ctx context.Context) reply {
+	now := k.c.rt.Now()
+	defer k.c.rt.Go(func() { _ = k.c.readQueue(ctx, k.local, now) })()
+	return k.read(ctx)
 }
 
 // read reads the record, which resolves the writes in doubt if it has changed.
@@ -131,7 +182,7 @@ func (k *claim) settle(v *view) {
 	k.unanswered = false
 	kept := k.sent[:0]
 	for _, w := range k.sent {
-		if i := v.index(w.id); i >= 0 && w.seq <= v.entries[i].seq && v.entries[i].seq <= w.lastSeq {
+		if i := v.index(w.id); i >= 0 && w.seq <= v.holders[i].seq && v.holders[i].seq <= w.lastSeq {
 			w.applied = true
 		} else if w.base != v.rev || w.applied {
 			continue
@@ -146,7 +197,7 @@ func (k *claim) inDoubt() bool {
 	return len(k.sent) > 0 && !k.sent[len(k.sent)-1].applied
 }
 
-// find returns the index of the claim's entry in s, or -1.
+// find returns the index of the claim's entry among the holders of s, or -1.
 func (k *claim) find(s state) int {
 	for _, w := range k.sent {
 		if i := s.index(w.id); i >= 0 {
@@ -167,17 +218,24 @@ func (k *claim) leaseOf(e *entry, now time.Duration) (sentAt, end time.Duration,
 	return 0, 0, false
 }
 
+// newEntry returns the claim's entry or ticket with a heartbeat that is sent now.
+func (k *claim) newEntry(id string, ttl time.Duration, seq uint64) entry {
+	cfg := &k.c.cfg
+	wall := cfg.WallClock()
+	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: seq, renewedMillis: wall.UnixMilli()}
+	if cfg.MaxClockSkew > 0 {
+		e.expiresMillis = expiresMillis(wall, ttl, cfg.MaxClockSkew)
+	}
+	return e
+}
+
 // heartbeat returns the entry for a write that replaces base and is sent now, and
 // records that write. The caller must send it.
-func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Duration) entry {
+func (k *claim) heartbeat(id string, base *view, now time.Duration) entry {
 	cfg := &k.c.cfg
-	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: k.nextSeq, roundTrip: k.c.roundTrip()}
-	e.credit = credit(cfg.TTL, k.c.conflictTime())
-	if ttl == cfg.recordTTL() {
-		e.delay = cfg.LockDelay
-	}
-	if cfg.MaxClockSkew > 0 {
-		e.expiresMillis = expiresMillis(cfg.WallClock(), ttl, cfg.MaxClockSkew)
+	e := k.newEntry(id, cfg.recordTTL(), k.nextSeq)
+	if i := base.index(id); i >= 0 {
+		e.unknown = base.holders[i].unknown
 	}
 	// Retries must not accumulate during an outage. Expired ones grant nothing, but may still be
 	// applied, so the first stands for all.
@@ -186,7 +244,7 @@ func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Dur
 		k.sent[i].lastSeq = k.sent[i+1].lastSeq
 		k.sent = slices.Delete(k.sent, i+1, i+2)
 	}
-	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, lastSeq: e.seq, at: now, base: base.rev, first: e.roundTrip == 0})
+	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, lastSeq: e.seq, at: now, base: base.rev})
 	k.nextSeq++
 	return e
 }
@@ -201,44 +259,28 @@ func (k *claim) nextID() string {
 	return fmt.Sprintf("%x-%d", k.c.rt.Uint64(), k.serial)
 }
 
-// join returns the record in which the claim has a new heartbeat, in its old position or
-// at the end of the queue. With holder it has a full lease, and takes over an abandoned lock.
-func (k *claim) join(base *view, now time.Duration, holder bool) state {
-	c, s, i, ttl := k.c, base.state, k.find(base.state), k.c.cfg.waiterTTL()
-	if holder {
-		s, ttl = k.o.edit.apply(s), c.cfg.recordTTL()
-	}
-	id := k.nextID()
+// join returns the record in which the claim is a holder with a new heartbeat. Unless it is one already,
+// the holders of base must not exclude it.
+func (k *claim) join(base *view, now time.Duration) state {
+	s, i, id := k.o.edit.apply(base.state), k.find(base.state), k.nextID()
 	for j := base.index(id); j >= 0 && j != i; j = base.index(id) {
 		id += "+" // a clone drew the same id, and nobody could read a record with both
 	}
-	e := k.heartbeat(id, ttl, base, now)
-	k.sent[len(k.sent)-1].queued = !holder
-	switch {
-	case i >= 0:
-		s = s.replace(i, e)
-	case holder && s.abandoned(now):
-		s = s.insert(s.held, e)
-	default:
-		s = s.charged(joinPercent(base)).insert(len(s.entries), e) // update charges the rest of entryCost
+	e := k.heartbeat(id, base, now)
+	if i >= 0 {
+		return s.replace(i, e)
 	}
-	return c.rules.advance(s, now)
+	return k.c.rules.admit(s, e, now)
 }
 
 // grant returns when the lease that s grants to the claim began and when it ends. ok is
-// false if the claim is not a holder, or must write again to get a full lease or store its data.
+// false if the claim is not a holder, or must write again because that lease has ended.
 func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok bool) {
 	i := k.find(s)
-	if i < 0 || i >= s.held || s.entries[i].ttl != k.c.cfg.recordTTL() || !s.equal(k.o.edit.apply(s).content) {
+	if i < 0 || k.sent[len(k.sent)-1].id != s.holders[i].id { // a write in doubt may still replace the entry
 		return 0, 0, false
 	}
-	sentAt, end, ok = k.leaseOf(&s.entries[i], now)
-	switch ttl := k.c.cfg.TTL; {
-	case k.sent[len(k.sent)-1].id != s.entries[i].id, // a write in doubt may still replace the entry
-		k.sent[0].first && credit(ttl, k.c.conflictTime()) < credit(ttl, 0), // it has given more credit than it can afford
-		k.sent[0].queued && now-sentAt > ttl/3:                              // the rest of an overdue heartbeat may be too short for a renewal
-		return 0, 0, false
-	}
+	sentAt, end, ok = k.leaseOf(&s.holders[i], now)
 	return sentAt, end, ok && now < end
 }
 
@@ -246,10 +288,9 @@ func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok
 // If the entry is absent but a write is in doubt, one is: the new revision keeps that write
 // from being applied later.
 func (k *claim) withdraw(base *view, now time.Duration) (state, bool) {
-	s := base.state
-	if i := k.find(s); i >= 0 {
-		s = s.remove(i).charged(leavePercent)
+	s, i := base.withoutExpired(now), k.find(base.state)
+	if i >= 0 {
+		return s.without(func(e entry) bool { return e.id == base.holders[i].id }), true
 	}
-	s = k.c.rules.advance(s, now)
-	return s, len(s.entries) < len(base.entries) || slices.ContainsFunc(k.sent, func(w sentWrite) bool { return !w.applied && w.base == base.rev })
+	return s, slices.ContainsFunc(k.sent, func(w sentWrite) bool { return !w.applied && w.base == base.rev })
 }

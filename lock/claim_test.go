@@ -413,8 +413,8 @@ func TestRollbackLeavesNextHolderAlone(t *testing.T) {
 	})
 }
 
-// The waiter gives up without having learned that it holds the lock.
-func TestRollbackPassesHandOffOn(t *testing.T) {
+// The waiter gives up without having learned that its turn has come.
+func TestRollbackPassesTurnOn(t *testing.T) {
 	eachStore(t, func(t *testing.T, a, b testClient) {
 		l := mustAcquire(t, a.Client, "k")
 		b.store.always(loseRequest, "wait")
@@ -448,38 +448,5 @@ func TestRollbackAfterConflictWithoutRecord(t *testing.T) {
 		time.Sleep(time.Second)
 		s.set(nil)
 		wantFreeWithin(t, s.Store, 2*time.Second)
-	})
-}
-
-// lateSecondWrite answers the first write slowly, and keeps the second in flight until deliver is called.
-type lateSecondWrite struct {
-	lock.Store
-	writes  int
-	deliver func()
-}
-
-func (s *lateSecondWrite) Capabilities() lock.Capabilities { return allCaps["current"] }
-
-func (s *lateSecondWrite) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	s.writes++
-	switch s.writes {
-	case 1:
-		time.Sleep(ttl / 30)
-	case 2:
-		s.deliver = func() { _, _ = s.Store.CompareAndSwap(context.Background(), key, old, value) }
-		return "", errors.New("connection reset")
-	}
-	return s.Store.CompareAndSwap(ctx, key, old, value)
-}
-
-// The second write corrects the credit of the first. The store then turns out to be fast after all.
-func TestGrantIsNotAcceptedWhileItMayBeReplaced(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s := &lateSecondWrite{Store: memory.New()}
-		l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k")
-		s.deliver()
-		if err := l.Renew(t.Context()); err != nil {
-			t.Error(err)
-		}
 	})
 }

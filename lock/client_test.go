@@ -363,9 +363,9 @@ func TestInspect(t *testing.T) {
 func TestInspectReturnsAllFields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":1,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":9000,"beat":3},`+
-			`{"id":"y-2","owner":"y","ttl_ms":8000,"beat":4}],`+
-			`"queue":[{"id":"w-1","owner":"w","ttl_ms":1,"beat":0},{"id":"r-1","owner":"r","ttl_ms":1,"beat":0,"mode":"shared"}],"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
+		tamper(t, a.store, `{"v":2,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":9000,"beat":3},`+
+			`{"id":"y-2","owner":"y","ttl_ms":8000,"beat":4,"renewed_ms":1700000000123}],"served":1,"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
+		put(t, a.store.Store, queueKey, queueOf(ticketOf("served", 1, lock.Exclusive), ticketOf("w", 2, lock.Exclusive), ticketOf("r", 3, lock.Shared)))
 		rec, err := a.store.Store.Get(t.Context(), "k")
 		if err != nil {
 			t.Fatal(err)
@@ -378,7 +378,10 @@ func TestInspectReturnsAllFields(t *testing.T) {
 			Name: "k", Token: 5, Mode: lock.Shared, Revision: rec.Revision, Data: []byte{1, 2},
 			Attributes: map[string]string{"one": "1", "two": "2"},
 			Queue:      []lock.WaiterInfo{{Owner: "w", Mode: lock.Exclusive}, {Owner: "r", Mode: lock.Shared}},
-			Holders:    []lock.HolderInfo{{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3}, {ID: "y-2", Owner: "y", TTL: 8 * time.Second, Seq: 4}},
+			Holders: []lock.HolderInfo{
+				{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3},
+				{ID: "y-2", Owner: "y", TTL: 8 * time.Second, Seq: 4, Renewed: time.UnixMilli(1700000000123)},
+			},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Error(diff)

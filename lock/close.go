@@ -94,7 +94,6 @@ func (c *Client) freeAll(ctx context.Context, leases []*Lease) []error {
 				errs[i] = l.giveUp(errRequestTimeout)
 				l.leaveClient()
 			} else {
-				l.pauseIfAsked(ctx)
 				errs[i] = l.free(ctx)
 				failing.Store(errors.Is(errs[i], errNoReply))
 			}

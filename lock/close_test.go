@@ -65,10 +65,11 @@ func TestCloseCancelsPendingAcquires(t *testing.T) {
 			second := startAcquire(t.Context(), b.Client, "k") // in the local queue
 			time.Sleep(time.Second)
 			b.store.always(e)
-			err := b.Close(t.Context())
-			if e == pass && (err != nil || waiters(t, a.Client) != "") ||
-				e != pass && (!errors.Is(err, lock.ErrLeftBehind) || !errors.Is(err, errBroken)) {
+			if err := b.Close(t.Context()); err != nil { // a ticket that is left behind holds no lock
 				t.Errorf("effect %d: %v", e, err)
+			}
+			if got := waiters(t, a.Client); e == pass && got != "" {
+				t.Errorf("the queue is %q", got)
 			}
 			for _, pending := range []*pendingAcquire{first, second} {
 				if pending.wait(t) != time.Second || !errors.Is(pending.err, lock.ErrClosed) {
@@ -257,7 +258,7 @@ func TestCloseWaitsForPendingRelease(t *testing.T) {
 				t.Error(err)
 			}
 			wantNear(t, "closed after", fakeNow()-began, time.Second, 0)
-			if got := record(t, a.store); got != `{"v":1,"token":1}` {
+			if got := record(t, a.store); got != `{"v":2,"token":1}` {
 				t.Errorf("closed, and the record is %s", got)
 			}
 			if err := <-first; err != nil {

@@ -1,6 +1,8 @@
 package lock
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -10,18 +12,35 @@ import (
 	"pgregory.net/rapid"
 )
 
-func drawState(t *rapid.T) state {
-	s := state{token: rapid.Uint64Range(1, 1<<63).Draw(t, "token")}
-	modes := rapid.SampledFrom([]Mode{Exclusive, Shared})
-	for _, id := range rapid.SliceOfNDistinct(rapid.StringN(1, -1, 20), 0, 6, rapid.ID[string]).Draw(t, "ids") {
-		s.entries = append(s.entries, entry{
-			id: id, owner: rapid.String().Draw(t, "owner"), mode: modes.Draw(t, "mode"), seq: rapid.Uint64().Draw(t, "beat"),
-			ttl:           time.Duration(rapid.Int64Range(1, maxTTL.Milliseconds()).Draw(t, "ttl ms")) * time.Millisecond,
+func drawEntries(t *rapid.T, limit int, mode Mode) (entries []entry) {
+	for _, id := range rapid.SliceOfNDistinct(rapid.StringN(1, -1, 20), 0, limit, rapid.ID[string]).Draw(t, "ids") {
+		entries = append(entries, entry{
+			id: id, owner: rapid.String().Draw(t, "owner"), mode: mode, seq: rapid.Uint64().Draw(t, "beat"),
+			ttl:           fromMillis(rapid.Int64Range(1, maxTTL.Milliseconds()).Draw(t, "ttl ms")),
+			renewedMillis: rapid.Int64().Draw(t, "renewed ms"),
 			expiresMillis: rapid.Int64Range(0, maxExpiresMillis).Draw(t, "expires ms"),
+			unknown:       drawUnknown(t),
 		})
 	}
-	r := rulesFor(&Config{})
-	s.held = rapid.IntRange(0, r.advance(s, 0).held).Draw(t, "held")
+	return entries
+}
+
+func drawUnknown(t *rapid.T) unknownFields {
+	return rapid.SampledFrom([]unknownFields{nil, {"x": []byte(`18446744073709551616`), "y": []byte(`{"id":[null]}`)}}).Draw(t, "unknown")
+}
+
+func drawTurn(t *rapid.T) time.Duration {
+	return fromMillis(rapid.Int64Range(0, time.Hour.Milliseconds()).Draw(t, "turn ms"))
+}
+
+func drawState(t *rapid.T) state {
+	s := state{
+		token: rapid.Uint64Range(1, 1<<63).Draw(t, "token"), served: rapid.Uint64().Draw(t, "served"),
+		successor: successor{rapid.String().Draw(t, "successor"), drawTurn(t)}, unknown: drawUnknown(t),
+	}
+	if s.holders = drawEntries(t, 1, Exclusive); len(s.holders) == 0 {
+		s.holders = drawEntries(t, 6, Shared)
+	}
 	if data := rapid.SliceOf(rapid.Byte()).Draw(t, "data"); len(data) > 0 {
 		s.data = data
 	}
@@ -33,7 +52,7 @@ func drawState(t *rapid.T) state {
 
 func exclusive(token uint64, e entry) state {
 	e.mode = Exclusive
-	return state{token: token, entries: []entry{e}, held: 1}
+	return state{token: token, holders: []entry{e}}
 }
 
 func TestEncodeRoundTrip(t *testing.T) {
@@ -54,25 +73,23 @@ var goldenRecords = []struct {
 	s    state
 	text string
 }{
-	{state{}, `{"v":1,"token":0}`},
-	{state{token: 12}, `{"v":1,"token":12}`},
+	{state{}, `{"v":2,"token":0}`},
+	{state{token: 12}, `{"v":2,"token":12}`},
 	{
 		exclusive(7, entry{id: "f00-1", owner: "worker-3", ttl: 10 * time.Second, seq: 4}),
-		`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":"f00-1","owner":"worker-3","ttl_ms":10000,"beat":4}]}`,
+		`{"v":2,"token":7,"mode":"exclusive","holders":[{"id":"f00-1","owner":"worker-3","ttl_ms":10000,"beat":4}]}`,
 	},
 	{
 		state{
-			token: 9, held: 2, entries: []entry{
-				{id: "a", owner: "Zoë", mode: Shared, ttl: time.Second, expiresMillis: 1700000000000},
+			token: 9, served: 41, successor: successor{"c", time.Second}, holders: []entry{
+				{id: "a", owner: "Zoë", mode: Shared, ttl: time.Second, renewedMillis: 1699999999000, expiresMillis: 1700000000000},
 				{id: "b", owner: `"quoted"`, mode: Shared, ttl: time.Minute, seq: 1 << 63},
-				{id: "c", owner: "c", mode: Exclusive, ttl: 3 * time.Millisecond, seq: 2, delay: time.Millisecond, credit: 7},
-				{id: "d", owner: "d", mode: Shared, ttl: time.Second},
 			},
 			content: content{[]byte("at step 5"), map[string]string{"zone": "b", "build": "1.2"}},
 		},
-		`{"v":1,"token":9,"mode":"shared","holders":[{"id":"a","owner":"Zoë","ttl_ms":1000,"beat":0,"expires_ms":1700000000000},` +
+		`{"v":2,"token":9,"mode":"shared","holders":[{"id":"a","owner":"Zoë","ttl_ms":1000,"beat":0,"renewed_ms":1699999999000,"expires_ms":1700000000000},` +
 			`{"id":"b","owner":"\"quoted\"","ttl_ms":60000,"beat":9223372036854775808}],` +
-			`"queue":[{"id":"c","owner":"c","ttl_ms":3,"beat":2,"delay_ms":1,"credit":7},{"id":"d","owner":"d","ttl_ms":1000,"beat":0,"mode":"shared"}],` +
+			`"served":41,"successor":"c","successor_ms":1000,` +
 			`"data":"YXQgc3RlcCA1","attributes":{"build":"1.2","zone":"b"}}`,
 	},
 }
@@ -93,35 +110,32 @@ func TestDecodeRejectsForeignRecords(t *testing.T) {
 		return fmt.Sprintf(`{"id":%q,"owner":"o","ttl_ms":%d,"beat":0}`, id, ms)
 	}
 	for _, c := range []struct{ text, want string }{
-		{``, `not JSON`},
-		{`hello`, `not JSON`},
-		{`{"v":1,"token":1`, `not JSON`},
+		{``, `unexpected end`},
+		{`hello`, `invalid character`},
+		{`{"v":2,"token":1`, `unexpected end`},
 		{`null`, `it has no "v"`},
 		{`{}`, `it has no "v"`},
 		{`{"owner":"somebody"}`, `it has no "v"`},
-		{`{"v":2,"token":1,"epoch":3}`, `it has format version 2`},
-		{`{"v":0,"token":1}`, `it has format version 0`},
-		{`{"v":1,"token":1,"epoch":3}`, `unknown field "epoch"`},
-		{`{"v":1,"token":1} {"v":1,"token":2}`, `not JSON`},
-		{`{"v":1,"token":-1}`, `-1`},
-		{`{"v":1,"token":1,"mode":"exclusive"}`, `mode "exclusive" without holders`},
-		{`{"v":1,"token":1,"mode":"shared","holders":[]}`, `mode "shared" without holders`},
-		{`{"v":1,"token":1,"holders":[` + held("a", 1) + `]}`, `mode "" is neither`},
-		{`{"v":1,"token":1,"mode":"update","holders":[` + held("a", 1) + `]}`, `mode "update" is neither "exclusive" nor "shared"`},
-		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 1) + `,` + held("b", 1) + `]}`, `2 holders of an exclusive lock`},
-		{`{"v":1,"token":1,"mode":"shared","holders":[` + held("a", 1) + `,` + held("a", 1) + `]}`, `id "a" twice`},
-		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("", 1) + `]}`, `an entry without an id`},
-		{`{"v":1,"token":0,"mode":"exclusive","holders":[` + held("a", 1) + `]}`, `held with token 0`},
-		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 0) + `]}`, `ttl_ms 0 is not between 1 and`},
-		{`{"v":1,"token":1,"mode":"exclusive","holders":[` + held("a", 1<<40) + `]}`, `ttl_ms 1099511627776 is not between 1 and`},
-		{`{"v":1,"token":1,"queue":[` + held("a", -5) + `]}`, `ttl_ms -5 is not between 1 and`},
-		{`{"v":1,"token":1,"queue":[` + held("", 5) + `]}`, `an entry without an id`},
-		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"mode":"update"}]}`, `mode "update" is neither`},
-		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"expires_ms":-1}]}`, `expires_ms -1 is out of range`},
-		{`{"v":1,"token":1,"mode":"shared","holders":[` + held("a", 1) + `],"queue":[` + held("a", 1) + `]}`, `id "a" twice`},
-		{`{"v":1,"token":1,"queue":[{"id":"a","owner":"","ttl_ms":1,"beat":0,"delay_ms":1}]}`, `delay_ms 1 is not a part of`},
-		{`{"v":1,"token":}`, `not JSON`},
-		{`{"v":1,"token":1,"data":"***"}`, `base64`},
+		{`{"v":3,"token":1,"epoch":3}`, `it has format version 3`},
+		{`{"v":0,"token":1}`, `it has no "v"`},
+		{`{"v":1,"token":1,"queue":[]}`, `it has format version 1`},
+		{`{"v":3,"token":"a string now"}`, `it has format version 3`},
+		{`{"v":2,"token":1} {"v":2,"token":2}`, `invalid character`},
+		{`{"v":2,"token":-1}`, `-1`},
+		{`{"v":2,"token":1,"mode":"exclusive"}`, `mode "exclusive" without holders`},
+		{`{"v":2,"token":1,"mode":"shared","holders":[]}`, `mode "shared" without holders`},
+		{`{"v":2,"token":1,"holders":[` + held("a", 1) + `]}`, `mode "" is neither`},
+		{`{"v":2,"token":1,"mode":"update","holders":[` + held("a", 1) + `]}`, `mode "update" is neither "exclusive" nor "shared"`},
+		{`{"v":2,"token":1,"mode":"exclusive","holders":[` + held("a", 1) + `,` + held("b", 1) + `]}`, `2 holders of an exclusive lock`},
+		{`{"v":2,"token":1,"mode":"shared","holders":[` + held("a", 1) + `,` + held("a", 1) + `]}`, `id "a" twice`},
+		{`{"v":2,"token":1,"mode":"exclusive","holders":[` + held("", 1) + `]}`, `an entry without an id`},
+		{`{"v":2,"token":0,"mode":"exclusive","holders":[` + held("a", 1) + `]}`, `held with token 0`},
+		{`{"v":2,"token":1,"mode":"exclusive","holders":[` + held("a", 0) + `]}`, `ttl_ms 0 is not between 1 and`},
+		{`{"v":2,"token":1,"mode":"exclusive","holders":[` + held("a", 1<<40) + `]}`, `ttl_ms 1099511627776 is not between 1 and`},
+		{`{"v":2,"token":1,"mode":"shared","holders":[` + held("a", -5) + `]}`, `ttl_ms -5 is not between 1 and`},
+		{`{"v":2,"token":1,"mode":"shared","holders":[{"id":"a","ttl_ms":1,"expires_ms":-1}]}`, `expires_ms -1 is out of range`},
+		{`{"v":2,"token":}`, `invalid character`},
+		{`{"v":2,"token":1,"data":"***"}`, `base64`},
 	} {
 		_, err := decodeState([]byte(c.text))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -132,7 +146,7 @@ func TestDecodeRejectsForeignRecords(t *testing.T) {
 
 func TestDecodeNumberBounds(t *testing.T) {
 	record := func(token, ttl, seq string) []byte {
-		return []byte(`{"v":1,"token":` + token + `,"mode":"exclusive","holders":[{"id":"a","owner":"b","ttl_ms":` + ttl + `,"beat":` + seq + `}]}`)
+		return []byte(`{"v":2,"token":` + token + `,"mode":"exclusive","holders":[{"id":"a","owner":"b","ttl_ms":` + ttl + `,"beat":` + seq + `}]}`)
 	}
 	for _, c := range []struct {
 		token, ttl, beat string
@@ -162,11 +176,11 @@ func FuzzDecode(f *testing.F) {
 		f.Add([]byte(g.text))
 	}
 	for _, text := range []string{
-		``, `null`, `{"v":2}`, `{"v":1,"token":01}`, `{"v":1,"token":18446744073709551616}`,
-		`{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"\u0061","owner":"","ttl_ms":1,"beat":0}]}`,
-		`{"v":1,"token":0,"mode":"exclusive","holders":[{"id":"a","owner":"","ttl_ms":1,"beat":0}]}`,
-		`{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","owner":"","ttl_ms":1,"beat":0}]} `,
-		`{"v":1,"token":1,"attributes":{},"queue":[],"holders":null,"data":""}`,
+		``, `null`, `{"v":3}`, `{"v":2,"token":01}`, `{"v":2,"token":18446744073709551616}`,
+		`{"v":2,"token":1,"mode":"exclusive","holders":[{"id":"\u0061","owner":"","ttl_ms":1,"beat":0}]}`,
+		`{"v":2,"token":0,"mode":"exclusive","holders":[{"id":"a","owner":"","ttl_ms":1,"beat":0}]}`,
+		`{"v":2,"token":1,"mode":"exclusive","holders":[{"id":"a","owner":"","ttl_ms":1,"beat":0}]} `,
+		`{"v":2,"token":1,"attributes":{},"queue":[],"holders":null,"data":""}`,
 	} {
 		f.Add([]byte(text))
 	}
@@ -175,12 +189,82 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if len(s.attributes) == 0 {
-			s.attributes = nil // not written
-		}
 		again, err := decodeState(s.encode())
-		if err != nil || !reflect.DeepEqual(again, s) {
+		if err != nil || !bytes.Equal(again.encode(), s.encode()) {
 			t.Fatalf("%+v reads as %+v, %v", s, again, err)
+		}
+	})
+}
+
+func TestEncodeQueueRoundTrip(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		q := queue{inbox: Revision(rapid.String().Draw(t, "inbox")), unknown: drawUnknown(t)}
+		for _, e := range append(drawEntries(t, 3, Exclusive), drawEntries(t, 3, Shared)...) {
+			e.ttl = min(e.ttl, maxWaiterTTL)
+			q.tickets = append(q.tickets, ticket{e, rapid.Uint64Max(1<<63-1).Draw(t, "number"), drawTurn(t), drawTurn(t), nil})
+		}
+		got, err := decodeQueue(q.encode())
+		if again, _ := decodeQueue(got.encode(), got.tickets...); !reflect.DeepEqual(again, got) {
+			t.Fatalf("with its tickets known, %s reads as %+v", q.encode(), again)
+		}
+		for i := range got.tickets {
+			got.tickets[i].stored = nil
+		}
+		if err != nil || !reflect.DeepEqual(got, q) {
+			t.Fatalf("%s reads as %+v, %v; want %+v", q.encode(), got, err, q)
+		}
+	})
+}
+
+const goldenQueue = `{"v":2,"tickets":[{"id":"f00-3","owner":"worker-2","ttl_ms":10000,"beat":1,` +
+	`"number":42,"mode":"exclusive","notice_ms":1000,"take_ms":16}],"inbox":"7"}`
+
+func TestEncodeQueueGolden(t *testing.T) {
+	e := entry{id: "f00-3", owner: "worker-2", mode: Exclusive, ttl: 10 * time.Second, seq: 1}
+	q := queue{tickets: []ticket{{e, 42, time.Second, 15*time.Millisecond + 1, nil}}, inbox: "7"}
+	if got := string(q.encode()); got != goldenQueue {
+		t.Errorf("got  %s\nwant %s", got, goldenQueue)
+	}
+}
+
+func TestDecodeQueueSkipsWhatIsDamaged(t *testing.T) {
+	const good = `{"id":"A","ttl_ms":1,"number":1,"mode":"exclusive"}`
+	among := func(bad string) string { return `{"v":2,"tickets":[` + bad + `,` + good + `]}` }
+	for text, want := range map[string]string{
+		``: "", `hello`: "", `null`: "", `{"v":2,"tickets":7}`: "", `{"v":2,"tickets":[` + good: "",
+		among(`7`):                            "A1",
+		among(`null`):                         "A1",
+		among(`{"ttl_ms":1,"mode":"shared"}`): "A1",
+		among(`{"id":"b","ttl_ms":0,"mode":"shared"}`):             "A1",
+		among(`{"id":"b","ttl_ms":1,"mode":"update"}`):             "A1",
+		among(`{"id":"b","ttl_ms":1,"mode":"shared","number":-1}`): "A1",
+	} {
+		if q, err := decodeQueue([]byte(text)); err != nil || formatTickets(q.tickets) != want {
+			t.Errorf("%s reads as %q, %v; want %q", text, formatTickets(q.tickets), err, want)
+		}
+	}
+}
+
+func TestDecodeQueueRefusesOtherVersion(t *testing.T) {
+	for _, text := range []string{`{"v":3,"tickets":[]}`, `{"tickets":"a string now","v":3}`} {
+		if _, err := decodeQueue([]byte(text)); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "format version 3") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func FuzzDecodeQueue(f *testing.F) {
+	for _, text := range []string{goldenQueue, ``, `null`, `{"v":3}`, `{"v":2,"tickets":[7,{}],"x":[1, 2]}`} {
+		f.Add([]byte(text))
+	}
+	f.Fuzz(func(t *testing.T, value []byte) {
+		q, err := decodeQueue(value)
+		if err != nil {
+			return
+		}
+		again, err := decodeQueue(q.encode())
+		if err != nil || !bytes.Equal(again.encode(), q.encode()) {
+			t.Fatalf("%s reads as %s, %v", q.encode(), again.encode(), err)
 		}
 	})
 }

@@ -43,14 +43,15 @@ type Config struct {
 	// two leases can overlap, and only fencing tokens protect the resource.
 	MaxClockSkew time.Duration
 	// FirstToken is the least token that this client grants, at most 2^62. Set it in all clients
-	// of a lock that moves to another store, above the last token of the old one.
+	// of a lock that moves to another store, above the last token of the old one. See also Prune.
 	FirstToken uint64
 	// Logger receives grants, takeovers, lost leases and failed requests. Default: no logging.
 	Logger *slog.Logger
 	// Hooks are callbacks for metrics.
 	Hooks Hooks
 	// Runtime and WallClock replace the host's clocks and scheduler, as in a simulator.
-	// Default: SystemRuntime and time.Now. WallClock is used only with MaxClockSkew.
+	// Default: SystemRuntime and time.Now. Without MaxClockSkew, WallClock only dates
+	// heartbeats for Inspect.
 	Runtime   Runtime
 	WallClock func() time.Time
 }
@@ -58,19 +59,23 @@ type Config struct {
 // Hooks are called with no mutex held, and may be called concurrently. A hook that blocks
 // delays its own call or heartbeat, but never the notice of a loss. If a hook panics within
 // Acquire, the client releases the lock; on a background goroutine, the program crashes.
-// Only Lost, Conflict and the hooks of a renewal in the background, may call Close.
+// Only Lost, Conflict, Reset and the hooks of a renewal in the background, may call Close.
 type Hooks struct {
 	// Waiting is called once in each Acquire that has to wait. The error names the holder.
 	// It may be skipped for a wait behind a call of this client that is not yet in the record.
 	Waiting func(*HeldError)
 	// Granted is called before Acquire or Adopt returns a lease.
 	Granted func(*Lease)
-	// Waited is called before Acquire returns, with the time that it took and its error.
-	Waited func(name string, d time.Duration, err error)
+	// Acquiring is called when an Acquire begins. Waited is called before it returns, with the
+	// time that it took and its error.
+	Acquiring func(name string)
+	Waited    func(name string, d time.Duration, err error)
 	// Conflict is called in the background for each write that has lost to another.
 	Conflict func(name string)
 	// Lost is called after a lease has ended without having been released.
 	Lost func(*Lease, *LostError)
+	// Reset is called in the background when the client sees the token of a lock go back.
+	Reset func(*ResetError)
 	// RenewStart and RenewEnd are called before and after each renewal. The error is that of
 	// Lease.Renew.
 	RenewStart func(*Lease)
@@ -123,5 +128,8 @@ func (cfg *Config) recordTTL() time.Duration { return cfg.TTL + cfg.LockDelay }
 // moment returns a time that is long enough for a few statements, and short beside the TTL.
 func (cfg *Config) moment() time.Duration { return cfg.waiterTTL() / 100 }
 
-// waiterTTL returns the TTL of a queue entry.
+// instant returns a time that waiters do not notice, since it is short beside their polls.
+func (cfg *Config) instant() time.Duration { return cfg.PollEvery / 10 }
+
+// waiterTTL returns the TTL of a ticket.
 func (cfg *Config) waiterTTL() time.Duration { return min(cfg.TTL, maxWaiterTTL) }

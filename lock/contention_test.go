@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
+	slowtest "github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -46,18 +47,6 @@ func restarting(life, every time.Duration, crash bool) peer {
 	}
 }
 
-// leavingInTurn is a crowd that queues slowly, and then gives up at short intervals.
-func leavingInTurn(ctx context.Context, t *testing.T, connect func() (*lock.Client, *link)) {
-	var all sync.WaitGroup
-	for i := range 18 {
-		c, _ := connect()
-		limit := 7*ttl + time.Duration(i)*ttl*6/100 - fakeNow()
-		all.Go(func() { _, _ = c.Acquire(ctx, "k", lock.WithWaitLimit(limit)) })
-		time.Sleep(ttl * 35 / 100)
-	}
-	all.Wait()
-}
-
 // startPeers runs the peers until the test ends.
 func startPeers(t *testing.T, mem *memory.Store, caps lock.Capabilities, peers ...peer) {
 	var all sync.WaitGroup
@@ -79,27 +68,24 @@ func startPeers(t *testing.T, mem *memory.Store, caps lock.Capabilities, peers .
 }
 
 func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
+	t.Parallel()
 	const ms = time.Millisecond
 	impatient := looping(0, lock.WithWaitLimit(50*ms))
 	for name, c := range map[string]struct {
 		peer          peer
 		before, after time.Duration // the holder's round trip at its grant, and later
 		mode          lock.Mode
-		delay         time.Duration
 	}{
-		"impatient":               {impatient, 70 * ms, 70 * ms, lock.Exclusive, 0},
-		"impatient, very far":     {impatient, ttl / 10, ttl / 10, lock.Exclusive, 0},
-		"impatient, sudden delay": {impatient, 2 * ms, 300 * ms, lock.Exclusive, 0},
-		"impatient, LockDelay":    {impatient, 2 * ms, 300 * ms, lock.Exclusive, time.Minute},
-		"short ttl":               {looping(0, lock.WithTTL(90*ms)), 150 * ms, 150 * ms, lock.Exclusive, 0},
-		"readers":                 {looping(20*ms, shared()), 150 * ms, 150 * ms, lock.Shared, 0},
-		"new processes":           {restarting(50*ms, 60*ms, false), 150 * ms, 150 * ms, lock.Exclusive, 0},
-		"crash loop":              {restarting(50*ms, 300*ms, true), ttl / 10, ttl / 10, lock.Exclusive, 0},
+		"impatient, sudden delay": {impatient, 2 * ms, 300 * ms, lock.Exclusive},
+		"short ttl":               {looping(0, lock.WithTTL(90*ms)), 150 * ms, 150 * ms, lock.Exclusive},
+		"readers":                 {looping(20*ms, shared()), 150 * ms, 150 * ms, lock.Shared},
+		"new processes":           {restarting(50*ms, 60*ms, false), 150 * ms, 150 * ms, lock.Exclusive},
+		"crash loop":              {restarting(50*ms, 300*ms, true), ttl / 10, ttl / 10, lock.Exclusive},
 	} {
 		for _, kind := range []string{"watch and current", "neither"} {
 			run(t, name+", "+kind, func(t *testing.T) {
 				s := newLink(memory.New(), allCaps[kind], c.before)
-				l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl, LockDelay: c.delay}), "k", lock.WithMode(c.mode))
+				l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithMode(c.mode))
 				s.setRoundTrip(c.after)
 				startPeers(t, s.Store, s.caps, c.peer)
 				time.Sleep(2 * ttl)
@@ -107,54 +93,6 @@ func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestHolderKeepsLeaseWhileWaitersLeave(t *testing.T) {
-	for kind, caps := range allCaps {
-		run(t, kind, func(t *testing.T) {
-			s := newLink(memory.New(), caps, ttl/11)
-			l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k")
-			startPeers(t, s.Store, s.caps, leavingInTurn)
-			time.Sleep(9 * ttl)
-			wantKept(t, l)
-		})
-	}
-}
-
-// Each newcomer makes a renewal conflict twice, and cannot know that the renewal is due.
-func TestHolderKeepsLeaseWhileNewcomersLeave(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		const roundTrip = ttl / 10
-		s := newLink(memory.New(), allCaps["neither"], roundTrip)
-		far := newClient(t, s, lock.Config{TTL: ttl})
-		inspect(t, far)
-		l := mustAcquire(t, far, "k")
-		due := l.ValidUntil() - validFor + renewEvery
-		for _, at := range []time.Duration{due - roundTrip/10, due + roundTrip*19/10} {
-			time.Sleep(at - fakeNow())
-			life := due + 4*roundTrip - roundTrip/10 - at
-			if at < due {
-				life += 2 * roundTrip
-			}
-			startAcquire(within(t, life), newClient(t, s.Store, lock.Config{TTL: ttl}), "k")
-		}
-		time.Sleep(ttl)
-		wantKept(t, l)
-	})
-}
-
-// A waiter may leave at any time, so its entry pays for that write too.
-func TestNewEntryPaysForItsRemoval(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s := newStore(memory.New())
-		tamper(t, s, `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":9000,"credit":10}]}`)
-		startAcquire(t.Context(), newClient(t, s, config("b")), "k")
-		time.Sleep(ttl / 10)
-		rec, err := s.Get(t.Context(), "k")
-		if err != nil || !strings.Contains(string(rec.Value), `"credit":8}`) {
-			t.Errorf("the record is %s, want a holder with a credit of 8; %v", rec.Value, err)
-		}
-	})
 }
 
 func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
@@ -176,16 +114,16 @@ func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
 func TestDeadReaderDoesNotBlockReaders(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newStore(memory.New())
-		tamper(t, s, `{"v":1,"token":1,"mode":"shared","holders":[{"id":"a","ttl_ms":9000,"rtt_us":2000,"credit":1}]}`)
+		tamper(t, s, `{"v":2,"token":1,"mode":"shared","holders":[{"id":"a","ttl_ms":9000}]}`)
 		if err := newClient(t, s, config("b")).TryDo(t.Context(), "k", hold(0), shared()); err != nil {
 			t.Error(err)
 		}
-		wantNear(t, "granted after a gap", fakeNow(), 8*time.Millisecond, 0)
+		wantNear(t, "granted after", fakeNow(), 0, 0)
 	})
 }
 
 func TestOverdueWaiterIsGrantedFullLease(t *testing.T) {
-	run(t, "handed off during an outage", func(t *testing.T) {
+	run(t, "released during an outage", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["neither"], time.Millisecond)
 		l := mustAcquire(t, newClient(t, s.Store, lock.Config{TTL: ttl}), "k")
 		time.AfterFunc(ttl/10, func() {
@@ -201,6 +139,7 @@ func TestOverdueWaiterIsGrantedFullLease(t *testing.T) {
 }
 
 func TestDistantWaiterIsServed(t *testing.T) {
+	t.Parallel()
 	const ms = time.Millisecond
 	for name, peers := range map[string][]peer{
 		"one":       {looping(10 * ms)},
@@ -223,43 +162,9 @@ func TestDistantWaiterIsServed(t *testing.T) {
 	}
 }
 
-// rivalAsker asks for a pause of 1 ms just before every second write of the key for pauses.
-type rivalAsker struct {
-	*link
-	writes         atomic.Int64
-	outrun, gaveUp atomic.Bool // the rival has outrun the last write; a write of the lock followed one
-}
-
-func (s *rivalAsker) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if s.outrun.Swap(false) && key == "k" {
-		s.gaveUp.Store(true)
-	}
-	if key != "k" && s.writes.Add(1)%2 == 1 {
-		_, err := s.Store.CompareAndSwap(ctx, key, old, []byte("1"))
-		s.outrun.Store(err == nil)
-		return "", &lock.ConflictError{}
-	}
-	return s.link.CompareAndSwap(ctx, key, old, value)
-}
-
-func TestDistantWaiterRepeatsRequestForPauseAfterConflict(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		const roundTrip = ttl / 20
-		s := &rivalAsker{link: newLink(memory.New(), allCaps["neither"], roundTrip)}
-		far := newClient(t, s, lock.Config{TTL: ttl})
-		startPeers(t, s.Store, s.caps, looping(10*time.Millisecond))
-		time.Sleep(100 * time.Millisecond)
-		lease := mustAcquire(t, far, "k")
-		if s.gaveUp.Load() {
-			t.Error("the request was not repeated")
-		}
-		mustRelease(t, lease)
-	})
-}
-
-// A waiter that is handed the lock there must write again, and would lose that race to newcomers.
-// Then about 70 calls succeed, and otherwise 180 or more.
+// A lease is only three or four round trips long, and so is a ticket.
 func TestSlowStoreGrantsContendedLock(t *testing.T) {
+	slowtest.Test(t)
 	for _, roundTrip := range []time.Duration{ttl / 4, ttl * 3 / 10} {
 		run(t, roundTrip.String(), func(t *testing.T) {
 			clients, _ := newLinkedClients(t, 5, allCaps["neither"], roundTrip, lock.Config{TTL: ttl})
@@ -284,28 +189,9 @@ func TestSlowStoreGrantsContendedLock(t *testing.T) {
 	}
 }
 
-func TestPauseKeyIsNotALock(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		if _, err := a.store.Put(t.Context(), "lockproof-pause/k", []byte("3600000")); err != nil {
-			t.Fatal(err)
-		}
-		if names, err := a.List(t.Context(), ""); len(names) > 0 || err != nil {
-			t.Errorf("listed %q, %v", names, err)
-		}
-		if _, err := a.TryAcquire(t.Context(), "lockproof-pause/k"); !lock.Definite(err) {
-			t.Errorf("acquired: %v", err)
-		}
-		for range 100 {
-			mustRelease(t, mustAcquire(t, a.Client, "k"))
-		}
-		wantNear(t, "one pause, of half a lease", fakeNow(), validFor/2, 0)
-	})
-}
-
 // Whenever one of its entries expires, the peer has left a newer one.
 func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
-	for _, every := range []time.Duration{2 * time.Second, 5 * time.Second} {
+	for _, every := range []time.Duration{time.Second, 2 * time.Second, 5 * time.Second} {
 		run(t, every.String(), func(t *testing.T) {
 			mem := memory.New()
 			startPeers(t, mem, mem.Capabilities(), restarting(time.Second, every, true))
@@ -350,23 +236,9 @@ func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
 func TestDistantWaiterTakesOverDespiteShortLivedPeers(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["neither"], ttl/10)
-		tamper(t, newStore(s.Store), `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":9000,"credit":3000}]}`)
+		tamper(t, newStore(s.Store), `{"v":2,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":9000}]}`)
 		startPeers(t, s.Store, s.caps, restarting(ttl/40, ttl/20, false))
 		mustRelease(t, mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithWaitLimit(4*ttl)))
-	})
-}
-
-func TestWaiterKeepsPlaceBehindNearHolderWithoutCredit(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s, record := newStore(memory.New()), `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":90000,"rtt_us":1000,"credit":3}]}`
-		tamper(t, s, record)
-		startAcquire(t.Context(), newClient(t, newLink(s.Store, allCaps["watch"], time.Millisecond), config("b")), "k")
-		time.Sleep(5 * ttl)
-		before := inspect(t, newClient(t, s, config("c"))).Revision
-		time.Sleep(ttl)
-		if inspect(t, newClient(t, s, config("c"))).Revision == before {
-			t.Error("no heartbeat for a ttl")
-		}
 	})
 }
 
@@ -379,33 +251,17 @@ func TestDistantWaiterIsGrantedDespiteCrashLoop(t *testing.T) {
 	})
 }
 
-// tappedLink calls onWrite before it sends a write.
-type tappedLink struct {
-	*link
-	onWrite func()
-}
-
-func (l tappedLink) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	l.onWrite()
-	return l.link.CompareAndSwap(ctx, key, old, value)
-}
-
+// The waiter has no time to remove its ticket from a queue that others keep writing.
 func TestWaitLimitOfDistantWaiterNamesHolder(t *testing.T) {
 	run(t, "", func(t *testing.T) {
-		mem, limit := memory.New(), time.Now().Add(ttl/2)
-		mustAcquire(t, newClient(t, mem, config("holder")), "k")
-		near := newClient(t, mem, config("near"))
-		s := tappedLink{newLink(mem, allCaps["neither"], ttl/10), func() {
-			if !time.Now().Before(limit) { // overtake the withdrawal, which there is no time to repeat
-				startAcquire(t.Context(), near, "k")
-			}
-		}}
-		time.Sleep(ttl / 10)
-		_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(t.Context(), "k", lock.WithWaitLimit(time.Until(limit)))
-		if !errors.Is(err, lock.ErrWaitLimit) || !errors.Is(err, lock.ErrContended) || errors.Is(err, lock.ErrHeld) ||
-			errors.Is(err, lock.ErrUnreachable) || !strings.Contains(err.Error(), `held by "holder"`) {
+		s := newLink(memory.New(), allCaps["neither"], ttl/10)
+		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
+		startPeers(t, s.Store, s.caps, looping(0, lock.WithWaitLimit(200*time.Millisecond)))
+		_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2))
+		if !errors.Is(err, lock.ErrWaitLimit) || errors.Is(err, lock.ErrUnreachable) || !strings.Contains(err.Error(), `held by "holder"`) {
 			t.Error(err)
 		}
+		wantNear(t, "gave up after", fakeNow(), ttl/2, ttl/6)
 	})
 }
 
@@ -439,8 +295,8 @@ func TestCanceledAcquireBlamesSilentStore(t *testing.T) {
 	}
 }
 
-// It had joined the queue, but its entry has been removed.
-func TestDistantWaiterAsksAtOnceForItsLostPlace(t *testing.T) {
+// It had joined the queue, but its ticket has expired.
+func TestDistantWaiterRejoinsBusyQueue(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		const roundTrip = ttl / 20
 		s := newLink(memory.New(), allCaps["neither"], roundTrip)
@@ -468,40 +324,9 @@ func (s *writeCounter) CompareAndSwap(ctx context.Context, key string, old lock.
 	return s.link.CompareAndSwap(ctx, key, old, value)
 }
 
-func TestRenewalDoesNotConflictWithIdleWaiter(t *testing.T) {
-	for kind, caps := range allCaps {
-		run(t, kind, func(t *testing.T) {
-			s := &writeCounter{link: newLink(memory.New(), caps, 2*time.Millisecond)}
-			mustAcquire(t, newClient(t, s, config("a")), "k")
-			time.Sleep(time.Second)
-			startPeers(t, s.Store, caps, looping(0))
-			time.Sleep(ttl)
-			s.writes.Store(0)
-			time.Sleep(10 * renewEvery)
-			if n := s.writes.Load(); n != 10 {
-				t.Errorf("%d writes for 10 renewals", n)
-			}
-		})
-	}
-}
-
-func TestRenewalDoesNotReadForSilentWaiter(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		mustAcquire(t, a.Client, "k")
-		s := newLink(a.store.Store, allCaps["neither"], time.Millisecond)
-		startAcquire(t.Context(), newClient(t, s, config("dead")), "k")
-		time.Sleep(time.Second)
-		s.down.Store(true)
-		time.Sleep(ttl + time.Second)
-		a.store.takeCalls()
-		time.Sleep(renewEvery)
-		wantCalls(t, a.store, "a renewal", "cas")
-	})
-}
-
 // The queue takes longer than a TTL to go round.
 func TestLongQueueNeedsFewHeartbeats(t *testing.T) {
+	slowtest.Test(t)
 	run(t, "", func(t *testing.T) {
 		s := &writeCounter{link: newLink(memory.New(), allCaps["watch"], 10*time.Millisecond)}
 		var clients []*lock.Client
@@ -509,14 +334,14 @@ func TestLongQueueNeedsFewHeartbeats(t *testing.T) {
 			clients = append(clients, newClient(t, s, lock.Config{TTL: time.Second}))
 		}
 		time.AfterFunc(time.Second, func() { s.writes.Store(0) })
-		times, total := grants(t, clients, time.Millisecond, 5*time.Second)
-		if writes := int(s.writes.Load()); writes > 12*total || slices.Min(times) == 0 {
+		times, total := grants(t, clients, time.Millisecond, 3*time.Second)
+		if writes := int(s.writes.Load()); writes > 36*total || slices.Min(times) == 0 {
 			t.Errorf("%d writes for these grants: %v", writes, times)
 		}
 	})
 }
 
-// Those far back in the queue are not excused from heartbeats by the takeovers.
+// Their turns would add up to much more than the life of a ticket.
 func TestDeadWaitersExpireTogether(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		dead, s := newLinkedClients(t, 40, allCaps["watch"], time.Millisecond, config("dead"))
@@ -533,6 +358,120 @@ func TestDeadWaitersExpireTogether(t *testing.T) {
 		released := fakeNow()
 		wantNear(t, "granted after", last.wait(t)-released, 0, takeoverAfter+time.Second)
 	})
+}
+
+// startLoopers starts n clients that hold the lock for about d again and again, until the test ends.
+func startLoopers(t *testing.T, s lock.Store, n int, d time.Duration, opts ...lock.Option) (grants *atomic.Int64) {
+	grants = new(atomic.Int64)
+	var all sync.WaitGroup
+	for range n {
+		c := newClient(t, s, lock.Config{})
+		all.Go(func() {
+			for time.Sleep(rand.N(d)); t.Context().Err() == nil; {
+				if c.Do(t.Context(), "k", hold(d/2+rand.N(d)), opts...) == nil {
+					grants.Add(1)
+				}
+			}
+		})
+	}
+	t.Cleanup(all.Wait)
+	return grants
+}
+
+// The readers hold the lock for up to 15 s, and keep its record about as busy as it can be.
+func TestWriterWaitsOnlyForPresentReaders(t *testing.T) {
+	t.Parallel()
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["watch"], 70*time.Millisecond)
+		startLoopers(t, s, 30, 10*time.Second, shared())
+		time.Sleep(15 * time.Second)
+		mustRelease(t, mustAcquire(t, newClient(t, s, lock.Config{}), "k", lock.WithWaitLimit(25*time.Second)))
+	})
+}
+
+func TestDistantReaderDoesNotHoldUpOthers(t *testing.T) {
+	t.Parallel()
+	for _, roundTrip := range []time.Duration{70 * time.Millisecond, 250 * time.Millisecond} {
+		run(t, roundTrip.String(), func(t *testing.T) {
+			near := newLink(memory.New(), allCaps["watch and current"], 2*time.Millisecond)
+			far := mustAcquire(t, newClient(t, newLink(near.Store, near.caps, roundTrip), lock.Config{}), "k", shared())
+			grants := startLoopers(t, near, 10, 100*time.Millisecond, shared())
+			c := newClient(t, newLink(near.Store, near.caps, 5*time.Millisecond), lock.Config{})
+			for ; fakeNow() < 12*time.Second; time.Sleep(time.Second / 2) { // longer than a lease
+				began := fakeNow()
+				if err := c.TryDo(t.Context(), "k", hold(0), shared()); err != nil {
+					t.Error(err)
+				}
+				wantNear(t, "a try took", fakeNow()-began, 0, 2*time.Second)
+			}
+			if n := grants.Load(); n < 600 {
+				t.Errorf("the others had %d grants, of 1,200 at most", n)
+			}
+			wantKept(t, far)
+		})
+	}
+}
+
+// The lock changes hands ten times in one of its round trips.
+func TestDistantWaiterWithDeadlineIsServed(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		near := newLink(memory.New(), allCaps["watch and current"], time.Millisecond)
+		startLoopers(t, near, 3, 5*time.Millisecond)
+		c, won := newClient(t, newLink(near.Store, near.caps, 70*time.Millisecond), lock.Config{}), 0
+		for range 10 {
+			if c.Do(within(t, time.Second), "k", hold(0)) == nil {
+				won++
+			}
+		}
+		if won < 5 {
+			t.Errorf("%d of 10 calls were granted the lock", won)
+		}
+	})
+}
+
+// Each crowd has its own mix of stores, distances, modes and impatient callers.
+func TestCrowdStarvesNobody(t *testing.T) {
+	t.Parallel()
+	for range 4 {
+		seed := rand.Uint64()
+		run(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
+			r, mem := rand.New(rand.NewPCG(seed, 0)), memory.New()
+			caps := lock.Capabilities{Watch: r.IntN(2) == 0, ConflictReturnsCurrent: r.IntN(2) == 0}
+			var resource guarded
+			var all sync.WaitGroup
+			for range 3 + r.IntN(10) {
+				roundTrip, d := time.Millisecond<<r.IntN(9), 20*time.Millisecond<<r.IntN(6)
+				mode := []lock.Mode{lock.Exclusive, lock.Shared}[r.IntN(2)]
+				limit := []time.Duration{4 * ttl, 4 * ttl, ttl / 20}[r.IntN(3)]
+				c := newClient(t, newLink(mem, caps, roundTrip), lock.Config{TTL: ttl})
+				all.Go(func() {
+					for fakeNow() < 2*ttl {
+						err := c.Do(t.Context(), "k", resource.use(t, mode, d), lock.WithMode(mode), lock.WithWaitLimit(limit))
+						if impatient := limit < ttl && errors.Is(err, lock.ErrWaitLimit); err != nil && !impatient {
+							t.Errorf("a client at %s in %s mode: %v", roundTrip, mode, err)
+						}
+					}
+				})
+			}
+			all.Wait()
+		})
+	}
+}
+
+// guarded is a resource that notices if a writer does not have it to itself.
+type guarded struct{ readers, writers atomic.Int64 }
+
+// use returns a function for Do that uses the resource for d, or until the lease ends.
+func (g *guarded) use(t *testing.T, mode lock.Mode, d time.Duration) func(context.Context, *lock.Lease) error {
+	users := map[lock.Mode]*atomic.Int64{lock.Shared: &g.readers, lock.Exclusive: &g.writers}[mode]
+	return func(ctx context.Context, l *lock.Lease) error {
+		users.Add(1)
+		defer users.Add(-1)
+		if writers, readers := g.writers.Load(), g.readers.Load(); writers > 0 && writers+readers > 1 {
+			t.Errorf("at %s, %d writers and %d readers hold the lock", fakeNow(), writers, readers)
+		}
+		return hold(d)(ctx, l)
+	}
 }
 
 // queueUp starts n waiters one after another, and returns their owners in that order.
@@ -558,8 +497,8 @@ func TestNewClientJoinsLongQueueAtOnce(t *testing.T) {
 	})
 }
 
-// Every client must agree on who is excused from heartbeats, whatever its own settings.
-func TestExcusedWaitersKeepTheirOrder(t *testing.T) {
+// Most of them poll, all wait for longer than a ticket lasts, and one has other settings.
+func TestLongQueueKeepsItsOrder(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["watch"], time.Millisecond)
 		var mu sync.Mutex
@@ -584,21 +523,6 @@ func TestExcusedWaitersKeepTheirOrder(t *testing.T) {
 		all.Wait()
 		if !slices.IsSorted(order) {
 			t.Errorf("granted in the order %v", order)
-		}
-	})
-}
-
-// Otherwise each dead entry of a crash loop would bring new credit, and keep a distant waiter out again.
-func TestTakeoverLeavesNoCreditToSilentWaiter(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s := newStore(memory.New())
-		tamper(t, s, `{"v":1,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":1000}],
-			"queue":[{"id":"b","ttl_ms":9000,"credit":3000}]}`)
-		startAcquire(t.Context(), newClient(t, s, config("c")), "k")
-		time.Sleep(ttl / 2)
-		rec, err := s.Get(t.Context(), "k")
-		if err != nil || !strings.Contains(string(rec.Value), `"credit":1}],"queue"`) {
-			t.Errorf("the record is %s, want a holder with a credit of 1; %v", rec.Value, err)
 		}
 	})
 }

@@ -133,7 +133,7 @@ func TestDoReleasesAfterCancel(t *testing.T) {
 		if !errors.Is(err, why) || errors.Is(err, lock.ErrLost) {
 			t.Error(err)
 		}
-		if got := record(t, a.store); got != `{"v":1,"token":1}` {
+		if got := record(t, a.store); got != `{"v":2,"token":1}` {
 			t.Errorf("the record is %s", got)
 		}
 		ran := false
@@ -169,7 +169,7 @@ func TestDoReportsLossDuringOutage(t *testing.T) {
 		if why := lostReason(err); why != lock.LostExpired {
 			t.Error(why)
 		}
-		if got := record(t, a.store); got != `{"v":1,"token":1}` {
+		if got := record(t, a.store); got != `{"v":2,"token":1}` {
 			t.Errorf("the record is %s", got)
 		}
 	})

@@ -22,16 +22,16 @@
 // crashes and wrong wall clocks, as long as the store keeps its contract (see [Store])
 // and each process's clock runs at a rate within Config.MaxClockDriftPPM of true time.
 //
-// Every grant has a greater token than all earlier ones, unless the record was deleted.
-// Concurrent shared holders have the same token.
+// Every grant has a greater token than all earlier ones, unless the record was deleted or
+// restored from a backup (see [ResetError]). Concurrent shared holders have the same token.
 //
-// A running holder keeps its lease whatever waiters do, if its round trip to the store is at
-// most a tenth of the TTL. Near the store it survives an outage of half the TTL.
+// Waiters never write the lock's record, so they cannot cost a holder its lease. A running holder
+// keeps it if its round trip to the store is at most a tenth of the TTL; for readers, see [WithMode].
+// Near the store it survives an outage of half the TTL.
 //
-// A client within that distance gets into the queue after a bounded number of releases. The queue
-// is FIFO while its clients and the holder are within a 200th of the shortest TTL, and their round trips
-// add up to less than a sixth. So is that of the goroutines of one client. Only a call that waits for
-// less than a TTL can pass the queue, when it takes over from a dead holder.
+// Waiters are served in the order in which they got into the queue, and so are the goroutines of one
+// client. Within that distance, getting in takes two round trips, or up to a dozen for each client that is trying to.
+// The queue is a separate record. If it is lost or forbidden, the lock works without order.
 //
 // # Limitations
 //
@@ -41,6 +41,10 @@
 //
 // If the store loses an acknowledged write, a token can repeat, and the lock can have
 // two holders for up to one TTL.
+//
+// A waiter that dies or is cut off delays the others by its turn, about Config.PollEvery, and loses
+// its place. A call that cannot wait for all such turns passes the queue after one. If calls
+// join and leave the queue faster than once per round trip, a distant one may not keep its place.
 //
 // A client takes over from a dead holder once it has observed no heartbeat for a TTL.
 // Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.

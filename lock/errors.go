@@ -21,8 +21,8 @@ var (
 	// ErrUnreachable means that the call ended while its requests to the store were
 	// failing or timing out. The error also wraps that of the last failed request.
 	ErrUnreachable = errors.New("store unreachable")
-	// ErrContended means that the lock was held at the wait limit, and that the writes of other
-	// clients kept the call from joining it or leaving its queue in time.
+	// ErrContended means that other clients were using the lock, and that the call could neither
+	// take it nor make sure of a HeldError in the time that it had.
 	ErrContended = errors.New("too many writes to finish in time")
 	// ErrUnconfirmed means that the lock is no longer ours, but it is unknown whether
 	// the release freed it or the lease had already expired.
@@ -45,19 +45,21 @@ var (
 	errNoReply = errors.New("not confirmed")
 )
 
-// HeldError reports who holds the requested lock.
+// HeldError reports who holds the requested lock, or whose turn it is to take it.
 type HeldError struct {
 	Name string
-	// Owner is that of the holder, or of one of several readers.
+	// Owner is that of the holder, or of one of several readers. Token and TTL are those of its lease.
 	Owner string
 	Token uint64
-	// TTL is the length of the holder's lease.
-	TTL time.Duration
+	TTL   time.Duration
+	// Reserved reports that the lock is free, but that it is the turn of a waiter. Owner is then that
+	// of the waiter, and Token and TTL are 0.
+	Reserved bool
 	// Writer is the owner of the first waiting writer, if readers hold the lock and
 	// only that writer keeps this client from joining them.
 	Writer string
-	// FreeIn is how long after the error was created this client could take the lock if the
-	// holders and waiters ahead of it have died.
+	// FreeIn is how long after the error was created the holders have expired, if they do not
+	// renew. If only waiters are in the way, it is how long they are if they have died.
 	FreeIn time.Duration
 	// Waited reports that the wait limit was reached.
 	Waited bool
@@ -69,6 +71,9 @@ type HeldError struct {
 
 func (e *HeldError) Error() string {
 	s := fmt.Sprintf("lock %q is held by %q with token %d", e.Name, e.Owner, e.Token)
+	if e.Reserved {
+		s = fmt.Sprintf("lock %q is about to be taken by %q", e.Name, e.Owner)
+	}
 	if e.Writer != "" {
 		s += fmt.Sprintf(", and %q waits to write before others may read", e.Writer)
 	}
@@ -99,7 +104,22 @@ const (
 	LostTaken LostReason = "taken over"
 	// LostFreed means that the record has no holder or was deleted.
 	LostFreed LostReason = "freed by somebody else"
+	// LostReset means that the record has an earlier token than the lease; see ResetError.
+	LostReset LostReason = "its record was deleted or restored from a backup"
 )
+
+// ResetError reports that the token of a lock has gone back. Tokens will be granted a second
+// time, and a resource that checks them rejects holders until they have caught up.
+type ResetError struct {
+	Name     string
+	From, To uint64
+}
+
+func (e *ResetError) Error() string {
+	cause := "its record was deleted, or the store was restored from a backup, lost writes or serves stale reads"
+	return fmt.Sprintf("the token of lock %q went back from %d to %d: %s; set FirstToken above every token that was used",
+		e.Name, e.From, e.To, cause)
+}
 
 // LostError reports why a lease was lost.
 type LostError struct {

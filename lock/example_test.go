@@ -520,11 +520,9 @@ func ExampleClient_TryAcquire_loop() {
 func Example_record() {
 	ctx := context.Background()
 	store := memory.New()
-	_, err := store.CompareAndSwap(ctx, "nightly-report", "", []byte(`{"v":1,"token":7,"mode":"exclusive",
+	_, err := store.CompareAndSwap(ctx, "nightly-report", "", []byte(`{"v":2,"token":7,"mode":"exclusive",
 "holders":[{"id":"9f3c62d1a0b4e877-12","owner":"worker-7","ttl_ms":10000,"beat":3}],
-"queue":[{"id":"51d0c9e2b7a63f18-3","owner":"worker-2","ttl_ms":10000,"beat":0},
-{"id":"c07be4419a5d2e60-9","owner":"worker-5","ttl_ms":10000,"beat":1,"mode":"shared"}],
-"data":"cm93IDEyMDA=","attributes":{"version":"7"}}`))
+"served":41,"data":"cm93IDEyMDA=","attributes":{"version":"7"}}`))
 	if err != nil {
 		fmt.Println(err)
 	}
@@ -606,4 +604,41 @@ func ExampleWithHealthCheck() {
 	}, lock.WithHealthCheck(func(context.Context) error { return errStuck }))
 	fmt.Println(errors.Is(err, lock.ErrLost))
 	// Output: true
+}
+
+func ExampleClient_Prune() {
+	ctx := context.Background()
+	store := memory.New()
+	before, _ := lock.New(store, lock.Config{})
+	defer before.Close(ctx)
+	_ = before.Do(ctx, "order-17", func(context.Context, *lock.Lease) error { return nil })
+
+	// Every client has since been given a FirstToken above all earlier tokens.
+	client, _ := lock.New(store, lock.Config{FirstToken: 1000})
+	defer client.Close(ctx)
+	fmt.Println(client.Prune(ctx, "order-17"))
+	lease, _ := client.Acquire(ctx, "order-17")
+	fmt.Println(lease.Token())
+	// Output:
+	// true <nil>
+	// 1000
+}
+
+func ExampleWithoutQueue() {
+	ctx := context.Background()
+	store := memory.New()
+	active, _ := lock.New(store, lock.Config{Owner: "active"})
+	defer active.Close(ctx)
+	lease, _ := active.Acquire(ctx, "scheduler")
+
+	standby, _ := lock.New(store, lock.Config{Hooks: lock.Hooks{Waiting: func(held *lock.HeldError) {
+		fmt.Println("waiting for", held.Owner)
+		_ = lease.Release(ctx)
+	}}})
+	defer standby.Close(ctx)
+	next, err := standby.Acquire(ctx, "scheduler", lock.WithoutQueue())
+	fmt.Println(next.Token(), err)
+	// Output:
+	// waiting for active
+	// 2 <nil>
 }

@@ -10,9 +10,7 @@ import (
 // Limits that tests refer to.
 const (
 	MaxRememberedFree = maxRememberedFree
-	PauseCheckEvery   = pauseCheckEvery
 	MaxQueue          = maxQueue
-	MaxWaiterTTL      = maxWaiterTTL
 )
 
 // ErrLeftBehind is the error of Close for an Acquire that could not leave the record.
@@ -32,7 +30,7 @@ func (c *Client) MutexesFree() bool {
 	c.mu.Unlock()
 	c.locals.mu.Lock()
 	for _, k := range c.locals.used {
-		all = append(all, &k.waiting.mu, &k.writing.mu)
+		all = append(all, &k.waiting.mu, &k.writing.mu, &k.queueing.mu)
 	}
 	c.locals.mu.Unlock()
 	return !slices.ContainsFunc(all, func(mu *sync.Mutex) bool { return !getsFree(mu) })

@@ -76,15 +76,20 @@ type call struct {
 // testStore is one client's connection to a memory store. It records requests and
 // injects failures. It loses the copies of a slow request, and does not record them, so that a
 // test controls how the request ends; request_test.go covers the copies.
+//
+// The requests for the queue, the inbox and the gate run beside those for the lease record, so it
+// keeps them apart. Only always and setQueue inject failures into them.
 type testStore struct {
 	*memory.Store
 	caps lock.Capabilities
 
-	mu      sync.Mutex
-	calls   []string
-	fault   func(call) effect
-	delayed []func()
-	pending map[context.Context]bool
+	mu         sync.Mutex
+	calls      []string
+	fault      func(call) effect
+	queueCalls []string
+	queueFault func(call) effect
+	delayed    []func()
+	pending    map[context.Context]bool
 }
 
 func newStore(mem *memory.Store) *testStore {
@@ -93,21 +98,35 @@ func newStore(mem *memory.Store) *testStore {
 
 func (s *testStore) Capabilities() lock.Capabilities { return s.caps }
 
-// set makes f choose the effect of every later request; nil removes all faults.
+// set makes f choose the effect of every later request for a lease record, and removes all other faults.
 func (s *testStore) set(f func(call) effect) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fault = f
+	s.fault, s.queueFault = f, nil
 }
+
+// setQueue makes f choose the effect of every later request for another key.
+func (s *testStore) setQueue(f func(call) effect) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queueFault = f
+}
+
+// The keys that belong to the lock "k".
+const queueKey, inboxKey = "lockproof-queue/k", "lockproof-inbox/k"
+
+func isLeaseKey(key string) bool { return !strings.HasPrefix(key, "lockproof-") }
 
 // always applies e to every request with one of ops, or to every request.
 func (s *testStore) always(e effect, ops ...string) {
-	s.set(func(c call) effect {
+	f := func(c call) effect {
 		if len(ops) == 0 || slices.Contains(ops, c.op) {
 			return e
 		}
 		return pass
-	})
+	}
+	s.set(f)
+	s.setQueue(f)
 }
 
 // once applies e to the next request with op.
@@ -122,12 +141,21 @@ func (s *testStore) once(e effect, op string) {
 	})
 }
 
-// takeCalls returns the requests since the previous call.
+// takeCalls returns the requests for lease records since the previous call.
 func (s *testStore) takeCalls() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls := s.calls
 	s.calls = nil
+	return calls
+}
+
+// takeQueueCalls is takeCalls for the other keys.
+func (s *testStore) takeQueueCalls() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	calls := s.queueCalls
+	s.queueCalls = nil
 	return calls
 }
 
@@ -149,17 +177,20 @@ func (s *testStore) begin(ctx context.Context, op, key string) effect {
 		return loseRequest
 	}
 	s.pending[ctx] = op != "wait"
-	count := 0
-	for _, c := range s.calls {
+	calls, fault, count := &s.calls, s.fault, 0
+	if !isLeaseKey(key) {
+		calls, fault = &s.queueCalls, s.queueFault
+	}
+	for _, c := range *calls {
 		if c == op {
 			count++
 		}
 	}
-	s.calls = append(s.calls, op)
-	if s.fault == nil {
+	*calls = append(*calls, op)
+	if fault == nil {
 		return pass
 	}
-	return s.fault(call{op, key, count})
+	return fault(call{op, key, count})
 }
 
 func hang(ctx context.Context) error {
@@ -265,6 +296,7 @@ func (s *testStore) Wait(ctx context.Context, key string, after lock.Revision) (
 const (
 	ttl           = 9 * time.Second
 	renewEvery    = 3 * time.Second
+	pollEvery     = ttl / 10
 	validFor      = 8910 * time.Millisecond
 	takeoverAfter = 9090 * time.Millisecond
 )
@@ -399,13 +431,44 @@ func fmtErr(err error) string {
 // tamper replaces the record of k.
 func tamper(t *testing.T, s *testStore, record string) {
 	t.Helper()
-	if _, err := s.Put(t.Context(), "k", []byte(record)); err != nil {
+	put(t, s.Store, "k", record)
+}
+
+func put(t *testing.T, mem *memory.Store, key, value string) {
+	t.Helper()
+	if _, err := mem.Put(t.Context(), key, []byte(value)); err != nil {
 		t.Fatal(err)
 	}
 }
 
+// stored returns the value of a key, or "" if there is none.
+func stored(mem *memory.Store, key string) string {
+	rec, _ := mem.Get(context.Background(), key)
+	return string(rec.Value)
+}
+
+// wantKeys checks that the store has exactly these keys, once the clients have nothing left to do.
+func wantKeys(t *testing.T, mem *memory.Store, want ...string) {
+	t.Helper()
+	synctest.Wait()
+	keys, err := mem.List(t.Context(), "")
+	if slices.Sort(keys); err != nil || !slices.Equal(keys, want) {
+		t.Errorf("the store has the keys %q, want %q; %v", keys, want, err)
+	}
+}
+
+// ticketOf returns a ticket that lasts for ttl and has a turn of one second.
+func ticketOf(owner string, number int, mode lock.Mode) string {
+	return fmt.Sprintf(`{"id":"%s-1","owner":%[1]q,"ttl_ms":9000,"renewed_ms":%d,"number":%d,"mode":%q,"notice_ms":900,"take_ms":100}`,
+		owner, time.Now().UnixMilli(), number, mode)
+}
+
+func queueOf(tickets ...string) string {
+	return `{"v":2,"tickets":[` + strings.Join(tickets, ",") + `]}`
+}
+
 func heldBy(id string, token uint64, seq int) string {
-	return fmt.Sprintf(`{"v":1,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, seq)
+	return fmt.Sprintf(`{"v":2,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, seq)
 }
 
 func lostReason(err error) lock.LostReason {
@@ -726,4 +789,4 @@ func hold(d time.Duration) func(context.Context, *lock.Lease) error {
 	return func(ctx context.Context, _ *lock.Lease) error { return fakeRuntime{}.Sleep(ctx, d) }
 }
 
-const freeRecord = `{"v":1,"token":7}`
+const freeRecord = `{"v":2,"token":7}`

@@ -56,8 +56,8 @@ type Lease struct {
 	edited      bool    // SetData or SetAttributes was called
 	stored      content // as of the last confirmed write
 	edit        *edit   // to store with the next write, or nil
-	successor   string  // the owner given to NameSuccessor
-	transferred bool    // the entry is not this lease's to remove: it was abandoned or downgraded
+	successor   successor
+	transferred bool // the entry is not this lease's to remove: it was abandoned or downgraded
 }
 
 // startLease returns the lease that v grants to k, and starts its background tasks. The
@@ -65,9 +65,10 @@ type Lease struct {
 func startLease(parent context.Context, k *claim, turn *mutex, v *view, sentAt, end time.Duration) *Lease {
 	c, o, now := k.c, &k.o, k.c.rt.Now()
 	l := &Lease{
-		c: c, o: o, name: k.local.name, id: v.entries[k.find(v.state)].id, token: v.token, keepUntil: now + o.minHold,
+		c: c, o: o, name: k.local.name, id: v.holders[k.find(v.state)].id, token: v.token, keepUntil: now + o.minHold,
 		turn: turn, claim: k, sentAt: sentAt, end: end, checkedAt: now, stored: v.content,
 	}
+	k.local.lastToken.Store(l.token)
 	if o.mode == Shared {
 		parent = context.WithValue(parent, readerKey{c.clientState, l.name}, l)
 	}
@@ -233,13 +234,5 @@ func (l *Lease) warn() {
 		if l.c.rt.Sleep(l.work, pause) != nil {
 			return
 		}
-	}
-}
-
-// follow keeps the client's view up to date while others wait, so that the release does
-// not conflict with their writes. It returns when the lease ends or the watch fails.
-func (l *Lease) follow(rev Revision) {
-	for err := error(nil); err == nil; {
-		rev, err = l.c.watch(l.work, l.claim.local, rev, func(s state) bool { return s.holds(l.id) })
 	}
 }

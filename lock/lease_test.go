@@ -21,10 +21,10 @@ func TestLeaseIsLostWhenRecordChanges(t *testing.T) {
 		want         lock.LostReason
 	}{
 		{"taken over", heldBy("b-1", 2, 0), lock.LostTaken},
-		{"taken over and released", `{"v":1,"token":2}`, lock.LostTaken},
-		{"freed", `{"v":1,"token":1}`, lock.LostFreed},
+		{"taken over and released", `{"v":2,"token":2}`, lock.LostTaken},
+		{"freed", `{"v":2,"token":1}`, lock.LostFreed},
 		{"removed", "", lock.LostFreed},
-		{"same token, another holder", heldBy("b-1", 1, 0), lock.LostFreed},
+		{"same token, another holder", heldBy("b-1", 1, 0), lock.LostTaken},
 	} {
 		run(t, c.name, func(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
@@ -188,7 +188,7 @@ func TestLeaseIsLostAfterLostWrite(t *testing.T) {
 				mustRelease(t, mustAcquire(t, a.Client, "k"))
 			}
 			l := mustAcquire(t, a.Client, "k")
-			tamper(t, a.store, fmt.Sprintf(`{"v":1,"token":%d}`, earlier))
+			tamper(t, a.store, fmt.Sprintf(`{"v":2,"token":%d}`, earlier))
 			next := mustAcquire(t, b.Client, "k")
 			time.Sleep(renewEvery + time.Second)
 			if l.Valid() || !next.Valid() {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestLocalTableEviction(t *testing.T) {
-	free, held := &view{rev: "1"}, &view{rev: "1", state: parse("A |")}
+	free, held := &view{rev: "1"}, &view{rev: "1", state: parse("a")}
 	for _, c := range []struct {
 		name               string
 		v                  *view
@@ -48,15 +48,15 @@ func TestObserveKeepsFirstSightingOfHeartbeat(t *testing.T) {
 		record, renewed string
 		want            string // the seconds at which the entries expire
 	}{
-		{"A | B c", "", "[1 1 1]"},
-		{"A | B c", "B", "[1 2 1]"},
-		{"B | c D", "B", "[2 1 3]"}, // the same heartbeat as a holder
-		{"D | B c", "B", "[3 2 1]"}, // in another order
-		{"A |", "", "[5]"},          // it had been gone
+		{"a b c", "", "[1 1 1]"},
+		{"a b c", "b", "[1 2 1]"},
+		{"b c d", "b", "[2 1 3]"},
+		{"d b c", "b", "[3 2 1]"}, // in another order
+		{"a", "", "[5]"},          // it had been gone
 	} {
 		v := &view{state: parse(step.record)}
-		for j := range v.entries {
-			e := &v.entries[j]
+		for j := range v.holders {
+			e := &v.holders[j]
 			e.ttl = time.Second
 			if e.observed = false; e.id == step.renewed {
 				e.seq = 1
@@ -65,7 +65,7 @@ func TestObserveKeepsFirstSightingOfHeartbeat(t *testing.T) {
 		c.rt = fixedClock{now: time.Duration(i) * time.Second}
 		c.observe(k, v, true)
 		var got []float64
-		for _, e := range v.entries {
+		for _, e := range v.holders {
 			got = append(got, e.takeoverAt.Seconds())
 		}
 		if fmt.Sprint(got) != step.want {

@@ -33,7 +33,7 @@ func TestLocalQueueServesGoroutinesInOrder(t *testing.T) {
 			}
 			mustRelease(t, first)
 			all.Wait()
-			if n := s.requests.Load() + s.events.Load(); n > 2*(goroutines+1)+1+goroutines/lock.PauseCheckEvery || fakeNow() > 6*time.Second {
+			if n := s.requests.Load() + s.events.Load(); n > 2*(goroutines+1)+1+goroutines/10 || fakeNow() > 6*time.Second {
 				t.Errorf("%d requests in %s", n, fakeNow())
 			}
 			wantIdle(t, c)

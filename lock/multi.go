@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
-	"time"
 )
 
 // AcquireAll acquires all the named locks or none: on error it releases those it had
@@ -62,7 +60,9 @@ func (c *Client) acquireEach(ctx context.Context, names []string, opts []Option)
 func (c *Client) observeAll(ctx context.Context, names []string) {
 	for d := c.cfg.PollEvery; c.rt.Sleep(ctx, d) == nil; d = c.cfg.RenewEvery {
 		for _, name := range names {
-			_, _ = c.Inspect(ctx, name) // Acquire reports a failure that lasts
+			k := c.locals.open(name)
+			_, _ = c.read(ctx, k) // Acquire reports a failure that lasts
+			c.locals.close(k)
 		}
 	}
 }
@@ -102,66 +102,3 @@ func joinErrors(errs []error) error {
 
 // provesFailure reports whether the error of an Acquire proves that it acquired nothing.
 func provesFailure(err error) bool { return Definite(err) || errors.Is(err, ErrHeld) }
-
-// AcquireAny acquires whichever of the named locks is free first. With N names it is
-// a semaphore with N permits; each permit is a lock with its own name and fencing
-// tokens. It tries all locks before it waits, and then waits in the queue of each;
-// any extra lease that it wins is released at once. The error joins those of all
-// locks, and is a *HeldError or Definite only if none was acquired.
-func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option) (*Lease, error) {
-	if len(names) == 0 {
-		return nil, fmt.Errorf("acquire any lock: no names: %w", ErrRefused)
-	}
-	began, limit := c.rt.Now(), parseOptions(opts).waitLimit
-	l, errs := c.tryEach(ctx, names, limit, opts)
-	switch {
-	case l != nil:
-		return l, nil
-	case limit == 0, errors.Is(errs[len(errs)-1], ErrRefused):
-		return nil, joinErrors(errs)
-	case limit < never:
-		opts = append(slices.Clip(opts), WithWaitLimit(max(1, limit-(c.rt.Now()-began))))
-	}
-	errs = slices.DeleteFunc(errs, provesFailure) // the wait gives newer ones
-	for i, err := range errs {
-		errs[i] = &indefiniteError{err} // only the wait can reach the limit
-	}
-	race, stop := context.WithCancel(ctx)
-	defer stop()
-	var winner atomic.Pointer[Lease]
-	waits := make([]error, len(names))
-	parallel(c.rt, len(names), func(i int) {
-		switch l, err := c.Acquire(race, names[i], opts...); {
-		case err != nil:
-			waits[i] = err
-		case winner.CompareAndSwap(nil, l):
-			stop()
-		default:
-			_ = l.Release(race) // race is done, so this skips WithMinHold; on failure the lease expires
-		}
-	})
-	if l := winner.Load(); l != nil {
-		return l, nil
-	}
-	return nil, joinErrors(append(errs, waits...))
-}
-
-// tryEach tries the locks until one is granted or the store fails. It returns the lease, or
-// the error of each try.
-func (c *Client) tryEach(ctx context.Context, names []string, limit time.Duration, opts []Option) (_ *Lease, errs []error) {
-	ctx, stop := c.withWaitLimit(ctx, limit)
-	defer stop()
-	opts = append(slices.Clip(opts), WithWaitLimit(0))
-	first := int(c.rt.Uint64() % uint64(len(names))) // spread clients over the locks
-	for i := range names {
-		l, err := c.Acquire(ctx, names[(first+i)%len(names)], opts...)
-		if err == nil {
-			return l, nil
-		}
-		errs = append(errs, err)
-		if !errors.Is(err, ErrHeld) {
-			break
-		}
-	}
-	return nil, errs
-}

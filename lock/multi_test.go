@@ -341,3 +341,28 @@ func TestAcquireAllTakesOverLocksTogether(t *testing.T) {
 		wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, ttl/3)
 	})
 }
+
+func TestAcquireAnyIsNotBlockedByCallerWithFewerLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "holder few more")
+		mustAcquire(t, p[0].Client, "p0")
+		mustAcquire(t, p[0].Client, "p1")
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() { _, _ = p[1].AcquireAny(ctx, []string{"p0", "p1"}) }()
+		time.Sleep(ttl)
+		if l, err := p[2].AcquireAny(within(t, ttl), []string{"p0", "p1", "p2"}); err != nil || l.Name() != "p2" {
+			t.Errorf("the free lock was not granted: %v", err)
+		}
+	})
+}
+
+func TestAcquireAnyIsNotBlockedByLongDeadWaiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "new")
+		put(t, mem, "lockproof-gate/p0", `{"v":2,"token":1,"mode":"exclusive","holders":[{"id":"x","ttl_ms":9000,"renewed_ms":1}]}`)
+		if _, err := p[0].AcquireAny(within(t, ttl/100), []string{"p0", "p1"}); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -26,7 +26,11 @@ type options struct {
 	warn            func(*Lease)
 	healthCheck     func(context.Context) error
 	edit            *edit // to store with the grant, or nil
+	unqueued        bool  // the call neither takes a ticket nor waits for those of others
+	yields          bool  // it lets others go first if its client was the last holder
+	yieldsAlways    bool  // or whoever was
 	try             bool  // the call is TryAcquire or TryDo
+	gate            bool  // the lock is the gate of AcquireAny
 	scoped          bool  // the lease belongs to Do or a Locker
 	err             error // of an option with an invalid argument
 }
@@ -68,9 +72,15 @@ func WithWaitLimit(d time.Duration) Option {
 	return func(o *options) { o.waitLimit = min(max(0, d), never/2) }
 }
 
+// WithoutQueue waits for the lock without a place in its queue, as a standby does: the call only reads
+// the lock's own record until it can take it. It is not served in order, and may pass callers that are in
+// the queue. A client that was the last holder lets others go first for about its PollEvery, unless the
+// call is a try.
+func WithoutQueue() Option { return func(o *options) { o.unqueued, o.yields = true, true } }
+
 // WithTTL overrides Config.TTL for this lease. It must be a positive number of whole
-// milliseconds. RenewEvery is scaled in proportion; RequestTimeout and PollEvery only if
-// ttl is shorter.
+// milliseconds. RenewEvery is scaled in proportion; RequestTimeout only if ttl is shorter,
+// and PollEvery only if ttl is also below 30 s.
 func WithTTL(ttl time.Duration) Option {
 	if ttl <= 0 {
 		return func(o *options) { o.err = fmt.Errorf("WithTTL: %s is not positive", ttl) }
@@ -81,11 +91,10 @@ func WithTTL(ttl time.Duration) Option {
 // WithOwner overrides Config.Owner for this lease, for example with the name of a job.
 func WithOwner(owner string) Option { return func(o *options) { o.owner = owner } }
 
-// WithManualRenewal turns off the heartbeat: the caller renews with Lease.Renew. A lease
-// that was handed over after a wait may have only a third of its TTL left; see Lease.Ensure.
+// WithManualRenewal turns off the heartbeat: the caller renews with Lease.Renew.
 func WithManualRenewal() Option { return func(o *options) { o.manualRenewal = true } }
 
-// WithDeleteOnRelease deletes the lock's record if nobody waits at the release. It is for
+// WithDeleteOnRelease deletes the lock's record when the lock becomes idle. It is for
 // single-use lock names. The data is lost and tokens restart at 1, so do not use them for
 // fencing. Use it in all clients of the lock: one without it relies on tokens, and its Release
 // of an expired lease may return nil although another client has held the lock since.
@@ -119,8 +128,7 @@ func WithGrace(d time.Duration) Option {
 	return func(o *options) { o.grace = d }
 }
 
-// WithData stores data with the grant, as Lease.SetData would afterwards. After a wait that
-// takes one more write, until which the record has the previous holder's data.
+// WithData stores data with the grant, as Lease.SetData would afterwards.
 func WithData(data []byte) Option {
 	e := &edit{content: content{data: slices.Clone(data)}, setData: true}
 	return func(o *options) { o.edit = e }
@@ -149,7 +157,7 @@ func (o *options) validate() error {
 
 // withOptions returns the client for one call: c itself, or a copy with other settings
 // that shares its state. The error matches ErrRefused.
-func (c *Client) withOptions(name string, o *options) (*Client, error) {
+func (c *Client) withOptions(o *options) (*Client, error) {
 	err := o.validate()
 	if err == nil && (o.ttl != 0 || o.owner != "") {
 		other := *c
@@ -161,19 +169,19 @@ func (c *Client) withOptions(name string, o *options) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	return c, checkName(name)
+	return c, nil
 }
 
 // scaledTo returns cfg for a lease of the given length.
 func (cfg Config) scaledTo(ttl time.Duration) Config {
-	scale := func(d time.Duration) time.Duration {
-		high, low := bits.Mul64(uint64(min(d, cfg.TTL)), uint64(ttl))
-		scaled, _ := bits.Div64(high, low, uint64(cfg.TTL))
+	scale := func(d, from time.Duration) time.Duration {
+		high, low := bits.Mul64(uint64(min(d, from)), uint64(ttl))
+		scaled, _ := bits.Div64(high, low, uint64(from))
 		return max(1, time.Duration(scaled))
 	}
-	cfg.RenewEvery = scale(cfg.RenewEvery)
-	cfg.RequestTimeout = min(cfg.RequestTimeout, scale(cfg.RequestTimeout))
-	cfg.PollEvery = min(cfg.PollEvery, scale(cfg.PollEvery))
+	cfg.RenewEvery = scale(cfg.RenewEvery, cfg.TTL)
+	cfg.RequestTimeout = min(cfg.RequestTimeout, scale(cfg.RequestTimeout, cfg.TTL))
+	cfg.PollEvery = min(cfg.PollEvery, scale(cfg.PollEvery, cfg.waiterTTL())) // it does not grow beyond that TTL
 	cfg.TTL = ttl
 	return cfg
 }

@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 )
 
-// Release ends the lease and frees the lock, which hands it to the first waiter. The lease
-// stops being Valid before anything is written.
+// Release ends the lease and frees the lock. The lease stops being Valid before anything is
+// written.
 //
 // Release returns nil if it freed the lock, even if the lease had expired, as long as no
 // other client had taken over. The error matches ErrLost if the lock was no longer ours,
@@ -25,9 +24,7 @@ func (l *Lease) Release(ctx context.Context) error {
 	if l.o.minHold > 0 {
 		l.awaitMinHold(ctx)
 	}
-	if l.stop() { // cancels ctx too, if it derives from the lease's context
-		l.pauseIfAsked(ctx)
-	}
+	l.stop() // cancels ctx too, if it derives from the lease's context
 	return l.freeNow(ctx)
 }
 
@@ -102,8 +99,34 @@ func (l *Lease) free(ctx context.Context) (err error) {
 	return s.result
 }
 
+// lookForWaiters starts to read the queue during a release, so that the client's next Acquire does not
+// pass a waiter. It saves that read if there was no queue an instant ago.
+func (l *Lease) lookForWaiters(ctx context.Context) (join func()) {
+	c, k, now := l.c, l.claim.local, l.c.rt.Now()
+	if q := k.queueView(); q.rev == "" && (l.o.unqueued || now-q.receivedAt < c.cfg.instant()) {
+		return func() {}
+	}
+	if l.o.deleteOnRelease { // the write depends on it
+		_ = c.readQueue(ctx, k, now)
+		return func() {}
+	}
+	return c.rt.Go(func() { _ = c.readQueue(ctx, k, now) })
+}
+
+// tidy deletes, after a release, the records that an idle lock does not need. If it fails, the next
+// release does that.
+func (l *Lease) tidy(ctx context.Context) {
+	c, k := l.c, l.claim
+	if len(k.local.queueView().waiting(k.local.view().served, c.rt.Now())) > 0 || c.dropTicket(ctx, k.local, "") != nil {
+		return
+	}
+	if v := k.local.view(); l.o.deleteOnRelease && v.token == l.token && len(v.holders) == 0 {
+		_, _, _ = c.write(ctx, k.local, v, v.state, true)
+	}
+}
+
 // remove writes the record without the lease until the outcome is known or ctx is done.
-func (l *Lease) remove(ctx context.Context) error {
+func (l *Lease) remove(ctx context.Context) (err error) {
 	l.mu.Lock()
 	lost, transferred := l.lost, l.transferred
 	l.mu.Unlock()
@@ -113,15 +136,20 @@ func (l *Lease) remove(ctx context.Context) error {
 	if lost != nil && lost.Reason != LostExpired {
 		return lost
 	}
-	s, k := &l.release, l.claim
-	var retry retrier
-	for r := (reply{}); ctx.Err() == nil; {
-		e := l.pendingEdit()
-		if r.outcome == conflicted && l.o.mode == Shared {
-			r = retry.afterConflict(ctx, k)
-		} else {
-			r = k.update(ctx, func(base *view, now time.Duration) (state, bool) { return l.released(e.apply(base.state), now) })
+	s, k, join := &l.release, l.claim, l.lookForWaiters(ctx)
+	defer func() {
+		join()
+		if err == nil {
+			l.tidy(ctx)
 		}
+		k.leaveQueueLater(ctx)
+	}()
+	for failures := 0; ctx.Err() == nil; {
+		e := l.pendingEdit()
+		r := k.insist(ctx, func(base *view, now time.Duration) (state, bool) {
+			next := base.without(func(h entry) bool { return h.id == l.id || h.expired(now) })
+			return l.withChanges(next, e), base.holds(l.id)
+		})
 		s.inDoubt = s.inDoubt || r.outcome == inDoubt
 		switch {
 		case r.outcome == applied:
@@ -135,15 +163,15 @@ func (l *Lease) remove(ctx context.Context) error {
 		case errors.Is(r.err(), ErrRefused):
 			return fmt.Errorf("release lock %q: %w", l.name, r.err())
 		case r.view != nil && !r.view.holds(l.id):
-			if done, err := l.resolveRelease(r.view, e); done {
-				return cmp.Or(err, s.dataErr)
-			}
-			r.readErr = errOldRecord
+			return cmp.Or(l.resolveRelease(r.view, e), s.dataErr)
 		}
 		if err := r.err(); err != nil && (ctx.Err() == nil || s.lastErr == nil) {
-			if s.lastErr = indefinite(err); !retry.afterFailure(ctx, l.c) {
+			failures++
+			if s.lastErr = indefinite(err); !l.c.afterFailures(ctx, failures) {
 				break
 			}
+		} else if k.taking.lost >= 2 && !k.posted && k.taking.backOff(ctx, l.c) == nil { // it is in no hurry, unlike a renewal
+			k.read(ctx)
 		}
 	}
 	if errors.Is(s.lastErr, CauseOf(ctx)) {
@@ -158,79 +186,24 @@ func (l *Lease) giveUp(cause error) error {
 		l.name, errNoReply, l.c.cfg.recordTTL(), cause)
 }
 
-// released returns s after the release, and whether s names the lease as a holder.
-func (l *Lease) released(s state, now time.Duration) (state, bool) {
-	if !s.holds(l.id) {
-		return s, false
-	}
-	s = s.remove(s.index(l.id))
-	l.mu.Lock()
-	successor := l.successor
-	l.mu.Unlock()
-	if i := successorIndex(s, successor, now); i > 0 {
-		s = s.remove(i).insert(0, s.entries[i])
-	}
-	return l.c.rules.advance(s, now).excused(), true
-}
-
-// resolveRelease returns the result of a release from a record that no longer names the
-// lease. done is false if the record is too old to tell.
-func (l *Lease) resolveRelease(v *view, e *edit) (done bool, err error) {
-	inDoubt := l.release.inDoubt
-	unexpired := l.c.rt.Now() < l.ValidUntil() // so nobody has taken the lock over
-	status := statusOf(v.state, l.id, l.token)
-	if l.o.deleteOnRelease && v.token <= l.token { // tokens restart if the record was recreated
+// resolveRelease returns the result of a release from a record that no longer names the lease.
+func (l *Lease) resolveRelease(v *view, e *edit) error {
+	inDoubt, reason := l.release.inDoubt, l.lossIn(v)
+	unexpired := l.c.rt.Now() < l.ValidUntil()     // so nobody has taken the lock over
+	if l.o.deleteOnRelease && v.token <= l.token { // the record may have been recreated
 		if unexpired {
-			return true, nil
+			return nil
 		}
-		status = statusReplaced
+		reason = LostTaken
 	}
 	switch {
-	case status == statusStale:
-		return false, nil
-	case status == statusFreed && v.token == 0 && !inDoubt:
-		return true, &LostError{Name: l.name, Token: l.token, Reason: LostFreed}
-	case status == statusFreed && !v.equal(e.apply(v.state).content):
-		return true, fmt.Errorf("release lock %q: it was freed, but the record does not have its data", l.name)
-	case status == statusFreed, inDoubt && unexpired:
-		return true, nil
+	case reason == LostReset, v.token == 0 && reason == LostFreed && !inDoubt:
+	case reason == LostFreed && !v.equal(e.apply(v.state).content):
+		return fmt.Errorf("release lock %q: it was freed, but the record does not have its data", l.name)
+	case reason == LostFreed, inDoubt && unexpired:
+		return nil
 	case inDoubt:
-		return true, fmt.Errorf("release lock %q: %w", l.name, ErrUnconfirmed)
+		return fmt.Errorf("release lock %q: %w", l.name, ErrUnconfirmed)
 	}
-	return true, &LostError{Name: l.name, Token: l.token, Reason: LostTaken}
-}
-
-// NameSuccessor makes Release hand the lock to a client with the given owner, ahead of
-// other waiters. That client must be waiting in exclusive mode now, or the error matches
-// ErrNotWaiting. After an error, or if the successor stops waiting, the release is an
-// ordinary one.
-func (l *Lease) NameSuccessor(ctx context.Context, owner string) error {
-	err := l.endCause()
-	if l.o.mode != Exclusive {
-		err = fmt.Errorf("the lease is shared: %w", ErrRefused)
-	}
-	var v *view
-	if err == nil {
-		v, err = l.c.read(ctx, l.claim.local)
-	}
-	if err == nil && successorIndex(v.state, owner, l.c.rt.Now()) < 0 {
-		err = ErrNotWaiting
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.successor = owner
-	if err != nil {
-		l.successor = ""
-		return fmt.Errorf("lock %q: name successor %q: %w", l.name, owner, err)
-	}
-	return nil
-}
-
-// successorIndex returns the index of the first live writer that owner has in the queue, or -1.
-func successorIndex(s state, owner string, now time.Duration) int {
-	i := slices.IndexFunc(s.queue(), func(e entry) bool { return e.owner == owner && e.mode == Exclusive && !e.expired(now) })
-	if i < 0 || owner == "" {
-		return -1
-	}
-	return s.held + i
+	return &LostError{Name: l.name, Token: l.token, Reason: reason}
 }

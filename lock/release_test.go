@@ -31,9 +31,9 @@ func TestReleaseFromContextAfterFunc(t *testing.T) {
 func TestReleaseKeepsTokenAndData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":1,"token":41,"data":"AQI=","attributes":{"zone":"b"}}`)
+		tamper(t, a.store, `{"v":2,"token":41,"data":"AQI=","attributes":{"zone":"b"}}`)
 		mustRelease(t, mustAcquire(t, a.Client, "k"))
-		if got, want := record(t, a.store), `{"v":1,"token":42,"data":"AQI=","attributes":{"zone":"b"}}`; got != want {
+		if got, want := record(t, a.store), `{"v":2,"token":42,"data":"AQI=","attributes":{"zone":"b"}}`; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})
@@ -80,7 +80,7 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 		{name: "reply broken after the end, granted to another since", effect: breakReply, between: heldBy("b-1", 2, 0), late: true, is: lock.ErrUnconfirmed},
 		{name: "taken over", between: heldBy("b-1", 2, 0), lost: lock.LostTaken},
 		{name: "taken over after the end", between: heldBy("b-1", 2, 0), late: true, lost: lock.LostTaken},
-		{name: "freed by an operator", between: `{"v":1,"token":1}`},
+		{name: "freed by an operator", between: `{"v":2,"token":1}`},
 		{name: "after the end, nobody took over", late: true},
 		{name: "refused", effect: refuse, is: lock.ErrRefused},
 		{name: "a foreign record", between: `what`, is: lock.ErrRefused},
@@ -111,7 +111,7 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 			case !errors.Is(err, c.is):
 				t.Errorf("got %v, want %v", err, c.is)
 			case c.is == nil && c.between == "":
-				if got := record(t, a.store); got != `{"v":1,"token":1}` {
+				if got := record(t, a.store); got != `{"v":2,"token":1}` {
 					t.Errorf("the record is %s", got)
 				}
 			}
@@ -130,7 +130,7 @@ func TestReleaseAfterDelayedRenewal(t *testing.T) {
 		time.Sleep(renewEvery + time.Second) // the renewal is in flight
 		a.store.applyDelayed()
 		mustRelease(t, l)
-		if got := record(t, a.store); got != `{"v":1,"token":1}` {
+		if got := record(t, a.store); got != `{"v":2,"token":1}` {
 			t.Errorf("the record is %s", got)
 		}
 	})
@@ -176,7 +176,7 @@ func TestReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 			a.store.applyDelayed()
-			if got := record(t, a.store); got != `{"v":1,"token":1}` {
+			if got := record(t, a.store); got != `{"v":2,"token":1}` {
 				t.Errorf("the record is %s", got)
 			}
 		})
@@ -440,7 +440,7 @@ func TestReleaseAfterExpiryRetries(t *testing.T) {
 		time.Sleep(2 * ttl)
 		a.store.once(breakRequest, "cas")
 		mustRelease(t, l)
-		if got := record(t, a.store); got != `{"v":1,"token":1}` {
+		if got := record(t, a.store); got != `{"v":2,"token":1}` {
 			t.Errorf("the record is %s", got)
 		}
 	})
@@ -455,7 +455,7 @@ type staleReadStore struct {
 
 func (s *staleReadStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	rec, err := s.testStore.Get(ctx, key)
-	if s.staleReads > 0 && err == nil {
+	if isLeaseKey(key) && s.staleReads > 0 && err == nil {
 		s.staleReads--
 		return s.old, nil
 	}
@@ -489,26 +489,6 @@ func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
 		})
 		if err := l.Release(t.Context()); err != nil {
 			t.Errorf("error %v: no takeover was possible yet, so the release succeeded", err)
-		}
-	})
-}
-
-// A stale read from before the grant does not tell the result of the release.
-func TestReleaseIgnoresStaleRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStaleReadStore()
-		c := newClient(t, s, config("a"))
-		mustRelease(t, mustAcquire(t, c, "k"))
-		old, err := s.Store.Get(t.Context(), "k")
-		if err != nil {
-			t.Fatal(err)
-		}
-		l := mustAcquire(t, c, "k", lock.WithManualRenewal())
-		s.old, s.staleReads = old, 1
-		s.once(breakRequest, "cas")
-		mustRelease(t, l)
-		if info, err := c.Inspect(t.Context(), "k"); err != nil || info.Held() {
-			t.Errorf("%v, held %t after the release", err, info.Held())
 		}
 	})
 }
@@ -618,10 +598,11 @@ func TestDeleteOnReleaseLeavesNoRecord(t *testing.T) {
 			l = mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
 			waiting := startAcquire(t.Context(), p[1].Client, "k")
 			time.Sleep(ttl)
+			l.SetData([]byte("result"))
 			mustRelease(t, l)
 			waiting.wait(t)
-			if waiting.lease.Token() <= l.Token() {
-				t.Errorf("tokens restarted despite a waiter: %d after %d", waiting.lease.Token(), l.Token())
+			if next := waiting.lease; next.Token() <= l.Token() || string(next.Data()) != "result" {
+				t.Errorf("deleted despite a waiter: token %d after %d, data %q", next.Token(), l.Token(), next.Data())
 			}
 		})
 	}

@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 )
+
+// retriesPerLease is how often a failing renewal is tried in a TTL. The time between two
+// tries adds to an outage; with its jitter it is the shortest between two sends of a request.
+const retriesPerLease = 25
 
 // Renew extends the lease to TTL from now, and stores the data set with SetData. It returns
 // nil if the store confirmed that. The error matches ErrLost or ErrReleased if the lease
@@ -58,10 +61,13 @@ func (l *Lease) note(field *error, err error) {
 
 // untilRenewal returns the time until the next renewal is due.
 func (l *Lease) untilRenewal() time.Duration {
-	now := l.c.rt.Now()
+	now, every := l.c.rt.Now(), l.c.cfg.RenewEvery
+	if l.o.mode == Shared { // a distant reader needs the time for a ticket
+		every = min(every, max(every/2, l.c.cfg.TTL-takeRoundTrips*l.c.roundTrip()))
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.sentAt + l.c.cfg.RenewEvery - now
+	return l.sentAt + every - now
 }
 
 // timeToRenew returns how long a renewal may still take: until the holder's grace period
@@ -144,11 +150,6 @@ func (l *Lease) renewWithEdit(ctx context.Context, background bool) error {
 	if e != nil && e.refused && background {
 		e = nil
 	}
-	alive := func(w entry) bool { return l.c.rt.Now()-w.seenAt < w.ttl*2/3 }
-	if background && slices.ContainsFunc(l.claim.local.view().queue(), alive) {
-		l.note(&l.stalledErr, errUnanswered)
-		l.claim.read(ctx) // the waiters have sent heartbeats, and a read is cheaper than a conflict
-	}
 	err := l.renew(ctx, e)
 	if e != nil {
 		e.refused = errors.Is(err, ErrRefused)
@@ -174,13 +175,13 @@ func (l *Lease) renew(ctx context.Context, e *edit) error {
 		}
 		l.note(&l.stalledErr, stalled)
 		var replaced Revision
-		r := k.update(ctx, func(base *view, now time.Duration) (state, bool) {
+		r := k.insist(ctx, func(base *view, now time.Duration) (state, bool) {
 			replaced = base.rev
 			if !base.holds(l.id) || !l.Valid() {
 				return state{}, false
 			}
-			next := base.replace(base.index(l.id), k.heartbeat(l.id, l.c.cfg.recordTTL(), base, now))
-			return l.c.rules.advance(e.apply(next), now), true
+			next := base.replace(base.index(l.id), k.heartbeat(l.id, base, now))
+			return l.withChanges(next.withoutExpired(now), e), true
 		})
 		switch {
 		case r.readErr != nil:
@@ -188,20 +189,12 @@ func (l *Lease) renew(ctx context.Context, e *edit) error {
 		case r.view == nil:
 			return r.writeErr
 		}
-		switch statusOf(r.view.state, l.id, l.token) {
-		case statusFreed:
-			return l.lose(LostFreed)
-		case statusReplaced:
-			return l.lose(LostTaken)
-		case statusStale:
-			if l.o.deleteOnRelease { // tokens restart if the record was recreated
-				return l.lose(LostTaken)
-			}
-			return errOldRecord
+		if !r.view.holds(l.id) {
+			return l.lose(l.lossIn(r.view))
 		}
 		// An earlier renewal that was applied late extends the lease too, but only from when
 		// that one was sent.
-		h := &r.view.entries[r.view.index(l.id)]
+		h := &r.view.holders[r.view.index(l.id)]
 		extended := l.extend(h, r.view.content)
 		switch {
 		case !l.Valid():
@@ -214,6 +207,24 @@ func (l *Lease) renew(ctx context.Context, e *edit) error {
 			return errOldRecord
 		}
 	}
+}
+
+// withChanges returns s with what every write of the lease stores: the edit e, which may be nil,
+// and the successor.
+func (l *Lease) withChanges(s state, e *edit) state {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.successor = l.successor
+	return e.apply(s)
+}
+
+// lossIn returns why v, a response that is later than the grant, no longer lists the lease.
+func (l *Lease) lossIn(v *view) LostReason {
+	reason := lossIn(v.state, l.token)
+	if v.token > 0 && l.o.deleteOnRelease && (reason == LostReset || len(v.holders) > 0) {
+		return LostTaken // tokens restart if the record was recreated
+	}
+	return reason
 }
 
 // extend advances the end of the lease if h is one of its heartbeats. A lease that has

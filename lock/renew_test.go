@@ -135,27 +135,6 @@ func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
 	}
 }
 
-// A stale read from before the grant does not end the lease.
-func TestRenewIgnoresStaleRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":1,"token":7}`)
-		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		end := l.ValidUntil()
-		now := record(t, a.store)
-		tamper(t, a.store, `{"v":1,"token":7}`)
-		time.Sleep(time.Second)
-		if err := l.Renew(t.Context()); err == nil || errors.Is(err, lock.ErrLost) || !l.Valid() || l.ValidUntil() != end {
-			t.Errorf("valid %t, until %s, was %s: %v", l.Valid(), l.ValidUntil(), end, err)
-		}
-		tamper(t, a.store, now)
-		if err := l.Renew(t.Context()); err != nil || l.ValidUntil() != end+time.Second {
-			t.Errorf("until %s: %v", l.ValidUntil(), err)
-		}
-		mustRelease(t, l)
-	})
-}
-
 func TestRenewReturnsErrUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")

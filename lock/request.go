@@ -41,14 +41,6 @@ func (c *Client) timeout() time.Duration {
 	return min(c.cfg.RequestTimeout, max(firstTimeout, sendsPerTimeout*c.roundTrip(), 2*timedOut))
 }
 
-// conflictTime returns how long a conflict delays a write, or 0 if that is unknown.
-func (c *Client) conflictTime() time.Duration {
-	if c.caps.ConflictReturnsCurrent {
-		return c.roundTrip()
-	}
-	return 2 * c.roundTrip() // the record has to be read
-}
-
 // copySchedule decides when an unanswered request is sent again. The delays double, because
 // a store that has only stalled must work off every copy before it can answer new requests.
 type copySchedule struct {
@@ -80,10 +72,15 @@ func (s *copySchedule) next(now time.Duration) time.Duration {
 	return max(delay, s.shortest)
 }
 
-// answer is the store's answer to a request: err is nil, ErrConflict or ErrNotFound.
+// answer is the store's answer to a request.
 type answer struct {
 	rec Record
 	err error
+}
+
+// isAnswer reports whether err is the result of a request that the store has carried out.
+func isAnswer(err error) bool {
+	return err == nil || errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound)
 }
 
 // request calls send and returns its result. While that takes long, it calls send again
@@ -106,7 +103,7 @@ func (c *Client) request(ctx context.Context, send func(context.Context) (Record
 		if errors.Is(err, ErrConflict) && sends.Load() > 1 {
 			_ = c.rt.Sleep(race, took/2) // a copy may have overtaken it, and says more
 		}
-		if err == nil || errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound) {
+		if isAnswer(err) {
 			if first.CompareAndSwap(nil, &answer{rec, err}) {
 				c.latency.answered(took)
 			}

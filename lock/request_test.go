@@ -46,7 +46,7 @@ func TestRequestWaitsForSlowStore(t *testing.T) {
 			mustAbandon(t, l)
 			s.requests.Store(0)
 			mustAcquire(t, a, "other", lock.WithManualRenewal())
-			if n := s.requests.Load(); n > 2 {
+			if n := s.requests.Load(); n > 3 { // two reads and a write
 				t.Errorf("%d requests, although the store is known to be slow", n)
 			}
 		})

@@ -6,7 +6,7 @@ import (
 )
 
 // rules are the pure functions that decide what is written and how long a lease lasts.
-// Every write is one change to the writer's own entry, followed by advance.
+// Every write of the lease record changes the writer's own entry, and removes the expired ones.
 //
 // Those in this table can be replaced by a test, to check that the harness detects the bug.
 type rules struct {
@@ -75,43 +75,34 @@ func untilExpiry(e *entry, wall time.Time, skew time.Duration) time.Duration {
 	return min(e.ttl, max(0, time.UnixMilli(e.expiresMillis).Sub(wall.Add(-skew))))
 }
 
-// findHeartbeat returns the index of the entry that has the heartbeat of e, or -1.
-// Entries keep their order from one record to the next, so it starts at index from.
-func (r *rules) findHeartbeat(entries []entry, e *entry, from int) int {
-	for n := range entries {
-		if i := (from + n) % len(entries); entries[i].id == e.id && r.sameSeq(entries[i].seq, e.seq) {
-			return i
-		}
-	}
-	return -1
-}
-
 // expired reports whether this client may remove e.
-func (e *entry) expired(now time.Duration) bool { return e.observed && now >= e.takeoverAt }
+func (e entry) expired(now time.Duration) bool { return e.observed && now >= e.takeoverAt }
 
-// abandoned reports whether s has holders, and this client may remove them all.
-func (s state) abandoned(now time.Duration) bool {
-	return s.held > 0 && !slices.ContainsFunc(s.holders(), func(e entry) bool { return !e.expired(now) })
+// withoutExpired returns s without the holders that this client may remove.
+func (s state) withoutExpired(now time.Duration) state {
+	return s.without(func(e entry) bool { return e.expired(now) })
 }
 
-// advance removes the expired entries, and then grants the lock to the first waiter for
-// as long as that one is compatible with the holders. A grant of a free lock has a new
-// token; readers that join others share theirs.
-//
-// A waiter keeps its heartbeat when it becomes a holder. So its lease counts from its own
-// last write, and if it has died, it blocks the lock no longer than it blocked the queue.
-func (r *rules) advance(s state, now time.Duration) state {
-	for i := len(s.entries) - 1; i >= 0; i-- {
-		if s.entries[i].expired(now) {
-			s = s.remove(i)
+// excludedUntil returns when the holders of s stop excluding one in the given mode, if none
+// of them renews.
+func (r *rules) excludedUntil(s state, mode Mode) time.Duration {
+	until := -never
+	for _, h := range s.holders {
+		if !r.compatible(h.mode, mode) {
+			until = max(until, h.takeoverAt)
 		}
 	}
-	if s.held == 0 && len(s.entries) > 0 {
-		s.token, s.held = max(s.token+1, r.firstToken), 1
+	return until
+}
+
+// admit returns s with e as a further holder. now must not be before excludedUntil. The grant
+// of a free lock has a new token, and a reader that joins others shares theirs.
+func (r *rules) admit(s state, e entry, now time.Duration) state {
+	s = s.withoutExpired(now)
+	if len(s.holders) == 0 {
+		s.token, s.successor = max(s.token+1, r.firstToken), successor{}
 	}
-	for s.held < len(s.entries) && r.compatible(s.entries[0].mode, s.entries[s.held].mode) {
-		s.held++
-	}
+	s.holders = append(s.holders, e)
 	return s
 }
 
@@ -119,34 +110,23 @@ func (r *rules) advance(s state, now time.Duration) state {
 // still holds the lock. The token increases, so that a resource rejects a delayed write
 // of the writer that arrives after a read.
 func (r *rules) downgrade(s state, writer string, reader entry) (state, bool) {
-	if s.held == 0 || !r.sameWriter(s.entries[0].id, writer) {
+	if len(s.holders) == 0 || !r.sameWriter(s.holders[0].id, writer) {
 		return s, false
 	}
-	s.token++
+	s.token, s.successor = s.token+1, successor{}
 	return s.replace(0, reader), true
 }
 
-// grantStatus is what a record says about a grant.
-type grantStatus int
-
-const (
-	statusHeld     grantStatus = iota // the grant is among the holders
-	statusStale                       // the record is older than the grant
-	statusFreed                       // the grant is gone, and no later token was granted
-	statusReplaced                    // the lock was granted again
-)
-
-// statusOf returns the status of the grant with the given id and token. Tokens order the
-// grants, so a record with a smaller token was written earlier, however late it was read.
-// Token 0 means that the record was deleted.
-func statusOf(s state, id string, token uint64) grantStatus {
+// lossIn returns what became of the grant with the given token, in a later record s that no
+// longer lists it. Token 0 means that the record was deleted.
+func lossIn(s state, token uint64) LostReason {
 	switch {
-	case s.holds(id):
-		return statusHeld
-	case s.token == 0, s.token == token:
-		return statusFreed
+	case s.token == 0:
+		return LostFreed
 	case s.token < token:
-		return statusStale
+		return LostReset
+	case s.token == token && (len(s.holders) == 0 || s.holders[0].mode == Shared):
+		return LostFreed
 	}
-	return statusReplaced
+	return LostTaken
 }

@@ -2,7 +2,6 @@ package lock
 
 import (
 	"math/big"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -114,23 +113,19 @@ func TestLeaseEndPrecedesTakeoverOnAnyClocks(t *testing.T) {
 	})
 }
 
-// parse returns the state with token 1 that is written as "holders | waiters". An upper-case id is
-// a writer, and a lower-case one a reader. An entry expires at time 10, or at 0 if its id ends in "!".
+// parse returns the state with token 1 and the given holders. An upper-case id is a writer, and a
+// lower-case one a reader. An entry expires at time 10, or at 0 if its id ends in "!".
 func parse(text string) state {
 	s := state{token: 1}
 	for _, id := range strings.Fields(text) {
-		if id == "|" {
-			s.held = len(s.entries)
-			continue
-		}
-		e := entry{id: id, mode: Shared, ttl: 10, observed: true, takeoverAt: 10}
+		e := entry{id: id, owner: id, mode: Shared, ttl: 10, observed: true, takeoverAt: 10}
 		if id == strings.ToUpper(id) {
 			e.mode = Exclusive
 		}
 		if strings.HasSuffix(id, "!") {
 			e.takeoverAt = 0
 		}
-		s.entries = append(s.entries, e)
+		s.holders = append(s.holders, e)
 	}
 	return s
 }
@@ -138,33 +133,27 @@ func parse(text string) state {
 // format is the inverse of parse.
 func format(s state) string {
 	var ids []string
-	for _, e := range s.entries {
+	for _, e := range s.holders {
 		ids = append(ids, e.id)
 	}
-	return strings.Join(slices.Insert(ids, s.held, "|"), " ")
+	return strings.Join(ids, " ")
 }
 
-func TestAdvance(t *testing.T) {
-	r := rulesFor(&Config{})
+func TestAdmit(t *testing.T) {
 	for _, c := range []struct {
-		name, before, after string
-		token               uint64
+		name, before, taker, after string
+		firstToken, token          uint64
 	}{
-		{"free", "|", "|", 1},
-		{"held", "A | B c", "A | B c", 1},
-		{"hand-off", "| A B", "A | B", 2},
-		{"adjacent readers are granted together", "| a b C d", "a b | C d", 2},
-		{"a reader joins readers", "a | b C", "a b | C", 1},
-		{"a reader does not pass a writer", "a | B c", "a | B c", 1},
-		{"takeover", "A! | B", "B |", 2},
-		{"an expired holder leaves the token", "A! |", "|", 1},
-		{"expired waiters get no token", "A! | B! c! D E!", "D |", 2},
-		{"one live reader keeps a writer out", "a! b c! | D", "b | D", 1},
-		{"an expired writer admits readers", "a | B! c", "a c |", 1},
-		{"a reader after expired readers gets a new token", "a! | b", "b |", 2},
+		{"free", "", "A", "A", 0, 2},
+		{"takeover", "A!", "B", "B", 0, 2},
+		{"a reader joins readers", "a", "b", "a b", 0, 1},
+		{"expired readers are removed", "a! b c!", "d", "b d", 0, 1},
+		{"a reader after expired readers gets a new token", "a!", "b", "b", 0, 2},
+		{"FirstToken raises the token", "", "A", "A", 7, 7},
+		{"FirstToken does not change that of readers", "a", "b", "a b", 7, 1},
 	} {
-		s := parse(c.before)
-		if got := r.advance(s, 0); format(got) != c.after || got.token != c.token {
+		r, s := rulesFor(&Config{FirstToken: c.firstToken}), parse(c.before)
+		if got := r.admit(s, parse(c.taker).holders[0], 0); format(got) != c.after || got.token != c.token {
 			t.Errorf("%s: %q with token %d, want %q with %d", c.name, format(got), got.token, c.after, c.token)
 		}
 		if format(s) != c.before {
@@ -173,34 +162,32 @@ func TestAdvance(t *testing.T) {
 	}
 }
 
-func TestAdvanceRemovesOnlyExpiredEntries(t *testing.T) {
-	r, s := rulesFor(&Config{}), parse("A | B")
-	s.entries[1].observed = false // it is being written
-	for now, want := range map[time.Duration]string{9: "A | B", 10: "B |", time.Hour: "B |"} {
-		if got := format(r.advance(s, now)); got != want {
+func TestExcludedUntil(t *testing.T) {
+	r := rulesFor(&Config{})
+	for holders, want := range map[string][2]time.Duration{ // for a writer, and for a reader
+		"": {-never, -never}, "A": {10, 10}, "A!": {0, 0}, "a": {10, -never}, "a! b c!": {10, -never},
+	} {
+		s := parse(holders)
+		if got := [2]time.Duration{r.excludedUntil(s, Exclusive), r.excludedUntil(s, Shared)}; got != want {
+			t.Errorf("%q: %d, want %d", holders, got, want)
+		}
+	}
+}
+
+func TestExpiryRemovesOnlyObservedEntries(t *testing.T) {
+	s := parse("a b")
+	s.holders[1].observed = false // it is being written
+	for now, want := range map[time.Duration]string{9: "a b", 10: "b", time.Hour: "b"} {
+		if got := format(s.withoutExpired(now)); got != want {
 			t.Errorf("at %d: %q, want %q", now, got, want)
 		}
 	}
 }
 
-func TestStatusOf(t *testing.T) {
-	for _, c := range []struct {
-		record string
-		token  uint64
-		want   grantStatus
-	}{
-		{"a |", 5, statusHeld},
-		{"b a |", 7, statusHeld},
-		{"B | a", 4, statusStale},
-		{"|", 4, statusStale},
-		{"|", 5, statusFreed},
-		{"|", 0, statusFreed},
-		{"B |", 6, statusReplaced},
-		{"|", 6, statusReplaced},
-	} {
-		s := parse(c.record)
-		if s.token = c.token; statusOf(s, "a", 5) != c.want {
-			t.Errorf("%q with token %d: %d, want %d", c.record, c.token, statusOf(s, "a", 5), c.want)
+func TestLossOfGrant(t *testing.T) {
+	for token, want := range map[uint64]LostReason{0: LostFreed, 4: LostReset, 5: LostFreed, 6: LostTaken} {
+		if got := lossIn(state{token: token}, 5); got != want {
+			t.Errorf("token 5 in a record with token %d: %q, want %q", token, got, want)
 		}
 	}
 }

@@ -235,48 +235,52 @@ func (s *script) showWrites() {
 		if w.Late {
 			late = ", late"
 		}
-		s.printf("store applies %s%s: %s", s.w.Node(w.Client), late, recordText(s.stored(w.Key)))
+		s.printf("store applies %s%s: %s", s.w.Node(w.Client), late, recordText(w.Key, s.stored(w.Key)))
 	})
 }
 
-// recordText describes a lock record.
-func recordText(value []byte) string {
-	type client struct {
+// recordText describes the record of a lock or of its queue.
+func recordText(key string, value []byte) string {
+	type entry struct {
 		Owner string
 		Beat  uint64
-		Mode  string
+		Mode  lock.Mode
 	}
 	var r struct {
-		Token          uint64
-		Holders, Queue []client
+		Token            uint64
+		Holders, Tickets []entry
 	}
+	text := kindOf(key)
 	if len(value) == 0 {
-		return "removed"
+		return text + "removed"
 	}
 	if err := json.Unmarshal(value, &r); err != nil {
 		return err.Error()
 	}
-	var text string
-	switch len(r.Holders) {
-	case 0:
-		text = fmt.Sprintf("free, token %d", r.Token)
-	case 1:
-		text = fmt.Sprintf("held by %s, token %d, beat %d", r.Holders[0].Owner, r.Token, r.Holders[0].Beat)
-	default:
-		text = fmt.Sprintf("held by %s, token %d", owners(r.Holders, func(c client) string { return c.Owner }), r.Token)
+	var owners []string
+	for _, e := range append(r.Holders, r.Tickets...) {
+		if e.Mode == lock.Shared {
+			e.Owner += " shared"
+		}
+		owners = append(owners, e.Owner)
 	}
-	if len(r.Queue) > 0 {
-		text += "; waiting: " + owners(r.Queue, func(c client) string { return strings.TrimSpace(c.Owner + " " + c.Mode) })
+	switch {
+	case len(r.Tickets) > 0:
+		return text + "of " + strings.Join(owners, ", ")
+	case len(r.Holders) == 0:
+		return text + fmt.Sprintf("free, token %d", r.Token)
+	case len(r.Holders) == 1:
+		return text + fmt.Sprintf("held by %s, token %d, beat %d", owners[0], r.Token, r.Holders[0].Beat)
 	}
-	return text
+	return text + fmt.Sprintf("held by %s, token %d", strings.Join(owners, ", "), r.Token)
 }
 
-func owners[T any](all []T, name func(T) string) string {
-	var names []string
-	for _, one := range all {
-		names = append(names, name(one))
+// kindOf returns "queue ", "inbox ", "gate " or "gate queue " for such a key, and "" for that of a lock.
+func kindOf(key string) string {
+	if kind, name, ok := strings.Cut(key, "/"); ok && !isLeaseKey(key) {
+		return kindOf(name) + strings.TrimPrefix(kind, "lockproof-") + " "
 	}
-	return strings.Join(names, ", ")
+	return ""
 }
 
 // scriptStore prints the writes that fail.
@@ -314,9 +318,9 @@ func (s scriptStore) CompareAndSwap(ctx context.Context, key string, old lock.Re
 	rev, err := s.ClientStore.CompareAndSwap(ctx, key, old, value)
 	switch {
 	case errors.Is(err, lock.ErrConflict):
-		s.s.printf("%s write failed: conflict", s.n)
+		s.s.printf("%s %swrite failed: conflict", s.n, kindOf(key))
 	case err != nil:
-		s.s.printf("%s write failed: %v", s.n, err)
+		s.s.printf("%s %swrite failed: %v", s.n, kindOf(key), err)
 	}
 	return rev, err
 }

@@ -98,7 +98,7 @@ func TestRequestIsSentAtMostFourTimes(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Second, 10 * time.Second, time.Hour} {
 		eachLink(t, fmt.Sprint(ttl), ttl, func(t *testing.T, a *lock.Client, s *link) {
 			s.silent.Store(true)
-			if _, err := a.Inspect(t.Context(), "k"); err == nil || s.requests.Load() != 4 {
+			if _, err := a.Inspect(t.Context(), "k", lock.WithoutQueue()); err == nil || s.requests.Load() != 4 {
 				t.Errorf("%d requests: %v", s.requests.Load(), err)
 			}
 		})

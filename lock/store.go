@@ -64,8 +64,8 @@ type Watcher interface {
 	// empty and the key does not exist. With after == "" it returns when the key
 	// exists. The result may be late or come from a cache.
 	//
-	// It must be a version that the store really held: a waiter accepts a hand-off
-	// from it. A message may supply the result only if just the server and clients
+	// It must be a version that the store really held: a client whose write got no reply accepts
+	// its grant from it. A message may supply the result only if just the server and clients
 	// with write access to the record can send it. After any other message, such as a
 	// PostgreSQL notification, Wait must read the record.
 	Wait(ctx context.Context, key string, after Revision) (Record, error)

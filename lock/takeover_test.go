@@ -145,8 +145,9 @@ func TestTakeoverUsesHoldersTTL(t *testing.T) {
 func TestTakeoverWaitsForAllReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":1,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":20000,"beat":0},{"id":"y-1","owner":"y","ttl_ms":1000,"beat":0}],`+
-			`"queue":[{"id":"z-1","owner":"z","ttl_ms":1000,"beat":0}],"data":"AQI=","attributes":{"zone":"b"}}`)
+		tamper(t, a.store, `{"v":2,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":20000,"beat":0},{"id":"y-1","owner":"y","ttl_ms":1000,"beat":0}],`+
+			`"data":"AQI=","attributes":{"zone":"b"}}`)
+		put(t, a.store.Store, queueKey, queueOf(ticketOf("z", 1, lock.Exclusive)))
 		began := fakeNow()
 		l := mustAcquire(t, a.Client, "k")
 		wantNear(t, "taken over after", fakeNow()-began, 20_200*time.Millisecond, 0)
@@ -156,9 +157,10 @@ func TestTakeoverWaitsForAllReaders(t *testing.T) {
 			t.Errorf("taken over: %+v, %v", info, err)
 		}
 		mustRelease(t, l)
-		if got := record(t, a.store); strings.Contains(got, `"queue"`) || strings.Contains(got, `"holders"`) {
+		if got := record(t, a.store); strings.Contains(got, `"holders"`) {
 			t.Errorf("released: %s", got)
 		}
+		wantKeys(t, a.store.Store, "k")
 	})
 }
 
@@ -197,7 +199,7 @@ func TestTakeoverTimeSurvivesWriteInDoubt(t *testing.T) {
 	})
 }
 
-func TestTakeoverFromCachedViewIsOneRequest(t *testing.T) {
+func TestTakeoverFromCachedViewNeedsNoWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
@@ -211,7 +213,7 @@ func TestTakeoverFromCachedViewIsOneRequest(t *testing.T) {
 		if _, err := b.TryAcquire(t.Context(), "k"); err != nil {
 			t.Fatal(err)
 		}
-		wantCalls(t, b.store, "a takeover", "cas")
+		wantCalls(t, b.store, "a takeover", "get", "cas")
 	})
 }
 
@@ -299,19 +301,21 @@ func TestTakeoverByTryOverManyNames(t *testing.T) {
 	})
 }
 
-// The waiter has not been there for long enough to see the holder expire.
-func TestTakeoverByTryPassesWaiterOnce(t *testing.T) {
+// The waiter has not been there for long enough to see the holder expire, so it cannot use its turn.
+func TestTakeoverByTryPassesWaiterAfterItsTurn(t *testing.T) {
 	eachStore(t, func(t *testing.T, a, b testClient) {
 		tamper(t, a.store, heldBy("dead", 1, 0))
 		inspect(t, a.Client)
 		time.Sleep(takeoverAfter)
-		waiter := startAcquire(t.Context(), b.Client, "k", lock.WithWaitLimit(2*time.Second))
+		waiter := startAcquire(t.Context(), b.Client, "k", lock.WithWaitLimit(3*time.Second))
 		synctest.Wait()
-		if err := a.TryDo(t.Context(), "k", hold(0)); err != nil {
-			t.Errorf("the try: %v", err)
+		err := a.TryDo(t.Context(), "k", hold(0))
+		held, ok := errors.AsType[*lock.HeldError](err)
+		if !ok || held.FreeIn > time.Second || held.Writer != "" {
+			t.Fatalf("the first try: %v", err)
 		}
-		var held *lock.HeldError
-		if _, err := a.TryAcquire(t.Context(), "k"); !errors.As(err, &held) || held.Owner != "b" {
+		time.Sleep(held.FreeIn)
+		if err := a.TryDo(t.Context(), "k", hold(0)); err != nil {
 			t.Errorf("the next try: %v", err)
 		}
 		if waiter.wait(t); waiter.err != nil {
@@ -371,9 +375,8 @@ func TestWallClockAdviceAfterShortWait(t *testing.T) {
 		skew   time.Duration
 		record string
 	}{
-		"no wall clock": {0, heldBy("dead", 1, 0)},
-		"a dead waiter has no expiry": {time.Second, `{"v":1,"token":1,"mode":"exclusive",` +
-			`"holders":[{"id":"h","owner":"x","ttl_ms":9000,"beat":0,"expires_ms":253402300799999}],"queue":[{"id":"w","owner":"y","ttl_ms":9000,"beat":0}]}`},
+		"no wall clock":            {0, heldBy("dead", 1, 0)},
+		"the holder has no expiry": {time.Second, heldBy("dead", 1, 0)},
 	} {
 		run(t, name, func(t *testing.T) {
 			s := newStore(memory.New())

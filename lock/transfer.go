@@ -1,9 +1,11 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -77,7 +79,7 @@ func (c *Client) Adopt(ctx context.Context, h Handle, opts ...Option) (*Lease, e
 	}
 	return c.start(ctx, "adopt", h.Name, o, func(a *attempt, ctx context.Context) (*Lease, error) {
 		return a.inherit(ctx, h, func(s state, e entry) (state, bool) {
-			if !s.holds(h.ID) || s.entries[0].mode != e.mode {
+			if !s.holds(h.ID) || s.holders[0].mode != e.mode {
 				return s, false
 			}
 			return s.replace(s.index(h.ID), e), true
@@ -133,18 +135,18 @@ func (a *attempt) inherit(ctx context.Context, old Handle, swap func(s state, e 
 	c := a.c
 	a.deadline = never
 	for ctx.Err() == nil {
-		r := a.update(ctx, func(base *view, now time.Duration) (state, bool) {
+		r := a.insist(ctx, func(base *view, now time.Duration) (state, bool) {
 			if a.find(base.state) >= 0 { // an earlier write was applied
 				if _, _, granted := a.grant(base.state, now); granted {
 					return state{}, false
 				}
-				return a.join(base, now, true), true
+				return a.join(base, now), true
 			}
 			if _, ok := swap(base.state, entry{mode: a.o.mode}); !ok {
 				return state{}, false
 			}
-			next, _ := swap(base.state, a.heartbeat(a.nextID(), c.cfg.recordTTL(), base, now))
-			return c.rules.advance(next, now), true
+			next, _ := swap(base.state, a.heartbeat(a.nextID(), base, now))
+			return next.withoutExpired(now), true
 		})
 		if v := r.view; v != nil {
 			if l := a.accept(v, c.rt.Now()); l != nil {
@@ -157,9 +159,6 @@ func (a *attempt) inherit(ctx context.Context, old Handle, swap func(s state, e 
 		if err := a.handle(ctx, r); err != nil {
 			return nil, err
 		}
-		if err := c.rt.Sleep(ctx, a.backoffUntil-c.rt.Now()); err != nil {
-			return nil, err
-		}
 	}
 	return nil, context.Cause(ctx)
 }
@@ -168,9 +167,70 @@ func (a *attempt) inherit(ctx context.Context, old Handle, swap func(s state, e 
 func lostFrom(v *view, old Handle, mode Mode) error {
 	switch {
 	case v.holds(old.ID):
-		return fmt.Errorf("the lease is %s, not %s: %w", v.entries[0].mode, mode, ErrRefused)
-	case v.held == 0 && statusOf(v.state, old.ID, old.Token) == statusFreed:
+		return fmt.Errorf("the lease is %s, not %s: %w", v.holders[0].mode, mode, ErrRefused)
+	case len(v.holders) == 0 && lossIn(v.state, old.Token) == LostFreed:
 		return &LostError{Name: old.Name, Token: old.Token, Reason: LostFreed}
 	}
 	return &LostError{Name: old.Name, Token: old.Token, Reason: LostTaken}
+}
+
+// NameSuccessor makes the lock go to a client with the given owner after Release, ahead of other
+// waiters. That client must be waiting in exclusive mode, or the error matches ErrNotWaiting. To
+// find that out the call may renew the lease, and take a little longer than Config.PollEvery.
+// It does not find a client that the queue has no room for, or a standby with a longer PollEvery.
+// If the queue cannot be read, it assumes that the client is waiting.
+//
+// After an error the release is an ordinary one. If the successor stops waiting, the others
+// leave the free lock to it for about its PollEvery.
+func (l *Lease) NameSuccessor(ctx context.Context, owner string) error {
+	turn, err := l.awaitSuccessor(ctx, owner)
+	if err != nil {
+		l.setSuccessor(successor{})
+		return fmt.Errorf("lock %q: name successor %q: %w", l.name, owner, err)
+	}
+	l.setSuccessor(successor{owner, turn})
+	return nil
+}
+
+func (l *Lease) setSuccessor(s successor) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.successor = successor{s.owner, min(s.turn, l.c.cfg.waiterTTL())} // a turn lasts no longer than a ticket
+}
+
+// awaitSuccessor returns the turn of the owner's ticket. A client that waits without one takes it when it
+// sees its name in the lease record.
+func (l *Lease) awaitSuccessor(ctx context.Context, owner string) (time.Duration, error) {
+	c, k := l.c, l.claim.local
+	switch {
+	case l.o.mode != Exclusive:
+		return 0, fmt.Errorf("the lease is shared: %w", ErrRefused)
+	case l.endCause() != nil:
+		return 0, l.endCause()
+	case owner == "":
+		return 0, ErrNotWaiting
+	}
+	for namedAt := never; ; {
+		now := c.rt.Now()
+		readErr := c.readQueue(ctx, k, now) // after a few without an answer, the queue counts as forbidden
+		waiting := k.queueView().waiting(k.view().served, now)
+		i := slices.IndexFunc(waiting, func(t ticket) bool { return t.owner == owner && t.mode == Exclusive })
+		var err error
+		switch {
+		case !c.hasQueue(k):
+			return c.turn(), nil
+		case Definite(readErr):
+			return 0, readErr
+		case readErr == nil && i >= 0:
+			return waiting[i].turn(), nil
+		case readErr == nil && now-namedAt > c.turn():
+			return 0, ErrNotWaiting
+		case namedAt == never:
+			l.setSuccessor(successor{owner, c.turn()})
+			err, namedAt = l.Renew(ctx), c.rt.Now()
+		}
+		if err := cmp.Or(err, c.rt.Sleep(ctx, max(takeRoundTrips/2*c.roundTrip(), (c.rt.Now()-namedAt)/4, c.cfg.PollEvery/pollRange))); err != nil {
+			return 0, err
+		}
+	}
 }

@@ -150,6 +150,17 @@ func TestAbandonedLeaseExpires(t *testing.T) {
 	})
 }
 
+func TestAbandonedLeaseIsReleasedWithoutRequest(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, _ testClient) {
+		l := mustAcquire(t, a.Client, "k")
+		mustAbandon(t, l)
+		time.Sleep(time.Second)
+		a.store.always(loseRequest)
+		mustRelease(t, l)
+		wantNear(t, "released at", fakeNow(), time.Second, 0)
+	})
+}
+
 func TestAdoptKeepsDataAndOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")

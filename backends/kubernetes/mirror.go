@@ -33,7 +33,7 @@ func mirror(before map[string]json.RawMessage, value []byte) map[string]any {
 		delete(spec, name)
 	}
 	var record recordSummary
-	if err := json.Unmarshal(value, &record); err != nil || record.V != 1 {
+	if err := json.Unmarshal(value, &record); err != nil || record.V != 2 {
 		return spec
 	}
 	now, token := time.Now().UTC().Format(microTime), min(record.Token, math.MaxInt32)

@@ -25,8 +25,8 @@
 // than its lease. Only the fencing token protects the resource then: pass Term.Token
 // to it (see package fence).
 //
-// A leader can choose its successor among the candidates (Term.Transfer). If the
-// chosen one dies before it leads, the others wait for one TTL.
+// Candidates are in no order. They write nothing until they can lead, so an election needs
+// access to only one key. A leader can choose its successor among them (Term.Transfer).
 //
 // The package reads clocks, starts goroutines and waits only through lock.Runtime and
 // lock.Store, so it also runs in a simulator.

@@ -92,12 +92,12 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 	return e.begin(context.WithoutCancel(ctx), lease), nil
 }
 
-// acquire waits for a lease that is long enough to lead with. After a hand-off the
-// lease counts from its last heartbeat as a waiter, so it may need a renewal first. If
-// less than Grace remains after that, acquire releases the lease and campaigns again.
+// acquire waits for a lease that is long enough to lead with. If the grant was confirmed
+// late, the lease needs a renewal first. If less than Grace remains after that, acquire
+// releases the lease and campaigns again.
 func (e *Election) acquire(ctx context.Context) (*lock.Lease, error) {
 	for {
-		lease, err := e.client.Acquire(ctx, e.name, lock.WithGrace(e.cfg.Grace), lock.WithHealthCheck(e.cfg.HealthCheck))
+		lease, err := e.client.Acquire(ctx, e.name, lock.WithoutQueue(), lock.WithGrace(e.cfg.Grace), lock.WithHealthCheck(e.cfg.HealthCheck))
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,4 +75,55 @@ func TestCloseFailsDuringRun(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// recordingStore counts the writes, and the requests for other keys than the election's.
+type recordingStore struct {
+	*memory.Store
+	writes, otherKeys atomic.Int64
+}
+
+func (s *recordingStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	if key != "scheduler" {
+		s.otherKeys.Add(1)
+	}
+	return s.Store.Get(ctx, key)
+}
+
+func (s *recordingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if key != "scheduler" {
+		s.otherKeys.Add(1)
+	}
+	if old != "" { // the first request may be a guess that there is no record yet
+		s.writes.Add(1)
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestStandbyWritesNothing(t *testing.T) {
+	for _, watch := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &recordingStore{Store: memory.New()}
+			term, _ := elect(t, open(t, s.Store, "a"))
+			var store lock.Store = s
+			if !watch {
+				store = pollingStore{s}
+			}
+			d := newEventLog()
+			callbacks := leads(d, "b", 0)
+			callbacks.OnNewLeader = func(string) {}
+			standby := start(open(t, store, "b"), callbacks)
+			time.Sleep(10 * ttl)
+			if n := s.writes.Load(); n > 0 {
+				t.Errorf("the standby sent %d writes", n)
+			}
+			if err := term.Resign(t.Context()); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Second)
+			if err := standby.stop(); err != nil || d.starts() != "b" || s.otherKeys.Load() > 0 {
+				t.Errorf("the leaders were %q, with %d requests for other keys; %v", d.starts(), s.otherKeys.Load(), err)
+			}
+		})
+	}
 }

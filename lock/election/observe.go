@@ -39,7 +39,7 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 		var last uint64
 		var seen lock.Revision
 		for first := true; ctx.Err() == nil; first = false {
-			info, err := e.client.Inspect(ctx, e.name)
+			info, err := e.client.Inspect(ctx, e.name, lock.WithoutQueue())
 			switch {
 			case errors.Is(err, lock.ErrRefused):
 				yield(Leader{}, fmt.Errorf("election: %w", err))

@@ -175,7 +175,8 @@ func TestRunResign(t *testing.T) {
 				OnStoppedLeading: func() {},
 			})
 			<-r.done
-			if r.err != nil || time.Since(before) > 0 {
+			limit := time.Duration(token-1) * time.Second // the last leader lets others go first for a poll
+			if r.err != nil || time.Since(before) > limit {
 				t.Errorf("after %s: %v", time.Since(before), r.err)
 			}
 		}
@@ -223,46 +224,28 @@ func TestRunRequiresCallbacks(t *testing.T) {
 	}
 }
 
-// outageStore fails reads and hangs writes on demand.
-type outageStore struct {
+// lateGrantStore answers its first write late, and no further one until it has recovered.
+type lateGrantStore struct {
 	*memory.Store
-	reads, writes atomic.Bool
+	written, recovered atomic.Bool
 }
 
-func (s *outageStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	if s.reads.Load() {
-		return lock.Record{}, lock.ErrUnavailable
-	}
-	return s.Store.Get(ctx, key)
-}
-
-func (s *outageStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	rec, err := s.Store.Wait(ctx, key, after)
-	if s.reads.Load() {
-		return lock.Record{}, lock.ErrUnavailable
-	}
-	return rec, err
-}
-
-func (s *outageStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if s.writes.Load() {
+func (s *lateGrantStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if !s.written.Swap(true) {
+		defer time.Sleep(ttl - grace)
+	} else if !s.recovered.Load() {
 		<-ctx.Done()
 		return "", lock.CauseOf(ctx)
 	}
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// b is handed the lock, learns of it late and cannot renew the lease. It must not
+// The candidate is granted the lock, learns of it late and cannot renew the lease. It must not
 // start leading when others can; it leads in the next term, once the store recovers.
 func TestRunSkipsExpiredTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		common := memory.New()
-		behind := &outageStore{Store: common}
-		a, b := open(t, common, "a"), open(t, behind, "b", func(c *election.Config) { c.Lock.RenewEvery = ttl / 10 })
-		term, err := a.Campaign(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		store := &lateGrantStore{Store: memory.New()}
+		b := open(t, store, "b")
 		begun := time.Now()
 		var led []time.Duration
 		r := start(b, election.LeaderCallbacks{
@@ -275,16 +258,8 @@ func TestRunSkipsExpiredTerm(t *testing.T) {
 			},
 			OnStoppedLeading: func() {},
 		})
-		time.Sleep(ttl/2 + time.Second/10) // b has enqueued
-		behind.reads.Store(true)
-		behind.writes.Store(true)
-		if err := term.Resign(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(ttl / 6) // late enough to need a renewal, and too early for the heartbeat to be overdue
-		behind.reads.Store(false)
 		time.Sleep(2 * ttl)
-		behind.writes.Store(false)
+		store.recovered.Store(true)
 		time.Sleep(2 * ttl)
 		if err := r.stop(); err != nil {
 			t.Error(err)

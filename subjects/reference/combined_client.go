@@ -3,6 +3,7 @@ package reference
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -151,7 +152,8 @@ type client struct {
 	sent    map[string]time.Duration // when it first wrote each entry, by id
 	granted map[string]*lock.Lease   // by id; nil once it was abandoned
 	// refusedUntil is when the entries expire that it may have left because the store refused a request.
-	refusedUntil time.Duration
+	// failedUntil is the same for its tickets, and for any failed request: Close does not report those.
+	refusedUntil, failedUntil time.Duration
 }
 
 // newClient returns a client that has only its settings. Its owner is unique, so that its entries
@@ -165,6 +167,7 @@ func (c *combined) newClient() (*client, error) {
 	k.cfg = lock.Config{
 		Owner: fmt.Sprintf("%s/%08x", c.Owner, uint32(c.Runtime.Uint64())), TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
 		RequestTimeout: requestTimeout(s), LockDelay: c.delay, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: c.Runtime, Hooks: c.hooks(k),
+		WallClock: wallClockOf(c.Env),
 	}
 	if c.has(wallClock) {
 		skew := s.TTL / skewFraction
@@ -293,6 +296,9 @@ func (s clientStore) note(err error) error {
 	if errors.Is(err, lock.ErrRefused) {
 		s.k.refusedUntil = s.c.Node.Local() + s.c.Settings.TTL
 	}
+	if err != nil && !errors.Is(err, lock.ErrConflict) && !errors.Is(err, lock.ErrNotFound) {
+		s.k.failedUntil = s.c.Node.Local() + s.c.Settings.TTL
+	}
 	return err
 }
 
@@ -343,6 +349,27 @@ func entriesOf(record []byte, prefix string) []recordEntry {
 			entries = append(entries, recordEntry{string(id), string(owner)})
 		}
 	}
+}
+
+// queuePrefix and the name of a lock are the key of its queue.
+const queuePrefix = "lockproof-queue/"
+
+// waiting returns the tickets for a lock that have not been served, and whose owner has the given prefix.
+func (c *combined) waiting(name, prefix string) (entries []recordEntry) {
+	var queue struct {
+		Tickets []struct {
+			ID, Owner string
+			Number    uint64
+		}
+	}
+	_ = json.Unmarshal(c.Oracle.Record(queuePrefix+name), &queue) // there may be none
+	served := parse(c.Oracle.Record(name)).Served
+	for _, t := range queue.Tickets {
+		if t.Number > served && strings.HasPrefix(t.Owner, prefix) {
+			entries = append(entries, recordEntry{t.ID, t.Owner})
+		}
+	}
+	return entries
 }
 
 // stored reports whether the record in the store has the entry of l.
@@ -439,7 +466,14 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 // checkClosed checks that no record names k, unless the entry was abandoned or has expired.
 func (c *combined) checkClosed(k *client) {
 	for _, key := range k.keys {
-		live := slices.ContainsFunc(entriesOf(c.Oracle.Record(key), k.cfg.Owner), func(e recordEntry) bool {
+		entries := entriesOf(c.Oracle.Record(key), k.cfg.Owner)
+		if name, ok := strings.CutPrefix(key, queuePrefix); ok {
+			entries = c.waiting(name, k.cfg.Owner)
+		}
+		if lock.IsAdvisory(key) && c.Node.Local() < k.failedUntil {
+			continue
+		}
+		live := slices.ContainsFunc(entries, func(e recordEntry) bool {
 			if c.mayReturn[e.id] {
 				return false
 			}

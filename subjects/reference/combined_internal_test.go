@@ -43,7 +43,7 @@ func TestCombinedCloseMustTryUntilLeaseEnds(t *testing.T) {
 		defer w.Close()
 		n, oracle := w.Node(0), &notingOracle{World: w}
 		settings := subjects.Settings{TTL: ttl, RequestTimeout: ttl / 6}
-		env := subjects.Env{Store: n.Store(), Runtime: n.Runtime(), Node: n, Oracle: oracle, Settings: settings}
+		env := subjects.Env{Store: n.Store(), Runtime: n.Runtime(), Wall: n.Wall, Node: n, Oracle: oracle, Settings: settings}
 		locker, err := newCombined(env, 0)
 		if err != nil {
 			t.Fatal(err)

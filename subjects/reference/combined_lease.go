@@ -134,8 +134,10 @@ func (l *combinedLease) ReleaseTo(ctx context.Context, owner string) error {
 	defer c.begin()()
 	l.ending = true
 	next := ""
-	if waiting := entriesOf(c.Oracle.Record(l.l.Name()), owner+"/"); owner != "" && len(waiting) > 0 && c.has(successor) {
-		next = waiting[0].owner
+	if owner != "" && c.has(successor) {
+		if waiting := c.waiting(l.l.Name(), owner+"/"); len(waiting) > 0 {
+			next = waiting[0].owner
+		}
 	}
 	var err error
 	switch {

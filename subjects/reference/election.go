@@ -35,8 +35,7 @@ func electionPromises(s subjects.Settings) history.Promises {
 	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
 	// A leader that cannot renew steps down before its lease expires.
 	p.ShortestBelief = 0
-	// Waiters leave room for a renewal by the end of the lease, and do not know of that grace.
-	p.MaxRoundTrip, p.MaxOutage = s.TTL/20, s.TTL/2
+	p.MaxRoundTrip, p.MaxOutage = s.TTL/10, s.TTL/2
 	return p
 }
 
@@ -66,7 +65,7 @@ func (l *electionLocker) election(name string) (*election.Election, error) {
 	e, err := election.New(l.env.Store, name, election.Config{
 		Lock: lock.Config{
 			Owner: l.env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery / 2, PollEvery: s.PollEvery,
-			RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: l.env.Runtime,
+			RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: l.env.Runtime, WallClock: wallClockOf(l.env),
 			Hooks: lock.Hooks{
 				RenewStart: func(held *lock.Lease) {
 					if lease := l.find(held); lease != nil {

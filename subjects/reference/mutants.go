@@ -37,6 +37,13 @@ func Mutants() []subjects.Subject {
 		s.Raw = true
 		return s
 	}
+	unqueued := func(name, summary string, when func(subjects.Options) bool) subjects.Subject {
+		return mutant(name, summary, "fairness", func(env subjects.Env) (subjects.Locker, error) {
+			r, err := newLocker(env, env.Store, env.Runtime, plain)
+			r.skipsQueue = when
+			return r, err
+		})
+	}
 	staleData := mutant("data-remembered", "returns the data that its client stored last, ignoring other writers",
 		"data-kept", func(env subjects.Env) (subjects.Locker, error) {
 			cache := new(sync.Map)
@@ -56,10 +63,10 @@ func Mutants() []subjects.Subject {
 		inside("reader-token-not-raised", "reads with the token of the writer before it", "token-order"),
 		inside("reader-joins-writer", "reads while another client writes", "mutual-exclusion"),
 		inside("writer-joins-readers", "writes while others read", "mutual-exclusion"),
-		inside("successor-token-not-raised", "hands off the lock with its own token", "token-order"),
-		inside("successor-joins-readers", "hands the lock to a writer while others read", "mutual-exclusion"),
-		inside("queue-ignored", "joins the queue at its head", "fairness"),
-		inside("reader-passes-writer", "lets readers in while a writer waits", "fairness"),
+		inside("waiter-token-not-raised", "takes the lock in its turn with the old token", "token-order"),
+		inside("release-drops-readers", "frees the lock when one of several readers leaves", "mutual-exclusion"),
+		unqueued("queue-ignored", "waits without a place in the queue", func(subjects.Options) bool { return true }),
+		unqueued("reader-passes-writer", "lets readers in while a writer waits", func(o subjects.Options) bool { return o.Shared }),
 		stored("unanswered-is-failure", "treats a lost reply as a failure", "lock-linearizability", guessOutcome(lock.ErrRefused)),
 		stored("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion", guessOutcome(nil)),
 		stored("heartbeat-not-joined", "sends one more heartbeat after its release", "lock-linearizability", renewAfterRelease),
@@ -191,7 +198,7 @@ const firstBeat = json.Number("0")
 // swapFunc is Store.CompareAndSwap.
 type swapFunc func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error)
 
-// swapStore is a store with another CompareAndSwap.
+// swapStore is a store with another CompareAndSwap for lease records.
 type swapStore struct {
 	subjects.RawStore
 	swap swapFunc
@@ -211,6 +218,9 @@ func withSwap(store subjects.RawStore, swap swapFunc) lock.Store {
 func (s swapStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
 
 func (s swapStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if lock.IsAdvisory(key) {
+		return s.RawStore.CompareAndSwap(ctx, key, old, value)
+	}
 	return s.swap(ctx, key, old, value)
 }
 
@@ -286,7 +296,7 @@ func (s *deletionIgnoringStore) CompareAndSwap(ctx context.Context, key string, 
 		return old, nil
 	}
 	revision, err := s.Store.CompareAndSwap(ctx, key, old, value)
-	if old == "" || !errors.Is(err, lock.ErrConflict) {
+	if old == "" || !errors.Is(err, lock.ErrConflict) || lock.IsAdvisory(key) {
 		return revision, err
 	}
 	// A write raises the token by at most one, and a record that was created again starts over.

@@ -42,15 +42,13 @@ func referencePromises(s subjects.Settings) history.Promises {
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
 	// Time for the entries of crashed waiters to expire, one poll, and one conflicting request.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
-	// Time to write a queue entry, which may conflict many times.
+	// A call reads, loses the lock twice and the queue twice, each time with a read, and then uses the inbox,
+	// which has to be copied. Each other client may get there first. It then waits behind at most 64 others.
+	p.WaitRoundTrips, p.WaitGrants = 12, 64
 	p.FairAfter, p.FairPerClient = s.PollEvery, true
 	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = s.TTL/10, s.TTL*2/5, s.TTL/2
-	// A waiter that keeps losing its writes asks for a pause after 16 of them. Each takes a read as
-	// well, and so does asking. A pause can come at every 32nd grant, and the waiter may just miss one.
-	// It then queues behind at most 64 others.
-	p.WaitRoundTrips, p.WaitGrants = 12, 64
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
-	p.Exact = true
+	p.Exact, p.Reserves = true, true
 	p.Recovery = s.TTL // a lease that rests on a lost write is not renewed
 	return p
 }
@@ -65,6 +63,11 @@ func requestTimeout(s subjects.Settings) time.Duration {
 	return min(3*s.RequestTimeout, s.TTL)
 }
 
+// wallClockOf returns the wall clock of env, which faults may move.
+func wallClockOf(env subjects.Env) func() time.Time {
+	return func() time.Time { return time.Unix(0, 0).Add(env.Wall()) }
+}
+
 // plain returns a lease unchanged.
 func plain(l refLease) subjects.Lease { return l }
 
@@ -75,7 +78,7 @@ func newLocker(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(re
 	r := &refLocker{wrap: wrap}
 	cfg := lock.Config{
 		Owner: env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
-		RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: rt,
+		RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: rt, WallClock: wallClockOf(env),
 		Hooks: lock.Hooks{
 			RenewStart: func(l *lock.Lease) { env.Observe.RenewInvoked(wrap(refLease{l})) },
 			RenewEnd: func(l *lock.Lease, err error) {
@@ -101,7 +104,17 @@ func lostInStore(err error) bool {
 type refLocker struct {
 	client       *lock.Client
 	wrap         func(refLease) subjects.Lease
-	extraOptions []lock.Option // added to every acquire
+	extraOptions []lock.Option               // added to every acquire
+	skipsQueue   func(subjects.Options) bool // nil, unless this is a mutant
+}
+
+// options returns the options of one call.
+func (r *refLocker) options(o subjects.Options) []lock.Option {
+	all := append(options(o), r.extraOptions...)
+	if r.skipsQueue != nil && r.skipsQueue(o) {
+		all = append(all, lock.WithoutQueue())
+	}
+	return all
 }
 
 func options(o subjects.Options) []lock.Option {
@@ -123,7 +136,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options
 	if o.Try {
 		acquire = r.client.TryAcquire
 	}
-	l, err := acquire(ctx, name, append(options(o), r.extraOptions...)...)
+	l, err := acquire(ctx, name, r.options(o)...)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +147,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options
 func (r *refLocker) Do(ctx context.Context, name string, o subjects.Options, f func(context.Context, subjects.Lease) error) error {
 	return r.client.Do(ctx, name, func(ctx context.Context, l *lock.Lease) error {
 		return f(ctx, r.wrap(refLease{l}))
-	}, append(options(o), r.extraOptions...)...)
+	}, r.options(o)...)
 }
 
 // Close implements Closer.

@@ -87,24 +87,22 @@ var mutations = map[string][]replacement{
 	"writer-joins-readers": {set(func(held, _ lock.Mode) bool { return held == lock.Shared })},
 	"several-not-sorted":   {set(slices.Clone[[]string])},
 
-	"token-not-raised":           {keepToken((*write).takesOver)},
-	"successor-token-not-raised": {keepToken((*write).releases)},
-	"downgrade-same-token":       {keepToken((*write).downgrades)},
-	"reader-token-not-raised":    {keepToken((*write).admitsReader)},
-	"successor-joins-readers":    {rewrite(handOffEarly)},
-	"queue-ignored":              {rewrite(func(w *write) bool { return joinReaders(w) || jumpQueue(w) })},
-	"reader-passes-writer":       {rewrite(joinReaders)},
+	"token-not-raised":        {keepToken((*write).takesOver)},
+	"waiter-token-not-raised": {keepToken((*write).servesTicket)},
+	"downgrade-same-token":    {keepToken((*write).downgrades)},
+	"reader-token-not-raised": {keepToken((*write).admitsReader)},
+	"release-drops-readers":   {rewrite(dropReaders)},
 }
 
-// record is the part of a lock record that mutants read and change.
+// record is the part of a lease record that mutants read and change.
 type record struct {
 	Token   uint64    `json:"token"`
 	Mode    lock.Mode `json:"mode"`
 	Holders []entry   `json:"holders"`
-	Queue   []entry   `json:"queue"`
+	Served  uint64    `json:"served"`
 }
 
-// entry is a holder or a waiter. It is a map, so that it keeps the fields that no mutant knows.
+// entry is a holder. It is a map, so that it keeps the fields that no mutant knows.
 type entry map[string]any
 
 // parse returns the record in value, or the zero record if value is not one.
@@ -128,16 +126,13 @@ func (w *write) has(entries []entry) bool {
 
 // These tell apart the writes that raise the token.
 func (w *write) takesOver() bool    { return len(w.before.Holders) > 0 && !w.has(w.before.Holders) }
-func (w *write) releases() bool     { return w.has(w.before.Holders) && !w.has(w.after.Holders) }
+func (w *write) servesTicket() bool { return w.after.Served > w.before.Served }
 func (w *write) admitsReader() bool { return w.after.Mode == lock.Shared && !w.downgrades() }
 
 func (w *write) downgrades() bool {
 	return w.before.Mode == lock.Exclusive && w.after.Mode == lock.Shared &&
 		w.has(w.before.Holders) && w.has(w.after.Holders)
 }
-
-// enqueues reports whether the writer joins the queue, at its end.
-func (w *write) enqueues() bool { return !w.has(w.before.Queue) && w.has(w.after.Queue) }
 
 // rewrite lets edit change every record before it is written. edit reports whether it did.
 func rewrite(edit func(*write) bool) replacement {
@@ -166,33 +161,11 @@ func keepToken(when func(*write) bool) replacement {
 	})
 }
 
-// handOffEarly makes a reader that leaves grant the lock to the first waiter, which is a writer.
-func handOffEarly(w *write) bool {
-	r := &w.after
-	if !w.releases() || r.Token != w.before.Token || len(r.Queue) == 0 {
+// dropReaders makes a reader that leaves remove the other readers too.
+func dropReaders(w *write) bool {
+	if !w.has(w.before.Holders) || w.has(w.after.Holders) {
 		return false
 	}
-	*r = record{Token: r.Token + 1, Mode: lock.Exclusive, Holders: r.Queue[:1], Queue: r.Queue[1:]}
-	return true
-}
-
-// joinReaders makes a new waiter a holder if it and the holders are readers.
-func joinReaders(w *write) bool {
-	r, last := &w.after, len(w.after.Queue)-1
-	if !w.enqueues() || r.Mode != lock.Shared || r.Queue[last]["mode"] != string(lock.Shared) {
-		return false
-	}
-	delete(r.Queue[last], "mode") // only waiters have one
-	r.Holders, r.Queue = append(r.Holders, r.Queue[last]), r.Queue[:last]
-	return true
-}
-
-// jumpQueue moves a new waiter to the head of the queue.
-func jumpQueue(w *write) bool {
-	if !w.enqueues() {
-		return false
-	}
-	queue, last := w.after.Queue, len(w.after.Queue)-1
-	w.after.Queue = slices.Concat(queue[last:], queue[:last])
+	w.after.Mode, w.after.Holders = "", nil
 	return true
 }

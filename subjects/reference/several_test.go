@@ -21,7 +21,7 @@ func TestSeveralReleaseFailsAfterLoss(t *testing.T) {
 	}
 	defer w.Close()
 	n := w.Node(0)
-	locker, err := reference.Several().New(subjects.Env{Store: n.Store(), Runtime: n.Runtime(), Settings: subjects.Settings{TTL: ttl}})
+	locker, err := reference.Several().New(subjects.Env{Store: n.Store(), Runtime: n.Runtime(), Wall: n.Wall, Settings: subjects.Settings{TTL: ttl}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,9 +31,9 @@ var breakages = []struct{ name, faults, property, file, old, replacement string 
 	{"close-leaves-waiter", "all", harness.APIContract,
 		"acquire.go", `return a.rollBack(ctx)`, `if UNDONE && a.c.closed { return nil }; $0`},
 	{"deleted-record-unnoticed", "remove-record", linearizability.Recovery,
-		"renew.go", `switch statusOf(r.view.state, l.id, l.token) {`, unnoticed},
+		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
 	{"lost-write-unnoticed", "lost-write", linearizability.Recovery,
-		"renew.go", `switch statusOf(r.view.state, l.id, l.token) {`, unnoticed},
+		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
 	{"renew-after-release", "all", harness.APIContract,
 		"renew.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && !background { err = nil }`},
 }

@@ -326,7 +326,10 @@ func errorResponse(id int64, err error) protocol.Response {
 	var held *lock.HeldError
 	switch {
 	case errors.As(err, &held):
-		a.Holder, a.Token, a.FreeIn = held.Owner, held.Token, max(0, int64(held.FreeIn))
+		a.Token, a.FreeIn = held.Token, max(0, int64(held.FreeIn))
+		if !held.Reserved { // or the owner only waits
+			a.Holder = held.Owner
+		}
 		fallthrough
 	case errors.Is(err, lock.ErrHeld):
 		a.Type, a.Message = protocol.Held, ""
