@@ -34,15 +34,18 @@ func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o option
 		return lease, err
 	}
 	var suspects []*suspect
+	polled := false
 	for i, h := range held {
-		if o.maxClockSkew == 0 || first[i].NeedsWallClock { // only a first try sets it
+		needsHeartbeat := o.maxClockSkew == 0 || first[i].NeedsWallClock // only a first try sets it
+		polled = polled || needsHeartbeat && !h.Reserved
+		if needsHeartbeat || h.Reserved { // no wall clock shows when a waiter's turn began
 			suspects = append(suspects, &suspect{HeldError: h, freeAt: rt.Now() + h.FreeIn})
 		}
 	}
 	if lease, err = a.takeOver(ctx, suspects); lease != nil || err != nil {
 		return lease, err
 	}
-	return nil, conflictError(o, held[0], len(suspects) > 0)
+	return nil, conflictError(o, held[0], polled)
 }
 
 // acquirer acquires one of the locks of a job.
@@ -66,28 +69,53 @@ func (a acquirer) tryEach(ctx context.Context) (*lock.Lease, []*lock.HeldError, 
 	return nil, all, nil
 }
 
-// suspect is a lock whose holders may have died.
+// suspect is a lock whose holders or waiters may have died.
 type suspect struct {
 	*lock.HeldError
-	freeAt  time.Duration
-	holders []lock.HolderInfo // at the first poll
+	freeAt time.Duration
+	first  *lock.Info // from the first poll
 }
 
-// alive records a poll, and reports whether it shows that one of the original holders has
-// renewed, or that all have left. Waiters and later readers say nothing about them.
+// awaitsTurn reports whether the lock is open to the job, but left to others that wait for it.
+func (s *suspect) awaitsTurn() bool { return s.Reserved || s.Writer != "" }
+
+// options returns the options for a poll or a try. A job that has watched a holder for a whole
+// lease passes the queue, whose waiters may all give up before they have.
+func (s *suspect) options() []lock.Option {
+	if s.awaitsTurn() {
+		return nil
+	}
+	return []lock.Option{lock.WithoutQueue()}
+}
+
+// alive records a poll, and reports whether it shows that the lock is in use: those in the job's
+// way have sent a heartbeat, or have had the lock and left. Later readers say nothing about them.
 func (s *suspect) alive(now lock.Info) bool {
-	if s.holders == nil {
-		s.holders = now.Holders
+	if s.first == nil {
+		s.first = &now
+	}
+	switch {
+	case s.Reserved: // a live waiter takes the lock at once
+		return now.Held() || now.Token != s.first.Token
+	case now.Token != s.Token:
+		return true
+	case s.Writer != "":
+		i := slices.IndexFunc(now.Queue, func(w lock.WaiterInfo) bool { return w.Mode == lock.Exclusive })
+		if i < 0 {
+			s.freeAt = 0 // the writers have given up or expired
+			return false
+		}
+		return !slices.Contains(s.first.Queue, now.Queue[i])
 	}
 	silent := false
 	for _, h := range now.Holders {
-		if slices.Contains(s.holders, h) {
+		if slices.Contains(s.first.Holders, h) {
 			silent = true
-		} else if slices.ContainsFunc(s.holders, func(then lock.HolderInfo) bool { return then.ID == h.ID }) {
+		} else if slices.ContainsFunc(s.first.Holders, func(then lock.HolderInfo) bool { return then.ID == h.ID }) {
 			return true
 		}
 	}
-	return !silent || now.Token != s.Token
+	return !silent
 }
 
 // takeOver polls the suspects and acquires the first that expires. It returns nil, nil once
@@ -96,13 +124,13 @@ func (s *suspect) alive(now lock.Info) bool {
 //
 // A takeover requires observing no heartbeat for a whole lease, and each new process
 // starts that wait from zero. If all contenders gave up sooner, as cron jobs with
-// --try would, a dead holder would keep the lock forever.
+// --try would, a dead holder would keep the lock forever, and so would a dead waiter.
 func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Lease, error) {
 	for respondedAt := a.rt.Now(); ; {
 		var left []*suspect
 		pause := maxPollEvery
 		for _, s := range suspects {
-			info, err := a.client.Inspect(ctx, s.Name)
+			info, err := a.client.Inspect(ctx, s.Name, s.options()...)
 			if err == nil {
 				respondedAt = a.rt.Now()
 			}
@@ -111,8 +139,13 @@ func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Leas
 				return nil, err
 			case err == nil && s.alive(info):
 			case err == nil && a.rt.Now() >= s.freeAt:
-				if lease, err := a.client.TryAcquire(ctx, s.Name, a.leaseOptions()...); !errors.Is(err, lock.ErrHeld) {
+				lease, err := a.client.TryAcquire(ctx, s.Name, append(a.leaseOptions(), s.options()...)...)
+				held, ok := errors.AsType[*lock.HeldError](err)
+				if !ok {
 					return lease, err
+				}
+				if s.Writer != "" && held.Writer != "" { // the readers have renewed, but the writer is still silent
+					s.freeAt, left = a.rt.Now()+held.FreeIn, append(left, s)
 				}
 			default:
 				left, pause = append(left, s), min(pause, s.TTL/pollsPerTTL)
@@ -132,6 +165,9 @@ func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Leas
 // had to look for a heartbeat.
 func conflictError(o options, held *lock.HeldError, polled bool) error {
 	text := fmt.Sprintf("lock %q is held by %q with token %d", held.Name, held.Owner, held.Token)
+	if held.Reserved {
+		text = fmt.Sprintf("lock %q is about to be taken by %q", held.Name, held.Owner)
+	}
 	if held.Writer != "" {
 		text += fmt.Sprintf(", and %q waits to write before others may read", held.Writer)
 	}

@@ -258,8 +258,8 @@ func TestTakeover(t *testing.T) {
 					f.release(reader)
 				}
 			}
-			if writer.err != nil { // it met a live reader, but has removed the dead one
-				f.granted(f.atOnce("--try"))
+			if writer.err != nil { // it met a live reader
+				f.hold(impatient)
 			}
 		},
 		"holder and waiter": func(f *fleet, impatient string) {
@@ -268,7 +268,7 @@ func TestTakeover(t *testing.T) {
 			holder.crash()
 			f.hold(impatient)
 		},
-		"waiter that was handed the lock": func(f *fleet, impatient string) {
+		"waiter whose turn it is": func(f *fleet, impatient string) {
 			holder := f.hold("")
 			f.start("").crash()
 			f.release(holder)
@@ -285,7 +285,11 @@ func TestTakeover(t *testing.T) {
 			writer := f.start("")
 			f.refused(f.start(impatient + " --shared"))
 			writer.crash()
-			time.Sleep(2 * defaultTTL) // the reader removes it
+			f.hold(impatient + " --shared")
+		},
+		"waiting writer behind a reader with a short ttl": func(f *fleet, impatient string) {
+			f.hold("--shared --ttl=3s")
+			f.start("").crash()
 			f.hold(impatient + " --shared")
 		},
 		"holder before a live waiter": func(f *fleet, impatient string) {
@@ -342,6 +346,12 @@ func TestMaxClockSkew(t *testing.T) {
 			time.Sleep(2 * defaultTTL)
 			f.granted(f.atOnce("--try" + skew))
 		},
+		"waiter whose turn it is": func(f *fleet) {
+			holder := f.hold(skew)
+			f.start(skew).crash()
+			f.release(holder)
+			f.hold("--try" + skew)
+		},
 		"short wait": func(f *fleet) {
 			f.hold(skew).crash()
 			f.refused(f.start("--wait=1s" + skew))
@@ -391,6 +401,13 @@ func TestConflictMessages(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestConflictMessageNamesWaiterOfFreeLock(t *testing.T) {
+	const want = `lock "a" is about to be taken by "w"`
+	if got := conflictError(options{}, &lock.HeldError{Name: "a", Owner: "w", Reserved: true}, false); got.Error() != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 // silentStore loses every request until a given time.

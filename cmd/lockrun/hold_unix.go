@@ -128,16 +128,18 @@ const releaseGrace = 3 * time.Second
 func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err error) {
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
-	warnings := &warnings{off: h.noWarnings}
+	warnings := &warnings{off: h.noWarnings, logf: h.logf}
 	store, closeStore, err := h.open(ctx, connect.Options{TTL: h.ttl, Logger: slog.New(warnings)})
 	if err != nil {
 		return end, causeOr(ctx, err)
 	}
 	defer closeStore()
 	if h.conflictCode != exitOK { // otherwise only the host that runs the job may make cron send mail
-		warnings.flush(h.logf)
+		warnings.show()
 	}
-	client, err := lock.New(store, h.config(lock.Hooks{RenewEnd: h.onRenewal}))
+	config := h.config(lock.Hooks{RenewEnd: h.onRenewal, Reset: h.onReset})
+	config.Logger = slog.New(clientWarnings{warnings})
+	client, err := lock.New(store, config)
 	if err != nil {
 		return end, err
 	}
@@ -155,7 +157,7 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 	if err := causeOr(ctx, nil); err != nil {
 		return end, err // the signal arrived just before the grant
 	}
-	warnings.flush(h.logf)
+	warnings.show()
 	j, err := h.start(cmd, lease)
 	if h.expiryFile != nil {
 		defer h.expiryFile.remove()
@@ -185,6 +187,12 @@ func (h *holder) onRenewal(_ *lock.Lease, err error) {
 	case h.renewed <- struct{}{}:
 	default:
 	}
+}
+
+// onReset reports a token that went back. That is no mere warning, so --no-warnings does not hide it.
+func (h *holder) onReset(e *lock.ResetError) {
+	h.logf("the token of lock %q went back from %d to %d: its record was deleted, or the store was restored from a backup "+
+		"or lost writes; give all jobs a --first-token above every token that was used", e.Name, e.From, e.To)
 }
 
 // start starts the job with the lease described in its environment.

@@ -5,8 +5,8 @@
 //
 // The command runs only while the lease is valid: it is terminated before a lease
 // that cannot be renewed expires, and killed if lockrun itself dies. docs/guides/lockrun.md
-// lists the guarantees on each operating system. The subcommands list, inspect and
-// force-release are for operators; see docs/guides/operate.md.
+// lists the guarantees on each operating system. The subcommands list, inspect,
+// force-release and prune are for operators; see docs/guides/operate.md.
 //
 // The exit code is the command's, or 128+N if signal N killed it, except: 75, the
 // lock was not granted; 124, the command was terminated because the lease was

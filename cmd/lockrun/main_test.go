@@ -26,7 +26,7 @@ func wantFitsScreen(t *testing.T, text string) {
 }
 
 func TestHelpFits80Columns(t *testing.T) {
-	for _, line := range []string{"--help", "list --help", "inspect --help", "force-release --help"} {
+	for _, line := range []string{"--help", "list --help", "inspect --help", "force-release --help", "prune --help"} {
 		code, text, _ := lockrun(strings.Fields(line)...)
 		if code != exitOK || !strings.Contains(text, "--backend") {
 			t.Errorf("exit code %d:\n%s", code, text)
@@ -44,6 +44,7 @@ func TestUsageErrors(t *testing.T) {
 		{"inspect --backend nats --lock a -- ./job", "inspect takes only flags, and runs no command"},
 		{"inspect --backend nats", "--lock is required"},
 		{"force-release --backend nats --lock a", "--holder is required"},
+		{"prune --backend nats", "--first-token is required"},
 		{"list --backend nats --server nats://127.0.0.1:1", "no servers available"},
 		{"--lock a -- ./job", "--backend is required"},
 		{"--backend nats -- ./job", "--lock is required"},
@@ -73,5 +74,8 @@ func TestCompletion(t *testing.T) {
 	}
 	if _, text, _ := lockrun("__complete", "--backend", ""); !strings.Contains(text, "nats") {
 		t.Errorf("completes --backend with %q", text)
+	}
+	if _, text, _ := lockrun("__complete", "prune", "--fi"); !strings.Contains(text, "--first-token") {
+		t.Errorf("completes the flags of prune with %q", text)
 	}
 }

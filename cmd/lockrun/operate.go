@@ -8,12 +8,14 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -27,9 +29,10 @@ const (
 // operator runs the commands that work on locks without holding one.
 type operator struct {
 	address
-	prefix  string
-	holders []string
-	json    bool
+	prefix     string
+	holders    []string
+	firstToken uint64
+	json       bool
 }
 
 // An operation is the part of an operator's command that needs the store.
@@ -44,9 +47,10 @@ func operatorCommands() []*cobra.Command {
 	})
 	list.Flags().StringVar(&o.prefix, "prefix", "", "list only the locks whose names begin with this")
 	inspect := o.command(o.inspect, &cobra.Command{
-		Use:     "inspect --backend NAME --lock NAME [flags]",
-		Short:   "Show the holders, waiters and data of a lock",
-		Long:    "Inspect shows the holders, waiters and data of a lock. It exits with 1 if the\nlock does not exist.",
+		Use:   "inspect --backend NAME --lock NAME [flags]",
+		Short: "Show the holders, waiters and data of a lock",
+		Long: `Inspect shows the holders, waiters and data of a lock, or of each permit of a
+semaphore. It exits with 1 if neither exists.`,
 		Example: "  lockrun inspect --backend nats --lock nightly",
 	})
 	release := o.command(o.forceRelease, &cobra.Command{
@@ -60,9 +64,20 @@ removed, and the exit code is 1.`,
 	})
 	release.Flags().StringArrayVar(&o.holders, "holder", nil,
 		"`ID` of the holder, as inspect shows it; repeat it for several readers")
-	all := []*cobra.Command{list, inspect, release}
+	prune := o.command(o.prune, &cobra.Command{
+		Use:   "prune --backend NAME --first-token N [flags]",
+		Short: "Delete the records of locks that are no longer used",
+		Long: `Prune deletes each lock that is free, has no data, and has a token below
+--first-token. Choose a number above all tokens that list shows, and give it to
+every client as its first token BEFORE you prune. A pruned lock then starts
+again at that number. A client without it would repeat old tokens.`,
+		Example: "  lockrun prune --backend nats --prefix deploy. --first-token 1000000",
+	})
+	prune.Flags().StringVar(&o.prefix, "prefix", "", "prune only the locks whose names begin with this")
+	prune.Flags().Uint64Var(&o.firstToken, "first-token", 0, "first token that all clients of these locks have")
+	all := []*cobra.Command{list, inspect, release, prune}
 	for _, cmd := range all {
-		o.register(cmd, cmd != list)
+		o.register(cmd, cmd != list && cmd != prune)
 		cmd.Flags().BoolVar(&o.json, "json", false, "print JSON")
 	}
 	return all
@@ -83,13 +98,17 @@ func (o *operator) command(op operation, cmd *cobra.Command) *cobra.Command {
 		if cmd.Flag("holder") != nil && len(o.holders) == 0 {
 			return errors.New("--holder is required; lockrun inspect shows the IDs")
 		}
+		if cmd.Flag("first-token") != nil && o.firstToken == 0 {
+			return errors.New("--first-token is required; lockrun help prune says how to choose it")
+		}
 		settings := connect.Options{Existing: true, TTL: defaultTTL, Logger: slog.New(slog.DiscardHandler)}
 		store, closeStore, err := o.open(cmd.Context(), settings)
 		if err != nil {
 			return err
 		}
 		defer closeStore()
-		client, err := lock.New(store, lock.Config{TTL: defaultTTL}) // it holds nothing, so it needs no Close
+		// The client holds nothing, so it needs no Close.
+		client, err := lock.New(store, lock.Config{TTL: defaultTTL, FirstToken: o.firstToken})
 		if err != nil {
 			return err
 		}
@@ -102,10 +121,24 @@ func (o *operator) command(op operation, cmd *cobra.Command) *cobra.Command {
 }
 
 func (o *operator) list(ctx context.Context, client *lock.Client, out io.Writer) error {
-	names, err := client.List(ctx, o.prefix)
+	locks, err := o.readListed(ctx, client)
 	if err != nil {
 		return err
 	}
+	return o.print(out, locks, table(locks))
+}
+
+// readListed returns the views of the locks whose names begin with --prefix.
+func (o *operator) readListed(ctx context.Context, client *lock.Client) ([]lockView, error) {
+	names, err := client.List(ctx, o.prefix)
+	if err != nil {
+		return nil, err
+	}
+	return readAll(ctx, client, names)
+}
+
+// readAll returns the views of the named locks.
+func readAll(ctx context.Context, client *lock.Client, names []string) ([]lockView, error) {
 	locks := make([]lockView, len(names))
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(parallelReads)
@@ -120,19 +153,69 @@ func (o *operator) list(ctx context.Context, client *lock.Client, out io.Writer)
 			return err
 		})
 	}
-	if err := reads.Wait(); err != nil {
-		return err
-	}
-	return o.print(out, locks, table(locks))
+	return locks, reads.Wait()
 }
 
 func (o *operator) inspect(ctx context.Context, client *lock.Client, out io.Writer) error {
 	info, err := o.read(ctx, client)
-	if err != nil {
+	if _, missing := errors.AsType[*exitError](err); missing {
+		return o.inspectSemaphore(ctx, client, out, err)
+	} else if err != nil {
 		return err
 	}
 	view := viewOf(info)
 	return o.print(out, view, view.details())
+}
+
+// inspectSemaphore shows the permits that have been used under the lock's name. It returns
+// notFound if there are none, or if the store cannot list them.
+func (o *operator) inspectSemaphore(ctx context.Context, client *lock.Client, out io.Writer, notFound error) error {
+	names, err := client.List(ctx, o.lock+".")
+	if err != nil && !errors.Is(err, lock.ErrRefused) {
+		return err
+	}
+	all := permitNames(o.lock, maxPermits)
+	used := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !slices.Contains(names, name) })
+	if len(used) == 0 {
+		return notFound
+	}
+	permits, err := readAll(ctx, client, used)
+	if err != nil {
+		return err
+	}
+	waiters, err := client.WaitersForAny(ctx, all)
+	if err != nil {
+		return err
+	}
+	view := semaphoreView{Name: o.lock, Permits: permits, Waiters: viewOf(lock.Info{Queue: waiters}).Waiters}
+	return o.print(out, view, view.details())
+}
+
+func (o *operator) prune(ctx context.Context, client *lock.Client, out io.Writer) error {
+	locks, err := o.readListed(ctx, client)
+	if err != nil {
+		return err
+	}
+	var pruned atomic.Int64
+	deletes, ctx := errgroup.WithContext(ctx)
+	deletes.SetLimit(parallelReads)
+	for _, v := range locks {
+		if v.Error != "" { // another program's key
+			continue
+		}
+		deletes.Go(func() error {
+			deleted, err := client.Prune(ctx, v.Name)
+			if deleted {
+				pruned.Add(1)
+			}
+			return err
+		})
+	}
+	if err := deletes.Wait(); err != nil {
+		return fmt.Errorf("after %d of %d locks were pruned: %w", pruned.Load(), len(locks), err)
+	}
+	text := fmt.Sprintf("Pruned %d of %s.\n", pruned.Load(), humanize.Counted(len(locks), "lock"))
+	return o.print(out, map[string]any{"locks": len(locks), "pruned": pruned.Load()}, text)
 }
 
 // read returns the record of the lock, which must exist.

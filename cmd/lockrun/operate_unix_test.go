@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,12 +86,8 @@ func TestOperateList(t *testing.T) {
 	if err := errors.Join(released, written); err != nil {
 		t.Fatal(err)
 	}
-	o.want("list", exitOK, `LOCK     TOKEN  WAITERS  STATE
-foreign      0        0  unreadable
-job.a        1        0  held by "ann"
-job.b        1        0  shared by 1 reader
-other        1        0  free
-`)
+	o.want("list", exitOK, "foreign      0        0        -  unreadable\n", `s  held by "ann"`, "s  shared by 1 reader",
+		"other        1        0        -  free\n")
 	o.want("list --prefix oth --json", exitOK, `[{"name":"other","token":1,"holders":[],"waiters":[]}]`)
 	o.want("inspect --lock foreign", exitInternal, "not a lock record")
 }
@@ -108,7 +105,7 @@ func (s refusingStore) Get(ctx context.Context, key string) (lock.Record, error)
 func TestOperateListShowsRefusedKey(t *testing.T) {
 	store := refusingStore{memory.New()}
 	for _, key := range []string{"a", "b"} {
-		if _, err := store.Put(t.Context(), key, []byte(`{"v":1,"token":3}`)); err != nil {
+		if _, err := store.Put(t.Context(), key, []byte(`{"v":2,"token":3}`)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -118,9 +115,142 @@ func TestOperateListShowsRefusedKey(t *testing.T) {
 	}
 	var out strings.Builder
 	err = new(operator).list(t.Context(), client, &out)
-	const want = "LOCK  TOKEN  WAITERS  STATE\na         0        0  unreadable\nb         3        0  free\n"
+	const want = `LOCK  TOKEN  WAITERS  RENEWED  STATE
+a         0        0        -  unreadable
+b         3        0        -  free
+`
 	if err != nil || out.String() != want {
 		t.Errorf("%v, with this output:\n%s", err, &out)
+	}
+}
+
+func TestOperateListShowsDeadHolder(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.hold("--lock=days --owner=ann").crash()
+		time.Sleep(72 * time.Hour)
+		f.hold("--lock=dead --owner=bob").crash()
+		f.hold("--lock=mixed --shared").crash()
+		f.hold("--lock=mixed --shared --ttl=1h")
+		holder := f.hold("--lock=live --owner=cat")
+		f.start("--lock=live")
+		defer f.release(holder)
+		time.Sleep(5*time.Minute + 2*time.Second)
+		f.wantOutput(new(operator).list, `LOCK   TOKEN  WAITERS  RENEWED  STATE
+days       1        0       3d  expired, last held by "ann"
+dead       1        0       5m  expired, last held by "bob"
+live       1        1       2s  held by "cat"
+mixed      1        0       2s  shared by 1 reader
+`)
+	})
+}
+
+// wantOutput runs an operator's command, and checks all that it prints.
+func (f *fleet) wantOutput(op operation, want string) {
+	f.Helper()
+	client, err := lock.New(f.store, lock.Config{Runtime: f.rt})
+	if err != nil {
+		f.Fatal(err)
+	}
+	var out strings.Builder
+	if err := op(f.Context(), client, &out); err != nil || out.String() != want {
+		f.Errorf("%v, with this output:\n%swant:\n%s", err, &out, want)
+	}
+}
+
+func TestOperateInspectSemaphore(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.hold("--lock=a.other")
+		holders := []*contender{f.hold("--semaphore=2 --owner=p"), f.hold("--semaphore=2 --owner=q")}
+		f.start("--semaphore=2 --owner=first")
+		f.start("--semaphore=2 --owner=second")
+		f.wantOutput((&operator{address: address{lock: "a"}}).inspect, `Semaphore "a" has used 2 permits.
+LOCK  TOKEN  WAITERS  RENEWED  STATE
+a.0       1        0       0s  held by "p"
+a.1       1        0       0s  held by "q"
+waiter 1: "first", exclusive
+waiter 2: "second", exclusive
+`)
+		for _, holder := range holders {
+			f.release(holder)
+		}
+	})
+}
+
+func TestOperatePrune(t *testing.T) {
+	o := newOperated(t)
+	o.acquire("ann", "job.held")
+	for key, value := range map[string]string{
+		"job.old": `{"v":2,"token":99}`, "job.new": `{"v":2,"token":100}`, "job.data": `{"v":2,"token":1,"data":"AQI="}`,
+		"job.foreign": "text", "other": `{"v":2,"token":1}`, "lockproof-queue/job.old": `{"v":2}`,
+	} {
+		if _, err := o.store.CompareAndSwap(t.Context(), key, "", []byte(value)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o.want("prune --prefix job. --first-token 100", exitOK, "Pruned 1 of 5 locks.")
+	left, err := o.store.(lock.Lister).List(t.Context(), "")
+	if slices.Sort(left); err != nil || strings.Join(left, " ") != "job.data job.foreign job.held job.new other" {
+		t.Errorf("left %q, %v", left, err)
+	}
+	o.want("prune --first-token 100 --json", exitOK, `{"locks":5,"pruned":1}`)
+
+	p := start(t, o.server.flags("", "--lock=job.old", "--first-token=100", "--", "sh", "-c", "echo $LOCKPROOF_TOKEN")...)
+	if p.want(t, exitOK); p.stdout.String() != "100\n" {
+		t.Errorf("token %q after the lock was pruned", &p.stdout)
+	}
+}
+
+func TestOperatePruneSkipsRefusedKey(t *testing.T) {
+	store := refusingStore{memory.New()}
+	for _, key := range []string{"a", "b"} {
+		if _, err := store.Put(t.Context(), key, []byte(`{"v":2,"token":3}`)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	client, err := lock.New(store, lock.Config{FirstToken: 4})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if err := new(operator).prune(t.Context(), client, &out); err != nil || out.String() != "Pruned 1 of 2 locks.\n" {
+		t.Errorf("%v, with this output:\n%s", err, &out)
+	}
+}
+
+func TestOperateDeletedRecordKillsJob(t *testing.T) {
+	o, dir := newOperated(t), t.TempDir()
+	// The lease outlasts the test, so only a renewal can end the job.
+	holder := start(t, o.server.flags("", append([]string{longTTL, "--no-warnings"}, work(dir, "work")...)...)...)
+	await(t, dir, "work")
+	for deleted := false; !deleted; {
+		record, err := o.store.Get(t.Context(), "nightly")
+		if err != nil {
+			t.Fatal(err)
+		}
+		deleted = o.store.Delete(t.Context(), "nightly", record.Revision) == nil
+	}
+	holder.want(t, exitLost)
+	for _, want := range []string{"the command was killed", "went back from 1 to 0: its record was deleted", "--first-token"} {
+		if got := holder.stderr.String(); !strings.Contains(got, want) {
+			t.Errorf("no %q in %q", want, got)
+		}
+	}
+}
+
+// A waiter of a build with another format must leave the running job alone.
+func TestOperateOtherFormatIsRefused(t *testing.T) {
+	o := newOperated(t)
+	const held = `{"v":1,"token":3,"mode":"exclusive","holders":[{"id":"a","owner":"old","ttl_ms":1,"beat":0}]}`
+	revision, err := o.store.CompareAndSwap(t.Context(), "nightly", "", []byte(held))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := start(t, o.server.flags("", "--", "true")...)
+	if p.want(t, exitInternal); !strings.Contains(p.stderr.String(), "format version 1") {
+		t.Errorf("got %q", &p.stderr)
+	}
+	if record, err := o.store.Get(t.Context(), "nightly"); err != nil || record.Revision != revision {
+		t.Errorf("the record is now %s, %v", record.Value, err)
 	}
 }
 

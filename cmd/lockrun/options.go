@@ -69,13 +69,13 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.DurationVar(&o.ttl, "ttl", defaultTTL, "lease duration: how long others wait if this host dies")
 	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/10)")
 	fl.DurationVar(&o.atLeast, "at-least", 0, "minimum time to hold the lock, even if the command exits sooner")
-	fl.Uint64Var(&o.firstToken, "first-token", 0, "least fencing token to grant, after a move from another store")
+	fl.Uint64Var(&o.firstToken, "first-token", 0, "least fencing token to grant, as after a restore or a move")
 	fl.StringVar(&o.owner, "owner", "", "holder name shown to other clients (default HOST/PID)")
 	fl.BoolVar(&o.noWarnings, "no-warnings", false, "do not warn about server settings that can lose locks")
 	_ = cmd.RegisterFlagCompletionFunc("owner", cobra.NoFileCompletions) // the flag exists
 }
 
-// maxPermits bounds --semaphore, because each waiter watches every permit.
+// maxPermits bounds --semaphore, because the first waiter watches every permit.
 const maxPermits = 100
 
 // lockNames returns the locks of which one is acquired: "nightly", or one per permit,
@@ -84,9 +84,13 @@ func (o *options) lockNames() []string {
 	if o.semaphore == 1 {
 		return []string{o.lock}
 	}
-	names := make([]string, o.semaphore)
+	return permitNames(o.lock, o.semaphore)
+}
+
+func permitNames(semaphore string, n int) []string {
+	names := make([]string, n)
 	for i := range names {
-		names[i] = fmt.Sprintf("%s.%d", o.lock, i)
+		names[i] = fmt.Sprintf("%s.%d", semaphore, i)
 	}
 	return names
 }

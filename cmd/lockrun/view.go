@@ -17,8 +17,8 @@ import (
 const (
 	// screenWidth is the width of the output, in columns.
 	screenWidth = 80
-	// maxNameWidth leaves half of a row to the token and the holder.
-	maxNameWidth = screenWidth / 2
+	// maxNameWidth leaves most of a row to the token and the holder.
+	maxNameWidth = screenWidth * 3 / 8
 )
 
 // lockView is a lock as the operator's commands print it. Any client of the store may have
@@ -39,6 +39,17 @@ type holderView struct {
 	Owner     string        `json:"owner"`
 	TTL       time.Duration `json:"ttl_ns"`
 	Heartbeat uint64        `json:"heartbeat"`
+	// Renewed is the time of that heartbeat by the holder's clock, and Expired reports whether
+	// its ttl has passed since then by ours.
+	Renewed time.Time `json:"renewed,omitzero"`
+	Expired bool      `json:"expired"`
+}
+
+// semaphoreView is a semaphore as inspect prints it.
+type semaphoreView struct {
+	Name    string       `json:"name"`
+	Permits []lockView   `json:"permits"` // those that have been used
+	Waiters []waiterView `json:"waiters"`
 }
 
 type waiterView struct {
@@ -52,7 +63,8 @@ func viewOf(info lock.Info) lockView {
 		Holders: []holderView{}, Waiters: []waiterView{}, // not null in JSON
 	}
 	for _, h := range info.Holders {
-		v.Holders = append(v.Holders, holderView{h.ID, h.Owner, h.TTL, h.Seq})
+		expired := !h.Renewed.IsZero() && time.Since(h.Renewed) > h.TTL
+		v.Holders = append(v.Holders, holderView{h.ID, h.Owner, h.TTL, h.Seq, h.Renewed, expired})
 	}
 	for _, w := range info.Queue {
 		v.Waiters = append(v.Waiters, waiterView{w.Owner, w.Mode})
@@ -61,7 +73,42 @@ func viewOf(info lock.Info) lockView {
 }
 
 func (h holderView) String() string {
-	return fmt.Sprintf("holder %s: %q, ttl %s, heartbeat %d", humanize.Line(h.ID), h.Owner, h.TTL, h.Heartbeat)
+	text := fmt.Sprintf("holder %s: %q, ttl %s", humanize.Line(h.ID), h.Owner, h.TTL)
+	if h.Renewed.IsZero() {
+		text += fmt.Sprintf(", heartbeat %d", h.Heartbeat)
+	} else {
+		text += ", renewed " + h.age() + " ago"
+	}
+	if h.Expired {
+		text += ", expired"
+	}
+	return text
+}
+
+// age returns the time since the last heartbeat, in one unit.
+func (h holderView) age() string {
+	if h.Renewed.IsZero() {
+		return "-"
+	}
+	const day = 24 * time.Hour
+	switch d := max(0, time.Since(h.Renewed)); {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%ds", d/time.Second)
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	case d < 2*day:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	default:
+		return fmt.Sprintf("%dd", d/day)
+	}
+}
+
+// latest returns the holder that has renewed last, or the zero value.
+func (v lockView) latest() holderView {
+	if len(v.Holders) == 0 {
+		return holderView{}
+	}
+	return slices.MaxFunc(v.Holders, func(a, b holderView) int { return a.Renewed.Compare(b.Renewed) })
 }
 
 // state completes the sentence "the lock is".
@@ -71,6 +118,8 @@ func (v lockView) state() string {
 		return "unreadable"
 	case len(v.Holders) == 0:
 		return "free"
+	case !slices.ContainsFunc(v.Holders, func(h holderView) bool { return !h.Expired }):
+		return fmt.Sprintf("expired, last held by %q", v.latest().Owner)
 	case v.Mode == lock.Shared:
 		return "shared by " + humanize.Counted(len(v.Holders), "reader")
 	}
@@ -83,9 +132,7 @@ func (v lockView) details() string {
 	for _, h := range v.Holders {
 		fmt.Fprintf(&b, "%s\n", h)
 	}
-	for i, w := range v.Waiters {
-		fmt.Fprintf(&b, "waiter %d: %q, %s\n", i+1, w.Owner, w.Mode)
-	}
+	b.WriteString(waiterLines(v.Waiters))
 	for _, key := range slices.Sorted(maps.Keys(v.Attributes)) {
 		fmt.Fprintln(&b, shorten(fmt.Sprintf("attribute %q: %q", key, v.Attributes[key]), screenWidth))
 	}
@@ -96,16 +143,29 @@ func (v lockView) details() string {
 	return b.String()
 }
 
+func (v semaphoreView) details() string {
+	return fmt.Sprintf("Semaphore %q has used %s.\n", v.Name, humanize.Counted(len(v.Permits), "permit")) +
+		table(v.Permits) + waiterLines(v.Waiters)
+}
+
+func waiterLines(waiters []waiterView) string {
+	var b strings.Builder
+	for i, w := range waiters {
+		fmt.Fprintf(&b, "waiter %d: %q, %s\n", i+1, w.Owner, w.Mode)
+	}
+	return b.String()
+}
+
 // table has one row for each lock.
 func table(locks []lockView) string {
 	if len(locks) == 0 {
 		return "No locks found.\n"
 	}
-	type row struct{ name, token, waiters, state string }
-	rows := []row{{"LOCK", "TOKEN", "WAITERS", "STATE"}}
+	type row struct{ name, token, waiters, renewed, state string }
+	rows := []row{{"LOCK", "TOKEN", "WAITERS", "RENEWED", "STATE"}}
 	for _, v := range locks {
 		name := shorten(humanize.Line(v.Name), maxNameWidth)
-		rows = append(rows, row{name, strconv.FormatUint(v.Token, 10), strconv.Itoa(len(v.Waiters)), v.state()})
+		rows = append(rows, row{name, strconv.FormatUint(v.Token, 10), strconv.Itoa(len(v.Waiters)), v.latest().age(), v.state()})
 	}
 	nameWidth, tokenWidth := 0, 0
 	for _, r := range rows {
@@ -114,7 +174,7 @@ func table(locks []lockView) string {
 	var b strings.Builder
 	for _, r := range rows {
 		padding := strings.Repeat(" ", nameWidth-humanize.Columns(r.name))
-		line := fmt.Sprintf("%s%s  %*s  %7s  %s", r.name, padding, tokenWidth, r.token, r.waiters, r.state)
+		line := fmt.Sprintf("%s%s  %*s  %7s  %7s  %s", r.name, padding, tokenWidth, r.token, r.waiters, r.renewed, r.state)
 		fmt.Fprintln(&b, shorten(line, screenWidth))
 	}
 	return b.String()

@@ -4,14 +4,20 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"sync"
 )
 
-// warnings is a [slog.Handler] that collects the warnings of a store that is being
-// opened.
+// warnings is a [slog.Handler] for the warnings of a store. It holds them back until show
+// is called.
 type warnings struct {
-	off      bool
-	messages []string
+	off  bool
+	logf func(format string, args ...any)
+
+	mu       sync.Mutex
+	showing  bool
+	messages []string // that are held back
 }
 
 func (w *warnings) Enabled(_ context.Context, level slog.Level) bool {
@@ -19,17 +25,52 @@ func (w *warnings) Enabled(_ context.Context, level slog.Level) bool {
 }
 
 func (w *warnings) Handle(_ context.Context, r slog.Record) error {
-	w.messages = append(w.messages, r.Message)
+	w.add(r.Message)
 	return nil
 }
 
 func (w *warnings) WithAttrs([]slog.Attr) slog.Handler { return w }
 func (w *warnings) WithGroup(string) slog.Handler      { return w }
 
-// flush prints the warnings that have not been printed yet.
-func (w *warnings) flush(logf func(format string, args ...any)) {
+func (w *warnings) add(message string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.messages = append(w.messages, message)
+	if w.showing {
+		w.flush()
+	}
+}
+
+// show prints the warnings so far, and all later ones as they occur.
+func (w *warnings) show() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.showing = true
+	w.flush()
+}
+
+// flush prints the messages. The caller must hold w.mu.
+func (w *warnings) flush() {
 	for _, message := range w.messages {
-		logf("warning: %s (--no-warnings hides this)", message)
+		w.logf("warning: %s (--no-warnings hides this)", message)
 	}
 	w.messages = nil
 }
+
+// clientWarnings is a [slog.Handler] for a lock client. It passes on only the warning about a key
+// that cannot be used, because lockrun reports failed requests and lost leases in its own words.
+type clientWarnings struct{ *warnings }
+
+func (w clientWarnings) Handle(_ context.Context, r slog.Record) error {
+	values := map[string]slog.Value{}
+	for a := range r.Attrs {
+		values[a.Key] = a.Value
+	}
+	if key, ok := values["key"]; ok {
+		w.add(fmt.Sprintf("%s: key %q: %v", r.Message, key, values["error"]))
+	}
+	return nil
+}
+
+func (w clientWarnings) WithAttrs([]slog.Attr) slog.Handler { return w }
+func (w clientWarnings) WithGroup(string) slog.Handler      { return w }

@@ -49,3 +49,16 @@ func TestWarnings(t *testing.T) {
 	kill(t, holder.cmd.Process.Pid, syscall.SIGTERM)
 	holder.wait(t)
 }
+
+// NATS accepts this name, but not the longer key of its queue.
+func TestWarningsOfUnusableQueue(t *testing.T) {
+	t.Parallel()
+	s, name := startNATS(t), strings.Repeat("n", 1024)
+	for flag, want := range map[string]int{"--try": 1, "-E=0": 1, "--no-warnings": 0} {
+		p := start(t, s.flags("", "--lock", name, flag, "--", "true")...)
+		p.want(t, exitOK)
+		if text := p.stderr.String(); strings.Count(text, "lockrun: warning: waiters are served in no order") != want {
+			t.Errorf("%s: want %d warnings, got %q", flag, want, text)
+		}
+	}
+}
