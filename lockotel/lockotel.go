@@ -6,6 +6,9 @@
 // The instruments are (durations in seconds):
 //
 //	lock.grants            counter    locks that were granted
+//	lock.held              gauge      leases that are held now
+//	lock.waiters           gauge      acquires that are in progress now
+//	lock.resets            counter    times that a client saw a fencing token go back
 //	lock.waits             counter    acquires that found the lock held
 //	lock.wait.duration     histogram  of an acquire, by lock.outcome: ok, held, failed
 //	lock.conflicts         counter    writes that lost to another client's
@@ -14,7 +17,8 @@
 //	lock.renewal.duration  histogram  from the request of a renewal to its result
 //	lock.hold.duration     histogram  from a grant to the end of its lease
 //
-// Alert on a rising share of renewals with an unknown outcome: it precedes lost leases.
+// The gauges are up-down counters. Alert on any reset, and on a rising share of renewals with an
+// unknown outcome: it precedes lost leases.
 package lockotel
 
 import (
@@ -40,6 +44,8 @@ type Config struct {
 type instruments struct {
 	cfg                                     Config
 	grants, waits, conflicts, lost, renewed metric.Int64Counter
+	resets                                  metric.Int64Counter
+	held, waiters                           metric.Int64UpDownCounter
 	wait, renewal, hold                     metric.Float64Histogram
 
 	mu       sync.Mutex
@@ -51,7 +57,7 @@ type instruments struct {
 func Hooks(provider metric.MeterProvider, cfg Config) (lock.Hooks, error) {
 	meter := provider.Meter("github.com/lockproof/lockproof/lockotel")
 	i := &instruments{cfg: cfg, renewing: map[*lock.Lease]time.Time{}}
-	var errs [8]error
+	var errs [11]error
 	i.grants, errs[0] = meter.Int64Counter("lock.grants", metric.WithDescription("Locks that were granted."))
 	i.waits, errs[1] = meter.Int64Counter("lock.waits", metric.WithDescription("Acquires that found the lock held."))
 	i.lost, errs[2] = meter.Int64Counter("lock.lost", metric.WithDescription("Leases that ended without a release."))
@@ -63,9 +69,12 @@ func Hooks(provider metric.MeterProvider, cfg Config) (lock.Hooks, error) {
 	i.wait, errs[6] = meter.Float64Histogram("lock.wait.duration", metric.WithUnit("s"),
 		metric.WithDescription("Time until the result of an acquire."))
 	i.conflicts, errs[7] = meter.Int64Counter("lock.conflicts", metric.WithDescription("Writes that lost to another."))
+	i.resets, errs[8] = meter.Int64Counter("lock.resets", metric.WithDescription("Times that a fencing token went back."))
+	i.held, errs[9] = meter.Int64UpDownCounter("lock.held", metric.WithDescription("Leases that are held."))
+	i.waiters, errs[10] = meter.Int64UpDownCounter("lock.waiters", metric.WithDescription("Acquires in progress."))
 	return lock.Hooks{
-		Waiting: i.waiting, Waited: i.waited, Conflict: i.conflict, Granted: i.granted, Lost: i.lose,
-		RenewStart: i.renewStart, RenewEnd: i.renewEnd,
+		Acquiring: i.acquiring, Waiting: i.waiting, Waited: i.waited, Conflict: i.conflict, Granted: i.granted, Lost: i.lose,
+		RenewStart: i.renewStart, RenewEnd: i.renewEnd, Reset: i.reset,
 	}, errors.Join(errs[:]...)
 }
 
@@ -76,11 +85,20 @@ func (i *instruments) attributes(name string, more ...attribute.KeyValue) metric
 	return metric.WithAttributes(more...)
 }
 
+func (i *instruments) acquiring(name string) {
+	i.waiters.Add(context.Background(), 1, i.attributes(name))
+}
+
+func (i *instruments) reset(err *lock.ResetError) {
+	i.resets.Add(context.Background(), 1, i.attributes(err.Name))
+}
+
 func (i *instruments) waiting(held *lock.HeldError) {
 	i.waits.Add(context.Background(), 1, i.attributes(held.Name))
 }
 
 func (i *instruments) waited(name string, d time.Duration, err error) {
+	i.waiters.Add(context.Background(), -1, i.attributes(name))
 	outcome := "failed"
 	switch {
 	case err == nil:
@@ -97,8 +115,10 @@ func (i *instruments) conflict(name string) {
 
 func (i *instruments) granted(l *lock.Lease) {
 	i.grants.Add(l.Context(), 1, i.attributes(l.Name()))
+	i.held.Add(l.Context(), 1, i.attributes(l.Name()))
 	began := time.Now()
 	context.AfterFunc(l.Context(), func() {
+		i.held.Add(context.Background(), -1, i.attributes(l.Name()))
 		i.hold.Record(context.Background(), time.Since(began).Seconds(), i.attributes(l.Name()))
 	})
 }

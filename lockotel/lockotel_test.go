@@ -114,13 +114,50 @@ func TestHooksRecordMetrics(t *testing.T) {
 			want := map[string]int64{
 				"lock.grants" + suffix: 2, "lock.waits" + suffix: 1, "lock.lost expired" + suffix: 1,
 				"lock.renewals ok" + suffix: 3, "lock.renewal.duration ok" + suffix: 3, "lock.hold.duration" + suffix: 2,
-				"lock.wait.duration ok" + suffix: 2, "lock.wait.duration held" + suffix: 1, "lock.conflicts" + suffix: 3,
+				"lock.wait.duration ok" + suffix: 2, "lock.wait.duration held" + suffix: 1, "lock.conflicts" + suffix: 1,
+				"lock.held" + suffix: 0, "lock.waiters" + suffix: 0,
 			}
 			if got := recorded(t, reader); !maps.Equal(got, want) {
 				t.Errorf("recorded %v\nwant %v", got, want)
 			}
 		})
 	}
+}
+
+func TestHooksFollowHoldersWaitersAndResets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reader := sdkmetric.NewManualReader()
+		hooks, err := lockotel.Hooks(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)), lockotel.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := func(when string, held, waiters, resets int64) {
+			t.Helper()
+			synctest.Wait()
+			got := recorded(t, reader)
+			if got["lock.held"] != held || got["lock.waiters"] != waiters || got["lock.resets"] != resets {
+				t.Errorf("%s: want %d held, %d waiters and %d resets, got %v", when, held, waiters, resets, got)
+			}
+		}
+		store := memory.New()
+		a, b := newClient(t, store, "a", hooks), newClient(t, store, "b", hooks)
+		l, err := a.Acquire(t.Context(), "k")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, giveUp := context.WithCancel(t.Context())
+		for range 2 {
+			go func() { _, _ = b.Acquire(ctx, "k") }()
+		}
+		want("during the wait", 1, 2, 0)
+		giveUp()
+		want("after the wait", 1, 0, 0)
+		if err := store.Remove(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		<-l.Context().Done()
+		want("after the record was deleted", 0, 0, 1)
+	})
 }
 
 func ExampleHooks() {
