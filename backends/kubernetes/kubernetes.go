@@ -41,7 +41,9 @@
 // controllers must not modify this package's annotations.
 //
 // In production, a Role needs get, create, update, delete, list and watch on leases,
-// or get, patch, list and watch on the annotated object. The server's API Priority
+// or get, patch, list and watch on the annotated object. While clients wait for a
+// lock, its queue is a further Lease. If resourceNames allow only the lock's own, the
+// lock works without order, which is all that an election needs. The server's API Priority
 // and Fairness can queue renewals behind the other requests of the same user, so give
 // a busy program's Leases a FlowSchema of their own.
 //

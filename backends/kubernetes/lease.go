@@ -77,7 +77,8 @@ type leases struct {
 // It needs the verbs get, create, update, delete, list and watch on leases
 // (coordination.k8s.io) in the namespace. It checks all but watch without changing
 // anything, and fails with [lock.ErrRefused] if the namespace is missing or a verb
-// is forbidden. Other errors come from the requests, which ctx limits.
+// is forbidden. If resourceNames restrict the user to certain Leases, it can check
+// only create. Other errors come from the requests, which ctx limits.
 func Open(ctx context.Context, config *rest.Config, options Config) (*Store, error) {
 	if problem := checkNamespace("Config.Namespace", options.Namespace); problem != nil {
 		return nil, fmt.Errorf("kubernetes: %w", problem)
@@ -115,9 +116,10 @@ func (l *leases) checkAccess(ctx context.Context) error {
 	name := "lockproof-check"
 	dry := map[string]string{"dryRun": "All"}
 	body := map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": map[string]any{"name": name}}
+	get := request{verb: http.MethodGet, path: l.path + "/" + name}
 	for _, r := range []request{
 		{verb: http.MethodPost, path: l.path, params: dry, contentType: typeJSON, body: body},
-		{verb: http.MethodGet, path: l.path + "/" + name},
+		get,
 		{verb: http.MethodPut, path: l.path + "/" + name, params: dry, contentType: typeJSON, body: body},
 		{verb: http.MethodDelete, path: l.path + "/" + name, params: dry},
 		{verb: http.MethodGet, path: l.path, params: map[string]string{"limit": "1"}, accept: acceptList},
@@ -126,6 +128,8 @@ func (l *leases) checkAccess(ctx context.Context) error {
 		case err == nil, isAbout(err, name) && statusCode(err) != http.StatusForbidden:
 		case statusCode(err) == http.StatusNotFound:
 			return fmt.Errorf("%w: create the namespace with `kubectl create namespace %s`: %w", lock.ErrRefused, l.namespace, err)
+		case statusCode(err) == http.StatusForbidden && r.verb == get.verb && r.path == get.path:
+			return nil // the Role may name its Leases, which it cannot do for create
 		case statusCode(err) == http.StatusForbidden:
 			return fmt.Errorf("%w; locks need the verbs get, create, update, delete, list and watch on leases", err)
 		default:

@@ -43,8 +43,9 @@
 // server does not respond to a publish that its permissions forbid, so that ends in
 // a timeout.
 //
-// A deleted key leaves a marker of about 100 bytes in the bucket. It is safe to
-// remove the markers at any time with `nats kv compact`.
+// A deleted key, such as the queue of a lock that is idle again, leaves a marker of
+// about 100 bytes in the bucket. It is safe to remove the markers at any time with
+// `nats kv compact`.
 package nats
 
 import (
