@@ -13,7 +13,7 @@ import (
 )
 
 // value has the size of a held lock's record.
-var value = []byte(`{"v":1,"token":1000,"mode":"x","holders":[{"id":"0123456789abcdef-1000","owner":"bench","ttl":60000,"beat":1}]}`)
+var value = []byte(`{"v":2,"token":1000,"mode":"x","holders":[{"id":"0123456789abcdef-1000","owner":"bench","ttl":60000,"beat":1}]}`)
 
 // eachBackend runs f on every backend that is available.
 func eachBackend(b *testing.B, f func(b *testing.B, t backend.Instance)) {

@@ -38,6 +38,8 @@ func TestAllBackends(t *testing.T) {
 				{"mutual exclusion", testMutualExclusion},
 				{"takeover", testTakeover},
 				{"takeover by tries", testTakeoverByTries},
+				{"queue", testQueue},
+				{"semaphore", testSemaphore},
 				{"local queue", testLocalQueue},
 				{"readers", testReaders},
 				{"release with lease context", testReleaseWithLeaseContext},

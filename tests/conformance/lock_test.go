@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,17 +19,18 @@ import (
 // meteredStore counts requests. Once cut is set it fails them, as if its process had exited.
 type meteredStore struct {
 	lock.Store
-	noWatch  bool
-	requests atomic.Int64 // reads and writes
-	watches  atomic.Int64
-	cut      atomic.Bool
+	noWatch    bool
+	requests   atomic.Int64 // reads and writes, except for queueReads
+	queueReads atomic.Int64
+	watches    atomic.Int64
+	cut        atomic.Bool
 }
 
-func (s *meteredStore) admit() error {
+func (s *meteredStore) admit(count *atomic.Int64) error {
 	if s.cut.Load() {
 		return lock.ErrUnavailable
 	}
-	s.requests.Add(1)
+	count.Add(1)
 	return nil
 }
 
@@ -39,14 +41,18 @@ func (s *meteredStore) Capabilities() lock.Capabilities {
 }
 
 func (s *meteredStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	if err := s.admit(); err != nil {
+	count := &s.requests
+	if strings.HasPrefix(key, "lockproof-queue/") {
+		count = &s.queueReads
+	}
+	if err := s.admit(count); err != nil {
 		return lock.Record{}, err
 	}
 	return s.Store.Get(ctx, key)
 }
 
 func (s *meteredStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if err := s.admit(); err != nil {
+	if err := s.admit(&s.requests); err != nil {
 		return "", err
 	}
 	return s.Store.CompareAndSwap(ctx, key, old, value)
@@ -60,12 +66,15 @@ func (s *meteredStore) Wait(ctx context.Context, key string, after lock.Revision
 	return s.Store.(lock.Watcher).Wait(ctx, key, after)
 }
 
-// wantRequests checks that n operations took one request each. It allows a quarter more, for
-// the first read and for retries.
+// wantRequests checks that n operations took one request each, and at most one look at the queue.
+// It allows a quarter more, for the first read and for retries.
 func (s *meteredStore) wantRequests(t *testing.T, n int) {
 	t.Helper()
 	if got, limit := int(s.requests.Load()), n+n/4; got > limit {
 		t.Errorf("%d requests for %d operations, want at most %d", got, n, limit)
+	}
+	if got, limit := int(s.queueReads.Load()), n+n/4; got > limit {
+		t.Errorf("%d reads of the queue for %d operations, want at most %d", got, n, limit)
 	}
 }
 
@@ -105,6 +114,73 @@ func wantFree(t *testing.T, c *lock.Client, name string) uint64 {
 		t.Errorf("want a free lock, got %+v, %v", info, err)
 	}
 	return info.Token
+}
+
+// Waiters are served in order of arrival, whatever the store makes of the name.
+func testQueue(t *testing.T, opened backend.Instance) {
+	const name = "Team A/queue.1"
+	holder := newQuietClient(t, opened, 0)
+	serveInOrder(t, opened, acquire(t, holder, name), []string{name}, func() ([]lock.WaiterInfo, error) {
+		info, err := holder.Inspect(t.Context(), name)
+		return info.Queue, err
+	})
+}
+
+func testSemaphore(t *testing.T, opened backend.Instance) {
+	names := []string{"permit.0", "permit.1"}
+	holder := newQuietClient(t, opened, 0)
+	acquire(t, holder, names[1]) // so that the waiters get the other permit, one after another
+	serveInOrder(t, opened, acquire(t, holder, names[0]), names, func() ([]lock.WaiterInfo, error) {
+		return holder.WaitersForAny(t.Context(), names)
+	})
+}
+
+// newQuietClient returns a client whose turn in a queue lasts for as long as a busy host may need.
+func newQuietClient(t *testing.T, opened backend.Instance, i int) *lock.Client {
+	t.Helper()
+	return storetest.Client(t, connect(t, opened, i, ""), fmt.Sprint("c", i), lock.Config{TTL: quietTTL, PollEvery: 5 * time.Second})
+}
+
+// serveInOrder lets clients wait for any of the names, and then releases held. It checks that they
+// get the lock in order, and that their records are neither listed nor left behind.
+func serveInOrder(t *testing.T, opened backend.Instance, held *lock.Lease, names []string, waiters func() ([]lock.WaiterInfo, error)) {
+	t.Helper()
+	const clients = 3
+	done := make(chan error, clients)
+	for i := 1; i <= clients; i++ {
+		c := newQuietClient(t, opened, i)
+		go func() {
+			l, err := c.AcquireAny(t.Context(), names)
+			if err == nil {
+				err = l.Release(t.Context())
+			}
+			if err == nil && l.Token() != held.Token()+uint64(i) {
+				err = fmt.Errorf("waiter %d got token %d after %d", i, l.Token(), held.Token())
+			}
+			done <- errors.Join(err, c.Close(t.Context()))
+		}()
+		storetest.Eventually(t, "the client waits", func() bool {
+			queue, err := waiters()
+			return err == nil && len(queue) == i
+		})
+	}
+	store := connect(t, opened, 0, "")
+	if _, lists := store.(lock.Lister); lists {
+		if listed, err := newClient(t, store, "operator", quietTTL).List(t.Context(), "lockproof-"); err != nil || len(listed) > 0 {
+			t.Errorf("listed %q, %v", listed, err)
+		}
+	}
+	storetest.Must(t, held.Release(t.Context()))
+	for range clients {
+		storetest.Must(t, storetest.Await(t, done))
+	}
+	for _, name := range []string{names[0], "lockproof-gate/" + names[0]} {
+		for _, key := range []string{"lockproof-queue/" + name, "lockproof-inbox/" + name, "lockproof-gate/" + name} {
+			if record, err := store.Get(t.Context(), key); !errors.Is(err, lock.ErrNotFound) {
+				t.Errorf("%s is left behind: %s, %v", key, record.Value, err)
+			}
+		}
+	}
 }
 
 // The goroutines of one client wait in its memory, not by polling or watching the store.
@@ -149,6 +225,7 @@ func testReaders(t *testing.T, opened backend.Instance) {
 		leases[i], err = c.Acquire(ctx, "readers", lock.WithMode(lock.Shared))
 		return err
 	})
+	store.requests.Add(-int64(len(leases))) // before it joins others, a reader reads the record along with the queue
 	concurrently(t, len(leases), func(ctx context.Context, i int) error { return leases[i].Renew(ctx) })
 	concurrently(t, len(leases), func(ctx context.Context, i int) error { return leases[i].Release(ctx) })
 	store.wantRequests(t, 3*len(leases))

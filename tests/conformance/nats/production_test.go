@@ -56,10 +56,24 @@ func TestLockSurvivesRestart(t *testing.T) {
 
 // The user has only the documented permissions.
 func TestContractWithMinimalPermissions(t *testing.T) {
+	store, conn := openRestricted(t, "$KV.locks.>")
+	storetest.Contract(t, store, nil)
+	storetest.Must(t, conn.LastError()) // a permissions violation
+}
+
+// The server does not answer the writes of the queue.
+func TestLockWithPermissionForOneKey(t *testing.T) {
+	store, _ := openRestricted(t, "$KV.locks.report")
+	storetest.WorksWithoutQueue(t, store, "report")
+}
+
+// openRestricted opens the bucket "locks" as a user who may write only to the given subject.
+func openRestricted(t *testing.T, keys string) (*nats.Store, *natsgo.Conn) {
+	t.Helper()
 	slow.Test(t)
 	permissions := &server.Permissions{
 		Publish: &server.SubjectPermission{Allow: []string{
-			"$KV.locks.>", "$JS.API.STREAM.INFO.KV_locks", "$JS.API.STREAM.MSG.GET.KV_locks", "$JS.API.CONSUMER.*.KV_locks.>",
+			keys, "$JS.API.STREAM.INFO.KV_locks", "$JS.API.STREAM.MSG.GET.KV_locks", "$JS.API.CONSUMER.*.KV_locks.>",
 		}},
 		Subscribe: &server.SubjectPermission{Allow: []string{"_INBOX.>"}},
 	}
@@ -86,6 +100,5 @@ func TestContractWithMinimalPermissions(t *testing.T) {
 	store, err := nats.Open(t.Context(), js, nats.Config{Bucket: "locks"})
 	storetest.Must(t, err)
 	t.Cleanup(store.Close)
-	storetest.Contract(t, store, nil)
-	storetest.Must(t, js.Conn().LastError()) // a permissions violation
+	return store, js.Conn()
 }

@@ -68,6 +68,14 @@ func TestOpenWithMinimalPermissions(t *testing.T) {
 	storetest.Contract(t, open(t, client, redis.Config{}), nil)
 }
 
+func TestLockWithPermissionForOneKey(t *testing.T) {
+	srv := start(t)
+	const rules = "on >secret ~lockproof:report &lockproof:* +@all"
+	storetest.Must(t, connectTo(t, srv, "").ACLSetUser(t.Context(), "report", strings.Fields(rules)...).Err())
+	client := connectWith(t, srv, func(o *goredis.Options) { o.Username, o.Password = "report", "secret" })
+	storetest.WorksWithoutQueue(t, open(t, client, redis.Config{}), "report")
+}
+
 func TestLockSurvivesMaintenance(t *testing.T) {
 	srv := start(t, "--appendfsync", "always", "--maxmemory-policy", "volatile-lru")
 	admin := connectTo(t, srv, "")

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -60,32 +62,70 @@ func Survives(t *testing.T, a, b lock.Store, event func()) {
 	}
 }
 
+// WorksWithoutQueue checks the named lock on a store that forbids the key of its queue: a
+// waiter gets the lock after each release, and warns once that there is no order.
+func WorksWithoutQueue(t *testing.T, store lock.Store, name string) {
+	t.Helper()
+	config := lock.Config{TTL: 10 * Timeout, PollEvery: 100 * time.Millisecond} // nothing expires
+	holder := Client(t, store, "holder", config)
+	r := &recorder{Handler: slog.DiscardHandler}
+	waiting, granted := make(chan error, 1), make(chan error, 1)
+	config.Logger, config.Hooks.Waiting = slog.New(r), func(held *lock.HeldError) { waiting <- held }
+	waiter := Client(t, store, "waiter", config)
+	for range 3 {
+		held, err := holder.Acquire(t.Context(), name)
+		Must(t, err)
+		go func() {
+			granted <- waiter.Do(t.Context(), name, func(context.Context, *lock.Lease) error { return nil })
+		}()
+		_ = Await(t, waiting)
+		Eventually(t, "a warning", func() bool { return len(r.warnings()) > 0 })
+		Must(t, held.Release(t.Context()))
+		Must(t, Await(t, granted))
+	}
+	if got := r.warnings(); len(got) != 1 || !strings.Contains(got[0], "in no order") {
+		t.Errorf("got the warnings %q, want one about the order", got)
+	}
+}
+
 // WantWarnings calls open with a logger, and checks that it logs one warning for
 // each of want, in order, that contains it.
 func WantWarnings(t *testing.T, open func(*slog.Logger), want ...string) {
 	t.Helper()
 	r := &recorder{Handler: slog.DiscardHandler}
 	open(slog.New(r))
-	ok := len(r.messages) == len(want)
+	got := r.warnings()
+	ok := len(got) == len(want)
 	for i := 0; ok && i < len(want); i++ {
-		ok = strings.Contains(r.messages[i], want[i])
+		ok = strings.Contains(got[i], want[i])
 	}
 	if !ok {
-		t.Errorf("got the warnings %q, want %q", r.messages, want)
+		t.Errorf("got the warnings %q, want %q", got, want)
 	}
 }
 
 // recorder is a [slog.Handler] that keeps the messages of warnings.
 type recorder struct {
 	slog.Handler
+	mu       sync.Mutex
 	messages []string
 }
+
+func (r *recorder) WithAttrs([]slog.Attr) slog.Handler { return r }
 
 func (*recorder) Enabled(_ context.Context, level slog.Level) bool { return level == slog.LevelWarn }
 
 func (r *recorder) Handle(_ context.Context, record slog.Record) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.messages = append(r.messages, record.Message)
 	return nil
+}
+
+func (r *recorder) warnings() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.messages)
 }
 
 // Must ends the test if err is not nil.
