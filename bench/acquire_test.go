@@ -12,18 +12,19 @@ import (
 
 func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
 	target := reference(t)
-	target.TTL = 20 * time.Second // so that few releases conflict with a waiter's heartbeat
+	target.TTL = 20 * time.Second // so that few releases meet a waiter's heartbeat
 	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{
 		Target: target, Cases: []bench.Case{bench.Uncontended, bench.Reacquire, bench.FirstUse, bench.HandOff}, Clients: []int{2},
 		Faults: []bench.Faults{{}, {Latency: 50 * ms}}, Samples: 100,
 	}))
-	// A hand-off is half of the release's round trip, and half of the watch's.
-	for i, requests := range []time.Duration{2, 1, 1, 1} {
+	// A hand-off is half of the release's round trip, half of the watch's, and the waiter's write.
+	for i, roundTrips := range []time.Duration{2, 1, 1, 2} {
+		requests := roundTrips + 1 // the queue is read beside another request
 		fast, slow := r.Cells[2*i], r.Cells[2*i+1]
 		if got := slow.Value(result.RequestsName); i < 3 && got != float64(requests) {
 			t.Errorf("%s: %v requests, want %d", slow.Name, got, requests)
 		}
-		wantBetween(t, slow.Name, quantile(t, slow, 0.5)-quantile(t, fast, 0.5), requests*99*ms, requests*101*ms)
+		wantBetween(t, slow.Name, quantile(t, slow, 0.5)-quantile(t, fast, 0.5), roundTrips*99*ms, roundTrips*101*ms)
 	}
 	wantText(t, r.Answer, ". With latency 50ms: p50 ")
 }
@@ -42,7 +43,7 @@ func TestAcquireJitterAndPartitionsShow(t *testing.T) {
 func TestAcquireBurstIncludesArrival(t *testing.T) {
 	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: reference(t), Cases: []bench.Case{bench.HandOff, bench.Burst}, Clients: []int{2, 16}, Samples: 64}))
 	handOff, burst := quantile(t, r.Cells[1], 0.5), quantile(t, r.Cells[3], 0.5)
-	wantBetween(t, "hand-off among 16", handOff, ms, 4*ms)
+	wantBetween(t, "hand-off among 16", handOff, 2*ms, 8*ms) // two round trips
 	if burst < 8*handOff || burst < 4*quantile(t, r.Cells[2], 0.5) {
 		t.Errorf("the middle one of 16 waits for %s, with hand-offs of %s", burst, handOff)
 	}

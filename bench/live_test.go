@@ -23,8 +23,9 @@ func TestLiveFaultsReachRequests(t *testing.T) {
 	t.Run("latency", func(t *testing.T) {
 		t.Parallel()
 		c := onNATS(t, bench.Faults{Latency: 50 * ms})
-		if requests, fastest := c.Value(result.RequestsName), time.Duration(c.Distributions[0].Min); requests < 2 || fastest < time.Duration(requests)*100*ms {
-			t.Errorf("%v requests took %s", requests, fastest)
+		roundTrips := c.Value(result.RequestsName) - 1 // the queue is read beside another request
+		if fastest := time.Duration(c.Distributions[0].Min); roundTrips < 2 || fastest < time.Duration(roundTrips)*100*ms {
+			t.Errorf("%v round trips took %s", roundTrips, fastest)
 		}
 		if _, ok := c.Metric(result.BaselineRatioName); !ok {
 			t.Error("there is no baseline")

@@ -35,7 +35,7 @@ func TestTuneAdvice(t *testing.T) {
 		ttls   []time.Duration
 		answer string
 	}{
-		{result.Needs{}, nil, "Use ttl 9s, renew every 3s:"},
+		{result.Needs{}, nil, "Use ttl 8s, renew every 2.67s:"}, // 9 s with its drift and margin is 3 ms too long
 		{result.Needs{MaxFailover: 15 * s, Survive: 5 * s}, nil, "Use ttl 13s, renew every 4.33s:"},
 		{result.Needs{Survive: 20 * s}, nil, "Use ttl 3"},
 		{result.Needs{Survive: 4 * s}, []time.Duration{30 * s, 5 * s, 10 * s}, "Use ttl 10s,"},
