@@ -1,12 +1,14 @@
 -------------------------------- MODULE Lock --------------------------------
 (***************************************************************************)
-(* See ../reference/lock-protocol.md. A lock is one record in a store with *)
-(* compare-and-swap. Clients may crash, pause and give up, and the network *)
-(* may lose, delay, repeat and reorder their messages.                     *)
+(* See ../reference/lock-protocol.md. A lock is a lease record in a store  *)
+(* with compare-and-swap, and a queue that only decides who tries when.    *)
+(* Clients may crash, pause and give up, and the network may lose, delay,  *)
+(* repeat and reorder their messages.                                      *)
 (*                                                                         *)
-(* There are no reads, which only adds behaviors. A client writes on top   *)
-(* of the current record, and may have seen each heartbeat since it was    *)
-(* stored. It may learn at any later time that its entry was a holder.     *)
+(* Reads may be stale by any amount, so they need no action of their own.  *)
+(* A client may have seen each heartbeat since it was stored, and may      *)
+(* learn at any later time that its entry was a holder. It writes on top   *)
+(* of the current record, because a write on a stale one has no effect.    *)
 (*                                                                         *)
 (* Time is true time in ticks. A clock is modeled by its error over one    *)
 (* lease. All entries have the same ttl.                                   *)
@@ -18,23 +20,24 @@ CONSTANTS
     Modes,       \* a subset of {"exclusive", "shared"}
     TTL,
     Drift,       \* the greatest error of a clock over TTL
-    MaxQueue,    \* with 0, clients only try
+    MaxQueue,    \* with 0, clients try at any time, as if the queue were lost or wrong
     MaxInFlight, \* writes of one client on one revision
     WallClock,   \* TRUE for takeover by wall clock
     Successor,   \* TRUE if a release may name its successor
-    Synchronous, \* TRUE if writes are applied at once and waiters renew in time
+    Synchronous, \* TRUE if writes are applied at once and waiters use their turns
     MaxCrashes,  \* if Synchronous; otherwise there is no limit
     Broken       \* a mutation of subjects/reference/rules.go, or "none"
 
 VARIABLES
     now,
-    rec,    \* the record in the store
+    rec,    \* the lease record in the store
+    queue,  \* the waiting tickets
     net,    \* the writes in flight that name its revision
     seen,   \* when each of its heartbeats was stored
     last,   \* the write that stored it; only the properties use this
     client,
     crashes
-vars == <<now, rec, net, seen, last, client, crashes>>
+vars == <<now, rec, queue, net, seen, last, client, crashes>>
 
 Max(a, b) == IF a > b THEN a ELSE b
 Range(s) == {s[i] : i \in DOMAIN s}
@@ -48,11 +51,10 @@ Never == -1
 Attempt(c) == <<c, client[c].serial>>
 NewEntry(c, k) == [attempt |-> <<c, k.serial>>, id |-> <<c, k.beat>>, beat |-> k.beat, mode |-> k.mode, sent |-> now]
 
-Entries(r) == r.holders \cup Range(r.queue)
 Attempts(entries) == {e.attempt : e \in entries}
 Own(c, entries) == {e \in entries : e.attempt = Attempt(c)}
 Holds(c) == Own(c, rec.holders) # {}
-HasEntry(c) == Own(c, Entries(rec)) # {}
+Queued(c) == Own(c, Range(queue)) # {}
 
 (***************************************************************************)
 (* Leases. The owner counts from when it sent a heartbeat, on a clock that *)
@@ -72,46 +74,50 @@ ExpiresAt(e) ==
     IF WallClock THEN e.sent + TTL
     ELSE seen[Heartbeat(e)] + ((IF Broken = "early-takeover" THEN TTL \div 2 ELSE TTL) + Margin) - Drift
 
-Expired == {e \in Entries(rec) : now >= ExpiresAt(e)}
+Expired == {e \in rec.holders : now >= ExpiresAt(e)}
 Valid(c) == client[c].state = "holding" /\ now < client[c].end
 
 (***************************************************************************)
 (* Changes to a record, as in lock/rules.go.                               *)
 (***************************************************************************)
-Enqueue(r, e) ==
-    IF Broken = "queue-ignored" \/ (Broken = "reader-passes-writer" /\ e.mode = "shared" /\ r.mode = "shared")
-    THEN [r EXCEPT !.queue = <<e>> \o @]
-    ELSE [r EXCEPT !.queue = Append(@, e)]
+Replace(r, e) == [r EXCEPT !.holders = {IF h.attempt = e.attempt THEN e ELSE h : h \in @}]
 
-Replace(r, e) ==
-    LET New(old) == IF old.attempt = e.attempt THEN e ELSE old
-    IN  [r EXCEPT !.holders = {New(h) : h \in @}, !.queue = [i \in DOMAIN @ |-> New(@[i])]]
+Remove(r, gone) == [r EXCEPT !.holders = @ \ gone, !.mode = IF r.holders \subseteq gone THEN "none" ELSE @]
 
-\* The mutation makes the grant that follows this removal repeat the token.
-Remove(r, gone, mutation) ==
-    LET holders == r.holders \ gone
-        queue == SelectSeq(r.queue, LAMBDA e : e \notin gone)
-    IN  [holders |-> holders, queue |-> queue, mode |-> IF holders = {} THEN "none" ELSE r.mode,
-         token |-> IF Broken = mutation /\ r.holders # {} /\ holders = {} /\ queue # <<>> THEN r.token - 1 ELSE r.token]
+\* The current record without expired holders. A client that saw a heartbeat late does not know yet that it has expired.
+Pruned(c) == {Remove(rec, gone \ Own(c, rec.holders)) : gone \in IF Synchronous THEN {Expired} ELSE SUBSET Expired}
 
 Compatible(held, want) ==
     /\ held = "shared" \/ Broken = "reader-joins-writer"
     /\ want = "shared" \/ Broken = "writer-joins-readers"
 
-NextToken(r, mode) ==
-    IF Broken = "reader-token-not-raised" /\ mode = "shared" /\ r.token > 0 THEN r.token ELSE r.token + 1
+Open(r, mode) == r.holders = {} \/ Compatible(r.mode, mode)
 
-RECURSIVE Grant(_)
-Grant(r) ==
-    LET first == Head(r.queue)
-        granted == [r EXCEPT !.holders = @ \cup {first}, !.queue = Tail(@)]
-    IN  IF r.queue = <<>> THEN r
-        ELSE IF r.holders = {} THEN Grant([granted EXCEPT !.mode = first.mode, !.token = NextToken(r, first.mode)])
-        ELSE IF Compatible(r.mode, first.mode) THEN Grant(granted)
-        ELSE r
+KeepsToken(e) ==
+    \/ Broken = "token-not-raised" /\ rec.holders # {}
+    \/ Broken = "reader-token-not-raised" /\ e.mode = "shared" /\ rec.token > 0
+    \/ Broken = "waiter-token-not-raised" /\ Queued(e.attempt[1])
 
-\* The records that r may advance to. A client that saw a heartbeat late does not know yet that it has expired.
-Advance(r) == {Grant(Remove(r, gone, "token-not-raised")) : gone \in IF Synchronous THEN {Expired} ELSE SUBSET Expired}
+Admit(r, e) ==
+    IF r.holders # {} THEN [r EXCEPT !.holders = @ \cup {e}]
+    ELSE [holders |-> {e}, mode |-> e.mode, successor |-> {}, token |-> IF KeepsToken(e) THEN r.token ELSE r.token + 1]
+
+(***************************************************************************)
+(* The queue, as in lock/queue.go. A live waiter's turn is long enough, so *)
+(* a client passes only dead ones. The write that takes the lock says      *)
+(* which tickets it serves; the real one has the number of the last.       *)
+(***************************************************************************)
+Live(t) == t.attempt = Attempt(t.attempt[1]) /\ client[t.attempt[1]].state = "waiting"
+
+Ahead(c) == {queue[i] : i \in {i \in DOMAIN queue : \A j \in 1..i : queue[j].attempt # Attempt(c)}}
+
+HasTurn(c) ==
+    \/ MaxQueue = 0 \/ c \in rec.successor
+    \/ Broken = "queue-ignored" \/ (Broken = "reader-passes-writer" /\ client[c].mode = "shared" /\ rec.mode = "shared")
+    \/ /\ \A t \in Ahead(c) : ~Live(t)
+       /\ \A s \in rec.successor : client[s].state # "waiting"
+
+Served(c) == Own(c, Range(queue)) \cup IF c \in rec.successor THEN {} ELSE {t \in Ahead(c) : ~Live(t)}
 
 (***************************************************************************)
 (* The store. Once it applies a write, all others in flight name an old    *)
@@ -119,55 +125,51 @@ Advance(r) == {Grant(Remove(r, gone, "token-not-raised")) : gone \in IF Synchron
 (***************************************************************************)
 Store(w, clients) ==
     /\ rec' = w.new
+    /\ queue' = SelectSeq(queue, LAMBDA t : t \notin w.served)
     /\ last' = w
     /\ net' = {}
-    /\ seen' = [h \in {Heartbeat(e) : e \in Entries(w.new)} |-> IF h \in DOMAIN seen THEN seen[h] ELSE now]
+    /\ seen' = [h \in {Heartbeat(e) : e \in w.new.holders} |-> IF h \in DOMAIN seen THEN seen[h] ELSE now]
     /\ client' = [c \in Client |->
            LET own == {e \in w.new.holders : e.attempt = <<c, clients[c].serial>>}
            IN  IF own = {} THEN clients[c] ELSE [clients[c] EXCEPT !.granted = (CHOOSE e \in own : TRUE).sent]]
 
 Apply(w) == Store(w, client) /\ UNCHANGED <<now, crashes>>
 
-\* Client c, whose state becomes k, sends the changed record, advanced. A write that changes nothing
-\* only makes others conflict, which is the same as losing them.
-Write(c, k, op, changed) ==
-    /\ Cardinality({w \in net : w.attempt[1] = c}) < MaxInFlight
-    /\ \E new \in Advance(changed) :
-        LET w == [attempt |-> <<c, k.serial>>, op |-> op, new |-> new]
-            clients == [client EXCEPT ![c] = [k EXCEPT !.beat = @ + 1]]
-        IN  /\ new # rec /\ Len(new.queue) <= MaxQueue
-            /\ IF Synchronous THEN Store(w, clients)
-               ELSE net' = net \cup {w} /\ client' = clients /\ UNCHANGED <<rec, seen, last>>
-    /\ UNCHANGED <<now, crashes>>
+\* Client c, whose state becomes k, sends a new record. A write that changes nothing only makes
+\* others conflict, which is the same as losing them.
+Write(c, k, op, new) ==
+    LET w == [attempt |-> <<c, k.serial>>, op |-> op, new |-> new, served |-> IF op = "take" THEN Served(c) ELSE {}]
+        clients == [client EXCEPT ![c] = [k EXCEPT !.beat = @ + 1]]
+    IN  /\ Cardinality({other \in net : other.attempt[1] = c}) < MaxInFlight
+        /\ new # rec
+        /\ IF Synchronous THEN Store(w, clients)
+           ELSE net' = net \cup {w} /\ client' = clients /\ UNCHANGED <<rec, queue, seen, last>>
+        /\ UNCHANGED <<now, crashes>>
 
 (***************************************************************************)
 (* Clients. granted is when a client sent the last heartbeat that has been *)
 (* among the holders, and end is when its lease ends.                      *)
 (***************************************************************************)
-Become(c, k) == client' = [client EXCEPT ![c] = k] /\ UNCHANGED <<now, rec, net, seen, last>>
+Become(c, k) == client' = [client EXCEPT ![c] = k] /\ UNCHANGED <<now, rec, queue, net, seen, last>>
 
 NextAttempt(c, mode) ==
     [client[c] EXCEPT !.state = "waiting", !.mode = mode, !.serial = @ + 1, !.granted = Never, !.end = 0]
 
 Acquire(c, mode) == client[c].state = "idle" /\ Become(c, NextAttempt(c, mode)) /\ UNCHANGED crashes
 
-Renewed(c) == \E e \in Own(c, Entries(rec)) : e.sent = now
+\* Every write of the queue drops the tickets that have expired.
+Enqueue(c) ==
+    /\ client[c].state = "waiting" /\ ~Queued(c) /\ ~Holds(c)
+    /\ queue' = Append(SelectSeq(queue, Live), [attempt |-> Attempt(c), mode |-> client[c].mode])
+    /\ Len(queue') <= MaxQueue
+    /\ UNCHANGED <<now, rec, net, seen, last, client, crashes>>
 
-\* A waiter appends its entry or renews it, with a new id. It may be a holder without knowing.
-Join(c) ==
+\* A waiter writes an entry with a new id. It may be a holder already without knowing.
+Take(c) ==
     LET e == NewEntry(c, client[c]) IN
     /\ client[c].state = "waiting"
-    /\ Synchronous => ~Renewed(c)
-    /\ Write(c, client[c], "heartbeat", IF HasEntry(c) THEN Replace(rec, e) ELSE Enqueue(rec, e))
-
-\* A client without an entry may pass the queue if it removes all holders. If Synchronous, a holder is
-\* never late, so they have crashed.
-PassQueue(c) ==
-    /\ client[c].state = "waiting" /\ ~HasEntry(c)
-    /\ rec.holders # {} /\ rec.holders \subseteq Expired /\ rec.queue # <<>>
-    /\ Synchronous => \A h \in rec.holders, d \in Client : h.attempt = Attempt(d) => client[d].state = "idle"
-    /\ Write(c, client[c], "pass",
-             Remove([rec EXCEPT !.queue = <<NewEntry(c, client[c])>> \o @], rec.holders, "token-not-raised"))
+    /\ IF Holds(c) THEN (Synchronous => now >= LeaseEnd(client[c].granted)) /\ Write(c, client[c], "heartbeat", Replace(rec, e))
+       ELSE HasTurn(c) /\ \E r \in Pruned(c) : Open(r, e.mode) /\ Write(c, client[c], "take", Admit(r, e))
 
 \* A client receives a record in which it is a holder. A lost lease stays lost.
 Learn(c) ==
@@ -178,8 +180,8 @@ Learn(c) ==
 
 Renew(c) ==
     /\ Valid(c)
-    /\ \E h \in Own(c, rec.holders) :
-        Write(c, client[c], "heartbeat", Replace(rec, [NewEntry(c, client[c]) EXCEPT !.id = h.id]))
+    /\ \E h \in Own(c, rec.holders), r \in Pruned(c) :
+        Write(c, client[c], "heartbeat", Replace(r, [NewEntry(c, client[c]) EXCEPT !.id = h.id]))
 
 \* The code retries after a conflict; here it is as if the last try were the first.
 Downgrade(c) ==
@@ -190,37 +192,32 @@ Downgrade(c) ==
                                             !.token = IF Broken = "downgrade-same-token" THEN @ ELSE @ + 1])
 
 \* To release or to stop waiting, a client first ends its lease and then removes its entry.
-\* One that has none only advances the record.
 Release(c) ==
     /\ client[c].state \in {"waiting", "holding"}
     /\ Become(c, [client[c] EXCEPT !.state = "leaving"]) /\ UNCHANGED crashes
 
 Leave(c) ==
-    LET gone == IF Broken = "successor-joins-readers" /\ Holds(c) /\ rec.queue # <<>>
-                THEN rec.holders ELSE Own(c, Entries(rec))
-        r == Remove(rec, gone, "successor-token-not-raised")
-    IN  /\ client[c].state = "leaving"
-        /\ \/ Write(c, client[c], "leave", r)
-           \/ /\ Successor /\ Holds(c) /\ rec.mode = "exclusive"
-              /\ \E s \in Range(r.queue) :
-                  /\ s # Head(r.queue) /\ s.mode = "exclusive"
-                  /\ Write(c, client[c], "successor", [r EXCEPT !.queue = <<s>> \o SelectSeq(@, LAMBDA e : e # s)])
+    LET named == IF Successor /\ rec.mode = "exclusive" THEN {{d} : d \in {d \in Client : Queued(d) /\ client[d].mode = "exclusive"}} ELSE {}
+    IN  /\ client[c].state = "leaving" /\ Holds(c)
+        /\ \E r \in Pruned(c), s \in {{}} \cup named :
+            Write(c, client[c], "leave",
+                  [Remove(r, IF Broken = "release-drops-readers" THEN r.holders ELSE Own(c, r.holders)) EXCEPT !.successor = s])
 
 \* An attempt ends, which is a crash if it leaves an entry behind. Its writes stay in flight.
 Stop(c) ==
     /\ client[c].state # "idle"
     /\ Become(c, [client[c] EXCEPT !.state = "idle"])
-    /\ crashes' = IF Synchronous /\ HasEntry(c) THEN crashes + 1 ELSE crashes
+    /\ crashes' = IF Synchronous /\ Holds(c) THEN crashes + 1 ELSE crashes
     /\ crashes' <= MaxCrashes
 
 Tick ==
-    /\ Synchronous => \A c \in Client : client[c].state = "waiting" /\ HasEntry(c) => Renewed(c)
+    /\ Synchronous => \A c \in Client : client[c].state = "waiting" => ~Holds(c)
     /\ now' = now + 1
-    /\ UNCHANGED <<rec, net, seen, last, client, crashes>>
+    /\ UNCHANGED <<rec, queue, net, seen, last, client, crashes>>
 
 Init ==
-    /\ now = 0 /\ net = {} /\ seen = <<>> /\ last = <<>> /\ crashes = 0
-    /\ rec = [token |-> 0, mode |-> "none", holders |-> {}, queue |-> <<>>]
+    /\ now = 0 /\ net = {} /\ seen = <<>> /\ last = [op |-> "none"] /\ crashes = 0
+    /\ rec = [token |-> 0, mode |-> "none", holders |-> {}, successor |-> {}] /\ queue = <<>>
     /\ client = [c \in Client |-> [state |-> "idle", mode |-> "none", serial |-> 0, beat |-> 0, granted |-> Never, end |-> 0]]
 
 Next ==
@@ -228,7 +225,7 @@ Next ==
     \/ \E w \in net : Apply(w)
     \/ \E c \in Client :
         \/ \E mode \in Modes : Acquire(c, mode)
-        \/ Join(c) \/ PassQueue(c) \/ Learn(c) \/ Renew(c) \/ Downgrade(c) \/ Release(c) \/ Leave(c) \/ Stop(c)
+        \/ Enqueue(c) \/ Take(c) \/ Learn(c) \/ Renew(c) \/ Downgrade(c) \/ Release(c) \/ Leave(c) \/ Stop(c)
 
 Spec == Init /\ [][Next]_vars
 
@@ -247,18 +244,18 @@ TokensIncrease ==
            /\ \/ Attempts(rec'.holders) \subseteq Attempts(rec.holders)
               \/ rec.mode = "shared" /\ rec'.mode = "shared" /\ Attempts(rec.holders) \cap Attempts(rec'.holders) # {} ]_rec
 
-\* Nobody else removes a waiter whose entry has not expired, and nobody gets ahead of it, except a named
-\* successor, the reader that a holder downgrades to, and a client that takes over.
-Ahead(r, i) == Attempts(r.holders \cup Range(SubSeq(r.queue, 1, i - 1)))
+\* Nobody takes the lock while a live waiter is ahead, except a named successor. A client that found
+\* the queue empty has no ticket, and may pass those who arrive while its write is in flight. With
+\* MaxQueue = 0 nobody is ahead, so this says nothing.
+ServesWaiter(w) == \E t \in w.served : Live(t)
+
 FIFO ==
-    [][ \A i \in DOMAIN rec.queue : rec.queue[i] \notin Expired =>
-        LET waiter == rec.queue[i].attempt
-            exempt == CASE last'.op = "successor" -> Attempts(rec'.holders)
-                        [] last'.op \in {"downgrade", "pass"} -> {last'.attempt}
-                        [] OTHER                  -> {}
-        IN  \/ waiter \in Attempts(rec'.holders)
-            \/ waiter = last'.attempt /\ last'.op = "leave"
-            \/ \E j \in DOMAIN rec'.queue : rec'.queue[j].attempt = waiter /\ Ahead(rec', j) \subseteq Ahead(rec, i) \cup exempt ]_rec
+    [][ last'.op = "take" /\ (Synchronous \/ ServesWaiter(last')) =>
+        LET c == last'.attempt[1] IN c \in rec.successor \/ \A t \in Ahead(c) : ~Live(t) ]_rec
+
+\* Only its owner writes the record while an exclusive lease is valid.
+NobodyCompetes ==
+    \A c \in Client : Valid(c) /\ client[c].mode = "exclusive" => \A w \in net : w.attempt[1] = c
 
 (***************************************************************************)
 (* Liveness, if Synchronous, with TTL > 1, room in the queue and no named  *)
@@ -268,7 +265,7 @@ FIFO ==
 FairSpec ==
     /\ Spec /\ WF_vars(Tick)
     /\ \A c \in Client :
-        /\ WF_vars(Join(c))
+        /\ WF_vars(Enqueue(c) \/ Take(c))
         /\ WF_vars((client[c].state = "waiting" /\ Learn(c)) \/ (client[c].state = "holding" /\ Release(c)) \/ Leave(c))
 
 NoStarvation == \A c \in Client : client[c].state = "waiting" ~> client[c].state # "waiting"
@@ -288,7 +285,9 @@ EntryView(e) ==
        IF e.attempt # Attempt(c) \/ client[c].state = "idle" THEN <<>>
        ELSE <<c, IF MayLearn(c) THEN Left(LeaseEnd(e.sent)) ELSE 0>> >>
 
-RecordView(r) == <<{EntryView(e) : e \in r.holders}, [i \in DOMAIN r.queue |-> EntryView(r.queue[i])], r.mode>>
+RecordView(r) == <<{EntryView(e) : e \in r.holders}, r.mode, r.successor>>
+
+QueueView == LET live == SelectSeq(queue, Live) IN [i \in DOMAIN live |-> live[i].attempt[1]]
 
 ClientView(c) ==
     LET k == client[c] IN
@@ -296,7 +295,8 @@ ClientView(c) ==
     ELSE <<k.state, k.state = "holding" /\ k.mode = "shared">>
 
 View ==
-    << RecordView(rec), {<<w.attempt[1], w.op, w.new.token - rec.token, RecordView(w.new)>> : w \in net},
+    << RecordView(rec), QueueView,
+       {<<w.attempt[1], w.op, ServesWaiter(w), w.new.token - rec.token, RecordView(w.new)>> : w \in net},
        [c \in Client |-> ClientView(c)], crashes >>
 
 Symmetry == Permutations(Client)

@@ -1,7 +1,7 @@
 // Command tlacheck model-checks the lock's TLA+ specification in docs/spec with TLC. Run
 // it from the root of the repository:
 //
-//	go run ./tools/tlacheck           what CI checks: about three CPU minutes
+//	go run ./tools/tlacheck           what CI checks: two to three CPU minutes
 //	go run ./tools/tlacheck -large    more clients and longer queues, too
 //
 // The specification must keep its properties, and each deliberate bug must violate one.

@@ -20,28 +20,30 @@ type model struct {
 	Live bool
 }
 
-// small returns the models that CI checks. They are sized to take about three CPU minutes
+// small returns the models that CI checks. They are sized to take two to three CPU minutes
 // together. WallClock = TRUE has more behaviors but fewer states.
 func small() []model {
 	return append([]model{
 		{Name: "exclusive"},
-		{Name: "exclusive, three clients that only try", Set: []string{"Client = {a, b, c}", "MaxQueue = 0"}},
+		{Name: "exclusive, three clients, lost queue", Set: []string{"Client = {a, b, c}", "MaxQueue = 0"}},
+		{Name: "shared, lost queue", Set: both("MaxQueue = 0")},
 		{Name: "exclusive, two waiters", Set: short("MaxQueue = 2", "Successor = TRUE")},
 		{Name: "shared", Set: both(short()...)},
 		{Name: "shared, three clients", Set: both(three("Successor = TRUE", "WallClock = TRUE")...)},
 		{Name: "no starvation", Set: synchronous("MaxQueue = 2"), Live: true},
+		{Name: "no starvation, three clients", Set: three("WallClock = TRUE"), Live: true},
 	}, broken()...)
 }
 
 func large() []model {
 	return []model{
 		{Name: "exclusive, three clients", Set: short("Client = {a, b, c}")},
-		{Name: "no starvation, three clients", Set: three("WallClock = TRUE"), Live: true},
 		{Name: "exclusive, two writes in flight", Set: short("MaxInFlight = 2")},
 	}
 }
 
-// broken returns a model for each mutation of subjects/reference/rules.go that concerns a single lock.
+// broken returns a model for each mutation of subjects/reference/rules.go that concerns a single lock,
+// and for those of the queue.
 func broken() []model {
 	var all []model
 	add := func(breaks string, set []string, rules ...string) {
@@ -52,11 +54,10 @@ func broken() []model {
 	}
 	noQueue := []string{"MaxQueue = 0"}
 	add("MutualExclusion", noQueue, "lease-from-reply", "no-local-end", "no-drift-margin", "early-takeover", "beat-ignored")
-	add("MutualExclusion", both("MaxQueue = 0"), "reader-joins-writer", "writer-joins-readers", "downgrade-blind")
+	add("MutualExclusion", both("MaxQueue = 0"), "reader-joins-writer", "writer-joins-readers", "downgrade-blind", "release-drops-readers")
 	add("TokensIncrease", noQueue, "token-not-raised")
 	add("TokensIncrease", both("MaxQueue = 0"), "reader-token-not-raised", "downgrade-same-token")
-	add("TokensIncrease", nil, "successor-token-not-raised")
-	add("MutualExclusion", both(three()...), "successor-joins-readers")
+	add("TokensIncrease", nil, "waiter-token-not-raised")
 	add("FIFO", both(three()...), "queue-ignored", "reader-passes-writer")
 	add(starvation, three("WallClock = TRUE"), "queue-ignored")
 	return all
@@ -71,10 +72,10 @@ func short(set ...string) []string { return append(set, "TTL = 1", "WallClock = 
 
 func synchronous(set ...string) []string { return append(set, "Synchronous = TRUE") }
 
-// three has a holder and two waiters, but no network faults or crashes, which would multiply
-// the states.
+// three has three clients, but no network faults or crashes, which would multiply the states. The
+// queue has room for all, since a free lock may have only waiters.
 func three(set ...string) []string {
-	return synchronous(append(set, "Client = {a, b, c}", "MaxQueue = 2", "MaxCrashes = 0")...)
+	return synchronous(append(set, "Client = {a, b, c}", "MaxQueue = 3", "MaxCrashes = 0")...)
 }
 
 const starvation = "NoStarvation"

@@ -24,13 +24,14 @@ func markdown(results []*result) string {
 		"Made by `go run ./tools/tlacheck` from [docs/spec](../docs/spec). All states of these models were visited, and in none was a\n" +
 		"property broken. The number of writes and grants is not limited, nor that of crashes unless the model is `Synchronous`. Constants that are not\n" +
 		"listed are as in `Lock.cfg`. Depth is the number of steps to the furthest state.\n\n" +
+		"In every model, reads may be stale by any amount. With `MaxQueue = 0` clients write at any time, as if the queue were lost or wrong.\n\n" +
 		"| model | constants | distinct states | depth | conclusion |\n| --- | --- | --: | --: | --- |\n")
 	for _, r := range results {
 		if r.Breaks == "" {
 			fmt.Fprintf(&b, "| %s | %s | %d | %d | %s |\n", r.Name, constants(r), r.States, r.Depth, r.conclusion())
 		}
 	}
-	b.WriteString("\n## Mutants\n\nEach breaks one rule, and has the name that it has in `subjects/reference/rules.go`. Steps is the length of the counterexample.\n" +
+	b.WriteString("\n## Mutants\n\nEach breaks one rule. Those of the lease record have the same names in `subjects/reference/rules.go`. Steps is the length of the counterexample.\n" +
 		"\n| rule | steps | conclusion |\n| --- | --: | --- |\n")
 	for _, r := range results {
 		if r.Breaks != "" {

@@ -16,6 +16,9 @@ var notModeled = map[string]string{
 	"several-not-sorted": "a deadlock takes two locks, and Lock.tla has one",
 }
 
+// queueRules are not in rules.go, which breaks only the rules of the lease record.
+var queueRules = []string{"queue-ignored", "reader-passes-writer"}
+
 func TestModelsCoverLockMutants(t *testing.T) {
 	source, err := os.ReadFile(filepath.Join("..", "..", "subjects", "reference", "rules.go"))
 	if err != nil {
@@ -26,7 +29,7 @@ func TestModelsCoverLockMutants(t *testing.T) {
 		modelled[m.Name] = true
 	}
 	rules := regexp.MustCompile(`(?m)^\t"([a-z-]+)": `).FindAllStringSubmatch(string(source), -1)
-	if len(rules) < 15 {
+	if len(rules) < 14 {
 		t.Fatalf("found %d rules in subjects/reference/rules.go", len(rules))
 	}
 	for _, rule := range rules {
@@ -34,6 +37,9 @@ func TestModelsCoverLockMutants(t *testing.T) {
 			t.Errorf("%s: modelled %t, beyond the modules: %q", rule[1], modelled[rule[1]], notModeled[rule[1]])
 		}
 		delete(modelled, rule[1])
+	}
+	for _, rule := range queueRules {
+		delete(modelled, rule)
 	}
 	if len(modelled) > 0 {
 		t.Errorf("subjects/reference/rules.go has none of %v", modelled)
