@@ -23,6 +23,7 @@ import redislock
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 LONG, SHORT = 600, 5  # the ttl of clients that live, and of those that are killed
+QUEUE, INBOX = "lockproof-queue/", "lockproof-inbox/"
 
 # Both jobs print their token, and hold the lock until their standard input ends.
 GO_JOB = "echo $LOCKPROOF_TOKEN; cat"
@@ -91,14 +92,21 @@ class Interoperation(unittest.TestCase):
         job.stdin.close()
         self.assertEqual(job.wait(), 0)
 
-    def record(self):
-        return json.loads(CLIENT.hget(f"lockproof:{self.name}", "value"))
+    def record(self, prefix=""):
+        return json.loads(CLIENT.hget(f"lockproof:{prefix}{self.name}", "value") or "{}")
 
-    def owners(self, field):
-        return [entry["owner"] for entry in self.record().get(field, [])]
+    def holders(self):
+        return [entry["owner"] for entry in self.record().get("holders", [])]
+
+    def waiters(self):
+        served = self.record().get("served", 0)
+        return [ticket["owner"] for ticket in self.record(QUEUE).get("tickets", []) if ticket["number"] > served]
 
     def queued(self, *owners):
-        until(lambda: self.owners("queue") == list(owners))
+        until(lambda: self.waiters() == list(owners))
+
+    def assert_idle(self):
+        self.assertEqual((self.record(QUEUE), self.record(INBOX)), ({}, {}))
 
     def test_contention(self):
         log = []
@@ -124,16 +132,17 @@ class Interoperation(unittest.TestCase):
         third = self.go()
         self.queued("python", "go")
         self.finish(first)
-        self.assertEqual((self.owners("holders"), self.token(second)), (["python"], 2))
+        self.assertEqual((self.token(second), self.holders()), (2, ["python"]))
         self.finish(second)
-        self.assertEqual((self.owners("holders"), self.token(third)), (["go"], 3))
+        self.assertEqual((self.token(third), self.holders()), (3, ["go"]))
         self.finish(third)
-        self.assertEqual(self.record(), {"v": 1, "token": 3})
+        self.assertEqual(self.record(), {"v": 2, "token": 3, "served": 2})
+        self.assert_idle()
 
     def take_over(self, holder, start):
         self.assertEqual(self.token(holder), 1)
         waiter = start()
-        until(lambda: self.owners("queue"))
+        until(self.waiters)
         holder.kill()
         self.assertEqual(self.token(waiter), 2)
         self.finish(waiter)
@@ -147,82 +156,86 @@ class Interoperation(unittest.TestCase):
     def test_readers(self):
         readers = [self.go("reader", "--shared") for _ in range(2)]
         self.assertEqual([self.token(job) for job in readers], [1, 1])
-        before = self.record()["holders"]
         writer = self.python()
         self.queued("python")
-        after = self.record()["holders"]
-        self.assertEqual(after, [e | {"credit": e["credit"] - 2} for e in before])
         late = [self.go("late", "--shared") for _ in range(2)]
         self.queued("python", "late", "late")
         self.finish(readers[0])
-        self.assertEqual(self.owners("holders"), ["reader"])
+        self.assertEqual(self.holders(), ["reader"])
         self.finish(readers[1])
         self.assertEqual(self.token(writer), 2)
-        self.finish(writer)  # admits both readers
-        self.assertEqual((self.record()["mode"], self.owners("holders")), ("shared", ["late", "late"]))
+        self.finish(writer)
         self.assertEqual([self.token(job) for job in late], [3, 3])
+        self.assertEqual((self.record()["mode"], self.holders()), ("shared", ["late", "late"]))
         for job in late:
             self.finish(job)
 
-    def test_credit(self):
-        """A waiter queues only if the holder can afford it, and takes a quarter of the rest when it gives up."""
-        for before, after in (102, 74), (3, 1), (2, 2), (None, None):
-            holder = {"id": "a", "owner": "go", "ttl_ms": LONG * 1000, "beat": 0, "credit": before}
-            record = {"v": 1, "token": 1, "mode": "exclusive", "holders": [holder]}
-            CLIENT.hset(f"lockproof:{self.name}", mapping={"revision": "A-1-A", "value": json.dumps(record)})
-            # The waiter gives up when it would first sleep.
-            lock, cancel = redislock.Lock(CLIENT, self.name, LONG), threading.Event()
-            lock._watch = cancel.wait = lambda *_: cancel.set()
-            self.assertIsNone(lock.acquire(cancel=cancel))
-            self.assertEqual(self.record(), {**record, "holders": [holder | {"credit": after}]})
+    def store(self, prefix="", **record):
+        revision = f"{redislock.draw(13)}-1-{redislock.draw(26)}"
+        CLIENT.hset(f"lockproof:{prefix}{self.name}", mapping={"revision": revision, "value": json.dumps({"v": 2, **record})})
 
-    def store(self, holder, *queue):
-        """Writes a record with that holder, whose ttl is LONG."""
-        holder = {"id": "a", "owner": "go", "ttl_ms": LONG * 1000, "beat": 0, **holder}
-        record = {"v": 1, "token": 1, "mode": "exclusive", "holders": [holder], "queue": queue}
-        CLIENT.hset(f"lockproof:{self.name}", mapping={"revision": f"A-1-{redislock.draw(26)}", "value": json.dumps(record)})
+    def ticket(self, owner, number, notice_ms=1000):
+        return {"id": owner, "owner": owner, "ttl_ms": 30_000, "beat": 1, "number": number, "mode": "exclusive",
+                "notice_ms": notice_ms, "take_ms": 0}
 
-    def writes_while_waiting(self, seconds):
-        """Waits for that long on a fake clock, with a ttl of 30 s, and returns the times of the writes."""
-        lock, cancel, clock, writes = redislock.Lock(CLIENT, self.name, 30), threading.Event(), [0], []
-
-        def sleep(*_):
-            clock[0] += 1
-            if clock[0] >= seconds:
-                cancel.set()
-
-        swap = lock._swap
-        lock._watch = cancel.wait = sleep
-        lock._swap = lambda *args: writes.append(clock[0]) or swap(*args)
-        with mock.patch("redislock.now", lambda: clock[0]), mock.patch("time.sleep", sleep):
-            self.assertIsNone(lock.acquire(cancel=cancel))
-        return writes
-
-    def test_waiter_leaves_gaps_for_renewal(self):
-        """The holder is overdue after 200 s, and expires after 606 s."""
-        for holder, want in (
-            ({}, [*range(0, 201, 10), 220, 240, 250]),
-            ({"credit": 3, "rtt_us": 1000}, [*range(0, 250, 20), 250]),
-            ({"credit": 3, "rtt_us": 200_000}, [*range(0, 201, 20)]),
-            ({"credit": 9, "rtt_us": 101_000_000}, []),
-        ):
-            with self.subTest(holder):
-                self.store(holder)
-                self.assertEqual(self.writes_while_waiting(250), want)
-
-    def test_excused_waiter_is_kept(self):
-        lock = redislock.Lock(CLIENT, self.name, drift=0)
-        for at, excused, want in (0, 0, 5), (1, 0, 5), (2, 1, 7):
-            self.store({}, {"id": "b", "ttl_ms": 5000, "beat": 0, "excused": excused})
+    def tries(self, *times):
+        """Tries the lock at those times of a fake clock, and returns the first at which it is granted."""
+        lock = redislock.Lock(CLIENT, self.name, LONG, "python", drift=0)
+        for at in times:
             with mock.patch("redislock.now", return_value=at):
-                self.assertEqual(lock._read().expiry["b"], want)
+                if lease := lock.acquire(wait=False):
+                    lease.release()
+                    return at
+        return None
 
-    def test_holder_states_its_credit(self):
-        with mock.patch("redislock.now", return_value=0):
-            lock = redislock.Lock(CLIENT, self.name, LONG)
-            view, lock._round_trip = lock._read(), LONG / 30
-            holder = redislock.Lease(lock, None)._heartbeat(view)["holders"][0]
-        self.assertEqual((holder["credit"], holder["rtt_us"]), (13, 20_000_000))
+    def test_dead_waiters_cost_their_turns(self):
+        self.store(QUEUE, tickets=[self.ticket("a", 1), self.ticket("b", 2)])
+        self.assertEqual(self.tries(0, 1, 1.9, 2), 2)
+        self.assertEqual(self.record(), {"v": 2, "token": 1, "served": 2})
+        self.assert_idle()
+
+    def test_turn_ends_when_ticket_expires(self):
+        self.store(QUEUE, tickets=[self.ticket("a", 1, notice_ms=3_600_000)])
+        self.assertEqual(self.tries(0, 29, 30), 30)
+
+    def test_successor_goes_first(self):
+        for successor, want in ("other", 5), ("python", 0):
+            self.store(token=1, successor=successor, successor_ms=5000)
+            self.assertEqual(self.tries(0, 4, 5), want)
+            self.assertNotIn("successor", self.record())
+
+    def test_inbox_is_copied(self):
+        self.assertEqual(self.token(self.go()), 1)
+        self.store(INBOX, tickets=[self.ticket("distant", 0)])
+        self.python()
+        self.queued("distant", "python")
+        until(lambda: not self.record(INBOX))
+
+    def test_waiter_that_gives_up_leaves_nothing(self):
+        self.assertEqual(self.token(self.go()), 1)
+        cancel = threading.Event()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            result = pool.submit(redislock.Lock(CLIENT, self.name, SHORT, "python").acquire, cancel=cancel)
+            try:
+                self.queued("python")
+            finally:
+                cancel.set()
+        self.assertIsNone(result.result())
+        self.assert_idle()
+
+    def test_forbidden_queue(self):
+        user, key = self._testMethodName, "lockproof:" + self.name
+        CLIENT.acl_setuser(user, enabled=True, passwords="+secret", commands=["+@all"], keys=[key], channels=["*"])
+        holder = self.go()
+        self.assertEqual(self.token(holder), 1)
+        with redis.from_url(URL, username=user, password="secret") as client, concurrent.futures.ThreadPoolExecutor() as pool:
+            result = pool.submit(redislock.Lock(client, self.name, LONG).acquire)
+            try:
+                until(CLIENT.acl_log)
+            finally:
+                self.finish(holder)
+            with result.result() as lease:
+                self.assertEqual(lease.token, 2)
 
     def test_same_notices(self):
         with CLIENT.pubsub() as changes:
@@ -233,20 +246,18 @@ class Interoperation(unittest.TestCase):
             notices = [changes.get_message(timeout=120) for _ in range(4)]
         self.assertEqual(notices, notices[:1] * 4)
 
-    def test_data_is_preserved(self):
-        record = {"v": 1, "token": 7, "data": "cm93IDEyMDA=", "attributes": {"version": "7"}}
-        self.finish(self.go())
-        CLIENT.hset(f"lockproof:{self.name}", "value", json.dumps(record))
+    def test_data_and_unknown_fields_are_preserved(self):
+        record = {"token": 7, "data": "cm93IDEyMDA=", "attributes": {"version": "7"}, "new": {"a": [1]}}
+        self.store(**record)
         self.finish(self.python())
         self.finish(self.go())
-        self.assertEqual(self.record(), {**record, "token": 9})
+        self.assertEqual(self.record(), {"v": 2, **record, "token": 9})
 
-    def test_unknown_field_is_refused(self):
-        record = {"v": 1, "token": 7, "new": True}
-        self.finish(self.go())
-        CLIENT.hset(f"lockproof:{self.name}", "value", json.dumps(record))
-        self.assertRaises(redislock.BadRecord, redislock.Lock(CLIENT, self.name).acquire)
-        self.assertEqual(self.record(), record)
+    def test_other_version_is_refused(self):
+        for version in 1, 3:
+            self.store(v=version, token=7)
+            self.assertRaises(redislock.BadRecord, redislock.Lock(CLIENT, self.name).acquire)
+            self.assertEqual(self.record(), {"v": version, "token": 7})
 
 
 if __name__ == "__main__":
