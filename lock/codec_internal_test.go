@@ -38,7 +38,8 @@ func drawState(t *rapid.T) state {
 		token: rapid.Uint64Range(1, 1<<63).Draw(t, "token"), served: rapid.Uint64().Draw(t, "served"),
 		successor: successor{rapid.String().Draw(t, "successor"), drawTurn(t)}, unknown: drawUnknown(t),
 	}
-	if s.holders = drawEntries(t, 1, Exclusive); len(s.holders) == 0 {
+	s.holders = drawEntries(t, 1, Exclusive)
+	if len(s.holders) == 0 {
 		s.holders = drawEntries(t, 6, Shared)
 	}
 	if data := rapid.SliceOf(rapid.Byte()).Draw(t, "data"); len(data) > 0 {

@@ -192,7 +192,8 @@ func (c *Client) reportReset(err *ResetError) {
 // current one if the store returns that with a conflict.
 func (c *Client) write(ctx context.Context, k *local, base *view, next state, deleteFree bool) (_ *view, resent bool, _ error) {
 	value := encodeWithHeadroom(base.state, next)
-	if idle := len(next.holders) == 0 && k.queueView().rev == ""; deleteFree && idle && base.token > 0 {
+	idle := len(next.holders) == 0 && k.queueView().rev == ""
+	if deleteFree && idle && base.token > 0 {
 		next, value = state{}, nil
 	} else if c.rules.rewrite != nil {
 		value = c.rules.rewrite(c.cfg.Owner, base.encode(), value)

@@ -167,7 +167,8 @@ func (l *Lease) remove(ctx context.Context) (err error) {
 		}
 		if err := r.err(); err != nil && (ctx.Err() == nil || s.lastErr == nil) {
 			failures++
-			if s.lastErr = indefinite(err); !l.c.afterFailures(ctx, failures) {
+			s.lastErr = indefinite(err)
+			if !l.c.afterFailures(ctx, failures) {
 				break
 			}
 		} else if k.taking.lost >= 2 && !k.posted && k.taking.backOff(ctx, l.c) == nil { // it is in no hurry, unlike a renewal

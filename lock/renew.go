@@ -221,7 +221,8 @@ func (l *Lease) withChanges(s state, e *edit) state {
 // lossIn returns why v, a response that is later than the grant, no longer lists the lease.
 func (l *Lease) lossIn(v *view) LostReason {
 	reason := lossIn(v.state, l.token)
-	if v.token > 0 && l.o.deleteOnRelease && (reason == LostReset || len(v.holders) > 0) {
+	grantedAgain := v.token > 0 && (reason == LostReset || len(v.holders) > 0)
+	if l.o.deleteOnRelease && grantedAgain {
 		return LostTaken // tokens restart if the record was recreated
 	}
 	return reason

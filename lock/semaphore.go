@@ -17,7 +17,8 @@ import (
 //
 // Callers that have the least of their names in common wait in one queue, and are served in
 // order. Only the first of them watches the locks; any extra lease that it wins is released at
-// once. The others take only a lock that it leaves unused. They are in no order with callers that do not wait, or that Acquire one of the locks.
+// once. The others take only a lock that it leaves unused. They are in no order with callers that
+// do not wait, or that Acquire one of the locks.
 func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option) (*Lease, error) {
 	switch len(names) {
 	case 0:
