@@ -128,6 +128,10 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	if p.Promises.FairPerClient {
 		local = x.localWaits(after)
 	}
+	var blind []history.Interval // in which a client may have been unable to read a queue that is only advice
+	if p.Promises.Reserves {
+		blind = disturbances
+	}
 	after += timeToJoin(p)
 	checked, count := 0, 0
 	property := Property{}
@@ -157,11 +161,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		checked++
 		var g *grant
 		if long {
-			g = x.overtakenBy(e, w.first+after, x.waitsBefore(k))
-		}
-		if g != nil && p.Promises.Reserves && !undisturbed(disturbances, g.client, g.invoke, g.ok) {
-			x.tally.count(exemptDisturbed) // it may have been unable to see the queue
-			g = nil
+			g = x.overtakenBy(e, w.first+after, x.waitsBefore(k), blind)
 		}
 		if g == nil && followed && x.orderExemption(disturbances, k, e.At) == notExempt {
 			g = x.overtakenLocally(e, w.behind, x.waitsBefore(k))
@@ -207,14 +207,14 @@ func (x *index) orderExemption(disturbances []history.Interval, k *call, from in
 }
 
 // overtakenBy returns a grant of e's lock whose blocking acquire was invoked at or after from and
-// returned before until, or nil.
-func (x *index) overtakenBy(e *history.Event, from, until int64) *grant {
+// returned before until, or nil. An acquire during one of its client's blind intervals does not count.
+func (x *index) overtakenBy(e *history.Event, from, until int64, blind []history.Interval) *grant {
 	lo, hi := x.grantsIn(e.Lock, from, until)
 	all := x.locks[x.byName[e.Lock]].grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := &x.grants[all[i]], &x.grants[all[i-1]]
 		conflicts := g.mode == history.Exclusive || e.Mode == history.Exclusive
-		if g.invoke < from || !conflicts {
+		if g.invoke < from || !conflicts || !undisturbed(blind, g.client, g.invoke, g.ok) {
 			continue
 		}
 		readers := before.mode == history.Shared && g.mode == history.Shared
