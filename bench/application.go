@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // DefaultApplicationTrials bounds a median. Each trial of an application needs new processes.
@@ -83,7 +84,7 @@ func (t *tally) addGap(ctx context.Context, r *harness.Result) {
 	v := linearizability.Check(ctx, r.Params, r.History)
 	t.update(func() {
 		t.timed, t.stalled = t.timed+r.Params.End, t.stalled+r.Counters.Stalled
-		if slices.ContainsFunc(v.Symptoms, func(s linearizability.Symptom) bool { return s.Kind == linearizability.LateWork && s.Violates() }) {
+		if slices.ContainsFunc(v.Symptoms, func(s verdict.Symptom) bool { return s.Kind == verdict.LateWork && s.Violates() }) {
 			t.overlaps++
 		}
 	})

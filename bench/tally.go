@@ -10,7 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // tally collects the samples of one cell. Its methods are safe for concurrent use; its fields may be read once
@@ -59,10 +59,10 @@ func (t *tally) check(s *session, locks ...string) (overlaps int) {
 	p := s.CheckExclusion(locks...)
 	t.update(func() {
 		switch p.Verdict {
-		case linearizability.Violation:
+		case verdict.Violation:
 			overlaps = max(1, p.Count)
 			t.overlaps += overlaps
-		case linearizability.Unknown:
+		case verdict.Unknown:
 			t.unchecked = p.Detail
 		default:
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -256,7 +257,7 @@ func TestBeliefLateReleaseIsNoViolation(t *testing.T) {
 	late.end(history.OpRelease, history.Invoke)
 	p.rec.close()
 	v := new(linearizability.Checker).Check(t.Context(), history.Params{TTL: 10, End: 20}, p.rec.history)
-	if found, _ := v.Property(linearizability.MutualExclusion); found.Verdict != linearizability.OK {
+	if found, _ := v.Property(verdict.MutualExclusion); found.Verdict != verdict.OK {
 		t.Errorf("%s: %s", found.Verdict, found.Detail)
 	}
 }
@@ -281,8 +282,8 @@ func TestBeliefLateNoticeIsNoViolation(t *testing.T) {
 	p.rec.close()
 	v := new(linearizability.Checker).Check(t.Context(),
 		history.Params{TTL: 10, End: 20, Promises: p.promises}, p.rec.history)
-	for _, name := range []string{linearizability.MutualExclusion, linearizability.LeaseKept} {
-		if found, _ := v.Property(name); found.Verdict != linearizability.OK {
+	for _, name := range []string{verdict.MutualExclusion, verdict.LeaseKept} {
+		if found, _ := v.Property(name); found.Verdict != verdict.OK {
 			t.Errorf("%s is %s: %s%s", name, found.Verdict, found.Detail, v.Malformed)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -34,7 +34,7 @@ const (
 func cause(r *Result, writes []sim.Write) string {
 	p := r.Violated()
 	// A store that breaks its contract changes records without a write.
-	if len(writes) == 0 || p == nil || p.Name != linearizability.MutualExclusion || r.Params.StoreContractBroken || r.Params.Promises.Holders > 1 {
+	if len(writes) == 0 || p == nil || p.Name != verdict.MutualExclusion || r.Params.StoreContractBroken || r.Params.Promises.Holders > 1 {
 		return ""
 	}
 	first, second := grantsOf(r.History, p)
@@ -167,7 +167,7 @@ func describeOverwrite(w sim.Write, holder, second int) string {
 }
 
 // grantsOf returns the events with which the two grants of an overlap were acquired, or -1.
-func grantsOf(h history.Events, p *linearizability.Property) (first, second int) {
+func grantsOf(h history.Events, p *verdict.Property) (first, second int) {
 	first, second = -1, -1
 	for _, i := range p.Events {
 		if h[i].Op != history.OpAcquire {

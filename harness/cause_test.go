@@ -7,7 +7,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -24,7 +24,7 @@ func overlapAt(second int64, plan ...fault.Fault) *Result {
 	add(23, 2, history.OpRelease, history.Invoke, 1)
 	add(25, 2, history.OpRelease, history.OK, 1)
 	add(second, 1, history.OpAcquire, history.OK, 3)
-	r.Verdict.Properties = []linearizability.Property{{Name: linearizability.MutualExclusion, Verdict: linearizability.Violation, At: second * 1e9, Lock: "k", Events: []int{2, 5}}}
+	r.Verdict.Properties = []verdict.Property{{Name: verdict.MutualExclusion, Verdict: verdict.Violation, At: second * 1e9, Lock: "k", Events: []int{2, 5}}}
 	return r
 }
 

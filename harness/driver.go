@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -204,7 +205,7 @@ func (d *Driver) Stalled(since time.Duration) time.Duration {
 
 // CheckExclusion checks the history of the given locks for mutual exclusion, and forgets it. The script must
 // have ended their acquisitions, unless the run has ended.
-func (d *Driver) CheckExclusion(locks ...string) linearizability.Property {
+func (d *Driver) CheckExclusion(locks ...string) verdict.Property {
 	for i := range d.run.scenario.Clients {
 		if c := d.run.dispatcher.client(i); c != nil {
 			c.flushGrantsOf(locks)

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -74,13 +74,13 @@ func (r *Result) Faults() fault.Plan {
 
 // Violated returns the first violated property that is not informational and has events in r's
 // history, or nil. Recovery comes before all others, which the store may have caused.
-func (r *Result) Violated() *linearizability.Property {
-	var first *linearizability.Property
+func (r *Result) Violated() *verdict.Property {
+	var first *verdict.Property
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		if p.Verdict == linearizability.Violation && !p.Informational && len(p.Events) > 0 &&
+		if p.Verdict == verdict.Violation && !p.Informational && len(p.Events) > 0 &&
 			slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History) {
-			if first == nil || p.Name == linearizability.Recovery {
+			if first == nil || p.Name == verdict.Recovery {
 				first = p
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // sweep runs s, by default with the subject that it names, and fails the test on an error.
@@ -25,7 +25,7 @@ func sweep(t testing.TB, s search.Sweep) *search.Summary {
 }
 
 // property returns the summary's result for one property.
-func property(t testing.TB, s *search.Summary, name string) linearizability.Property {
+func property(t testing.TB, s *search.Summary, name string) verdict.Property {
 	t.Helper()
 	for _, p := range s.Properties {
 		if p.Name == name {
@@ -33,7 +33,7 @@ func property(t testing.TB, s *search.Summary, name string) linearizability.Prop
 		}
 	}
 	t.Fatalf("there is no property %q among %v", name, s.Properties)
-	return linearizability.Property{}
+	return verdict.Property{}
 }
 
 // simulated runs s in the simulator, and fails the test on an error.

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
@@ -305,8 +306,8 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 		l.setDisturbed(&r.Params, nil, l.injected)
 	}
 	l.check(ctx, r, new(linearizability.Checker))
-	if l.opening.missed.Load() && r.Verdict.Verdict == linearizability.OK {
-		r.override(linearizability.Progress, linearizability.Unknown,
+	if l.opening.missed.Load() && r.Verdict.Verdict == verdict.OK {
+		r.override(verdict.Progress, verdict.Unknown,
 			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
 	r.Bypassed = l.bypassed(r.Coverage.Grants)

@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -156,17 +156,17 @@ func TestOpeningReleasesLate(t *testing.T) {
 	correct := plainLive(plain{})
 	correct.Promises = func(subjects.Settings) history.Promises { return history.Promises{LossNotice: true} }
 	for broken, subject := range map[string]subjects.Subject{
-		"":                              correct,
-		linearizability.MutualExclusion: wrapped(correct, func(l subjects.Locker, env subjects.Env) subjects.Locker { return unconditional{l, env} }),
-		linearizability.LossNotice:      wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return noticeless{l} }),
+		"":                      correct,
+		verdict.MutualExclusion: wrapped(correct, func(l subjects.Locker, env subjects.Env) subjects.Locker { return unconditional{l, env} }),
+		verdict.LossNotice:      wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return noticeless{l} }),
 	} {
 		s, err := sweepLiveWithTTL(t, subject, "lose-request", seeds, time.Second)
 		switch {
 		case err != nil:
 			t.Fatal(err)
-		case broken == "" && s.Verdict != linearizability.OK:
+		case broken == "" && s.Verdict != verdict.OK:
 			t.Errorf("correct lock: %s %s: %+v", s.Verdict, s.Vacuous, s.Broken)
-		case broken != "" && (s.Failed != seeds || property(t, s, broken).Verdict != linearizability.Violation):
+		case broken != "" && (s.Failed != seeds || property(t, s, broken).Verdict != verdict.Violation):
 			t.Errorf("%d of %d seeds failed, want a violation of %s in each: %+v", s.Failed, seeds, broken, s.Broken)
 		}
 	}
@@ -198,7 +198,7 @@ func TestOpeningTriesReleasedLock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := property(t, s, linearizability.NoSpuriousRefusal); s.Failed != failed || (p.Verdict == linearizability.Violation) != (failed > 0) {
+		if p := property(t, s, verdict.NoSpuriousRefusal); s.Failed != failed || (p.Verdict == verdict.Violation) != (failed > 0) {
 			t.Errorf("%d of %d seeds failed, want %d; %s is %s", s.Failed, seeds, failed, p.Name, p.Verdict)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -53,22 +53,22 @@ type contractCheck struct {
 
 // addTo adds the property to r. It also names the features of the run in each violation.
 func (k *contractCheck) addTo(r *Result) {
-	p := linearizability.Property{
-		Name: APIContract, Class: linearizability.Notice, Verdict: linearizability.OK,
-		Detail: humanize.Counted(k.checked, "call") + " did what the API documents", Evidence: linearizability.Evidence{Checked: k.checked},
+	p := verdict.Property{
+		Name: APIContract, Class: verdict.Notice, Verdict: verdict.OK,
+		Detail: humanize.Counted(k.checked, "call") + " did what the API documents", Evidence: verdict.Evidence{Checked: k.checked},
 	}
 	switch {
 	case k.violations > 0:
-		p.Verdict, p.At, p.Count = linearizability.Violation, k.at, k.violations
+		p.Verdict, p.At, p.Count = verdict.Violation, k.at, k.violations
 		p.Detail = fmt.Sprintf("at %s, %s %s", humanize.Time(k.at), ownerName(k.client), k.detail)
 		p.Events = lastEventOf(r.History, k.client, k.at)
-		r.Verdict.Verdict, r.Verdict.Vacuous = linearizability.Violation, ""
+		r.Verdict.Verdict, r.Verdict.Vacuous = verdict.Violation, ""
 	case k.checked == 0:
-		p.Verdict, p.Detail = linearizability.NotApplicable, "nothing happened that could have violated it"
+		p.Verdict, p.Detail = verdict.NotApplicable, "nothing happened that could have violated it"
 	}
 	r.Verdict.Properties = append(r.Verdict.Properties, p)
 	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Verdict == linearizability.Violation && !p.Informational && len(r.Scenario.Features) > 0 {
+		if p := &r.Verdict.Properties[i]; p.Verdict == verdict.Violation && !p.Informational && len(r.Scenario.Features) > 0 {
 			p.Detail += "; features: " + strings.Join(r.Scenario.Features, ", ")
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -42,43 +42,43 @@ func TestPromisesDecideVerdict(t *testing.T) {
 		{"leases of whole seconds", plain{wholeSeconds: true},
 			lease(ttl-time.Second, func(*history.Promises) {}), "all", ""},
 		{"leases of whole seconds, full ttl promised", plain{wholeSeconds: true},
-			lease(ttl, func(p *history.Promises) {}), "crash", linearizability.LockLinearizability},
+			lease(ttl, func(p *history.Promises) {}), "crash", verdict.LockLinearizability},
 		{"leases of whole seconds, full ttl believed", plain{wholeSeconds: true, ignoresRounding: true},
-			lease(ttl-time.Second, func(*history.Promises) {}), "all", linearizability.MutualExclusion},
+			lease(ttl-time.Second, func(*history.Promises) {}), "all", verdict.MutualExclusion},
 
 		{"retakes own lease", plain{stable: true},
 			lease(ttl, func(p *history.Promises) { p.NoRetake, p.Release = false, history.ReleaseProvesGone }), "all", ""},
 		{"retakes own lease, NoRetake promised", plain{stable: true},
-			lease(ttl, func(p *history.Promises) {}), "all", linearizability.LockLinearizability},
+			lease(ttl, func(p *history.Promises) {}), "all", verdict.LockLinearizability},
 		{"retakes another client's lease", plain{stable: true, paired: true},
-			lease(ttl, func(p *history.Promises) { p.NoRetake, p.Release = false, history.ReleaseProvesGone }), "all", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.NoRetake, p.Release = false, history.ReleaseProvesGone }), "all", verdict.MutualExclusion},
 
 		{"silent release", plain{silent: true},
 			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesNothing }), "all", ""},
 		{"silent release, ReleaseProvesHeld promised", plain{silent: true},
-			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesHeld }), "all", linearizability.LockLinearizability},
+			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesHeld }), "all", verdict.LockLinearizability},
 		{"unconditional release", plain{silent: true, blindRelease: true},
-			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesNothing }), "all", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesNothing }), "all", verdict.MutualExclusion},
 
 		{"resumes after pause", plain{resumes: true},
 			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", ""},
 		{"resumes after pause, EndIsFinal promised", plain{resumes: true},
-			lease(ttl, func(p *history.Promises) { p.EndIsFinal = true }), "all", linearizability.EndIsFinal},
+			lease(ttl, func(p *history.Promises) { p.EndIsFinal = true }), "all", verdict.EndIsFinal},
 		{"unconditional renewal", plain{resumes: true, blindRenewal: true},
-			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", verdict.MutualExclusion},
 
 		{"mutex, two holders promised", plain{},
-			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", linearizability.Progress},
+			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", verdict.Progress},
 
 		{"round trip of a ttl promised", plain{patient: true},
-			lease(ttl, func(p *history.Promises) { p.MaxRoundTrip = ttl }), "none", linearizability.LeaseRenewed},
+			lease(ttl, func(p *history.Promises) { p.MaxRoundTrip = ttl }), "none", verdict.LeaseRenewed},
 
 		{"cannot stop renewing", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "none", ""},
 		{"cannot stop renewing, RenewalOff promised", plain{endless: true},
-			lease(ttl, func(p *history.Promises) { p.RenewalOff = true }), "none", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.RenewalOff = true }), "none", verdict.MutualExclusion},
 		{"no local expiry", plain{endless: true},
-			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "pause", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "pause", verdict.MutualExclusion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			subject := c.lock.subject(c.promises)
@@ -91,13 +91,13 @@ func TestPromisesDecideVerdict(t *testing.T) {
 			}
 			s := sweep(t, sw)
 			if c.broken != "" {
-				if p := property(t, s, c.broken); p.Verdict != linearizability.Violation {
+				if p := property(t, s, c.broken); p.Verdict != verdict.Violation {
 					t.Errorf("%s is %s in %d runs: %s", c.broken, p.Verdict, s.Seeds, p.Detail)
 				}
 				return
 			}
 			for _, p := range s.Properties {
-				if p.Verdict == linearizability.Violation && !p.Informational {
+				if p.Verdict == verdict.Violation && !p.Informational {
 					t.Errorf("%s, in %d of %d runs, first with seed %d: %s", p.Name, s.Failed, s.Seeds, s.Failures[0].Scenario.Seed, p.Detail)
 				}
 			}
@@ -114,8 +114,8 @@ func TestPromisesFencedOnlyAllowsOverlap(t *testing.T) {
 	subject := fixture.Subject(t, base)
 	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
 	s := sweep(t, search.Sweep{Subject: subject, Base: base, First: 1, Seeds: 20, Workers: 2})
-	overlap := property(t, s, linearizability.MutualExclusion)
-	if s.Failed > 0 || overlap.Verdict != linearizability.Violation || !overlap.Informational {
+	overlap := property(t, s, verdict.MutualExclusion)
+	if s.Failed > 0 || overlap.Verdict != verdict.Violation || !overlap.Informational {
 		t.Errorf("%d of %d runs failed; mutual exclusion is %s", s.Failed, s.Seeds, overlap.Verdict)
 	}
 }

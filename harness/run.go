@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/wire"
@@ -195,15 +196,15 @@ func (r *run) params(end time.Duration) history.Params {
 func (r *run) check(ctx context.Context, result *Result, c *linearizability.Checker) {
 	unchecked := r.dropUncheckable(&result.Params.Promises)
 	result.runCheckers(ctx, c)
-	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK &&
+	if off, _ := result.Verdict.Property(verdict.RenewalOff); off.Verdict == verdict.OK &&
 		r.external() && !reportsRenewals(result.History) {
-		unchecked = append(unchecked, [2]string{linearizability.RenewalOff, "the lock reports no renewals"})
+		unchecked = append(unchecked, [2]string{verdict.RenewalOff, "the lock reports no renewals"})
 	}
 	if r.subject.UsesOracle {
 		r.contract.addTo(result)
 	}
 	for _, u := range unchecked {
-		result.override(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
+		result.override(u[0], verdict.NotApplicable, "cannot be checked: "+u[1])
 	}
 }
 
@@ -214,11 +215,11 @@ func (r *run) dropUncheckable(p *history.Promises) (unchecked [][2]string) {
 	late := r.scenario.World != nil && (r.scenario.World.WatchLag > 0 || r.scenario.World.PreemptEvery > 0)
 	if p.FairAfter > 0 && late {
 		p.FairAfter, p.FairPerClient = 0, p.FairPerClient && p.WaitGrants > 0
-		skip(linearizability.Fairness, "in this world a waiter may learn late of a free lock")
+		skip(verdict.Fairness, "in this world a waiter may learn late of a free lock")
 	}
 	if p.Recovery > 0 && slices.ContainsFunc(r.scenario.Plan.Uncovered(r.scenario.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
-		skip(linearizability.Recovery, "stale reads or faulty clocks may cause an overlap at any time")
+		skip(verdict.Recovery, "stale reads or faulty clocks may cause an overlap at any time")
 	}
 	return unchecked
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -131,7 +131,7 @@ func TestLostWritesAreRecorded(t *testing.T) {
 		t.Errorf("writes were lost at %v", at)
 	}
 	s.Plan = append(s.Plan, fault.Fault{Kind: fault.StaleRead, Target: fault.Store, Start: 8 * time.Second, Duration: time.Second, Amount: 1})
-	if p, _ := simulated(t, s).Verdict.Property(linearizability.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
+	if p, _ := simulated(t, s).Verdict.Property(verdict.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
 		t.Errorf("with stale reads, recovery is %v: %s", p.Verdict, p.Detail)
 	}
 }
@@ -193,7 +193,7 @@ func TestFalseAlarmRegressions(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, p := range r.Verdict.Properties {
-				bad := p.Verdict == linearizability.Violation || p.Verdict == linearizability.Unknown
+				bad := p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown
 				if bad && !p.Informational {
 					t.Errorf("%s: %s\nagain: go run ./cmd/locksim run --scenario harness/%s", p.Name, p.Detail, file)
 				}

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -30,7 +30,7 @@ const maxWarmUp = 30 * time.Second
 // CheckSetup returns an error that wraps ErrSetup if r's verdict is caused by the set-up. A symptom
 // alone could be a bug in the lock, so it confirms the cause with control runs. properties are the
 // results of r or of its sweep; they ensure that a set-up error never hides two concurrent holders.
-func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, backends []backend.Kind) error {
+func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []verdict.Property, backends []backend.Kind) error {
 	s := r.Scenario
 	if r.Interrupted || r.Stuck != "" {
 		return nil
@@ -40,17 +40,17 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 	}
 	var unsafe []string
 	for _, p := range properties {
-		if p.Class == linearizability.Safety && p.Verdict == linearizability.Violation && !p.Informational {
+		if p.Class == verdict.Safety && p.Verdict == verdict.Violation && !p.Informational {
 			unsafe = append(unsafe, p.Name)
 		}
 	}
-	status := func(name string) linearizability.Status {
+	status := func(name string) verdict.Status {
 		p, _ := r.Verdict.Property(name)
 		return p.Verdict
 	}
 	c := controlRunner{subject, s, backends}
 	switch lease := r.Params.Promises.ShortestLease; {
-	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{linearizability.LockLinearizability}):
+	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{verdict.LockLinearizability}):
 		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; derive the promise from the settings, or raise the ttl",
 			ErrSetup, lease, s.TTL)
 	case len(unsafe) > 0:
@@ -66,12 +66,12 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 			return err
 		}
 	}
-	if r.Coverage.Grants > 0 && (status(linearizability.Progress) == linearizability.Violation || noTakeoverInOpening(r)) {
+	if r.Coverage.Grants > 0 && (status(verdict.Progress) == verdict.Violation || noTakeoverInOpening(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
 		}
 	}
-	if status(linearizability.RenewalInterval) == linearizability.Violation && !reportsRenewals(r.History) {
+	if status(verdict.RenewalInterval) == verdict.Violation && !reportsRenewals(r.History) {
 		return c.unreportedRenewals(ctx)
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -109,11 +109,11 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 		lock   expiring
 		broken string
 	}{
-		"lease of ten ttl": {expiring{lease: func(ttl time.Duration) time.Duration { return 10 * ttl }}, linearizability.Progress},
-		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, linearizability.Progress},
-		"no renewal":       {expiring{promises: history.Promises{RenewEvery: 400 * time.Millisecond}}, linearizability.RenewalInterval},
+		"lease of ten ttl": {expiring{lease: func(ttl time.Duration) time.Duration { return 10 * ttl }}, verdict.Progress},
+		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, verdict.Progress},
+		"no renewal":       {expiring{promises: history.Promises{RenewEvery: 400 * time.Millisecond}}, verdict.RenewalInterval},
 	} {
-		if s, err := c.lock.sweep(t, "crash", 10); err != nil || property(t, s, c.broken).Verdict != linearizability.Violation {
+		if s, err := c.lock.sweep(t, "crash", 10); err != nil || property(t, s, c.broken).Verdict != verdict.Violation {
 			t.Errorf("%s: error %v, want a violation of %s", name, err, c.broken)
 		}
 	}

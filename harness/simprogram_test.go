@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/program"
@@ -193,13 +193,13 @@ func TestProgramVerdicts(t *testing.T) {
 		broken string // the property that must be violated, if any
 	}{
 		"correct":                {expiring{}, "suspend,pause,crash", ""},
-		"never renews":           {expiring{endless: true}, "none", linearizability.MutualExclusion},
+		"never renews":           {expiring{endless: true}, "none", verdict.MutualExclusion},
 		"expired on waking":      {expiring{expiredOnly: true}, "pause,clock-rate", ""},
 		"killed before waking":   {expiring{expiredOnly: true}, "pause,crash", ""},
-		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", linearizability.MutualExclusion},
+		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", verdict.MutualExclusion},
 		"prompt hand-off":        {expiring{promises: promises{HandOff: 110 * time.Millisecond}}, "pause,crash", ""},
-		"slow hand-off":          {expiring{poll: 2 * time.Second, promises: promises{HandOff: 110 * time.Millisecond}}, "none", linearizability.HandOff},
-		"unfair":                 {expiring{promises: promises{FairAfter: 200 * time.Millisecond}}, "none", linearizability.Fairness},
+		"slow hand-off":          {expiring{poll: 2 * time.Second, promises: promises{HandOff: 110 * time.Millisecond}}, "none", verdict.HandOff},
+		"unfair":                 {expiring{promises: promises{FairAfter: 200 * time.Millisecond}}, "none", verdict.Fairness},
 		"local mutex":            {expiring{localMutex: true, promises: promises{RenewalOff: true}}, "none", ""},
 		"constant lease promise": {expiring{promises: promises{ShortestLease: 990 * time.Millisecond, NoRetake: true}}, "crash", ""},
 	} {
@@ -208,10 +208,10 @@ func TestProgramVerdicts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if c.broken == "" && s.Verdict != linearizability.OK {
+			if c.broken == "" && s.Verdict != verdict.OK {
 				t.Errorf("verdict %s %s: %+v", s.Verdict, s.Vacuous, s.Broken)
 			}
-			if c.broken != "" && property(t, s, c.broken).Verdict != linearizability.Violation {
+			if c.broken != "" && property(t, s, c.broken).Verdict != verdict.Violation {
 				t.Errorf("%s is not violated", c.broken)
 			}
 		})
@@ -220,14 +220,14 @@ func TestProgramVerdicts(t *testing.T) {
 
 func TestProgramUncheckedPromises(t *testing.T) {
 	promises := history.Promises{GrantsFree: true, ShortestBelief: time.Millisecond}
-	names := []string{linearizability.NoSpuriousRefusal, linearizability.LeaseKept}
+	names := []string{verdict.NoSpuriousRefusal, verdict.LeaseKept}
 	for _, promises.Holders = range []int{1, 2} {
 		s, err := expiring{promises: promises}.sweep(t, "none", 1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range names {
-			if p := property(t, s, name); p.Verdict != linearizability.NotApplicable || !p.Promised() {
+			if p := property(t, s, name); p.Verdict != verdict.NotApplicable || !p.Promised() {
 				t.Errorf("%d holders: %s is %s: %s", promises.Holders, name, p.Verdict, p.Detail)
 			}
 		}
@@ -236,12 +236,12 @@ func TestProgramUncheckedPromises(t *testing.T) {
 
 func TestProgramPromisesWithoutEvidence(t *testing.T) {
 	for name, promises := range map[string]history.Promises{
-		linearizability.RenewalOff:          {RenewalOff: true},
-		linearizability.LockLinearizability: {Release: history.ReleaseProvesGone},
+		verdict.RenewalOff:          {RenewalOff: true},
+		verdict.LockLinearizability: {Release: history.ReleaseProvesGone},
 	} {
 		sw := expiring{promises: promises}.newSweep(t, "none", 1)
 		sw.Base.Workload.Abandon = 500
-		if p := property(t, sweep(t, sw), name); p.Verdict != linearizability.NotApplicable || !p.Promised() {
+		if p := property(t, sweep(t, sw), name); p.Verdict != verdict.NotApplicable || !p.Promised() {
 			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
 		}
 	}
@@ -257,7 +257,7 @@ func TestProgramQueriedAfterSuspend(t *testing.T) {
 		{Kind: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second},
 	}
 	s := sweep(t, sw)
-	if s.Failed != s.Seeds || property(t, s, linearizability.MutualExclusion).Size < int64(time.Millisecond) {
+	if s.Failed != s.Seeds || property(t, s, verdict.MutualExclusion).Size < int64(time.Millisecond) {
 		t.Errorf("%d of %d seeds failed, want two holders in each, for more than an instant: %+v", s.Failed, s.Seeds, s.Broken)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/wire"
@@ -292,7 +293,7 @@ func (r *run) stuckResult(ctx context.Context, cause error) *Result {
 	}
 	result.Params.HealAt = min(result.Params.HealAt, end)
 	r.check(ctx, result, new(linearizability.Checker))
-	result.override(linearizability.CallReturns, linearizability.Violation, "a call of the subject got stuck at "+end.String()+
+	result.override(verdict.CallReturns, verdict.Violation, "a call of the subject got stuck at "+end.String()+
 		": it loops forever or blocks outside of its Runtime and Store, "+innermostFrame(result.Stuck))
 	result.Counters = Counters{Events: int64(len(result.History)), Virtual: end}
 	return result

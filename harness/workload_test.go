@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -142,14 +142,14 @@ func TestWorkloadSpreadCatchesIgnoredTTL(t *testing.T) {
 		return open(env)
 	}
 	base := fixture.Default(t, reference.Name, "none")
-	for spread, want := range map[uint64]linearizability.Status{0: linearizability.OK, 1000: linearizability.Violation} {
+	for spread, want := range map[uint64]verdict.Status{0: verdict.OK, 1000: verdict.Violation} {
 		base.Workload.Spread = spread
 		seeds := fixture.Count(30, 10)
-		if want == linearizability.Violation {
+		if want == verdict.Violation {
 			seeds = max(seeds, 30) // not every seed shows it, and the sweep stops at the first that does
 		}
 		s := sweep(t, search.Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: seeds, Subject: subject, StopAfter: 1})
-		if p := property(t, s, linearizability.MutualExclusion); p.Verdict != want {
+		if p := property(t, s, verdict.MutualExclusion); p.Verdict != want {
 			t.Errorf("spread %d: %s: %s, want %s", spread, p.Verdict, p.Detail, want)
 		}
 	}

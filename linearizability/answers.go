@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // validAnswers checks that a lease reports itself valid exactly as long as its holder believes
@@ -15,10 +16,10 @@ import (
 //
 //	belief  |==================|
 //	ask          no (wrong)        yes (wrong)
-func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
+func (c *Checker) validAnswers(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	asked, count := 0, 0
-	property := Property{}
+	property := verdict.Property{}
 	tracker := x.newValidityTracker(p)
 	for i := range x.h {
 		e := &x.h[i]
@@ -39,10 +40,10 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 		} else {
 			wrong = x.invalidWhileHeld(i, at, g, since, int64(p.NoticeSlack))
 		}
-		if wrong.Verdict != Violation {
+		if wrong.Verdict != verdict.Violation {
 			wrong = tracker.check(i, at, since)
 		}
-		if wrong.Verdict != Violation {
+		if wrong.Verdict != verdict.Violation {
 			continue
 		}
 		if count == 0 {
@@ -53,9 +54,9 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 	x.tally[notExempt] = asked - x.tally[exemptRunEnded] - x.tally[exemptStalled]
 	switch {
 	case asked == 0:
-		return Property{Verdict: NotApplicable, Detail: "no lease was queried for its validity"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no lease was queried for its validity"}
 	case count == 0:
-		return Property{Verdict: OK, Detail: humanize.Counted(asked, "answer") + " about the validity of a lease, none wrong"}
+		return verdict.Property{Verdict: verdict.OK, Detail: humanize.Counted(asked, "answer") + " about the validity of a lease, none wrong"}
 	}
 	property.Count = count
 	property.Detail += countNote("first", count)
@@ -64,7 +65,7 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 
 // validAfterEnd checks event i, a query begun at since that reported the lease valid. A released
 // lease ends when the release returns.
-func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
+func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) verdict.Property {
 	end, endAt := g.beliefEnd, g.endEvent
 	switch {
 	case end == never:
@@ -84,12 +85,12 @@ func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
 		}
 	}
 	if end >= since {
-		return Property{}
+		return verdict.Property{}
 	}
 	e := &x.h[i]
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) said at %s that it is valid for %s, but it ended at %s (%s)",
 		g.client, e.Lock, g.id, humanize.Time(e.At), humanize.Time(e.Value), humanize.Time(end), endReason(x.h[endAt].Op))
-	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: e.At, Size: since - end,
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: e.Lock, At: e.At, Size: since - end,
 		Events: sortedUnique([]int{int(g.okEvent), int(endAt), i})}
 }
 
@@ -107,7 +108,7 @@ func endReason(o history.Op) string {
 
 // invalidWhileHeld checks event i, a query that reported the lease invalid. That is wrong if the
 // holder's belief lasted more than slack longer.
-func (x *index) invalidWhileHeld(i int, at int32, g *grant, since, slack int64) Property {
+func (x *index) invalidWhileHeld(i int, at int32, g *grant, since, slack int64) verdict.Property {
 	e := &x.h[i]
 	within := func(from, to int64) bool {
 		switch {
@@ -124,7 +125,7 @@ func (x *index) invalidWhileHeld(i int, at int32, g *grant, since, slack int64) 
 	believed := within(g.beliefStart, g.beliefEnd) ||
 		slices.ContainsFunc(x.resumed, func(b belief) bool { return b.grant == at && within(b.from, b.to) })
 	if !believed {
-		return Property{}
+		return verdict.Property{}
 	}
 	until := "the end of the run"
 	events := []int{int(g.okEvent), i}
@@ -134,7 +135,7 @@ func (x *index) invalidWhileHeld(i int, at int32, g *grant, since, slack int64) 
 	}
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) said at %s that it is not valid, but its holder considered it valid until %s",
 		g.client, e.Lock, g.id, humanize.Time(e.At), until)
-	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: e.At,
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: e.Lock, At: e.At,
 		Size: min(g.beliefEnd, x.end) - e.At, Events: sortedUnique(events)}
 }
 
@@ -177,10 +178,10 @@ func (s *validityTracker) observe(e *history.Event) {
 
 // check compares the remaining validity reported by event i, a query begun at since, with the
 // time of the last extension. It allows for clock drift.
-func (s *validityTracker) check(i int, at int32, since int64) Property {
+func (s *validityTracker) check(i int, at int32, since int64) verdict.Property {
 	e := &s.x.h[i]
 	if s.leases == nil || e.Value <= 1 {
-		return Property{} // expiry is checked separately
+		return verdict.Property{} // expiry is checked separately
 	}
 	l, g := &s.leases[at], &s.x.grants[at]
 	ttl := int64(s.p.TTL)
@@ -190,25 +191,25 @@ func (s *validityTracker) check(i int, at int32, since int64) Property {
 		limit -= since - l.to
 	}
 	if e.Value <= limit {
-		return Property{}
+		return verdict.Property{}
 	}
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) said at %s that it is valid for %s, which should be at most %s: it was last extended no later than %s",
 		g.client, e.Lock, g.id, humanize.Time(e.At), humanize.Time(e.Value), humanize.Time(limit), humanize.Time(l.to))
-	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: e.At, Size: e.Value - limit,
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: e.Lock, At: e.At, Size: e.Value - limit,
 		Events: sortedUnique([]int{int(g.okEvent), i})}
 }
 
 // holderAnswers checks what failed acquires and inspects report about the holder: whether there
 // is one, its token, and the bound on its remaining lease. lockLinearizability checks that they
 // report the right client.
-func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
+func (c *Checker) holderAnswers(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if !p.Promises.Exact {
-		return Property{Verdict: NotApplicable, Detail: "not promised: answers about the holder may be wrong"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: answers about the holder may be wrong"}
 	}
 	disturbances := x.disturbances(p)
 	checked, count := 0, 0
-	property := Property{}
+	property := verdict.Property{}
 	for i := range x.calls {
 		k := &x.calls[i]
 		if k.ret < 0 {
@@ -240,15 +241,15 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 		}
 		count++
 		if count == 1 {
-			property = Property{Verdict: Violation, Lock: e.Lock, At: ret.At, Size: ret.At - e.At, Events: sortedUnique([]int{int(k.at), int(k.ret)}),
+			property = verdict.Property{Verdict: verdict.Violation, Lock: e.Lock, At: ret.At, Size: ret.At - e.At, Events: sortedUnique([]int{int(k.at), int(k.ret)}),
 				Detail: fmt.Sprintf("c%d's %v of %s (%s-%s) %s", e.Client, e.Op, e.Lock, humanize.Time(e.At), humanize.Time(ret.At), wrong)}
 		}
 	}
 	switch {
 	case checked == 0:
-		return Property{Verdict: NotApplicable, Detail: "no acquire was refused and no lock was inspected"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no acquire was refused and no lock was inspected"}
 	case count == 0:
-		return Property{Verdict: OK, Detail: humanize.Counted(checked, "answer") + " about the holder of a lock, none wrong"}
+		return verdict.Property{Verdict: verdict.OK, Detail: humanize.Counted(checked, "answer") + " about the holder of a lock, none wrong"}
 	}
 	property.Count = count
 	property.Detail += countNote("first", count)

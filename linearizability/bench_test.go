@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // BenchmarkCheckSmall measures the cost per simulated seed.
@@ -19,7 +20,7 @@ func BenchmarkCheckSmall(b *testing.B) {
 	var c Checker
 	b.ReportAllocs()
 	for b.Loop() {
-		if v := c.Check(context.Background(), p, h); v.Verdict != OK {
+		if v := c.Check(context.Background(), p, h); v.Verdict != verdict.OK {
 			b.Fatal(v)
 		}
 	}
@@ -46,7 +47,7 @@ func BenchmarkSearchSmall(b *testing.B) {
 	var c Checker
 	b.ReportAllocs()
 	for b.Loop() {
-		if v := c.Check(context.Background(), p, h); v.Verdict != Violation {
+		if v := c.Check(context.Background(), p, h); v.Verdict != verdict.Violation {
 			b.Fatal(v)
 		}
 	}
@@ -61,7 +62,7 @@ func BenchmarkMillion(b *testing.B) {
 	before := heap()
 	peak := peakHeap(func() {
 		for b.Loop() {
-			if v := Check(context.Background(), p, h); v.Verdict != OK {
+			if v := Check(context.Background(), p, h); v.Verdict != verdict.OK {
 				b.Fatal(v)
 			}
 		}
@@ -111,7 +112,7 @@ func BenchmarkMillionViolated(b *testing.B) {
 	}
 	for b.Loop() {
 		v := Check(context.Background(), p, h)
-		if property, _ := v.Property(LockLinearizability); property.Verdict != Violation {
+		if property, _ := v.Property(verdict.LockLinearizability); property.Verdict != verdict.Violation {
 			b.Fatal(property)
 		}
 	}
@@ -167,7 +168,7 @@ func TestMemoryIsLinearInEvents(t *testing.T) {
 			runtime.ReadMemStats(&before)
 			v := Check(context.Background(), p, h)
 			runtime.ReadMemStats(&after)
-			if v.Verdict == Violation || v.Malformed != "" {
+			if v.Verdict == verdict.Violation || v.Malformed != "" {
 				t.Fatalf("%s: %+v", name, v)
 			}
 			return after.TotalAlloc - before.TotalAlloc
@@ -189,7 +190,7 @@ func BenchmarkManyLocks(b *testing.B) {
 			p, h := manyLocks(10_000, 25, of, of)
 			b.ReportAllocs()
 			for b.Loop() {
-				if v := Check(context.Background(), p, h); v.Verdict == Violation || v.Malformed != "" {
+				if v := Check(context.Background(), p, h); v.Verdict == verdict.Violation || v.Malformed != "" {
 					b.Fatal(v)
 				}
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // tableCase is a history from testdata/cases (see its README) and its expected result.
@@ -64,7 +65,7 @@ func eachCase(t *testing.T, check func(t *testing.T, property int, c tableCase))
 }
 
 // resultText formats the status, evidence and counterexample as the case files do.
-func resultText(p Property, h history.Events) (status, counterexample string) {
+func resultText(p verdict.Property, h history.Events) (status, counterexample string) {
 	status = fmt.Sprint(p.Verdict, " ", p.Checked)
 	for _, reason := range slices.Sorted(maps.Keys(p.Exempted)) {
 		status += fmt.Sprintf(" %s=%d", reason, p.Exempted[reason])
@@ -77,7 +78,7 @@ func resultText(p Property, h history.Events) (status, counterexample string) {
 }
 
 // matchesResult reports whether p matches an expected result from a case file.
-func matchesResult(result string, p Property, h history.Events) bool {
+func matchesResult(result string, p verdict.Property, h history.Events) bool {
 	status, counterexample := resultText(p, h)
 	want := strings.Split(result, " | ")
 	ok := p.Detail != "" && (want[0] == status || want[0] == p.Verdict.String())
@@ -95,7 +96,7 @@ func TestCases(t *testing.T) {
 		v := Check(t.Context(), p, h)
 		got := v.Properties[property]
 		ok := v.Malformed == "" && matchesResult(c.want, got, h)
-		if got.Verdict == Violation {
+		if got.Verdict == verdict.Violation {
 			n := oneOfSeveral.FindStringSubmatch(got.Detail)
 			ok = ok && got.Lock == cmp.Or(h[got.Events[0]].Lock, h[got.Events[len(got.Events)-1]].Lock) &&
 				(len(n) == 0 || got.Count > 1 && n[1] == fmt.Sprint(got.Count))
@@ -133,13 +134,13 @@ func TestLocksAreIndependent(t *testing.T) {
 			p.RoundTrips = slices.Repeat(p.RoundTrips[:1], 20) // also for the relabeled clients
 		}
 		a, b := Check(t.Context(), p, one).Properties[property], Check(t.Context(), p, other).Properties[property]
-		if a.Verdict == Unknown || b.Verdict == Unknown || a.Name == RenewalOff {
+		if a.Verdict == verdict.Unknown || b.Verdict == verdict.Unknown || a.Name == verdict.RenewalOff {
 			return // these depend on whether any lock in the history shows something
 		}
 		for _, h := range []history.Events{appendAt(one, relabel(other), 0), appendAt(relabel(other), one, 0)} {
 			got := Check(t.Context(), p, h).Properties[property]
-			ok := got.Verdict == Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
-			if got.Verdict != Violation { // else the checker may have stopped early
+			ok := got.Verdict == verdict.Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
+			if got.Verdict != verdict.Violation { // else the checker may have stopped early
 				ok = ok && reflect.DeepEqual(got.Evidence, a.Plus(b.Evidence))
 			} else if a.Verdict != b.Verdict {
 				ok = ok && got.At == a.At+b.At && got.Size == a.Size+b.Size && strings.TrimSuffix(got.Lock, "'") == a.Lock+b.Lock

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Checker checks histories one after another and reuses its buffers. It is not safe for
@@ -21,23 +22,23 @@ type Checker struct {
 
 // Check checks every property of h against the promises in p. Properties that are undecided when
 // ctx is done are Unknown.
-func Check(ctx context.Context, p history.Params, h history.Events) Verdict {
+func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
 	var c Checker
 	return c.Check(ctx, p, h)
 }
 
 // Check is like the function [Check], but reuses c's buffers.
-func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events) Verdict {
-	v := Verdict{StoreContractBroken: p.StoreContractBroken, Properties: make([]Property, 0, numProperties)}
+func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
+	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken, Properties: make([]verdict.Property, 0, numProperties)}
 	if err := c.load(&p, h); err != nil {
 		v.Malformed = err.Error()
 		for _, property := range properties {
-			v.add(Property{Name: property.name, Class: property.class, Detail: "malformed history: " + err.Error()}, &p.Promises)
+			addProperty(&v, verdict.Property{Name: property.name, Class: property.class, Detail: "malformed history: " + err.Error()}, &p.Promises)
 		}
 		return v
 	}
 	c.checkAll(ctx, &p, &v)
-	v.conclude()
+	conclude(&v)
 	if p.Profile != nil {
 		checkProbe(&c.index, &p, &v)
 	}
@@ -46,13 +47,13 @@ func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events)
 
 // CheckExclusion is like [Check], but checks only mutual exclusion, which takes little time for any
 // history. The verdict is Unknown if h is malformed, and OK even if Evidence.Checked is 0.
-func CheckExclusion(p history.Params, h history.Events) Property {
+func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 	var c Checker
 	if err := c.load(&p, h); err != nil {
-		return Property{Name: MutualExclusion, Class: Safety, Detail: "malformed history: " + err.Error()}
+		return verdict.Property{Name: verdict.MutualExclusion, Class: verdict.Safety, Detail: "malformed history: " + err.Error()}
 	}
 	property := c.mutualExclusion(context.Background(), &p)
-	property.Name, property.Class, property.Evidence = MutualExclusion, Safety, c.index.tally.evidence()
+	property.Name, property.Class, property.Evidence = verdict.MutualExclusion, verdict.Safety, c.index.tally.evidence()
 	return property
 }
 
@@ -77,54 +78,54 @@ func Validate(h history.Events) error {
 // docs/reference/properties.md.
 var properties = [...]struct {
 	name  string
-	class Class
-	check func(*Checker, context.Context, *history.Params) Property
+	class verdict.Class
+	check func(*Checker, context.Context, *history.Params) verdict.Property
 	// promise enables the property; without one it always applies. It and summary are Markdown.
 	promise, summary string
 }{
-	{MutualExclusion, Safety, (*Checker).mutualExclusion, "",
+	{verdict.MutualExclusion, verdict.Safety, (*Checker).mutualExclusion, "",
 		"No two clients believe at the same time that they hold the lock, except readers, or as many as a semaphore has permits."},
-	{LockLinearizability, Safety, (*Checker).lockLinearizability, "`shortest_lease`, `tokens` or `release: held`",
+	{verdict.LockLinearizability, verdict.Safety, (*Checker).lockLinearizability, "`shortest_lease`, `tokens` or `release: held`",
 		"A single, sequential lease lock could have given the same responses. For a semaphore, which needs `shortest_lease`, unexpired leases never outnumber permits."},
-	{ProtectedEffectFenced, Safety, (*Checker).fencedEffect, "`tokens`",
+	{verdict.ProtectedEffectFenced, verdict.Safety, (*Checker).fencedEffect, "`tokens`",
 		"A resource that compares fencing tokens accepts no stale access and loses no update."},
-	{ProtectedEffectUnfenced, Safety, (*Checker).unfencedEffect, "",
+	{verdict.ProtectedEffectUnfenced, verdict.Safety, (*Checker).unfencedEffect, "",
 		"A resource that ignores tokens accepts no stale access and loses no update."},
-	{TokenOrder, Safety, (*Checker).tokenOrder, "`tokens`",
+	{verdict.TokenOrder, verdict.Safety, (*Checker).tokenOrder, "`tokens`",
 		"A later grant has a greater token."},
-	{DataKept, Safety, (*Checker).dataKept, "",
+	{verdict.DataKept, verdict.Safety, (*Checker).dataKept, "",
 		"A holder reads the data that earlier holders stored with the lock."},
-	{Recovery, Safety, (*Checker).recovery, "`recovery`",
+	{verdict.Recovery, verdict.Safety, (*Checker).recovery, "`recovery`",
 		"After the store loses a write or the record is changed from outside, mutual exclusion holds again in time."},
-	{LossNotice, Notice, (*Checker).lossNotice, "`loss_notice`",
+	{verdict.LossNotice, verdict.Notice, (*Checker).lossNotice, "`loss_notice`",
 		"A holder whose lease expired or was taken over is told in time."},
-	{LeaseKept, Notice, (*Checker).leaseKept, "`shortest_lease` and `shortest_belief`",
+	{verdict.LeaseKept, verdict.Notice, (*Checker).leaseKept, "`shortest_lease` and `shortest_belief`",
 		"A valid lease is not reported lost."},
-	{EndIsFinal, Notice, (*Checker).endIsFinal, "`end_is_final`",
+	{verdict.EndIsFinal, verdict.Notice, (*Checker).endIsFinal, "`end_is_final`",
 		"A lease that has ended for its holder never becomes valid again."},
-	{ValidAnswers, Notice, (*Checker).validAnswers, "",
+	{verdict.ValidAnswers, verdict.Notice, (*Checker).validAnswers, "",
 		"A lease's reported validity agrees with its holder's belief and its last renewal."},
-	{HolderAnswers, Notice, (*Checker).holderAnswers, "`exact`",
+	{verdict.HolderAnswers, verdict.Notice, (*Checker).holderAnswers, "`exact`",
 		"Refused acquires and inspects report the holder correctly."},
-	{RenewalOff, Notice, (*Checker).renewalOff, "`renewal_off`",
+	{verdict.RenewalOff, verdict.Notice, (*Checker).renewalOff, "`renewal_off`",
 		"A lease acquired without automatic renewal is not renewed by the lock."},
-	{Progress, Liveness, (*Checker).progress, "",
+	{verdict.Progress, verdict.Liveness, (*Checker).progress, "",
 		"Once the faults have healed, a requested lock or permit is granted in time."},
-	{CallReturns, Liveness, (*Checker).callReturns, "`call_limit`",
+	{verdict.CallReturns, verdict.Liveness, (*Checker).callReturns, "`call_limit`",
 		"A release, renewal, close or canceled acquire returns in time, and with `wait_round_trips` so does a try."},
-	{AcquirePersists, Liveness, (*Checker).acquirePersists, "`keeps_trying`",
+	{verdict.AcquirePersists, verdict.Liveness, (*Checker).acquirePersists, "`keeps_trying`",
 		"A blocking acquire retries until it is granted or canceled."},
-	{NoSpuriousRefusal, Liveness, (*Checker).noSpuriousRefusal, "`grants_free`, and `release: gone` or `held`",
+	{verdict.NoSpuriousRefusal, verdict.Liveness, (*Checker).noSpuriousRefusal, "`grants_free`, and `release: gone` or `held`",
 		"A free lock is not refused as held."},
-	{HandOff, Liveness, (*Checker).handOff, "`hand_off`",
+	{verdict.HandOff, verdict.Liveness, (*Checker).handOff, "`hand_off`",
 		"An undisturbed client does not wait long for a free lock."},
-	{Starvation, Liveness, (*Checker).starvation, "`wait_grants`",
+	{verdict.Starvation, verdict.Liveness, (*Checker).starvation, "`wait_grants`",
 		"While a client waits, only a limited number of grants go to others."},
-	{Fairness, Liveness, (*Checker).fairness, "`fair_after`",
+	{verdict.Fairness, verdict.Liveness, (*Checker).fairness, "`fair_after`",
 		"An undisturbed waiter is not overtaken by one that arrived much later."},
-	{RenewalInterval, Liveness, (*Checker).renewalInterval, "`renew_every`",
+	{verdict.RenewalInterval, verdict.Liveness, (*Checker).renewalInterval, "`renew_every`",
 		"A running holder sends renewals often enough."},
-	{LeaseRenewed, Liveness, (*Checker).leaseRenewed, "`max_round_trip`",
+	{verdict.LeaseRenewed, verdict.Liveness, (*Checker).leaseRenewed, "`max_round_trip`",
 		"A running holder whose store answers in time keeps its lease, whatever other clients do."},
 }
 
@@ -144,23 +145,23 @@ func (c *Checker) load(p *history.Params, h history.Events) error {
 const maxEvents = 1<<31 - 1
 
 // checkAll checks the loaded history and adds the results to v.
-func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
+func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *verdict.Verdict) {
 	for _, def := range properties {
-		property := Property{Detail: "not checked: the checker was stopped"}
+		property := verdict.Property{Detail: "not checked: the checker was stopped"}
 		switch {
 		case p.Promises.Holders > 1 && assumesOneHolder(def.name):
 			why := "not promised"
 			if explicitlyPromised(&p.Promises, def.name) {
 				why = "cannot be checked"
 			}
-			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("%s: %d clients can hold the lock at once", why, p.Promises.Holders)}
+			property = verdict.Property{Verdict: verdict.NotApplicable, Detail: fmt.Sprintf("%s: %d clients can hold the lock at once", why, p.Promises.Holders)}
 		case ctx.Err() == nil:
 			c.index.tally = tally{}
 			property = def.check(c, ctx, p)
 			property.Evidence = c.index.tally.evidence()
 		}
 		property.Name, property.Class = def.name, def.class
-		v.add(property, &p.Promises)
+		addProperty(v, property, &p.Promises)
 	}
 }
 
@@ -168,8 +169,8 @@ func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
 // semaphore.
 func assumesOneHolder(property string) bool {
 	switch property {
-	case ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
-		NoSpuriousRefusal, HandOff, Fairness:
+	case verdict.ProtectedEffectFenced, verdict.ProtectedEffectUnfenced, verdict.DataKept, verdict.HolderAnswers,
+		verdict.NoSpuriousRefusal, verdict.HandOff, verdict.Fairness:
 		return true
 	}
 	return false
@@ -179,6 +180,30 @@ func assumesOneHolder(property string) bool {
 // property. It is false for those without a promise of their own.
 func explicitlyPromised(p *history.Promises, property string) bool {
 	return map[string]bool{
-		HolderAnswers: p.Exact, NoSpuriousRefusal: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
+		verdict.HolderAnswers: p.Exact, verdict.NoSpuriousRefusal: p.GrantsFree, verdict.HandOff: p.HandOff > 0, verdict.Fairness: p.FairAfter > 0,
 	}[property]
+}
+
+func addProperty(v *verdict.Verdict, p verdict.Property, promised *history.Promises) {
+	p.Informational = p.Name == verdict.ProtectedEffectUnfenced || p.Name == verdict.MutualExclusion && promised.FencedOnly
+	v.Properties = append(v.Properties, p)
+}
+
+const unexercised = "nothing happened that could have violated it"
+
+// conclude downgrades each OK without a checked case to NotApplicable, and sets the overall
+// verdict.
+func conclude(v *verdict.Verdict) {
+	for i := range v.Properties {
+		switch p := &v.Properties[i]; {
+		case p.Verdict == verdict.Violation:
+			p.Checked = max(p.Checked, 1)
+		case p.Verdict == verdict.OK && p.Checked == 0:
+			p.Verdict, p.Detail = verdict.NotApplicable, unexercised
+			if len(p.Exempted) > 0 {
+				p.Detail += ", apart from exempt cases"
+			}
+		}
+	}
+	v.Verdict, v.Vacuous = verdict.Conclude(v.Properties)
 }

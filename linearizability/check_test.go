@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestKnownGoodHistoriesPass(t *testing.T) {
@@ -20,13 +21,13 @@ func TestKnownGoodHistoriesPass(t *testing.T) {
 		}
 		for _, property := range v.Properties {
 			// A good history need not end with a liveness phase.
-			bad := property.Verdict == Violation && !property.Informational ||
-				property.Verdict == Unknown && property.Name != Progress
+			bad := property.Verdict == verdict.Violation && !property.Informational ||
+				property.Verdict == verdict.Unknown && property.Name != verdict.Progress
 			if bad {
 				t.Errorf("%s: %s is %v: %s", name, property.Name, property.Verdict, property.Detail)
 			}
 		}
-		if strings.HasPrefix(name, "good-progress") && (v.Verdict != OK && v.Vacuous == "") {
+		if strings.HasPrefix(name, "good-progress") && (v.Verdict != verdict.OK && v.Vacuous == "") {
 			t.Errorf("%s: verdict %v", name, v.Verdict)
 		}
 	}
@@ -38,154 +39,154 @@ var badHistories = map[string]struct {
 	violated []string
 	says     string
 }{
-	"bad-jepsen-two-holders": {[]string{MutualExclusion, LockLinearizability}, "c1 acquired it at 4ms (grant 2): overlap 1ms"},
-	"bad-jepsen-tokens-fall": {[]string{LockLinearizability, TokenOrder}, "token 6"},
-	"bad-mutual-exclusion-by-one-nanosecond": {[]string{MutualExclusion},
+	"bad-jepsen-two-holders": {[]string{verdict.MutualExclusion, verdict.LockLinearizability}, "c1 acquired it at 4ms (grant 2): overlap 1ms"},
+	"bad-jepsen-tokens-fall": {[]string{verdict.LockLinearizability, verdict.TokenOrder}, "token 6"},
+	"bad-mutual-exclusion-by-one-nanosecond": {[]string{verdict.MutualExclusion},
 		"c0 held a 1s-5s (grant 1); c1 acquired it at 5s (grant 2): overlap 1ns"},
-	"bad-mutual-exclusion-three-holders-of-two": {[]string{MutualExclusion},
+	"bad-mutual-exclusion-three-holders-of-two": {[]string{verdict.MutualExclusion},
 		"3 clients held a for 1s, limit 2: c0 from 1s (grant 1), c1 from 2s (grant 2), c2 from 5s (grant 3)"},
-	"bad-progress-leaked-permit": {[]string{Progress},
+	"bad-progress-leaked-permit": {[]string{verdict.Progress},
 		"a was held by fewer than 2 and requested for 8."},
-	"bad-mutual-exclusion-holder-outlives-lease": {[]string{MutualExclusion},
+	"bad-mutual-exclusion-holder-outlives-lease": {[]string{verdict.MutualExclusion},
 		"c0 held a 100ms-20s (grant 1); c1 acquired it at 10.5s (grant 2): overlap 1.5s"},
-	"bad-mutual-exclusion-reader-and-writer": {[]string{MutualExclusion},
+	"bad-mutual-exclusion-reader-and-writer": {[]string{verdict.MutualExclusion},
 		"c0 held a (shared) 1s-6s (grant 1); c1 acquired it at 4s (grant 2): overlap 1s"},
-	"bad-lock-linearizability-lost-release": {[]string{LockLinearizability},
+	"bad-lock-linearizability-lost-release": {[]string{verdict.LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then: it released grant 1 at 1s"},
-	"bad-lock-linearizability-held-by-nobody": {[]string{LockLinearizability},
+	"bad-lock-linearizability-held-by-nobody": {[]string{verdict.LockLinearizability},
 		"c0 was told between 1s and 1.1s that c2 holds a"},
-	"bad-lock-linearizability-lease-cut-short": {[]string{LockLinearizability},
+	"bad-lock-linearizability-lease-cut-short": {[]string{verdict.LockLinearizability},
 		"c1 acquired a at 5s (grant 2), but c0 still held it (grant 1): last renewed at 3s, it could not expire before 13s"},
-	"bad-lock-linearizability-foreign-release": {[]string{LockLinearizability},
+	"bad-lock-linearizability-foreign-release": {[]string{verdict.LockLinearizability},
 		"c0 still held it (grant 1): it was not released until 11s"},
-	"bad-lock-linearizability-renewed-after-takeover": {[]string{LockLinearizability},
+	"bad-lock-linearizability-renewed-after-takeover": {[]string{verdict.LockLinearizability},
 		"c0 still held it (grant 1): last renewed at 11s"},
-	"bad-lock-linearizability-reports-client-that-never-held": {[]string{LockLinearizability},
+	"bad-lock-linearizability-reports-client-that-never-held": {[]string{verdict.LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a"},
-	"bad-lock-linearizability-reports-client-after-failed-release": {[]string{LockLinearizability},
+	"bad-lock-linearizability-reports-client-after-failed-release": {[]string{verdict.LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then: it released grant 1 at 1s"},
-	"bad-lock-linearizability-renewed-and-taken": {[]string{LockLinearizability},
+	"bad-lock-linearizability-renewed-and-taken": {[]string{verdict.LockLinearizability},
 		"c0 still held it (grant 1): last renewed at 8s, it could not expire before 18s"},
-	"bad-lock-linearizability-renewed-after-it-was-taken": {[]string{LockLinearizability},
+	"bad-lock-linearizability-renewed-after-it-was-taken": {[]string{verdict.LockLinearizability},
 		"c1 acquired a at 2.5s (grant 2), but c0 still held it (grant 1)"},
-	"bad-lock-linearizability-lost-before-its-end": {[]string{LockLinearizability, LeaseKept},
+	"bad-lock-linearizability-lost-before-its-end": {[]string{verdict.LockLinearizability, verdict.LeaseKept},
 		"a renewal reported it lost at 2.1s, before it could have ended"},
-	"bad-lock-linearizability-reports-client-before-its-acquire": {[]string{LockLinearizability},
+	"bad-lock-linearizability-reports-client-before-its-acquire": {[]string{verdict.LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then"},
-	"bad-lock-linearizability-indeterminate-acquire-seen-twice": {[]string{LockLinearizability},
+	"bad-lock-linearizability-indeterminate-acquire-seen-twice": {[]string{verdict.LockLinearizability},
 		"c1 was told between 5s and 5.1s that c0 holds a, but c0 cannot have held it then"},
-	"bad-token-order-shared-by-concurrent-grants": {[]string{LockLinearizability, TokenOrder},
+	"bad-token-order-shared-by-concurrent-grants": {[]string{verdict.LockLinearizability, verdict.TokenOrder},
 		"c1 acquired a at 1.2s (grant 2) with token 7"},
-	"bad-token-order-writer-within-a-downgrade": {[]string{TokenOrder},
+	"bad-token-order-writer-within-a-downgrade": {[]string{verdict.TokenOrder},
 		"c0 downgraded a from token 7 to 9 at 900ms (grant 3), but c1 held it in between, with token 8"},
-	"bad-token-order-decreases": {[]string{LockLinearizability, TokenOrder},
+	"bad-token-order-decreases": {[]string{verdict.LockLinearizability, verdict.TokenOrder},
 		"c1 acquired a at 2.1s (grant 2) with token 6, although token 7 had already been issued"},
-	"bad-token-order-duplicate": {[]string{LockLinearizability, TokenOrder},
+	"bad-token-order-duplicate": {[]string{verdict.LockLinearizability, verdict.TokenOrder},
 		"c1 acquired a at 2.1s (grant 2) with token 7, although token 7 had already been issued"},
-	"bad-token-order-reader-shares-with-writer": {[]string{LockLinearizability, TokenOrder},
+	"bad-token-order-reader-shares-with-writer": {[]string{verdict.LockLinearizability, verdict.TokenOrder},
 		"c1 acquired a (shared) at 2.1s (grant 2) with token 7"},
-	"bad-protected-effect-fenced-guard-on-writes-alone": {[]string{ProtectedEffectFenced},
+	"bad-protected-effect-fenced-guard-on-writes-alone": {[]string{verdict.ProtectedEffectFenced},
 		"1 lost update, 1 stale write, 0 stale reads"},
-	"bad-protected-effect-fenced-stale-read": {[]string{ProtectedEffectFenced},
+	"bad-protected-effect-fenced-stale-read": {[]string{verdict.ProtectedEffectFenced},
 		"c0's read with grant 1 of a was accepted at 11.5s, after c1's access with grant 2 at 11s"},
-	"bad-loss-notice-late": {[]string{LossNotice},
+	"bad-loss-notice-late": {[]string{verdict.LossNotice},
 		"c0 held a (grant 1) and was told of its loss at 12s, 1.5s late: its lease ended at 10s by its own clock, notice was due by 10.5s"},
-	"bad-loss-notice-closed-too-late": {[]string{LossNotice},
+	"bad-loss-notice-closed-too-late": {[]string{verdict.LossNotice},
 		"was never told of its loss: its lease ended at 9.9s by its own clock, notice was due by 10.4s"},
-	"bad-loss-notice-never": {[]string{LossNotice},
+	"bad-loss-notice-never": {[]string{verdict.LossNotice},
 		"was never told of its loss: its lease ended at 10s by its own clock, notice was due by 10.5s"},
-	"bad-loss-notice-after-pause": {[]string{LossNotice},
+	"bad-loss-notice-after-pause": {[]string{verdict.LossNotice},
 		"was told of its loss at 11.6s, 100ms late"},
-	"bad-progress-never-granted": {[]string{Progress},
+	"bad-progress-never-granted": {[]string{verdict.Progress},
 		"a was free and requested for 40s (20s-60s) without being granted, limit 10s"},
-	"bad-progress-refused-while-another-crashes": {[]string{Progress},
+	"bad-progress-refused-while-another-crashes": {[]string{verdict.Progress},
 		"a was free and requested for 10.1s (21s-31.1s) without being granted"},
-	"bad-progress-every-try-refused": {[]string{Progress},
+	"bad-progress-every-try-refused": {[]string{verdict.Progress},
 		"a was free and requested for 10.1s (21s-31.1s)"},
-	"bad-progress-short-host-stall": {[]string{Progress},
+	"bad-progress-short-host-stall": {[]string{verdict.Progress},
 		"(21s-45s) without being granted, limit 10s; the host was stalled for 8s of it"},
-	"bad-progress-every-acquire-errors": {[]string{Progress},
+	"bad-progress-every-acquire-errors": {[]string{verdict.Progress},
 		`it was never granted: 20 of 30 acquires ended with "denied"`},
-	"bad-loss-notice-late-despite-host-stall": {[]string{LossNotice},
+	"bad-loss-notice-late-despite-host-stall": {[]string{verdict.LossNotice},
 		"was told of its loss at 14s, 500ms late"},
-	"bad-acquire-persists-failed": {[]string{AcquirePersists},
+	"bad-acquire-persists-failed": {[]string{verdict.AcquirePersists},
 		"c1 waited for a from 1s and did not give up, but its acquire ended at 3s: the store said no"},
-	"bad-acquire-persists-no-answer": {[]string{AcquirePersists}, "ended at 3s: timeout"},
-	"bad-call-returns-acquire-after-give-up": {[]string{CallReturns},
+	"bad-acquire-persists-no-answer": {[]string{verdict.AcquirePersists}, "ended at 3s: timeout"},
+	"bad-call-returns-acquire-after-give-up": {[]string{verdict.CallReturns},
 		"c1's acquire of a at 1s, given up at 2s, returned at 20s, 13s late, limit 5s"},
-	"bad-call-returns-close": {[]string{CallReturns}, "c0's close at 2s returned at 9s, 2s late"},
-	"bad-call-returns-release-never": {[]string{CallReturns},
+	"bad-call-returns-close": {[]string{verdict.CallReturns}, "c0's close at 2s returned at 9s, 2s late"},
+	"bad-call-returns-release-never": {[]string{verdict.CallReturns},
 		"c0's release of a at 1s had not returned when the run ended at 60s, 54s late"},
-	"bad-end-is-final-resumed-after-the-loss": {[]string{EndIsFinal}, "became valid again at 2s"},
-	"bad-end-is-final-resumed": {[]string{EndIsFinal},
+	"bad-end-is-final-resumed-after-the-loss": {[]string{verdict.EndIsFinal}, "became valid again at 2s"},
+	"bad-end-is-final-resumed": {[]string{verdict.EndIsFinal},
 		"c0's lease of a (grant 1) ended at 9.9s by its own clock, but became valid again at 10.2s"},
-	"bad-no-spurious-refusal-after-a-release": {[]string{NoSpuriousRefusal},
+	"bad-no-spurious-refusal-after-a-release": {[]string{verdict.NoSpuriousRefusal},
 		"c1 was refused a between 2s and 2.1s as held, but no client can have held it: c0 released it at 1.1s (grant 1)"},
-	"bad-no-spurious-refusal-after-a-takeover": {[]string{NoSpuriousRefusal}, "c1 released it at 11.1s (grant 2)"},
-	"bad-no-spurious-refusal-reports-released-holder": {[]string{LockLinearizability, NoSpuriousRefusal},
+	"bad-no-spurious-refusal-after-a-takeover": {[]string{verdict.NoSpuriousRefusal}, "c1 released it at 11.1s (grant 2)"},
+	"bad-no-spurious-refusal-reports-released-holder": {[]string{verdict.LockLinearizability, verdict.NoSpuriousRefusal},
 		"c1 was told between 2s and 2.1s that c0 holds a"},
-	"bad-no-spurious-refusal-never-held": {[]string{NoSpuriousRefusal}, "but nobody had acquired it yet"},
-	"bad-lease-kept-one-nanosecond-early": {[]string{LeaseKept},
+	"bad-no-spurious-refusal-never-held": {[]string{verdict.NoSpuriousRefusal}, "but nobody had acquired it yet"},
+	"bad-lease-kept-one-nanosecond-early": {[]string{verdict.LeaseKept},
 		"was reported lost at 9.8s although nobody else had acquired the lock: extended at 0s, it was valid until at least 9.8s"},
-	"bad-lease-kept-renewal-refused": {[]string{LockLinearizability, LeaseKept}, "a renewal reported it lost at 3.1s"},
-	"bad-lease-kept-told-lost":       {[]string{LeaseKept}, "was reported lost at 5s"},
-	"bad-lock-linearizability-inspect-reports-released-holder": {[]string{LockLinearizability},
+	"bad-lease-kept-renewal-refused": {[]string{verdict.LockLinearizability, verdict.LeaseKept}, "a renewal reported it lost at 3.1s"},
+	"bad-lease-kept-told-lost":       {[]string{verdict.LeaseKept}, "was reported lost at 5s"},
+	"bad-lock-linearizability-inspect-reports-released-holder": {[]string{verdict.LockLinearizability},
 		"c1 was told between 3s and 3.1s that c0 holds a"},
-	"bad-lock-linearizability-own-lease-taken-again": {[]string{MutualExclusion, LockLinearizability, LossNotice},
+	"bad-lock-linearizability-own-lease-taken-again": {[]string{verdict.MutualExclusion, verdict.LockLinearizability, verdict.LossNotice},
 		"c0 held a 100ms-7.2s (grant 1); c0 acquired it at 5.1s (grant 2)"},
-	"bad-lock-linearizability-released-what-it-had-lost": {[]string{LockLinearizability},
+	"bad-lock-linearizability-released-what-it-had-lost": {[]string{verdict.LockLinearizability},
 		"but c0 still held it (grant 1): it was not released until 11s"},
-	"bad-lock-linearizability-renewed-though-gone": {[]string{LockLinearizability},
+	"bad-lock-linearizability-renewed-though-gone": {[]string{verdict.LockLinearizability},
 		"it was released at 2.1s, but renewed at 2.5s"},
-	"bad-lock-linearizability-retake-is-for-its-own-client": {[]string{MutualExclusion, LockLinearizability, LossNotice},
+	"bad-lock-linearizability-retake-is-for-its-own-client": {[]string{verdict.MutualExclusion, verdict.LockLinearizability, verdict.LossNotice},
 		"c0 held a 7.1s to the end of the run (grant 3); c1 acquired it at 7.4s (grant 4)"},
-	"bad-lock-linearizability-taken-before-the-shortest-lease": {[]string{LockLinearizability},
+	"bad-lock-linearizability-taken-before-the-shortest-lease": {[]string{verdict.LockLinearizability},
 		"last renewed at 900ms, it could not expire before 10.8s"},
-	"bad-mutual-exclusion-resumed-belief": {[]string{MutualExclusion},
+	"bad-mutual-exclusion-resumed-belief": {[]string{verdict.MutualExclusion},
 		"c1 held a 10.5s-13s (grant 2); c0 considered it valid again at 11s (grant 1): overlap 2s"},
-	"bad-mutual-exclusion-in-the-first-of-two-beliefs": {[]string{MutualExclusion},
+	"bad-mutual-exclusion-in-the-first-of-two-beliefs": {[]string{verdict.MutualExclusion},
 		"c0 held a 100ms-9.9s (grant 1); c1 acquired it at 9.8s (grant 2): overlap 100ms"},
-	"bad-mutual-exclusion-tampered-before": {[]string{MutualExclusion}, "c1 acquired it at 3.1s (grant 2): overlap 900ms"},
-	"bad-lease-renewed-every-renewal-fails": {[]string{LeaseRenewed},
+	"bad-mutual-exclusion-tampered-before": {[]string{verdict.MutualExclusion}, "c1 acquired it at 3.1s (grant 2): overlap 900ms"},
+	"bad-lease-renewed-every-renewal-fails": {[]string{verdict.LeaseRenewed},
 		"c0 lost a (grant 1) at 9.9s although it was running, with a round trip of 1s and no outage"},
-	"bad-renewal-interval-never": {[]string{RenewalInterval},
+	"bad-renewal-interval-never": {[]string{verdict.RenewalInterval},
 		"for 9.8s without a renewal, limit 3s: granted or renewed at 100ms, held until 9.9s"},
-	"bad-renewal-interval-once-too-late": {[]string{RenewalInterval},
+	"bad-renewal-interval-once-too-late": {[]string{verdict.RenewalInterval},
 		"for 5.9s without a renewal, limit 3s: granted or renewed at 2.1s, next renewed at 8s"},
-	"bad-starvation-four-times": {[]string{Starvation},
+	"bad-starvation-four-times": {[]string{verdict.Starvation},
 		"c1 waited for a from 11s to 20s while 4 grants went to others, limit 3"},
-	"bad-starvation-never": {[]string{Starvation}, "from 10s to the end of the run while 5 grants went to others"},
-	"bad-valid-answers-not-valid-while-held": {[]string{ValidAnswers},
+	"bad-starvation-never": {[]string{verdict.Starvation}, "from 10s to the end of the run while 5 grants went to others"},
+	"bad-valid-answers-not-valid-while-held": {[]string{verdict.ValidAnswers},
 		"c0's lease of a (grant 1) said at 2s that it is not valid, but its holder considered it valid until 8s"},
-	"bad-valid-answers-valid-when-over": {[]string{ValidAnswers},
+	"bad-valid-answers-valid-when-over": {[]string{verdict.ValidAnswers},
 		"said at 10.2s that it is valid for 5s, but it ended at 9.9s (by its holder's clock)"},
-	"bad-valid-answers-longer-than-the-lease": {[]string{ValidAnswers},
+	"bad-valid-answers-longer-than-the-lease": {[]string{verdict.ValidAnswers},
 		"said at 4s that it is valid for 9s, which should be at most"},
-	"bad-holder-answers-stale-token": {[]string{HolderAnswers},
+	"bad-holder-answers-stale-token": {[]string{verdict.HolderAnswers},
 		"reported token 7, but c3 had acquired it with token 8 at 7.1s (grant 2)"},
-	"bad-holder-answers-no-token": {[]string{HolderAnswers}, "reported that c0 holds it, but no token"},
-	"bad-holder-answers-remaining-exceeds-ttl": {[]string{HolderAnswers},
+	"bad-holder-answers-no-token": {[]string{verdict.HolderAnswers}, "reported that c0 holds it, but no token"},
+	"bad-holder-answers-remaining-exceeds-ttl": {[]string{verdict.HolderAnswers},
 		"told that the lock may be free in 300s, but no lease is longer than 10s"},
-	"bad-holder-answers-definite-failure-with-write-in-doubt": {[]string{HolderAnswers}, "although one of its writes may still be applied: store unavailable"},
-	"bad-holder-answers-limit-without-the-holder": {[]string{HolderAnswers},
+	"bad-holder-answers-definite-failure-with-write-in-doubt": {[]string{verdict.HolderAnswers}, "although one of its writes may still be applied: store unavailable"},
+	"bad-holder-answers-limit-without-the-holder": {[]string{verdict.HolderAnswers},
 		"reached its wait limit and did not report that c0 held the lock throughout (grant 1)"},
-	"bad-holder-answers-free-while-held":              {[]string{HolderAnswers}, "reported it free, but c0 had held it since 1.1s (grant 1)"},
-	"bad-holder-answers-inspect-fails":                {[]string{HolderAnswers}, "failed although it was undisturbed: no such key"},
-	"bad-holder-answers-close-reported-as-wait-limit": {[]string{HolderAnswers}, "reported its wait limit before reaching it"},
-	"bad-data-kept-not-released": {[]string{DataKept},
+	"bad-holder-answers-free-while-held":              {[]string{verdict.HolderAnswers}, "reported it free, but c0 had held it since 1.1s (grant 1)"},
+	"bad-holder-answers-inspect-fails":                {[]string{verdict.HolderAnswers}, "failed although it was undisturbed: no such key"},
+	"bad-holder-answers-close-reported-as-wait-limit": {[]string{verdict.HolderAnswers}, "reported its wait limit before reaching it"},
+	"bad-data-kept-not-released": {[]string{verdict.DataKept},
 		"c1 found 0 in the data of a at 2.2s (grant 2), but it was 5 since c0 had the lock (grant 1)"},
-	"bad-data-kept-confirmed-and-gone": {[]string{DataKept}, "c1 found 0 in the data of a at 15.2s (grant 2), but it was 5 since c0"},
-	"bad-renewal-off-renewed":          {[]string{RenewalOff}, "c0 acquired a without renewal (grant 1), but the lock renewed it at 3s"},
-	"bad-recovery-two-holders-remain":  {[]string{MutualExclusion, Recovery}, "overlap 25s"},
-	"bad-hand-off-after-a-release": {[]string{HandOff},
+	"bad-data-kept-confirmed-and-gone": {[]string{verdict.DataKept}, "c1 found 0 in the data of a at 15.2s (grant 2), but it was 5 since c0"},
+	"bad-renewal-off-renewed":          {[]string{verdict.RenewalOff}, "c0 acquired a without renewal (grant 1), but the lock renewed it at 3s"},
+	"bad-recovery-two-holders-remain":  {[]string{verdict.MutualExclusion, verdict.Recovery}, "overlap 25s"},
+	"bad-hand-off-after-a-release": {[]string{verdict.HandOff},
 		"c1 waited for a from 5.1s to 8.2s although nobody held it, limit 3s"},
-	"bad-hand-off-an-abandoned-acquire-keeps-it": {[]string{HandOff},
+	"bad-hand-off-an-abandoned-acquire-keeps-it": {[]string{verdict.HandOff},
 		"c1 waited for a from 9.02s to 16.2s although nobody held it"},
-	"bad-fairness-overtaken": {[]string{Fairness},
+	"bad-fairness-overtaken": {[]string{verdict.Fairness},
 		"c1 waited for a from 2s to 13.2s, but c2, which asked for it at 12s, was granted it at 12.7s (grant 2)"},
-	"bad-fairness-reader-joins-while-a-writer-waits": {[]string{Fairness},
+	"bad-fairness-reader-joins-while-a-writer-waits": {[]string{verdict.Fairness},
 		"c1 waited for a from 2s to 14.2s, but c2, which asked for it at 12s, was granted it at 12.1s (grant 2)"},
-	"bad-valid-answers-valid-when-released": {[]string{ValidAnswers}, "but it ended at 1.1s (released)"},
+	"bad-valid-answers-valid-when-released": {[]string{verdict.ValidAnswers}, "but it ended at 1.1s (released)"},
 }
 
 func TestKnownBadHistoriesFail(t *testing.T) {
@@ -203,7 +204,7 @@ func TestKnownBadHistoriesFail(t *testing.T) {
 		}
 		p, h := readTestdata(t, file)
 		v := Check(context.Background(), p, h)
-		if v.Verdict != Violation || v.Malformed != "" {
+		if v.Verdict != verdict.Violation || v.Malformed != "" {
 			t.Errorf("%s: verdict %v %s", name, v.Verdict, v.Malformed)
 		}
 		if got := violations(v); !slices.Equal(got, want.violated) {
@@ -221,10 +222,10 @@ func TestUnfencedEffectIsInformational(t *testing.T) {
 	for _, name := range []string{"info-protected-effect-unfenced-lost-update", "good-paused-holder-unfenced-loses"} {
 		p, h := readTestdata(t, "testdata/"+name+".jsonl")
 		v := Check(context.Background(), p, h)
-		if got := violations(v); !slices.Equal(got, []string{ProtectedEffectUnfenced}) || v.Verdict == Violation {
+		if got := violations(v); !slices.Equal(got, []string{verdict.ProtectedEffectUnfenced}) || v.Verdict == verdict.Violation {
 			t.Errorf("%s: violated %v, verdict %v", name, got, v.Verdict)
 		}
-		property, _ := v.Property(ProtectedEffectUnfenced)
+		property, _ := v.Property(verdict.ProtectedEffectUnfenced)
 		if !property.Informational || property.Count != 2 {
 			t.Errorf("%s: %+v", name, property)
 		}
@@ -258,7 +259,7 @@ func TestMalformedHistories(t *testing.T) {
 		if reasons[name] == "" || !strings.Contains(v.Malformed, reasons[name]) {
 			t.Errorf("%s: %q, want %q", name, v.Malformed, reasons[name])
 		}
-		if v.Verdict != Unknown || len(v.Properties) != numProperties {
+		if v.Verdict != verdict.Unknown || len(v.Properties) != numProperties {
 			t.Errorf("%s: verdict %v on %d properties", name, v.Verdict, len(v.Properties))
 		}
 		if err := Validate(h); err == nil && name != "malformed-too-many-clients" {
@@ -271,7 +272,7 @@ func TestCheckCancelledIsUnknown(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-token-order-decreases.jsonl")
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	if v := Check(ended, p, h); v.Verdict != Unknown || len(v.Properties) != numProperties {
+	if v := Check(ended, p, h); v.Verdict != verdict.Unknown || len(v.Properties) != numProperties {
 		t.Errorf("%+v", v)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // stored is a value that a holder wrote to a lock's data, with the index of the event.
@@ -33,7 +34,7 @@ type dataUse struct {
 //	c0 changes the data to 1, renews, changes it to 2 and crashes      c1 may find 1 or 2
 //
 // Grants are ordered by token or, without tokens, by return.
-func (c *Checker) dataKept(_ context.Context, _ *history.Params) Property {
+func (c *Checker) dataKept(_ context.Context, _ *history.Params) verdict.Property {
 	x := &c.index
 	reads := 0
 	for lock, uses := range x.dataUses() {
@@ -68,9 +69,9 @@ func (c *Checker) dataKept(_ context.Context, _ *history.Params) Property {
 		}
 	}
 	if reads == 0 {
-		return Property{Verdict: NotApplicable, Detail: "no holder read the data of its lock"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no holder read the data of its lock"}
 	}
-	return Property{Verdict: OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder"))}
+	return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder"))}
 }
 
 // dataUses returns the grants of each lock that used its data, in their order.
@@ -121,10 +122,10 @@ func (u *dataUse) add(i int, e *history.Event) {
 	}
 }
 
-func (x *index) dataViolation(lock int, use *dataUse, last stored) Property {
+func (x *index) dataViolation(lock int, use *dataUse, last stored) verdict.Property {
 	e, before := &x.h[use.foundAt], &x.h[last.at]
-	return Property{
-		Verdict: Violation, Lock: x.locks[lock].name, At: e.At, Events: sortedUnique([]int{last.at, use.foundAt}),
+	return verdict.Property{
+		Verdict: verdict.Violation, Lock: x.locks[lock].name, At: e.At, Events: sortedUnique([]int{last.at, use.foundAt}),
 		Detail: fmt.Sprintf("c%d found %d in the data of %s at %s (grant %d), but it was %d since c%d had the lock (grant %d)",
 			e.Client, e.Value, e.Lock, humanize.Time(e.At), e.Grant, last.value, before.Client, before.Grant),
 	}

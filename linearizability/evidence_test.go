@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // timeline builds a history of one lock. Times are in seconds.
@@ -83,106 +84,106 @@ const (
 )
 
 var boundCases = []boundCase{
-	{"second grant is the last event", bareHeader, MutualExclusion, "", func(l *timeline) { l.steal(1) }},
-	{"all events at time 0", bareHeader, MutualExclusion, "", func(l *timeline) { l.grant(0, 0, 0, 0); l.grant(1, 0, 0, 0) }},
-	{"third of two permits is the last event", `"promises":{"holders":2}`, MutualExclusion, "", func(l *timeline) { l.steal(1); l.grant(2, 3, 4, 0) }},
-	{"second grant is released at once", bareHeader, MutualExclusion, "", func(l *timeline) {
+	{"second grant is the last event", bareHeader, verdict.MutualExclusion, "", func(l *timeline) { l.steal(1) }},
+	{"all events at time 0", bareHeader, verdict.MutualExclusion, "", func(l *timeline) { l.grant(0, 0, 0, 0); l.grant(1, 0, 0, 0) }},
+	{"third of two permits is the last event", `"promises":{"holders":2}`, verdict.MutualExclusion, "", func(l *timeline) { l.steal(1); l.grant(2, 3, 4, 0) }},
+	{"second grant is released at once", bareHeader, verdict.MutualExclusion, "", func(l *timeline) {
 		l.grant(0, 1, 2, 0)
 		l.call(l.grant(1, 3, 4, 0), history.OpRelease, 4, history.OK)
 	}},
-	{"second grant arrives expired", bareHeader, MutualExclusion, "never-valid", func(l *timeline) {
+	{"second grant arrives expired", bareHeader, verdict.MutualExclusion, "never-valid", func(l *timeline) {
 		l.grant(0, 1, 2, 0)
 		l.add(4, l.grant(1, 0, 4, 0), history.OpExpire, history.Info)
 	}},
-	{"grant and release at one time", bareHeader, MutualExclusion, "same-time", func(l *timeline) {
+	{"grant and release at one time", bareHeader, verdict.MutualExclusion, "same-time", func(l *timeline) {
 		l.grant(1, 3, 4, 0)
 		l.call(l.grant(0, 1, 2, 0), history.OpRelease, 4, history.OK)
 	}},
 
-	{"steal as a cancel settles", fencedHeader, LockLinearizability, "unknown-outcome", func(l *timeline) { l.cancel(0, 1); l.steal(12) }},
-	{"steal after a cancel settled", fencedHeader, LockLinearizability, "", func(l *timeline) { l.cancel(0, 1); l.steal(12.001) }},
-	{"steal before a cancel", fencedHeader, LockLinearizability, "", func(l *timeline) { l.steal(1); l.cancel(0, 3) }},
-	{"steal after a cancel and a stall", `"stalls":[{"from":"3s","to":"95s"}],` + fencedHeader, LockLinearizability, "unknown-outcome",
+	{"steal as a cancel settles", fencedHeader, verdict.LockLinearizability, "unknown-outcome", func(l *timeline) { l.cancel(0, 1); l.steal(12) }},
+	{"steal after a cancel settled", fencedHeader, verdict.LockLinearizability, "", func(l *timeline) { l.cancel(0, 1); l.steal(12.001) }},
+	{"steal before a cancel", fencedHeader, verdict.LockLinearizability, "", func(l *timeline) { l.steal(1); l.cancel(0, 3) }},
+	{"steal after a cancel and a stall", `"stalls":[{"from":"3s","to":"95s"}],` + fencedHeader, verdict.LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.cancel(0, 1); l.steal(100) }},
-	{"steal after a cancel and a partition", `"disturbed":[{"client":0,"from":"0s","to":"95s"}],` + fencedHeader, LockLinearizability, "unknown-outcome",
+	{"steal after a cancel and a partition", `"disturbed":[{"client":0,"from":"0s","to":"95s"}],` + fencedHeader, verdict.LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.cancel(0, 1); l.steal(100) }},
-	{"steal of the first grant under unlisted faults", `"heal_at":"200s",` + fencedHeader, LockLinearizability, "unknown-outcome",
+	{"steal of the first grant under unlisted faults", `"heal_at":"200s",` + fencedHeader, verdict.LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.cancel(0, 1); l.steal(100) }},
-	{"steal of a later grant under unlisted faults", `"heal_at":"200s",` + fencedHeader, LockLinearizability, "",
+	{"steal of a later grant under unlisted faults", `"heal_at":"200s",` + fencedHeader, verdict.LockLinearizability, "",
 		func(l *timeline) { l.cancel(0, 1); l.use(0, 5, 0); l.use(2, 7, 0); l.use(2, 70, 0); l.steal(100) }},
-	{"steal after a cancel and a renewal", fencedHeader, LockLinearizability, "", func(l *timeline) {
+	{"steal after a cancel and a renewal", fencedHeader, verdict.LockLinearizability, "", func(l *timeline) {
 		l.cancel(0, 1)
 		l.call(l.grant(0, 8, 9, 0), history.OpRenew, 13, history.OK)
 		l.grant(1, 14, 15, 0)
 	}},
-	{"steal soon after an unknown release", fencedHeader, LockLinearizability, "own-lease",
+	{"steal soon after an unknown release", fencedHeader, verdict.LockLinearizability, "own-lease",
 		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), history.OpRelease, 3, history.Info); l.steal(13) }},
-	{"steal long after an unknown release", fencedHeader, LockLinearizability, "",
+	{"steal long after an unknown release", fencedHeader, verdict.LockLinearizability, "",
 		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), history.OpRelease, 3, history.Info); l.steal(14) }},
-	{"steal long after a cancel that never returns", fencedHeader, LockLinearizability, "",
+	{"steal long after a cancel that never returns", fencedHeader, verdict.LockLinearizability, "",
 		func(l *timeline) { l.add(2, l.invoke(0, 1), history.OpGiveUp, history.Info); l.steal(12.001) }},
-	{"steal soon after a cancel that never returns", fencedHeader, LockLinearizability, "unknown-outcome",
+	{"steal soon after a cancel that never returns", fencedHeader, verdict.LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.add(2, l.invoke(0, 1), history.OpGiveUp, history.Info); l.steal(12) }},
-	{"steal of the first grant during an open acquire", fencedHeader, LockLinearizability, "unknown-outcome",
+	{"steal of the first grant during an open acquire", fencedHeader, verdict.LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.invoke(0, 1); l.steal(100) }},
-	{"steal of a later grant during an open acquire", fencedHeader, LockLinearizability, "",
+	{"steal of a later grant during an open acquire", fencedHeader, verdict.LockLinearizability, "",
 		func(l *timeline) { l.invoke(0, 1); l.use(0, 5, 0); l.steal(100) }},
-	{"steal of the first grant during an open release", fencedHeader, LockLinearizability, "own-lease",
+	{"steal of the first grant during an open release", fencedHeader, verdict.LockLinearizability, "own-lease",
 		func(l *timeline) { l.add(3, l.grant(0, 1, 2, 0), history.OpRelease, history.Invoke); l.steal(100) }},
-	{"steal of a later grant during an open release", fencedHeader, LockLinearizability, "",
+	{"steal of a later grant during an open release", fencedHeader, verdict.LockLinearizability, "",
 		func(l *timeline) {
 			l.add(3, l.grant(0, 1, 2, 0), history.OpRelease, history.Invoke)
 			l.use(0, 5, 0)
 			l.steal(100)
 		}},
-	{"loss long after a cancel", strictHeader, LeaseKept, "", func(l *timeline) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), history.OpLost, history.Info) }},
-	{"loss after waiting for another holder", strictHeader, LeaseKept, "", func(l *timeline) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), history.OpLost, history.Info) }},
-	{"loss after another grant", strictHeader, LeaseKept, "other-grant", func(l *timeline) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), history.OpLost, history.Info) }},
-	{"refusal long after a cancel", strictHeader, NoSpuriousRefusal, "", func(l *timeline) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
+	{"loss long after a cancel", strictHeader, verdict.LeaseKept, "", func(l *timeline) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), history.OpLost, history.Info) }},
+	{"loss after waiting for another holder", strictHeader, verdict.LeaseKept, "", func(l *timeline) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), history.OpLost, history.Info) }},
+	{"loss after another grant", strictHeader, verdict.LeaseKept, "other-grant", func(l *timeline) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), history.OpLost, history.Info) }},
+	{"refusal long after a cancel", strictHeader, verdict.NoSpuriousRefusal, "", func(l *timeline) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
 
-	{"token falls before a tamper", strictHeader, TokenOrder, "", func(l *timeline) { l.use(0, 1, 2); l.use(1, 2, 1); l.tamper(3) }},
-	{"token falls after a tamper", strictHeader, TokenOrder, "", func(l *timeline) { l.tamper(0); l.use(0, 1, 2); l.use(1, 2, 1) }},
-	{"token falls across a tamper", strictHeader, TokenOrder, "tampered", func(l *timeline) { l.use(0, 1, 5); l.tamper(2); l.use(1, 2, 1); l.use(1, 3, 2) }},
-	{"token is missing", strictHeader, TokenOrder, "no-token", func(l *timeline) { l.use(0, 1, 5); l.use(1, 2, 0) }},
-	{"refusal of a tampered lock", strictHeader, NoSpuriousRefusal, "tampered", func(l *timeline) { l.tamper(1); l.refuse(0, 2) }},
-	{"refusal of a repaired lock", strictHeader, NoSpuriousRefusal, "", func(l *timeline) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
-	{"wrong answer before a tamper", strictHeader, HolderAnswers, "", func(l *timeline) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
-	{"expiry of a far holder", `"round_trips":["2s"],"promises":{"max_round_trip":"1s"}`, LeaseRenewed, "too-far",
+	{"token falls before a tamper", strictHeader, verdict.TokenOrder, "", func(l *timeline) { l.use(0, 1, 2); l.use(1, 2, 1); l.tamper(3) }},
+	{"token falls after a tamper", strictHeader, verdict.TokenOrder, "", func(l *timeline) { l.tamper(0); l.use(0, 1, 2); l.use(1, 2, 1) }},
+	{"token falls across a tamper", strictHeader, verdict.TokenOrder, "tampered", func(l *timeline) { l.use(0, 1, 5); l.tamper(2); l.use(1, 2, 1); l.use(1, 3, 2) }},
+	{"token is missing", strictHeader, verdict.TokenOrder, "no-token", func(l *timeline) { l.use(0, 1, 5); l.use(1, 2, 0) }},
+	{"refusal of a tampered lock", strictHeader, verdict.NoSpuriousRefusal, "tampered", func(l *timeline) { l.tamper(1); l.refuse(0, 2) }},
+	{"refusal of a repaired lock", strictHeader, verdict.NoSpuriousRefusal, "", func(l *timeline) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
+	{"wrong answer before a tamper", strictHeader, verdict.HolderAnswers, "", func(l *timeline) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
+	{"expiry of a far holder", `"round_trips":["2s"],"promises":{"max_round_trip":"1s"}`, verdict.LeaseRenewed, "too-far",
 		func(l *timeline) {
 			g := l.grant(0, 1, 3, 0)
 			l.h[len(l.h)-1].Renews = true
 			l.add(11, g, history.OpExpire, history.Info)
 		}},
-	{"overlap until the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, Recovery, "recovering",
+	{"overlap until the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, verdict.Recovery, "recovering",
 		func(l *timeline) {
 			l.call(l.grant(0, 1, 1.1, 0), history.OpRelease, 12, history.OK)
 			l.grant(1, 11.9, 12, 0)
 		}},
-	{"overlap past the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, Recovery, "",
+	{"overlap past the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, verdict.Recovery, "",
 		func(l *timeline) {
 			l.call(l.grant(0, 1, 1.1, 0), history.OpRelease, 12.001, history.OK)
 			l.grant(1, 11.9, 12, 0)
 		}},
-	{"data changes after a tamper", strictHeader, DataKept, "", func(l *timeline) {
+	{"data changes after a tamper", strictHeader, verdict.DataKept, "", func(l *timeline) {
 		l.tamper(0)
 		l.use(0, 1, 1)
 		l.add(4, l.grant(0, 2, 3, 2), history.OpLoad, history.OK).Value = 1
 		l.add(22, l.grant(1, 20, 21, 3), history.OpLoad, history.OK).Value = 2
 	}},
 
-	{"stall ends with a crash", strictHeader, Progress, "", func(l *timeline) { l.add(50, l.invoke(0, 1), history.OpCrash, history.Info) }},
-	{"stall ends with a grant to another", strictHeader, Progress, "", func(l *timeline) { l.use(1, 50, 1); l.grant(0, 1, 52, 2) }},
-	{"starved waiter crashes", strictHeader, Starvation, "", func(l *timeline) {
+	{"stall ends with a crash", strictHeader, verdict.Progress, "", func(l *timeline) { l.add(50, l.invoke(0, 1), history.OpCrash, history.Info) }},
+	{"stall ends with a grant to another", strictHeader, verdict.Progress, "", func(l *timeline) { l.use(1, 50, 1); l.grant(0, 1, 52, 2) }},
+	{"starved waiter crashes", strictHeader, verdict.Starvation, "", func(l *timeline) {
 		l.use(1, 2, 1)
 		l.use(1, 3, 2)
 		l.add(5, l.invoke(0, 1), history.OpCrash, history.Info)
 	}},
-	{"overdue release crashes", strictHeader, CallReturns, "", func(l *timeline) {
+	{"overdue release crashes", strictHeader, verdict.CallReturns, "", func(l *timeline) {
 		l.add(9, *l.add(3, l.grant(0, 1, 2, 1), history.OpRelease, history.Invoke), history.OpCrash, history.Info)
 	}},
-	{"waiter is never handed the lock", strictHeader, HandOff, "", func(l *timeline) { l.invoke(0, 190) }},
-	{"passed waiter is never served", strictHeader, Fairness, "", func(l *timeline) { l.invoke(0, 50); l.use(1, 50, 1); l.use(1, 55, 2) }},
-	{"slow hand-off long after a reader", strictHeader, HandOff, "", func(l *timeline) {
+	{"waiter is never handed the lock", strictHeader, verdict.HandOff, "", func(l *timeline) { l.invoke(0, 190) }},
+	{"passed waiter is never served", strictHeader, verdict.Fairness, "", func(l *timeline) { l.invoke(0, 50); l.use(1, 50, 1); l.use(1, 55, 2) }},
+	{"slow hand-off long after a reader", strictHeader, verdict.HandOff, "", func(l *timeline) {
 		l.use(1, 1, 1)
 		l.h[0].Mode, l.h[1].Mode = history.Shared, history.Shared
 		l.grant(0, 50, 55, 2)
@@ -195,7 +196,7 @@ func TestExemptionBounds(t *testing.T) {
 			p, h := c.history(t)
 			v := Check(t.Context(), p, h)
 			got, _ := v.Property(c.property)
-			if (got.Verdict == Violation) != (c.exempt == "") || c.exempt != "" && got.Exempted[c.exempt] != 1 {
+			if (got.Verdict == verdict.Violation) != (c.exempt == "") || c.exempt != "" && got.Exempted[c.exempt] != 1 {
 				t.Errorf("got %+v, want a violation or one exemption %q", got, c.exempt)
 			}
 		})
@@ -203,8 +204,8 @@ func TestExemptionBounds(t *testing.T) {
 }
 
 func TestVerdictNeedsSafetyEvidence(t *testing.T) {
-	for want, cases := range map[Status][]boundCase{
-		Unknown: {
+	for want, cases := range map[verdict.Status][]boundCase{
+		verdict.Unknown: {
 			{name: "no events", header: `"promises":{"tokens":true}`, events: func(*timeline) {}},
 			{name: "only failed acquires", header: `"clients":2`, events: func(l *timeline) { l.refuse(0, 1); l.refuse(1, 2) }},
 			{name: "one grant", header: strictHeader, events: func(l *timeline) { l.use(0, 1, 1) }},
@@ -214,7 +215,7 @@ func TestVerdictNeedsSafetyEvidence(t *testing.T) {
 			{name: "permits left", header: `"promises":{"holders":2}`, events: func(l *timeline) { l.steal(1) }},
 			{name: "only exempt leases", header: fencedHeader, events: func(l *timeline) { l.cancel(0, 1); l.grant(0, 3, 4, 0); l.refuse(1, 5) }},
 		},
-		OK: {
+		verdict.OK: {
 			{name: "refused contender", header: bareHeader, events: func(l *timeline) { l.grant(0, 3, 4, 0); l.refuse(1, 5) }},
 			{name: "lease defended", header: fencedHeader, events: func(l *timeline) { l.grant(0, 3, 4, 0); l.refuse(1, 5) }},
 			{name: "no permit left", header: `"promises":{"holders":2}`, events: func(l *timeline) { l.steal(1); l.refuse(2, 5) }},
@@ -222,7 +223,7 @@ func TestVerdictNeedsSafetyEvidence(t *testing.T) {
 	} {
 		for _, c := range cases {
 			p, h := c.history(t)
-			if v := Check(t.Context(), p, h); v.Verdict != want || (v.Vacuous != "") != (want == Unknown) {
+			if v := Check(t.Context(), p, h); v.Verdict != want || (v.Vacuous != "") != (want == verdict.Unknown) {
 				t.Errorf("%s: %v (%q), want %v", c.name, v.Verdict, v.Vacuous, want)
 			}
 		}
@@ -248,7 +249,7 @@ func TestEvidenceIsDocumented(t *testing.T) {
 	check := func(params history.Params, h history.Events) {
 		for _, p := range Check(t.Context(), params, h).Properties {
 			name := "`" + p.Name + "`"
-			if !strings.Contains(checked, name) || p.Verdict == OK && p.Checked == 0 {
+			if !strings.Contains(checked, name) || p.Verdict == verdict.OK && p.Checked == 0 {
 				t.Errorf("%s has no documented unit, or is ok without evidence", name)
 			}
 			for reason := range p.Exempted {
@@ -276,9 +277,9 @@ func TestEvidenceIsDocumented(t *testing.T) {
 }
 
 func TestEvidenceText(t *testing.T) {
-	one := Evidence{Checked: 1, Exempted: map[string]int{"stalled": 2}}
-	sum := one.Plus(Evidence{Checked: 3, Exempted: map[string]int{"stalled": 1, "disturbed": 1}})
-	for want, e := range map[string]Evidence{
+	one := verdict.Evidence{Checked: 1, Exempted: map[string]int{"stalled": 2}}
+	sum := one.Plus(verdict.Evidence{Checked: 3, Exempted: map[string]int{"stalled": 1, "disturbed": 1}})
+	for want, e := range map[string]verdict.Evidence{
 		"checked 1; exempted 2 stalled":              one,
 		"checked 4; exempted 1 disturbed, 3 stalled": sum,
 		"checked 0": {},

@@ -6,7 +6,8 @@ import (
 	"os"
 
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Check a recorded history offline.
@@ -22,10 +23,10 @@ func ExampleCheck() {
 		fmt.Println(err)
 		return
 	}
-	v := lin.Check(context.Background(), p, h)
+	v := linearizability.Check(context.Background(), p, h)
 	fmt.Println(v.Verdict)
 	for _, property := range v.Properties {
-		if property.Verdict == lin.Violation {
+		if property.Verdict == verdict.Violation {
 			fmt.Printf("%s: %s\n", property.Name, property.Detail)
 		}
 	}
@@ -36,6 +37,6 @@ func ExampleCheck() {
 
 func ExampleValidate() {
 	h := history.Events{{At: 5, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 1}}
-	fmt.Println(lin.Validate(h))
+	fmt.Println(linearizability.Validate(h))
 	// Output: event 0 (line 2 of its file: 5ns c0 acquire ok): process 0 has no open acquire of lock a
 }

@@ -8,19 +8,20 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // starvation checks that no client waits while more than WaitGrants grants go to other clients,
 // once faults have healed and it has had the time to join the queue. With
 // FairPerClient, a wait counts from when it is first in its client's local queue.
-func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
+func (c *Checker) starvation(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	limit := p.Promises.WaitGrants
 	if limit == 0 {
-		return Property{Verdict: NotApplicable, Detail: "not promised: any number of grants may go to others first"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: any number of grants may go to others first"}
 	}
 	if p.Promises.WaitRoundTrips > 0 && len(p.RoundTrips) == 0 {
-		return Property{Verdict: NotApplicable, Detail: "round_trips not given"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "round_trips not given"}
 	}
 	var local map[int32]localWait
 	if p.Promises.FairPerClient {
@@ -61,9 +62,9 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	}
 	switch {
 	case checked == 0:
-		return Property{Verdict: NotApplicable, Detail: "nobody waited after " + humanize.Time(int64(p.HealAt))}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "nobody waited after " + humanize.Time(int64(p.HealAt))}
 	case count == 0:
-		return Property{Verdict: OK, Detail: fmt.Sprintf("nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))}
+		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))}
 	}
 	e := &x.h[worstCall.at]
 	from, to, end := worstFrom, x.end, "to the end of the run"
@@ -76,7 +77,7 @@ func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	detail := fmt.Sprintf("c%d waited for %s from %s %s while %s went to others, limit %d",
 		e.Client, e.Lock, humanize.Time(from), end, humanize.Counted(worst, "grant"), limit)
 	detail += countNote("worst", count)
-	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: from, Count: count, Size: to - from, Events: sortedUnique(events)}
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: e.Lock, At: from, Count: count, Size: to - from, Events: sortedUnique(events)}
 }
 
 // timeToJoin returns how long an undisturbed acquire may need to take its place among the waiters.
@@ -117,11 +118,11 @@ func (x *index) grantsToOthers(e *history.Event, from, to int64, limit int) int 
 //
 // With FairPerClient, other clients may overtake a wait until it is first in its client's local
 // queue, but later acquires of the same client never may.
-func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
+func (c *Checker) fairness(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	after := int64(p.Promises.FairAfter)
 	if after == 0 {
-		return Property{Verdict: NotApplicable, Detail: "not promised: waiters may be granted a lock in any order"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: waiters may be granted a lock in any order"}
 	}
 	disturbances := x.disturbances(p)
 	var local map[int32]localWait
@@ -134,7 +135,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	}
 	after += timeToJoin(p)
 	checked, count := 0, 0
-	property := Property{}
+	property := verdict.Property{}
 	for k, e := range x.waits {
 		w, queued := local[k.at]
 		if !queued {
@@ -176,9 +177,9 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	}
 	switch {
 	case checked == 0:
-		return Property{Verdict: NotApplicable, Detail: "no undisturbed client waited for longer than " + humanize.Time(after)}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no undisturbed client waited for longer than " + humanize.Time(after)}
 	case count == 0:
-		return Property{Verdict: OK, Detail: humanize.Counted(checked, "long wait") + ", no waiter was overtaken"}
+		return verdict.Property{Verdict: verdict.OK, Detail: humanize.Counted(checked, "long wait") + ", no waiter was overtaken"}
 	}
 	property.Count = count
 	property.Detail += countNote("longest", count)
@@ -186,9 +187,9 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 }
 
 // overtakingViolation describes how the grant g overtook the wait k.
-func (x *index) overtakingViolation(k *call, g *grant) Property {
+func (x *index) overtakingViolation(k *call, g *grant) verdict.Property {
 	e, until := &x.h[k.at], x.waitEnd(k)
-	return Property{Verdict: Violation, Lock: e.Lock, At: g.ok, Size: until - e.At,
+	return verdict.Property{Verdict: verdict.Violation, Lock: e.Lock, At: g.ok, Size: until - e.At,
 		Events: sortedUnique([]int{int(k.at), int(g.invokeEvent), int(g.okEvent), int(max(k.at, k.ret))}),
 		Detail: fmt.Sprintf("c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
 			e.Client, e.Lock, humanize.Time(e.At), humanize.Time(until), g.client, humanize.Time(g.invoke), humanize.Time(g.ok), g.id)}

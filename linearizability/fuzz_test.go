@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // FuzzRead checks that history.Read never panics, that what it accepts survives a round trip, and
@@ -62,7 +63,7 @@ func checkAndCover(t *testing.T, p history.Params, h history.Events) {
 		t.Fatalf("%d properties", len(v.Properties))
 	}
 	for _, property := range v.Properties {
-		if property.Verdict == Violation {
+		if property.Verdict == verdict.Violation {
 			checkCounterexample(t, property.Name, property, h)
 		}
 	}

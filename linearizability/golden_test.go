@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // TestVerdictsGolden compares the full verdict of each history in testdata with
@@ -29,11 +30,11 @@ func TestVerdictsGolden(t *testing.T) {
 }
 
 // verdictText formats a verdict, one property per line, and the coverage.
-func verdictText(v Verdict, c Coverage) string {
+func verdictText(v verdict.Verdict, c Coverage) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, v.Verdict, v.Malformed)
 	for _, p := range v.Properties {
-		if p.Verdict == NotApplicable && p.Exempted == nil || v.Malformed != "" {
+		if p.Verdict == verdict.NotApplicable && p.Exempted == nil || v.Malformed != "" {
 			continue
 		}
 		fmt.Fprintf(&b, "%s %v: %s (%s)", p.Name, p.Verdict, p.Detail, p.Counts())

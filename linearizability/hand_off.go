@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // handOff checks that an undisturbed waiter is granted a free lock within HandOff. An unreleased
@@ -20,10 +21,10 @@ import (
 //
 //	c0  |--acquire--given up| - - HandOff|
 //	c1       |-----waits------------------ - - - - - - HandOff|    due by here
-func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
+func (c *Checker) handOff(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if p.Promises.HandOff == 0 {
-		return Property{Verdict: NotApplicable, Detail: "not promised: a free lock may be granted late"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a free lock may be granted late"}
 	}
 	f := handOffChecker{x: x, p: p, limit: int64(p.Promises.HandOff), excluded: x.disturbances(p)}
 	f.faults = f.excluded
@@ -43,7 +44,7 @@ func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
 		}
 	}
 	if f.count == 0 {
-		return Property{Verdict: OK, Detail: fmt.Sprintf("%s; no undisturbed client waited more than %s for a free lock",
+		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("%s; no undisturbed client waited more than %s for a free lock",
 			humanize.Counted(x.tally[notExempt], "hand-off"), humanize.Time(f.limit))}
 	}
 	f.worst.Count = f.count
@@ -72,7 +73,7 @@ type handOffChecker struct {
 	faults   []history.Interval // may have made requests fail
 	free     [][]period         // of each lock
 	count    int
-	worst    Property
+	worst    verdict.Property
 }
 
 // checkWait compares one wait with the intervals in which its lock was free. It returns an
@@ -107,7 +108,7 @@ func (f *handOffChecker) checkWait(k *call, e *history.Event) exemption {
 		if to-due <= f.worst.Size {
 			continue
 		}
-		f.worst = Property{Verdict: Violation, Lock: e.Lock, At: due, Size: to - due, Events: sortedUnique([]int{int(k.at), int(max(k.at, k.ret))}),
+		f.worst = verdict.Property{Verdict: verdict.Violation, Lock: e.Lock, At: due, Size: to - due, Events: sortedUnique([]int{int(k.at), int(max(k.at, k.ret))}),
 			Detail: fmt.Sprintf("c%d waited for %s from %s to %s although nobody held it, limit %s%s", e.Client, e.Lock,
 				humanize.Time(since), humanize.Time(to), humanize.Time(f.limit), x.stallNote(since, to))}
 	}

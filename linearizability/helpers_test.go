@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func readTestdata(t testing.TB, file string) (history.Params, history.Events) {
@@ -42,10 +43,10 @@ func testdataFiles(t testing.TB, prefix string) map[string]string {
 }
 
 // violations names the properties that are violated, in order.
-func violations(v Verdict) []string {
+func violations(v verdict.Verdict) []string {
 	var names []string
 	for _, p := range v.Properties {
-		if p.Verdict == Violation {
+		if p.Verdict == verdict.Violation {
 			names = append(names, p.Name)
 		}
 	}
@@ -54,7 +55,7 @@ func violations(v Verdict) []string {
 
 // checkCounterexample checks that a violation's events exist, are sorted and belong to its lock.
 // Only a close has no lock.
-func checkCounterexample(t *testing.T, name string, p Property, h history.Events) {
+func checkCounterexample(t *testing.T, name string, p verdict.Property, h history.Events) {
 	t.Helper()
 	if len(p.Events) == 0 || !slices.IsSorted(p.Events) || p.Lock == "" && h[p.Events[0]].Op != history.OpClose {
 		t.Errorf("%s: counterexample %v on lock %q", name, p.Events, p.Lock)
@@ -67,7 +68,7 @@ func checkCounterexample(t *testing.T, name string, p Property, h history.Events
 }
 
 // requireCounterexample is a fatal variant of checkCounterexample for rapid tests.
-func requireCounterexample(t *rapid.T, p Property, h history.Events) {
+func requireCounterexample(t *rapid.T, p verdict.Property, h history.Events) {
 	if len(p.Events) == 0 || !slices.IsSorted(p.Events) || p.Events[0] < 0 || p.Events[len(p.Events)-1] >= len(h) {
 		t.Fatalf("%s: counterexample %v", p.Name, p.Events)
 	}

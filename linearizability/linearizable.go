@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // linearizer holds the buffers of the lock-linearizability checker.
@@ -22,7 +23,7 @@ type linearizer struct {
 
 // lockLinearizability checks that the operations on each lock are linearizable with respect to a
 // sequential model of a lease lock.
-func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) Property {
+func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) verdict.Property {
 	if p.Promises.Holders > 1 {
 		return c.semaphoreLeases(p)
 	}
@@ -31,34 +32,34 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) Pr
 		if p.Promises.Release == history.ReleaseProvesGone && p.TTL > 0 {
 			why = "cannot be checked without a shortest_lease or tokens"
 		}
-		return Property{Verdict: NotApplicable, Detail: why}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
 	}
 	limit := newBudget(ctx)
-	answers, unknown := 0, Property{}
+	answers, unknown := 0, verdict.Property{}
 	for lock := range x.locks {
 		x.project(&c.search.sub, int32(lock), p)
 		answers += len(c.search.sub.holds) + len(x.locks[lock].attempts)
 		c.countResponses(&x.locks[lock], &p.Promises)
-		property := Property{Verdict: OK}
+		property := verdict.Property{Verdict: verdict.OK}
 		if c.search.greedyOrder(&c.search.sub).kind != noConflict {
 			property = c.search.decide(x, int32(lock), p, limit)
 		}
-		if property.Verdict != Violation && !p.Promises.NoRetake {
+		if property.Verdict != verdict.Violation && !p.Promises.NoRetake {
 			if found, ok := x.grantWithinLease(&x.locks[lock]); ok {
 				return found
 			}
 		}
 		switch property.Verdict {
-		case Violation:
+		case verdict.Violation:
 			return property
-		case Unknown:
+		case verdict.Unknown:
 			unknown = property
 		}
 	}
 	if unknown.Detail != "" {
 		return unknown
 	}
-	return Property{Verdict: OK, Detail: "the responses to " + humanize.Counted(answers, "acquire") + " are linearizable"}
+	return verdict.Property{Verdict: verdict.OK, Detail: "the responses to " + humanize.Counted(answers, "acquire") + " are linearizable"}
 }
 
 // grantWithinLease returns a violation if a client was granted the lock while another one kept it.
@@ -66,7 +67,7 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) Pr
 //
 //	c0  |==== lease, crashed ..... |--- acquire ---------|====
 //	c1                                  |-acquire-|=|             wrong
-func (x *index) grantWithinLease(l *lockIndex) (Property, bool) {
+func (x *index) grantWithinLease(l *lockIndex) (verdict.Property, bool) {
 	var seen rivals
 	for _, at := range l.grants {
 		g := &x.grants[at]
@@ -74,8 +75,8 @@ func (x *index) grantWithinLease(l *lockIndex) (Property, bool) {
 		inMode := span{g.ok, g.keptMode, at, g.client, g.mode}
 		if rival := seen.of(inMode, false); rival.to > g.ok && inMode.to > rival.from {
 			holder := &x.grants[rival.grant]
-			return Property{
-				Verdict: Violation, Lock: l.name, At: g.ok, Size: min(rival.to, x.end) - g.ok,
+			return verdict.Property{
+				Verdict: verdict.Violation, Lock: l.name, At: g.ok, Size: min(rival.to, x.end) - g.ok,
 				Events: sortedUnique([]int{int(holder.invokeEvent), int(holder.okEvent), int(g.invokeEvent), int(g.okEvent)}),
 				Detail: fmt.Sprintf("c%d acquired %s%s at %s (grant %d), but c%d still held it (grant %d): "+
 					"it had neither expired nor been released, and acquiring it again does not free it",
@@ -85,7 +86,7 @@ func (x *index) grantWithinLease(l *lockIndex) (Property, bool) {
 		seen.add(held)
 		seen.add(inMode)
 	}
-	return Property{}, false
+	return verdict.Property{}, false
 }
 
 // countResponses tallies the acquires of a lock that were in progress while a conflicting grant
@@ -115,9 +116,9 @@ func (c *Checker) countResponses(l *lockIndex, p *history.Promises) {
 }
 
 // decide checks a lock for which greedyOrder found a conflict.
-func (l *linearizer) decide(x *index, lock int32, p *history.Params, limit *budget) Property {
+func (l *linearizer) decide(x *index, lock int32, p *history.Params, limit *budget) verdict.Property {
 	x.projectPruned(&l.sub, lock, p)
-	unknown := Property{Verdict: OK}
+	unknown := verdict.Property{Verdict: verdict.OK}
 	for _, segment := range l.sub.split() {
 		if l.orderWithIndeterminate(segment) {
 			continue
@@ -130,10 +131,10 @@ func (l *linearizer) decide(x *index, lock int32, p *history.Params, limit *budg
 		l.porcupineCalls++
 		result, c := x.runPorcupine(segment, found, p, limit)
 		switch result {
-		case Violation:
+		case verdict.Violation:
 			return x.violation(segment, lock, found, c, p)
-		case Unknown:
-			unknown = Property{Verdict: Unknown, Lock: x.locks[lock].name,
+		case verdict.Unknown:
+			unknown = verdict.Property{Verdict: verdict.Unknown, Lock: x.locks[lock].name,
 				Detail: fmt.Sprintf("%s: undecided: %s", x.locks[lock].name, limit.exceeded)}
 		}
 	}
@@ -149,8 +150,8 @@ func whyUncheckable(p *history.Params) string {
 }
 
 // violation describes a selection that porcupine found not linearizable.
-func (x *index) violation(sub *subhistory, lock int32, found conflict, c selection, p *history.Params) Property {
-	property := Property{Verdict: Violation, Lock: x.locks[lock].name}
+func (x *index) violation(sub *subhistory, lock int32, found conflict, c selection, p *history.Params) verdict.Property {
+	property := verdict.Property{Verdict: verdict.Violation, Lock: x.locks[lock].name}
 	if found.kind == wrongHolder {
 		return x.wrongHolderViolation(property, sub, lock, found)
 	}
@@ -257,7 +258,7 @@ func (g *grant) contradiction(x *index) string {
 	return "a response shows it holding the lock after it must have ended"
 }
 
-func (x *index) wrongHolderViolation(property Property, sub *subhistory, lock int32, found conflict) Property {
+func (x *index) wrongHolderViolation(property verdict.Property, sub *subhistory, lock int32, found conflict) verdict.Property {
 	n := &sub.observed[found.observation]
 	t := &x.locks[lock].attempts[n.attempt]
 	property.At = t.ret

@@ -17,11 +17,12 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // The checker, the prefix search alone and porcupine alone must all agree with the oracle.
 func TestLinearizabilityMatchesOracle(t *testing.T) {
-	found := map[Status]int{}
+	found := map[verdict.Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genHistory(t, rapid.IntRange(2, slow.Size(20, 28)).Draw(t, "events"))
 		p.Promises.Release = genProof(t)
@@ -30,20 +31,20 @@ func TestLinearizabilityMatchesOracle(t *testing.T) {
 	t.Log(found)
 }
 
-func compareWithOracle(t rapid.TB, p history.Params, h history.Events) Status {
+func compareWithOracle(t rapid.TB, p history.Params, h history.Events) verdict.Status {
 	var c Checker
 	if err := c.load(&p, h); err != nil {
 		t.Fatalf("generated a malformed history: %v\n%s", err, historytest.Encode(p, h))
 	}
 	want := oracleVerdict(p, h)
-	if want == Unknown {
+	if want == verdict.Unknown {
 		return want
 	}
 	got := c.lockLinearizability(context.Background(), &p)
 	if got.Verdict != want {
 		t.Fatalf("oracle %v, checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
 	}
-	if want == OK && c.search.porcupineCalls > 0 {
+	if want == verdict.OK && c.search.porcupineCalls > 0 {
 		t.Fatalf("unexpected fallback to porcupine\n%s", historytest.Encode(p, h))
 	}
 	if len(c.index.locks) == 0 {
@@ -52,18 +53,18 @@ func compareWithOracle(t rapid.TB, p history.Params, h history.Events) Status {
 	x, sub := &c.index, &c.search.sub
 	x.project(sub, 0, &p)
 	if c.search.greedyOrder(sub).kind == noConflict {
-		if want != OK {
+		if want != verdict.OK {
 			t.Fatalf("greedyOrder found an order where there is none\n%s", historytest.Encode(p, h))
 		}
 	}
 	x.projectPruned(sub, 0, &p)
-	if at, _ := sub.order(); (at.kind == noConflict) != (want == OK) {
+	if at, _ := sub.order(); (at.kind == noConflict) != (want == verdict.OK) {
 		t.Fatalf("oracle %v, but the search found conflict %v\n%s", want, at, historytest.Encode(p, h))
 	}
 	limit := newBudget(context.Background())
 	all := sub.selectAll()
 	result := limit.check(sub, x.steps(sub, all, &p))
-	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == OK) {
+	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == verdict.OK) {
 		t.Fatalf("oracle %v, porcupine %v\n%s", want, result, historytest.Encode(p, h))
 	}
 	return want
@@ -121,20 +122,20 @@ func newRand(t *testing.T) *rand.Rand {
 }
 
 func TestLinearizabilityMatchesOracleOnDenseHistories(t *testing.T) {
-	r, found := newRand(t), map[Status]int{}
+	r, found := newRand(t), map[verdict.Status]int{}
 	n := slow.Size(2_000, 20_000)
 	for range n {
 		p, h := historytest.Parse(denseScript(r))
 		found[compareWithOracle(t, p, h)]++
 	}
-	if found[OK] < n/5 || found[Violation] < n/5 {
+	if found[verdict.OK] < n/5 || found[verdict.Violation] < n/5 {
 		t.Errorf("the histories are one-sided: %v", found)
 	}
 }
 
 // With retakes, every reported violation must be real. The checker may miss some.
 func TestLinearizabilityIsSoundWithRetakes(t *testing.T) {
-	found := map[[2]Status]int{}
+	found := map[[2]verdict.Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genRetakes(t, rapid.IntRange(2, 20).Draw(t, "events"))
 		// The oracle lets a call with an unknown outcome take effect at any time.
@@ -146,11 +147,11 @@ func TestLinearizabilityIsSoundWithRetakes(t *testing.T) {
 		}
 		want := oracleVerdict(p, h)
 		got := c.lockLinearizability(context.Background(), &p)
-		found[[2]Status{want, got.Verdict}]++
-		if got.Verdict == Violation && want == OK {
+		found[[2]verdict.Status{want, got.Verdict}]++
+		if got.Verdict == verdict.Violation && want == verdict.OK {
 			t.Fatalf("oracle %v, checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
 		}
-		if got.Verdict == Unknown {
+		if got.Verdict == verdict.Unknown {
 			t.Fatalf("unknown: %s\n%s", got.Detail, historytest.Encode(p, h))
 		}
 	})
@@ -160,7 +161,7 @@ func TestLinearizabilityIsSoundWithRetakes(t *testing.T) {
 // Two overlapping acquires of a client may be one lease. A renewal extends it in either order.
 func TestRenewalExtendsRetakenLease(t *testing.T) {
 	const renewed = "ShortestLease=50 ShortestBelief=50 Release=held; acquire c0 0-5; acquire c0 0-15; renew c0 15-20"
-	for rival, want := range map[string]Status{"acquire c1 50-64": Violation, "acquire c1 50-65": OK} {
+	for rival, want := range map[string]verdict.Status{"acquire c1 50-64": verdict.Violation, "acquire c1 50-65": verdict.OK} {
 		p, h := historytest.Parse(renewed + "; " + rival)
 		var c Checker
 		if err := c.load(&p, h); err != nil {
@@ -175,21 +176,21 @@ func TestRenewalExtendsRetakenLease(t *testing.T) {
 func TestRetakeAgreesWithOracle(t *testing.T) {
 	const lease = "ShortestLease=50 ShortestBelief=50 Release=gone; "
 	const crashed = lease + "acquire c0 0-5; crash c0 6; "
-	for text, want := range map[string]Status{
+	for text, want := range map[string]verdict.Status{
 		// A client that takes its own lease again does not free the lock in between.
-		crashed + "acquire c0 10-70; acquire c1 20-49; release c1 55-60":        Violation,
-		crashed + "acquire c0 10-70; acquire c1 20-50; release c1 55-60":        OK,
-		crashed + "acquire c0 10-70; acquire c1 20-30 Mode=1; release c1 35-40": Violation,
-		crashed + "acquire c0 10-70 Mode=1; acquire c1 20-30; release c1 35-40": Violation,
-		crashed + "acquire c0 10-70 Mode=1; acquire c1 20-30 Mode=1":            OK,
-		crashed + "acquire c0 10-12; release c0 14-16; acquire c1 20-30":        OK,
-		crashed + "acquire c0 10-12 info; acquire c1 20-30":                     OK,
+		crashed + "acquire c0 10-70; acquire c1 20-49; release c1 55-60":        verdict.Violation,
+		crashed + "acquire c0 10-70; acquire c1 20-50; release c1 55-60":        verdict.OK,
+		crashed + "acquire c0 10-70; acquire c1 20-30 Mode=1; release c1 35-40": verdict.Violation,
+		crashed + "acquire c0 10-70 Mode=1; acquire c1 20-30; release c1 35-40": verdict.Violation,
+		crashed + "acquire c0 10-70 Mode=1; acquire c1 20-30 Mode=1":            verdict.OK,
+		crashed + "acquire c0 10-12; release c0 14-16; acquire c1 20-30":        verdict.OK,
+		crashed + "acquire c0 10-12 info; acquire c1 20-30":                     verdict.OK,
 		// A reader that became a writer shares its token with no later reader.
-		"Tokens " + lease + "acquire c0 0-5 Mode=1; acquire c0 6-7 Token=1; acquire c1 70-80 Mode=1 Token=1": Violation,
+		"Tokens " + lease + "acquire c0 0-5 Mode=1; acquire c0 6-7 Token=1; acquire c1 70-80 Mode=1 Token=1": verdict.Violation,
 		// It may have been a reader first, although it asked to write first.
-		"Tokens " + lease + "acquire c1 0-1 Mode=1; release c1 2-3; acquire c0 4-9 Token=1; acquire c0 5-8 Mode=1 Token=1": OK,
+		"Tokens " + lease + "acquire c1 0-1 Mode=1; release c1 2-3; acquire c0 4-9 Token=1; acquire c0 5-8 Mode=1 Token=1": verdict.OK,
 		// A release that has returned does not end the next grant of its process, even at the same instant.
-		lease + "acquire c0 0-1; release c0 2-60 fail Process=9; acquire c0 60-60 Process=9; acquire c1 55-60": Violation,
+		lease + "acquire c0 0-1; release c0 2-60 fail Process=9; acquire c0 60-60 Process=9; acquire c1 55-60": verdict.Violation,
 	} {
 		p, h := historytest.Parse(text)
 		var c Checker
@@ -210,7 +211,7 @@ func TestSearchAndPorcupineAgreeOnTestdata(t *testing.T) {
 		if c.load(&p, h) != nil || whyUncheckable(&p) != "" || p.Promises.Holders > 1 {
 			continue
 		}
-		want := !slices.Contains(badHistories[name].violated, LockLinearizability)
+		want := !slices.Contains(badHistories[name].violated, verdict.LockLinearizability)
 		x, sub := &c.index, &c.search.sub
 		ordered, searched := true, true
 		for lock := range x.locks {
@@ -235,7 +236,7 @@ func TestSearchAndPorcupineAgreeOnTestdata(t *testing.T) {
 func TestContendedHistoryPasses(t *testing.T) {
 	p, h := historytest.Contended(5, 20_000, 1)
 	v := Check(context.Background(), p, h)
-	if v.Verdict != OK {
+	if v.Verdict != verdict.OK {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -255,7 +256,7 @@ func TestViolationNamesHolderNotWaiter(t *testing.T) {
 	add(40, 2, history.OpAcquire, history.OK, 3)
 	p := history.Params{TTL: 10 * time.Second, End: time.Minute, Clients: 3, Promises: history.Promises{ShortestLease: 10 * time.Second}}
 	v := Check(t.Context(), p, h)
-	if got, _ := v.Property(LockLinearizability); !strings.Contains(got.Detail, "but c0 still held it") {
+	if got, _ := v.Property(verdict.LockLinearizability); !strings.Contains(got.Detail, "but c0 still held it") {
 		t.Errorf("%s%s", got.Detail, v.Malformed)
 	}
 }

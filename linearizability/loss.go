@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // notices collects the late loss notifications.
@@ -24,13 +25,13 @@ type notices struct {
 //	expire         deadline
 //	  |--slack-----|              running
 //	  |--[ paused ]--slack-----|  paused in between
-func (c *Checker) lossNotice(_ context.Context, p *history.Params) Property {
+func (c *Checker) lossNotice(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if !p.Promises.LossNotice {
-		return Property{Verdict: NotApplicable, Detail: "not promised: a holder may learn of its loss late, or never"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a holder may learn of its loss late, or never"}
 	}
 	if p.NoticeSlack == 0 {
-		return Property{Verdict: NotApplicable, Detail: "notice_slack not given"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "notice_slack not given"}
 	}
 	n := notices{}
 	for i := range x.locks {
@@ -59,7 +60,7 @@ func (c *Checker) lossNotice(_ context.Context, p *history.Params) Property {
 		if open := x.tally[exemptRunEnded]; open > 0 {
 			detail += fmt.Sprintf("; the run ended before %d more were due", open)
 		}
-		return Property{Verdict: OK, Detail: detail}
+		return verdict.Property{Verdict: verdict.OK, Detail: detail}
 	}
 	return n.violation(x)
 }
@@ -115,7 +116,7 @@ func (n *notices) check(x *index, g, taker *grant, loss, slack int64) {
 	}
 }
 
-func (n *notices) violation(x *index) Property {
+func (n *notices) violation(x *index) verdict.Property {
 	g := n.worst
 	why := "its lease ended at " + humanize.Time(g.expire) + " by its own clock"
 	if n.taker != nil {
@@ -132,7 +133,7 @@ func (n *notices) violation(x *index) Property {
 	if g.endEvent >= 0 {
 		events = append(events, int(g.endEvent))
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: n.worstDeadline,
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: x.locks[g.lock].name, At: n.worstDeadline,
 		Count: n.late, Size: n.worstSize, Events: sortedUnique(events)}
 }
 
@@ -160,15 +161,15 @@ func (x *index) recordLoss(i int, e *history.Event, g *grant) {
 //	extended                        shortest lease and belief
 //	   |======================================|
 //	                 lost?
-func (c *Checker) leaseKept(_ context.Context, p *history.Params) Property {
+func (c *Checker) leaseKept(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	switch {
 	case x.minValidity == 0 && p.TTL == 0:
-		return Property{Verdict: NotApplicable, Detail: "ttl not given"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "ttl not given"}
 	case x.minValidity == 0 && p.Promises.ShortestBelief > 0:
-		return Property{Verdict: NotApplicable, Detail: "cannot be checked without a shortest_lease"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "cannot be checked without a shortest_lease"}
 	case x.minValidity == 0:
-		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may be lost at any time"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a lease may be lost at any time"}
 	}
 	count, first := 0, earlyLoss{}
 	excused := map[int32]exemption{}
@@ -186,7 +187,7 @@ func (c *Checker) leaseKept(_ context.Context, p *history.Params) Property {
 		x.tally.count(excused[int32(i)])
 	}
 	if count == 0 {
-		return Property{Verdict: OK, Detail: "no valid lease was reported lost in " + humanize.Counted(len(x.grants), "grant")}
+		return verdict.Property{Verdict: verdict.OK, Detail: "no valid lease was reported lost in " + humanize.Counted(len(x.grants), "grant")}
 	}
 	g, e := &x.grants[first.grant], &x.h[first.at]
 	end := first.extended + x.minValidity
@@ -201,7 +202,7 @@ func (c *Checker) leaseKept(_ context.Context, p *history.Params) Property {
 	if g.renewedEvent >= 0 && g.renewedEvent < first.at {
 		events = append(events, int(g.renewedEvent))
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: e.At, Count: count, Size: end - e.At, Events: sortedUnique(events)}
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: e.Lock, At: e.At, Count: count, Size: end - e.At, Events: sortedUnique(events)}
 }
 
 // lossExemption returns what else may have ended the lease: another grant, an indeterminate
@@ -240,10 +241,10 @@ func earliestNotice(e *history.Event) int64 {
 }
 
 // endIsFinal checks that no lease becomes valid again for its holder after its end.
-func (c *Checker) endIsFinal(_ context.Context, p *history.Params) Property {
+func (c *Checker) endIsFinal(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if !p.Promises.EndIsFinal {
-		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may become valid again after its end"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a lease may become valid again after its end"}
 	}
 	for i := range x.grants {
 		if g := &x.grants[i]; g.expire != unset || g.lost != unset {
@@ -251,7 +252,7 @@ func (c *Checker) endIsFinal(_ context.Context, p *history.Params) Property {
 		}
 	}
 	if len(x.resumed) == 0 {
-		return Property{Verdict: OK, Detail: "no lease became valid again after its end"}
+		return verdict.Property{Verdict: verdict.OK, Detail: "no lease became valid again after its end"}
 	}
 	first := &x.resumed[0]
 	g := &x.grants[first.grant]
@@ -259,6 +260,6 @@ func (c *Checker) endIsFinal(_ context.Context, p *history.Params) Property {
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) ended at %s by its own clock, but became valid again at %s",
 		g.client, x.locks[g.lock].name, g.id, humanize.Time(first.to), humanize.Time(resumed))
 	detail += countNote("first", len(x.resumed))
-	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: resumed, Count: len(x.resumed),
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: x.locks[g.lock].name, At: resumed, Count: len(x.resumed),
 		Size: resumed - first.to, Events: sortedUnique([]int{int(g.okEvent), int(first.endEvent), int(first.resumeEvent)})}
 }

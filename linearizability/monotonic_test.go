@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A history that violates a promise violates every stronger one.
@@ -33,12 +34,12 @@ func TestWeakerPromisesAddNoViolations(t *testing.T) {
 			t.Fatalf("%s%s\n%s", strong.Malformed, weak.Malformed, historytest.Encode(p, h))
 		}
 		for i, property := range weak.Properties {
-			if property.Verdict != Violation {
+			if property.Verdict != verdict.Violation {
 				continue
 			}
 			broken[property.Name]++
 			requireCounterexample(t, property, h)
-			if before := strong.Properties[i]; before.Verdict != Violation && before.Verdict != Unknown {
+			if before := strong.Properties[i]; before.Verdict != verdict.Violation && before.Verdict != verdict.Unknown {
 				t.Fatalf("%s: %v, but with weaker promises %s\n%s%s", property.Name, before, property.Detail, historytest.Encode(p, h), historytest.Encode(q, h))
 			}
 		}
@@ -59,7 +60,7 @@ func TestHostStallsAddNoViolations(t *testing.T) {
 		q.Lateness = time.Duration(rapid.Int64Range(0, int64(time.Second)).Draw(t, "late"))
 		kept, stalled := Check(context.Background(), p, h), Check(context.Background(), q, h)
 		for i, property := range stalled.Properties {
-			if property.Verdict == Violation && kept.Properties[i].Verdict != Violation {
+			if property.Verdict == verdict.Violation && kept.Properties[i].Verdict != verdict.Violation {
 				t.Fatalf("%s: %s\n%s", property.Name, property.Detail, historytest.Encode(q, h))
 			}
 		}
@@ -84,7 +85,7 @@ func TestUnrelatedEventsKeepViolations(t *testing.T) {
 		}
 		before, after := Check(context.Background(), p, h), Check(context.Background(), p, more)
 		for i, was := range before.Properties {
-			if now := after.Properties[i]; was.Verdict == Violation && now.Verdict != Violation {
+			if now := after.Properties[i]; was.Verdict == verdict.Violation && now.Verdict != verdict.Violation {
 				t.Fatalf("%s: %s\nbecame %v: %s\n%s", was.Name, was.Detail, now.Verdict, now.Detail, historytest.Encode(p, more))
 			}
 		}

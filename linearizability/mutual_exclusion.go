@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // mutualExclusion checks that the belief intervals of conflicting grants do not overlap.
@@ -24,7 +25,7 @@ import (
 //	c3                |================|  overlap with c1
 //
 // It reports the first overlap, because later ones may be its consequences.
-func (c *Checker) mutualExclusion(_ context.Context, p *history.Params) Property {
+func (c *Checker) mutualExclusion(_ context.Context, p *history.Params) verdict.Property {
 	if p.Promises.Holders > 1 {
 		return c.semaphoreExclusion(p)
 	}
@@ -33,7 +34,7 @@ func (c *Checker) mutualExclusion(_ context.Context, p *history.Params) Property
 
 // checkOverlaps checks that no conflicting beliefs of a lock overlap. beliefs appends them, sorted
 // by start.
-func (c *Checker) checkOverlaps(p *history.Params, beliefs func([]span, int32) []span) Property {
+func (c *Checker) checkOverlaps(p *history.Params, beliefs func([]span, int32) []span) verdict.Property {
 	x := &c.index
 	first := noOverlap
 	count, grants := 0, 0
@@ -51,7 +52,7 @@ func (c *Checker) checkOverlaps(p *history.Params, beliefs func([]span, int32) [
 		}
 	}
 	if first == noOverlap {
-		return Property{Verdict: OK, Detail: "no overlap in " + humanize.Counted(grants, "grant")}
+		return verdict.Property{Verdict: verdict.OK, Detail: "no overlap in " + humanize.Counted(grants, "grant")}
 	}
 	return x.overlapViolation(first, count)
 }
@@ -243,7 +244,7 @@ func (c *Checker) countPairs(spans []span, counts func(history.Mode) bool) int {
 	return pairs
 }
 
-func (x *index) overlapViolation(o overlap, count int) Property {
+func (x *index) overlapViolation(o overlap, count int) verdict.Property {
 	a, b := &x.grants[o.first.grant], &x.grants[o.second.grant]
 	until := "-" + humanize.Time(o.first.to)
 	if o.first.to == never {
@@ -271,7 +272,7 @@ func (x *index) overlapViolation(o overlap, count int) Property {
 			events = append(events, int(end))
 		}
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[a.lock].name, At: o.second.from, Count: count,
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: x.locks[a.lock].name, At: o.second.from, Count: count,
 		Size: o.size, Events: sortedUnique(events)}
 }
 
@@ -293,15 +294,15 @@ func (x *index) resumedAt(s span) int32 {
 //	c2      |=================== - -
 //	c3           |======|
 //	c4              |===============|    two holders: too many until c1 ends
-func (c *Checker) semaphoreExclusion(p *history.Params) Property {
+func (c *Checker) semaphoreExclusion(p *history.Params) verdict.Property {
 	return c.checkPermits(p, "held", c.index.beliefSpans)
 }
 
 // semaphoreLeases is lockLinearizability for a semaphore: at most Holders grants are within their
 // promised leases at any time, even if a holder has crashed or was notified of a loss.
-func (c *Checker) semaphoreLeases(p *history.Params) Property {
+func (c *Checker) semaphoreLeases(p *history.Params) verdict.Property {
 	if p.Promises.ShortestLease == 0 {
-		return Property{Verdict: NotApplicable, Detail: "not promised: a permit may expire at any time"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a permit may expire at any time"}
 	}
 	x := &c.index
 	return c.checkPermits(p, "had unexpired leases of", func(leases []span, lock int32) []span {
@@ -325,7 +326,7 @@ func (c *Checker) semaphoreLeases(p *history.Params) Property {
 
 // checkPermits checks that at most Holders intervals of a lock overlap. intervals appends them,
 // sorted by start, and verb describes them in the message.
-func (c *Checker) checkPermits(p *history.Params, verb string, intervals func([]span, int32) []span) Property {
+func (c *Checker) checkPermits(p *history.Params, verb string, intervals func([]span, int32) []span) verdict.Property {
 	x := &c.index
 	first, length, count := []span(nil), noOverlap.size, 0
 	allButOne, distinct := p.Promises, p.Promises
@@ -354,7 +355,7 @@ func (c *Checker) checkPermits(p *history.Params, verb string, intervals func([]
 		x.countContenders(&x.locks[lock], full, true)
 	}
 	if count == 0 {
-		return Property{Verdict: OK, Detail: fmt.Sprintf("never more than %d holders in %s",
+		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("never more than %d holders in %s",
 			p.Promises.Holders, humanize.Counted(len(x.grants), "grant"))}
 	}
 	return x.tooManyHoldersViolation(first, verb, length, count, p.Promises.Holders)
@@ -389,7 +390,7 @@ func byEndDescending(all []span) []span {
 	return all
 }
 
-func (x *index) tooManyHoldersViolation(holders []span, verb string, size int64, count, limit int) Property {
+func (x *index) tooManyHoldersViolation(holders []span, verb string, size int64, count, limit int) verdict.Property {
 	last := holders[len(holders)-1]
 	slices.SortStableFunc(holders, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	var holder []string
@@ -405,5 +406,5 @@ func (x *index) tooManyHoldersViolation(holders []span, verb string, size int64,
 	lock := x.locks[x.grants[last.grant].lock].name
 	detail := fmt.Sprintf("%d clients %s %s for %s, limit %d: %s", len(holders), verb, lock, humanize.Time(size), limit, strings.Join(holder, ", "))
 	detail += countNote("first", count)
-	return Property{Verdict: Violation, Detail: detail, Lock: lock, At: last.from, Count: count, Size: size, Events: sortedUnique(events)}
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: lock, At: last.from, Count: count, Size: size, Events: sortedUnique(events)}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // oracleBelief is one belief interval, derived directly from the events.
@@ -88,7 +89,7 @@ func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 			}
 		}
 		got := c.mutualExclusion(context.Background(), &p)
-		if got.At != first || count > 0 && !overlaps[[2]int64{got.At, got.Size}] || got.Count != count || (got.Verdict == Violation) != (count > 0) {
+		if got.At != first || count > 0 && !overlaps[[2]int64{got.At, got.Size}] || got.Count != count || (got.Verdict == verdict.Violation) != (count > 0) {
 			t.Fatalf("sweep: %d overlaps, first at %d (%v); pairs: %d, %d\n%s", got.Count, got.At, got.Verdict, count, first, historytest.Encode(p, h))
 		}
 	})
@@ -97,12 +98,12 @@ func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 // For a lock that relies on fencing alone, overlapping beliefs do not affect the verdict.
 func TestMutualExclusionIsInformationalIfFencedOnly(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-in-the-first-of-two-beliefs.jsonl")
-	if v := Check(context.Background(), p, h); v.Verdict != Violation {
+	if v := Check(context.Background(), p, h); v.Verdict != verdict.Violation {
 		t.Fatalf("verdict %v", v.Verdict)
 	}
 	p.Promises.Tokens, p.Promises.FencedOnly = true, true
 	v := Check(context.Background(), p, h)
-	if property, _ := v.Property(MutualExclusion); !property.Informational || property.Verdict != Violation || v.Verdict == Violation {
+	if property, _ := v.Property(verdict.MutualExclusion); !property.Informational || property.Verdict != verdict.Violation || v.Verdict == verdict.Violation {
 		t.Errorf("verdict %v, %+v", v.Verdict, property)
 	}
 	p.Promises.Tokens, p.Promises.ShortestLease = false, 0
@@ -110,7 +111,7 @@ func TestMutualExclusionIsInformationalIfFencedOnly(t *testing.T) {
 		t.Errorf("without tokens or a lease: malformed %q", v.Malformed)
 	}
 	p.Promises.ShortestLease = 1
-	if v := Check(context.Background(), p, h); v.Malformed != "" || v.Verdict == Violation {
+	if v := Check(context.Background(), p, h); v.Malformed != "" || v.Verdict == verdict.Violation {
 		t.Errorf("with a shortest lease: verdict %v, malformed %q", v.Verdict, v.Malformed)
 	}
 }
@@ -145,7 +146,7 @@ func tooManyAt(beliefs []oracleBelief, at int64, permits int, retakes bool) bool
 
 // The sweep must agree with a count at each instant and, for one permit, with mutualExclusion.
 func TestSemaphoreMatchesBruteForce(t *testing.T) {
-	found := map[Status]int{}
+	found := map[verdict.Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		retakes := rapid.Bool().Draw(t, "retakes")
 		gen := genHistory
@@ -160,7 +161,7 @@ func TestSemaphoreMatchesBruteForce(t *testing.T) {
 		if err := c.load(&p, h); err != nil {
 			t.Fatalf("%v\n%s", err, historytest.Encode(p, h))
 		}
-		beliefs, want := oracleBeliefs(h), OK
+		beliefs, want := oracleBeliefs(h), verdict.OK
 		for _, b := range beliefs {
 			among := beliefs
 			if b.to == b.from { // an instant meets only the beliefs that began before it
@@ -169,7 +170,7 @@ func TestSemaphoreMatchesBruteForce(t *testing.T) {
 				among = append(among, b)
 			}
 			if tooManyAt(among, b.from, p.Promises.Holders, retakes) {
-				want = Violation
+				want = verdict.Violation
 			}
 		}
 		found[want]++
@@ -190,12 +191,12 @@ func TestSemaphoreSkipsSingleHolderProperties(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-by-one-nanosecond.jsonl")
 	p.Promises.Holders, p.Promises.Tokens = 2, true
 	v := Check(context.Background(), p, h)
-	for _, name := range []string{ProtectedEffectFenced, DataKept, HolderAnswers, NoSpuriousRefusal, HandOff, Fairness} {
-		if property, _ := v.Property(name); property.Verdict != NotApplicable || !strings.Contains(property.Detail, "2 clients can hold the lock") {
+	for _, name := range []string{verdict.ProtectedEffectFenced, verdict.DataKept, verdict.HolderAnswers, verdict.NoSpuriousRefusal, verdict.HandOff, verdict.Fairness} {
+		if property, _ := v.Property(name); property.Verdict != verdict.NotApplicable || !strings.Contains(property.Detail, "2 clients can hold the lock") {
 			t.Errorf("%s: %v: %s", name, property.Verdict, property.Detail)
 		}
 	}
-	if property, _ := v.Property(MutualExclusion); property.Verdict == Violation {
+	if property, _ := v.Property(verdict.MutualExclusion); property.Verdict == verdict.Violation {
 		t.Errorf("two holders of two: %s", property.Detail)
 	}
 	p.Promises.Tokens = false

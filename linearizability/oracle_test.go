@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // This file is a test oracle: a slow, independent linearizability checker that works directly on
@@ -213,19 +214,19 @@ type oracleSearch struct {
 
 // oracleVerdict reports whether the history is linearizable, or Unknown if the search is too
 // large.
-func oracleVerdict(p history.Params, h history.Events) Status {
+func oracleVerdict(p history.Params, h history.Events) verdict.Status {
 	s := &oracleSearch{ops: oracleOps(p, h), lease: int64(p.Promises.ShortestLease), tokens: p.Promises.Tokens, retake: !p.Promises.NoRetake, failed: map[string]bool{}, budget: 60_000}
 	if len(s.ops) > 64 {
-		return Unknown
+		return verdict.Unknown
 	}
 	found := s.from(oracleState{})
 	switch {
 	case found:
-		return OK
+		return verdict.OK
 	case s.budget <= 0:
-		return Unknown
+		return verdict.Unknown
 	}
-	return Violation
+	return verdict.Violation
 }
 
 func (s *oracleSearch) from(st oracleState) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A passing history is a row of slots. A violation is planted at the start of a slot, or after
@@ -88,19 +89,19 @@ func genPlanting(t *rapid.T, promises history.Promises) planting {
 	victim := fill + "acquire c0 0-2 " + victimMode + ";"
 	intruder := "acquire c1 8-" + oneOf(t, "8", "50", "99") + " " + intruderMode
 	leave := oneOf(t, "release c1 99-100", "release c1 120-121 info", "crash c1 120") + drain
-	add("second holder", MutualExclusion, victim+intruder, oneOf(t, "release c0 100-101;", "expire c0 100;", "crash c0 130;")+leave)
+	add("second holder", verdict.MutualExclusion, victim+intruder, oneOf(t, "release c0 100-101;", "expire c0 100;", "crash c0 130;")+leave)
 	if promises.ShortestLease > 0 {
 		unaware := oneOf(t, "", "lost c0 5;", "expire c0 5;", "crash c0 5;", "renew c0 4-5 info;", "release c0 4-5 info Until=-1;")
-		add("steal", LockLinearizability, victim+unaware+intruder, "crash c0 130;"+leave)
+		add("steal", verdict.LockLinearizability, victim+unaware+intruder, "crash c0 130;"+leave)
 	}
 	if promises.Tokens {
-		add("falling token", TokenOrder, "acquire c0 0-2 Token=2; release c0 3-4;"+intruder+oneOf(t, " Token=1", " Token=2"), "release c1 99-100")
+		add("falling token", verdict.TokenOrder, "acquire c0 0-2 Token=2; release c0 3-4;"+intruder+oneOf(t, " Token=1", " Token=2"), "release c1 99-100")
 	}
-	add("waiter never served", Progress, oneOf(t, "acquire c0 0-301 fail; give-up c0 301", "acquire c0 0-301 info", "acquire c0 0-; crash c0 301",
+	add("waiter never served", verdict.Progress, oneOf(t, "acquire c0 0-301 fail; give-up c0 301", "acquire c0 0-301 info", "acquire c0 0-; crash c0 301",
 		"acquire c0 0-; acquire c1 300-301", "acquire c0 0-; inspect c1 301-", "acquire c0 0-1 fail Try; acquire c0 150-151 fail Try; acquire c0 300-301 fail Try"),
 		"crash c0 302; crash c1 302")
 	if g.params.Promises.WaitGrants > 0 {
-		add("waiter always passed", Starvation, "acquire c0 0-; acquire c1 1-2; release c1 3-4; acquire c1 5-6; release c1 7-8; acquire c1 9-10", "release c1 11-12; crash c0 130")
+		add("waiter always passed", verdict.Starvation, "acquire c0 0-; acquire c1 1-2; release c1 3-4; acquire c1 5-6; release c1 7-8; acquire c1 9-10", "release c1 11-12; crash c0 130")
 	}
 	return g
 }
@@ -135,7 +136,7 @@ func (g planting) with(violation history.Events, slot int) history.Events {
 func (g planting) verify(t rapid.TB) {
 	var c Checker
 	p := g.params
-	if v := c.Check(context.Background(), p, g.with(nil, 0)); v.Verdict != OK {
+	if v := c.Check(context.Background(), p, g.with(nil, 0)); v.Verdict != verdict.OK {
 		t.Fatalf("without a violation: %v %v %s\n%s", v.Verdict, violations(v), v.Malformed, historytest.Encode(p, g.with(nil, 0)))
 	}
 	for _, plant := range g.plants {
@@ -149,9 +150,9 @@ func (g planting) verify(t rapid.TB) {
 				v := c.Check(context.Background(), p, h)
 				got, _ := v.Property(plant.property)
 				// Only such a lock permits a second holder at any time.
-				permitted := plant.property == MutualExclusion && p.Promises.FencedOnly && p.Promises.ShortestLease == 0
+				permitted := plant.property == verdict.MutualExclusion && p.Promises.FencedOnly && p.Promises.ShortestLease == 0
 				// A stall may begin with an unrelated request just before the slot.
-				if got.Verdict != Violation || (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot) || v.Verdict != Violation && !permitted {
+				if got.Verdict != verdict.Violation || (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot) || v.Verdict != verdict.Violation && !permitted {
 					t.Fatalf("%s before slot %d: verdict %v, %+v\n%s", plant.name, slot, v.Verdict, got, historytest.Encode(p, h))
 				}
 			}

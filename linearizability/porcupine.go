@@ -11,6 +11,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // stepKind is what an operation does to a lock in the model.
@@ -521,7 +522,7 @@ func statesIn(state any) int {
 
 // runPorcupine runs porcupine on a growing window around the conflict. A window that is not
 // linearizable proves that the subhistory is not. Only the whole subhistory can prove that it is.
-func (x *index) runPorcupine(sub *subhistory, found conflict, p *history.Params, limit *budget) (Status, selection) {
+func (x *index) runPorcupine(sub *subhistory, found conflict, p *history.Params, limit *budget) (verdict.Status, selection) {
 	for width := 4; ; width *= 4 {
 		lo, hi := found.at-width, found.at+width/2+1
 		whole := lo <= 0 && hi >= len(sub.holds)
@@ -531,12 +532,12 @@ func (x *index) runPorcupine(sub *subhistory, found conflict, p *history.Params,
 		}
 		switch limit.check(sub, x.steps(sub, c, p)) {
 		case porcupine.Illegal:
-			return Violation, c
+			return verdict.Violation, c
 		case porcupine.Unknown:
-			return Unknown, c
+			return verdict.Unknown, c
 		}
 		if whole {
-			return OK, c
+			return verdict.OK, c
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestModelSteps(t *testing.T) {
@@ -145,8 +146,8 @@ func TestPorcupineWindowGrows(t *testing.T) {
 	for _, c := range []struct {
 		more      string
 		at, holds int
-		want      Status
-	}{{overlap, 11, 7, Violation}, {overlap, 17, 25, Violation}, {overlap, 30, 31, Violation}, {overlap, 0, 31, Violation}, {"", 11, 30, OK}} {
+		want      verdict.Status
+	}{{overlap, 11, 7, verdict.Violation}, {overlap, 17, 25, verdict.Violation}, {overlap, 30, 31, verdict.Violation}, {overlap, 0, 31, verdict.Violation}, {"", 11, 30, verdict.OK}} {
 		checker, p := loaded(t, text+c.more)
 		got, searched := checker.index.runPorcupine(&checker.search.sub, conflict{at: c.at, blocker: -1}, p, newBudget(t.Context()))
 		if got != c.want || len(searched.holds) != c.holds {
@@ -156,7 +157,7 @@ func TestPorcupineWindowGrows(t *testing.T) {
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	checker, p := loaded(t, text+overlap)
-	if got := checker.lockLinearizability(cancelled, p); got.Verdict != Unknown || got.Lock != "a" || got.Detail != "a: undecided: the checker was stopped" {
+	if got := checker.lockLinearizability(cancelled, p); got.Verdict != verdict.Unknown || got.Lock != "a" || got.Detail != "a: undecided: the checker was stopped" {
 		t.Errorf("cancelled: %+v", got)
 	}
 }

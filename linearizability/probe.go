@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // forever is the end of what outlasts the history.
@@ -65,7 +66,7 @@ type probeCheck struct {
 
 	property string // of the obligation that is being checked
 	tally    tally
-	symptoms []Symptom
+	symptoms []verdict.Symptom
 	doubt    string
 }
 
@@ -146,8 +147,8 @@ func (c *probeCheck) missedRenewal(at time.Duration) bool {
 
 // overdue counts one case of a bound on the time between from and to, and returns its symptom if the bound
 // was exceeded. That is undecided if the host's stalls make the difference.
-func (c *probeCheck) overdue(from, to, bound time.Duration) (s Symptom, ok bool) {
-	s = Symptom{Timing: true, At: to, Undecided: to-from > bound && to-from-c.Stalled(from, to) <= bound}
+func (c *probeCheck) overdue(from, to, bound time.Duration) (s verdict.Symptom, ok bool) {
+	s = verdict.Symptom{Timing: true, At: to, Undecided: to-from > bound && to-from-c.Stalled(from, to) <= bound}
 	c.count(s.Undecided, exemptStalled)
 	return s, to-from > bound
 }

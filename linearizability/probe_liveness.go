@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // waitersGranted checks that a waiter is granted a lock that nobody holds. A client that acquires again
@@ -44,10 +45,10 @@ func (c *probeCheck) waitersGranted() {
 			c.unblocked(k, from, to)
 			continue
 		}
-		s.Kind, s.Client, s.Note = Stuck, k.client, "nobody holds it: stuck"
+		s.Kind, s.Client, s.Note = verdict.Stuck, k.client, "nobody holds it: stuck"
 		othersCould := slices.ContainsFunc(c.holds, func(h tenure) bool { return h.client != k.client && h.from >= calm && h.from < to })
 		if e == history.Hit && othersCould {
-			s.Kind, s.Note = NoRecovery, "the lock is free: never granted"
+			s.Kind, s.Note = verdict.NoRecovery, "the lock is free: never granted"
 		}
 		c.add(s, "was not granted the lock within %s, though nobody held it%s", since(from, to), lastError)
 	}
@@ -69,7 +70,7 @@ func (c *probeCheck) unblocked(k episode, from, to time.Duration) {
 		}
 	}
 	if s, late := c.overdue(from, to, c.WakeUp+c.Release); late {
-		s.Kind, s.Warning, s.Client, s.Note = Blocked, true, k.client, "had to wait, though nobody held it"
+		s.Kind, s.Warning, s.Client, s.Note = verdict.Blocked, true, k.client, "had to wait, though nobody held it"
 		c.add(s, "waited for %s after a brief fault, though nobody held the lock", since(from, to))
 	}
 }
@@ -94,7 +95,7 @@ func (c *probeCheck) callsReturn() {
 		}
 		from = max(from, calm)
 		if s, late := c.overdue(from, to, c.CallLimit(e)); late {
-			s.Kind, s.Client, s.Note = CallHangs, k.client, callNames[k.op]+" never returns"
+			s.Kind, s.Client, s.Note = verdict.CallHangs, k.client, callNames[k.op]+" never returns"
 			c.add(s, "has been in its %s for %s, with no fault active", callNames[k.op], since(from, to))
 		}
 	}
@@ -126,7 +127,7 @@ func (c *probeCheck) callsSucceed() {
 		if c.exempt(k.op == history.OpRelease && c.sharedByThreads(), exemptOwnLease) {
 			continue
 		}
-		s := Symptom{Kind: CallFails, Timing: true, Client: k.client, At: k.to, Note: callNames[k.op] + " fails"}
+		s := verdict.Symptom{Kind: verdict.CallFails, Timing: true, Client: k.client, At: k.to, Note: callNames[k.op] + " fails"}
 		s.Undecided = c.starved(max(k.from, k.to-c.Period), k.to, c.RequestTimeout/2)
 		c.count(s.Undecided, exemptStalled)
 		c.add(s, "got an error from its %s, though nothing was disturbed%s", callNames[k.op], detailSuffix(k.result.Detail))
@@ -142,7 +143,7 @@ func (c *probeCheck) acquiresWait() {
 		}
 		c.count(false, notExempt)
 		if k.to-k.from < c.PollEvery/2 {
-			s := Symptom{Kind: NoWait, Client: k.client, At: k.to, Note: "gives up at once"}
+			s := verdict.Symptom{Kind: verdict.NoWait, Client: k.client, At: k.to, Note: "gives up at once"}
 			c.add(s, "was refused by a blocking acquire after only %s", since(k.from, k.to))
 		}
 	}
@@ -165,7 +166,7 @@ func (c *probeCheck) repeatsFree() {
 				continue
 			}
 			if s, late := c.overdue(r.to, k.from, c.Release); late {
-				s.Kind, s.Client, s.At, s.Note = NotFreed, k.client, k.to, "refused: still held"
+				s.Kind, s.Client, s.At, s.Note = verdict.NotFreed, k.client, k.to, "refused: still held"
 				c.add(s, "was refused %s after c%d had repeated its canceled release", since(r.to, k.from), r.client)
 			}
 		}
@@ -245,7 +246,7 @@ func (c *probeCheck) releasesFree() {
 		if k.succeeded() {
 			c.count(false, notExempt)
 		} else if s, late := c.overdue(r.to, k.from, c.Release); late {
-			s.Kind, s.Client, s.At, s.Note, s.Undecided = NotFreed, k.client, k.to, "refused: still held", s.Undecided || stalled
+			s.Kind, s.Client, s.At, s.Note, s.Undecided = verdict.NotFreed, k.client, k.to, "refused: still held", s.Undecided || stalled
 			c.add(s, "was refused %s after the release by c%d had succeeded", since(r.to, k.from), r.client)
 		}
 	}
@@ -279,7 +280,7 @@ func (c *probeCheck) waitersWake() {
 		}
 		if s, late := c.overdue(r.to, at, c.WakeUp); late {
 			s.Undecided = s.Undecided || stalled || !next.try
-			s.Kind, s.Client, s.At, s.Note = MissedRelease, w.client, next.to, "the lock was free: still waiting"
+			s.Kind, s.Client, s.At, s.Note = verdict.MissedRelease, w.client, next.to, "the lock was free: still waiting"
 			c.add(s, "still waited %s after the lock was released; the usual hand-off takes %s", since(r.to, at), since(0, c.Profile.HandOff.D()))
 		}
 	}
@@ -306,7 +307,7 @@ func (c *probeCheck) requestsEnd() {
 		}
 		// A later request decides what a stall has left open.
 		if s, late := c.overdue(max(idleSince, calm), at, c.Silence); late {
-			s.Kind, s.Client, s.Note = RequestsContinue, q.Client, "still sending"
+			s.Kind, s.Client, s.Note = verdict.RequestsContinue, q.Client, "still sending"
 			c.add(s, "still sends requests for the lock %s after its last call returned", since(idleSince, at))
 		}
 	}

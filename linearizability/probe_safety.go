@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // exclusion checks that no more clients believe in a lock than it allows. It tells the overlaps that no
@@ -27,14 +28,14 @@ func (c *probeCheck) exclusion() {
 			stale[h.grant] = stale[h.grant] || c.mayHaveExpired(h.grant, b.from)
 			return stale[b.grant] || stale[h.grant]
 		})
-		s := Symptom{Client: h.client, At: h.from}
+		s := verdict.Symptom{Client: h.client, At: h.from}
 		if c.exempt(!c.full(rivals), exemptMayHaveExpired) {
-			s.Kind, s.Limitation, s.Note = StaleHolder, true, clientName(first.client)+" still believes that it holds it"
+			s.Kind, s.Limitation, s.Note = verdict.StaleHolder, true, clientName(first.client)+" still believes that it holds it"
 			c.add(s, "was granted the lock when the lease of c%d had ended without its knowledge", first.client)
 			continue
 		}
 		// Without a deadline, a holder that has outlasted one lease depends on renewing in time.
-		first, s.Kind, s.Note = rivals[0], TwoHolders, "two holders"
+		first, s.Kind, s.Note = rivals[0], verdict.TwoHolders, "two holders"
 		s.Timing = !c.Profile.Deadline && c.Profile.Renewed && c.ShortestLease > 0 && h.from-time.Duration(first.invoke) > c.ShortestLease
 		s.Undecided = s.Timing && c.missedRenewal(h.from)
 		c.exempt(s.Undecided, exemptStalled)
@@ -51,7 +52,7 @@ func (c *probeCheck) tokensFence(first, second tenure) {
 	inverted := old.token > valid.token && valid.token > 0 && c.Promises.Holders <= 1 && c.mayHaveExpired(old.grant, valid.from)
 	// If the first lease has ended too, the second may have been granted after it.
 	if inverted && !c.exempt(valid == first && c.mayHaveExpired(first.grant, second.from), exemptMayHaveExpired) {
-		s := Symptom{Kind: StaleToken, Client: second.client, At: second.from, Note: "the stale holder has the higher token"}
+		s := verdict.Symptom{Kind: verdict.StaleToken, Client: second.client, At: second.from, Note: "the stale holder has the higher token"}
 		c.add(s, "is one of two holders; the lease of c%d has ended, but its token %d fences off the valid %d", old.client, old.token, valid.token)
 	}
 }
@@ -73,7 +74,7 @@ func (c *probeCheck) reentries() {
 		}
 		rivals = slices.DeleteFunc(rivals, func(h tenure) bool { return c.mayHaveExpired(h.grant, k.to) })
 		if !c.exempt(!c.full(rivals), exemptMayHaveExpired) {
-			s := Symptom{Kind: TwoHolders, Client: k.client, At: k.to, Note: "two holders"}
+			s := verdict.Symptom{Kind: verdict.TwoHolders, Client: k.client, At: k.to, Note: "two holders"}
 			c.add(s, "reentered a lease that had ended, while c%d held the lock", rivals[0].client)
 		}
 	}
@@ -88,7 +89,7 @@ func (c *probeCheck) grantsReplicated() {
 		c.count(false, notExempt)
 		for _, k := range c.calls {
 			if k.op == history.OpAcquire && k.succeeded() && f.from <= k.from && k.to < f.to {
-				s := Symptom{Kind: Unreplicated, Timing: true, Client: k.client, At: k.to, Note: "no replica has it"}
+				s := verdict.Symptom{Kind: verdict.Unreplicated, Timing: true, Client: k.client, At: k.to, Note: "no replica has it"}
 				c.add(s, "was granted the lock while the replica received no writes")
 			}
 		}
@@ -111,7 +112,7 @@ func (c *probeCheck) conflicts(first, second tenure) bool {
 	c.tally.count(exemptOwnLease)
 	e, _ := c.exposure(first.client, second.from)
 	if e == history.Undisturbed && !c.mayHaveExpired(first.grant, second.from) {
-		s := Symptom{Kind: SharedByThreads, Limitation: true, Client: first.client, At: second.from, Note: "granted to a second thread"}
+		s := verdict.Symptom{Kind: verdict.SharedByThreads, Limitation: true, Client: first.client, At: second.from, Note: "granted to a second thread"}
 		c.add(s, "held the lock on two threads at once")
 	}
 	return false
@@ -209,7 +210,7 @@ func (c *probeCheck) downgrades() {
 		for _, h := range c.holds {
 			between := h.ok > w.ok && h.from < min(k.to, time.Duration(w.invoke)+c.ShortestLease)
 			if between && h.lock == k.lock && h.client != k.client && h.mode == history.Exclusive {
-				s := Symptom{Kind: WriterInDowngrade, Client: h.client, At: h.from, Note: "during the downgrade"}
+				s := verdict.Symptom{Kind: verdict.WriterInDowngrade, Client: h.client, At: h.from, Note: "during the downgrade"}
 				c.add(s, "was granted the write lock during a downgrade by c%d, which succeeded", k.client)
 			}
 		}
@@ -229,17 +230,17 @@ func (c *probeCheck) leasesKept() {
 			blocked := overOnArrival && c.blockedBy(f, g)
 			return blocked || f.hits(client) && invoked < c.settledAt(f) && f.from <= time.Duration(orNever(g.released))
 		})
-		s := Symptom{Timing: true, Client: client, At: lostAt}
+		s := verdict.Symptom{Timing: true, Client: client, At: lostAt}
 		// A release that is sent again after its own fault reports a loss, if the first has freed the lock.
 		dropped := lost && disturbed && !overOnArrival && c.briefOnly(time.Duration(orNever(g.released))) && int64(c.faults[0].from) < orNever(g.release)
 		switch {
 		case dropped && c.Profile.Renewed && !c.Profile.Tied(c.TTL):
-			s.Kind, s.Note, s.Warning, s.Undecided = LeaseDropped, "lost after a brief fault", true, c.missedRenewal(lostAt)
+			s.Kind, s.Note, s.Warning, s.Undecided = verdict.LeaseDropped, "lost after a brief fault", true, c.missedRenewal(lostAt)
 			c.add(s, "lost the lock to a fault that left time to renew it")
 		case c.exempt(shared, exemptOwnLease), c.exempt(disturbed, exemptDisturbed):
 			continue
 		case overOnArrival && g.endOp == history.OpExpire:
-			s.Kind, s.Note, s.At = ExpiredGrant, "already expired", granted
+			s.Kind, s.Note, s.At = verdict.ExpiredGrant, "already expired", granted
 			s.Undecided = c.starved(max(invoked, c.lastRequest(client, granted)), granted, c.Lease/3)
 			c.add(s, "waited for %s, and was granted a lease that had already expired", since(invoked, granted))
 		case !lost:
@@ -248,7 +249,7 @@ func (c *probeCheck) leasesKept() {
 		case c.exempt(!c.Profile.Renewed && lostAt >= c.leaseStart(g, lostAt)+c.ShortestLease, exemptMayHaveExpired):
 			continue
 		default:
-			s.Kind, s.Note, s.Undecided = LeaseLost, "lost, though undisturbed", c.Profile.Renewed && c.missedRenewal(lostAt)
+			s.Kind, s.Note, s.Undecided = verdict.LeaseLost, "lost, though undisturbed", c.Profile.Renewed && c.missedRenewal(lostAt)
 			c.add(s, "lost the lock %s after its grant, though no fault had hit it since", since(granted, lostAt))
 		}
 		c.count(s.Undecided, exemptStalled)
@@ -257,7 +258,7 @@ func (c *probeCheck) leasesKept() {
 
 // sharedByThreads reports whether two threads were granted one lease, which the release of either may end.
 func (c *probeCheck) sharedByThreads() bool {
-	return slices.ContainsFunc(c.symptoms, func(s Symptom) bool { return s.Kind == SharedByThreads })
+	return slices.ContainsFunc(c.symptoms, func(s verdict.Symptom) bool { return s.Kind == verdict.SharedByThreads })
 }
 
 // blockedBy reports whether the acquire of g waited for the end of a fault, as it does behind the victim's open
@@ -330,7 +331,7 @@ func (c *probeCheck) settledFor(h, rival tenure) time.Duration {
 // told checks that a holder which could reach the server between two times was not left in its belief.
 func (c *probeCheck) told(h tenure, e history.Exposure, from, to time.Duration) {
 	if s, late := c.overdue(from, to, c.Patience(e)); late {
-		s.Kind, s.Client, s.Note = NeverTold, h.client, "still believes that it holds the lock"
+		s.Kind, s.Client, s.Note = verdict.NeverTold, h.client, "still believes that it holds the lock"
 		c.add(s, "got no loss signal within %s, though another client had been granted the lock", since(from, to))
 	}
 }
@@ -356,7 +357,7 @@ func (c *probeCheck) toldInTime(h tenure, ended, to time.Duration) {
 		}
 	}
 	if s, late := c.overdue(ended, to, c.Period); late {
-		s.Kind, s.Client, s.Note = ToldLate, h.client, "still believes that it holds the lock"
+		s.Kind, s.Client, s.Note = verdict.ToldLate, h.client, "still believes that it holds the lock"
 		c.add(s, "had no loss signal %s after another client was granted the lock", since(ended, to))
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // probeHistory parses a history in milliseconds. Before the first ";" are the words that describe its lock.
@@ -394,7 +395,7 @@ func TestProbeSymptoms(t *testing.T) {
 		p, h := probeHistory(c.history)
 		v := Check(t.Context(), p, h)
 		var got []string
-		want := OK
+		want := verdict.OK
 		for _, s := range v.Symptoms {
 			switch {
 			case s.Limitation:
@@ -402,21 +403,21 @@ func TestProbeSymptoms(t *testing.T) {
 			case s.Warning:
 				got = append(got, "["+string(s.Kind)+"]")
 			case s.Undecided:
-				got, want = append(got, string(s.Kind)+"?"), Worst(want, Unknown)
+				got, want = append(got, string(s.Kind)+"?"), verdict.Worst(want, verdict.Unknown)
 			default:
-				got, want = append(got, string(s.Kind)), Violation
+				got, want = append(got, string(s.Kind)), verdict.Violation
 			}
 		}
 		if v.Vacuous != "" {
-			got, want = append(got, "?"), Unknown
+			got, want = append(got, "?"), verdict.Unknown
 		}
 		if text := strings.Join(got, " "); text != c.want || v.Verdict != want {
 			t.Errorf("%s\n\tgot %q and the verdict %v %s, want %q", c.history, text, v.Verdict, v.Malformed, c.want)
 		}
-		if slices.ContainsFunc(v.Symptoms, Symptom.Violates) != (want == Violation) {
+		if slices.ContainsFunc(v.Symptoms, verdict.Symptom.Violates) != (want == verdict.Violation) {
 			t.Errorf("%s\n\tViolates disagrees with the verdict", c.history)
 		}
-		if _, explained := Decisive(v.Properties, v.Verdict); v.Verdict == Violation && !explained {
+		if _, explained := verdict.Decisive(v.Properties, v.Verdict); v.Verdict == verdict.Violation && !explained {
 			t.Errorf("%s\n\tno property is violated", c.history)
 		}
 	}
@@ -424,14 +425,14 @@ func TestProbeSymptoms(t *testing.T) {
 
 // A renewal that ends is never less grave for a holder that is not told of it.
 func TestProbeHidingDoesNotPay(t *testing.T) {
-	for fault, wants := range map[string][2]Status{
-		"":                  {Violation, Violation},
-		"; cut! c2 5-900":   {Violation, Violation},
-		"; cut! c0 5-255":   {OK, Violation},
-		"; delay! c0 5-255": {OK, Violation},
-		"; cut! c0 5-256":   {OK, OK},
+	for fault, wants := range map[string][2]verdict.Status{
+		"":                  {verdict.Violation, verdict.Violation},
+		"; cut! c2 5-900":   {verdict.Violation, verdict.Violation},
+		"; cut! c0 5-255":   {verdict.OK, verdict.Violation},
+		"; delay! c0 5-255": {verdict.OK, verdict.Violation},
+		"; cut! c0 5-256":   {verdict.OK, verdict.OK},
 	} {
-		for lock, want := range map[string]Status{
+		for lock, want := range map[string]verdict.Status{
 			"renewed signal; acquire c0 0-1; lost c0 990":     wants[0],
 			"renewed deadline; acquire c0 0-1; expire c0 990": wants[0],
 			"renewed; acquire c0 0-1":                         wants[1],
@@ -464,19 +465,19 @@ func TestProbeVerdictFollowsFromItsFile(t *testing.T) {
 
 func TestProbeExemptionsAreCounted(t *testing.T) {
 	for text, want := range map[string][2]string{
-		"fixed; acquire c0 0-1; acquire c1 2-900":                                     {MutualExclusion, "checked 1; exempted 1 may-have-expired"},
-		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":                          {LeaseKept, "checked 1"},
-		"renewed; acquire c0 0-1; cut! c0 5-256; lost c0 2000":                        {LeaseKept, "checked 0; exempted 1 disturbed"},
-		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                               {Progress, "checked 0; exempted 1 stalled"},
-		"fixed; End=4020; acquire c0 0-; stall c-1 5-6":                               {Progress, "checked 1"},
-		"renewed; End=9000; acquire c1 0-1; acquire c0 2-":                            {Progress, "checked 1; exempted 1 may-be-held"},
-		"fixed; cut! c1 0-1; acquire c0 2-100 info":                                   {CallReturns, "checked 0; exempted 1 disturbed"},
-		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {CallReturns, "checked 4"},
-		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try":                {NoSpuriousRefusal, "checked 1"},
-		"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10":                   {HandOff, "checked 0; exempted 1 may-be-held"},
-		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000":                {LossNotice, "checked 2"}, // told-late and never-told
-		"renewed signal; End=999; acquire c0 0-1; cut! c0 5-; acquire c1 6-950":       {LossNotice, "checked 1; exempted 1 disturbed"},
-		"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 5-1000": {Progress, "checked 2; exempted 1 unknown-outcome"},
+		"fixed; acquire c0 0-1; acquire c1 2-900":                                     {verdict.MutualExclusion, "checked 1; exempted 1 may-have-expired"},
+		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":                          {verdict.LeaseKept, "checked 1"},
+		"renewed; acquire c0 0-1; cut! c0 5-256; lost c0 2000":                        {verdict.LeaseKept, "checked 0; exempted 1 disturbed"},
+		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 0; exempted 1 stalled"},
+		"fixed; End=4020; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 1"},
+		"renewed; End=9000; acquire c1 0-1; acquire c0 2-":                            {verdict.Progress, "checked 1; exempted 1 may-be-held"},
+		"fixed; cut! c1 0-1; acquire c0 2-100 info":                                   {verdict.CallReturns, "checked 0; exempted 1 disturbed"},
+		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {verdict.CallReturns, "checked 4"},
+		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try":                {verdict.NoSpuriousRefusal, "checked 1"},
+		"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10":                   {verdict.HandOff, "checked 0; exempted 1 may-be-held"},
+		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000":                {verdict.LossNotice, "checked 2"}, // told-late and never-told
+		"renewed signal; End=999; acquire c0 0-1; cut! c0 5-; acquire c1 6-950":       {verdict.LossNotice, "checked 1; exempted 1 disturbed"},
+		"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 5-1000": {verdict.Progress, "checked 2; exempted 1 unknown-outcome"},
 	} {
 		p, h := probeHistory(text)
 		v := Check(t.Context(), p, h)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A Stint is a time in which one process of a replica worked without interruption.
@@ -67,7 +68,7 @@ func (c *probeCheck) worksAlone() {
 			overlap := min(earlier.To()-later.From(), later.To()-earlier.From())
 			certain := min(c.running(later.From(), earlier.To()), c.running(earlier.From(), later.To()))
 			if !c.exempt(overlap <= history.WorkSlack, exemptSameTime) {
-				s := Symptom{Undecided: certain <= history.WorkSlack, Note: "both work"}
+				s := verdict.Symptom{Undecided: certain <= history.WorkSlack, Note: "both work"}
 				c.lateWork(s, stale, successor.From(), stale.To(), fmt.Sprintf("c%d had taken over", successor.Client))
 			}
 		}
@@ -91,7 +92,7 @@ func (c *probeCheck) worksWithinLease() {
 			}
 		}
 		if late > 0 {
-			s := Symptom{Undecided: c.running(ended, late) <= history.WorkSlack, Note: "works without a lease"}
+			s := verdict.Symptom{Undecided: c.running(ended, late) <= history.WorkSlack, Note: "works without a lease"}
 			c.lateWork(s, stint, ended, late, "its lease had ended")
 		}
 	}
@@ -102,9 +103,9 @@ func (c *probeCheck) worksWithinLease() {
 // No replica can keep a unit of work from following a pause. It could know of its loss a renewal's interval after
 // its next request, and a lease after the pause in any case. A replica that waits for a delayed message is held up
 // likewise, but runs; so that excuses only the one unit that was under way.
-func (c *probeCheck) lateWork(s Symptom, stint Stint, hadToEnd, last time.Duration, reason string) {
+func (c *probeCheck) lateWork(s verdict.Symptom, stint Stint, hadToEnd, last time.Duration, reason string) {
 	from := max(hadToEnd, stint.From())
-	s.Kind, s.Client, s.At = LateWork, stint.Client, last
+	s.Kind, s.Client, s.At = verdict.LateWork, stint.Client, last
 	single := len(stint.Units) == 1 && !slices.ContainsFunc(c.x.h, func(e history.Event) bool {
 		return e.Op == history.OpWork && e.Client == stint.Client && int64(hadToEnd) < e.At && e.At < int64(last)
 	})
@@ -125,7 +126,7 @@ func (c *probeCheck) lateWork(s Symptom, stint Stint, hadToEnd, last time.Durati
 	length := max(last-from, time.Millisecond)
 	s.Timing = length < c.TTL
 	if s.Limitation {
-		s.Kind, s.Undecided = StaleHolder, false
+		s.Kind, s.Undecided = verdict.StaleHolder, false
 	} else if s.Timing && c.missedRenewal(hadToEnd) { // such a stall is like a pause
 		s.Undecided = true
 	}
@@ -150,7 +151,7 @@ func (c *probeCheck) claimsRespected() {
 		}
 		c.tally.count(notExempt)
 		if held.Client != e.Client && left > history.WorkSlack {
-			s := Symptom{Kind: Overwrite, Client: e.Client, At: time.Duration(e.At), Timing: true, Note: "overwrites a valid lease"}
+			s := verdict.Symptom{Kind: verdict.Overwrite, Client: e.Client, At: time.Duration(e.At), Timing: true, Note: "overwrites a valid lease"}
 			c.add(s, "overwrote the lease of c%d, which had %s left", held.Client, humanize.Duration(left))
 		}
 	}
@@ -169,7 +170,7 @@ func (c *probeCheck) workResumes() {
 			}
 		}
 		if s, late := c.overdue(last, at, c.Profile.WorkLimit(c.TTL)); late {
-			s.Kind, s.Client, s.Note = Stuck, 1, "nobody works for "+humanize.Duration(at-last)
+			s.Kind, s.Client, s.Note = verdict.Stuck, 1, "nobody works for "+humanize.Duration(at-last)
 			s.Timing = c.Profile.Takeover > 0 // or the wait was far longer than any stall that goes unnoticed
 			c.add(s, "did not work for %s without a fault, nor did any other replica", humanize.Duration(at-last))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // lockProgress tracks how long a lock has been requested but not held, after faults have healed.
@@ -62,10 +63,10 @@ type progressChecker struct {
 
 // progress checks that after HealAt no lock stays requested and free for longer than the bound.
 // Host stalls do not count.
-func (c *Checker) progress(_ context.Context, p *history.Params) Property {
+func (c *Checker) progress(_ context.Context, p *history.Params) verdict.Property {
 	bound := progressBound(p)
 	if bound == 0 {
-		return Property{Verdict: NotApplicable, Detail: "ttl or liveness bound not given"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "ttl or liveness bound not given"}
 	}
 	x := &c.index
 	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound,
@@ -241,7 +242,7 @@ func (w *progressChecker) overdue(d *demand, now int64) *longStall {
 }
 
 // finish checks the demands that are still open at the end of the history.
-func (w *progressChecker) finish() Property {
+func (w *progressChecker) finish() verdict.Property {
 	x := w.x
 	for i := range w.demands {
 		d := &w.demands[i]
@@ -266,23 +267,23 @@ func (w *progressChecker) finish() Property {
 	}
 	switch {
 	case checked == 0 && short >= 0:
-		return Property{Verdict: Unknown, Lock: x.locks[short].name, Detail: fmt.Sprintf(
+		return verdict.Property{Verdict: verdict.Unknown, Lock: x.locks[short].name, Detail: fmt.Sprintf(
 			"%s was requested after %s and not granted, but the run ended at %s, before the limit of %s%s%s",
 			x.locks[short].name, humanize.Time(w.heal), humanize.Time(x.end), humanize.Time(w.bound),
 			x.stallNote(w.heal, x.end), x.errorNote(short))}
 	case checked == 0:
-		return Property{Verdict: Unknown, Detail: "no lock was requested after " + humanize.Time(w.heal) + x.stallNote(w.heal, x.end)}
+		return verdict.Property{Verdict: verdict.Unknown, Detail: "no lock was requested after " + humanize.Time(w.heal) + x.stallNote(w.heal, x.end)}
 	}
-	return Property{Verdict: OK, Detail: fmt.Sprintf("%s granted after %s, none stalled for more than %s%s",
+	return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("%s granted after %s, none stalled for more than %s%s",
 		humanize.Counted(checked, "lock"), humanize.Time(w.heal), humanize.Time(w.bound), x.stallNote(w.heal, x.end))}
 }
 
-func (w *progressChecker) violation(s *longStall) Property {
+func (w *progressChecker) violation(s *longStall) verdict.Property {
 	x, size, free := w.x, s.to-s.from, "free"
 	if s.permit {
 		free = fmt.Sprintf("held by fewer than %d", w.holders)
 	}
-	return Property{Verdict: Violation, Lock: x.locks[s.lock].name, At: s.from, Size: size, Events: s.events,
+	return verdict.Property{Verdict: verdict.Violation, Lock: x.locks[s.lock].name, At: s.from, Size: size, Events: s.events,
 		Detail: fmt.Sprintf("%s was %s and requested for %s (%s-%s) without being granted, limit %s%s%s",
 			x.locks[s.lock].name, free, humanize.Time(size), humanize.Time(s.from), humanize.Time(s.to), humanize.Time(w.bound),
 			x.stallNote(s.from, s.to), x.errorNote(s.lock))}

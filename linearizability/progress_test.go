@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // The exact numbers matter: a bound that is too large would hide every stall.
@@ -32,7 +33,7 @@ func TestProgressUndecidedIsUnknown(t *testing.T) {
 	for name, file := range testdataFiles(t, "unknown-progress") {
 		p, h := readTestdata(t, file)
 		v := Check(context.Background(), p, h)
-		if property, _ := v.Property(Progress); property.Verdict != Unknown || v.Verdict != Unknown {
+		if property, _ := v.Property(verdict.Progress); property.Verdict != verdict.Unknown || v.Verdict != verdict.Unknown {
 			t.Errorf("%s: %v, verdict %v: %s", name, property.Verdict, v.Verdict, property.Detail)
 		}
 	}

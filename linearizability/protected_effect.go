@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // effects summarizes the accesses to the resources of all locks.
@@ -31,35 +32,35 @@ type resource struct {
 	newestAt, newestExclusiveAt int
 }
 
-func (c *Checker) fencedEffect(_ context.Context, p *history.Params) Property {
+func (c *Checker) fencedEffect(_ context.Context, p *history.Params) verdict.Property {
 	if !p.Promises.Tokens {
-		return Property{Verdict: NotApplicable, Detail: "not promised: grants carry no tokens"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: grants carry no tokens"}
 	}
 	return c.protectedEffect(true, p.Promises.Tokens)
 }
 
-func (c *Checker) unfencedEffect(_ context.Context, p *history.Params) Property {
+func (c *Checker) unfencedEffect(_ context.Context, p *history.Params) verdict.Property {
 	return c.protectedEffect(false, p.Promises.Tokens)
 }
 
-func (c *Checker) protectedEffect(fenced, tokens bool) Property {
+func (c *Checker) protectedEffect(fenced, tokens bool) verdict.Property {
 	f := c.index.effects(fenced, tokens)
 	if f.accesses == 0 {
-		return Property{Verdict: NotApplicable, Detail: "no access was recorded"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no access was recorded"}
 	}
 	bad := f.staleReads + f.staleWrites + f.lost
 	summary := fmt.Sprintf("%d accesses, %d rejected", f.accesses, f.rejected)
 	switch {
 	case f.inconsistent:
-		return Property{Verdict: Unknown, Detail: "the resource is inconsistent: " + f.inconsistentDetail,
+		return verdict.Property{Verdict: verdict.Unknown, Detail: "the resource is inconsistent: " + f.inconsistentDetail,
 			At: c.index.h[f.inconsistentAt].At, Events: []int{f.inconsistentAt}}
 	case bad > 0:
 		detail := fmt.Sprintf("%s, %s, %s in %s; first: %s", humanize.Counted(f.lost, "lost update"),
 			humanize.Counted(f.staleWrites, "stale write"), humanize.Counted(f.staleReads, "stale read"), summary, f.detail)
-		return Property{Verdict: Violation, Detail: detail, Lock: f.lock, At: c.index.h[f.first].At, Count: bad,
+		return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: f.lock, At: c.index.h[f.first].At, Count: bad,
 			Events: sortedUnique([]int{f.firstCause, f.first})}
 	}
-	return Property{Verdict: OK, Detail: "no stale access and no lost update in " + summary}
+	return verdict.Property{Verdict: verdict.OK, Detail: "no stale access and no lost update in " + summary}
 }
 
 // effects replays the accesses of one kind of resource.

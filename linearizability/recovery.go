@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // recovery checks that a lock is back to one holder within Promises.Recovery of an incident: a
@@ -18,14 +19,14 @@ import (
 //	c0  |==========|=======Recovery|======|
 //	c1                |===================== - -
 //	                   allowed      wrong
-func (c *Checker) recovery(_ context.Context, p *history.Params) Property {
+func (c *Checker) recovery(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	limit := int64(p.Promises.Recovery)
 	switch {
 	case limit == 0:
-		return Property{Verdict: NotApplicable, Detail: "not promised: after a lost write, two holders may remain"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: after a lost write, two holders may remain"}
 	case p.Promises.FencedOnly:
-		return Property{Verdict: NotApplicable, Detail: "cannot be checked: holders of this lock may overlap at any time"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "cannot be checked: holders of this lock may overlap at any time"}
 	}
 	incidents, found := make([][]int64, len(x.locks)), false
 	for i := range x.locks {
@@ -33,17 +34,17 @@ func (c *Checker) recovery(_ context.Context, p *history.Params) Property {
 		found = found || len(incidents[i]) > 0
 	}
 	if !found {
-		return Property{Verdict: NotApplicable, Detail: "no write was lost and no record was changed from outside"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no write was lost and no record was changed from outside"}
 	}
 	recovered := func(spans []span, lock int32) []span { return x.recoveredSpans(spans, lock, incidents[lock], limit) }
-	var property Property
+	var property verdict.Property
 	if p.Promises.Holders > 1 {
 		property = c.checkPermits(p, "held", recovered)
 	} else {
 		property = c.checkOverlaps(p, recovered)
 	}
-	if property.Verdict != Violation {
-		return Property{Verdict: OK, Detail: "no overlap later than " + humanize.Time(limit) + " after a lost write or a change from outside"}
+	if property.Verdict != verdict.Violation {
+		return verdict.Property{Verdict: verdict.OK, Detail: "no overlap later than " + humanize.Time(limit) + " after a lost write or a change from outside"}
 	}
 	lock := x.byName[property.Lock]
 	next, _ := slices.BinarySearch(incidents[lock], property.At+1)

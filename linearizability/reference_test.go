@@ -8,11 +8,12 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/docpage"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestReferencePage(t *testing.T) {
 	var page strings.Builder
-	var class Class
+	var class verdict.Class
 	var oneHolder []string
 	unpromised := Check(t.Context(), history.Params{TTL: time.Second}, nil)
 	for i, p := range properties {

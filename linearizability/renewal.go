@@ -6,14 +6,15 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // renewalOff checks that the lock does not renew a lease acquired with renewal disabled. A
 // program that relies on such a lease to expire would wait forever.
-func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
+func (c *Checker) renewalOff(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if !p.Promises.RenewalOff {
-		return Property{Verdict: NotApplicable, Detail: "not promised: renewal cannot be disabled"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: renewal cannot be disabled"}
 	}
 	checked, count := 0, 0
 	for i := range x.grants {
@@ -24,10 +25,10 @@ func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 	if checked == 0 || checked == len(x.grants) {
 		// If no grant has Renews set, the recorder may not support the field.
 		x.tally[exemptNotMeasured] = checked
-		return Property{Verdict: NotApplicable, Detail: "needs leases both with and without automatic renewal"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "needs leases both with and without automatic renewal"}
 	}
 	x.tally[notExempt] = checked
-	property := Property{Verdict: OK, Detail: humanize.Counted(checked, "lease") + " without renewal, none renewed by the lock"}
+	property := verdict.Property{Verdict: verdict.OK, Detail: humanize.Counted(checked, "lease") + " without renewal, none renewed by the lock"}
 	for i := range x.h {
 		e := &x.h[i]
 		if e.Op != history.OpRenew || !e.Renews {
@@ -40,7 +41,7 @@ func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 		}
 		count++
 		if count == 1 {
-			property = Property{Verdict: Violation, Lock: e.Lock, At: e.At, Events: []int{int(g.okEvent), i},
+			property = verdict.Property{Verdict: verdict.Violation, Lock: e.Lock, At: e.At, Events: []int{int(g.okEvent), i},
 				Detail: fmt.Sprintf("c%d acquired %s without renewal (grant %d), but the lock renewed it at %s",
 					g.client, e.Lock, g.id, humanize.Time(e.At))}
 		}
@@ -56,10 +57,10 @@ func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 //	ok   renew   renew
 //	|-----|-|-----|-|----------------- expire
 //	                 <-- too long --->
-func (c *Checker) renewalInterval(_ context.Context, p *history.Params) Property {
+func (c *Checker) renewalInterval(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if p.Promises.RenewEvery == 0 {
-		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may be renewed at any interval"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a lease may be renewed at any interval"}
 	}
 	r := renewals{x: x, every: int64(p.Promises.RenewEvery), last: c.ends[:0]}
 	for i := range x.grants {
@@ -87,9 +88,9 @@ func (c *Checker) renewalInterval(_ context.Context, p *history.Params) Property
 	c.ends = r.last
 	switch {
 	case r.checked == 0:
-		return Property{Verdict: NotApplicable, Detail: "no self-renewing lease was held"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no self-renewing lease was held"}
 	case r.count == 0:
-		return Property{Verdict: OK, Detail: fmt.Sprintf("no lease went without a renewal for more than %s", humanize.Time(r.every))}
+		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("no lease went without a renewal for more than %s", humanize.Time(r.every))}
 	}
 	return r.violation()
 }
@@ -137,7 +138,7 @@ func (r *renewals) checkGapWithin(b belief, now int64, i int) {
 	}
 }
 
-func (r *renewals) violation() Property {
+func (r *renewals) violation() verdict.Property {
 	x := r.x
 	g := &x.grants[r.grant]
 	events := []int{int(g.okEvent)}
@@ -153,7 +154,7 @@ func (r *renewals) violation() Property {
 		g.client, x.locks[g.lock].name, g.id, humanize.Time(r.to-r.from), humanize.Time(r.every),
 		humanize.Time(r.from), end, x.stallNote(r.from, r.to))
 	detail += countNote("worst", r.count)
-	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: r.due, Count: r.count,
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: x.locks[g.lock].name, At: r.due, Count: r.count,
 		Size: r.to - r.due, Events: sortedUnique(events)}
 }
 
@@ -165,15 +166,15 @@ func (r *renewals) violation() Property {
 //	  |<------------ TTL ------------>|
 //	==|=====[outage]==[outage]========| expire    wrong, unless the span is too long
 //	        |<---- span ---->|
-func (c *Checker) leaseRenewed(_ context.Context, p *history.Params) Property {
+func (c *Checker) leaseRenewed(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	switch {
 	case p.Promises.MaxRoundTrip == 0:
-		return Property{Verdict: NotApplicable, Detail: "not promised: a holder may fail to renew its lease"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a holder may fail to renew its lease"}
 	case len(p.RoundTrips) == 0 || p.TTL == 0:
-		return Property{Verdict: NotApplicable, Detail: "ttl or round_trips not given"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "ttl or round_trips not given"}
 	}
-	property, count := Property{}, 0
+	property, count := verdict.Property{}, 0
 	var readers intervalSet
 	for lock := range x.locks {
 		l := &x.locks[lock]
@@ -202,7 +203,7 @@ func (c *Checker) leaseRenewed(_ context.Context, p *history.Params) Property {
 		}
 	}
 	if count == 0 {
-		return Property{Verdict: OK, Detail: "no holder that could reach the store lost its lease"}
+		return verdict.Property{Verdict: verdict.OK, Detail: "no holder that could reach the store lost its lease"}
 	}
 	property.Count = count
 	property.Detail += countNote("first", count)
@@ -263,13 +264,13 @@ func outageSpan(outages []history.Interval, client int32, within period) (span i
 }
 
 // unrenewed describes the loss of g at the end of last.
-func (x *index) unrenewed(p *history.Params, g *grant, last period) Property {
+func (x *index) unrenewed(p *history.Params, g *grant, last period) verdict.Property {
 	outage := "no outage"
 	if span, cut := outageSpan(p.Outages, g.client, last); cut {
 		outage = "an outage of only " + humanize.Time(span)
 	}
 	name := x.locks[g.lock].name
-	return Property{Verdict: Violation, Lock: name, At: last.to,
+	return verdict.Property{Verdict: verdict.Violation, Lock: name, At: last.to,
 		Events: sortedUnique([]int{int(g.okEvent), int(max(g.okEvent, g.renewedEvent)), int(g.endEvent)}),
 		Detail: fmt.Sprintf("c%d lost %s (grant %d) at %s although it was running, with a round trip of %s and %s",
 			g.client, name, g.id, humanize.Time(last.to), humanize.Time(int64(p.RoundTrips[g.client])), outage)}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 const second = int64(1e9)
@@ -113,7 +114,7 @@ func TestInsertionDecidesManyIndeterminateReaders(t *testing.T) {
 	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
 	p := history.Params{TTL: time.Second, End: 300 * time.Second, Promises: history.LeasePromises(time.Second, 0)}
 	v := new(Checker).Check(t.Context(), p, h)
-	if got, _ := v.Property(LockLinearizability); got.Verdict == Unknown || got.Verdict == Violation {
+	if got, _ := v.Property(verdict.LockLinearizability); got.Verdict == verdict.Unknown || got.Verdict == verdict.Violation {
 		t.Errorf("%s: %s", got.Verdict, got.Detail)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // intervalSet counts the intervals that overlap a given one.
@@ -39,16 +40,16 @@ func (w *intervalSet) overlapping(from, to int64) int {
 //
 //	c0  |--acquire--|=======|-release-|
 //	c1                                   |-try: held-|   wrong
-func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Property {
+func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	switch {
 	case !p.Promises.GrantsFree:
-		return Property{Verdict: NotApplicable, Detail: "not promised: a free lock may be refused"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a free lock may be refused"}
 	case p.Promises.Release == history.ReleaseProvesNothing:
-		return Property{Verdict: NotApplicable, Detail: "cannot be checked: a release proves nothing, so a lock is never known to be free"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "cannot be checked: a release proves nothing, so a lock is never known to be free"}
 	}
 	refused, count := 0, 0
-	property := Property{}
+	property := verdict.Property{}
 	for lock := range x.locks {
 		l := &x.locks[lock]
 		x.collectBusy(&c.busy, l, &p.Promises)
@@ -73,7 +74,7 @@ func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Proper
 		}
 	}
 	if count == 0 {
-		return Property{Verdict: OK, Detail: humanize.Counted(refused, "refused acquire") + ", none of a lock known to be free"}
+		return verdict.Property{Verdict: verdict.OK, Detail: humanize.Counted(refused, "refused acquire") + ", none of a lock known to be free"}
 	}
 	property.Count = count
 	property.Detail += countNote("first", count)
@@ -149,7 +150,7 @@ func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises) {
 	w.sort()
 }
 
-func (x *index) refusalViolation(l *lockIndex, t *attempt) Property {
+func (x *index) refusalViolation(l *lockIndex, t *attempt) verdict.Property {
 	detail := fmt.Sprintf("c%d was refused %s between %s and %s as held", t.client, l.name, humanize.Time(t.call), humanize.Time(t.ret))
 	if t.holder >= 0 {
 		detail += fmt.Sprintf(" by c%d", t.holder)
@@ -168,5 +169,5 @@ func (x *index) refusalViolation(l *lockIndex, t *attempt) Property {
 			last.client, humanize.Time(last.released), last.id)
 		events = append(events, int(last.okEvent), int(last.releaseEvent))
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: l.name, At: t.ret, Size: t.ret - t.call, Events: sortedUnique(events)}
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: l.name, At: t.ret, Size: t.ret - t.call, Events: sortedUnique(events)}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // callReturns checks that calls return within CallLimit: a release, renewal or close after its
@@ -14,10 +15,10 @@ import (
 //
 //	acquire |--------give-up - - - limit|          due by here
 //	release |- - - limit|                          due by here
-func (c *Checker) callReturns(_ context.Context, p *history.Params) Property {
+func (c *Checker) callReturns(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if p.Promises.CallLimit == 0 {
-		return Property{Verdict: NotApplicable, Detail: "not promised: a call may take any time"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a call may take any time"}
 	}
 	w, disturbances := worstCall{}, x.disturbances(p)
 	for k := range x.allCalls {
@@ -34,9 +35,9 @@ func (c *Checker) callReturns(_ context.Context, p *history.Params) Property {
 		return x.lateCallViolation(&w)
 	}
 	if x.tally[notExempt] == 0 {
-		return Property{Verdict: NotApplicable, Detail: "no call was due before the run ended"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no call was due before the run ended"}
 	}
-	return Property{Verdict: OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(x.tally[notExempt], "call"), humanize.Time(int64(p.Promises.CallLimit)))}
+	return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(x.tally[notExempt], "call"), humanize.Time(int64(p.Promises.CallLimit)))}
 }
 
 // lateCall is a call whose limit ran from a given time, and that returned after it was due.
@@ -72,7 +73,7 @@ func (x *index) limitOf(k *call, p *history.Params, disturbances []history.Inter
 	return 0, 0
 }
 
-func (x *index) lateCallViolation(w *worstCall) Property {
+func (x *index) lateCallViolation(w *worstCall) verdict.Property {
 	e, from := &x.h[w.call.at], w.from
 	what := fmt.Sprintf("c%d's %v at %s", e.Client, e.Op, humanize.Time(e.At))
 	if e.Lock != "" {
@@ -99,15 +100,15 @@ func (x *index) lateCallViolation(w *worstCall) Property {
 	detail := fmt.Sprintf("%s %s, %s late, limit %s%s", what, end, humanize.Time(w.late),
 		humanize.Time(w.limit), x.stallNote(from, until))
 	detail += countNote("worst", w.count)
-	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: w.due, Count: w.count, Size: w.late, Events: sortedUnique(events)}
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: e.Lock, At: w.due, Count: w.count, Size: w.late, Events: sortedUnique(events)}
 }
 
 // acquirePersists checks that a blocking acquire keeps retrying until it is granted or abandoned,
 // even if requests fail or responses are lost. It may fail on a non-retryable store error.
-func (c *Checker) acquirePersists(_ context.Context, p *history.Params) Property {
+func (c *Checker) acquirePersists(_ context.Context, p *history.Params) verdict.Property {
 	x := &c.index
 	if !p.Promises.KeepsTrying {
-		return Property{Verdict: NotApplicable, Detail: "not promised: a waiting acquire may fail"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: a waiting acquire may fail"}
 	}
 	checked, count := 0, 0
 	var first *call
@@ -141,10 +142,10 @@ func (c *Checker) acquirePersists(_ context.Context, p *history.Params) Property
 		detail := fmt.Sprintf("c%d waited for %s from %s and did not give up, but its acquire ended at %s%s",
 			e.Client, e.Lock, humanize.Time(e.At), humanize.Time(ret.At), detailSuffix(ret.Detail))
 		detail += countNote("first", count)
-		return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: ret.At, Count: count,
+		return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: e.Lock, At: ret.At, Count: count,
 			Size: ret.At - e.At, Events: sortedUnique([]int{int(first.at), int(first.ret)})}
 	case checked == 0:
-		return Property{Verdict: NotApplicable, Detail: "no acquire waited"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "no acquire waited"}
 	}
-	return Property{Verdict: OK, Detail: humanize.Counted(checked, "waiting acquire") + " ended only when granted or given up"}
+	return verdict.Property{Verdict: verdict.OK, Detail: humanize.Counted(checked, "waiting acquire") + " ended only when granted or given up"}
 }

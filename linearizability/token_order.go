@@ -8,14 +8,15 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // tokenOrder checks that tokens increase in real time: a grant requested after another one
 // returned has a greater token, and only readers share a token. No writer's token lies between
 // the two tokens of a downgrade.
-func (c *Checker) tokenOrder(_ context.Context, p *history.Params) Property {
+func (c *Checker) tokenOrder(_ context.Context, p *history.Params) verdict.Property {
 	if !p.Promises.Tokens {
-		return Property{Verdict: NotApplicable, Detail: "not promised: grants carry no tokens"}
+		return verdict.Property{Verdict: verdict.NotApplicable, Detail: "not promised: grants carry no tokens"}
 	}
 	x := &c.index
 	known := 0
@@ -26,7 +27,7 @@ func (c *Checker) tokenOrder(_ context.Context, p *history.Params) Property {
 	}
 	x.tally[exemptNoToken] = len(x.grants) - known
 	if len(x.grants) > 0 && known == 0 {
-		return Property{Verdict: Unknown, Detail: "no grant in the history has a token"}
+		return verdict.Property{Verdict: verdict.Unknown, Detail: "no grant in the history has a token"}
 	}
 	for i := range x.locks {
 		for _, grants := range x.comparableTokens(&x.locks[i]) {
@@ -44,7 +45,7 @@ func (c *Checker) tokenOrder(_ context.Context, p *history.Params) Property {
 	if known < len(x.grants) {
 		detail += fmt.Sprintf("; %d without a token were not compared", len(x.grants)-known)
 	}
-	return Property{Verdict: OK, Detail: detail}
+	return verdict.Property{Verdict: verdict.OK, Detail: detail}
 }
 
 // comparableTokens tallies the grants of a lock that have a token and groups them by epoch,
@@ -135,7 +136,7 @@ func (c *Checker) duplicateToken(grants []int32) (a, b int32, found bool) {
 }
 
 // grantWithinDowngrade finds an exclusive grant between the two tokens of a downgrade.
-func (c *Checker) grantWithinDowngrade(grants []int32) (_ Property, found bool) {
+func (c *Checker) grantWithinDowngrade(grants []int32) (_ verdict.Property, found bool) {
 	x := &c.index
 	var writer *grant // the last one, by tokens
 	for _, at := range c.sortGrants(grants, func(g *grant) int64 { return int64(g.token) }) {
@@ -146,11 +147,11 @@ func (c *Checker) grantWithinDowngrade(grants []int32) (_ Property, found bool) 
 			name := x.locks[g.lock].name
 			detail := fmt.Sprintf("c%d downgraded %s from token %d to %d at %s (grant %d), but c%d held it in between, with token %d (grant %d)",
 				g.client, name, from, g.token, humanize.Time(g.ok), g.id, writer.client, writer.token, writer.id)
-			return Property{Verdict: Violation, Detail: detail, Lock: name, At: max(g.ok, writer.ok),
+			return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: name, At: max(g.ok, writer.ok),
 				Events: sortedUnique([]int{int(g.invokeEvent), int(writer.okEvent), int(g.okEvent)})}, true
 		}
 	}
-	return Property{}, false
+	return verdict.Property{}, false
 }
 
 // sameLease reports whether g may be the lease of an older grant that the same client
@@ -175,7 +176,7 @@ func (x *index) oneLease(grants []int32) bool {
 	return fresh <= 1
 }
 
-func (x *index) tokenViolation(a, b *grant) Property {
+func (x *index) tokenViolation(a, b *grant) verdict.Property {
 	var detail string
 	if a.token == b.token {
 		detail = fmt.Sprintf("c%d acquired %s at %s (grant %d) and c%d at %s (grant %d) with the same token %d",
@@ -184,6 +185,6 @@ func (x *index) tokenViolation(a, b *grant) Property {
 		detail = fmt.Sprintf("c%d acquired %s with token %d at %s (grant %d); c%d requested it at %s and got token %d (grant %d), which is not greater",
 			a.client, x.locks[a.lock].name, a.token, humanize.Time(a.ok), a.id, b.client, humanize.Time(b.sent), b.token, b.id)
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[a.lock].name, At: b.ok,
+	return verdict.Property{Verdict: verdict.Violation, Detail: detail, Lock: x.locks[a.lock].name, At: b.ok,
 		Events: sortedUnique([]int{int(a.okEvent), int(b.invokeEvent), int(b.okEvent)})}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestTokenOrderMatchesBruteForce(t *testing.T) {
@@ -31,12 +32,12 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 				bad = bad || a.token == b.token && !readers || a.ok < b.sent && b.token < a.token
 			}
 		}
-		want := OK
+		want := verdict.OK
 		switch {
 		case bad:
-			want = Violation
+			want = verdict.Violation
 		case !known && len(c.index.grants) > 0:
-			want = Unknown
+			want = verdict.Unknown
 		}
 		if got := c.tokenOrder(context.Background(), &p); got.Verdict != want {
 			t.Fatalf("%v (%s), all pairs: %v\n%s", got.Verdict, got.Detail, want, historytest.Encode(p, h))

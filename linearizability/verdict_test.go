@@ -6,20 +6,21 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestWorst(t *testing.T) {
-	order := []Status{NotApplicable, OK, Unknown, Violation}
+	order := []verdict.Status{verdict.NotApplicable, verdict.OK, verdict.Unknown, verdict.Violation}
 	for i, a := range order {
 		for j, b := range order {
-			if got := Worst(a, b); got != order[max(i, j)] {
+			if got := verdict.Worst(a, b); got != order[max(i, j)] {
 				t.Errorf("Worst(%v, %v) = %v", a, b, got)
 			}
 		}
 	}
 	for _, s := range order {
 		b, err := s.MarshalText()
-		var back Status
+		var back verdict.Status
 		if err != nil || back.UnmarshalText(b) != nil || back != s {
 			t.Errorf("%v does not round-trip through %q", s, b)
 		}
@@ -27,13 +28,13 @@ func TestWorst(t *testing.T) {
 }
 
 func TestStatusText(t *testing.T) {
-	if got, want := fmt.Sprint(NotApplicable, NotApplicable+1), "n/a status(4)"; got != want {
+	if got, want := fmt.Sprint(verdict.NotApplicable, verdict.NotApplicable+1), "n/a status(4)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if json.Unmarshal([]byte(`"fine"`), new(Status)) == nil {
+	if json.Unmarshal([]byte(`"fine"`), new(verdict.Status)) == nil {
 		t.Error("accepted an unknown status")
 	}
-	if b, err := json.Marshal(Status(4)); err == nil {
+	if b, err := json.Marshal(verdict.Status(4)); err == nil {
 		t.Errorf("wrote %s", b)
 	}
 }
@@ -41,7 +42,7 @@ func TestStatusText(t *testing.T) {
 func TestPropertyPromised(t *testing.T) {
 	p, h := historytest.Parse("Tokens StoreContractBroken; acquire c0 1-2; acquire c1 3-4 fail")
 	v := Check(t.Context(), p, h)
-	for name, want := range map[string]bool{MutualExclusion: true, TokenOrder: true, Fairness: false} {
+	for name, want := range map[string]bool{verdict.MutualExclusion: true, verdict.TokenOrder: true, verdict.Fairness: false} {
 		if got, found := v.Property(name); !found || got.Promised() != want {
 			t.Errorf("%s: promised: %v, want %v", name, got.Promised(), want)
 		}

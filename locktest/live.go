@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -76,13 +76,13 @@ func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenar
 	}
 	sum := search.Summarize(r)
 	switch {
-	case sum.Verdict == linearizability.Violation:
+	case sum.Verdict == verdict.Violation:
 		reportRun(t, r)
 	case sum.Vacuous != "":
 		t.Errorf("seed %d proves nothing: %s", seed, sum.Vacuous)
 	case r.Interrupted:
 		t.Errorf("seed %d was interrupted", seed)
-	case sum.Verdict != linearizability.OK:
+	case sum.Verdict != verdict.OK:
 		reportUndecided(t, r)
 	default:
 		t.Logf("seed %d on %s: %d grants, %d takeovers, %d faults in %s: no violation%s", seed, r.Server,

@@ -41,7 +41,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -260,7 +260,7 @@ func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string)
 		t.Fatal(err)
 	case len(sum.Failures) > 0:
 		reportShrunk(t, subject, sum.Failures[0])
-	case sum.Verdict == linearizability.Unknown && sum.Vacuous != "" && *seedFlag == 0:
+	case sum.Verdict == verdict.Unknown && sum.Vacuous != "" && *seedFlag == 0:
 		t.Errorf("%d seeds prove nothing: %s", sum.Seeds, sum.Vacuous)
 	case len(sum.Undecided) > 0:
 		reportUndecided(t, sum.Undecided[0])

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -55,8 +55,8 @@ func reportProbes(t *testing.T, sum *probe.Summary) {
 	section := report.Section{Probes: sum, ProbeReplay: func(f probe.Finding) string {
 		return testCommand(t) + " -locktest.probe=" + f.Probes[0].Scenario.Probe.Name()
 	}}
-	verdict, _ := sum.Verdict()
-	if verdict != linearizability.OK {
+	status, _ := sum.Verdict()
+	if status != verdict.OK {
 		folder, err := report.WriteProbeFolder(filepath.Join(t.ArtifactDir(), probeSubtest), section)
 		if err := errors.Join(err, folder.Missing); err != nil {
 			t.Logf("report: %v", err)
@@ -71,7 +71,7 @@ func reportProbes(t *testing.T, sum *probe.Summary) {
 	if err := report.Terminal(&text, options, section); err != nil {
 		t.Fatal(err)
 	}
-	if verdict != linearizability.OK {
+	if status != verdict.OK {
 		t.Errorf("\n%s", text.String())
 	} else {
 		t.Logf("\n%s", text.String())

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -69,7 +69,7 @@ func reportRun(t *testing.T, r *harness.Result) {
 // reportUndecided fails the test with a run that the checkers could not decide.
 func reportUndecided(t *testing.T, r *harness.Result) {
 	t.Helper()
-	t.Errorf("seed %d is undecided: %s\nrerun: %s", r.Scenario.Seed, firstProperty(r, linearizability.Unknown), rerunCommand(t, r.Scenario.Seed))
+	t.Errorf("seed %d is undecided: %s\nrerun: %s", r.Scenario.Seed, firstProperty(r, verdict.Unknown), rerunCommand(t, r.Scenario.Seed))
 }
 
 // violation describes why a run failed.
@@ -77,13 +77,13 @@ func violation(r *harness.Result) string {
 	if r.Stuck != "" {
 		return "the simulation got stuck:\n" + r.Stuck
 	}
-	return firstProperty(r, linearizability.Violation)
+	return firstProperty(r, verdict.Violation)
 }
 
 // firstProperty describes the first promised property with the given status, or if there
 // is none, what is malformed about the history.
-func firstProperty(r *harness.Result, status linearizability.Status) string {
-	p, ok := linearizability.Decisive(r.Verdict.Properties, status)
+func firstProperty(r *harness.Result, status verdict.Status) string {
+	p, ok := verdict.Decisive(r.Verdict.Properties, status)
 	if !ok {
 		return r.Verdict.Malformed
 	}
@@ -92,14 +92,14 @@ func firstProperty(r *harness.Result, status linearizability.Status) string {
 
 // caveats lists what a pass does not cover: violations of properties that the lock does
 // not promise, and promises that were not checked.
-func caveats(properties []linearizability.Property) string {
+func caveats(properties []verdict.Property) string {
 	var b strings.Builder
 	var unchecked []string
 	for _, p := range properties {
 		switch {
-		case p.Informational && p.Verdict == linearizability.Violation:
+		case p.Informational && p.Verdict == verdict.Violation:
 			fmt.Fprintf(&b, "\nviolated but not promised: %s: %s", p.Name, p.Detail)
-		case !p.Informational && p.Verdict == linearizability.NotApplicable && p.Promised():
+		case !p.Informational && p.Verdict == verdict.NotApplicable && p.Promised():
 			unchecked = append(unchecked, p.Name)
 		}
 	}

@@ -9,11 +9,11 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
 )
 
 // coverageFacts formats the coverage counts, most important first.
-func coverageFacts(c *lin.Coverage) []fact {
+func coverageFacts(c *linearizability.Coverage) []fact {
 	return []fact{
 		{"acquires", humanize.Count(c.Acquires)}, {"grants", humanize.Count(c.Grants)},
 		{"contended", humanize.Count(c.Contended)}, {"not granted", humanize.Count(c.Failed)},

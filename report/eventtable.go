@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // eventRow is a line of the story on the page of a run.
@@ -20,7 +20,7 @@ type eventRow struct {
 
 // addEventTable adds the story of the violation in f.
 func (p *page) addEventTable(r *harness.Result, tracks []*track, f *focus) {
-	s := runStory(r, &lin.Property{Lock: f.lock, At: f.at, Events: f.events}, failedDiagramLines)
+	s := runStory(r, &verdict.Property{Lock: f.lock, At: f.at, Events: f.events}, failedDiagramLines)
 	p.RowsTitle, p.RowsOmitted = "What happened: "+f.property, s.omitted
 	decimals := 3
 	if time.Duration(f.to-f.from) < 10*time.Millisecond {

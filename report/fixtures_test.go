@@ -16,7 +16,8 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 var update = flag.Bool("update", false, "update the golden files")
@@ -119,24 +120,24 @@ func violating() *harness.Result {
 		Params:   history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, HealAt: 40 * time.Second, End: 60 * time.Second, Promises: promises(10_000), Clients: 3},
 		Counters: harness.Counters{StoreOps: 61, Events: 412, Indefinite: 2, Virtual: time.Minute, Wall: 1500 * time.Microsecond},
 	}
-	r.Verdict = lin.Verdict{Verdict: lin.Violation, Properties: []lin.Property{
-		{Name: lin.MutualExclusion, Verdict: lin.Violation, Lock: "orders", At: 17050e6, Size: overlap, Count: 1, Events: []int{1, granted, lost},
+	r.Verdict = verdict.Verdict{Verdict: verdict.Violation, Properties: []verdict.Property{
+		{Name: verdict.MutualExclusion, Verdict: verdict.Violation, Lock: "orders", At: 17050e6, Size: overlap, Count: 1, Events: []int{1, granted, lost},
 			Detail: "c0 held orders 212ms-18.512s (grant 1); c1 acquired it at 17.05s (grant 2): overlap 1.462s"},
-		{Name: lin.LockLinearizability, Verdict: lin.OK, Detail: "an order of 4 grants fits"},
-		{Name: lin.ProtectedEffectFenced, Verdict: lin.OK, Detail: "no stale access and no lost update in 4 accesses, 1 rejected"},
-		{Name: lin.ProtectedEffectUnfenced, Verdict: lin.NotApplicable, Informational: true, Detail: "no access was recorded"},
-		{Name: lin.TokenOrder, Verdict: lin.OK, Detail: "tokens rose in 4 grants"},
-		{Name: lin.LossNotice, Verdict: lin.NotApplicable, Detail: "no holder reached an end of validity, and no notice is promised"},
-		{Name: lin.Progress, Verdict: lin.Unknown, Detail: "nobody wanted a lock after 40s"},
-		{Name: lin.CallReturns, Verdict: lin.OK, Detail: "every release, renewal and close returned in time"},
+		{Name: verdict.LockLinearizability, Verdict: verdict.OK, Detail: "an order of 4 grants fits"},
+		{Name: verdict.ProtectedEffectFenced, Verdict: verdict.OK, Detail: "no stale access and no lost update in 4 accesses, 1 rejected"},
+		{Name: verdict.ProtectedEffectUnfenced, Verdict: verdict.NotApplicable, Informational: true, Detail: "no access was recorded"},
+		{Name: verdict.TokenOrder, Verdict: verdict.OK, Detail: "tokens rose in 4 grants"},
+		{Name: verdict.LossNotice, Verdict: verdict.NotApplicable, Detail: "no holder reached an end of validity, and no notice is promised"},
+		{Name: verdict.Progress, Verdict: verdict.Unknown, Detail: "nobody wanted a lock after 40s"},
+		{Name: verdict.CallReturns, Verdict: verdict.OK, Detail: "every release, renewal and close returned in time"},
 	}}
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		p.Class = map[string]lin.Class{lin.LossNotice: lin.Notice, lin.Progress: lin.Liveness, lin.CallReturns: lin.Liveness}[p.Name]
+		p.Class = map[string]verdict.Class{verdict.LossNotice: verdict.Notice, verdict.Progress: verdict.Liveness, verdict.CallReturns: verdict.Liveness}[p.Name]
 		if p.Class == "" {
-			p.Class = lin.Safety
+			p.Class = verdict.Safety
 		}
-		if p.Verdict == lin.OK || p.Verdict == lin.Violation {
+		if p.Verdict == verdict.OK || p.Verdict == verdict.Violation {
 			p.Checked = 4
 		}
 	}
@@ -162,10 +163,10 @@ func passing() *harness.Result {
 		Counters: harness.Counters{StoreOps: 90, Events: 900, Virtual: 24 * time.Second, Wall: 24 * time.Second},
 	}
 	r.Scenario.Backend = "nats"
-	r.Verdict.Verdict = lin.OK
+	r.Verdict.Verdict = verdict.OK
 	for _, p := range violating().Verdict.Properties {
-		p = lin.Property{Name: p.Name, Class: p.Class, Informational: p.Informational, Verdict: lin.OK, Detail: "held throughout"}
-		if p.Checked = 1200; p.Name == lin.Progress {
+		p = verdict.Property{Name: p.Name, Class: p.Class, Informational: p.Informational, Verdict: verdict.OK, Detail: "held throughout"}
+		if p.Checked = 1200; p.Name == verdict.Progress {
 			p.Exempted = map[string]int{"disturbed": 30, "stalled": 2}
 		}
 		r.Verdict.Properties = append(r.Verdict.Properties, p)
@@ -176,10 +177,10 @@ func passing() *harness.Result {
 // undecidedRun returns a run on which the linearizability checker gave up.
 func undecidedRun(seed uint64) *harness.Result {
 	r := passing()
-	r.Scenario.Backend, r.Scenario.Seed, r.Verdict.Verdict = scenario.BackendSim, seed, lin.Unknown
+	r.Scenario.Backend, r.Scenario.Seed, r.Verdict.Verdict = scenario.BackendSim, seed, verdict.Unknown
 	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Name == lin.LockLinearizability {
-			p.Verdict, p.Detail = lin.Unknown, "gave up on lock orders after 1000000 steps"
+		if p := &r.Verdict.Properties[i]; p.Name == verdict.LockLinearizability {
+			p.Verdict, p.Detail = verdict.Unknown, "gave up on lock orders after 1000000 steps"
 		}
 	}
 	return r
@@ -187,12 +188,12 @@ func undecidedRun(seed uint64) *harness.Result {
 
 // sweep returns a summary of 300 seeds with the given failures.
 func sweep(failed ...*harness.Result) *search.Summary {
-	s := &search.Summary{Base: testScenario(nil), Seeds: 300, Requested: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
+	s := &search.Summary{Base: testScenario(nil), Seeds: 300, Requested: 300, Verdict: verdict.OK, Properties: passing().Verdict.Properties,
 		Counters:     harness.Counters{StoreOps: 1_234_567, Events: 9_876_543, Indefinite: 4_321, Virtual: 15 * time.Hour, Wall: 2500 * time.Millisecond, CPUTime: 4800 * time.Millisecond},
 		HashOfHashes: 0xdeadbeef}
 	s.Base.Seed = 1
 	if len(failed) > 0 {
-		s.Verdict, s.Properties = lin.Violation, failed[0].Verdict.Properties
+		s.Verdict, s.Properties = verdict.Violation, failed[0].Verdict.Properties
 		s.Failures, s.Failed = failed, len(failed)
 	}
 	return s
@@ -205,8 +206,8 @@ func promises(driftPPM int64) history.Promises {
 }
 
 // measured returns realistic coverage.
-func measured() lin.Coverage {
-	c := lin.Coverage{Acquires: 12_345, Grants: 11_000, Failed: 345, Contended: 9_876, Renews: 40_000, Releases: 10_500,
+func measured() linearizability.Coverage {
+	c := linearizability.Coverage{Acquires: 12_345, Grants: 11_000, Failed: 345, Contended: 9_876, Renews: 40_000, Releases: 10_500,
 		Expired: 321, Lost: 300, Takeovers: 250, Handoffs: 8_000, Indefinite: 700, Crashes: 60, Accesses: 88_000, Rejected: 12}
 	for i := range 200 {
 		n := time.Duration(i + 1)
@@ -226,14 +227,14 @@ func sampleSections() map[string][]Section {
 	good.Coverage = measured()
 	good.Latencies = search.LatenciesOf(&good.Coverage)
 	vacuous := sweep()
-	vacuous.Verdict, vacuous.Vacuous = lin.Unknown, "no lock was taken over in 300 runs"
+	vacuous.Verdict, vacuous.Vacuous = verdict.Unknown, "no lock was taken over in 300 runs"
 	live := passing()
 	live.Coverage = measured()
 	undecided := sweep()
-	undecided.Verdict, undecided.UndecidedCount, undecided.Undecided = lin.Unknown, 2, []*harness.Result{undecidedRun(58)}
+	undecided.Verdict, undecided.UndecidedCount, undecided.Undecided = verdict.Unknown, 2, []*harness.Result{undecidedRun(58)}
 	undecided.Properties = undecided.Undecided[0].Verdict.Properties
 	interrupted := sweep()
-	interrupted.Verdict, interrupted.Interrupted, interrupted.Requested = lin.Unknown, true, 100_000
+	interrupted.Verdict, interrupted.Interrupted, interrupted.Requested = verdict.Unknown, true, 100_000
 	folders := map[uint64]string{42: "runs/reference 42"}
 	return map[string][]Section{
 		"violation": {{Summary: failed, Folders: folders}},

@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // focus locates a violation on the timeline.
@@ -29,8 +29,8 @@ type focus struct {
 }
 
 // focusOf locates the violation of p. ok is false if p was not violated or has no location.
-func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
-	if p.Verdict != lin.Violation || p.Lock == "" && len(p.Events) == 0 && p.At == 0 {
+func focusOf(p verdict.Property, h history.Events) (f focus, ok bool) {
+	if p.Verdict != verdict.Violation || p.Lock == "" && len(p.Events) == 0 && p.At == 0 {
 		return focus{}, false
 	}
 	f = focus{property: p.Name, lock: p.Lock, at: clampTime(p.At), from: clampTime(p.At),
@@ -49,7 +49,7 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	if p.Size <= 0 {
 		f.from, f.to = f.contextFrom, f.contextTo
 	}
-	if p.Name == lin.Progress {
+	if p.Name == verdict.Progress {
 		f.clients = nil
 	}
 	f.label = p.Name
@@ -67,7 +67,7 @@ func fociOf(r *harness.Result) []focus {
 		switch {
 		case ok && p.Informational:
 			informational = append(informational, f)
-		case ok && p.Name == lin.Recovery:
+		case ok && p.Name == verdict.Recovery:
 			counting = slices.Insert(counting, 0, f)
 		case ok:
 			counting = append(counting, f)

@@ -18,7 +18,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // The files of a run folder.
@@ -59,7 +60,7 @@ type verdictFile struct {
 	Interrupted bool             `json:"interrupted,omitempty"`
 	Counters    harness.Counters `json:"counters"`
 	Outcome     *harness.Outcome `json:"outcome,omitempty"`
-	lin.Verdict
+	verdict.Verdict
 }
 
 // WriteFolder writes a run folder atomically, by renaming a temporary directory to dir. If
@@ -264,13 +265,13 @@ func (f *Folder) add(temp, name string, write func(io.Writer) error) bool {
 // visualize writes porcupine's visualization of the lock with the first violation, or else of the first lock.
 func visualize(w io.Writer, r *harness.Result) error {
 	if foci := fociOf(r); len(foci) > 0 && foci[0].lock != "" {
-		return lin.Visualize(w, r.Params, r.History, foci[0].lock)
+		return linearizability.Visualize(w, r.Params, r.History, foci[0].lock)
 	}
 	first := slices.IndexFunc(r.History, func(e history.Event) bool { return e.Lock != "" })
 	if first < 0 {
 		return errors.New("the history names no lock")
 	}
-	return lin.Visualize(w, r.Params, r.History, r.History[first].Lock)
+	return linearizability.Visualize(w, r.Params, r.History, r.History[first].Lock)
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
@@ -348,7 +349,7 @@ func ReadFolder(dir string) (*harness.Result, error) {
 	if r.Params, r.History, err = history.Read(file); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	r.Coverage = lin.CoverageOf(r.Params, r.History)
+	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	return r, nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // limitFiles simulates a full disk by limiting files to n bytes, until lift is called or the test ends.
@@ -149,7 +149,7 @@ func TestFolderConcurrentWriters(t *testing.T) {
 // smallRun returns a run that is fast to write.
 func smallRun() *harness.Result {
 	r := violating()
-	r.History, r.Verdict = r.History[:0], lin.Verdict{Verdict: lin.Violation}
+	r.History, r.Verdict = r.History[:0], verdict.Verdict{Verdict: verdict.Violation}
 	r.Scenario.Subject = "natslock"
 	return r
 }

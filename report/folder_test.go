@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
 )
 
 func TestFolderRoundTrip(t *testing.T) {
@@ -28,7 +28,7 @@ func TestFolderRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want.Coverage = lin.CoverageOf(want.Params, want.History)
+	want.Coverage = linearizability.CoverageOf(want.Params, want.History)
 	want.Seeded = false // depends on the subject, which a folder only names
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

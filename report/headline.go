@@ -7,7 +7,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // headline summarizes a section in one sentence. lead describes the section as a whole,
@@ -38,7 +38,7 @@ func resultHeadline(r *harness.Result) headline {
 		return headline{found: found}
 	case r.Verdict.Vacuous != "":
 		return headline{lead: "no violation, but that proves nothing: " + r.Verdict.Vacuous}
-	case r.Verdict.Verdict == lin.OK:
+	case r.Verdict.Verdict == verdict.OK:
 		return headline{lead: plural(countOK(r.Verdict.Properties), "property", "properties") + " held"}
 	}
 	return headline{lead: "nothing was proved"}
@@ -54,18 +54,18 @@ func because(r *harness.Result) string {
 
 // decidedBy quotes the property that explains the verdict, if that is a violation or unknown.
 // Otherwise it returns "".
-func decidedBy(verdict lin.Status, properties []lin.Property) string {
-	if p, ok := lin.Decisive(properties, verdict); ok && (verdict == lin.Violation || verdict == lin.Unknown) {
+func decidedBy(status verdict.Status, properties []verdict.Property) string {
+	if p, ok := verdict.Decisive(properties, status); ok && (status == verdict.Violation || status == verdict.Unknown) {
 		return p.Name + ": " + p.Detail
 	}
 	return ""
 }
 
 // countOK counts the properties that held, ignoring informational ones.
-func countOK(properties []lin.Property) int {
+func countOK(properties []verdict.Property) int {
 	n := 0
 	for _, p := range properties {
-		if !p.Informational && p.Verdict == lin.OK {
+		if !p.Informational && p.Verdict == verdict.OK {
 			n++
 		}
 	}
@@ -73,9 +73,9 @@ func countOK(properties []lin.Property) int {
 }
 
 // storeBrokenWarning says whose fault the violations are after the store broke its contract.
-func storeBrokenWarning(properties []lin.Property) string {
+func storeBrokenWarning(properties []verdict.Property) string {
 	const lead = "Store contract broken: a fault made the store break its contract. "
-	if p, _ := lin.Decisive(properties, lin.Violation); p.Name == lin.Recovery {
+	if p, _ := verdict.Decisive(properties, verdict.Violation); p.Name == verdict.Recovery {
 		return lead + "The lock promises to recover from that, and did not. Other violations may be caused by the store."
 	}
 	return lead + "A violation is caused by the store, not by the lock."
@@ -121,11 +121,11 @@ func summaryHeadline(s *search.Summary) headline {
 	switch {
 	case s.Interrupted:
 		return interruptedHeadline(s)
-	case s.Verdict == lin.Violation && s.Failed > 0 && s.Seeds > 1:
+	case s.Verdict == verdict.Violation && s.Failed > 0 && s.Seeds > 1:
 		return headline{humanize.Count(s.Failed) + " of " + seeds + " failed", found}
 	case s.Vacuous != "":
 		return headline{lead: "no violation in " + seeds + ", but that proves nothing: " + s.Vacuous}
-	case s.Verdict == lin.OK:
+	case s.Verdict == verdict.OK:
 		return headline{lead: "no violation in " + seeds}
 	case s.Seeds == 1 && found != "":
 		return headline{found: found}

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestHeadlineBlamesLockForRecovery(t *testing.T) {
-	properties := []lin.Property{{Name: lin.MutualExclusion, Verdict: lin.Violation}, {Name: lin.Recovery, Verdict: lin.Violation, Detail: "late"}}
-	if got := decidedBy(lin.Violation, properties); got != "recovery: late" {
+	properties := []verdict.Property{{Name: verdict.MutualExclusion, Verdict: verdict.Violation}, {Name: verdict.Recovery, Verdict: verdict.Violation, Detail: "late"}}
+	if got := decidedBy(verdict.Violation, properties); got != "recovery: late" {
 		t.Errorf("decided by %q", got)
 	}
 	const excuse = "not by the lock"

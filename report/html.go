@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // The parts of the pages. The styles and the script are not escaped, and contain no run data.
@@ -196,10 +196,10 @@ func (p *page) propertyGroups(r *harness.Result, foci []focus) []propertyGroup {
 	return all
 }
 
-func (p *page) propertyRow(property lin.Property, foci []focus, ttl int64) propertyRow {
+func (p *page) propertyRow(property verdict.Property, foci []focus, ttl int64) propertyRow {
 	row := propertyRow{Name: property.Name, Verdict: property.Verdict.String(), Class: statusClass(property.Verdict),
 		Detail: property.Detail, Informational: property.Informational}
-	if property.Informational && property.Verdict == lin.Violation {
+	if property.Informational && property.Verdict == verdict.Violation {
 		row.Class = "noted" // not shown as an error
 	}
 	for i := range foci {
@@ -303,8 +303,8 @@ func (s marker) Symbol() string {
 	return name
 }
 
-func statusClass(s lin.Status) string {
-	if s == lin.NotApplicable {
+func statusClass(s verdict.Status) string {
+	if s == verdict.NotApplicable {
 		return "na"
 	}
 	return s.String()

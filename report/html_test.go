@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func htmlOf(t *testing.T, r *harness.Result) []byte {
@@ -74,11 +74,11 @@ func TestHTMLMalformedHistory(t *testing.T) {
 		{Op: 77, Phase: 88},
 	}
 	r := &harness.Result{History: wild}
-	r.Verdict.Verdict = lin.Violation
-	r.Verdict.Properties = []lin.Property{
-		{Name: lin.MutualExclusion, Verdict: lin.Violation, Lock: "a", At: 1 << 60, Size: 1 << 60, Events: []int{-1, 0, 99, 2}},
-		{Name: lin.Progress, Verdict: lin.Violation, Lock: "nowhere", At: -7},
-		{Name: lin.TokenOrder, Verdict: lin.Violation, Events: []int{1}},
+	r.Verdict.Verdict = verdict.Violation
+	r.Verdict.Properties = []verdict.Property{
+		{Name: verdict.MutualExclusion, Verdict: verdict.Violation, Lock: "a", At: 1 << 60, Size: 1 << 60, Events: []int{-1, 0, 99, 2}},
+		{Name: verdict.Progress, Verdict: verdict.Violation, Lock: "nowhere", At: -7},
+		{Name: verdict.TokenOrder, Verdict: verdict.Violation, Events: []int{1}},
 	}
 	htmlOf(t, r)
 	htmlOf(t, &harness.Result{})
@@ -88,8 +88,8 @@ func TestHTMLMalformedHistory(t *testing.T) {
 func informational() *harness.Result {
 	r := passing()
 	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Name == lin.ProtectedEffectUnfenced {
-			p.Verdict, p.Lock, p.At, p.Size, p.Events, p.Informational = lin.Violation, "orders", 2e9, 5e8, []int{1, 7}, true
+		if p := &r.Verdict.Properties[i]; p.Name == verdict.ProtectedEffectUnfenced {
+			p.Verdict, p.Lock, p.At, p.Size, p.Events, p.Informational = verdict.Violation, "orders", 2e9, 5e8, []int{1, 7}, true
 		}
 	}
 	var other historyBuilder // a second lock, so that there is a menu of locks
@@ -149,8 +149,8 @@ func longRun(n, clients int) *harness.Result {
 func TestHTMLTruncatesLongHistory(t *testing.T) {
 	r := longRun(100_000, 40)
 	at := len(r.History) / 2
-	r.Verdict.Verdict = lin.Violation
-	r.Verdict.Properties[0] = lin.Property{Name: lin.MutualExclusion, Verdict: lin.Violation, Lock: "orders",
+	r.Verdict.Verdict = verdict.Violation
+	r.Verdict.Properties[0] = verdict.Property{Name: verdict.MutualExclusion, Verdict: verdict.Violation, Lock: "orders",
 		At: r.History[at].At, Size: 1e6, Events: []int{at, at + 1}, Detail: "overlap 1ms"}
 	got := htmlOf(t, r)
 	if len(got) > 4<<20 {
@@ -174,7 +174,7 @@ func BenchmarkHTMLLongHistory(b *testing.B) {
 
 func TestHTMLInterruptedRun(t *testing.T) {
 	r := passing()
-	r.Interrupted, r.Verdict.Verdict = true, lin.Unknown
+	r.Interrupted, r.Verdict.Verdict = true, verdict.Unknown
 	got := string(htmlOf(t, r))
 	for _, want := range []string{`class="verdict unknown"`, "interrupted after 24s of"} {
 		if !bytes.Contains([]byte(got), []byte(want)) {

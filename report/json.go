@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // runSchema identifies the format that JSON writes. The package comment describes it.
@@ -25,40 +26,40 @@ type jsonDocument struct {
 }
 
 type jsonRun struct {
-	Subject string     `json:"subject"`
-	Backend string     `json:"backend"`
-	Server  string     `json:"server,omitempty"`
-	Verdict lin.Status `json:"verdict"`
-	Message string     `json:"message"`
+	Subject string         `json:"subject"`
+	Backend string         `json:"backend"`
+	Server  string         `json:"server,omitempty"`
+	Verdict verdict.Status `json:"verdict"`
+	Message string         `json:"message"`
 	// Promised lists the promises that were checked.
-	Promised            string          `json:"promised,omitempty"`
-	Seed                *uint64         `json:"seed,omitempty"`
-	Seeds               int             `json:"seeds"`
-	Wanted              int             `json:"seeds_wanted,omitempty"`
-	Repeat              string          `json:"repeat,omitempty"`
-	Failed              int             `json:"failed"`
-	Undecided           int             `json:"undecided"`
-	Vacuous             string          `json:"vacuous,omitempty"`
-	NotTested           []string        `json:"not_tested,omitempty"`
-	Interrupted         bool            `json:"interrupted,omitempty"`
-	StoreContractBroken bool            `json:"store_contract_broken,omitempty"`
-	TTL                 time.Duration   `json:"ttl_ns,omitempty"`
-	Classes             classVerdicts   `json:"classes,omitempty"`
-	Properties          []lin.Property  `json:"properties"`
-	Coverage            *jsonCoverage   `json:"coverage,omitempty"`
-	TraceHash           string          `json:"trace_hash,omitempty"`
-	Throughput          *jsonThroughput `json:"throughput,omitempty"`
-	Latency             *jsonLatency    `json:"latency,omitempty"`
-	Failover            *jsonFailover   `json:"failover,omitempty"`
-	Failures            []Failure       `json:"failures"`
-	Mechanisms          []mechanism     `json:"mechanisms,omitempty"`
-	Probing             *jsonProbing    `json:"probing,omitempty"`
+	Promised            string             `json:"promised,omitempty"`
+	Seed                *uint64            `json:"seed,omitempty"`
+	Seeds               int                `json:"seeds"`
+	Wanted              int                `json:"seeds_wanted,omitempty"`
+	Repeat              string             `json:"repeat,omitempty"`
+	Failed              int                `json:"failed"`
+	Undecided           int                `json:"undecided"`
+	Vacuous             string             `json:"vacuous,omitempty"`
+	NotTested           []string           `json:"not_tested,omitempty"`
+	Interrupted         bool               `json:"interrupted,omitempty"`
+	StoreContractBroken bool               `json:"store_contract_broken,omitempty"`
+	TTL                 time.Duration      `json:"ttl_ns,omitempty"`
+	Classes             classVerdicts      `json:"classes,omitempty"`
+	Properties          []verdict.Property `json:"properties"`
+	Coverage            *jsonCoverage      `json:"coverage,omitempty"`
+	TraceHash           string             `json:"trace_hash,omitempty"`
+	Throughput          *jsonThroughput    `json:"throughput,omitempty"`
+	Latency             *jsonLatency       `json:"latency,omitempty"`
+	Failover            *jsonFailover      `json:"failover,omitempty"`
+	Failures            []Failure          `json:"failures"`
+	Mechanisms          []mechanism        `json:"mechanisms,omitempty"`
+	Probing             *jsonProbing       `json:"probing,omitempty"`
 }
 
 // classVerdicts holds the worst verdict of each class.
-type classVerdicts map[lin.Class]lin.Status
+type classVerdicts map[verdict.Class]verdict.Status
 
-func classesOf(properties []lin.Property) classVerdicts {
+func classesOf(properties []verdict.Property) classVerdicts {
 	all := classVerdicts{}
 	for _, g := range byClass(properties) {
 		if g.class != "" {
@@ -69,7 +70,7 @@ func classesOf(properties []lin.Property) classVerdicts {
 }
 
 type jsonCoverage struct {
-	lin.Coverage
+	linearizability.Coverage
 	Unanswered int64 `json:"unanswered_requests"`
 	// Faults counts the faults of a single run by kind.
 	Faults map[fault.Kind]int `json:"faults,omitempty"`
@@ -152,7 +153,7 @@ func (v *view) json() jsonRun {
 		Subject: v.subject, Backend: v.backend, Server: v.server, Verdict: v.verdict, Message: v.headline.String(), Promised: v.promised,
 		Seeds: v.numRuns(), Wanted: v.wanted, Failed: v.failed, Undecided: v.undecided, Vacuous: v.vacuous, Interrupted: v.interrupted,
 		StoreContractBroken: v.storeBroken, TTL: v.ttl, TraceHash: hexHash(v.traceHash),
-		Classes: classesOf(v.properties), Properties: append([]lin.Property{}, v.properties...), Failures: append([]Failure{}, v.failures...),
+		Classes: classesOf(v.properties), Properties: append([]verdict.Property{}, v.properties...), Failures: append([]Failure{}, v.failures...),
 		Mechanisms: v.mechanisms, NotTested: v.notTested, Repeat: v.repeat,
 		Throughput: &jsonThroughput{
 			StoreOps: c.StoreOps, Events: c.Events, VirtualSeconds: rounded(c.Virtual.Seconds()),
@@ -201,14 +202,14 @@ func newFailover(q quantiles, ttl time.Duration) *jsonFailover {
 
 // combine merges several runs: the worst verdict, the worst result of each property, and all failures.
 func combine(runs []jsonRun) jsonRun {
-	all := jsonRun{Verdict: lin.Unknown, Properties: []lin.Property{}, Failures: []Failure{}, Message: "nothing was run"}
+	all := jsonRun{Verdict: verdict.Unknown, Properties: []verdict.Property{}, Failures: []Failure{}, Message: "nothing was run"}
 	var subjects, backends []string
 	for i, run := range runs {
 		if i == 0 {
 			all.Verdict, all.Message = run.Verdict, run.Message
 		}
 		subjects, backends = appendNew(subjects, run.Subject), appendNew(backends, run.Backend)
-		if lin.Worst(all.Verdict, run.Verdict) != all.Verdict {
+		if verdict.Worst(all.Verdict, run.Verdict) != all.Verdict {
 			all.Verdict, all.Message = run.Verdict, run.Message
 		}
 		all.Properties = worstProperties(all.Properties, run.Properties)
@@ -224,15 +225,15 @@ func combine(runs []jsonRun) jsonRun {
 	return all
 }
 
-func worstProperties(a, b []lin.Property) []lin.Property {
+func worstProperties(a, b []verdict.Property) []verdict.Property {
 	for _, p := range b {
-		i := slices.IndexFunc(a, func(q lin.Property) bool { return q.Name == p.Name })
+		i := slices.IndexFunc(a, func(q verdict.Property) bool { return q.Name == p.Name })
 		if i < 0 {
 			a = append(a, p)
 			continue
 		}
 		evidence := a[i].Plus(p.Evidence)
-		if lin.Worst(a[i].Verdict, p.Verdict) != a[i].Verdict {
+		if verdict.Worst(a[i].Verdict, p.Verdict) != a[i].Verdict {
 			a[i] = p
 		}
 		a[i].Evidence = evidence

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 type junitSuites struct {
@@ -147,14 +147,14 @@ func (s *junitSuite) add(c junitCase) {
 	s.Cases = append(s.Cases, c)
 }
 
-func (v *view) junitCase(p lin.Property, class string) junitCase {
+func (v *view) junitCase(p verdict.Property, class string) junitCase {
 	c := junitCase{Name: p.Name, Class: class, Time: junitTime(0)}
 	switch {
-	case p.Verdict == lin.NotApplicable:
+	case p.Verdict == verdict.NotApplicable:
 		c.Skipped = &junitMessage{Message: p.Detail}
-	case p.Verdict == lin.OK || p.Informational:
+	case p.Verdict == verdict.OK || p.Informational:
 		c.Out = p.Verdict.String() + ": " + p.Detail
-	case p.Verdict == lin.Violation:
+	case p.Verdict == verdict.Violation:
 		c.Failure = &junitMessage{Message: p.Detail, Type: "violation", Text: v.replays(p)}
 	default:
 		c.Error = &junitMessage{Message: p.Detail, Type: "unknown", Text: v.replays(p)}
@@ -163,7 +163,7 @@ func (v *view) junitCase(p lin.Property, class string) junitCase {
 }
 
 // replays lists the failures of a property with the commands that repeat them.
-func (v *view) replays(p lin.Property) string {
+func (v *view) replays(p verdict.Property) string {
 	var b strings.Builder
 	for _, f := range v.failures {
 		if f.Property == p.Name || len(v.failures) == 1 {

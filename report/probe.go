@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -25,7 +25,7 @@ type probeView struct {
 	*probe.Summary
 	// single reports that the section is one run of one probe.
 	single   bool
-	verdict  lin.Status
+	verdict  verdict.Status
 	reason   string // why the verdict is unknown, or the run incomplete
 	findings []findingView
 	// replay is the command that repeats a single run, for its page.
@@ -75,16 +75,16 @@ func (p Section) probesView() view {
 
 // unsent describes requests that the victim sends without a fault, and did not send before the symptom.
 // A story cannot show what is missing.
-func unsent(calls []probe.Call, r *harness.Result, s *lin.Symptom) string {
+func unsent(calls []probe.Call, r *harness.Result, s *verdict.Symptom) string {
 	if r.Scenario.Application != nil {
 		return ""
 	}
 	switch s.Kind {
-	case lin.Stuck:
+	case verdict.Stuck:
 		return unsentSuccessor(calls, r, s)
-	case lin.NeverTold:
+	case verdict.NeverTold:
 		return unsentRenewals(r, s)
-	case lin.TwoHolders:
+	case verdict.TwoHolders:
 		if r.Scenario.Probe.Fault == "" && s.Client != script.Victim && probeStory(r, s, 1).lines[0].holders&(1<<script.Victim) != 0 {
 			return unsentRenewals(r, s)
 		}
@@ -93,7 +93,7 @@ func unsent(calls []probe.Call, r *harness.Result, s *lin.Symptom) string {
 }
 
 // unsentRenewals says when a holder that renews fell silent, if it did.
-func unsentRenewals(r *harness.Result, s *lin.Symptom) string {
+func unsentRenewals(r *harness.Result, s *verdict.Symptom) string {
 	const missed = 3 // renewals in a row, to tell silence from a backoff
 	every, last := r.Scenario.Probe.Profile.RenewEvery.D(), time.Duration(0)
 	for _, q := range r.Requests {
@@ -110,7 +110,7 @@ func unsentRenewals(r *harness.Result, s *lin.Symptom) string {
 
 // unsentSuccessor names the request that follows the faulted one in a run without faults, if the victim
 // never sent it.
-func unsentSuccessor(calls []probe.Call, r *harness.Result, s *lin.Symptom) string {
+func unsentSuccessor(calls []probe.Call, r *harness.Result, s *verdict.Symptom) string {
 	point := r.Scenario.Probe.Point
 	i := slices.IndexFunc(calls, func(c probe.Call) bool { return c.Step == point.Step })
 	hit := slices.IndexFunc(r.Requests, func(q wire.Request) bool { return q.Fault != "" })
@@ -131,16 +131,16 @@ func (p Section) probeRunView() view {
 		Scenario: r.Scenario, Server: r.Server, Profile: r.Scenario.Probe.Profile, Probes: []*harness.Result{r}, Planned: 1,
 		Interrupted: r.Interrupted, Wall: r.Counters.Wall,
 	}
-	pv := &probeView{Summary: s, single: true, verdict: lin.OK}
+	pv := &probeView{Summary: s, single: true, verdict: verdict.OK}
 	switch status := r.Outcome.Status; {
 	case status == harness.ProbeViolation:
-		pv.verdict = lin.Violation
+		pv.verdict = verdict.Violation
 	case r.Interrupted:
-		pv.verdict, pv.reason = lin.Unknown, "interrupted"
+		pv.verdict, pv.reason = verdict.Unknown, "interrupted"
 	case status == harness.ProbeUnknown || status == harness.ProbeNotReached:
-		pv.verdict, pv.reason = lin.Unknown, withDetail(string(status), r.Outcome.Reason)
+		pv.verdict, pv.reason = verdict.Unknown, withDetail(string(status), r.Outcome.Reason)
 	}
-	if symptom := firstSymptom(r); symptom != nil && pv.verdict != lin.Unknown {
+	if symptom := firstSymptom(r); symptom != nil && pv.verdict != verdict.Unknown {
 		f := probe.Finding{Title: symptom.Note, Probes: s.Probes, Symptom: *symptom, Shown: 1, Runs: 1}
 		f.Grade = map[harness.ProbeStatus]probe.Grade{harness.ProbeWarning: probe.Warning, harness.ProbeLimitation: probe.Limitation}[r.Outcome.Status]
 		pv.findings = []findingView{{Finding: f, number: 1}}
@@ -151,7 +151,7 @@ func (p Section) probeRunView() view {
 	return pv.view()
 }
 
-func firstSymptom(r *harness.Result) *lin.Symptom {
+func firstSymptom(r *harness.Result) *verdict.Symptom {
 	if len(r.Verdict.Symptoms) == 0 {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (p *probeView) view() view {
 				v.headline.found = headline{v.headline.found, f.Title}.String()
 			}
 			v.failures = append(v.failures, Failure{
-				Seed: p.Scenario.Seed, Verdict: lin.Violation, Property: f.Symptom.Property,
+				Seed: p.Scenario.Seed, Verdict: verdict.Violation, Property: f.Symptom.Property,
 				Message: f.Title + " (" + f.name() + ")", Replay: f.replay,
 			})
 		}
@@ -320,7 +320,7 @@ func (f *findingView) label() string {
 
 // gravest returns the label of the findings that are told in full: violations, or warnings if there is none.
 func (p *probeView) gravest() string {
-	if p.verdict == lin.Violation {
+	if p.verdict == verdict.Violation {
 		return probe.Violation.String()
 	}
 	return probe.Warning.String()
@@ -363,7 +363,7 @@ func (f *findingView) continuation() string {
 }
 
 // symptomText returns the description of a symptom.
-func symptomText(r *harness.Result, s *lin.Symptom) string {
+func symptomText(r *harness.Result, s *verdict.Symptom) string {
 	return newAbbreviator(r, probeRequests(r)).text(s.Detail)
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -69,8 +69,8 @@ func (p *probeScript) fire(from, to int64) {
 }
 
 func (p *probeScript) end(ms int64, client int, note, detail string) *harness.Result {
-	p.Verdict.Symptoms = []lin.Symptom{{
-		Kind: lin.TwoHolders, Property: "mutual-exclusion", Client: client, At: millis(ms), Note: note, Detail: detail,
+	p.Verdict.Symptoms = []verdict.Symptom{{
+		Kind: verdict.TwoHolders, Property: "mutual-exclusion", Client: client, At: millis(ms), Note: note, Detail: detail,
 		Limitation: p.Outcome.Status == harness.ProbeLimitation,
 	}}
 	return p.done()
@@ -113,7 +113,7 @@ func lostExpiry() *harness.Result {
 		p.request(ms, script.Observer, "SETNX KEY "+clientToken(script.Observer), "0")
 	}
 	r := p.end(4060, script.Observer, "nobody holds it: stuck", "the observer was not granted the lock within 4s, though nobody held it")
-	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property = lin.Stuck, "progress"
+	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property = verdict.Stuck, "progress"
 	return r
 }
 
@@ -151,7 +151,7 @@ func droppedLease() *harness.Result {
 	q.Fault, q.Delivered, q.Answered = fault.TargetedReset, 0, 0
 	p.event(302, script.Victim, history.OpLost, history.Info, 1, 0)
 	r := p.end(302, script.Victim, "after a brief fault", "the victim lost its lease")
-	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property, r.Verdict.Symptoms[0].Warning = lin.LeaseDropped, "progress", true
+	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property, r.Verdict.Symptoms[0].Warning = verdict.LeaseDropped, "progress", true
 	return r
 }
 
@@ -327,7 +327,7 @@ func TestUnsentRenewals(t *testing.T) {
 		}
 		p.request(4900, script.Victim, "PING", "PONG").Background = true
 		p.request(4900, script.Contender, "PEXPIRE KEY 1000", "1")
-		if got := unsent(nil, p.done(), &lin.Symptom{Kind: lin.NeverTold, At: millis(5000)}); got != want {
+		if got := unsent(nil, p.done(), &verdict.Symptom{Kind: verdict.NeverTold, At: millis(5000)}); got != want {
 			t.Errorf("renewals until %d ms: got %q, want %q", until, got, want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A callLine is one call of a generated script, or time that passes.
@@ -25,7 +25,7 @@ var acquireVerb = regexp.MustCompile(`^(acquire|try|wait|downgrade)`)
 
 // callLines tells a symptom of a generated script: its calls, those of its ending that came before the
 // symptom, and the symptom. It returns nil for any other probe.
-func callLines(r *harness.Result, s *lin.Symptom) []callLine {
+func callLines(r *harness.Result, s *verdict.Symptom) []callLine {
 	calls, err := script.Parse(probeName(r))
 	if err != nil {
 		return nil
@@ -66,7 +66,7 @@ func holderOf(calls script.Sequence, events history.Events) func(history.Event) 
 }
 
 // endingLines returns the grants, releases and long waits of a script's ending, and then the symptom.
-func endingLines(r *harness.Result, s *lin.Symptom, holder func(history.Event) string) (lines []callLine) {
+func endingLines(r *harness.Result, s *verdict.Symptom, holder func(history.Event) string) (lines []callLine) {
 	from := s.At
 	if i := slices.IndexFunc(r.Outcome.Steps, func(span harness.StepSpan) bool { return span.Step == script.StepEnding }); i >= 0 {
 		from = min(from, r.Outcome.Steps[i].From)

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Limits that keep the page small, however many probes there are. The folder of a finding has its full diagram.
@@ -257,7 +257,7 @@ func appendNew[T comparable](all []T, one T) []T {
 	return append(all, one)
 }
 
-func newPageProbe(r *harness.Result, symptom *lin.Symptom, limit int) *pageProbe {
+func newPageProbe(r *harness.Result, symptom *verdict.Symptom, limit int) *pageProbe {
 	s := probeStory(r, symptom, limit)
 	p := &pageProbe{statusStyle: statusStyles[gravity(r.Outcome.Status)], Detail: redact.String(r.Outcome.Reason), Omitted: s.omitted}
 	if r.Scenario.Application != nil {

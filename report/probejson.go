@@ -14,25 +14,25 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // probeSchema identifies the format that JSON writes for probes. The package comment describes it.
 const probeSchema = "lockproof.probe/v1"
 
 type jsonProbeDocument struct {
-	Schema      string        `json:"schema"`
-	ExitCode    int           `json:"exit_code"`
-	Errors      []string      `json:"errors,omitempty"`
-	Subject     string        `json:"subject"`
-	Backend     string        `json:"backend"`
-	Server      string        `json:"server,omitempty"`
-	Verdict     lin.Status    `json:"verdict"`
-	Message     string        `json:"message"`
-	Interrupted bool          `json:"interrupted,omitempty"`
-	TTL         time.Duration `json:"ttl_ns"`
-	TraceHash   string        `json:"trace_hash,omitempty"`
-	WallSeconds float64       `json:"wall_seconds"`
+	Schema      string         `json:"schema"`
+	ExitCode    int            `json:"exit_code"`
+	Errors      []string       `json:"errors,omitempty"`
+	Subject     string         `json:"subject"`
+	Backend     string         `json:"backend"`
+	Server      string         `json:"server,omitempty"`
+	Verdict     verdict.Status `json:"verdict"`
+	Message     string         `json:"message"`
+	Interrupted bool           `json:"interrupted,omitempty"`
+	TTL         time.Duration  `json:"ttl_ns"`
+	TraceHash   string         `json:"trace_hash,omitempty"`
+	WallSeconds float64        `json:"wall_seconds"`
 	jsonProbing
 }
 
@@ -50,30 +50,30 @@ type jsonProbing struct {
 }
 
 type jsonFinding struct {
-	ID         string      `json:"id,omitempty"`
-	Kind       string      `json:"kind,omitempty"`
-	Also       []string    `json:"also,omitempty"`
-	Title      string      `json:"title"`
-	Limitation bool        `json:"limitation"`
-	Warning    bool        `json:"warning"`
-	Accepted   bool        `json:"accepted"`
-	Advice     string      `json:"advice,omitempty"`
-	Probe      string      `json:"probe"`
-	Shown      int         `json:"shown"`
-	Runs       int         `json:"runs"`
-	Skipped    int         `json:"skipped,omitempty"`
-	Earlier    []string    `json:"earlier,omitempty"`
-	Symptom    lin.Symptom `json:"symptom"`
-	Probes     []string    `json:"probes"`
-	Story      []string    `json:"story"`
-	Replay     string      `json:"replay,omitempty"`
+	ID         string          `json:"id,omitempty"`
+	Kind       string          `json:"kind,omitempty"`
+	Also       []string        `json:"also,omitempty"`
+	Title      string          `json:"title"`
+	Limitation bool            `json:"limitation"`
+	Warning    bool            `json:"warning"`
+	Accepted   bool            `json:"accepted"`
+	Advice     string          `json:"advice,omitempty"`
+	Probe      string          `json:"probe"`
+	Shown      int             `json:"shown"`
+	Runs       int             `json:"runs"`
+	Skipped    int             `json:"skipped,omitempty"`
+	Earlier    []string        `json:"earlier,omitempty"`
+	Symptom    verdict.Symptom `json:"symptom"`
+	Probes     []string        `json:"probes"`
+	Story      []string        `json:"story"`
+	Replay     string          `json:"replay,omitempty"`
 }
 
 type jsonProbe struct {
 	Name     string              `json:"name"`
 	Status   harness.ProbeStatus `json:"status"`
 	Reason   string              `json:"reason,omitempty"`
-	Symptoms []lin.Symptom       `json:"symptoms,omitempty"`
+	Symptoms []verdict.Symptom   `json:"symptoms,omitempty"`
 }
 
 func (v *view) probeDocument(exitCode int, errs []string) jsonProbeDocument {
@@ -115,7 +115,7 @@ func (p *probeView) json() *jsonProbing {
 }
 
 // redactSymptoms returns a copy of symptoms without credentials.
-func redactSymptoms(secrets *redact.Redactor, symptoms []lin.Symptom) []lin.Symptom {
+func redactSymptoms(secrets *redact.Redactor, symptoms []verdict.Symptom) []verdict.Symptom {
 	symptoms = slices.Clone(symptoms)
 	for i := range symptoms {
 		symptoms[i].Detail = secrets.String(symptoms[i].Detail)
@@ -174,7 +174,7 @@ func (p *probeView) junit(v *view) junitSuite {
 		}
 		s.add(c)
 	}
-	if v.verdict == lin.Unknown {
+	if v.verdict == verdict.Unknown {
 		s.add(junitCase{Name: "decided", Class: class, Time: junitTime(0), Error: &junitMessage{Message: s.Out, Type: "unknown"}})
 	}
 	return s

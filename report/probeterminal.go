@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Limits that keep the output short unless it is verbose.
@@ -114,7 +114,7 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 	}
 	t.findingStory(f, withStory)
 	remarks := []string{f.continuation(), f.unsent, "", f.Advice, f.evidence()}
-	if t.Verbose || f.Symptom.Kind != lin.TwoHolders { // which the title and the story say better
+	if t.Verbose || f.Symptom.Kind != verdict.TwoHolders { // which the title and the story say better
 		remarks[2] = symptomText(f.Probes[0], &f.Symptom)
 	}
 	if f.Grade == probe.Warning {
@@ -152,7 +152,7 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 func (t *terminal) findingStory(f *findingView, withStory bool) {
 	for i, c := range f.calls {
 		if i == len(f.calls)-1 {
-			c.Note = t.colored(lin.Violation, humanize.Line(c.Note))
+			c.Note = t.colored(verdict.Violation, humanize.Line(c.Note))
 		}
 		t.line(fmt.Sprintf("%s  %-2s %-28s %s", findingIndent, c.Who, c.What, c.Note))
 	}
@@ -236,7 +236,7 @@ func (t *terminal) remarks(p *probeView) {
 const noteColumn = 34
 
 // probeStory writes the story of a probe, in full if the output is verbose.
-func (t *terminal) probeStory(r *harness.Result, symptom *lin.Symptom) {
+func (t *terminal) probeStory(r *harness.Result, symptom *verdict.Symptom) {
 	limit := storyLimit
 	if t.Verbose {
 		limit = 0
@@ -265,9 +265,9 @@ func (t *terminal) storyLine(head string, l *storyLine) {
 	style := func(s string) string { return s }
 	switch {
 	case l.symptom:
-		style = func(s string) string { return t.colored(lin.Violation, s) }
+		style = func(s string) string { return t.colored(verdict.Violation, s) }
 	case l.faulted:
-		style = func(s string) string { return t.colored(lin.Unknown, s) }
+		style = func(s string) string { return t.colored(verdict.Unknown, s) }
 	}
 	for note := range strings.SplitSeq(humanize.Wrap(humanize.Line(l.note()), width-len(indent)), "\n") {
 		if note == "" {

@@ -13,7 +13,8 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // logLines is how many lines of each replica's other output an abridged story shows.
@@ -21,9 +22,9 @@ const logLines = 2
 
 // replicaStory is like probeStory, for an application: the work, the lock's requests, the faults, and the last output
 // since those began.
-func replicaStory(r *harness.Result, symptom *lin.Symptom, limit int) story {
+func replicaStory(r *harness.Result, symptom *verdict.Symptom, limit int) story {
 	b := &storyBuilder{Result: r, short: newAbbreviator(r, r.Requests), victim: script.Victim}
-	stints, end := lin.Stints(&r.Params, r.History), r.Params.End
+	stints, end := linearizability.Stints(&r.Params, r.History), r.Params.End
 	if symptom != nil {
 		end = symptom.At
 	}
@@ -36,7 +37,7 @@ func replicaStory(r *harness.Result, symptom *lin.Symptom, limit int) story {
 			continue
 		case e.Op == history.OpWork:
 			l.text, l.work = "works: "+l.text, true
-			l.transition = slices.ContainsFunc(stints, func(s lin.Stint) bool { return s.Client == e.Client && s.From() == l.at })
+			l.transition = slices.ContainsFunc(stints, func(s linearizability.Stint) bool { return s.Client == e.Client && s.From() == l.at })
 		case e.Op == history.OpOutput:
 			logged[e.Client]++
 			if limit > 0 && (logged[e.Client] > logLines || len(disturbed) > 0 && l.at < disturbed[0].Start) {
@@ -140,7 +141,7 @@ func (t *workTimeline) span(class, what string, from, to time.Duration) workSpan
 
 func newWorkTimeline(r *harness.Result) *workTimeline {
 	t := &workTimeline{end: max(1, r.Params.End)}
-	stints := lin.Stints(&r.Params, r.History)
+	stints := linearizability.Stints(&r.Params, r.History)
 	for client := range script.Roles {
 		if spans := t.replicaSpans(r, client, stints); spans != nil {
 			t.Lanes = append(t.Lanes, workLane{roleName(client), spans})
@@ -171,7 +172,7 @@ func newWorkTimeline(r *harness.Result) *workTimeline {
 }
 
 // replicaSpans returns the spans of one replica, from the back to the front, or nil if it never ran.
-func (t *workTimeline) replicaSpans(r *harness.Result, client int, stints []lin.Stint) (spans []workSpan) {
+func (t *workTimeline) replicaSpans(r *harness.Result, client int, stints []linearizability.Stint) (spans []workSpan) {
 	var asks []workSpan
 	down, runs := time.Duration(0), false
 	for _, e := range r.History {

@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -26,7 +26,7 @@ const linesBefore = 4
 
 // runStory returns the story of the violation p, if any: its events, the faults that may have led to it, and at most
 // limit other lines.
-func runStory(r *harness.Result, p *lin.Property, limit int) story {
+func runStory(r *harness.Result, p *verdict.Property, limit int) story {
 	if p == nil {
 		return story{}
 	}
@@ -60,7 +60,7 @@ type excerpt struct {
 
 // excerptOf returns the excerpt from the start of the first call in a violation to the violation. For
 // one without events, it is the last ttl of all clients.
-func (b *storyBuilder) excerptOf(p *lin.Property) *excerpt {
+func (b *storyBuilder) excerptOf(p *verdict.Property) *excerpt {
 	x := &excerpt{lock: p.Lock, events: leadingEvents(b.History, p), clients: map[int]bool{}, from: time.Duration(p.At), to: time.Duration(p.At)}
 	for _, i := range x.events {
 		x.clients[b.History[i].Client] = true
@@ -82,7 +82,7 @@ func (b *storyBuilder) excerptOf(p *lin.Property) *excerpt {
 
 // leadingEvents returns the events of a violation. If it is between two grants, it adds the last
 // event between them with which an earlier grant ended: that holder may have freed the lock.
-func leadingEvents(h history.Events, p *lin.Property) []int {
+func leadingEvents(h history.Events, p *verdict.Property) []int {
 	grants := slices.DeleteFunc(slices.Clone(p.Events), func(i int) bool { return h[i].Op != history.OpAcquire || h[i].Phase != history.OK })
 	if len(grants) != 2 {
 		return p.Events

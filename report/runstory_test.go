@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -27,7 +27,7 @@ func overlapping(plan ...fault.Fault) *harness.Result {
 		event(1020, 2, history.OpAcquire, history.Invoke, 0), event(1500, 4, history.OpLost, history.Info, 1),
 		event(1910, 2, history.OpAcquire, history.OK, 3), event(60000, 1, history.OpRelease, history.Invoke, 2),
 	}}
-	r.Verdict.Properties = []lin.Property{{Name: lin.MutualExclusion, Verdict: lin.Violation, At: int64(millis(1910)), Lock: "lock-1", Events: []int{1, 4, 5}}}
+	r.Verdict.Properties = []verdict.Property{{Name: verdict.MutualExclusion, Verdict: verdict.Violation, At: int64(millis(1910)), Lock: "lock-1", Events: []int{1, 4, 5}}}
 	return r
 }
 

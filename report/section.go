@@ -15,7 +15,8 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Section is one section of a report: a sweep, a single run, or the probes of a lock.
@@ -61,13 +62,13 @@ type view struct {
 	wanted                   int  // seeds requested; 0 for a time budget
 	gaps                     bool // some seeds before the last were not run
 	failed, undecided        int
-	verdict                  lin.Status
+	verdict                  verdict.Status
 	headline                 headline
 	warnings, notes          []string
 	notTested                []string
 	promised, vacuous        string
-	properties               []lin.Property
-	coverage                 *lin.Coverage
+	properties               []verdict.Property
+	coverage                 *linearizability.Coverage
 	latencies                search.Latencies
 	counters                 harness.Counters
 	ttl                      time.Duration
@@ -92,11 +93,11 @@ type caveat struct{ name, message string }
 
 // Failure describes a run in which a property was violated or undecided.
 type Failure struct {
-	Seed     uint64     `json:"seed"`
-	Verdict  lin.Status `json:"verdict"`
-	Class    lin.Class  `json:"class,omitempty"`
-	Property string     `json:"property"`
-	Message  string     `json:"message"`
+	Seed     uint64         `json:"seed"`
+	Verdict  verdict.Status `json:"verdict"`
+	Class    verdict.Class  `json:"class,omitempty"`
+	Property string         `json:"property"`
+	Message  string         `json:"message"`
 	// Shrunk reports that Message describes a shrunk version of the run of Seed.
 	Shrunk bool `json:"shrunk,omitempty"`
 	// Replay is the command that repeats the run, or "" if there is none. For a shrunk run
@@ -137,7 +138,7 @@ func (p Section) view() view {
 		v.caveats = append(v.caveats, caveat{"not-interrupted", v.headline.String()})
 	}
 	if p.Mismatch != "" {
-		v.verdict, v.headline = lin.Unknown, headline{lead: "this is not the run that was recorded: " + p.Mismatch}
+		v.verdict, v.headline = verdict.Unknown, headline{lead: "this is not the run that was recorded: " + p.Mismatch}
 		v.caveats = append(v.caveats, caveat{"as-recorded", p.Mismatch})
 	}
 	return v
@@ -165,7 +166,7 @@ func (p Section) resultView() view {
 	v.promised, v.vacuous = r.Params.Promises.String(), r.Verdict.Vacuous
 	if f, found := p.failure(r); found {
 		v.failures = []Failure{f}
-		if f.Verdict == lin.Violation {
+		if f.Verdict == verdict.Violation {
 			v.failed = 1
 		} else {
 			v.undecided = 1
@@ -221,8 +222,8 @@ func (p Section) sweepView() view {
 }
 
 // failuresWith returns the failures that have a verdict.
-func (v *view) failuresWith(verdict lin.Status) []Failure {
-	return slices.DeleteFunc(slices.Clone(v.failures), func(f Failure) bool { return f.Verdict != verdict })
+func (v *view) failuresWith(status verdict.Status) []Failure {
+	return slices.DeleteFunc(slices.Clone(v.failures), func(f Failure) bool { return f.Verdict != status })
 }
 
 // promise lists the promises that were checked, or returns "" if they are unknown.
@@ -251,7 +252,7 @@ func groupsNote(s *search.Summary) string {
 
 // sweepProperties returns the properties of a sweep. The detail of a property that held
 // gives the number of seeds; other details name the seed if it is known.
-func sweepProperties(s *search.Summary) []lin.Property {
+func sweepProperties(s *search.Summary) []verdict.Property {
 	properties := slices.Clone(s.Properties)
 	if s.Seeds < 2 {
 		return properties
@@ -259,9 +260,9 @@ func sweepProperties(s *search.Summary) []lin.Property {
 	for i := range properties {
 		p := &properties[i]
 		switch p.Verdict {
-		case lin.OK:
+		case verdict.OK:
 			p.Detail = "held in " + humanize.Counted(s.Seeds, "seed")
-		case lin.Violation, lin.Unknown:
+		case verdict.Violation, verdict.Unknown:
 			p.Detail = seedOf(s, *p) + p.Detail
 		}
 		// Events index the history of a single run.
@@ -272,30 +273,30 @@ func sweepProperties(s *search.Summary) []lin.Property {
 
 // classGroup holds the properties of one class and their worst verdict, ignoring informational ones.
 type classGroup struct {
-	class      lin.Class
-	verdict    lin.Status
-	properties []lin.Property
+	class      verdict.Class
+	verdict    verdict.Status
+	properties []verdict.Property
 }
 
 // byClass groups properties by class, in the order in which the classes first
 // occur. Old recordings have properties without a class.
-func byClass(properties []lin.Property) []classGroup {
+func byClass(properties []verdict.Property) []classGroup {
 	var groups []classGroup
 	for _, p := range properties {
 		at := slices.IndexFunc(groups, func(g classGroup) bool { return g.class == p.Class })
 		if at < 0 {
 			at = len(groups)
-			groups = append(groups, classGroup{class: p.Class, verdict: lin.NotApplicable})
+			groups = append(groups, classGroup{class: p.Class, verdict: verdict.NotApplicable})
 		}
 		groups[at].properties = append(groups[at].properties, p)
 		if !p.Informational {
-			groups[at].verdict = lin.Worst(groups[at].verdict, p.Verdict)
+			groups[at].verdict = verdict.Worst(groups[at].verdict, p.Verdict)
 		}
 	}
 	return groups
 }
 
-func seedOf(s *search.Summary, p lin.Property) string {
+func seedOf(s *search.Summary, p verdict.Property) string {
 	for _, r := range slices.Concat(s.Failures, s.Undecided) {
 		if same, ok := r.Verdict.Property(p.Name); ok && same.Verdict == p.Verdict && same.Detail == p.Detail {
 			return r.Scenario.Label() + ": "
@@ -306,10 +307,10 @@ func seedOf(s *search.Summary, p lin.Property) string {
 
 // failure describes a run that did not pass, using the property that explains its verdict.
 func (p Section) failure(r *harness.Result) (Failure, bool) {
-	if r.Verdict.Verdict != lin.Violation && r.Verdict.Verdict != lin.Unknown {
+	if r.Verdict.Verdict != verdict.Violation && r.Verdict.Verdict != verdict.Unknown {
 		return Failure{}, false
 	}
-	if property, ok := lin.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
+	if property, ok := verdict.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
 		f := Failure{Seed: r.Scenario.Seed, Verdict: property.Verdict, Class: property.Class, Property: property.Name, Message: property.Detail}
 		f.Replay, f.label = p.replay(r), r.Scenario.Label()
 		if from := r.Scenario.ShrunkFrom; from != nil {
@@ -373,14 +374,14 @@ func perSecond(n int64, wall time.Duration) float64 {
 }
 
 // Worst returns the worst verdict of the sections, or Unknown if there are none.
-func Worst(sections ...Section) lin.Status {
-	worst := lin.NotApplicable
+func Worst(sections ...Section) verdict.Status {
+	worst := verdict.NotApplicable
 	for _, p := range sections {
 		v := p.view()
-		worst = lin.Worst(worst, v.verdict)
+		worst = verdict.Worst(worst, v.verdict)
 	}
-	if worst == lin.NotApplicable {
-		return lin.Unknown
+	if worst == verdict.NotApplicable {
+		return verdict.Unknown
 	}
 	return worst
 }
@@ -403,11 +404,11 @@ func ExitCode(errs []string, sections ...Section) int {
 		cannotRun = cannotRun || v.cannotRun
 	}
 	switch {
-	case worst == lin.Violation:
+	case worst == verdict.Violation:
 		return ExitViolation
 	case cannotRun:
 		return ExitCannotRun
-	case worst == lin.Unknown:
+	case worst == verdict.Unknown:
 		return ExitUnknown
 	}
 	return ExitOK

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness/search"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // outcomes returns every way in which a command can end.
@@ -18,17 +18,17 @@ func outcomes() map[string]struct {
 	sections []Section
 	errs     []string
 	code     int
-	verdict  lin.Status
+	verdict  verdict.Status
 } {
 	type ending = struct {
 		sections []Section
 		errs     []string
 		code     int
-		verdict  lin.Status
+		verdict  verdict.Status
 	}
 	p := sampleSections()
 	cut := passing()
-	cut.Interrupted, cut.Verdict.Verdict = true, lin.Unknown
+	cut.Interrupted, cut.Verdict.Verdict = true, verdict.Unknown
 	whole := passing()
 	whole.Coverage = measured()
 	cutFailed := violating()
@@ -41,25 +41,25 @@ func outcomes() map[string]struct {
 	stopped := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled, Interrupted: true}}
 	ok, violation := Section{Summary: sweep()}, Section{Summary: sweep(violating())}
 	return map[string]ending{
-		"ok":                                  {p["default"], nil, ExitOK, lin.OK},
-		"one run":                             {[]Section{{Summary: search.Summarize(whole)}}, nil, ExitOK, lin.OK},
-		"violation":                           {p["violation"], nil, ExitViolation, lin.Violation},
-		"violation beside ok":                 {[]Section{ok, {Result: violating()}}, nil, ExitViolation, lin.Violation},
-		"undecided":                           {p["undecided"], nil, ExitUnknown, lin.Unknown},
-		"vacuous":                             {p["vacuous"], nil, ExitUnknown, lin.Unknown},
-		"an interrupted sweep":                {p["interrupted"][:1], nil, ExitUnknown, lin.Unknown},
-		"a sweep interrupted at once":         {[]Section{{Summary: none}}, nil, ExitUnknown, lin.Unknown},
-		"an interrupted sweep with a failure": {[]Section{{Summary: failedSweep}}, nil, ExitViolation, lin.Violation},
-		"an interrupted run":                  {[]Section{{Result: cut}}, nil, ExitUnknown, lin.Unknown},
-		"an interrupted run with a failure":   {[]Section{{Result: cutFailed}}, nil, ExitViolation, lin.Violation},
-		"the second section was interrupted":  {[]Section{ok, stopped}, nil, ExitUnknown, lin.Unknown},
-		"the second section could not be run": {[]Section{ok, missing}, nil, ExitCannotRun, lin.Unknown},
-		"not run, after a violation":          {[]Section{violation, missing}, nil, ExitViolation, lin.Violation},
-		"ok, and an output failed":            {[]Section{ok}, full, ExitCannotRun, lin.OK},
-		"unknown, and an output failed":       {p["vacuous"], full, ExitCannotRun, lin.Unknown},
-		"violation, and an output failed":     {[]Section{violation}, full, ExitViolation, lin.Violation},
-		"replay mismatch":                     {[]Section{{Summary: search.Summarize(whole), Mismatch: "line 3"}}, nil, ExitUnknown, lin.Unknown},
-		"replay mismatch with a violation":    {[]Section{{Result: violating(), Mismatch: "line 3"}}, nil, ExitUnknown, lin.Unknown},
+		"ok":                                  {p["default"], nil, ExitOK, verdict.OK},
+		"one run":                             {[]Section{{Summary: search.Summarize(whole)}}, nil, ExitOK, verdict.OK},
+		"violation":                           {p["violation"], nil, ExitViolation, verdict.Violation},
+		"violation beside ok":                 {[]Section{ok, {Result: violating()}}, nil, ExitViolation, verdict.Violation},
+		"undecided":                           {p["undecided"], nil, ExitUnknown, verdict.Unknown},
+		"vacuous":                             {p["vacuous"], nil, ExitUnknown, verdict.Unknown},
+		"an interrupted sweep":                {p["interrupted"][:1], nil, ExitUnknown, verdict.Unknown},
+		"a sweep interrupted at once":         {[]Section{{Summary: none}}, nil, ExitUnknown, verdict.Unknown},
+		"an interrupted sweep with a failure": {[]Section{{Summary: failedSweep}}, nil, ExitViolation, verdict.Violation},
+		"an interrupted run":                  {[]Section{{Result: cut}}, nil, ExitUnknown, verdict.Unknown},
+		"an interrupted run with a failure":   {[]Section{{Result: cutFailed}}, nil, ExitViolation, verdict.Violation},
+		"the second section was interrupted":  {[]Section{ok, stopped}, nil, ExitUnknown, verdict.Unknown},
+		"the second section could not be run": {[]Section{ok, missing}, nil, ExitCannotRun, verdict.Unknown},
+		"not run, after a violation":          {[]Section{violation, missing}, nil, ExitViolation, verdict.Violation},
+		"ok, and an output failed":            {[]Section{ok}, full, ExitCannotRun, verdict.OK},
+		"unknown, and an output failed":       {p["vacuous"], full, ExitCannotRun, verdict.Unknown},
+		"violation, and an output failed":     {[]Section{violation}, full, ExitViolation, verdict.Violation},
+		"replay mismatch":                     {[]Section{{Summary: search.Summarize(whole), Mismatch: "line 3"}}, nil, ExitUnknown, verdict.Unknown},
+		"replay mismatch with a violation":    {[]Section{{Result: violating(), Mismatch: "line 3"}}, nil, ExitUnknown, verdict.Unknown},
 	}
 }
 
@@ -70,7 +70,7 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 		}
 		var doc struct {
 			ExitCode *int `json:"exit_code"`
-			Verdict  lin.Status
+			Verdict  verdict.Status
 			Message  string
 			Errors   []string
 			Failures []Failure
@@ -82,7 +82,7 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 			t.Errorf("%s: JSON says %+v", name, doc)
 		}
 		for _, f := range doc.Failures {
-			if f.Replay == "" || f.Property == "" || f.Verdict != lin.Violation && f.Verdict != lin.Unknown {
+			if f.Replay == "" || f.Property == "" || f.Verdict != verdict.Violation && f.Verdict != verdict.Unknown {
 				t.Errorf("%s: failure %+v", name, f)
 			}
 		}
@@ -92,7 +92,7 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 		}
 		// The violating fixture also has an undecided property.
 		differs := c.sections[0].Mismatch != ""
-		if failed := x.Failures > 0; failed != (c.verdict == lin.Violation || differs && c.sections[0].Result != nil) {
+		if failed := x.Failures > 0; failed != (c.verdict == verdict.Violation || differs && c.sections[0].Result != nil) {
 			t.Errorf("%s: JUnit has %d failures", name, x.Failures)
 		}
 		if c.code == ExitOK && x.Errors > 0 || c.code >= ExitUnknown && x.Errors == 0 {
@@ -110,19 +110,19 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 func TestClassesInAllFormats(t *testing.T) {
 	r := passing()
 	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Name == lin.CallReturns {
-			p.Verdict, p.Detail = lin.Violation, "a release returned 9s late"
+		if p := &r.Verdict.Properties[i]; p.Name == verdict.CallReturns {
+			p.Verdict, p.Detail = verdict.Violation, "a release returned 9s late"
 		}
 	}
-	r.Verdict.Verdict = lin.Violation
+	r.Verdict.Verdict = verdict.Violation
 	var doc struct {
-		Classes  map[string]lin.Status
+		Classes  map[string]verdict.Status
 		Failures []Failure
 	}
 	if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Section{Result: r}) }), &doc); err != nil {
 		t.Fatal(err)
 	}
-	if doc.Classes["safety"] != lin.OK || doc.Classes["liveness"] != lin.Violation || len(doc.Classes) != 3 || doc.Failures[0].Class != lin.Liveness {
+	if doc.Classes["safety"] != verdict.OK || doc.Classes["liveness"] != verdict.Violation || len(doc.Classes) != 3 || doc.Failures[0].Class != verdict.Liveness {
 		t.Errorf("%+v", doc)
 	}
 	var x junitSuites
@@ -130,7 +130,7 @@ func TestClassesInAllFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range x.Suites[0].Cases {
-		if (c.Failure != nil) != (c.Class == "lockproof.reference.nats.liveness" && c.Name == lin.CallReturns) {
+		if (c.Failure != nil) != (c.Class == "lockproof.reference.nats.liveness" && c.Name == verdict.CallReturns) {
 			t.Errorf("%s of class %s fails: %v", c.Name, c.Class, c.Failure != nil)
 		}
 	}
@@ -147,7 +147,7 @@ func TestClassesInAllFormats(t *testing.T) {
 }
 
 func TestEmptyReportIsUnknown(t *testing.T) {
-	if got := Worst(); got != lin.Unknown {
+	if got := Worst(); got != verdict.Unknown {
 		t.Errorf("worst of nothing is %v", got)
 	}
 	got := render(t, func(b *bytes.Buffer) error { return JSON(b, nil) })
@@ -158,7 +158,7 @@ func TestEmptyReportIsUnknown(t *testing.T) {
 
 func TestInformationalViolationIsNotFailure(t *testing.T) {
 	r := passing()
-	r.Verdict.Properties[3].Verdict = lin.Violation
+	r.Verdict.Properties[3].Verdict = verdict.Violation
 	got := string(render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, Section{Result: r}) }))
 	if strings.Contains(got, "<failure") {
 		t.Errorf("%s", got)

@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -96,7 +96,7 @@ func (l *storyLine) note() string {
 
 // probeStory returns the story of a probe in at most limit lines, or in full if limit is 0. If symptom is
 // not nil, the story ends with it.
-func probeStory(r *harness.Result, symptom *lin.Symptom, limit int) story {
+func probeStory(r *harness.Result, symptom *verdict.Symptom, limit int) story {
 	if r.Scenario.Application != nil {
 		return replicaStory(r, symptom, limit)
 	}
@@ -148,7 +148,7 @@ func sortLines(lines []storyLine) {
 }
 
 // endWith drops what follows a symptom, and notes the symptom on its line.
-func endWith(lines []storyLine, s *lin.Symptom) []storyLine {
+func endWith(lines []storyLine, s *verdict.Symptom) []storyLine {
 	lines = slices.DeleteFunc(lines, func(l storyLine) bool { return l.at > s.At || l.at == s.At && l.begins() })
 	for i := len(lines) - 1; i >= 0 && lines[i].at == s.At; i-- {
 		if l := &lines[i]; l.client == s.Client && l.kind == lineEvent {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -160,7 +160,7 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 func asksAtOnce(events history.Events, i int) bool { return i > 0 && events[i-1].At == events[i].At }
 
 func isSymptom(r *harness.Result, e *history.Event) bool {
-	return slices.ContainsFunc(r.Verdict.Symptoms, func(s lin.Symptom) bool { return s.Client == e.Client && int64(s.At) == e.At })
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Client == e.Client && int64(s.At) == e.At })
 }
 
 // describeResult describes the return of a call. Only a result without an error message has a brief form.

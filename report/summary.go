@@ -7,14 +7,14 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // summary writes a section that fits on one screen: what ran, which properties held, which
 // did not and why, the coverage, and where to look next.
 func (t *terminal) summary(v *view) {
 	t.title(v)
-	if v.verdict != lin.OK && v.headline.lead != "" {
+	if v.verdict != verdict.OK && v.headline.lead != "" {
 		t.wrapped(indent, v.headline.lead)
 	}
 	t.notes(v)
@@ -42,7 +42,7 @@ func (t *terminal) summary(v *view) {
 // summaryRow lists the properties of a class that held, or one that did not with its reason.
 type summaryRow struct {
 	class  string // "" if the previous row has the same class
-	status lin.Status
+	status verdict.Status
 	text   string
 }
 
@@ -50,7 +50,7 @@ func summaryRows(v *view) []summaryRow {
 	var rows []summaryRow
 	for _, g := range byClass(v.properties) {
 		class := string(g.class)
-		add := func(status lin.Status, text string) {
+		add := func(status verdict.Status, text string) {
 			rows = append(rows, summaryRow{class, status, text})
 			class = ""
 		}
@@ -58,14 +58,14 @@ func summaryRows(v *view) []summaryRow {
 		for _, p := range g.properties {
 			switch {
 			case p.Informational:
-			case p.Verdict == lin.OK:
+			case p.Verdict == verdict.OK:
 				held = append(held, p.Name)
-			case p.Verdict != lin.NotApplicable:
+			case p.Verdict != verdict.NotApplicable:
 				add(p.Verdict, p.Name+": "+v.reason(p))
 			}
 		}
 		if len(held) > 0 {
-			add(lin.OK, strings.Join(held, ", "))
+			add(verdict.OK, strings.Join(held, ", "))
 		}
 	}
 	return rows
@@ -73,13 +73,13 @@ func summaryRows(v *view) []summaryRow {
 
 // reason explains why a property did not hold. It prefers the detail from the run whose
 // report and replay line are printed.
-func (v *view) reason(p lin.Property) string {
+func (v *view) reason(p verdict.Property) string {
 	if v.seeds > 0 && v.sample != nil {
 		if same, ok := v.sample.Verdict.Property(p.Name); ok && same.Verdict == p.Verdict {
 			return v.sample.Scenario.Label() + ": " + same.Detail
 		}
 	}
-	if v.seeds == 0 && v.sample != nil && p.Name == lin.MutualExclusion {
+	if v.seeds == 0 && v.sample != nil && p.Name == verdict.MutualExclusion {
 		return p.Detail + because(v.sample)
 	}
 	return p.Detail
@@ -100,11 +100,11 @@ func (t *terminal) verdicts(rows []summaryRow) {
 }
 
 // unchecked lists the properties that were not promised or not exercised.
-func (t *terminal) unchecked(properties []lin.Property) {
+func (t *terminal) unchecked(properties []verdict.Property) {
 	var unpromised, unexercised []string
 	for _, p := range properties {
 		switch {
-		case p.Verdict != lin.NotApplicable || p.Informational:
+		case p.Verdict != verdict.NotApplicable || p.Informational:
 		case !p.Promised():
 			unpromised = append(unpromised, p.Name)
 		default:
@@ -160,7 +160,7 @@ func (t *terminal) footer(v *view) {
 	t.line("")
 	if len(v.failures) > 1 && len(v.mechanisms) == 0 {
 		first, all, word := v.failures[0], v.failed, "also failed"
-		if first.Verdict == lin.Unknown {
+		if first.Verdict == verdict.Unknown {
 			all, word = v.undecided, "also unknown"
 		}
 		var seeds []string

@@ -9,7 +9,8 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // summarized returns the summary of a section at 80 columns.
@@ -23,9 +24,9 @@ func summarized(t *testing.T, p Section) string {
 }
 
 // everyProperty returns a sweep in which all properties have the verdict.
-func everyProperty(verdict lin.Status) *search.Summary {
+func everyProperty(verdict verdict.Status) *search.Summary {
 	s := sweep()
-	s.Properties = lin.Check(context.Background(), history.Params{TTL: 10 * time.Second}, nil).Properties
+	s.Properties = linearizability.Check(context.Background(), history.Params{TTL: 10 * time.Second}, nil).Properties
 	for i := range s.Properties {
 		s.Properties[i].Verdict = verdict
 	}
@@ -34,11 +35,11 @@ func everyProperty(verdict lin.Status) *search.Summary {
 }
 
 func TestSummaryFitsOnScreen(t *testing.T) {
-	got := summarized(t, Section{Summary: everyProperty(lin.OK), ReportPath: "runs/reference-sim-1/report.html"})
+	got := summarized(t, Section{Summary: everyProperty(verdict.OK), ReportPath: "runs/reference-sim-1/report.html"})
 	if lines := strings.Count(got, "\n"); lines > 20 {
 		t.Errorf("%d lines:\n%s", lines, got)
 	}
-	for _, p := range everyProperty(lin.OK).Properties {
+	for _, p := range everyProperty(verdict.OK).Properties {
 		if !p.Informational && !strings.Contains(got, p.Name) {
 			t.Errorf("%s is not named:\n%s", p.Name, got)
 		}
@@ -47,10 +48,10 @@ func TestSummaryFitsOnScreen(t *testing.T) {
 
 func TestSummaryListsUnpromisedOnce(t *testing.T) {
 	p := history.Params{TTL: 10 * time.Second}
-	r := &harness.Result{Scenario: testScenario(nil), Params: p, Verdict: lin.Check(context.Background(), p, nil)}
+	r := &harness.Result{Scenario: testScenario(nil), Params: p, Verdict: linearizability.Check(context.Background(), p, nil)}
 	got := strings.Join(strings.Fields(summarized(t, Section{Result: r})), " ")
 	_, after, found := strings.Cut(got, "not promised: ")
-	if !found || !strings.Contains(after, lin.TokenOrder) || strings.Count(got, lin.TokenOrder) != 1 {
+	if !found || !strings.Contains(after, verdict.TokenOrder) || strings.Count(got, verdict.TokenOrder) != 1 {
 		t.Error(got)
 	}
 }
@@ -78,8 +79,8 @@ func TestSummaryListsMechanisms(t *testing.T) {
 	small := violating()
 	small.Scenario.Plan = nil
 	s.Mechanisms = []search.Mechanism{
-		{Property: lin.TokenOrder, Seeds: 1, Run: violating()},
-		{Property: lin.MutualExclusion, Cause: "the store expired the record of the holder", Seeds: 2, Run: violating(), Shrunk: small},
+		{Property: verdict.TokenOrder, Seeds: 1, Run: violating()},
+		{Property: verdict.MutualExclusion, Cause: "the store expired the record of the holder", Seeds: 2, Run: violating(), Shrunk: small},
 	}
 	got := summarized(t, Section{Summary: s})
 	want := `

@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // TerminalOptions configures Terminal.
@@ -139,13 +139,13 @@ func (t *terminal) hanging(head string, columns int, text string) {
 	}
 }
 
-func (t *terminal) status(s lin.Status) string { return t.colored(s, strings.ToUpper(s.String())) }
+func (t *terminal) status(s verdict.Status) string { return t.colored(s, strings.ToUpper(s.String())) }
 
-func (t *terminal) colored(s lin.Status, words string) string {
+func (t *terminal) colored(s verdict.Status, words string) string {
 	if !t.Color {
 		return words
 	}
-	color := map[lin.Status]string{lin.OK: "32", lin.Violation: "31", lin.Unknown: "33", lin.NotApplicable: "2"}[s]
+	color := map[verdict.Status]string{verdict.OK: "32", verdict.Violation: "31", verdict.Unknown: "33", verdict.NotApplicable: "2"}[s]
 	return "\x1b[1;" + color + "m" + words + "\x1b[0m"
 }
 
@@ -156,7 +156,7 @@ func (t *terminal) bold(s string) string {
 	return "\x1b[1m" + s + "\x1b[0m"
 }
 
-func (t *terminal) properties(properties []lin.Property) {
+func (t *terminal) properties(properties []verdict.Property) {
 	name := 0
 	for _, p := range properties {
 		name = max(name, len(p.Name))
@@ -173,12 +173,12 @@ func (t *terminal) properties(properties []lin.Property) {
 	}
 }
 
-func (t *terminal) property(p lin.Property, name int) {
+func (t *terminal) property(p verdict.Property, name int) {
 	status := len("violation")
 	left := len(indent) + name + 2 + status + 2
 	words, shown := p.Detail, p.Verdict
 	if p.Informational {
-		words, shown = "(informational) "+words, lin.NotApplicable // never colored as an error
+		words, shown = "(informational) "+words, verdict.NotApplicable // never colored as an error
 	}
 	// Pad manually: escape sequences have no width.
 	padding := strings.Repeat(" ", max(0, status-len(p.Verdict.String())))
@@ -258,10 +258,10 @@ func (t *terminal) throughput(v *view) {
 
 func (t *terminal) failures(v *view) {
 	for _, group := range []struct {
-		verdict   lin.Status
+		verdict   verdict.Status
 		one, many string
 		all       int
-	}{{lin.Violation, "failure", "failures", v.failed}, {lin.Unknown, "unknown", "unknown", v.undecided}} {
+	}{{verdict.Violation, "failure", "failures", v.failed}, {verdict.Unknown, "unknown", "unknown", v.undecided}} {
 		shown := v.failuresWith(group.verdict)
 		head := group.one
 		if group.all > len(shown) {

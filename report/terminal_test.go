@@ -12,7 +12,8 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestTerminal(t *testing.T) {
@@ -78,7 +79,7 @@ func TestTerminalEscapesControlCharacters(t *testing.T) {
 // Every property fits in 80 columns, under the heading of its class.
 func TestTerminalGroupsPropertiesByClass(t *testing.T) {
 	r := &harness.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
-	r.Verdict = lin.Check(context.Background(), r.Params, r.History)
+	r.Verdict = linearizability.Check(context.Background(), r.Params, r.History)
 	var b strings.Builder
 	if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
 		t.Fatal(err)
@@ -111,7 +112,7 @@ func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
 	for backend, want := range map[string]bool{scenario.BackendSim: true, "nats": true, "nats with processes": false} {
 		r := &harness.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
-		r.Counters.StoreOps, r.Verdict.Verdict = 5, lin.OK
+		r.Counters.StoreOps, r.Verdict.Verdict = 5, verdict.OK
 		var b strings.Builder
 		if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
 			t.Fatal(err)
@@ -119,7 +120,7 @@ func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
 		if got := strings.Contains(b.String(), "unanswered"); got != want {
 			t.Errorf("%s: %s", backend, &b)
 		}
-		if got := strings.Contains(strings.Join(covered(&view{backend: r.Scenario.Backend, processes: r.Scenario.Processes, coverage: &lin.Coverage{}, counters: r.Counters}), " "), "unanswered"); got != want {
+		if got := strings.Contains(strings.Join(covered(&view{backend: r.Scenario.Backend, processes: r.Scenario.Processes, coverage: &linearizability.Coverage{}, counters: r.Counters}), " "), "unanswered"); got != want {
 			t.Errorf("%s, in short: %t", backend, got)
 		}
 	}

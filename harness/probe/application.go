@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -201,11 +201,11 @@ func splitRequests(calm *harness.Result) (starting, leading, waiting []wire.Requ
 }
 
 // applicationMechanism is like mechanismOf, for an application.
-func applicationMechanism(p script.Probe, s linearizability.Symptom) mechanism {
-	if s.Kind == linearizability.StaleHolder || s.Kind == linearizability.Overwrite {
+func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
+	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite {
 		return mechanism{lockCall, anyFault, s.Kind}
 	}
-	if s.Kind == linearizability.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0) { // every fault shows that
+	if s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0) { // every fault shows that
 		return mechanism{lockCall, anyFault, s.Kind}
 	}
 	f, _ := replica.FaultOf(p) // it has run
@@ -213,21 +213,21 @@ func applicationMechanism(p script.Probe, s linearizability.Symptom) mechanism {
 }
 
 // describeApplication returns the title of an application's finding, and what to do about it.
-func describeApplication(p script.Probe, s linearizability.Symptom) (title, advice string) {
+func describeApplication(p script.Probe, s verdict.Symptom) (title, advice string) {
 	f, _ := replica.FaultOf(p) // it has run
 	cause := cmp.Or(f.Cause, "A start without any fault")
 	if p.Point.Step == replica.Standby {
 		cause += " in a standby"
 	}
 	switch {
-	case f.Trigger == replica.Orphaned && s.Kind != linearizability.Overwrite:
+	case f.Trigger == replica.Orphaned && s.Kind != verdict.Overwrite:
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
-	case s.Kind == linearizability.StaleHolder:
+	case s.Kind == verdict.StaleHolder:
 		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
-	case s.Kind == linearizability.Overwrite:
+	case s.Kind == verdict.Overwrite:
 		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
-	case s.Kind == linearizability.Stuck:
+	case s.Kind == verdict.Stuck:
 		return cause + " leaves nobody working", "The lock must expire, and a replica must keep trying, or exit. If a takeover only needs longer, give its time with --ttl."
 	case p.Fault == "":
 		return "A replica works without the lock, with no fault", "Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work."

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // maxBaselineSize bounds a baseline file, which has a line for each finding.
@@ -125,11 +125,11 @@ func (e *engine) accepts(id string) bool {
 
 // followUpOf returns the call of the first fault, and the symptom, in the ID of a finding that needs a continuation
 // or a second fault. ok is false for any other.
-func followUpOf(id string) (call string, harm linearizability.SymptomKind, ok bool) {
+func followUpOf(id string) (call string, harm verdict.SymptomKind, ok bool) {
 	kind, call, _ := strings.Cut(id, ":")
 	parts := strings.Split(kind, "/")
 	if len(parts) != 3 || parts[0] != secondCall && parts[1] != string(afterFault) {
 		return "", "", false
 	}
-	return call, linearizability.SymptomKind(parts[2]), true
+	return call, verdict.SymptomKind(parts[2]), true
 }

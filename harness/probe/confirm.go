@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // repeats is how often a finding is run again, until it recurs.
@@ -47,8 +47,8 @@ func (e *engine) repeat(ctx context.Context, x *entry) error {
 	first := x.result
 	e.mu.Unlock()
 	var clean *harness.Result
-	s, runs, recurred := first.Verdict.Symptoms[0], 1, map[linearizability.SymptomKind]int{}
-	lacking := func(o linearizability.Symptom) bool { return lacks(recurred, o) }
+	s, runs, recurred := first.Verdict.Symptoms[0], 1, map[verdict.SymptomKind]int{}
+	lacking := func(o verdict.Symptom) bool { return lacks(recurred, o) }
 	for ; runs <= repeats && (recurred[s.Kind] == 0 || slices.ContainsFunc(leading(first), lacking)); runs++ {
 		r, err := e.play(ctx, x.probe, harness.Fresh)
 		if isProgramError(err) || errors.Is(err, harness.ErrSetup) && e.window.overloaded() {
@@ -62,7 +62,7 @@ func (e *engine) repeat(ctx context.Context, x *entry) error {
 				recurred[o.Kind]++
 			}
 		}
-		if r.Verdict.Verdict == linearizability.OK && r.Outcome.Status != harness.ProbeNotReached {
+		if r.Verdict.Verdict == verdict.OK && r.Outcome.Status != harness.ProbeNotReached {
 			clean = r
 		}
 	}
@@ -88,12 +88,12 @@ func (e *engine) repeat(ctx context.Context, x *entry) error {
 }
 
 // lacks reports whether s is a violation that counts only if it recurs, and has not.
-func lacks(recurred map[linearizability.SymptomKind]int, s linearizability.Symptom) bool {
+func lacks(recurred map[verdict.SymptomKind]int, s verdict.Symptom) bool {
 	return s.Violates() && s.Timing && recurred[s.Kind] == 0
 }
 
 // gradeOfKind returns the grade of a kind of symptom in r, or Violation if it has none.
-func gradeOfKind(r *harness.Result, kind linearizability.SymptomKind) Grade {
+func gradeOfKind(r *harness.Result, kind verdict.SymptomKind) Grade {
 	for _, s := range r.Verdict.Symptoms {
 		if s.Kind == kind {
 			return gradeOf(s)
@@ -103,7 +103,7 @@ func gradeOfKind(r *harness.Result, kind linearizability.SymptomKind) Grade {
 }
 
 // noteFailure keeps the probes from being run that contain a confirmed failure: they would only repeat it.
-func (e *engine) noteFailure(x *entry, s linearizability.Symptom) {
+func (e *engine) noteFailure(x *entry, s verdict.Symptom) {
 	f := failureOf(x, s)
 	if s.Violates() && f.generated && f.hides() && !f.inReuse && !e.exhaustive() {
 		e.failed = append(e.failed, x.calls)
@@ -129,7 +129,7 @@ func Needs(earlier []string) string {
 }
 
 // doubt keeps a symptom that does not count. Two holders are never replaced by another.
-func (x *entry) doubt(s linearizability.Symptom) {
+func (x *entry) doubt(s verdict.Symptom) {
 	if x.doubted == nil || showsOverlap(s) {
 		x.doubted = &s
 	}
@@ -147,7 +147,7 @@ func (e *engine) dropUnconfirmed() {
 			continue
 		}
 		for _, x := range g.entries {
-			if !slices.ContainsFunc(x.result.Verdict.Symptoms, func(s linearizability.Symptom) bool { return s.Violates() && !s.Timing }) {
+			if !slices.ContainsFunc(x.result.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() && !s.Timing }) {
 				x.doubt(g.symptoms[x])
 				x.result.Outcome.Status, x.result.Outcome.Reason = harness.ProbeUnknown, "not repeated: "+g.symptoms[x].Detail
 			}

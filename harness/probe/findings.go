@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // group is the entries that show one mechanism.
@@ -20,7 +20,7 @@ type group struct {
 	// cause is a failure without a fault that the entries may only repeat, or the zero value.
 	cause    mechanism
 	entries  []*entry // the clearest is first
-	symptoms map[*entry]linearizability.Symptom
+	symptoms map[*entry]verdict.Symptom
 }
 
 // confirmed reports whether a probe of g was repeated.
@@ -36,9 +36,9 @@ func (x *entry) decided() bool {
 // leading returns the symptoms of r that count for findings. Of the violations and warnings that is only the
 // gravest, since the others tend to follow from it. An expired grant and an overwritten lease do not depend
 // on the others, and a lock that was blocked has recovered: these stand apart.
-func leading(r *harness.Result) (all []linearizability.Symptom) {
+func leading(r *harness.Result) (all []verdict.Symptom) {
 	violated := false
-	apart := []linearizability.SymptomKind{linearizability.ExpiredGrant, linearizability.StaleHolder, linearizability.Blocked, linearizability.Overwrite}
+	apart := []verdict.SymptomKind{verdict.ExpiredGrant, verdict.StaleHolder, verdict.Blocked, verdict.Overwrite}
 	for _, s := range r.Verdict.Symptoms {
 		independent := s.Limitation || slices.Contains(apart, s.Kind)
 		if !s.Undecided && (independent || !violated) {
@@ -57,7 +57,7 @@ type failure struct {
 	generated, inReuse bool
 }
 
-func failureOf(x *entry, s linearizability.Symptom) failure {
+func failureOf(x *entry, s verdict.Symptom) failure {
 	_, err := script.Parse(x.probe.Name())
 	return failure{mechanismOf(x.result, s), x.calls, err == nil, stepAt(x.result, s.At).Step == script.StepReuse}
 }
@@ -75,7 +75,7 @@ type folder struct{ scripts, continuations []failure }
 
 // fold returns the mechanism that a symptom is counted for. What follows a fault resembles a basic script, so
 // one of those that fails alike is the likely cause.
-func (d *folder) fold(x *entry, s linearizability.Symptom) (m, cause mechanism) {
+func (d *folder) fold(x *entry, s verdict.Symptom) (m, cause mechanism) {
 	f, p := failureOf(x, s), x.probe
 	if gradeOf(s) != Violation {
 		return f.mechanism, cause
@@ -116,7 +116,7 @@ func (e *engine) groups() (all []*group) {
 			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.grade == gradeOf(s) })
 			if i < 0 {
 				i = len(all)
-				all = append(all, &group{mechanism: m, cause: cause, grade: gradeOf(s), symptoms: map[*entry]linearizability.Symptom{}})
+				all = append(all, &group{mechanism: m, cause: cause, grade: gradeOf(s), symptoms: map[*entry]verdict.Symptom{}})
 			}
 			if _, known := all[i].symptoms[x]; !known {
 				all[i].entries, all[i].symptoms[x] = append(all[i].entries, x), s
@@ -150,12 +150,12 @@ func (g *group) obscurity(x *entry) (rank []int) {
 }
 
 // sameHarm reports whether two symptoms tend to be two faces of one bug.
-func sameHarm(a, b linearizability.SymptomKind) bool {
-	lingers := func(k linearizability.SymptomKind) bool {
-		return k == linearizability.Stuck || k == linearizability.NotFreed || k == linearizability.RequestsContinue
+func sameHarm(a, b verdict.SymptomKind) bool {
+	lingers := func(k verdict.SymptomKind) bool {
+		return k == verdict.Stuck || k == verdict.NotFreed || k == verdict.RequestsContinue
 	}
-	silent := func(k linearizability.SymptomKind) bool {
-		return k == linearizability.NeverTold || k == linearizability.ToldLate
+	silent := func(k verdict.SymptomKind) bool {
+		return k == verdict.NeverTold || k == verdict.ToldLate
 	}
 	return a == b || harms(a) && harms(b) || lingers(a) && lingers(b) || silent(a) && silent(b)
 }
@@ -199,7 +199,7 @@ func (g *group) shown() int { return 1 + g.entries[0].recurred[g.symptoms[g.entr
 // warnings, and limitations.
 func (g *group) rank() int {
 	leads := g.grade == Violation && !g.seenOnce() && !g.followsUp() && g.cause == mechanism{}
-	return slices.Index([]bool{g.merelyHolds(), leads && g.symptom == linearizability.TwoHolders, leads, g.grade == Violation, g.grade == Warning, true}, true)
+	return slices.Index([]bool{g.merelyHolds(), leads && g.symptom == verdict.TwoHolders, leads, g.grade == Violation, g.grade == Warning, true}, true)
 }
 
 // id returns the Finding.ID of g.
@@ -302,8 +302,8 @@ func (e *engine) noteSeen() {
 			kindText(*first.doubted), humanize.Counted(n-len(doubted), "probe"), first.probe.Name()))
 	}
 	overlaps := filter(e.entries, func(x *entry) bool {
-		return x.decided() && slices.ContainsFunc(x.result.Verdict.Symptoms, func(s linearizability.Symptom) bool {
-			return s.Limitation && s.Property == linearizability.MutualExclusion
+		return x.decided() && slices.ContainsFunc(x.result.Verdict.Symptoms, func(s verdict.Symptom) bool {
+			return s.Limitation && s.Property == verdict.MutualExclusion
 		})
 	})
 	if len(overlaps) > 0 {
@@ -312,8 +312,8 @@ func (e *engine) noteSeen() {
 }
 
 // showsOverlap reports whether a symptom is what a lock exists to prevent.
-func showsOverlap(s linearizability.Symptom) bool {
-	return s.Kind == linearizability.TwoHolders || s.Kind == linearizability.LateWork
+func showsOverlap(s verdict.Symptom) bool {
+	return s.Kind == verdict.TwoHolders || s.Kind == verdict.LateWork
 }
 
-func kindText(s linearizability.Symptom) string { return strings.ReplaceAll(string(s.Kind), "-", " ") }
+func kindText(s verdict.Symptom) string { return strings.ReplaceAll(string(s.Kind), "-", " ") }

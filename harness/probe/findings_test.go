@@ -11,35 +11,35 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/wire"
 )
 
-func (e *engine) addFailure(p script.Probe, s linearizability.Symptom) *entry {
+func (e *engine) addFailure(p script.Probe, s verdict.Symptom) *entry {
 	r := &harness.Result{Scenario: e.scenarioOf(p), Outcome: &harness.Outcome{Status: harness.ProbeViolation}}
-	r.Verdict.Symptoms = []linearizability.Symptom{s}
+	r.Verdict.Symptoms = []verdict.Symptom{s}
 	e.entries = append(e.entries, &entry{probe: p, calls: p.Calls(), result: r})
 	return e.entries[len(e.entries)-1]
 }
 
 // A live symptom that depends on a timeout is a violation only once it was repeated, but it is never hidden.
 func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
-	stuck := linearizability.Symptom{Kind: linearizability.Stuck, Timing: true}
+	stuck := verdict.Symptom{Kind: verdict.Stuck, Timing: true}
 	for _, c := range []struct {
-		symptom linearizability.Symptom
+		symptom verdict.Symptom
 		runs    int
-		want    linearizability.Status
+		want    verdict.Status
 		seen    string
 	}{
-		{stuck, 0, linearizability.Unknown, "stuck in 1 probe, such as A.acquire, but not confirmed"},
-		{stuck, 2, linearizability.Violation, ""},
-		{linearizability.Symptom{Kind: linearizability.TwoHolders}, 0, linearizability.Violation, ""},
+		{stuck, 0, verdict.Unknown, "stuck in 1 probe, such as A.acquire, but not confirmed"},
+		{stuck, 2, verdict.Violation, ""},
+		{verdict.Symptom{Kind: verdict.TwoHolders}, 0, verdict.Violation, ""},
 	} {
 		e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: "nats"}, Interrupted: true}}
 		x := e.addFailure(script.Probe{Script: "A.acquire"}, c.symptom)
-		x.runs, x.recurred = c.runs, map[linearizability.SymptomKind]int{c.symptom.Kind: c.runs / 2}
+		x.runs, x.recurred = c.runs, map[verdict.SymptomKind]int{c.symptom.Kind: c.runs / 2}
 		e.summarize()
 		if got, _ := e.Verdict(); got != c.want || strings.Join(e.Seen, "\n") != c.seen {
 			t.Errorf("%s after %d runs: %s, seen %q", c.symptom.Kind, c.runs, got, e.Seen)
@@ -49,7 +49,7 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 
 func TestTwoHoldersAreSeenAfterACleanRepetition(t *testing.T) {
 	e := new(engine)
-	x := e.addFailure(script.Probe{Script: script.Threads}, linearizability.Symptom{Kind: linearizability.TwoHolders, Undecided: true})
+	x := e.addFailure(script.Probe{Script: script.Threads}, verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true})
 	undecided := x.result
 	undecided.Outcome.Status = harness.ProbeUnknown
 	for _, r := range []*harness.Result{undecided, {Scenario: undecided.Scenario, Outcome: &harness.Outcome{Status: harness.ProbeOK}}} {
@@ -77,7 +77,7 @@ func TestUnnamedRequestsAreNotTested(t *testing.T) {
 func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
 	for _, f := range []string{"", "pause", "clock-ahead"} {
-		e.addFailure(script.Probe{Script: "A.acquire", Fault: f}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+		e.addFailure(script.Probe{Script: "A.acquire", Fault: f}, verdict.Symptom{Kind: verdict.TwoHolders})
 	}
 	if e.summarize(); len(e.Findings) != 1 || e.Findings[0].ID != "A.acquire/no-fault/two-holders" || len(e.Findings[0].Probes) != 3 {
 		t.Errorf("got %+v", e.Findings)
@@ -86,7 +86,7 @@ func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 
 func TestLateGrantIsNotALateRelease(t *testing.T) {
 	for client, want := range map[int]string{script.Victim: "retry/any/two-holders", script.Observer: "release/late/two-holders"} {
-		s := linearizability.Symptom{Kind: linearizability.TwoHolders, Client: client, At: 5}
+		s := verdict.Symptom{Kind: verdict.TwoHolders, Client: client, At: 5}
 		r := new(engine).addFailure(script.Probe{Script: "A.acquire", Fault: "server-restart"}, s).result
 		r.Outcome.Steps = []harness.StepSpan{{Step: script.StepRetry, From: 1}, {Step: script.StepLateRelease, From: 2}}
 		r.History = history.Events{{Op: history.OpRelease, At: 3}}
@@ -117,14 +117,14 @@ func TestOpaqueRequestsAreProbedByPosition(t *testing.T) {
 
 func TestTwoHoldersBeforeAProcessFailsAreNotOK(t *testing.T) {
 	e := new(engine)
-	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders})
 	err := e.store(x, x.result, &program.Error{Reason: errors.New("exited")})
 	for range retries {
 		err = errors.Join(err, e.store(x, &harness.Result{Scenario: x.result.Scenario, Outcome: &harness.Outcome{Status: harness.ProbeOK}}, nil))
 	}
 	e.summarize()
-	if verdict, _ := e.Verdict(); err != nil || verdict != linearizability.Unknown || len(e.Seen) != 1 {
-		t.Errorf("%v, verdict %s, seen %q", err, verdict, e.Seen)
+	if status, _ := e.Verdict(); err != nil || status != verdict.Unknown || len(e.Seen) != 1 {
+		t.Errorf("%v, verdict %s, seen %q", err, status, e.Seen)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestLossAtACrashIsNoLossSignal(t *testing.T) {
 func TestNoSecondFaultFollowsACrash(t *testing.T) {
 	for first, want := range map[string]bool{"reset-request": true, script.VictimCrash: false} {
 		e := &engine{named: map[string]bool{}}
-		x := e.addFailure(script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: first}, linearizability.Symptom{})
+		x := e.addFailure(script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: first}, verdict.Symptom{})
 		x.result.Outcome.Status, x.result.Firings = harness.ProbeOK, []sim.Firing{{At: 1}}
 		x.result.Requests = []wire.Request{{Op: "VERSION", Sent: 2, Delivered: 2, Answered: 3}}
 		e.planSecondFaults()
@@ -184,7 +184,7 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 func TestTimeoutIsNotConfirmedDuringAnOverload(t *testing.T) {
 	e := new(engine)
 	e.window.init(1, idle)
-	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.Stuck, Timing: true})
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.Stuck, Timing: true})
 	e.window.enter()
 	e.window.enter()
 	e.window.leave(&harness.Result{
@@ -214,9 +214,9 @@ func TestBaselineAcceptsFollowUpsOfOneCall(t *testing.T) {
 
 func TestTimeoutBesideAnotherViolationMustRecurToo(t *testing.T) {
 	e := new(engine)
-	x := e.addFailure(script.Probe{Script: "A.acquire"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
-	x.result.Verdict.Symptoms = append(x.result.Verdict.Symptoms, linearizability.Symptom{Kind: linearizability.ExpiredGrant, Timing: true})
-	x.runs, x.recurred = 3, map[linearizability.SymptomKind]int{linearizability.TwoHolders: 2}
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders})
+	x.result.Verdict.Symptoms = append(x.result.Verdict.Symptoms, verdict.Symptom{Kind: verdict.ExpiredGrant, Timing: true})
+	x.runs, x.recurred = 3, map[verdict.SymptomKind]int{verdict.TwoHolders: 2}
 	if e.summarize(); len(e.Findings) != 1 {
 		t.Errorf("got %+v", e.Findings)
 	}
@@ -273,7 +273,7 @@ func TestLoadIsThatSinceTheLastReading(t *testing.T) {
 
 func TestLossIsNamedAfterWhatPrecededIt(t *testing.T) {
 	for step, want := range map[string]string{script.StepLateRelease: "A.acquire/no-fault/lease-lost", script.StepReuse: "A.acquire+reuse/no-fault/lease-lost"} {
-		s := linearizability.Symptom{Kind: linearizability.LeaseLost, At: 5}
+		s := verdict.Symptom{Kind: verdict.LeaseLost, At: 5}
 		r := new(engine).addFailure(script.Probe{Script: "A.acquire"}, s).result
 		r.Outcome.Steps, r.History = []harness.StepSpan{{Step: step, From: 2}}, history.Events{{Op: history.OpRelease, At: 1}, {Op: history.OpRelease, At: 6}}
 		if got := mechanismOf(r, s).kind(); got != want {
@@ -284,10 +284,10 @@ func TestLossIsNamedAfterWhatPrecededIt(t *testing.T) {
 
 func TestLeaseThatEndsByItselfIsOneFinding(t *testing.T) {
 	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
-	e.addFailure(script.Probe{Script: "A.acquire+A.renew"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
-	e.addFailure(script.Probe{Script: "A.acquire+pass"}, linearizability.Symptom{Kind: linearizability.TwoHolders})
-	e.addFailure(script.Probe{Script: "A.try+A.release", Fault: "reset-request"}, linearizability.Symptom{Kind: linearizability.LeaseLost})
-	e.addFailure(script.Probe{Script: "A.try+A.crash"}, linearizability.Symptom{Kind: linearizability.Stuck})
+	e.addFailure(script.Probe{Script: "A.acquire+A.renew"}, verdict.Symptom{Kind: verdict.TwoHolders})
+	e.addFailure(script.Probe{Script: "A.acquire+pass"}, verdict.Symptom{Kind: verdict.TwoHolders})
+	e.addFailure(script.Probe{Script: "A.try+A.release", Fault: "reset-request"}, verdict.Symptom{Kind: verdict.LeaseLost})
+	e.addFailure(script.Probe{Script: "A.try+A.crash"}, verdict.Symptom{Kind: verdict.Stuck})
 	if e.summarize(); len(e.Findings) != 2 || e.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
 		t.Errorf("got %+v", e.Findings)
 	}
@@ -296,9 +296,9 @@ func TestLeaseThatEndsByItselfIsOneFinding(t *testing.T) {
 func TestHangsOfAnUndisturbedClientAreOneFinding(t *testing.T) {
 	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
 	for _, name := range []string{"A.acquire+A.renew", "A.try+A2.wait", script.Hold} {
-		e.addFailure(script.Probe{Script: name}, linearizability.Symptom{Kind: linearizability.CallHangs, Client: script.Observer})
+		e.addFailure(script.Probe{Script: name}, verdict.Symptom{Kind: verdict.CallHangs, Client: script.Observer})
 	}
-	e.addFailure(script.Probe{Script: "A.acquire+pass", Fault: "partition"}, linearizability.Symptom{Kind: linearizability.CallHangs})
+	e.addFailure(script.Probe{Script: "A.acquire+pass", Fault: "partition"}, verdict.Symptom{Kind: verdict.CallHangs})
 	if e.summarize(); len(e.Findings) != 1 {
 		t.Errorf("got %d findings", len(e.Findings))
 	}

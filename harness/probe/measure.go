@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -147,12 +147,12 @@ func (e *engine) measureUse(results []*harness.Result) {
 			m.HandOff = shorter(m.HandOff, s.To-s.From)
 		}
 	}
-	m.SharedByThreads = slices.ContainsFunc(results, func(r *harness.Result) bool { return shows(r, linearizability.SharedByThreads) })
+	m.SharedByThreads = slices.ContainsFunc(results, func(r *harness.Result) bool { return shows(r, verdict.SharedByThreads) })
 	m.LossSignal = e.subject.LossSignal || e.Scenario.Promises(e.subject).LossNotice
 }
 
-func shows(r *harness.Result, kind linearizability.SymptomKind) bool {
-	return slices.ContainsFunc(r.Verdict.Symptoms, func(s linearizability.Symptom) bool { return s.Kind == kind && !s.Undecided })
+func shows(r *harness.Result, kind verdict.SymptomKind) bool {
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == kind && !s.Undecided })
 }
 
 // noteProfile says what the profile keeps the probes from testing, and what is wrong with it.
@@ -160,7 +160,7 @@ func (e *engine) noteProfile() {
 	m := e.Profile
 	t := m.Timing(e.Scenario.TTL.D())
 	if t.WakeUp >= t.Period {
-		e.noteNotTested(string(linearizability.MissedRelease), "a hand-off takes too much of a lease to tell it from an expiry")
+		e.noteNotTested(string(verdict.MissedRelease), "a hand-off takes too much of a lease to tell it from an expiry")
 	}
 	if m.Lease < m.Takeover/4 && !m.Tied(e.Scenario.TTL.D()) && !m.Renewed {
 		e.noteNotTested("early expiry", "a try waits for the lock and is not refused, so the lease could not be measured")

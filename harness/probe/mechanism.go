@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
@@ -17,7 +17,7 @@ import (
 type mechanism struct {
 	call    string // a script.CallKind, a step after the fault, a script, or lockCall if the symptom says it all
 	trigger script.Trigger
-	symptom linearizability.SymptomKind
+	symptom verdict.SymptomKind
 }
 
 const (
@@ -39,17 +39,17 @@ const reuseSuffix = "+" + script.StepReuse
 
 // plainHang is a call that hangs in a client which no fault has hit, and which only acquires and releases. That
 // tends to depend on what the client has leaked, and not on the script.
-var plainHang = mechanism{lockCall, anyFault, linearizability.CallHangs}
+var plainHang = mechanism{lockCall, anyFault, verdict.CallHangs}
 
 func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/" + string(m.symptom) }
 
 // harms reports whether a symptom means that a valid lease has ended.
-func harms(k linearizability.SymptomKind) bool {
-	return k == linearizability.TwoHolders || k == linearizability.LeaseLost || k == linearizability.LateWork
+func harms(k verdict.SymptomKind) bool {
+	return k == verdict.TwoHolders || k == verdict.LeaseLost || k == verdict.LateWork
 }
 
 // mechanismOf classifies a symptom of r.
-func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
+func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 	p := r.Scenario.Probe
 	if r.Scenario.Application != nil {
 		return applicationMechanism(*p, s)
@@ -73,28 +73,28 @@ func mechanismOf(r *harness.Result, s linearizability.Symptom) mechanism {
 	}) {
 		during = "" // the query before that release has shown it
 	}
-	if during == script.StepLateRelease && s.Kind == linearizability.TwoHolders && s.Client == script.Victim {
+	if during == script.StepLateRelease && s.Kind == verdict.TwoHolders && s.Client == script.Victim {
 		during = script.StepRetry // whose grant came late
 	}
-	lateRelease := mechanism{string(script.Releasing), script.Late, linearizability.TwoHolders}
-	general := []linearizability.SymptomKind{
-		linearizability.StaleHolder, linearizability.SharedByThreads, linearizability.ExpiredGrant, linearizability.StaleToken,
-		linearizability.NoWait, linearizability.LeaseDropped, linearizability.Unreplicated, linearizability.SymptomKind(s.Property),
+	lateRelease := mechanism{string(script.Releasing), script.Late, verdict.TwoHolders}
+	general := []verdict.SymptomKind{
+		verdict.StaleHolder, verdict.SharedByThreads, verdict.ExpiredGrant, verdict.StaleToken,
+		verdict.NoWait, verdict.LeaseDropped, verdict.Unreplicated, verdict.SymptomKind(s.Property),
 	}
 	switch {
-	case m.trigger == script.Breach && s.Kind != linearizability.Unreplicated:
+	case m.trigger == script.Breach && s.Kind != verdict.Unreplicated:
 		return mechanism{serverCall, script.Trigger(p.Fault), "broken-contract"}
-	case s.Kind == linearizability.LeaseDropped && p.Fault == script.ConflictReply: // a library may retry these errors alone
+	case s.Kind == verdict.LeaseDropped && p.Fault == script.ConflictReply: // a library may retry these errors alone
 		m.call, m.trigger = lockCall, script.ConflictReply
 	case slices.Contains(general, s.Kind):
 		m.call, m.trigger = lockCall, anyFault
-	case s.Kind == linearizability.CallHangs && s.Client != script.Victim && m.trigger != script.ServerDown:
+	case s.Kind == verdict.CallHangs && s.Client != script.Victim && m.trigger != script.ServerDown:
 		return plainHang
-	case s.Kind == linearizability.Blocked:
+	case s.Kind == verdict.Blocked:
 		m.call, m.trigger = string(p.FindStep().Call), anyFault
-	case s.Kind == linearizability.NeverTold || s.Kind == linearizability.ToldLate:
+	case s.Kind == verdict.NeverTold || s.Kind == verdict.ToldLate:
 		m.call, m.trigger = string(script.Renewing), anyFault
-	case p.Profile.Permanent && p.Fault != "" && (s.Kind == linearizability.Stuck || s.Kind == linearizability.NoRecovery):
+	case p.Profile.Permanent && p.Fault != "" && (s.Kind == verdict.Stuck || s.Kind == verdict.NoRecovery):
 		return mechanism{lockCall, anyFault, "no-expiry"}
 	case harms(s.Kind) && followsLateRelease(r.History, s.At):
 		return lateRelease
@@ -145,7 +145,7 @@ func (m mechanism) title(p script.Probe) string {
 	if title, ok := titles[m.kind()]; ok {
 		return title
 	}
-	if m.symptom == linearizability.Blocked {
+	if m.symptom == verdict.Blocked {
 		return "A brief fault in the " + m.call + " blocks the lock for a lease"
 	}
 	effect, ok := effects[m.symptom]
@@ -191,17 +191,17 @@ var titles = map[string]string{
 	"server/server-loses-writes/broken-contract": "If a failover loses a write, the lock is granted twice",
 }
 
-var effects = map[linearizability.SymptomKind]struct{ verb, noun string }{
-	linearizability.TwoHolders:        {"gives two holders", "Two holders"},
-	linearizability.WriterInDowngrade: {"lets another writer in", "A writer within a downgrade"},
-	linearizability.LeaseLost:         {"ends a valid lease", "A valid lease ends"},
-	linearizability.Stuck:             {"leaves the lock stuck", "The lock is stuck"},
-	linearizability.NoRecovery:        {"leaves the client unable to acquire", "A client cannot acquire"},
-	linearizability.NotFreed:          {"keeps a released lock held", "A released lock stays held"},
-	linearizability.MissedRelease:     {"misses the release", "A waiter misses the release"},
-	linearizability.CallHangs:         {"leaves a call hanging", "A call hangs"},
-	linearizability.CallFails:         {"has a call that fails", "A call fails"},
-	linearizability.RequestsContinue:  {"leaves requests running", "Requests go on for a released lock"},
+var effects = map[verdict.SymptomKind]struct{ verb, noun string }{
+	verdict.TwoHolders:        {"gives two holders", "Two holders"},
+	verdict.WriterInDowngrade: {"lets another writer in", "A writer within a downgrade"},
+	verdict.LeaseLost:         {"ends a valid lease", "A valid lease ends"},
+	verdict.Stuck:             {"leaves the lock stuck", "The lock is stuck"},
+	verdict.NoRecovery:        {"leaves the client unable to acquire", "A client cannot acquire"},
+	verdict.NotFreed:          {"keeps a released lock held", "A released lock stays held"},
+	verdict.MissedRelease:     {"misses the release", "A waiter misses the release"},
+	verdict.CallHangs:         {"leaves a call hanging", "A call hangs"},
+	verdict.CallFails:         {"has a call that fails", "A call fails"},
+	verdict.RequestsContinue:  {"leaves requests running", "Requests go on for a released lock"},
 }
 
 // optional names the ability that lets a script make a call which a correct library may not allow.
@@ -214,15 +214,15 @@ func (e *engine) advice(g *group) string {
 	m, x := g.mechanism, g.entries[0]
 	ability := optional[x.calls[len(x.calls)-1].Verb()]
 	switch {
-	case g.grade == Violation && ability != "" && m.trigger == script.NoFault && (m.symptom == linearizability.CallFails || m.symptom == linearizability.CallHangs):
+	case g.grade == Violation && ability != "" && m.trigger == script.NoFault && (m.symptom == verdict.CallFails || m.symptom == verdict.CallHangs):
 		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.", ability)
 	case g.grade == Violation:
 		return ""
-	case m.symptom == linearizability.LeaseDropped:
+	case m.symptom == verdict.LeaseDropped:
 		return "Retry a renewal that fails, until the lease ends."
-	case m.symptom == linearizability.Blocked:
+	case m.symptom == verdict.Blocked:
 		return "After an error, find out whether the request was applied, and finish or undo it."
-	case m.symptom == linearizability.SharedByThreads:
+	case m.symptom == verdict.SharedByThreads:
 		return "Give each thread its own client, or put a local mutex in front of the lock."
 	case e.Profile.Permanent && m.call == lockCall:
 		return "Provide a way for an operator to free the lock."

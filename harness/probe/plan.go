@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness/drive"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -90,7 +90,7 @@ func (e *engine) plan(ctx context.Context) error {
 	e.adoptSamples(ctx, planned, runs)
 	err = e.checkProxied(ctx, sites[0], acquire)
 	// A lock that has two holders anyway may only seem to ignore its requests.
-	if errors.Is(err, harness.ErrBypassed) && slices.ContainsFunc(runs, func(r *harness.Result) bool { return shows(r, linearizability.TwoHolders) }) {
+	if errors.Is(err, harness.ErrBypassed) && slices.ContainsFunc(runs, func(r *harness.Result) bool { return shows(r, verdict.TwoHolders) }) {
 		e.Incomplete, err = harness.ErrBypassed.Error(), nil
 	}
 	return err
@@ -175,7 +175,7 @@ func (e *engine) noteUnnamedRequests(runs []*harness.Result) {
 		}
 	}
 	if sent {
-		e.noteNotTested(string(linearizability.RequestsContinue), "no request shows the name of its lock")
+		e.noteNotTested(string(verdict.RequestsContinue), "no request shows the name of its lock")
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -60,7 +61,7 @@ func ids(s *probe.Summary, limitations bool) []string {
 	return all
 }
 
-func wantVerdict(t *testing.T, s *probe.Summary, want linearizability.Status) {
+func wantVerdict(t *testing.T, s *probe.Summary, want verdict.Status) {
 	t.Helper()
 	if got, reason := s.Verdict(); got != want {
 		t.Errorf("verdict %s (%s), want %s", got, reason, want)
@@ -98,7 +99,7 @@ func TestCorrectLocksPass(t *testing.T) {
 				config.Only = []string{"threads"}
 			}
 			s := run(t, c.toy.subject(), watchable, config)
-			wantVerdict(t, s, linearizability.OK)
+			wantVerdict(t, s, verdict.OK)
 			if got := ids(s, true); !slices.Equal(got, c.limitations) {
 				t.Errorf("limitations %q, want %q", got, c.limitations)
 			}
@@ -157,7 +158,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 			t.Parallel()
 			subject := c.toy.subject()
 			s := run(t, subject, watchable, probe.Config{})
-			wantVerdict(t, s, linearizability.Violation)
+			wantVerdict(t, s, verdict.Violation)
 			i := slices.IndexFunc(s.Findings, func(f probe.Finding) bool { return slices.Contains(kinds(f), c.id) && f.Grade == probe.Violation })
 			if i < 0 {
 				t.Fatalf("found only %q", ids(s, false))
@@ -176,7 +177,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 				t.Fatal(err)
 			}
 			again, err := probe.Replay(t.Context(), subject, saved)
-			if err != nil || again.TraceHash != first.TraceHash || again.Verdict.Verdict != linearizability.Violation {
+			if err != nil || again.TraceHash != first.TraceHash || again.Verdict.Verdict != verdict.Violation {
 				t.Errorf("the replay differs: %v", err)
 			}
 		})
@@ -213,7 +214,7 @@ func TestOneBugIsOneFinding(t *testing.T) {
 
 func TestStrictMakesLimitationsViolations(t *testing.T) {
 	s := run(t, toy{noDeadline: true}.subject(), watchable, probe.Config{Strict: true, Only: []string{"hold/0"}})
-	wantVerdict(t, s, linearizability.Violation)
+	wantVerdict(t, s, verdict.Violation)
 	if got := ids(s, false); !slices.Equal(got, []string{"lock/any/stale-holder"}) {
 		t.Errorf("violations %q", got)
 	}
@@ -229,8 +230,8 @@ func TestDeclaredLossSignalMustBeGiven(t *testing.T) {
 
 func TestAcceptedFindingsPassAndNewOnesFail(t *testing.T) {
 	c := probe.Config{Accepted: []string{"release/late/two-holders:release/2/delay-request:Get,Remove"}, Only: []string{"release"}}
-	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), linearizability.OK)
-	wantVerdict(t, run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, c), linearizability.Violation)
+	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.OK)
+	wantVerdict(t, run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, c), verdict.Violation)
 }
 
 // That every release reports a loss is no set-up error: the lock may exclude nobody.
@@ -266,7 +267,7 @@ func TestInterruptedRunIsNotOK(t *testing.T) {
 	if err != nil || !s.Interrupted || len(s.Probes) >= s.Planned {
 		t.Fatalf("%v, %+v", err, s)
 	}
-	wantVerdict(t, s, linearizability.Unknown)
+	wantVerdict(t, s, verdict.Unknown)
 }
 
 func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
@@ -275,10 +276,10 @@ func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 		return &harness.Result{Scenario: scenario.Scenario{Probe: p}, Outcome: &harness.Outcome{Status: status}}
 	}
 	ok := result(1, harness.ProbeOK)
-	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(1, harness.ProbeNotReached)}}, linearizability.OK)
-	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(2, harness.ProbeNotReached)}}, linearizability.Unknown)
-	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(1, harness.ProbeUnknown)}}, linearizability.Unknown)
-	wantVerdict(t, &probe.Summary{}, linearizability.Unknown)
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(1, harness.ProbeNotReached)}}, verdict.OK)
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(2, harness.ProbeNotReached)}}, verdict.Unknown)
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(1, harness.ProbeUnknown)}}, verdict.Unknown)
+	wantVerdict(t, &probe.Summary{}, verdict.Unknown)
 }
 
 func TestReferencePasses(t *testing.T) {
@@ -289,7 +290,7 @@ func TestReferencePasses(t *testing.T) {
 	for _, name := range names {
 		for seed := range seeds {
 			s := run(t, builtIn(t, name), scenario.Scenario{Seed: seed}, probe.Config{})
-			if wantVerdict(t, s, linearizability.OK); len(s.Findings) > 0 {
+			if wantVerdict(t, s, verdict.OK); len(s.Findings) > 0 {
 				t.Errorf("%s, seed %d: %q", name, seed, ids(s, true))
 			}
 		}
@@ -311,7 +312,7 @@ func TestDowngradeMustNotLetGo(t *testing.T) {
 		subject := builtIn(t, name)
 		subject.Promises = nil
 		found := ids(run(t, subject, watchable, probe.Config{Only: []string{"downgrade/"}}), false)
-		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(linearizability.WriterInDowngrade)) })
+		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(verdict.WriterInDowngrade)) })
 		if gap != want {
 			t.Errorf("%s: found %q", name, found)
 		}
@@ -356,12 +357,12 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 func TestLockThatNeverExpires(t *testing.T) {
 	correct, buggy := toy{noDeadline: true}.subject(), toy{noDeadline: true, errorIsSuccess: true}.subject()
 	correct.BucketTTL, buggy.BucketTTL = false, false
-	wantVerdict(t, run(t, correct, watchable, probe.Config{}), linearizability.Unknown)
-	wantVerdict(t, run(t, buggy, watchable, probe.Config{}), linearizability.Violation)
+	wantVerdict(t, run(t, correct, watchable, probe.Config{}), verdict.Unknown)
+	wantVerdict(t, run(t, buggy, watchable, probe.Config{}), verdict.Violation)
 
 	correct.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
 	s := run(t, correct, watchable, probe.Config{})
-	if wantVerdict(t, s, linearizability.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
+	if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
 		t.Errorf("limitations %q", ids(s, true))
 	}
 }
@@ -386,8 +387,8 @@ func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
 		}
 		for j, other := range toys {
 			s := run(t, other.subject(), watchable, probe.Config{Only: only, Accepted: accepted})
-			if verdict, _ := s.Verdict(); (verdict == linearizability.OK) != (i == j) {
-				t.Errorf("the baseline %q gives %+v the verdict %s", accepted, other, verdict)
+			if status, _ := s.Verdict(); (status == verdict.OK) != (i == j) {
+				t.Errorf("the baseline %q gives %+v the verdict %s", accepted, other, status)
 			}
 		}
 	}
@@ -411,7 +412,7 @@ func TestOnlySelectsByName(t *testing.T) {
 		}
 	}
 	// This lock sends no request while it is held.
-	wantVerdict(t, run(t, toy{}.subject(), watchable, probe.Config{Only: []string{"hold/1/lose-reply"}}), linearizability.OK)
+	wantVerdict(t, run(t, toy{}.subject(), watchable, probe.Config{Only: []string{"hold/1/lose-reply"}}), verdict.OK)
 }
 
 func TestViolationWhileMeasuringIsSeen(t *testing.T) {
@@ -462,9 +463,9 @@ func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 	for _, f := range run(t, known.subject(), watchable, c).Findings {
 		c.Accepted = append(append(c.Accepted, f.ID), f.Also...)
 	}
-	wantVerdict(t, run(t, known.subject(), watchable, c), linearizability.OK)
+	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
 	known.readThenRemove = true
-	wantVerdict(t, run(t, known.subject(), watchable, c), linearizability.Violation)
+	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.Violation)
 }
 
 // Our lock repeats a renewal that is delayed, and so keeps its lease.
@@ -527,11 +528,11 @@ func TestSharingByThreadsIsMeasuredOfAFencedLock(t *testing.T) {
 }
 
 func TestWarmUpOnALockThatIsStuckDoesNotBlameTheAdapter(t *testing.T) {
-	wantVerdict(t, run(t, toy{firstNameStuck: true}.subject(), watchable, probe.Config{Only: []string{"once"}}), linearizability.OK)
+	wantVerdict(t, run(t, toy{firstNameStuck: true}.subject(), watchable, probe.Config{Only: []string{"once"}}), verdict.OK)
 }
 
 func TestRenewedLeaseThatNeverExpiresIsStuck(t *testing.T) {
-	for kind, want := range map[protocol.LeaseKind]linearizability.Status{"": linearizability.Unknown, protocol.AutoRenewed: linearizability.Violation} {
+	for kind, want := range map[protocol.LeaseKind]verdict.Status{"": verdict.Unknown, protocol.AutoRenewed: verdict.Violation} {
 		subject := toy{renews: true, noDeadline: true}.subject()
 		subject.BucketTTL, subject.Lease = false, kind
 		wantVerdict(t, run(t, subject, watchable, probe.Config{Only: []string{"once", "hold/0/crash"}}), want)
@@ -547,7 +548,7 @@ func TestOnlyWithAnUnknownVariantIsAnError(t *testing.T) {
 }
 
 func TestClientWithASmallPoolIsNotStuck(t *testing.T) {
-	wantVerdict(t, run(t, toy{renews: true, pool: 4}.subject(), watchable, probe.Config{Only: []string{"takeover-burst"}}), linearizability.OK)
+	wantVerdict(t, run(t, toy{renews: true, pool: 4}.subject(), watchable, probe.Config{Only: []string{"takeover-burst"}}), verdict.OK)
 }
 
 func TestProgressNamesAFailedProbe(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // With the argument "adapter", the test binary is an adapter for the lock of serveLocks. The next arguments
@@ -238,7 +238,7 @@ func TestProcessThatDiesFailsOnlyItsOwnProbes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantVerdict(t, s, linearizability.Unknown)
+	wantVerdict(t, s, verdict.Unknown)
 	for _, r := range s.Probes {
 		if died := strings.Contains(r.Outcome.Reason, "last words"); died != (r.Scenario.Probe.Fault != "") {
 			t.Errorf("%s: %s %s", r.Scenario.Probe.Name(), r.Outcome.Status, r.Outcome.Reason)
@@ -283,8 +283,8 @@ func TestLockWithTwoHoldersIsNoSetupError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if verdict, reason := s.Verdict(); verdict != linearizability.Violation {
-		t.Errorf("the verdict is %v: %s", verdict, reason)
+	if status, reason := s.Verdict(); status != verdict.Violation {
+		t.Errorf("the verdict is %v: %s", status, reason)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
@@ -281,8 +281,8 @@ func (e *engine) store(x *entry, r *harness.Result, err error) error {
 	case isProgramError(err):
 		// That says nothing about the lock. Two holders may be due to the end of the process, or its cause.
 		x.result = e.undecided(x, err)
-		if r != nil && shows(r, linearizability.TwoHolders) {
-			x.doubt(linearizability.Symptom{Kind: linearizability.TwoHolders})
+		if r != nil && shows(r, verdict.TwoHolders) {
+			x.doubt(verdict.Symptom{Kind: verdict.TwoHolders})
 			x.standing = x.result
 		}
 		if !slices.ContainsFunc(e.Notes, func(note string) bool { return strings.HasPrefix(note, processFailed) }) {
@@ -381,7 +381,7 @@ func (e *engine) discoverLossSignal(ctx context.Context) error {
 	}
 	e.Profile.LossSignal = true
 	return e.runSideBySide(ctx, filter(e.entries, func(x *entry) bool {
-		return x.is(harness.ProbeLimitation) && !told(x) && shows(x.result, linearizability.StaleHolder)
+		return x.is(harness.ProbeLimitation) && !told(x) && shows(x.result, verdict.StaleHolder)
 	}))
 }
 

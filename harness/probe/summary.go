@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -105,7 +105,7 @@ const (
 
 func (g Grade) String() string { return [...]string{"violation", "warning", "limitation"}[g] }
 
-func gradeOf(s linearizability.Symptom) Grade {
+func gradeOf(s verdict.Symptom) Grade {
 	switch {
 	case s.Limitation:
 		return Limitation
@@ -137,7 +137,7 @@ type Finding struct {
 	Accepted bool
 	// Probes are the probes that showed it. The first is the clearest, and Symptom is its symptom.
 	Probes  []*harness.Result
-	Symptom linearizability.Symptom
+	Symptom verdict.Symptom
 	// The first probe was run Runs times, and showed the symptom in Shown of them.
 	// All runs but the first were in new processes. If none of those showed it, Earlier names the probes
 	// that the victim's process had served before, and that it may need.
@@ -163,32 +163,32 @@ func (s *Summary) Count(status harness.ProbeStatus) int {
 
 // Verdict returns Violation if a finding fails. Otherwise it returns
 // OK, or Unknown with the reason if too little was tested.
-func (s *Summary) Verdict() (status linearizability.Status, reason string) {
+func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	switch {
 	case slices.ContainsFunc(s.Findings, Finding.Fails):
-		return linearizability.Violation, ""
+		return verdict.Violation, ""
 	case s.Interrupted:
-		return linearizability.Unknown, "interrupted"
+		return verdict.Unknown, "interrupted"
 	case s.Incomplete != "":
-		return linearizability.Unknown, s.Incomplete
+		return verdict.Unknown, s.Incomplete
 	}
 	reached := map[script.Point]bool{}
 	for _, r := range s.Probes {
 		p := r.Scenario.Probe
 		if r.Outcome.Status == harness.ProbeUnknown {
-			return linearizability.Unknown, fmt.Sprintf("%s undecided; %s: %s", humanize.Counted(s.Count(harness.ProbeUnknown), "probe"), p.Name(), r.Outcome.Reason)
+			return verdict.Unknown, fmt.Sprintf("%s undecided; %s: %s", humanize.Counted(s.Count(harness.ProbeUnknown), "probe"), p.Name(), r.Outcome.Reason)
 		}
 		reached[p.Point] = reached[p.Point] || p.Second.Fault != "" || r.Outcome.Status != harness.ProbeNotReached
 	}
 	for _, r := range s.Probes {
 		if p := r.Scenario.Probe.Point; !reached[p] && !mayBePoll(r) {
-			return linearizability.Unknown, fmt.Sprintf("no fault reached request %d of the step %s; the lock's requests vary between runs", p.Index, p.Step)
+			return verdict.Unknown, fmt.Sprintf("no fault reached request %d of the step %s; the lock's requests vary between runs", p.Index, p.Step)
 		}
 	}
 	if len(s.Probes) == 0 {
-		return linearizability.Unknown, "no probe could be run"
+		return verdict.Unknown, "no probe could be run"
 	}
-	return linearizability.OK, ""
+	return verdict.OK, ""
 }
 
 // mayBePoll reports whether a probe may have missed its request because it repeats an earlier one and was

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A window limits the probes in flight to what the host and the server can take, like the congestion window of TCP
@@ -64,7 +64,7 @@ func (w *window) leave(r *harness.Result) {
 
 func (w *window) adjust(r *harness.Result) {
 	unknown := r.Outcome.Status == harness.ProbeUnknown
-	starved := unknown && (stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, func(s linearizability.Symptom) bool { return s.Undecided }))
+	starved := unknown && (stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Undecided }))
 	if starved {
 		w.suspect = w.open
 	}

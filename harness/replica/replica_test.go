@@ -24,6 +24,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -144,10 +145,10 @@ func TestServices(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if status, _ := s.Verdict(); status == linearizability.Unknown && slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 }) {
+		if status, _ := s.Verdict(); status == verdict.Unknown && slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 }) {
 			t.Skip("the host is too busy")
 		}
-		if status, why := s.Verdict(); violations(s) != want.kind || want.kind == "" && status != linearizability.OK {
+		if status, why := s.Verdict(); violations(s) != want.kind || want.kind == "" && status != verdict.OK {
 			t.Fatalf("got %q, %s %s; want %q", violations(s), status, why, want.kind)
 		}
 		if s.Profile.Lease.D() != lease || want.kind == "" && s.Profile.Work.LockRequests != `lock-\d+(\s|$)` {
@@ -169,7 +170,7 @@ func checkFolder(t *testing.T, s *probe.Summary) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := linearizability.Check(t.Context(), r.Params, r.History); v.Verdict != linearizability.Violation {
+	if v := linearizability.Check(t.Context(), r.Params, r.History); v.Verdict != verdict.Violation {
 		t.Errorf("the stored history is %s", v.Verdict)
 	}
 	for _, name := range []string{report.ReportFile, report.SummaryFile, "1/" + report.ScenarioFile} {
@@ -183,16 +184,16 @@ func checkFolder(t *testing.T, s *probe.Summary) {
 func TestJobs(t *testing.T) {
 	t.Parallel()
 	const work = "echo tick; sleep 1; echo tick"
-	sideBySide(t, map[string]linearizability.Status{
-		"flock {shared}/lock sh -c '" + work + "'": linearizability.OK,
-		"flock {dir}/lock sh -c '" + work + "'":    linearizability.Violation,
-	}, func(t *testing.T, job string, want linearizability.Status) {
+	sideBySide(t, map[string]verdict.Status{
+		"flock {shared}/lock sh -c '" + work + "'": verdict.OK,
+		"flock {dir}/lock sh -c '" + work + "'":    verdict.Violation,
+	}, func(t *testing.T, job string, want verdict.Status) {
 		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
 		if err != nil {
 			t.Fatal(err)
 		}
 		got, why := s.Verdict()
-		if got == linearizability.Unknown && strings.Contains(why, "stalled") {
+		if got == verdict.Unknown && strings.Contains(why, "stalled") {
 			t.Skip("the host is too busy")
 		}
 		if got != want || !s.Profile.Work.Job || s.Profile.Work.Once > 0 {
@@ -220,10 +221,10 @@ func TestOrphans(t *testing.T) {
 			t.Fatal(err)
 		}
 		status, why := s.Verdict()
-		if status == linearizability.Unknown && strings.Contains(why, "stalled") {
+		if status == verdict.Unknown && strings.Contains(why, "stalled") {
 			t.Skip("the host is too busy")
 		}
-		if got := violations(s); got != want || want == "" && status != linearizability.OK {
+		if got := violations(s); got != want || want == "" && status != verdict.OK {
 			t.Errorf("got %q, %s %s; want %q", got, status, why, want)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -17,8 +17,8 @@ func TestCombinedPassesAllFaults(t *testing.T) {
 	base := fixture.Default(t, "reference/combined", "all")
 	s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(60, fixture.Count(60, 50)), Workers: 2})
 	for _, p := range s.Properties {
-		unused := p.Name == linearizability.Starvation || p.Name == linearizability.Recovery
-		if !p.Informational && !unused && p.Verdict != linearizability.OK {
+		unused := p.Name == verdict.Starvation || p.Name == verdict.Recovery
+		if !p.Informational && !unused && p.Verdict != verdict.OK {
 			t.Errorf("%s is %s: %s", p.Name, p.Verdict, p.Detail)
 		}
 	}
@@ -73,16 +73,16 @@ func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
 	if r, err = Shrink(t.Context(), subject, r); err != nil {
 		t.Fatal(err)
 	}
-	if p, _ := r.Verdict.Property(harness.APIContract); r.Verdict.Verdict != linearizability.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: adopt") {
+	if p, _ := r.Verdict.Property(harness.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: adopt") {
 		t.Errorf("the verdict is %s: %s", r.Verdict.Verdict, p.Detail)
 	}
 }
 
 func TestWallClockTakeover(t *testing.T) {
-	const ok, violation = linearizability.OK, linearizability.Violation
-	for subject, want := range map[string]map[string]linearizability.Status{
-		"reference/wall-clock": {linearizability.MutualExclusion: ok, linearizability.LockLinearizability: ok, linearizability.Progress: ok},
-		"skew-exceeded":        {linearizability.MutualExclusion: violation, linearizability.TokenOrder: ok, linearizability.ProtectedEffectFenced: ok},
+	const ok, violation = verdict.OK, verdict.Violation
+	for subject, want := range map[string]map[string]verdict.Status{
+		"reference/wall-clock": {verdict.MutualExclusion: ok, verdict.LockLinearizability: ok, verdict.Progress: ok},
+		"skew-exceeded":        {verdict.MutualExclusion: violation, verdict.TokenOrder: ok, verdict.ProtectedEffectFenced: ok},
 	} {
 		t.Run(subject, func(t *testing.T) {
 			base := fixture.Default(t, subject, "clock,crash")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -37,7 +37,7 @@ func ExampleSweep() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	p, _ := s.Failures[0].Verdict.Property(linearizability.MutualExclusion)
+	p, _ := s.Failures[0].Verdict.Property(verdict.MutualExclusion)
 	fmt.Println(s.Verdict, p.Name, p.Verdict)
 	// Output: violation mutual-exclusion violation
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // record adds the n-th run of a sweep, and keeps a copy if a summary may show it. Runs must be
@@ -23,11 +23,11 @@ func (p *ShardResult) record(n int, r *harness.Result) {
 	p.Latencies.add(&r.Coverage)
 	addCounters(&p.Counters, r.Counters)
 	switch r.Verdict.Verdict {
-	case linearizability.Violation:
+	case verdict.Violation:
 		p.Failed = append(p.Failed, seed)
 		isNew := p.addMechanism(shardMechanism{Property: brokenProperty(r), Cause: r.Cause, Seeds: 1, First: seed})
 		keep = keep || isNew || len(p.Failed) <= maxFailures
-	case linearizability.Unknown:
+	case verdict.Unknown:
 		if r.Verdict.Vacuous != "" {
 			break // evidence is summed over all runs
 		}
@@ -51,18 +51,18 @@ func cloneResult(r *harness.Result) *harness.Result {
 
 // propertyResult is the result of a property in the N-th run of a sweep.
 type propertyResult struct {
-	linearizability.Property
+	verdict.Property
 	N int `json:"n"`
 	// Violations is the number of runs that violated the property, and First is the earliest of them.
 	Violations int             `json:"broken,omitempty"`
 	First      *propertyResult `json:"first,omitempty"`
 }
 
-func propertyResults(n int, properties []linearizability.Property) []propertyResult {
+func propertyResults(n int, properties []verdict.Property) []propertyResult {
 	all := make([]propertyResult, len(properties))
 	for i, p := range properties {
 		all[i] = propertyResult{Property: p, N: n}
-		if p.Verdict == linearizability.Violation && !p.Informational {
+		if p.Verdict == verdict.Violation && !p.Informational {
 			all[i].Violations, all[i].First = 1, &propertyResult{Property: p, N: n}
 		}
 	}
@@ -92,9 +92,9 @@ func mergeProperties(a, b []propertyResult) []propertyResult {
 // worse reports whether b should replace a.
 func worse(b, a propertyResult) bool {
 	if a.Verdict != b.Verdict {
-		return linearizability.Worst(a.Verdict, b.Verdict) == b.Verdict
+		return verdict.Worst(a.Verdict, b.Verdict) == b.Verdict
 	}
-	if a.Verdict == linearizability.Violation && a.Size != b.Size {
+	if a.Verdict == verdict.Violation && a.Size != b.Size {
 		return b.Size > a.Size
 	}
 	return b.N < a.N

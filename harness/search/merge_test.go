@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // merge returns the summary of shards. first is the scenario of the first seed.
@@ -51,30 +52,30 @@ func TestSweepSumsEvidence(t *testing.T) {
 		return s
 	}
 	s := sweep(alone, contended, contended)
-	if counts := s.Properties[0].Counts(); s.Verdict != linearizability.OK || s.UndecidedCount != 0 || counts != "checked 2; exempted 2 same-time" {
+	if counts := s.Properties[0].Counts(); s.Verdict != verdict.OK || s.UndecidedCount != 0 || counts != "checked 2; exempted 2 same-time" {
 		t.Errorf("with evidence in two of three seeds: %v, %d undecided, %s", s.Verdict, s.UndecidedCount, counts)
 	}
-	if s := sweep(alone, alone); s.Verdict != linearizability.Unknown || s.Vacuous == "" {
+	if s := sweep(alone, alone); s.Verdict != verdict.Unknown || s.Vacuous == "" {
 		t.Errorf("without evidence: %v (%q)", s.Verdict, s.Vacuous)
 	}
 }
 
 // resultWith returns a run with the given seed and verdict for lock-linearizability.
-func resultWith(seed uint64, v linearizability.Status) *harness.Result {
-	p := linearizability.Property{Name: linearizability.LockLinearizability, Verdict: v, Detail: "set by the test"}
+func resultWith(seed uint64, v verdict.Status) *harness.Result {
+	p := verdict.Property{Name: verdict.LockLinearizability, Verdict: v, Detail: "set by the test"}
 	return &harness.Result{Scenario: scenario.Scenario{Seed: seed, Backend: scenario.BackendSim}, Coverage: linearizability.Coverage{Grants: 1},
-		Verdict: linearizability.Verdict{Verdict: v, Properties: []linearizability.Property{p}}}
+		Verdict: verdict.Verdict{Verdict: v, Properties: []verdict.Property{p}}}
 }
 
 func TestMergeKeepsUndecidedRuns(t *testing.T) {
 	shards := []*ShardResult{NewShardResult(), NewShardResult()}
 	for n := range 40 {
-		v := linearizability.OK
+		v := verdict.OK
 		switch {
 		case n%10 == 3:
-			v = linearizability.Violation
+			v = verdict.Violation
 		case n%4 == 1 && n > 4:
-			v = linearizability.Unknown
+			v = verdict.Unknown
 		}
 		shards[n%2].record(n, resultWith(uint64(100+n), v))
 	}
@@ -85,7 +86,7 @@ func TestMergeKeepsUndecidedRuns(t *testing.T) {
 	if got, want := seedsOf(s.Undecided), []uint64{105, 109, 117, 121, 125}; !cmp.Equal(got, want) || s.UndecidedCount != 7 {
 		t.Errorf("%d undecided, kept %v, want %v", s.UndecidedCount, got, want)
 	}
-	if one := Summarize(resultWith(7, linearizability.Unknown)); len(one.Undecided) != 1 || one.UndecidedCount != 1 {
+	if one := Summarize(resultWith(7, verdict.Unknown)); len(one.Undecided) != 1 || one.UndecidedCount != 1 {
 		t.Errorf("one run: %d undecided", one.UndecidedCount)
 	}
 }
@@ -98,7 +99,7 @@ func TestMergeFindsGaps(t *testing.T) {
 	}{{nil, false}, {[]int{0, 1, 2}, false}, {[]int{0, 1, 3, 4}, true}, {[]int{1, 2}, true}} {
 		shards := []*ShardResult{NewShardResult(), NewShardResult()}
 		for i, n := range c.ran {
-			shards[1-i%2].record(n, resultWith(uint64(100+n), linearizability.Violation))
+			shards[1-i%2].record(n, resultWith(uint64(100+n), verdict.Violation))
 		}
 		s := merge(scenario.Scenario{Seed: 100}, shards)
 		if s.Gaps != c.gaps || s.Failed != len(c.ran) {

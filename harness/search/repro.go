@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
 )
@@ -107,7 +107,7 @@ func (r Repro) Find(ctx context.Context) (*harness.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !result.Interrupted && safetyVerdict(result.Verdict) == linearizability.Violation && result.Cause == r.Cause {
+		if !result.Interrupted && safetyVerdict(result.Verdict) == verdict.Violation && result.Cause == r.Cause {
 			return result, nil
 		}
 	}
@@ -124,7 +124,7 @@ func (r Repro) RunLive(ctx context.Context, backends ...backend.Kind) (*harness.
 		if err != nil {
 			return nil, err
 		}
-		if result.Verdict.Verdict == linearizability.Violation {
+		if result.Verdict.Verdict == verdict.Violation {
 			return result, nil
 		}
 	}
@@ -183,11 +183,11 @@ func (r Repro) withFirstSeed(seed uint64) Repro {
 }
 
 // safetyVerdict returns the worst verdict of the safety properties.
-func safetyVerdict(v linearizability.Verdict) linearizability.Status {
-	worst := linearizability.NotApplicable
+func safetyVerdict(v verdict.Verdict) verdict.Status {
+	worst := verdict.NotApplicable
 	for _, p := range v.Properties {
-		if p.Class == linearizability.Safety && !p.Informational {
-			worst = linearizability.Worst(worst, p.Verdict)
+		if p.Class == verdict.Safety && !p.Informational {
+			worst = verdict.Worst(worst, p.Verdict)
 		}
 	}
 	return worst

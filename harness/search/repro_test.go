@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestReproNATSGetPut(t *testing.T) {
@@ -19,7 +19,7 @@ func TestReproNATSGetPut(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := shown
-	if p, _ := r.Verdict.Property(linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
+	if p, _ := r.Verdict.Property(verdict.MutualExclusion); p.Verdict != verdict.Violation {
 		t.Errorf("mutual-exclusion: %s: %s", p.Verdict, p.Detail)
 	}
 	if len(r.Scenario.Plan) != 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -50,10 +50,10 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 		if err != nil || again.Interrupted || again.Stuck != "" {
 			return false
 		}
-		if p, ok := again.Verdict.Property(broken); !ok || p.Verdict != linearizability.Violation {
+		if p, ok := again.Verdict.Property(broken); !ok || p.Verdict != verdict.Violation {
 			return false
 		}
-		if broken == linearizability.MutualExclusion && again.Cause != r.Cause {
+		if broken == verdict.MutualExclusion && again.Cause != r.Cause {
 			return false // it would be another bug
 		}
 		best = again

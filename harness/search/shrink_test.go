@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -28,7 +28,7 @@ func failing(t testing.TB, subject string, faults string) *harness.Result {
 
 func firstViolation(r *harness.Result) string {
 	for _, p := range r.Verdict.Properties {
-		if p.Verdict == linearizability.Violation && !p.Informational {
+		if p.Verdict == verdict.Violation && !p.Informational {
 			return p.Name
 		}
 	}
@@ -96,7 +96,7 @@ func TestShrinkInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	small, err := Shrink(ctx, fixture.Subject(t, r.Scenario), r)
-	if err == nil || small == nil || small.Verdict.Verdict != linearizability.Violation {
+	if err == nil || small == nil || small.Verdict.Verdict != verdict.Violation {
 		t.Errorf("error %v, result %v", err, small)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -18,7 +19,7 @@ import (
 func TestReferencePassesAllFaults(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(800, 25)), Workers: 2})
-	if s.Verdict != linearizability.OK {
+	if s.Verdict != verdict.OK {
 		for _, p := range s.Properties {
 			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)
 		}
@@ -44,7 +45,7 @@ func TestReferencePassesAllFaults(t *testing.T) {
 	}
 	// Every promised property was checked at least once. Recovery needs other faults.
 	for _, p := range s.Properties {
-		if p.Verdict == linearizability.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") && p.Name != linearizability.Recovery {
+		if p.Verdict == verdict.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") && p.Name != verdict.Recovery {
 			t.Errorf("%s does not apply: %s", p.Name, p.Detail)
 		}
 	}
@@ -55,7 +56,7 @@ func TestReferenceTokensFenceDelayedAccesses(t *testing.T) {
 	slow.Simulation(t)
 	base := fixture.Default(t, reference.Name, "network")
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: 200, Workers: 2})
-	if s.Verdict != linearizability.OK || s.Coverage.Rejected < s.Seeds/25 {
+	if s.Verdict != verdict.OK || s.Coverage.Rejected < s.Seeds/25 {
 		t.Errorf("the verdict is %s, with %d rejected accesses in %d seeds", s.Verdict, s.Coverage.Rejected, s.Seeds)
 	}
 	t.Log(s.Coverage.Rejected, "accesses were rejected")
@@ -64,8 +65,8 @@ func TestReferenceTokensFenceDelayedAccesses(t *testing.T) {
 func TestReferenceRecovers(t *testing.T) {
 	base := fixture.Default(t, reference.Name, "lost-write,remove-record,restore-record")
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: max(10, fixture.Count(60, 10)), Workers: 2})
-	for _, name := range []string{linearizability.Recovery, linearizability.Progress} {
-		if p := property(t, s, name); p.Verdict != linearizability.OK {
+	for _, name := range []string{verdict.Recovery, verdict.Progress} {
+		if p := property(t, s, name); p.Verdict != verdict.OK {
 			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
 		}
 	}
@@ -76,14 +77,14 @@ func TestReferenceRecovers(t *testing.T) {
 func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (after int, r *harness.Result) {
 	t.Helper()
 	faults := "all"
-	if subject.Breaks == linearizability.Recovery {
+	if subject.Breaks == verdict.Recovery {
 		faults = string(fault.RemoveRecord)
 	}
 	for after < most {
 		s := sweep(t, Sweep{Base: fixture.Default(t, subject.Name, faults), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
 		after += s.Seeds
 		for _, f := range s.Failures {
-			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == linearizability.Violation {
+			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == verdict.Violation {
 				return after, f
 			}
 		}
@@ -107,7 +108,7 @@ func TestEveryBrokenLockIsCaught(t *testing.T) {
 			// The history alone must show the violation.
 			v := linearizability.Check(t.Context(), r.Params, r.History)
 			p, _ := v.Property(subject.Breaks)
-			if p.Verdict != linearizability.Violation || len(p.Events) == 0 {
+			if p.Verdict != verdict.Violation || len(p.Events) == 0 {
 				t.Errorf("checked again: %s: %s, witness %v\n%s", p.Verdict, p.Detail, p.Events, fixture.ReplayHint(r.Scenario))
 			}
 			t.Logf("after %d seeds: %s", after, p.Detail)
@@ -120,10 +121,10 @@ func TestExcessiveClockDriftBreaksExclusionNotFencing(t *testing.T) {
 	s := sweep(t, Sweep{
 		Base: fixture.Default(t, reference.Name, "clock-rate"), First: first, Seeds: max(20, fixture.Count(60, 50)), ClockRatePPM: 50_000, Workers: 2,
 	})
-	if p := property(t, s, linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
+	if p := property(t, s, verdict.MutualExclusion); p.Verdict != verdict.Violation {
 		t.Errorf("5%% clock drift: mutual-exclusion is %s: %s", p.Verdict, p.Detail)
 	}
-	if p := property(t, s, linearizability.ProtectedEffectFenced); p.Verdict != linearizability.OK {
+	if p := property(t, s, verdict.ProtectedEffectFenced); p.Verdict != verdict.OK {
 		t.Errorf("5%% clock drift: protected-effect-fenced is %s: %s", p.Verdict, p.Detail)
 	}
 	for _, f := range s.Failures {
@@ -142,7 +143,7 @@ func TestLostWriteIsBlamedOnStore(t *testing.T) {
 		first += 40
 	}
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "lost-write"), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
-	if s.Verdict != linearizability.Violation || len(s.Failures) == 0 {
+	if s.Verdict != verdict.Violation || len(s.Failures) == 0 {
 		t.Fatalf("the verdict is %s: a store that loses writes breaks any lock", s.Verdict)
 	}
 	for _, f := range s.Failures {
@@ -169,7 +170,7 @@ func TestTargetedPauseFindsNarrowRace(t *testing.T) {
 		base.Workload.Try = 1000
 		s := sweep(t, Sweep{Base: base, First: first, Seeds: seeds, Workers: 2})
 		for _, f := range s.Failures {
-			if p, _ := f.Verdict.Property(linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
+			if p, _ := f.Verdict.Property(verdict.MutualExclusion); p.Verdict != verdict.Violation {
 				t.Errorf("%s: seed %d breaks something else", faults, f.Scenario.Seed)
 			}
 		}
@@ -187,7 +188,7 @@ func TestTargetedPauseFindsNarrowRace(t *testing.T) {
 func BenchmarkSimulate(b *testing.B) {
 	b.ReportAllocs()
 	s := sweep(b, Sweep{Subject: reference.Subject(), Base: fixture.Default(b, reference.Name, "all"), First: 1, Seeds: b.N})
-	if s.Verdict == linearizability.Violation {
+	if s.Verdict == verdict.Violation {
 		b.Fatal(s.Properties)
 	}
 	seconds := b.Elapsed().Seconds()

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Summary is the result of many runs of one scenario with different seeds.
@@ -22,8 +23,8 @@ type Summary struct {
 	Groups [][]fault.Kind
 	// Verdict is the worst of all runs, and Properties the worst result for each property, with
 	// the sum of its evidence.
-	Verdict    linearizability.Status
-	Properties []linearizability.Property
+	Verdict    verdict.Status
+	Properties []verdict.Property
 	// Broken are the properties that a sweep found violated, without informational ones.
 	Broken []Broken
 	// Coverage has counts only. The durations are in Latencies.
@@ -55,7 +56,7 @@ type Summary struct {
 // Broken describes a property that a sweep found violated.
 type Broken struct {
 	// Property is the result of the first run that violated it, and First the seed of that run.
-	linearizability.Property
+	verdict.Property
 	First uint64
 	// Seeds is the number of runs that violated it.
 	Seeds int
@@ -69,9 +70,9 @@ func Summarize(r *harness.Result) *Summary {
 		HashOfHashes: r.TraceHash, Interrupted: r.Interrupted, Sample: r,
 	}
 	switch r.Verdict.Verdict {
-	case linearizability.Violation:
+	case verdict.Violation:
 		s.Failures, s.Failed = []*harness.Result{r}, 1
-	case linearizability.Unknown:
+	case verdict.Unknown:
 		s.Undecided, s.UndecidedCount = []*harness.Result{r}, 1
 	}
 	s.conclude()
@@ -81,18 +82,18 @@ func Summarize(r *harness.Result) *Summary {
 // conclude sets the verdict from the properties. If the runs were vacuous or interrupted, it
 // is unknown instead of ok.
 func (s *Summary) conclude() {
-	verdict, unchecked := linearizability.Conclude(s.Properties)
-	s.Verdict = verdict
-	if verdict != linearizability.OK && unchecked == "" {
+	status, unchecked := verdict.Conclude(s.Properties)
+	s.Verdict = status
+	if status != verdict.OK && unchecked == "" {
 		return
 	}
 	if s.Interrupted {
-		s.Verdict = linearizability.Unknown
+		s.Verdict = verdict.Unknown
 		return
 	}
 	s.Vacuous = cmp.Or(vacuous(s), unchecked)
 	if s.Vacuous != "" {
-		s.Verdict = linearizability.Unknown
+		s.Verdict = verdict.Unknown
 	}
 }
 
@@ -178,6 +179,6 @@ type Mechanism struct {
 
 // brokenProperty returns the name of the property that decides the verdict of a failing run.
 func brokenProperty(r *harness.Result) string {
-	p, _ := linearizability.Decisive(r.Verdict.Properties, linearizability.Violation)
+	p, _ := verdict.Decisive(r.Verdict.Properties, verdict.Violation)
 	return p.Name
 }

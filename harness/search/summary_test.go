@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestSummaryVacuous(t *testing.T) {
@@ -60,28 +61,28 @@ func TestSummaryVacuous(t *testing.T) {
 		if (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-		s.Properties = []linearizability.Property{{Class: linearizability.Safety, Verdict: linearizability.OK}}
+		s.Properties = []verdict.Property{{Class: verdict.Safety, Verdict: verdict.OK}}
 		s.conclude()
-		if (s.Verdict == linearizability.OK) != (c.want == "") {
+		if (s.Verdict == verdict.OK) != (c.want == "") {
 			t.Errorf("%s: verdict %s", name, s.Verdict)
 		}
 	}
 }
 
 func TestSummaryVerdict(t *testing.T) {
-	property := func(v linearizability.Status, informational bool) linearizability.Property {
-		return linearizability.Property{Class: linearizability.Safety, Verdict: v, Informational: informational}
+	property := func(v verdict.Status, informational bool) verdict.Property {
+		return verdict.Property{Class: verdict.Safety, Verdict: v, Informational: informational}
 	}
 	for name, c := range map[string]struct {
-		properties []linearizability.Property
-		want       linearizability.Status
+		properties []verdict.Property
+		want       verdict.Status
 	}{
-		"nothing":                 {nil, linearizability.Unknown},
-		"nothing applies":         {[]linearizability.Property{property(linearizability.NotApplicable, false)}, linearizability.Unknown},
-		"violation beats unknown": {[]linearizability.Property{property(linearizability.Unknown, false), property(linearizability.Violation, false)}, linearizability.Violation},
-		"unknown beats ok":        {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Unknown, false)}, linearizability.Unknown},
-		"informational violation": {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Violation, true)}, linearizability.OK},
-		"only informational":      {[]linearizability.Property{property(linearizability.OK, true)}, linearizability.Unknown},
+		"nothing":                 {nil, verdict.Unknown},
+		"nothing applies":         {[]verdict.Property{property(verdict.NotApplicable, false)}, verdict.Unknown},
+		"violation beats unknown": {[]verdict.Property{property(verdict.Unknown, false), property(verdict.Violation, false)}, verdict.Violation},
+		"unknown beats ok":        {[]verdict.Property{property(verdict.OK, false), property(verdict.Unknown, false)}, verdict.Unknown},
+		"informational violation": {[]verdict.Property{property(verdict.OK, false), property(verdict.Violation, true)}, verdict.OK},
+		"only informational":      {[]verdict.Property{property(verdict.OK, true)}, verdict.Unknown},
 	} {
 		s := &Summary{
 			Base: scenario.Scenario{}.WithDefaults(), Seeds: 1, Properties: c.properties,
@@ -104,7 +105,7 @@ func causes(t *testing.T, subject, faults string, clients, seeds int) []string {
 	var all []string
 	for _, m := range s.Mechanisms {
 		failed += m.Seeds
-		if m.Property == linearizability.MutualExclusion {
+		if m.Property == verdict.MutualExclusion {
 			all = append(all, m.Cause)
 		}
 	}

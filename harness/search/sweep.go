@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/internal/stopwatch"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -121,7 +121,7 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 				if r.Stuck != "" && stuck.Add(1) >= maxStuck {
 					cancel(errStopped)
 				}
-				if r.Verdict.Verdict == linearizability.Violation {
+				if r.Verdict.Verdict == verdict.Violation {
 					if f := failed.Add(1); sw.StopAfter > 0 && f >= int64(sw.StopAfter) {
 						cancel(errStopped)
 					}
@@ -295,8 +295,8 @@ func (sw *Sweep) runSeed(ctx context.Context, n int, b *harness.Runner) (*harnes
 		r.Seeded = s.Seeded(sw.Subject)
 		return r, nil
 	}
-	r.Seeded = r.Verdict.Verdict != linearizability.OK && r.Scenario.Seeded(sw.Subject)
-	if r.Interrupted || r.Verdict.Verdict != linearizability.Violation || r.Stuck != "" {
+	r.Seeded = r.Verdict.Verdict != verdict.OK && r.Scenario.Seeded(sw.Subject)
+	if r.Interrupted || r.Verdict.Verdict != verdict.Violation || r.Stuck != "" {
 		return r, nil
 	}
 	again, err := new(harness.Runner).Run(ctx, sw.Subject, s, harness.LogWrites)

@@ -19,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -83,7 +83,7 @@ func TestSweepInterruptedReportsFinishedSeeds(t *testing.T) {
 				t.Errorf("%s: interrupted %v after %d seeds", name, s.Interrupted, s.Seeds)
 			}
 			for _, p := range s.Properties {
-				if p.Verdict == linearizability.Unknown {
+				if p.Verdict == verdict.Unknown {
 					t.Errorf("%s: a partly checked run was counted: %s: %s", name, p.Name, p.Detail)
 				}
 			}
@@ -98,7 +98,7 @@ func TestSweepInterruptedAtStartIsUnknown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !s.Interrupted || s.Seeds != 0 || s.Verdict != linearizability.Unknown || s.Sample != nil {
+	if !s.Interrupted || s.Seeds != 0 || s.Verdict != verdict.Unknown || s.Sample != nil {
 		t.Errorf("interrupted %v, %d seeds, verdict %s, sample %v", s.Interrupted, s.Seeds, s.Verdict, s.Sample)
 	}
 }
@@ -159,7 +159,7 @@ func TestInterruptedIsNeverOK(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !s.Interrupted || s.Verdict != linearizability.Unknown || s.Vacuous != "" || s.Requested != 1000 {
+	if !s.Interrupted || s.Verdict != verdict.Unknown || s.Vacuous != "" || s.Requested != 1000 {
 		t.Errorf("interrupted %v after %d of %d: %s, vacuous %q", s.Interrupted, s.Seeds, s.Requested, s.Verdict, s.Vacuous)
 	}
 	ctx, cancel = fixture.CancelAfterChecks(t, 3)
@@ -170,10 +170,10 @@ func TestInterruptedIsNeverOK(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !r.Interrupted || r.Verdict.Verdict != linearizability.Unknown {
+	if !r.Interrupted || r.Verdict.Verdict != verdict.Unknown {
 		t.Errorf("interrupted %v: %s", r.Interrupted, r.Verdict.Verdict)
 	}
-	if s := Summarize(r); s.Verdict != linearizability.Unknown {
+	if s := Summarize(r); s.Verdict != verdict.Unknown {
 		t.Errorf("its summary: %s", s.Verdict)
 	}
 }
@@ -229,7 +229,7 @@ func TestSweepBudgetEndsBetweenRounds(t *testing.T) {
 
 func TestSweepBudgetRunsAtLeastOneRound(t *testing.T) {
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
-	if s.Seeds < 1 || s.Seeds > 2 || s.Interrupted || s.Verdict != linearizability.OK {
+	if s.Seeds < 1 || s.Seeds > 2 || s.Interrupted || s.Verdict != verdict.OK {
 		t.Errorf("%d seeds, interrupted %v, verdict %s", s.Seeds, s.Interrupted, s.Verdict)
 	}
 }
@@ -241,7 +241,7 @@ func TestSweepBudgetInterrupted(t *testing.T) {
 			cancel()
 		}
 	}}.Run(ctx)
-	if err != nil || !s.Interrupted || s.Verdict != linearizability.Unknown {
+	if err != nil || !s.Interrupted || s.Verdict != verdict.Unknown {
 		t.Errorf("%v, %+v", err, s)
 	}
 }
@@ -324,8 +324,8 @@ func TestStuckSubjectIsViolation(t *testing.T) {
 		t.Fatalf("%d of %d runs failed, %d kept", s.Failed, s.Seeds, len(s.Failures))
 	}
 	r := s.Failures[0]
-	p, _ := r.Verdict.Property(linearizability.CallReturns)
-	if p.Verdict != linearizability.Violation || !strings.Contains(p.Detail, "search.spin") || len(r.History) == 0 {
+	p, _ := r.Verdict.Property(verdict.CallReturns)
+	if p.Verdict != verdict.Violation || !strings.Contains(p.Detail, "search.spin") || len(r.History) == 0 {
 		t.Errorf("%s: %s, %d events", p.Verdict, p.Detail, len(r.History))
 	}
 	if r.Scenario.Seed == 0 || !strings.Contains(r.Stuck, "spin") {
@@ -355,7 +355,7 @@ func TestStuckSubjectsStopShard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Failed != len(p.Stuck) || s.Seeds != len(p.Hashes) || s.Verdict != linearizability.Violation || s.Failures[0].Stuck == "" {
+	if s.Failed != len(p.Stuck) || s.Seeds != len(p.Hashes) || s.Verdict != verdict.Violation || s.Failures[0].Stuck == "" {
 		t.Errorf("%d of %d seeds failed: %s", s.Failed, s.Seeds, s.Verdict)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock/fence"
 )
 
@@ -120,7 +121,7 @@ func (r *guarded) access(h *holder) {
 }
 
 // play lets holders access the counter in a random order.
-func play(t *testing.T, seed uint64, writesOnly bool) linearizability.Property {
+func play(t *testing.T, seed uint64, writesOnly bool) verdict.Property {
 	t.Helper()
 	random := rand.New(rand.NewPCG(seed, 0))
 	r := &guarded{writesOnly: writesOnly}
@@ -136,7 +137,7 @@ func play(t *testing.T, seed uint64, writesOnly bool) linearizability.Property {
 		r.access(h)
 	}
 	v := linearizability.Check(t.Context(), history.Params{Promises: history.Promises{Tokens: true}}, r.h)
-	p, ok := v.Property(linearizability.ProtectedEffectFenced)
+	p, ok := v.Property(verdict.ProtectedEffectFenced)
 	if !ok || v.Malformed != "" {
 		t.Fatalf("seed %d: not checked: %s", seed, v.Malformed)
 	}
@@ -148,10 +149,10 @@ func play(t *testing.T, seed uint64, writesOnly bool) linearizability.Property {
 func TestGuardAgreesWithChecker(t *testing.T) {
 	lost := 0
 	for seed := range uint64(200) {
-		if p := play(t, seed, false); p.Verdict != linearizability.OK {
+		if p := play(t, seed, false); p.Verdict != verdict.OK {
 			t.Errorf("seed %d: %s: %s", seed, p.Verdict, p.Detail)
 		}
-		if p := play(t, seed, true); p.Verdict == linearizability.Violation {
+		if p := play(t, seed, true); p.Verdict == verdict.Violation {
 			lost++
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -54,7 +54,7 @@ func TestSweep(t *testing.T) {
 			recordViolation(t, p.Name)
 			t.Fatalf("seed %d violates %s: %s", run.Scenario.Seed, p.Name, p.Detail)
 		}
-		if s.Verdict != linearizability.OK { // a later sweep may still show a violation
+		if s.Verdict != verdict.OK { // a later sweep may still show a violation
 			t.Errorf("the sweep from seed %d is %s: %s", first, s.Verdict, s.Vacuous)
 		}
 	}

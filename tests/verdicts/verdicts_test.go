@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // maxBytes bounds the corpus, which every clone contains.
@@ -70,14 +71,14 @@ func TestCorpusIsListedAndSmall(t *testing.T) {
 }
 
 // gradeOf returns the grade of a whole history. A warning or a limitation leaves the verdict ok.
-func gradeOf(v linearizability.Verdict) string {
-	if v.Verdict == linearizability.OK && len(v.Symptoms) > 0 {
+func gradeOf(v verdict.Verdict) string {
+	if v.Verdict == verdict.OK && len(v.Symptoms) > 0 {
 		return symptomGrade(v.Symptoms[0])
 	}
 	return v.Verdict.String()
 }
 
-func symptomGrade(s linearizability.Symptom) string {
+func symptomGrade(s verdict.Symptom) string {
 	switch {
 	case s.Limitation:
 		return "limitation"
@@ -90,14 +91,14 @@ func symptomGrade(s linearizability.Symptom) string {
 }
 
 // failedRules returns the symptoms of a probe or the failed properties of a random run, as in entry.rules.
-func failedRules(v linearizability.Verdict) string {
+func failedRules(v verdict.Verdict) string {
 	var rules []string
 	for _, s := range v.Symptoms {
 		rules = append(rules, symptomGrade(s)+":"+string(s.Kind))
 	}
 	if len(rules) == 0 {
 		for _, p := range v.Properties {
-			failed := p.Verdict == linearizability.Violation || p.Verdict == linearizability.Unknown
+			failed := p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown
 			if failed && !p.Informational {
 				rules = append(rules, p.Verdict.String()+":"+p.Name)
 			}

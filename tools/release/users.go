@@ -103,7 +103,7 @@ import (
 	"` + rootModule + `/harness/backend"
 	"` + rootModule + `/harness/scenario"
 	"` + rootModule + `/harness/search"
-	"` + rootModule + `/linearizability"
+	"` + rootModule + `/linearizability/verdict"
 	"` + rootModule + `/subjects/reference"
 )
 
@@ -119,7 +119,7 @@ func TestOwnLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Verdict == linearizability.Violation || s.Seeds != 20 {
+	if s.Verdict == verdict.Violation || s.Seeds != 20 {
 		t.Errorf("%s in %d seeds", s.Verdict, s.Seeds)
 	}
 	base.Backend, base.Kinds, base.Duration, base.LivenessTTLs = "memory", nil, scenario.Duration(1e9), 3

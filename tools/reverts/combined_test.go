@@ -13,14 +13,14 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // breakages are bugs where features meet, which a sweep of reference/combined must find. Files are
 // relative to lock/, and the replacement is as in edits.
 var breakages = []struct{ name, faults, property, file, old, replacement string }{
-	{"observations-forgotten", "all", linearizability.Progress,
+	{"observations-forgotten", "all", verdict.Progress,
 		"local.go", `v == nil || v.rev == ""`, `$0 || UNDONE`},
 	{"canceled-context-frees-nothing", "all", harness.APIContract,
 		"release.go", `if ctx.Err() == nil {`, `if ctx.Err() == nil || UNDONE {`},
@@ -30,9 +30,9 @@ var breakages = []struct{ name, faults, property, file, old, replacement string 
 		"close.go", `l.cancel(ErrClosed)`, `$0; if UNDONE { _ = l.Release(ctx) }`},
 	{"close-leaves-waiter", "all", harness.APIContract,
 		"acquire.go", `return a.rollBack(ctx)`, `if UNDONE && a.c.closed { return nil }; $0`},
-	{"deleted-record-unnoticed", "remove-record", linearizability.Recovery,
+	{"deleted-record-unnoticed", "remove-record", verdict.Recovery,
 		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
-	{"lost-write-unnoticed", "lost-write", linearizability.Recovery,
+	{"lost-write-unnoticed", "lost-write", verdict.Recovery,
 		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
 	{"renew-after-release", "all", harness.APIContract,
 		"renew.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && !background { err = nil }`},
@@ -108,7 +108,7 @@ func firstViolation(t *testing.T, faults, property string) string {
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if p, _ := r.Verdict.Property(property); p.Verdict == linearizability.Violation {
+		if p, _ := r.Verdict.Property(property); p.Verdict == verdict.Violation {
 			return fmt.Sprintf("seed %d violates %s: %s", seed, property, p.Detail)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -91,7 +92,7 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 		return report.Section{}, fmt.Errorf("%s: %s", path, eventsToLines(r.Verdict.Malformed))
 	}
 	if ctx.Err() != nil {
-		if r.Verdict.Verdict != linearizability.Violation {
+		if r.Verdict.Verdict != verdict.Violation {
 			return report.Section{}, context.Cause(ctx)
 		}
 		for i := range r.Verdict.Properties {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func gzipped(t *testing.T, content string) string {
@@ -46,12 +46,12 @@ func TestCheckReadsHistory(t *testing.T) {
 		`{"at":900020,"client":1,"process":1,"lock":"a","op":"release","phase":"invoke","grant":202}` + "\n"
 	for _, c := range []struct {
 		name, content string
-		want          linearizability.Status
+		want          verdict.Status
 		says          string
 	}{
-		{"good.jsonl", good, linearizability.OK, ""},
-		{"good.jsonl.gz", gzipped(t, good), linearizability.OK, ""},
-		{"broken.jsonl", good + both, linearizability.Violation, ""},
+		{"good.jsonl", good, verdict.OK, ""},
+		{"good.jsonl.gz", gzipped(t, good), verdict.OK, ""},
+		{"broken.jsonl", good + both, verdict.Violation, ""},
 		{"cut.jsonl", good[:len(good)-9], 0, "cut.jsonl: history line 803: truncated"},
 		{"cut.jsonl.gz", gzipped(t, good)[:900], 0, "cut.jsonl.gz: history line"},
 		{"events.jsonl", strings.Replace(good, `"ttl"`, `"events":900,"ttl"`, 1), 0, "declares 900 events"},

@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -109,7 +109,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 
 // shrink reports the smallest scenario that fails as r does.
 func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, out *output) error {
-	if r.Verdict.Verdict != linearizability.Violation {
+	if r.Verdict.Verdict != verdict.Violation {
 		return fmt.Errorf("the run does not fail, so it cannot be shrunk: its verdict is %s", r.Verdict.Verdict)
 	}
 	small, err := search.Shrink(ctx, subject, r)

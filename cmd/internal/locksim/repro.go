@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -83,7 +83,7 @@ func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 }
 
 func printRace(w io.Writer, r *harness.Result, dir string) error {
-	if p, ok := linearizability.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
+	if p, ok := verdict.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
 		fmt.Fprintf(w, "%s\n\n", indented(p.Name+": "+p.Detail))
 	}
 	fmt.Fprint(w, report.Story(r))

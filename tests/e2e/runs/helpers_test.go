@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -58,7 +58,7 @@ func wantNoViolation(t *testing.T, r *harness.Result) {
 		t.Errorf("the history is malformed: %s", r.Verdict.Malformed)
 	}
 	for _, p := range r.Verdict.Properties {
-		if p.Verdict == linearizability.Violation && !p.Informational {
+		if p.Verdict == verdict.Violation && !p.Informational {
 			t.Errorf("%s: %s\n%s", p.Name, p.Detail, replayCommand(r.Scenario))
 		}
 	}

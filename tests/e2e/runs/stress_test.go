@@ -22,7 +22,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/testbed/sdk"
 )
 
@@ -40,7 +40,7 @@ const (
 // An outcome is the result that a child process reports.
 type outcome struct {
 	Malformed  string
-	Properties []linearizability.Property
+	Properties []verdict.Property
 	Grants     int
 	Stalls     []history.Stall
 	Lateness   time.Duration
@@ -220,7 +220,7 @@ func TestStressReference(t *testing.T) {
 				s := stressScenario(t, world.backend, "reference", world.faults, 200*time.Millisecond, duration, seed)
 				o := runWithStops(t, s, stops{rand.New(rand.NewPCG(seed, 0)), time.Second, time.Second, specific})
 				for _, p := range o.Properties {
-					if p.Verdict == linearizability.Violation && !p.Informational {
+					if p.Verdict == verdict.Violation && !p.Informational {
 						t.Errorf("%s: %s\n%s", p.Name, p.Detail, replayCommand(s))
 					}
 				}
@@ -275,7 +275,7 @@ func TestStressBrokenLocks(t *testing.T) {
 				}
 				o := runWithStops(t, s, stops{rand.New(rand.NewPCG(seed, 1)), time.Second, time.Second, nil})
 				for _, p := range o.Properties {
-					if p.Name == linearizability.MutualExclusion && p.Verdict == linearizability.Violation {
+					if p.Name == verdict.MutualExclusion && p.Verdict == verdict.Violation {
 						t.Logf("seed %d: %s", seed, p.Detail)
 						return
 					}

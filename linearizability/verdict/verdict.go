@@ -1,11 +1,10 @@
-package linearizability
+// Package verdict defines the result of checking a history: a [Verdict], with a [Property] for each
+// guarantee and a [Symptom] for each way in which a probe went wrong. Package linearizability produces it.
+package verdict
 
 import (
 	"fmt"
-	"slices"
 	"strings"
-
-	"github.com/lockproof/lockproof/history"
 )
 
 // Status is the result of a check. The zero value is Unknown, so that a missing result is never
@@ -157,30 +156,6 @@ func (v *Verdict) Property(name string) (Property, bool) {
 	return Property{}, false
 }
 
-func (v *Verdict) add(p Property, promised *history.Promises) {
-	p.Informational = p.Name == ProtectedEffectUnfenced || p.Name == MutualExclusion && promised.FencedOnly
-	v.Properties = append(v.Properties, p)
-}
-
-const unexercised = "nothing happened that could have violated it"
-
-// conclude downgrades each OK without a checked case to NotApplicable, and sets the overall
-// verdict.
-func (v *Verdict) conclude() {
-	for i := range v.Properties {
-		switch p := &v.Properties[i]; {
-		case p.Verdict == Violation:
-			p.Checked = max(p.Checked, 1)
-		case p.Verdict == OK && p.Checked == 0:
-			p.Verdict, p.Detail = NotApplicable, unexercised
-			if len(p.Exempted) > 0 {
-				p.Detail += ", apart from exempt cases"
-			}
-		}
-	}
-	v.Verdict, v.Vacuous = Conclude(v.Properties)
-}
-
 // Promised reports whether the lock promises the property. If it does and the verdict is
 // NotApplicable, the property was not checked.
 func (p Property) Promised() bool {
@@ -218,33 +193,4 @@ func Decisive(properties []Property, verdict Status) (Property, bool) {
 		return Property{}, false
 	}
 	return properties[first], true
-}
-
-// sortedUnique sorts event indexes and removes duplicates.
-func sortedUnique(events []int) []int {
-	slices.Sort(events)
-	return slices.Compact(events)
-}
-
-func modeNote(m history.Mode) string {
-	if m == history.Shared {
-		return " (shared)"
-	}
-	return ""
-}
-
-// detailSuffix formats an event's detail as a message suffix.
-func detailSuffix(detail string) string {
-	if detail == "" {
-		return ""
-	}
-	return ": " + detail
-}
-
-// countNote returns the end of a detail that describes one of count violations, such as " (the first of 3)".
-func countNote(which string, count int) string {
-	if count <= 1 {
-		return ""
-	}
-	return fmt.Sprintf(" (the %s of %d)", which, count)
 }

@@ -1,0 +1,77 @@
+package verdict
+
+import "time"
+
+// Symptom is one way in which a probe went wrong.
+type Symptom struct {
+	Kind SymptomKind `json:"kind"`
+	// Limitation reports that no lock with this API could have avoided it, so that it is no violation.
+	Limitation bool `json:"limitation,omitempty"`
+	// Warning reports that a brief fault had a cost, though nobody was misled. That is no violation either.
+	Warning bool `json:"warning,omitempty"`
+	// Undecided reports that a stall of the host or the server may explain it.
+	Undecided bool `json:"undecided,omitempty"`
+	// Timing reports that a stall that went unnoticed could have caused it, so that it must be repeated.
+	Timing bool `json:"timing,omitempty"`
+	// Property is the name of the property that it belongs to.
+	Property string `json:"property"`
+	// Detail describes it in one sentence, and Note in a few words, such as "two holders".
+	Detail string `json:"detail"`
+	Note   string `json:"note"`
+	// Client is the client that it showed at, and At the true time. Often that is the time of one of
+	// the client's events.
+	Client int           `json:"client"`
+	At     time.Duration `json:"at_ns"`
+}
+
+// Violates reports whether the symptom makes the verdict a violation.
+func (s Symptom) Violates() bool { return !s.Limitation && !s.Warning && !s.Undecided }
+
+// SymptomKind classifies symptoms. The kind of a broken promise is the name of its property.
+type SymptomKind string
+
+// The symptoms that are checked for every lock.
+const (
+	// TwoHolders means that more clients believed that they held the lock than it allows.
+	TwoHolders SymptomKind = "two-holders"
+	// StaleHolder is like TwoHolders, but one lease may have ended without its holder's knowledge.
+	StaleHolder SymptomKind = "stale-holder"
+	// NeverTold means that such a holder got no loss signal after the fault, though the lock has one.
+	NeverTold SymptomKind = "never-told"
+	// ToldLate means that the signal stayed silent for a lease after that had ended, though the holder was running.
+	ToldLate SymptomKind = "told-late"
+	// StaleToken means that such a holder has a higher fencing token than the one whose lease is valid.
+	StaleToken SymptomKind = "stale-token"
+	// Unreplicated means that a lock which promises to wait for a replica was granted while that got no writes.
+	Unreplicated SymptomKind = "unreplicated"
+	// SharedByThreads means that two threads of one client held the lock at once.
+	SharedByThreads SymptomKind = "shared-by-threads"
+	// WriterInDowngrade means that a downgrade succeeded, though another writer held the lock meanwhile.
+	WriterInDowngrade SymptomKind = "writer-in-downgrade"
+	// LeaseLost means that an undisturbed holder lost the lock within its lease.
+	LeaseLost SymptomKind = "lease-lost"
+	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
+	ExpiredGrant SymptomKind = "expired-grant"
+	// Stuck means that nobody held the lock, and a client could not acquire it.
+	Stuck SymptomKind = "stuck"
+	// NoRecovery means that a client could not acquire it after its fault, although others could.
+	NoRecovery SymptomKind = "no-recovery"
+	// NotFreed means that the lock was refused after a successful release.
+	NotFreed SymptomKind = "not-freed"
+	// MissedRelease means that a waiter slept on while the lock was free.
+	MissedRelease SymptomKind = "missed-release"
+	// LeaseDropped and Blocked are warnings: a brief fault cost the lease, or kept the lock from everybody.
+	LeaseDropped SymptomKind = "lease-dropped"
+	Blocked      SymptomKind = "blocked"
+	// NoWait means that a blocking acquire gave up at once.
+	NoWait SymptomKind = "no-wait"
+	// CallHangs means that a call did not return, and CallFails that it failed without a fault.
+	CallHangs SymptomKind = "call-hangs"
+	CallFails SymptomKind = "call-fails"
+	// RequestsContinue means that a client kept sending requests for a lock that it had given up.
+	RequestsContinue SymptomKind = "requests-continue"
+	// LateWork means that a replica worked beside another, or after its own lease had ended.
+	LateWork SymptomKind = "late-work"
+	// Overwrite means that a replica wrote the lock's record during the lease of another.
+	Overwrite SymptomKind = "overwrite"
+)
