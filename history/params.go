@@ -20,6 +20,8 @@ type Params struct {
 	// MaxClockDriftPPM is the largest clock rate error that the lock must tolerate, in parts per
 	// million.
 	MaxClockDriftPPM int64
+	// Contract says what kind of lock it is.
+	Contract Contract
 	// Promises are the guarantees that the lock is checked against.
 	Promises Promises
 	// HealAt and End are true times since the start of the run. No fault is active from HealAt
@@ -148,9 +150,9 @@ func (p *Params) Validate() error {
 		}
 	}
 	if p.Profile != nil {
-		return errors.Join(p.Profile.Validate(), p.Promises.Validate())
+		return errors.Join(p.Profile.Validate(), p.Contract.Validate(), p.Promises.Validate())
 	}
-	return p.Promises.Validate()
+	return errors.Join(p.Contract.Validate(), p.Promises.Validate())
 }
 
 // Duration is a time.Duration that is encoded as a JSON string, such as "10s". It also reads "forever".
@@ -227,6 +229,7 @@ type paramsJSON struct {
 	Lateness            Duration       `json:"lateness,omitzero"`
 	StoreContractBroken bool           `json:"store_contract_broken,omitempty"`
 	LostWrites          []Duration     `json:"lost_writes,omitempty"`
+	Contract            Contract       `json:"contract,omitzero"`
 	Promises            *promisesJSON  `json:"promises,omitempty"`
 	Profile             *Profile       `json:"profile,omitempty"`
 	RequestTimeout      Duration       `json:"request_timeout,omitzero"`
@@ -241,7 +244,7 @@ func (p Params) toJSON() paramsJSON {
 		TTL: Duration(p.TTL), MaxClockDriftPPM: p.MaxClockDriftPPM, HealAt: Duration(p.HealAt), End: Duration(p.End),
 		LivenessTTLs: p.LivenessTTLs, RoundTrip: Duration(p.RoundTrip), PollEvery: Duration(p.PollEvery),
 		NoticeSlack: Duration(p.NoticeSlack), Lateness: Duration(p.Lateness), Clients: p.Clients,
-		StoreContractBroken: p.StoreContractBroken, Promises: p.Promises.toJSON(),
+		StoreContractBroken: p.StoreContractBroken, Contract: p.Contract, Promises: p.Promises.toJSON(),
 		Faulty: intervalsToJSON(p.Faulty), Disturbed: intervalsToJSON(p.Disturbed), Outages: intervalsToJSON(p.Outages),
 		LostWrites: convert[Duration](p.LostWrites), RoundTrips: convert[Duration](p.RoundTrips),
 		Reconnect: Duration(p.Reconnect), Profile: p.Profile, RequestTimeout: Duration(p.RequestTimeout), Strict: p.Strict,
@@ -266,7 +269,7 @@ func (j paramsJSON) params() Params {
 		End: time.Duration(j.End), LivenessTTLs: j.LivenessTTLs, RoundTrip: time.Duration(j.RoundTrip),
 		PollEvery: time.Duration(j.PollEvery), NoticeSlack: time.Duration(j.NoticeSlack),
 		Lateness: time.Duration(j.Lateness), Clients: j.Clients, StoreContractBroken: j.StoreContractBroken,
-		Faulty: intervals(j.Faulty), Disturbed: intervals(j.Disturbed), Outages: intervals(j.Outages),
+		Contract: j.Contract, Faulty: intervals(j.Faulty), Disturbed: intervals(j.Disturbed), Outages: intervals(j.Outages),
 		LostWrites: convert[time.Duration](j.LostWrites), RoundTrips: convert[time.Duration](j.RoundTrips),
 		Reconnect: time.Duration(j.Reconnect), Profile: j.Profile, RequestTimeout: j.RequestTimeout.D(), Strict: j.Strict,
 	}

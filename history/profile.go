@@ -45,6 +45,8 @@ type Work struct {
 	// Job reports that a replica exits when it has worked. If later ones find nothing to do, Once is how long it worked.
 	Job  bool     `json:"job,omitempty"`
 	Once Duration `json:"once,omitzero"`
+	// FailsIfHeld reports that a replica exits with an error, and does not wait, while another holds the lock.
+	FailsIfHeld bool `json:"fails_if_held,omitempty"`
 	// LockRequests is a regular expression for the lock's own requests. The empty one stands for all but work.
 	LockRequests string `json:"lock_requests,omitempty"`
 }

@@ -1,6 +1,10 @@
 package verdict
 
-import "time"
+import (
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+)
 
 // Symptom is one way in which a probe went wrong.
 type Symptom struct {
@@ -18,6 +22,12 @@ type Symptom struct {
 	// Detail describes it in one sentence, and Note in a few words, such as "two holders".
 	Detail string `json:"detail"`
 	Note   string `json:"note"`
+	// Declare, if set, is the declaration that the lock lacks and with which this would be no violation.
+	Declare history.Contract `json:"declare,omitzero"`
+	// Lacks, in a limitation, names what the lock would need to avoid it, such as "a deadline".
+	Lacks string `json:"lacks,omitempty"`
+	// Lock is the name of the lock, if it concerns one.
+	Lock string `json:"lock,omitempty"`
 	// Client is the client that it showed at, and At the true time. Often that is the time of one of
 	// the client's events.
 	Client int           `json:"client"`
@@ -70,6 +80,14 @@ const (
 	CallFails SymptomKind = "call-fails"
 	// RequestsContinue means that a client kept sending requests for a lock that it had given up.
 	RequestsContinue SymptomKind = "requests-continue"
+	// ShortLease means that the lock of a crashed holder was granted again well before the declared ttl.
+	ShortLease SymptomKind = "short-lease"
+	// StaleRenewal means that a renewal succeeded after another client had held the lock.
+	StaleRenewal SymptomKind = "stale-renewal"
+	// LostAfterRelease means that the loss signal came after a successful release.
+	LostAfterRelease SymptomKind = "lost-after-release"
+	// ReplicaFails means that a replica exited with an error before any fault.
+	ReplicaFails SymptomKind = "replica-fails"
 	// LateWork means that a replica worked beside another, or after its own lease had ended.
 	LateWork SymptomKind = "late-work"
 	// Overwrite means that a replica wrote the lock's record during the lease of another.

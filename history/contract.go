@@ -1,0 +1,51 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// A Contract is what the author of a lock declares about it. Only a declaration can make harm a
+// limitation: what is not declared is held to the strict rule. The zero value declares nothing.
+type Contract struct {
+	// Lease says what ends a grant that is not released.
+	Lease LeaseKind `json:"lease,omitempty"`
+	// SharedByThreads declares that the lock belongs to a client, and does not exclude its threads.
+	SharedByThreads bool `json:"shared_by_threads,omitempty"`
+}
+
+// LeaseKind says what ends a grant that is not released. The empty kind is undeclared.
+type LeaseKind string
+
+// The kinds of leases.
+const (
+	// Fixed leases expire after the ttl, unless the caller renews them.
+	Fixed LeaseKind = "fixed"
+	// Renewed leases are renewed by the library or by its session, and expire a ttl after that stops.
+	Renewed LeaseKind = "renewed"
+	// Connection leases last as long as the holder's connection or process.
+	Connection LeaseKind = "connection"
+	// Permanent leases never expire, even if the holder crashes.
+	Permanent LeaseKind = "permanent"
+)
+
+// Validate returns an error if the kind of lease is unknown.
+func (c Contract) Validate() error {
+	if !slices.Contains([]LeaseKind{"", Fixed, Renewed, Connection, Permanent}, c.Lease) {
+		return fmt.Errorf("unknown kind of lease %q: must be fixed, renewed, connection or permanent", c.Lease)
+	}
+	return nil
+}
+
+// String describes c in English, as in "a fixed lease that the threads of a client share".
+func (c Contract) String() string {
+	text := cmp.Or(map[LeaseKind]string{
+		Fixed: "a fixed lease", Renewed: "a renewed lease",
+		Connection: "a lease that ends with its connection", Permanent: "a permanent lease",
+	}[c.Lease], "a lease of an undeclared kind")
+	if c.SharedByThreads {
+		text += " that the threads of a client share"
+	}
+	return text
+}
