@@ -256,7 +256,7 @@ func TestBeliefLateReleaseIsNoViolation(t *testing.T) {
 	old.end(history.OpRelease, history.Invoke)
 	late.end(history.OpRelease, history.Invoke)
 	p.rec.close()
-	v := new(linearizability.Checker).Check(t.Context(), history.Params{TTL: 10, End: 20}, p.rec.history)
+	v := linearizability.Check(t.Context(), history.Params{TTL: 10, End: 20}, p.rec.history)
 	if found, _ := v.Property(verdict.MutualExclusion); found.Verdict != verdict.OK {
 		t.Errorf("%s: %s", found.Verdict, found.Detail)
 	}
@@ -280,7 +280,7 @@ func TestBeliefLateNoticeIsNoViolation(t *testing.T) {
 	g.poll()
 	h.end(history.OpRelease, history.Invoke)
 	p.rec.close()
-	v := new(linearizability.Checker).Check(t.Context(),
+	v := linearizability.Check(t.Context(),
 		history.Params{TTL: 10, End: 20, Promises: p.promises}, p.rec.history)
 	for _, name := range []string{verdict.MutualExclusion, verdict.LeaseKept} {
 		if found, _ := v.Property(name); found.Verdict != verdict.OK {

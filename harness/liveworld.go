@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
@@ -305,7 +304,7 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 	if l.external() { // for other locks, the counts of requests show which calls were undisturbed
 		l.setDisturbed(&r.Params, nil, l.injected)
 	}
-	l.check(ctx, r, new(linearizability.Checker))
+	l.check(ctx, r)
 	if l.opening.missed.Load() && r.Verdict.Verdict == verdict.OK {
 		r.override(verdict.Progress, verdict.Unknown,
 			"c0 was not granted the lock before the faults began, so no long hold was tested")

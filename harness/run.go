@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/harness/internal/stopwatch"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -71,7 +70,6 @@ func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario
 // is valid only until the next run. The zero value can run on the simulated store.
 type Runner struct {
 	history history.Events
-	checker linearizability.Checker
 	// StuckAfter is passed on as sim.Config.StuckAfter.
 	StuckAfter time.Duration
 	// Backends must contain the backend of each scenario, unless that is scenario.BackendSim.
@@ -193,9 +191,9 @@ func (r *run) params(end time.Duration) history.Params {
 
 // check sets the verdict and coverage of result. A promise that cannot be checked in this run is
 // removed from the parameters, and reported with the reason.
-func (r *run) check(ctx context.Context, result *Result, c *linearizability.Checker) {
+func (r *run) check(ctx context.Context, result *Result) {
 	unchecked := r.dropUncheckable(&result.Params.Promises)
-	result.runCheckers(ctx, c)
+	result.runCheckers(ctx)
 	if off, _ := result.Verdict.Property(verdict.RenewalOff); off.Verdict == verdict.OK &&
 		r.external() && !reportsRenewals(result.History) {
 		unchecked = append(unchecked, [2]string{verdict.RenewalOff, "the lock reports no renewals"})

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -149,7 +148,7 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 		result.markInterrupted()
 		ctx = context.WithoutCancel(ctx)
 	}
-	r.check(ctx, result, &rn.checker)
+	r.check(ctx, result)
 	result.Counters = Counters{
 		StoreOps: int64(counters.StoreOps), Events: int64(counters.Events), Indefinite: int64(counters.Indefinite),
 		Virtual: w.Now(),
@@ -292,7 +291,7 @@ func (r *run) stuckResult(ctx context.Context, cause error) *Result {
 		Scenario: r.scenario, Server: simulatedServer, Params: r.params(end), History: r.rec.history, Stuck: cause.Error(),
 	}
 	result.Params.HealAt = min(result.Params.HealAt, end)
-	r.check(ctx, result, new(linearizability.Checker))
+	r.check(ctx, result)
 	result.override(verdict.CallReturns, verdict.Violation, "a call of the subject got stuck at "+end.String()+
 		": it loops forever or blocks outside of its Runtime and Store, "+innermostFrame(result.Stuck))
 	result.Counters = Counters{Events: int64(len(result.History)), Virtual: end}

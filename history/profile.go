@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"errors"
 	"time"
 )
@@ -79,6 +80,19 @@ func (m Profile) Validate() error {
 // Tied reports whether the lock ends with its holder's connection or process, and not by expiry.
 func (m Profile) Tied(ttl time.Duration) bool { return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4 }
 
+// LeaseKind returns the kind of lease that the measurements suggest. Only a declaration excuses anything.
+func (m Profile) LeaseKind(ttl time.Duration) LeaseKind {
+	switch {
+	case m.Permanent:
+		return Permanent
+	case m.Tied(ttl):
+		return Connection
+	case m.Renewed:
+		return Renewed
+	}
+	return Fixed
+}
+
 // TakeoverLimit returns how long to wait for the lock of a crashed holder, while it is being measured. Unless
 // the holder has reported its lease, that covers those of libraries that ignore the ttl, which last up to a minute.
 func (m Profile) TakeoverLimit(ttl time.Duration) time.Duration {
@@ -97,7 +111,7 @@ type Timing struct {
 	Period time.Duration
 	// Lease is how long a holder can count on the lock without a renewal.
 	Lease time.Duration
-	// ShortestLease is how long a lease that is not renewed lasts in every run.
+	// ShortestLease is how long a lease that is not renewed must last.
 	ShortestLease time.Duration
 	// Expiry is how long a waiter needs to take over from a holder that does not renew.
 	Expiry time.Duration
@@ -107,7 +121,7 @@ type Timing struct {
 	WakeUp time.Duration
 	// Silence is how long a client may go on sending requests for a lock that it has given up.
 	Silence time.Duration
-	// Brief is the length of a fault that leaves a holder time to renew, and so should cost nothing.
+	// Brief is how long faults must last to keep a holder from renewing. Shorter ones should cost nothing.
 	Brief time.Duration
 	// patience is the result of Patience for an undisturbed client.
 	patience time.Duration
@@ -121,16 +135,17 @@ func (m Profile) Timing(ttl time.Duration) Timing {
 	t := Timing{
 		Period: period,
 		Lease:  period,
-		// A lease above the ttl may be due to a server that rounds to seconds. A tenth is for clock drift.
-		ShortestLease: max(min(lease, ttl), lease-time.Second) * 9 / 10,
+		// A measured lease counts only if it is longer than declared, by more than a server that rounds to
+		// seconds explains. A tenth is for clock drift.
+		ShortestLease: max(ttl, lease-time.Second) * 9 / 10,
 		Expiry:        3*period/2 + notice,
 		// These two end well before the lease does, which would hide the bug.
 		Release: period / 4,
 		WakeUp:  period/4 + 2*handOff + min(m.PollEvery, m.Takeover/4).D(),
 		// A release may be retried, but that is pointless once the lease has expired.
 		Silence: 3 * period,
-		// At least as much time is left as the fault took.
-		Brief: min(ttl/4, (period-m.RenewEvery.D())/2),
+		// A renewal is due a third to two thirds into the lease, and needs a sixth of it.
+		Brief: ttl - min(max(cmp.Or(m.RenewEvery.D(), ttl/2), ttl/3), 2*ttl/3) - ttl/6,
 		// A write in doubt may cost one lease, and its retry another. This allows for twice that.
 		patience: 4*period + notice,
 	}

@@ -17,10 +17,9 @@ import (
 // BenchmarkCheckSmall measures the cost per simulated seed.
 func BenchmarkCheckSmall(b *testing.B) {
 	p, h := historytest.Contended(5, 300, 1)
-	var c Checker
 	b.ReportAllocs()
 	for b.Loop() {
-		if v := c.Check(context.Background(), p, h); v.Verdict != verdict.OK {
+		if v := Check(context.Background(), p, h); v.Verdict != verdict.OK {
 			b.Fatal(v)
 		}
 	}
@@ -29,14 +28,13 @@ func BenchmarkCheckSmall(b *testing.B) {
 
 func BenchmarkCoverageSmall(b *testing.B) {
 	p, h := historytest.Contended(5, 300, 1)
-	var c Checker
 	b.ReportAllocs()
 	for b.Loop() {
-		c.Coverage(p, h)
+		CoverageOf(p, h)
 	}
 }
 
-// BenchmarkSearchSmall checks a history that needs porcupine.
+// BenchmarkSearchSmall checks a history whose conflict must be found.
 func BenchmarkSearchSmall(b *testing.B) {
 	p, h := historytest.Contended(5, 300, 1)
 	for i := range h {
@@ -44,10 +42,9 @@ func BenchmarkSearchSmall(b *testing.B) {
 			h[i].Token = 28
 		}
 	}
-	var c Checker
 	b.ReportAllocs()
 	for b.Loop() {
-		if v := c.Check(context.Background(), p, h); v.Verdict != verdict.Violation {
+		if v := Check(context.Background(), p, h); v.Verdict != verdict.Violation {
 			b.Fatal(v)
 		}
 	}

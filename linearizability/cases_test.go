@@ -151,13 +151,3 @@ func TestLocksAreIndependent(t *testing.T) {
 		}
 	})
 }
-
-func TestCheckerReuse(t *testing.T) {
-	var reused Checker
-	eachCase(t, func(t *testing.T, _ int, c tableCase) {
-		p, h := historytest.Parse(c.script)
-		if got, want := reused.Check(t.Context(), p, h), Check(t.Context(), p, h); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s:\n got %+v\nwant %+v", c.where, got, want)
-		}
-	})
-}

@@ -14,11 +14,7 @@ import (
 func TestKnownGoodHistoriesPass(t *testing.T) {
 	for name, file := range testdataFiles(t, "good") {
 		p, h := readTestdata(t, file)
-		var c Checker
-		v := c.Check(context.Background(), p, h)
-		if c.search.porcupineCalls > 0 {
-			t.Errorf("%s: unexpected fallback to porcupine", name)
-		}
+		v := Check(context.Background(), p, h)
 		for _, property := range v.Properties {
 			// A good history need not end with a liveness phase.
 			bad := property.Verdict == verdict.Violation && !property.Informational ||
@@ -59,7 +55,7 @@ var badHistories = map[string]struct {
 		"c1 acquired a at 5s (grant 2), but c0 still held it (grant 1): last renewed at 3s, it could not expire before 13s"},
 	"bad-lock-linearizability-foreign-release": {[]string{verdict.LockLinearizability},
 		"c0 still held it (grant 1): it was not released until 11s"},
-	"bad-lock-linearizability-renewed-after-takeover": {[]string{verdict.LockLinearizability},
+	"bad-lock-linearizability-renewed-after-takeover": {[]string{verdict.LockLinearizability, verdict.ValidAnswers},
 		"c0 still held it (grant 1): last renewed at 11s"},
 	"bad-lock-linearizability-reports-client-that-never-held": {[]string{verdict.LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a"},
@@ -67,7 +63,7 @@ var badHistories = map[string]struct {
 		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then: it released grant 1 at 1s"},
 	"bad-lock-linearizability-renewed-and-taken": {[]string{verdict.LockLinearizability},
 		"c0 still held it (grant 1): last renewed at 8s, it could not expire before 18s"},
-	"bad-lock-linearizability-renewed-after-it-was-taken": {[]string{verdict.LockLinearizability},
+	"bad-lock-linearizability-renewed-after-it-was-taken": {[]string{verdict.LockLinearizability, verdict.ValidAnswers},
 		"c1 acquired a at 2.5s (grant 2), but c0 still held it (grant 1)"},
 	"bad-lock-linearizability-lost-before-its-end": {[]string{verdict.LockLinearizability, verdict.LeaseKept},
 		"a renewal reported it lost at 2.1s, before it could have ended"},
@@ -80,9 +76,9 @@ var badHistories = map[string]struct {
 	"bad-token-order-writer-within-a-downgrade": {[]string{verdict.TokenOrder},
 		"c0 downgraded a from token 7 to 9 at 900ms (grant 3), but c1 held it in between, with token 8"},
 	"bad-token-order-decreases": {[]string{verdict.LockLinearizability, verdict.TokenOrder},
-		"c1 acquired a at 2.1s (grant 2) with token 6, although token 7 had already been issued"},
+		"c1 acquired a at 2.1s (grant 2) with token 6, and c0 with token 7 at 100ms (grant 1): no order allows both"},
 	"bad-token-order-duplicate": {[]string{verdict.LockLinearizability, verdict.TokenOrder},
-		"c1 acquired a at 2.1s (grant 2) with token 7, although token 7 had already been issued"},
+		"c1 acquired a at 2.1s (grant 2) with token 7, and c0 with token 7 at 100ms (grant 1): no order allows both"},
 	"bad-token-order-reader-shares-with-writer": {[]string{verdict.LockLinearizability, verdict.TokenOrder},
 		"c1 acquired a (shared) at 2.1s (grant 2) with token 7"},
 	"bad-protected-effect-fenced-guard-on-writes-alone": {[]string{verdict.ProtectedEffectFenced},
@@ -259,7 +255,7 @@ func TestMalformedHistories(t *testing.T) {
 		if reasons[name] == "" || !strings.Contains(v.Malformed, reasons[name]) {
 			t.Errorf("%s: %q, want %q", name, v.Malformed, reasons[name])
 		}
-		if v.Verdict != verdict.Unknown || len(v.Properties) != numProperties {
+		if v.Verdict != verdict.Unknown || len(v.Properties) != len(properties) {
 			t.Errorf("%s: verdict %v on %d properties", name, v.Verdict, len(v.Properties))
 		}
 		if err := Validate(h); err == nil && name != "malformed-too-many-clients" {
@@ -272,7 +268,7 @@ func TestCheckCancelledIsUnknown(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-token-order-decreases.jsonl")
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	if v := Check(ended, p, h); v.Verdict != verdict.Unknown || len(v.Properties) != numProperties {
+	if v := Check(ended, p, h); v.Verdict != verdict.Unknown || len(v.Properties) != len(properties) {
 		t.Errorf("%+v", v)
 	}
 }
@@ -290,6 +286,28 @@ func TestValidateSequences(t *testing.T) {
 		whole := Check(t.Context(), p, h)
 		if c.want == "valid" && whole.Malformed != "" || c.want != "valid" && !strings.Contains(whole.Malformed, c.want) {
 			t.Errorf("%s: %q, want %q", c.where, whole.Malformed, c.want)
+		}
+	}
+}
+
+func TestProgressUndecidedIsUnknown(t *testing.T) {
+	for name, file := range testdataFiles(t, "unknown-progress") {
+		p, h := readTestdata(t, file)
+		v := Check(context.Background(), p, h)
+		if property, _ := v.Property(verdict.Progress); property.Verdict != verdict.Unknown || v.Verdict != verdict.Unknown {
+			t.Errorf("%s: %v, verdict %v: %s", name, property.Verdict, v.Verdict, property.Detail)
+		}
+	}
+}
+
+// A promise that is broken only by as much as the host stalled is neither kept nor broken.
+func TestStalledPromiseIsUnknown(t *testing.T) {
+	for name, file := range testdataFiles(t, "unknown-stalled") {
+		p, h := readTestdata(t, file)
+		v := Check(t.Context(), p, h)
+		property, _ := v.Property(strings.TrimPrefix(name, "unknown-stalled-"))
+		if property.Verdict != verdict.Unknown || v.Verdict != verdict.Unknown {
+			t.Errorf("%s: %v, verdict %v: %s", name, property.Verdict, v.Verdict, property.Detail)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
 // Coverage counts what a history exercised, so that an uneventful run is not mistaken for a
@@ -50,107 +52,39 @@ type Coverage struct {
 	Handoff []time.Duration `json:"-"`
 }
 
-// CoverageOf returns the coverage of h. A malformed history is counted up to the first
-// malformed event.
+// CoverageOf returns the coverage of h. Of a malformed history it has only the counts that need no order.
 func CoverageOf(p history.Params, h history.Events) Coverage {
-	var c Checker
-	return c.Coverage(p, h)
-}
-
-// Coverage is like [CoverageOf], but reuses c's buffers.
-func (c *Checker) Coverage(p history.Params, h history.Events) Coverage {
-	// Check reports the error. The events before it still count.
-	_ = c.index.build(&p, h)
-	x := &c.index
-	h = x.h
+	x, _ := index.New(&p, h) // Check reports the error. The events before it still count.
 	var v Coverage
-	believers := make([]int, len(x.locks))
-	crashes := x.crashes
-	contended := make(map[int32]struct{})
-	waiting := newWaiters(len(x.locks))
 	for i := range h {
-		e := &h[i]
-		if e.Op.OfProbe() {
-			continue
+		v.count(&h[i])
+	}
+	// The intervals are of event indexes, which order simultaneous events too.
+	held, waiting := make([]index.IntervalSet, len(x.Locks)), make([]index.IntervalSet, len(x.Locks))
+	add := func(to *index.IntervalSet, first, last int) {
+		if last < 0 {
+			last = len(h)
 		}
-		v.count(e)
-		switch e.Op {
-		case history.OpCrash:
-			waiting.crash(e.Client)
-			for ; len(crashes) > 0 && crashes[0].event == int32(i); crashes = crashes[1:] {
-				if crashes[0].belief {
-					believers[crashes[0].lock]--
-				}
-			}
-			continue
-		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk,
-			history.OpInspect, history.OpTamper, history.OpClose, history.OpLoad, history.OpStore:
-			continue
+		to.Add(int64(first)+1, int64(last))
+	}
+	for hold := range timeline.New(x, history.Params{}).AllHolds {
+		add(&held[x.ByName[hold.Lock]], hold.Began, hold.Ended)
+	}
+	acquires := slices.DeleteFunc(slices.Collect(x.AllCalls), func(k *index.Call) bool { return h[k.At].Op != history.OpAcquire })
+	for _, k := range acquires {
+		add(&waiting[x.ByName[h[k.At].Lock]], int(k.At), int(k.Ret))
+	}
+	contended := map[int32]bool{} // by invoke
+	for _, k := range acquires {
+		lock, at := x.ByName[h[k.At].Lock], int64(k.At)
+		holders := held[lock].Overlapping(at, at)
+		if holders >= max(1, p.Promises.Holders) {
+			v.Contended++
 		}
-		lock, known := x.byName[e.Lock]
-		if !known {
-			continue
-		}
-		switch {
-		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
-			if believers[lock] >= max(1, p.Promises.Holders) {
-				v.Contended++
-			}
-			if believers[lock]+waiting.byLock[lock] > 0 {
-				contended[int32(i)] = struct{}{}
-			}
-			waiting.begin(e, lock)
-		case e.Op == history.OpAcquire:
-			waiting.end(e)
-			if e.Phase == history.OK {
-				believers[lock]++
-			}
-		case e.Op == history.OpResume:
-			believers[lock]++
-		default:
-			if at, ok := x.byGrant.get(e.Grant); ok && x.endsBelief(i, &x.grants[at]) {
-				believers[lock]--
-			}
-		}
+		contended[k.At] = holders+waiting[lock].Overlapping(at, at) > 0
 	}
 	v.addLatencies(x, contended, &p)
 	return v
-}
-
-// waiters counts the acquires in progress on each lock.
-type waiters struct {
-	byLock    []int
-	processes map[int]waiter
-}
-
-type waiter struct {
-	client int
-	lock   int32
-}
-
-func newWaiters(locks int) *waiters {
-	return &waiters{make([]int, locks), map[int]waiter{}}
-}
-
-func (w *waiters) begin(e *history.Event, lock int32) {
-	w.processes[e.Process] = waiter{e.Client, lock}
-	w.byLock[lock]++
-}
-
-func (w *waiters) end(e *history.Event) {
-	if a, open := w.processes[e.Process]; open {
-		delete(w.processes, e.Process)
-		w.byLock[a.lock]--
-	}
-}
-
-func (w *waiters) crash(client int) {
-	for process, a := range w.processes {
-		if a.client == client {
-			delete(w.processes, process)
-			w.byLock[a.lock]--
-		}
-	}
 }
 
 // count counts a single event.
@@ -191,35 +125,35 @@ func (v *Coverage) count(e *history.Event) {
 }
 
 // addLatencies measures the grants of each lock in order.
-func (v *Coverage) addLatencies(x *index, contended map[int32]struct{}, p *history.Params) {
-	for i := range x.locks {
+func (v *Coverage) addLatencies(x *index.Index, contended map[int32]bool, p *history.Params) {
+	for i := range x.Locks {
 		if p.Promises.Holders > 1 {
-			v.Takeovers += x.permitTakeovers(&x.locks[i], p.Promises.Holders)
+			v.Takeovers += permitTakeovers(x, &x.Locks[i], p.Promises.Holders)
 		}
-		var last, lastExclusive *grant
-		for _, at := range x.locks[i].grants {
-			g := &x.grants[at]
-			wait := time.Duration(g.ok - g.invoke)
-			if _, was := contended[g.invokeEvent]; was {
+		var last, lastExclusive *index.Grant
+		for _, at := range x.Locks[i].Grants {
+			g := &x.Grants[at]
+			wait := time.Duration(g.OK - g.Invoke)
+			if contended[g.InvokeEvent] {
 				v.ContendedWait = append(v.ContendedWait, wait)
 			} else {
 				v.Uncontended = append(v.Uncontended, wait)
-				if g.invoke >= int64(p.HealAt) {
+				if g.Invoke >= int64(p.HealAt) {
 					v.Calm = append(v.Calm, wait)
 				}
 			}
 			before := last
-			if g.mode == history.Shared {
+			if g.Mode == history.Shared {
 				before = lastExclusive
 			}
 			if before != nil && p.Promises.Holders <= 1 { // else it may have held another permit
 				v.addTransition(before, g, &p.Promises)
 			}
 			last = g
-			if g.mode == history.Exclusive {
+			if g.Mode == history.Exclusive {
 				lastExclusive = g
 			}
-			if g.mode == history.Shared && before == lastExclusive {
+			if g.Mode == history.Shared && before == lastExclusive {
 				// Only the first reader after a writer is measured from the writer.
 				lastExclusive = nil
 			}
@@ -228,18 +162,18 @@ func (v *Coverage) addLatencies(x *index, contended map[int32]struct{}, p *histo
 }
 
 // permitTakeovers counts the grants of a semaphore made while none of its permits had been
-// released. Each replaces the holder whose belief ended first.
-func (x *index) permitTakeovers(l *lockIndex, permits int) int {
-	var held []*grant
+// released. Each replaces the holder whose hold ended first.
+func permitTakeovers(x *index.Index, l *index.Lock, permits int) int {
+	var held []*index.Grant
 	n := 0
-	for _, at := range l.grants {
-		g := &x.grants[at]
-		if g.mode == history.Shared {
+	for _, at := range l.Grants {
+		g := &x.Grants[at]
+		if g.Mode == history.Shared {
 			continue
 		}
-		held = slices.DeleteFunc(held, func(h *grant) bool { return orNever(h.release) <= g.ok })
+		held = slices.DeleteFunc(held, func(h *index.Grant) bool { return index.OrNever(h.Release) <= g.OK })
 		if len(held) == permits {
-			slices.SortFunc(held, func(a, b *grant) int { return cmp.Compare(a.beliefEnd, b.beliefEnd) })
+			slices.SortFunc(held, func(a, b *index.Grant) int { return cmp.Compare(a.HoldEnd, b.HoldEnd) })
 			held = held[1:]
 			n++
 		}
@@ -249,23 +183,23 @@ func (x *index) permitTakeovers(l *lockIndex, permits int) int {
 }
 
 // addTransition measures the transition from one grant to the next.
-func (v *Coverage) addTransition(before, next *grant, p *history.Promises) {
+func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises) {
 	// Some locks report every release as a success, even that of a lease that was lost.
-	lost := before.lost != unset && before.lost <= before.release && p.Release == history.ReleaseProvesNothing
-	if before.releasePhase == history.OK && before.release <= next.ok && !lost {
-		if next.invoke <= before.release {
+	lost := before.Lost != index.Unset && before.Lost <= before.Release && p.Release == history.ReleaseProvesNothing
+	if before.ReleasePhase == history.OK && before.Release <= next.OK && !lost {
+		if next.Invoke <= before.Release {
 			v.Handoffs++
-			v.Handoff = append(v.Handoff, time.Duration(next.ok-before.release))
+			v.Handoff = append(v.Handoff, time.Duration(next.OK-before.Release))
 		}
 		return
 	}
 	v.Takeovers++
-	served := max(before.ok, before.renewSent) // not its invoke, which may be much earlier
-	if before.crash != unset {
-		served = before.crash
+	served := max(before.OK, before.RenewSent) // not its invoke, which may be much earlier
+	if before.Crash != index.Unset {
+		served = before.Crash
 	}
-	if next.client != before.client && before.releasePhase == history.PhaseInvalid && next.ok >= served {
-		v.Failover = append(v.Failover, time.Duration(next.ok-served))
+	if next.Client != before.Client && before.ReleasePhase == history.PhaseInvalid && next.OK >= served {
+		v.Failover = append(v.Failover, time.Duration(next.OK-served))
 	}
 }
 

@@ -57,9 +57,8 @@ func FuzzRead(f *testing.F) {
 // checkAndCover runs every entry point that takes a history.
 func checkAndCover(t *testing.T, p history.Params, h history.Events) {
 	t.Helper()
-	var c Checker
-	v := c.Check(context.Background(), p, h)
-	if len(v.Properties) != numProperties {
+	v := Check(context.Background(), p, h)
+	if len(v.Properties) != len(properties) {
 		t.Fatalf("%d properties", len(v.Properties))
 	}
 	for _, property := range v.Properties {
@@ -70,7 +69,7 @@ func checkAndCover(t *testing.T, p history.Params, h history.Events) {
 	if (Validate(h) == nil) != (v.Malformed == "") && v.Malformed == "" {
 		t.Fatal("a malformed history was checked")
 	}
-	c.Coverage(p, h)
+	CoverageOf(p, h)
 }
 
 func TestGeneratedHistoriesRoundTrip(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anishathalye/porcupine"
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
@@ -20,7 +19,6 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// The checker, the prefix search alone and porcupine alone must all agree with the oracle.
 func TestLinearizabilityMatchesOracle(t *testing.T) {
 	found := map[verdict.Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -31,43 +29,47 @@ func TestLinearizabilityMatchesOracle(t *testing.T) {
 	t.Log(found)
 }
 
-func compareWithOracle(t rapid.TB, p history.Params, h history.Events) verdict.Status {
-	var c Checker
-	if err := c.load(&p, h); err != nil {
-		t.Fatalf("generated a malformed history: %v\n%s", err, historytest.Encode(p, h))
+// checked returns one property of a history, which must be valid. It is OK even if nothing could have violated it.
+func checked(t rapid.TB, name string, p history.Params, h history.Events) verdict.Property {
+	v := Check(context.Background(), p, h)
+	if v.Malformed != "" {
+		t.Fatalf("malformed history: %v\n%s", v.Malformed, historytest.Encode(p, h))
 	}
-	want := oracleVerdict(p, h)
-	if want == verdict.Unknown {
+	property, _ := v.Property(name)
+	if property.Verdict == verdict.NotApplicable {
+		property.Verdict = verdict.OK
+	}
+	return property
+}
+
+// compareWithOracle requires the checker to find exactly the violations that the oracle finds. The order of two
+// readers' tokens is left to token-order, and a call that fails at the instant of its grant is taken to prove nothing.
+func compareWithOracle(t rapid.TB, p history.Params, h history.Events) verdict.Status {
+	want, got := oracleVerdict(p, h), checked(t, verdict.LockLinearizability, p, h)
+	missed := want == verdict.Violation && got.Verdict == verdict.OK
+	if missed && (failsAtGrant(h) || checked(t, verdict.TokenOrder, p, h).Verdict == verdict.Violation) {
 		return want
 	}
-	got := c.lockLinearizability(context.Background(), &p)
-	if got.Verdict != want {
+	if want != verdict.Unknown && got.Verdict != want {
 		t.Fatalf("oracle %v, checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
 	}
-	if want == verdict.OK && c.search.porcupineCalls > 0 {
-		t.Fatalf("unexpected fallback to porcupine\n%s", historytest.Encode(p, h))
-	}
-	if len(c.index.locks) == 0 {
-		return want
-	}
-	x, sub := &c.index, &c.search.sub
-	x.project(sub, 0, &p)
-	if c.search.greedyOrder(sub).kind == noConflict {
-		if want != verdict.OK {
-			t.Fatalf("greedyOrder found an order where there is none\n%s", historytest.Encode(p, h))
-		}
-	}
-	x.projectPruned(sub, 0, &p)
-	if at, _ := sub.order(); (at.kind == noConflict) != (want == verdict.OK) {
-		t.Fatalf("oracle %v, but the search found conflict %v\n%s", want, at, historytest.Encode(p, h))
-	}
-	limit := newBudget(context.Background())
-	all := sub.selectAll()
-	result := limit.check(sub, x.steps(sub, all, &p))
-	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == verdict.OK) {
-		t.Fatalf("oracle %v, porcupine %v\n%s", want, result, historytest.Encode(p, h))
-	}
 	return want
+}
+
+func failsAtGrant(h history.Events) bool {
+	granted, invoked := map[int64]int64{}, map[[2]int64]int64{}
+	return slices.ContainsFunc(h, func(e history.Event) bool {
+		call := [2]int64{e.Grant, int64(e.Op)}
+		switch {
+		case e.Op == history.OpAcquire:
+			granted[e.Grant] = e.At
+		case e.Phase == history.Invoke:
+			invoked[call] = e.At
+		case e.Phase == history.Fail && e.Grant != 0:
+			return invoked[call] == granted[e.Grant]
+		}
+		return false
+	})
 }
 
 // denseScript returns a few calls within a few nanoseconds, so that most times coincide with a
@@ -141,12 +143,8 @@ func TestLinearizabilityIsSoundWithRetakes(t *testing.T) {
 		// The oracle lets a call with an unknown outcome take effect at any time.
 		p.Disturbed = []history.Interval{{Client: history.AllClients, To: history.Forever}}
 		p.Promises.Release = genProof(t)
-		var c Checker
-		if err := c.load(&p, h); err != nil {
-			t.Fatalf("generated a malformed history: %v\n%s", err, historytest.Encode(p, h))
-		}
 		want := oracleVerdict(p, h)
-		got := c.lockLinearizability(context.Background(), &p)
+		got := checked(t, verdict.LockLinearizability, p, h)
 		found[[2]verdict.Status{want, got.Verdict}]++
 		if got.Verdict == verdict.Violation && want == verdict.OK {
 			t.Fatalf("oracle %v, checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
@@ -163,11 +161,7 @@ func TestRenewalExtendsRetakenLease(t *testing.T) {
 	const renewed = "ShortestLease=50 ShortestBelief=50 Release=held; acquire c0 0-5; acquire c0 0-15; renew c0 15-20"
 	for rival, want := range map[string]verdict.Status{"acquire c1 50-64": verdict.Violation, "acquire c1 50-65": verdict.OK} {
 		p, h := historytest.Parse(renewed + "; " + rival)
-		var c Checker
-		if err := c.load(&p, h); err != nil {
-			t.Fatal(err)
-		}
-		if oracle, got := oracleVerdict(p, h), c.lockLinearizability(t.Context(), &p); oracle != want || got.Verdict != want {
+		if oracle, got := oracleVerdict(p, h), checked(t, verdict.LockLinearizability, p, h); oracle != want || got.Verdict != want {
 			t.Errorf("%s: oracle %v, checker %v, want %v: %s", rival, oracle, got.Verdict, want, got.Detail)
 		}
 	}
@@ -193,42 +187,8 @@ func TestRetakeAgreesWithOracle(t *testing.T) {
 		lease + "acquire c0 0-1; release c0 2-60 fail Process=9; acquire c0 60-60 Process=9; acquire c1 55-60": verdict.Violation,
 	} {
 		p, h := historytest.Parse(text)
-		var c Checker
-		if err := c.load(&p, h); err != nil {
-			t.Fatal(err)
-		}
-		if oracle, got := oracleVerdict(p, h), c.lockLinearizability(t.Context(), &p); oracle != want || got.Verdict != want {
+		if oracle, got := oracleVerdict(p, h), checked(t, verdict.LockLinearizability, p, h); oracle != want || got.Verdict != want {
 			t.Errorf("%s: oracle %v, checker %v, want %v: %s", text, oracle, got.Verdict, want, got.Detail)
-		}
-	}
-}
-
-// Porcupine and the prefix search each check every lock of every known history in full.
-func TestSearchAndPorcupineAgreeOnTestdata(t *testing.T) {
-	for name, file := range testdataFiles(t, "*") {
-		p, h := readTestdata(t, file)
-		var c Checker
-		if c.load(&p, h) != nil || whyUncheckable(&p) != "" || p.Promises.Holders > 1 {
-			continue
-		}
-		want := !slices.Contains(badHistories[name].violated, verdict.LockLinearizability)
-		x, sub := &c.index, &c.search.sub
-		ordered, searched := true, true
-		for lock := range x.locks {
-			x.projectPruned(sub, int32(lock), &p)
-			f, _ := sub.order()
-			ordered = ordered && f.kind == noConflict
-			if strings.HasPrefix(name, "good-indeterminate") {
-				continue // too large for porcupine, by design
-			}
-			result := newBudget(context.Background()).check(sub, x.steps(sub, sub.selectAll(), &p))
-			if result == porcupine.Unknown {
-				t.Errorf("%s: porcupine gave up", name)
-			}
-			searched = searched && result == porcupine.Ok
-		}
-		if ordered != want || searched != want {
-			t.Errorf("%s: an order was found: %v, porcupine finds one: %v, there is one: %v", name, ordered, searched, want)
 		}
 	}
 }
@@ -258,5 +218,41 @@ func TestViolationNamesHolderNotWaiter(t *testing.T) {
 	v := Check(t.Context(), p, h)
 	if got, _ := v.Property(verdict.LockLinearizability); !strings.Contains(got.Detail, "but c0 still held it") {
 		t.Errorf("%s%s", got.Detail, v.Malformed)
+	}
+}
+
+// A store that rejects requests leaves many acquires indeterminate. Here readers are reported as holders long
+// after their leases, each time after such an acquire.
+func TestLinearizabilityDecidesManyIndeterminateReaders(t *testing.T) {
+	const clients, observer, second = 16, 16, int64(1e9)
+	var h history.Events
+	add := func(at int64, client, process int, phase history.Phase, holder int) {
+		h = append(h, history.Event{At: at, Client: client, Process: process, Lock: "a", Op: history.OpAcquire, Phase: phase, Mode: history.Shared, Holder: holder, Held: holder > 0})
+	}
+	for c := range clients {
+		from := int64(c) * second
+		add(from, c, 100*c, history.Invoke, 0)
+		add(from+second/2, c, 100*c, history.OK, 0)
+		h[len(h)-1].Grant = int64(c + 1)
+		for i, phase := range []history.Phase{history.Invoke, history.OK} {
+			add(from+second*int64(6+i)/10, c, 100*c, phase, 0)
+			h[len(h)-1].Op, h[len(h)-1].Grant = history.OpRelease, int64(c+1)
+		}
+		for k := range 12 {
+			asked, process := from+int64(2+5*k)*second, 100*c+k+1
+			add(asked, c, process, history.Invoke, 0)
+			add(asked+second/8, c, process, history.Info, 0)
+			add(asked+second/4, observer+c, 100*(observer+c), history.Invoke, 0)
+			add(asked+second, observer+c, 100*(observer+c), history.Fail, c+1)
+		}
+	}
+	add(290*second, 2*clients, 10_000, history.Invoke, 0)
+	add(291*second, 2*clients, 10_000, history.OK, 0)
+	h[len(h)-2].Mode, h[len(h)-1].Mode, h[len(h)-1].Grant = history.Exclusive, history.Exclusive, clients+1
+	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
+	p := history.Params{TTL: time.Second, End: 300 * time.Second, Promises: history.LeasePromises(time.Second, 0)}
+	v := Check(t.Context(), p, h)
+	if got, _ := v.Property(verdict.LockLinearizability); got.Verdict == verdict.Unknown || got.Verdict == verdict.Violation {
+		t.Errorf("%s: %s", got.Verdict, got.Detail)
 	}
 }

@@ -10,20 +10,23 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// oracleBelief is one belief interval, derived directly from the events.
-type oracleBelief struct {
+// oracleHold is one belief interval, derived directly from the events.
+type oracleHold struct {
 	from, to int64
 	client   int
 	mode     history.Mode
 	grant    int64
 }
 
-// oracleBeliefs lists the beliefs of a history.
-func oracleBeliefs(h history.Events) []oracleBelief {
-	var all []oracleBelief
+const never = index.Never
+
+// oracleHolds lists the holds of a history.
+func oracleHolds(h history.Events) []oracleHold {
+	var all []oracleHold
 	open := map[int64]int{} // grant -> position + 1
 	end := func(grant, at int64) {
 		if k := open[grant]; k > 0 {
@@ -38,7 +41,7 @@ func oracleBeliefs(h history.Events) []oracleBelief {
 			if e.Op == history.OpAcquire {
 				modes[e.Grant] = e.Mode
 			}
-			all = append(all, oracleBelief{from: e.At, to: never, client: e.Client, mode: modes[e.Grant], grant: e.Grant})
+			all = append(all, oracleHold{from: e.At, to: never, client: e.Client, mode: modes[e.Grant], grant: e.Grant})
 			open[e.Grant] = len(all)
 		case e.Op == history.OpExpire, e.Op == history.OpLost, e.Op == history.OpRelease && e.Phase == history.Invoke:
 			if k := open[e.Grant]; k > 0 && e.Op != history.OpRelease && all[k-1].from == e.At {
@@ -53,10 +56,10 @@ func oracleBeliefs(h history.Events) []oracleBelief {
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(b oracleBelief) bool { return b.from == never })
+	return slices.DeleteFunc(all, func(b oracleHold) bool { return b.from == never })
 }
 
-// The sweep over beliefs must agree with a comparison of all pairs.
+// Porcupine must agree with a comparison of all pairs.
 func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		retakes := rapid.Bool().Draw(t, "retakes")
@@ -65,17 +68,14 @@ func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 			gen = genRetakes
 		}
 		p, h := gen(t, rapid.IntRange(2, 60).Draw(t, "events"))
+		p.Contract.SharedByThreads = retakes
 		h = addOtherOps(t, h)
 		h = slices.DeleteFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper })
-		var c Checker
-		if err := c.load(&p, h); err != nil {
-			t.Fatalf("%v\n%s", err, historytest.Encode(p, h))
-		}
 		first, count := int64(0), 0
 		overlaps := map[[2]int64]bool{} // by start and size
-		beliefs := oracleBeliefs(h)
-		for i, a := range beliefs {
-			for _, b := range beliefs[:i] {
+		holds := oracleHolds(h)
+		for i, a := range holds {
+			for _, b := range holds[:i] {
 				if a.mode == history.Shared && b.mode == history.Shared || retakes && a.client == b.client {
 					continue
 				}
@@ -88,14 +88,14 @@ func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 				}
 			}
 		}
-		got := c.mutualExclusion(context.Background(), &p)
-		if got.At != first || count > 0 && !overlaps[[2]int64{got.At, got.Size}] || got.Count != count || (got.Verdict == verdict.Violation) != (count > 0) {
-			t.Fatalf("sweep: %d overlaps, first at %d (%v); pairs: %d, %d\n%s", got.Count, got.At, got.Verdict, count, first, historytest.Encode(p, h))
+		got := CheckExclusion(p, h)
+		if got.At != first || count > 0 && !overlaps[[2]int64{got.At, got.Size}] || (got.Verdict == verdict.Violation) != (count > 0) {
+			t.Fatalf("porcupine: %d overlaps, first at %d (%v); pairs: %d, %d\n%s", got.Count, got.At, got.Verdict, count, first, historytest.Encode(p, h))
 		}
 	})
 }
 
-// For a lock that relies on fencing alone, overlapping beliefs do not affect the verdict.
+// For a lock that relies on fencing alone, overlapping holds do not affect the verdict.
 func TestMutualExclusionIsInformationalIfFencedOnly(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-in-the-first-of-two-beliefs.jsonl")
 	if v := Check(context.Background(), p, h); v.Verdict != verdict.Violation {
@@ -116,17 +116,17 @@ func TestMutualExclusionIsInformationalIfFencedOnly(t *testing.T) {
 	}
 }
 
-// tooManyAt reports whether more beliefs conflict at one instant than there are permits. All
-// readers share one permit, and the beliefs of one client may be one lease.
-func tooManyAt(beliefs []oracleBelief, at int64, permits int, retakes bool) bool {
+// tooManyAt reports whether more holds conflict at one instant than there are permits. All
+// readers share one permit, and the holds of one client may be one lease.
+func tooManyAt(holds []oracleHold, at int64, permits int, retakes bool) bool {
 	writers, readers := map[int64]bool{}, map[int64]bool{}
-	holder := func(b oracleBelief) int64 {
+	holder := func(b oracleHold) int64 {
 		if retakes {
 			return int64(b.client)
 		}
 		return b.grant
 	}
-	for _, b := range beliefs {
+	for _, b := range holds {
 		switch {
 		case b.from > at || b.to <= at:
 		case b.mode == history.Exclusive:
@@ -144,7 +144,7 @@ func tooManyAt(beliefs []oracleBelief, at int64, permits int, retakes bool) bool
 	return n > permits
 }
 
-// The sweep must agree with a count at each instant and, for one permit, with mutualExclusion.
+// Porcupine must agree with a count at each instant.
 func TestSemaphoreMatchesBruteForce(t *testing.T) {
 	found := map[verdict.Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -154,18 +154,15 @@ func TestSemaphoreMatchesBruteForce(t *testing.T) {
 			gen = genRetakes
 		}
 		p, h := gen(t, rapid.IntRange(2, 60).Draw(t, "events"))
+		p.Contract.SharedByThreads = retakes
 		h = addOtherOps(t, h)
 		h = slices.DeleteFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper })
 		p.Promises.Holders = rapid.IntRange(1, 3).Draw(t, "holders")
-		var c Checker
-		if err := c.load(&p, h); err != nil {
-			t.Fatalf("%v\n%s", err, historytest.Encode(p, h))
-		}
-		beliefs, want := oracleBeliefs(h), verdict.OK
-		for _, b := range beliefs {
-			among := beliefs
-			if b.to == b.from { // an instant meets only the beliefs that began before it
-				among = slices.DeleteFunc(slices.Clone(beliefs), func(o oracleBelief) bool { return o.from >= b.from })
+		holds, want := oracleHolds(h), verdict.OK
+		for _, b := range holds {
+			among := holds
+			if b.to == b.from { // an instant meets only the holds that began before it
+				among = slices.DeleteFunc(slices.Clone(holds), func(o oracleHold) bool { return o.from >= b.from })
 				b.to++
 				among = append(among, b)
 			}
@@ -174,14 +171,8 @@ func TestSemaphoreMatchesBruteForce(t *testing.T) {
 			}
 		}
 		found[want]++
-		if got := c.semaphoreExclusion(&p); got.Verdict != want {
+		if got := CheckExclusion(p, h); got.Verdict != want {
 			t.Fatalf("%v (%s), counted: %v\n%s", got.Verdict, got.Detail, want, historytest.Encode(p, h))
-		}
-		if p.Promises.Holders > 1 {
-			return
-		}
-		if one, got := c.mutualExclusion(context.Background(), &p), c.semaphoreExclusion(&p); one.Verdict != got.Verdict || one.Size != got.Size {
-			t.Fatalf("one holder: %s; a semaphore for one: %s\n%s", one.Detail, got.Detail, historytest.Encode(p, h))
 		}
 	})
 	t.Log(found)

@@ -134,9 +134,8 @@ func (g planting) with(violation history.Events, slot int) history.Events {
 }
 
 func (g planting) verify(t rapid.TB) {
-	var c Checker
 	p := g.params
-	if v := c.Check(context.Background(), p, g.with(nil, 0)); v.Verdict != verdict.OK {
+	if v := Check(context.Background(), p, g.with(nil, 0)); v.Verdict != verdict.OK {
 		t.Fatalf("without a violation: %v %v %s\n%s", v.Verdict, violations(v), v.Malformed, historytest.Encode(p, g.with(nil, 0)))
 	}
 	for _, plant := range g.plants {
@@ -147,7 +146,7 @@ func (g planting) verify(t rapid.TB) {
 			}
 			for _, violation := range []history.Events{quiet, plant.noisy} {
 				h := g.with(violation, slot)
-				v := c.Check(context.Background(), p, h)
+				v := Check(context.Background(), p, h)
 				got, _ := v.Property(plant.property)
 				// Only such a lock permits a second holder at any time.
 				permitted := plant.property == verdict.MutualExclusion && p.Promises.FencedOnly && p.Promises.ShortestLease == 0

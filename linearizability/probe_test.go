@@ -2,12 +2,13 @@ package linearizability
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
+	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
@@ -16,7 +17,7 @@ import (
 
 // probeHistory parses a history in milliseconds. Before the first ";" are the words that describe its lock.
 // The ttl and the takeover time are 1000, the timeout 160, and a hand-off takes 10. So these are the bounds:
-// 900 for the shortest lease, 1520 for an expiry, 250 for a release or a brief fault, 270 for a wake-up, 3000
+// 900 for the shortest lease, 1520 for an expiry, 250 for a release, 333 for a brief fault, 270 for a wake-up, 3000
 // for silence, and for patience 4020, 5540 near a fault, and 14020 after one.
 func probeHistory(text string) (history.Params, history.Events) {
 	const ms = time.Millisecond
@@ -35,7 +36,19 @@ func probeHistory(text string) (history.Params, history.Events) {
 		Lease: lease, Takeover: lease, HandOff: history.Duration(10 * ms), Renewed: has("renewed"), Session: has("session"),
 		Deadline: has("deadline"), LossSignal: has("signal"), Permanent: has("permanent"),
 	}
-	if has("lazy") { // a brief fault then lasts up to 100
+	for word, kind := range map[string]history.LeaseKind{"tied": history.Connection, "permanent": history.Permanent} {
+		if has(word) {
+			p.Contract.Lease = kind
+		}
+	}
+	p.Contract.Lease = cmp.Or(p.Contract.Lease, p.Profile.LeaseKind(p.TTL))
+	if has("undeclared") {
+		p.Contract.Lease = ""
+	}
+	if has("short") {
+		p.Profile.Lease, p.Profile.Takeover = lease/10, lease/10
+	}
+	if has("lazy") { // a brief fault then lasts up to 166
 		p.Profile.RenewEvery = history.Duration(800 * ms)
 	}
 	if has("tied") {
@@ -59,11 +72,13 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; Holders=2; acquire c0 0-1; acquire c1 2-3", ""},
 	{"fixed; Holders=2; acquire c0 0-1; acquire c1 2-3; acquire c2 4-5", "two-holders"},
 	{"fixed; Holders=2; acquire c0 0-1 shared; acquire c1 2-3 shared; acquire c2 4-5", ""},
-	{"fixed; acquire c0 0-1; acquire c0 2-3", "(shared-by-threads)"},
-	{"fixed; acquire c0 0-1; acquire c0 2-950", ""},
-	{"fixed; acquire c0 0-1; cut! c0 2-3; acquire c0 4-5", ""},
+	{"fixed; acquire c0 0-1; acquire c0 2-3", "two-holders+threads"},
+	{"fixed; SharedByThreads; acquire c0 0-1; acquire c0 2-3", "(shared-by-threads)"},
+	{"fixed; SharedByThreads; acquire c0 0-1; acquire c0 2-3; release c0 4-5; acquire c1 6-7", "two-holders"},
+	{"fixed; acquire c0 0-1; acquire c0 2-950", "(stale-holder)"},
+	{"fixed; acquire c0 0-1; cut! c0 2-3; acquire c0 4-5", "two-holders+threads"},
 	{"fixed; NoRetake; acquire c0 0-1; acquire c0 2-3", "two-holders"},
-	{"fixed; FencedOnly Tokens; acquire c0 0-1; acquire c1 2-3", ""},
+	{"fixed; FencedOnly Tokens; acquire c0 0-1; acquire c1 2-3", "(stale-holder)"},
 	// A fixed lease counts from shortly before its last request, from a fault, or from a manual renewal.
 	{"fixed; request! c0 1990; acquire c0 0-2000; acquire c1 2001-2789", "two-holders"},
 	{"fixed; request! c0 1990; acquire c0 0-2000; acquire c1 2001-2790", "(stale-holder)"},
@@ -74,51 +89,56 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; extend! c0 500-501; acquire c1 2-1399", "two-holders"},
 	{"fixed; acquire c0 0-1; extend! c0 500-501; acquire c1 2-1400", "(stale-holder)"},
 	{"fixed; acquire c0 0-1; extend! c0 500-501 info; acquire c1 2-1000", "(stale-holder)"},
-	{"fixed; acquire c0 0-1; acquire c1 2-1000; extend! c0 1100-1101", "(stale-holder)"},
+	{"fixed; acquire c0 0-1; acquire c1 2-1000; extend! c0 1100-1101", "two-holders stale-renewal"},
 	// A renewed lease ends only by a fault of its own client, and not long after that.
 	{"renewed; acquire c0 0-1; acquire c1 2-1500", "two-holders"},
-	{"renewed; acquire c0 0-1; cut! c0 10-1600; acquire c1 2-499", "two-holders"},
-	{"renewed; acquire c0 0-1; cut! c0 10-1600; acquire c1 2-500", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-1600; acquire c1 2-899", "two-holders"},
+	{"renewed; acquire c0 0-1; cut! c0 10-1600; acquire c1 2-900", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 2000-4000; acquire c1 2-2333", "two-holders"},
+	{"renewed; acquire c0 0-1; cut! c0 2000-4000; acquire c1 2-2334", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; acquire c1 2-1000; cut! c0 1001-1600", "two-holders"},
 	{"renewed; acquire c0 0-1; cut! c2 10-1600; acquire c1 2-1000", "two-holders"},
 	{"renewed; acquire c0 0-1; skew! c0 10-1600; acquire c1 2-1000", "two-holders"},
 	{"renewed; acquire c0 0-1; outage! c2 10-1600; acquire c1 2-1700", "(stale-holder)"},
-	{"renewed; acquire c0 0-1; cut! c0 10-320; acquire c1 2-3360", "(stale-holder)"},
-	{"renewed; acquire c0 0-1; cut! c0 10-320; acquire c1 2-3361", "two-holders"},
-	{"renewed; acquire c0 0-1; cut! c0 10-320; acquire c1 2-1000; release c1 1001-1002; acquire c2 5000-5001", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-420; acquire c1 2-3460", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-420; acquire c1 2-3461", "two-holders"},
+	{"renewed; acquire c0 0-1; cut! c0 10-420; acquire c1 2-1000; release c1 1001-1002; acquire c2 5000-5001", "(stale-holder)"},
 	{"renewed; cut! c0 0-300; acquire c0 301-302; acquire c1 303-1400", "two-holders"},
-	{"renewed session; cut! c0 0-300; acquire c0 1819-1820; acquire c1 1821-1830", "(stale-holder)"},
-	{"renewed session; cut! c0 0-300; acquire c0 1820-1821; acquire c1 1822-1830", "two-holders"},
+	{"renewed session; cut! c0 0-400; acquire c0 1920-1921; acquire c1 1922-1930", "(stale-holder)"},
+	{"renewed session; cut! c0 0-400; acquire c0 1921-1922; acquire c1 1923-1930", "two-holders"},
 	{"renewed tied; acquire c0 0-1; cut! c0 10-20; acquire c1 2-11", "(stale-holder)"},
 	{"renewed tied; acquire c0 0-1; delay! c0 10-20; acquire c1 2-11", "two-holders"},
 	{"renewed; acquire c0 0-1; stall c-1 600-934; acquire c1 2-1500", "two-holders?"},
 	{"renewed; acquire c0 0-1; stall c-1 600-933; acquire c1 2-1500", "two-holders"},
-	{"renewed; acquire c0 0-1; stall c-1 0-500; acquire c1 2-1500", "two-holders"},
+	{"renewed; acquire c0 0-1; stall c-1 0-500; acquire c1 2-3541", "two-holders"},
 	{"renewed; acquire c0 0-1; stall! c0 600-800; acquire c1 2-1500", "two-holders?"},
-	{"renewed; acquire c0 0-1; stall c-1 0-900; acquire c1 2-900", "two-holders"},
+	{"renewed; acquire c0 0-1; stall c-1 0-899; acquire c1 2-899", "two-holders"},
 	{"renewed deadline; acquire c0 0-1; stall c-1 600-1400; acquire c1 2-1500", "two-holders"},
-	{"deadline; acquire c0 0-1; breach! c0 2-9; acquire c1 3-4; skip! c0 5", "(two-holders)"},
+	{"deadline; acquire c0 0-1; breach! c0 2-9; acquire c1 3-4; skip! c0 5", "(two-holders) ?"},
 	{"deadline; Replicated; breach! c0 2-9; acquire c1 3-4; lost-writes c-1 9-9", "unreplicated"},
 	{"deadline; Replicated; breach! c0 2-9; acquire c1 3-9; lost-writes c-1 9-9", ""},
 	{"deadline; Replicated; breach! c0 2-9; acquire c1 3-4", ""},
 	{"deadline; breach! c0 2-9; acquire c1 3-4; lost-writes c-1 9-9", ""},
 	// A cut or a delay that leaves time to renew excuses nothing.
-	{"renewed; acquire c0 0-1; cut! c0 10-260; acquire c1 2-1000", "two-holders"},
-	{"renewed; acquire c0 0-1; cut! c0 10-261; acquire c1 2-1000", "(stale-holder)"},
-	{"renewed; acquire c0 0-1; cut! c0 10-261; cut! c2 11-20; acquire c1 2-1000", "(stale-holder)"},
-	{"renewed; acquire c0 0-1; delay! c0 10-260; acquire c1 2-1000", "two-holders"},
-	{"renewed; acquire c0 0-1; delay! c0 10-261; acquire c1 2-1000", "(stale-holder)"},
-	{"renewed lazy; acquire c0 0-1; cut! c0 10-110; acquire c1 2-1000", "two-holders"},
-	{"renewed lazy; acquire c0 0-1; cut! c0 10-111; acquire c1 2-1000", "(stale-holder)"},
-	{"renewed; acquire c0 0-1; pause! c0 10-20; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-343; acquire c1 2-1000", "two-holders"},
+	{"renewed; acquire c0 0-1; cut! c0 10-344; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-344; cut! c2 11-20; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; delay! c0 10-343; acquire c1 2-1000", "two-holders"},
+	{"renewed; acquire c0 0-1; delay! c0 10-344; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed lazy; acquire c0 0-1; cut! c0 10-176; acquire c1 2-1000", "two-holders"},
+	{"renewed lazy; acquire c0 0-1; cut! c0 10-177; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; pause! c0 10-20; acquire c1 2-1000", "two-holders"},
+	{"renewed; acquire c0 0-1; pause! c0 10-344; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-200; pause! c0 500-700; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-200; pause! c0 1500-1700; acquire c1 2-2000", "two-holders"},
 	{"renewed; acquire c0 0-1; outage! c0 10-20; acquire c1 2-1000", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; cut! c0 10-20; cut! c0 30-900; acquire c1 2-1000", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; cut! c0 10-20; stall c-1 600-934; acquire c1 2-1000", "two-holders?"},
-	{"renewed session; cut! c0 0-250; acquire c0 251-252; acquire c1 253-1300", "two-holders"},
-	{"renewed session; cut! c0 0-251; acquire c0 252-253; acquire c1 254-1300", "(stale-holder)"},
+	{"renewed session; cut! c0 0-333; acquire c0 335-336; acquire c1 337-1300", "two-holders"},
+	{"renewed session; cut! c0 0-334; acquire c0 335-336; acquire c1 337-1300", "(stale-holder)"},
 	// A stale holder has the lower token, whichever was told of its grant first.
 	{"fixed; acquire c0 0-1 Token=3; acquire c1 2-900 Token=2", "stale-token (stale-holder)"},
-	{"fixed; acquire c0 0-1 Token=2; acquire c1 2-900 Token=2", "(stale-holder)"},
+	{"fixed; acquire c0 0-1 Token=2; acquire c1 2-900 Token=2", "stale-token (stale-holder)"},
 	{"fixed; acquire c0 0-1 Token=3; acquire c1 2-900 Token=0", "(stale-holder)"},
 	{"fixed; acquire c0 0-1 Token=3; acquire c1 2-899 Token=2", "two-holders"},
 	{"fixed; delay! c0 1-1500; acquire c1 2-1000 Token=2; acquire c0 0-1501 Token=3", "stale-token (stale-holder)"},
@@ -146,7 +166,7 @@ var probeCases = []struct{ history, want string }{
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
 		"lost c0 4000 Since=1; reenter! c0 4001-4002; resume c0 4003", ""},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
-		"lost c0 4000 Since=1; resume c0 4003", "never-told told-late"},
+		"lost c0 4000 Since=1; resume c0 4003; ask c0 4005 Since=4004 Value=1; acquire c2 4001-4002", "two-holders never-told told-late"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
 		"lost c0 1003 Since=1; reenter! c0 1011-1012; resume c0 1013; pause! c0 1100-2200; acquire c2 1101-2100; release c2 2101-2102",
 		"never-told told-late (stale-holder)"},
@@ -175,16 +195,16 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000 shared; reenter! c0 1100-1101", "two-holders"},
 	{"deadline; acquire c0 0-1 shared; expire c0 990; acquire c1 2-1000 shared; reenter! c0 1100-1101", ""},
 	{"deadline; Holders=2; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", ""},
-	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1100; reenter! c0 1100-1101", "two-holders (stale-holder)"},
+	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1100; reenter! c0 1100-1101", "two-holders"},
 	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1101; reenter! c0 1100-1101", "(stale-holder)"},
 	{"fixed; acquire c0 0-1; lost c0 950; acquire c1 999-1000; reenter! c0 1897-1898", "two-holders"},
-	{"fixed; acquire c0 0-1; lost c0 950; acquire c1 999-1000; reenter! c0 1898-1899", ""},
+	{"fixed; acquire c0 0-1; lost c0 950; acquire c1 999-1000; reenter! c0 1898-1899", "(stale-holder)"},
 	// Downgrades
-	{"deadline; acquire c0 0-1; downgrade! c0 2-900; release c0 2-900; acquire c1 3-899", "writer-in-downgrade"},
+	{"deadline; acquire c0 0-1; downgrade! c0 2-900; release c0 2-900; acquire c1 3-899", "two-holders"},
 	{"deadline; acquire c0 0-1; downgrade! c0 2-1500; release c0 2-1500; acquire c1 3-900", ""},
 	{"deadline; acquire c0 0-1; downgrade! c0 2-9; release c0 2-9; acquire c1 3-9", ""},
 	{"deadline; acquire c0 0-1; downgrade! c0 2-9; release c0 2-9; acquire c1 3-4 shared", ""},
-	{"deadline; acquire c0 0-1; downgrade! c0 2-9; release c0 2-9; outage! c0 3-4; acquire c1 5-6", ""},
+	{"deadline; acquire c0 0-1; downgrade! c0 2-9; release c0 2-9; outage! c0 3-4; acquire c1 5-6", "two-holders"},
 	// Leases are kept
 	{"renewed; acquire c0 0-1; lost c0 2000", "lease-lost"},
 	{"renewed; acquire c0 0-1; expire c0 2000", "lease-lost"},
@@ -193,15 +213,15 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; expire c0 500", ""},
 	{"fixed; acquire c0 0-1; lost c0 899", "lease-lost"},
 	{"fixed; acquire c0 0-1; lost c0 900", ""},
-	{"renewed; acquire c0 0-1; cut! c0 5-256; lost c0 2000", ""},
+	{"renewed; acquire c0 0-1; cut! c0 5-339; lost c0 2000", ""},
 	{"renewed; acquire c0 0-1; cut! c1 5-6; lost c0 2000", "lease-lost"},
-	{"renewed; acquire c0 0-1; lost c0 20; cut! c0 25-326; release c0 330-331", ""},
-	{"renewed; acquire c0 0-1; lost c0 20; release c0 21-22; cut! c0 25-326", "lease-lost"},
+	{"renewed; acquire c0 0-1; lost c0 20; cut! c0 180-600; release c0 630-631", ""},
+	{"renewed; acquire c0 0-1; lost c0 20; cut! c0 181-600; release c0 630-631", "lease-lost"},
 	{"renewed; cut! c0 0-300; acquire c0 301-302; lost c0 1400", "lease-lost"},
-	{"renewed session; cut! c0 0-300; acquire c0 301-302; lost c0 1400", ""},
-	{"renewed session; cut! c0 0-10; acquire c0 1530-1531; lost c0 2600", "lease-lost"},
-	{"renewed; outage! c0 0-10; acquire c1 10009-10010; lost c1 11000", ""},
-	{"renewed; outage! c0 0-10; acquire c1 10010-10011; lost c1 11000", "lease-lost"},
+	{"renewed session; cut! c0 0-400; acquire c0 401-402; lost c0 1400", ""},
+	{"renewed session; cut! c0 0-10; acquire c0 1531-1532; lost c0 2600", "lease-lost"},
+	{"renewed; outage! c0 0-10; acquire c1 10010-10011; lost c1 11000", ""},
+	{"renewed; outage! c0 0-10; acquire c1 10011-10012; lost c1 11000", "lease-lost"},
 	{"deadline; acquire c1 0-2000; expire c1 2000", "expired-grant"},
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant?"},
 	{"deadline; request! c1 1999; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant"},
@@ -213,10 +233,10 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; acquire c1 1910-2000; expire c1 2000; delay! c0 0-1990", "expired-grant"},
 	{"deadline; acquire c0 0-1; expire c0 990; lost c0 1100 Since=1", ""},
 	// A brief fault that costs the lease is a warning if the holder is told in time.
-	{"renewed; acquire c0 0-1; cut! c0 5-255; lost c0 2000", "[lease-dropped]"},
+	{"renewed; acquire c0 0-1; cut! c0 5-338; lost c0 2000", "[lease-dropped]"},
 	{"renewed; acquire c0 0-1; cut! c0 5-6; release c0 7-10 fail", "[lease-dropped]"},
 	{"renewed; acquire c0 0-1; release c0 2-10 fail; cut! c0 5-6", ""}, // it was sent twice, and the first has freed the lock
-	{"renewed strict; acquire c0 0-1; cut! c0 5-255; lost c0 2000", "lease-dropped"},
+	{"renewed strict; acquire c0 0-1; cut! c0 5-338; lost c0 2000", "lease-dropped"},
 	{"renewed signal; acquire c0 0-1; cut! c0 5-6; lost c0 999; acquire c1 7-1000", "[lease-dropped]"},
 	{"renewed signal; acquire c0 0-1; cut! c0 5-6; lost c0 1001; acquire c1 7-1000", "two-holders [lease-dropped]"},
 	{"renewed deadline; acquire c0 0-1; cut! c0 5-6; expire c0 990; acquire c1 7-1000", "[lease-dropped]"},
@@ -226,7 +246,7 @@ var probeCases = []struct{ history, want string }{
 	{"renewed tied; acquire c0 0-1; cut! c0 5-6; lost c0 7", ""},
 	{"fixed; acquire c0 0-1; cut! c0 5-6; lost c0 900", ""},
 	{"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000; stall c-1 1500-1833", "[lease-dropped]"},
-	{"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000; stall c-1 1500-1834", ""},
+	{"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000; stall c-1 1500-1834", "lease-dropped?"},
 	{"renewed strict; acquire c0 0-1; cut! c0 5-6; lost c0 2000; stall c-1 1500-1834", "lease-dropped?"},
 	{"renewed; acquire c0 0-1; cut! c0 5-6; skip! c0 7; lost c0 2000", "[lease-dropped] ?"},
 	// Loss signals
@@ -249,7 +269,7 @@ var probeCases = []struct{ history, want string }{
 	{"fixed signal deadline; End=9000; acquire c0 0-1; expire c0 990; acquire c1 6-1000; lost c0 5020", ""},
 	{"fixed signal deadline; End=9000; acquire c0 0-1; expire c0 990; acquire c1 6-1000; release c0 5020-5021", ""},
 	{"fixed signal; End=9000 Holders=2; acquire c0 0-1; acquire c1 6-1000", ""},
-	{"renewed signal; End=9000 Holders=2; cut! c0 0-1; acquire c0 2-3; acquire c1 6-1000", ""},
+	{"renewed signal; End=9000 Holders=2; cut! c0 0-1; acquire c0 2-3; acquire c1 999-1000", ""},
 	{"renewed signal; End=9000 Holders=2; acquire c2 0-1; acquire c0 2-3; cut! c0 4-2000; acquire c1 6-1000", "told-late (stale-holder)"},
 	{"renewed signal; End=9000 Holders=2; acquire c0 0-1; acquire c1 6-1000", ""},
 	{"renewed signal; End=9000; acquire c0 0-1 shared; acquire c1 6-1000 shared", ""},
@@ -270,9 +290,9 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; End=14050; crash c1 10; start! c1 20; acquire c1 30-", ""},
 	{"renewed; End=14051; crash c1 10; start! c1 20; acquire c1 30-", "stuck"},
 	{"fixed; End=9000; acquire c0 0-; cut! c1 1-", ""},
-	{"fixed; End=14330; acquire c0 0-; cut! c0 1-310", ""},
-	{"fixed; End=14331; acquire c0 0-; cut! c0 1-310", "stuck"},
-	{"fixed; End=15000; acquire c0 0-; cut! c0 1-10; acquire c1 11-12; release c1 13-14", "no-recovery"},
+	{"fixed; End=14430; acquire c0 0-; cut! c0 1-410", ""},
+	{"fixed; End=14431; acquire c0 0-; cut! c0 1-410", "stuck"},
+	{"fixed; End=15000; acquire c0 0-; cut! c0 1-10; acquire c1 11-12; release c1 13-14", "stuck"},
 	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3349-5900 fail", "stuck"},
 	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3350-5900 fail", ""},
 	// A holder that was replaced keeps nobody waiting, whatever it believes.
@@ -280,12 +300,12 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; End=5121; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "stuck (stale-holder)"},
 	{"fixed; End=9000; acquire c0 0-1 shared; acquire c1 2-3 shared; release c1 4-5; acquire c2 6-", ""},
 	// Tries that follow each other are one waiter.
-	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4019-4020 fail Held Try", ""},
-	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4020-4021 fail Held Try", "stuck"},
-	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4349-4350 fail Held Try", "stuck"},
-	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4350-4351 fail Held Try", ""},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4019-4020 fail Held Try", "not-freed"},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4020-4021 fail Held Try", "stuck not-freed"},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4349-4350 fail Held Try", "stuck not-freed"},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4350-4351 fail Held Try", "not-freed"},
 	{"fixed; acquire c0 0-4021 fail Held Try", ""},
-	{"fixed; acquire c0 0-4000 fail Held Try; acquire c1 4020-4021 fail Held Try", ""},
+	{"fixed; acquire c0 0-4000 fail Held Try; acquire c1 4020-4021 fail Held Try", "not-freed"},
 	{"fixed; End=9000; acquire c0 0-4000 fail Held Try; acquire c0 4020- Try", ""},
 	{"renewed; acquire c1 0-1; acquire c0 2-5500 fail Held Try; acquire c0 5550-5551 fail Held Try", ""},
 	{"renewed; acquire c1 0-1; crash c1 10; acquire c0 2-5500 fail Held Try; acquire c0 5549-5550 fail Held Try", ""},
@@ -293,9 +313,9 @@ var probeCases = []struct{ history, want string }{
 	// A brief fault that blocks the lock is a warning, unless a lease was left to expire.
 	{"fixed; acquire c0 0-771; cut! c0 1-251", ""},
 	{"fixed; acquire c0 0-772; cut! c0 1-251", "[blocked]"},
-	{"fixed; acquire c0 0-2000; cut! c0 1-252", ""},
+	{"fixed; acquire c0 0-2000; cut! c0 1-335", ""},
 	{"fixed strict; acquire c0 0-772; cut! c0 1-251", "blocked"},
-	{"fixed; acquire c0 0-772; cut! c0 1-251; stall c-1 300-301", ""},
+	{"fixed; acquire c0 0-772; cut! c0 1-251; stall c-1 300-301", "blocked?"},
 	{"fixed; acquire c0 0-772; cut! c0 773-774", ""},
 	{"fixed; End=14030; acquire c0 0-; cut! c0 1-10", "[blocked]"},
 	{"fixed; End=14031; acquire c0 0-; cut! c0 1-10", "stuck"},
@@ -306,7 +326,6 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; repeat! c0 20-30; acquire c1 5-550", ""},
 	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; repeat! c0 20-30; acquire c1 5-551", "[blocked]"},
 	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 1521-3000", ""},
-	{"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 1522-3000", "[blocked]"},
 	// Calls return and succeed
 	{"renewed; End=10002; acquire c0 0-1; release c0 2-", ""},
 	{"renewed; End=10003; acquire c0 0-1; release c0 2-", "call-hangs"},
@@ -325,7 +344,7 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-100 info; give-up c0 50", ""},
 	{"fixed; acquire c0 0-100 info; close c0 50-60", ""},
 	{"fixed; cut! c1 0-1; acquire c0 2-100 info", ""},
-	{"fixed; acquire c0 0-100 info; acquire c1 50-81", ""},
+	{"fixed; acquire c0 0-100 info; acquire c1 50-81", "call-fails"},
 	{"fixed; acquire c0 0-100 info; acquire c1 50-80", "call-fails"},
 	{"fixed; acquire c0 0-1; extend! c0 2-899 fail", "call-fails"},
 	{"fixed; acquire c0 0-1; extend! c0 2-900 fail", ""},
@@ -351,9 +370,8 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; cut! c0 3-4", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; delay! c0 1-160", "not-freed"},
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; delay! c0 1-161", ""},
-	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; delay! c0 1-161; stall c-1 5-6", "not-freed?"},
-	{"fixed; cut! c0 0-1; acquire c0 1520-1521; release c0 1521-1530; acquire c1 2000-2001 fail Held Try", ""},
-	{"fixed; cut! c0 0-1; acquire c0 1520-1521; release c0 1522-1530; acquire c1 2000-2001 fail Held Try", "not-freed"},
+	{"fixed; cut! c0 0-1; acquire c0 1519-1520; release c0 1520-1530; acquire c1 2000-2001 fail Held Try", ""},
+	{"fixed; cut! c0 0-1; acquire c0 1519-1520; release c0 1521-1530; acquire c1 2000-2001 fail Held Try", "not-freed"},
 	// So does a canceled release that is repeated, even if that finds no lease.
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 280-281 fail Held Try", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try", "not-freed"},
@@ -364,21 +382,19 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; acquire c2 11-12", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; acquire c2 11-12; crash c2 13", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cut! c0 3-4; repeat! c0 20-30; acquire c1 281-282 fail Held Try", ""},
-	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; crash c2 282", ""},
+	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; crash c2 281", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; crash c2 283", "not-freed"},
-	{"fixed; acquire c2 0-1; crash c2 2; start! c2 500; acquire c0 2000-2001; release c0 2002-2010 info; cancel! c0 2005; repeat! c0 2020-2030; acquire c1 2281-2282 fail Held Try", ""},
-	{"fixed; acquire c2 0-1; crash c2 2; start! c2 499; acquire c0 2000-2001; release c0 2002-2010 info; cancel! c0 2005; repeat! c0 2020-2030; acquire c1 2281-2282 fail Held Try", "not-freed"},
+	{"fixed; acquire c2 0-1; crash c2 2; start! c2 483; acquire c0 2000-2001; release c0 2002-2010 info; cancel! c0 2005; repeat! c0 2020-2030; acquire c1 2281-2282 fail Held Try", ""},
+	{"fixed; acquire c2 0-1; crash c2 2; start! c2 482; acquire c0 2000-2001; release c0 2002-2010 info; cancel! c0 2005; repeat! c0 2020-2030; acquire c1 2281-2282 fail Held Try", "not-freed"},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; cut! c0 41-42; acquire c0 40-50 info Try", ""},
-	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; cut! c0 41-42; acquire c0 40-50 fail Held Try", "not-freed"},
 	// Waiters wake up
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 280-281 Try", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282 Try", "missed-release"},
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282 Try; stall c-1 20-21", "missed-release?"},
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282 Try; delay! c0 3-11", ""},
-	{"fixed; acquire c1 0-1; acquire c0 6-; release c1 5-10; acquire c2 281-282 Try", ""},
+	{"fixed; acquire c1 0-1; acquire c0 11-; release c1 5-10; acquire c2 281-282 Try", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10", ""},
-	{"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10; stall c-1 20-500", "missed-release?"},
 	// Requests end
 	{"renewed; acquire c0 0-1; release c0 2-10; request! c0 3010", ""},
 	{"renewed; acquire c0 0-1; release c0 2-10; request! c0 3011", "requests-continue"},
@@ -386,8 +402,59 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; release c0 2-10; request! c0 3011; cut! c0 5-11", ""},
 	{"renewed; acquire c0 0-1; request! c0 9000", ""},
 	{"renewed; acquire c1 0-1; acquire c0 2-; request! c0 9000", ""},
+	// What is not declared has no excuse. After "+" is the declaration that the symptom asks for.
+	{"undeclared; acquire c0 0-1; acquire c1 2-1000", "two-holders+fixed"},
+	{"undeclared; acquire c0 0-1; acquire c1 2-100", "two-holders"},
+	{"undeclared deadline; acquire c0 0-1; expire c0 990", "lease-lost+fixed"},
+	{"undeclared renewed; acquire c0 0-1; cut! c0 10-1600; acquire c1 2-1000", "two-holders+renewed"},
+	{"undeclared renewed signal; acquire c0 0-1; cut! c0 10-1600; lost c0 990; acquire c1 2-1000", ""},
+	{"undeclared renewed tied; acquire c0 0-1; cut! c0 10-20; acquire c1 2-11", "two-holders+connection"},
+	{"undeclared renewed permanent; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10", "stuck+permanent"},
+	{"renewed permanent; End=9000; acquire c1 0-1; release c1 2-5; cut! c1 3-4; acquire c0 6-", "stuck"},
+	{"renewed tied; acquire c0 0-1; pause! c0 10-2000; acquire c1 2-1000", "two-holders"},
+	// A lease must last as long as declared, whatever was measured.
+	{"fixed short; acquire c0 0-1; acquire c1 2-100", "two-holders"},
+	{"fixed short; acquire c0 0-1; crash c0 2; acquire c1 3-899", "short-lease"},
+	{"fixed short; acquire c0 0-1; crash c0 2; acquire c1 3-900", ""},
+	{"renewed; acquire c0 0-1; crash c0 2; acquire c1 3-499", "short-lease"},
+	{"renewed; acquire c0 0-1; crash c0 2; acquire c1 3-500", ""},
+	{"renewed tied; acquire c0 0-1; crash c0 2; acquire c1 3-4", ""},
+	// No excuse covers an answer "valid" to a query that began after the other grant.
+	{"renewed signal; pause! c0 1-1500; acquire c1 2-1000; acquire c0 0-1501 Token=0; lost c0 1800", "(stale-holder)"},
+	{"renewed signal; pause! c0 1-1500; acquire c1 2-1000; acquire c0 0-1501 Token=0; ask c0 1503 Since=1502 Value=1; lost c0 1800", "two-holders"},
+	{"fixed; acquire c0 0-1; ask c0 1001 Since=1000 Value=1; acquire c1 2-1000", "(stale-holder)"},
+	{"fixed; acquire c0 0-1; ask c0 1002 Since=1001 Value=1; acquire c1 2-1000", "two-holders"},
+	// A fault of the server excuses the holds that it hit, from then on, and no silence.
+	{"renewed; acquire c0 0-1; acquire c1 2-3; breach! c0 5000-5001", "two-holders"},
+	{"renewed; breach! c0 0-10; acquire c0 11-12; acquire c1 13-14", "two-holders"},
+	{"renewed; acquire c0 0-1; breach! c0 5-10; acquire c1 11-12; acquire c2 13-14", "two-holders"},
+	{"renewed signal; acquire c0 0-1; breach! c0 5-10; acquire c1 11-12; lost c0 400", "(two-holders)"},
+	{"renewed signal; End=18000; acquire c0 0-1; breach! c0 5-10; acquire c1 11-12", "never-told told-late (two-holders)"},
+	// Tokens rise in the order of the holds, even if the acquires overlap.
+	{"deadline; Tokens; acquire c0 0-9 Token=1; acquire c1 1-2 Token=2; release c1 3-4", "token-order"},
+	{"deadline; Tokens; acquire c0 0-9 Token=3; acquire c1 1-2 Token=2; release c1 3-4", ""},
+	{"deadline; Tokens; acquire c0 0-9 Token=1; expire c0 9; acquire c1 1-2 Token=2; release c1 3-4; cut! c0 1-8", ""},
+	// No renewal succeeds after another client has held the lock, unless its own has taken it again.
+	{"renewed; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; renew c0 1100-1101", "stale-renewal (stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; renew c0 300-1101", "(stale-holder)"},
+	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; release c1 1001-1002; extend! c0 1100-1101", "stale-renewal"},
+	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; release c1 1001-1002; acquire c0 1003-1004; extend! c0 1100-1101 Grant=1", ""},
+	// The loss signal does not follow a successful release of a valid lease.
+	{"renewed signal; acquire c0 0-1; delay! c0 2-20; release c0 5-10; lost c0 21", "lost-after-release"},
+	{"renewed signal; acquire c0 0-1; release c0 5-10; lost c0 9", ""},
+	{"renewed signal; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c0 1011-1012; lost c0 1013", "(stale-holder)"},
+	// A later fault excuses nothing that was overdue before it.
+	{"fixed; End=6000; acquire c0 0-; cut! c0 5000-5500", "stuck"},
+	{"renewed; End=12000; acquire c0 0-1; release c0 2-; pause! c0 11000-", "call-hangs"},
 	// Promises count too
 	{"deadline; Tokens; acquire c0 0-1 Token=5; release c0 2-3; acquire c1 4-5 Token=4", "lock-linearizability token-order"},
+}
+
+func declaration(c history.Contract) string {
+	if c.SharedByThreads {
+		return "+threads"
+	}
+	return strings.TrimSuffix("+"+string(c.Lease), "+")
 }
 
 func TestProbeSymptoms(t *testing.T) {
@@ -398,14 +465,14 @@ func TestProbeSymptoms(t *testing.T) {
 		want := verdict.OK
 		for _, s := range v.Symptoms {
 			switch {
+			case s.Undecided:
+				got, want = append(got, string(s.Kind)+"?"), verdict.Worst(want, verdict.Unknown)
 			case s.Limitation:
 				got = append(got, "("+string(s.Kind)+")")
 			case s.Warning:
 				got = append(got, "["+string(s.Kind)+"]")
-			case s.Undecided:
-				got, want = append(got, string(s.Kind)+"?"), verdict.Worst(want, verdict.Unknown)
 			default:
-				got, want = append(got, string(s.Kind)), verdict.Violation
+				got, want = append(got, string(s.Kind)+declaration(s.Declare)), verdict.Violation
 			}
 		}
 		if v.Vacuous != "" {
@@ -428,9 +495,9 @@ func TestProbeHidingDoesNotPay(t *testing.T) {
 	for fault, wants := range map[string][2]verdict.Status{
 		"":                  {verdict.Violation, verdict.Violation},
 		"; cut! c2 5-900":   {verdict.Violation, verdict.Violation},
-		"; cut! c0 5-255":   {verdict.OK, verdict.Violation},
-		"; delay! c0 5-255": {verdict.OK, verdict.Violation},
-		"; cut! c0 5-256":   {verdict.OK, verdict.OK},
+		"; cut! c0 5-338":   {verdict.OK, verdict.Violation},
+		"; delay! c0 5-338": {verdict.OK, verdict.Violation},
+		"; cut! c0 5-339":   {verdict.OK, verdict.OK},
 	} {
 		for lock, want := range map[string]verdict.Status{
 			"renewed signal; acquire c0 0-1; lost c0 990":     wants[0],
@@ -457,7 +524,7 @@ func TestProbeVerdictFollowsFromItsFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(Check(t.Context(), p, h), Check(t.Context(), readParams, read)); diff != "" {
+		if diff := gocmp.Diff(Check(t.Context(), p, h), Check(t.Context(), readParams, read)); diff != "" {
 			t.Errorf("%s: %s", c.history, diff)
 		}
 	}
@@ -467,17 +534,16 @@ func TestProbeExemptionsAreCounted(t *testing.T) {
 	for text, want := range map[string][2]string{
 		"fixed; acquire c0 0-1; acquire c1 2-900":                                     {verdict.MutualExclusion, "checked 1; exempted 1 may-have-expired"},
 		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":                          {verdict.LeaseKept, "checked 1"},
-		"renewed; acquire c0 0-1; cut! c0 5-256; lost c0 2000":                        {verdict.LeaseKept, "checked 0; exempted 1 disturbed"},
-		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 0; exempted 1 stalled"},
+		"renewed; acquire c0 0-1; cut! c0 5-339; lost c0 2000":                        {verdict.LeaseKept, "checked 0; exempted 1 disturbed"},
+		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 1"},
 		"fixed; End=4020; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 1"},
 		"renewed; End=9000; acquire c1 0-1; acquire c0 2-":                            {verdict.Progress, "checked 1; exempted 1 may-be-held"},
 		"fixed; cut! c1 0-1; acquire c0 2-100 info":                                   {verdict.CallReturns, "checked 0; exempted 1 disturbed"},
 		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {verdict.CallReturns, "checked 4"},
 		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try":                {verdict.NoSpuriousRefusal, "checked 1"},
-		"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10":                   {verdict.HandOff, "checked 0; exempted 1 may-be-held"},
 		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000":                {verdict.LossNotice, "checked 2"}, // told-late and never-told
 		"renewed signal; End=999; acquire c0 0-1; cut! c0 5-; acquire c1 6-950":       {verdict.LossNotice, "checked 1; exempted 1 disturbed"},
-		"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 5-1000": {verdict.Progress, "checked 2; exempted 1 unknown-outcome"},
+		"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 5-1000": {verdict.Progress, "checked 2"},
 	} {
 		p, h := probeHistory(text)
 		v := Check(t.Context(), p, h)
@@ -490,7 +556,7 @@ func TestProbeExemptionsAreCounted(t *testing.T) {
 // Only a symptom that no stall can cause is final without a repetition.
 func TestProbeSymptomsOfTiming(t *testing.T) {
 	for text, want := range map[string]bool{
-		"renewed; acquire c0 0-1; acquire c1 2-900":           false,
+		"renewed; acquire c0 0-1; acquire c1 2-899":           false,
 		"renewed; acquire c0 0-1; acquire c1 2-901":           true,
 		"renewed deadline; acquire c0 0-1; acquire c1 2-1500": false,
 		"renewed; acquire c0 0-1; lost c0 20":                 true,

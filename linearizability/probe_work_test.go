@@ -38,8 +38,8 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			add(op, history.OK, to, 0)
 		case "start":
 			add(history.OpStart, history.Info, from, 0)
-		case "exit", "fails":
-			add(history.OpExit, map[string]history.Phase{"exit": history.OK, "fails": history.Fail}[op], from, 0)
+		case "exit", "fails", "killed":
+			add(history.OpExit, map[string]history.Phase{"exit": history.OK, "fails": history.Fail, "killed": history.Info}[op], from, 0)
 		case "request":
 			add(history.OpRequest, history.Info, from, to)
 		case "claim", "maybe":
@@ -54,10 +54,12 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 
 func TestWork(t *testing.T) {
 	job, once := history.Work{Job: true}, history.Work{Job: true, Once: history.Duration(time.Second)}
+	refuses := history.Work{Job: true, FailsIfHeld: true}
 	for _, c := range []struct {
 		name, history, want string
 		work                history.Work
 		end                 time.Duration
+		declared            bool
 	}{
 		{name: "a takeover", history: "0 work 1 3; 0 cut 2 9; 1 work 5 9"},
 		{name: "a takeover and back", history: "0 work 1 3; 1 work 5 6; 0 work 9 10"},
@@ -75,28 +77,42 @@ func TestWork(t *testing.T) {
 		{name: "the pause of a standby", history: "1 work 1 9; 0 pause 2 5; 0 work 5.1 9", want: "c0 late-work violation"},
 		{name: "a unit under way in a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6", want: "c0 stale-holder limitation"},
 		{name: "two units after a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6 6.15", want: "c0 late-work violation"},
-		{name: "two units far apart in a delay", history: "0 work 1 2; 0 delay 2 12; 1 work 5 14; 0 work 6; 0 work 10", want: "c0 late-work violation, c0 stale-holder limitation"},
+		{name: "two units far apart in a delay", history: "0 work 1 2; 0 delay 2 12; 1 work 5 14; 0 work 6; 0 work 10", want: "c0 late-work violation"},
 		{name: "past its lease", history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9; 1 work 6 9", want: "c0 late-work violation"},
 		{name: "within its lease", history: "0 request 1 3; 0 work 1 4; 0 cut 2 9; 1 work 6 9"},
 		{name: "perhaps renewed", history: "0 request 1 3; 0 request 2; 0 work 1 4.5"},
+		{name: "past its declared lease", declared: true, history: "0 request 1; 0 work 1 4.5; 0 cut 2 9", want: "c0 late-work violation"},
+		{name: "within its declared lease", declared: true, history: "0 request 1; 0 work 1 4; 0 cut 2 9"},
+		{name: "past its declared lease in a pause", declared: true, history: "0 request 1; 0 work 1 2; 0 pause 2 7; 0 work 7.05", want: "c0 stale-holder limitation"},
+		{name: "no lease is declared", history: "0 request 1; 0 work 1 4.5; 0 cut 2 9"},
+		{name: "after its release", history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2", want: "c0 late-work violation"},
+		{name: "released and acquired again", history: "0 request 1 3; 0 work 1 2; 0 claim 2; 0 request 2.01 3; 0 work 2.1 3"},
+		{name: "a failure without a fault", history: "0 work 1 3; 1 fails 2", want: "c1 replica-fails violation"},
+		{name: "a failure after a fault", history: "0 work 1 3; 1 cut 1.5 1.6; 1 fails 2"},
+		{name: "a failure before a fault", history: "0 work 1 3; 1 fails 2; 1 cut 2.5 2.6", want: "c1 replica-fails violation"},
+		{name: "a job that fails if the lock is held", work: refuses, history: "0 work 1 3; 1 fails 2"},
+		{name: "such a job fails at work", work: refuses, history: "0 work 1 3; 0 fails 3", want: "c0 replica-fails violation"},
 		{name: "an overwritten lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 2", want: "c0 overwrite violation"},
 		{name: "an expired lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 4 3"},
 		{name: "a released lease", history: "1 claim 1 3; 1 work 1 2; 1 claim 2; 0 claim 2.1 3"},
 		{name: "perhaps released", history: "1 claim 1 3; 1 work 1 2; 1 maybe 2; 0 claim 2.1 3"},
-		{name: "nobody works", history: "0 work 1 2; 0 fails 2", end: 30 * time.Second, want: "c1 stuck violation"},
+		{name: "nobody works", history: "0 work 1 2; 0 killed 2", end: 30 * time.Second, want: "c1 stuck violation"},
 		{name: "nobody works during a fault", history: "0 work 1 2; 0 cut 2 29", end: 30 * time.Second},
 		{name: "work resumes too late", history: "0 work 1 2; 1 work 30 31", want: "c1 stuck violation"},
 		{name: "jobs in turn", work: job, history: "0 work 1; 0 work 5; 1 work 6; 1 work 7; 0 start 8; 0 work 9"},
 		{name: "a job within another", work: job, history: "0 work 1; 1 work 3; 1 work 4; 0 work 8", want: "c0 late-work violation"},
 		{name: "a job that is skipped for good", work: job, history: "0 work 1; 1 exit 15", end: 30 * time.Second, want: "c1 stuck violation"},
-		{name: "a migration that is done", work: once, history: "0 work 1; 0 fails 1.9; 1 exit 15", end: 30 * time.Second},
-		{name: "a migration that is skipped", work: once, history: "0 work 1; 0 fails 1.1; 1 exit 15", end: 30 * time.Second, want: "c1 stuck violation"},
-		{name: "a migration that is blocked", work: once, history: "0 work 1; 0 fails 1.9; 1 fails 15", end: 30 * time.Second, want: "c1 stuck violation"},
+		{name: "a migration that is done", work: once, history: "0 work 1; 0 killed 1.9; 1 exit 15", end: 30 * time.Second},
+		{name: "a migration that is skipped", work: once, history: "0 work 1; 0 killed 1.1; 1 exit 15", end: 30 * time.Second, want: "c1 stuck violation"},
+		{name: "a migration that is blocked", work: once, history: "0 work 1; 0 killed 1.9; 1 fails 15", end: 30 * time.Second, want: "c1 stuck violation"},
 	} {
 		h, stalls := workHistory(t, c.history)
 		c.work.Every = history.Duration(100 * time.Millisecond)
 		lease := history.Duration(3 * time.Second)
 		p := history.Params{TTL: lease.D(), End: c.end, Stalls: stalls, Profile: &history.Profile{Lease: lease, Takeover: lease, Renewed: true, Work: c.work}}
+		if c.declared {
+			p.Contract.Lease, p.Profile.RenewEvery = history.Renewed, lease/3
+		}
 		v := Check(t.Context(), p, h)
 		var got []string
 		for _, s := range v.Symptoms {

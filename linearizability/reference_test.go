@@ -16,6 +16,7 @@ func TestReferencePage(t *testing.T) {
 	var class verdict.Class
 	var oneHolder []string
 	unpromised := Check(t.Context(), history.Params{TTL: time.Second}, nil)
+	semaphore := Check(t.Context(), history.Params{Promises: history.Promises{Holders: 2}}, nil)
 	for i, p := range properties {
 		if p.class != class {
 			class = p.class
@@ -26,7 +27,7 @@ func TestReferencePage(t *testing.T) {
 		} else if always {
 			p.promise = "always"
 		}
-		if assumesOneHolder(p.name) {
+		if strings.Contains(semaphore.Properties[i].Detail, "2 clients can hold") {
 			oneHolder = append(oneHolder, "- `"+p.name+"`\n")
 		}
 		fmt.Fprintf(&page, "| `%s` | %s | %s |\n", p.name, p.summary, p.promise)

@@ -6,58 +6,48 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/anishathalye/porcupine"
-
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/model"
+	"github.com/lockproof/lockproof/linearizability/promises"
+	"github.com/lockproof/lockproof/linearizability/safety"
 )
 
-// maxVisualized is the maximum number of grants in a visualization, to keep it readable.
-const maxVisualized = 40
-
-// Visualize writes porcupine's visualization of one lock's operations as a self-contained HTML
-// page. A long history is trimmed to the region where linearization failed, or else to its start.
-// It returns an error if h is malformed or has no such lock, or if writing fails.
+// Visualize writes porcupine's visualization of one lock as a self-contained HTML page. It shows the holds around
+// the gravest conflict: a violation of mutual exclusion, else an overlap that has an excuse, else responses that
+// are not linearizable. Without one it shows the first holds. For an application, lock is ignored.
+// It returns an error if h is malformed or has no hold of that lock, or if writing fails.
 func Visualize(w io.Writer, p history.Params, h history.Events, lock string) error {
-	var c Checker
-	x := &c.index
-	if err := c.load(&p, h); err != nil {
+	t, err := load(p, h)
+	if err != nil {
 		return fmt.Errorf("malformed history: %w", err)
 	}
-	at, ok := x.byName[lock]
-	if !ok {
+	at, known := t.Index.ByName[lock]
+	switch {
+	case t.IsApplication():
+		at = 0
+	case !known:
 		return fmt.Errorf("the history has no lock %q", lock)
 	}
-	l := &c.search
-	x.projectPruned(&l.sub, at, &p)
-	found, _ := l.sub.order()
-	lo := max(0, found.at-maxVisualized/2)
-	chosen := l.sub.selectAround(lo, lo+maxVisualized, found)
-	if len(l.sub.holds) <= maxVisualized {
-		chosen = l.sub.selectAll()
-	}
-	steps := x.steps(&l.sub, chosen, &p)
-	if len(steps) == 0 {
+	pass := t.Strictly(context.Background())
+	holds := safety.Holds(pass, int(at))
+	if len(holds) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
-	x.clampOpenSteps(steps)
-	model := lockModel(&l.sub, steps)
-	limited := newBudget(context.Background()).limited(model, len(steps))
-	_, info := porcupine.CheckOperationsVerbose(limited, operations(steps), 0)
-	if err := porcupine.Visualize(model, info, w); err != nil {
-		return fmt.Errorf("visualize lock %s: %w", lock, err)
+	type question struct {
+		model model.Model
+		holds []*model.Hold
 	}
-	return nil
-}
-
-// clampOpenSteps ends open operations just after the last event, so that they can be drawn.
-func (x *index) clampOpenSteps(steps []step) {
-	last := x.end
-	for i := range steps {
-		last = max(last, steps[i].call)
+	plain := question{model.Lock{Permits: t.Permits()}, timeline.ForModel(holds, safety.RecordedEnd(pass))}
+	questions := []question{{safety.ExcusingModel(pass), timeline.ForModel(holds, safety.ExcusedEnd(pass))}, plain}
+	if t.Permits() == 1 && !t.IsApplication() {
+		m, holds := promises.LeaseHolds(pass, &t.Index.Locks[at])
+		questions = append(questions, question{m, holds})
 	}
-	for i := range steps {
-		if s := &steps[i]; s.ret >= never {
-			s.ret = last + 1
+	for _, q := range questions {
+		if conflict, _ := model.Conflict(pass.Context, q.model, q.holds); conflict != nil { // without an answer there is none to show
+			return model.Visualize(w, q.model, q.holds, conflict, t.End)
 		}
 	}
+	return model.Visualize(w, plain.model, plain.holds, nil, t.End)
 }

@@ -39,7 +39,7 @@ func TestVisualizeShowsTheConflict(t *testing.T) {
 	for _, c := range []struct {
 		h           history.Events
 		first, last int
-	}{{h, 31, 70}, {h[:4*45], 1, 40}, {h[4*11 : 4*50+2], 12, 51}} {
+	}{{h, 30, 70}, {h[:4*45], 1, 40}, {h[4*11 : 4*50+2], 30, 51}} {
 		var page strings.Builder
 		if err := Visualize(&page, p, c.h, "a"); err != nil {
 			t.Fatal(err)
@@ -54,13 +54,6 @@ func TestVisualizeShowsTheConflict(t *testing.T) {
 		if err := Visualize(new(strings.Builder), p, events("%s", text), "a"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %q", text, err, want)
 		}
-	}
-}
-
-func TestVisualizeEndsOpenOperations(t *testing.T) {
-	steps := []step{{call: 1, ret: 2}, {call: 9, ret: never}, {call: 3, ret: never}}
-	if (&index{end: 5}).clampOpenSteps(steps); steps[0].ret != 2 || steps[1].ret != 10 || steps[2].ret != 10 {
-		t.Errorf("got %+v", steps)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -24,7 +23,7 @@ const logLines = 2
 // since those began.
 func replicaStory(r *harness.Result, symptom *verdict.Symptom, limit int) story {
 	b := &storyBuilder{Result: r, short: newAbbreviator(r, r.Requests), victim: script.Victim}
-	stints, end := linearizability.Stints(&r.Params, r.History), r.Params.End
+	intervals, end := history.WorkIntervals(&r.Params, r.History), r.Params.End
 	if symptom != nil {
 		end = symptom.At
 	}
@@ -37,7 +36,7 @@ func replicaStory(r *harness.Result, symptom *verdict.Symptom, limit int) story 
 			continue
 		case e.Op == history.OpWork:
 			l.text, l.work = "works: "+l.text, true
-			l.transition = slices.ContainsFunc(stints, func(s linearizability.Stint) bool { return s.Client == e.Client && s.From() == l.at })
+			l.transition = slices.ContainsFunc(intervals, func(s history.WorkInterval) bool { return s.Client == e.Client && s.From == l.at })
 		case e.Op == history.OpOutput:
 			logged[e.Client]++
 			if limit > 0 && (logged[e.Client] > logLines || len(disturbed) > 0 && l.at < disturbed[0].Start) {
@@ -68,8 +67,8 @@ func replicaStory(r *harness.Result, symptom *verdict.Symptom, limit int) story 
 		lines = endWith(lines, symptom)
 	}
 	for i := range lines {
-		for _, s := range stints {
-			if s.From() <= lines[i].at && lines[i].at <= s.To() {
+		for _, s := range intervals {
+			if s.From <= lines[i].at && lines[i].at <= s.To {
 				lines[i].holders |= 1 << uint(s.Client)
 			}
 		}
@@ -141,20 +140,20 @@ func (t *workTimeline) span(class, what string, from, to time.Duration) workSpan
 
 func newWorkTimeline(r *harness.Result) *workTimeline {
 	t := &workTimeline{end: max(1, r.Params.End)}
-	stints := linearizability.Stints(&r.Params, r.History)
+	intervals := history.WorkIntervals(&r.Params, r.History)
 	for client := range script.Roles {
-		if spans := t.replicaSpans(r, client, stints); spans != nil {
+		if spans := t.replicaSpans(r, client, intervals); spans != nil {
 			t.Lanes = append(t.Lanes, workLane{roleName(client), spans})
 		}
 	}
 	all, covered := workLane{Name: "all"}, time.Duration(0)
-	for i, s := range stints {
-		if i > 0 && s.From() > covered {
-			all.Spans = append(all.Spans, t.span("gap", "nobody works", covered, s.From()))
+	for i, s := range intervals {
+		if i > 0 && s.From > covered {
+			all.Spans = append(all.Spans, t.span("gap", "nobody works", covered, s.From))
 		} else if i > 0 {
-			all.Spans = append(all.Spans, t.span("overlap", "two work", s.From(), min(covered, s.To())))
+			all.Spans = append(all.Spans, t.span("overlap", "two work", s.From, min(covered, s.To)))
 		}
-		covered = max(covered, s.To())
+		covered = max(covered, s.To)
 	}
 	if t.end-covered > r.Params.TTL {
 		all.Spans = append(all.Spans, t.span("gap", "nobody works", covered, t.end))
@@ -172,7 +171,7 @@ func newWorkTimeline(r *harness.Result) *workTimeline {
 }
 
 // replicaSpans returns the spans of one replica, from the back to the front, or nil if it never ran.
-func (t *workTimeline) replicaSpans(r *harness.Result, client int, stints []linearizability.Stint) (spans []workSpan) {
+func (t *workTimeline) replicaSpans(r *harness.Result, client int, intervals []history.WorkInterval) (spans []workSpan) {
 	var asks []workSpan
 	down, runs := time.Duration(0), false
 	for _, e := range r.History {
@@ -200,9 +199,9 @@ func (t *workTimeline) replicaSpans(r *harness.Result, client int, stints []line
 			spans = append(spans, t.span("disturbed", cmp.Or(r.Scenario.Probe.Fault, "fault"), f.Start, f.End()))
 		}
 	}
-	for _, s := range stints {
+	for _, s := range intervals {
 		if s.Client == client {
-			spans = append(spans, t.span("works", "works", s.From(), s.To()))
+			spans = append(spans, t.span("works", "works", s.From, s.To))
 		}
 	}
 	return append(spans, asks...)

@@ -94,7 +94,7 @@ func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 		m.call, m.trigger = string(p.FindStep().Call), anyFault
 	case s.Kind == verdict.NeverTold || s.Kind == verdict.ToldLate:
 		m.call, m.trigger = string(script.Renewing), anyFault
-	case p.Profile.Permanent && p.Fault != "" && (s.Kind == verdict.Stuck || s.Kind == verdict.NoRecovery):
+	case p.Profile.Permanent && p.Fault != "" && s.Kind == verdict.Stuck:
 		return mechanism{lockCall, anyFault, "no-expiry"}
 	case harms(s.Kind) && followsLateRelease(r.History, s.At):
 		return lateRelease
@@ -192,16 +192,14 @@ var titles = map[string]string{
 }
 
 var effects = map[verdict.SymptomKind]struct{ verb, noun string }{
-	verdict.TwoHolders:        {"gives two holders", "Two holders"},
-	verdict.WriterInDowngrade: {"lets another writer in", "A writer within a downgrade"},
-	verdict.LeaseLost:         {"ends a valid lease", "A valid lease ends"},
-	verdict.Stuck:             {"leaves the lock stuck", "The lock is stuck"},
-	verdict.NoRecovery:        {"leaves the client unable to acquire", "A client cannot acquire"},
-	verdict.NotFreed:          {"keeps a released lock held", "A released lock stays held"},
-	verdict.MissedRelease:     {"misses the release", "A waiter misses the release"},
-	verdict.CallHangs:         {"leaves a call hanging", "A call hangs"},
-	verdict.CallFails:         {"has a call that fails", "A call fails"},
-	verdict.RequestsContinue:  {"leaves requests running", "Requests go on for a released lock"},
+	verdict.TwoHolders:       {"gives two holders", "Two holders"},
+	verdict.LeaseLost:        {"ends a valid lease", "A valid lease ends"},
+	verdict.Stuck:            {"leaves the lock stuck", "The lock is stuck"},
+	verdict.NotFreed:         {"keeps a released lock held", "A released lock stays held"},
+	verdict.MissedRelease:    {"misses the release", "A waiter misses the release"},
+	verdict.CallHangs:        {"leaves a call hanging", "A call hangs"},
+	verdict.CallFails:        {"has a call that fails", "A call fails"},
+	verdict.RequestsContinue: {"leaves requests running", "Requests go on for a released lock"},
 }
 
 // optional names the ability that lets a script make a call which a correct library may not allow.

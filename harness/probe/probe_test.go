@@ -312,7 +312,7 @@ func TestDowngradeMustNotLetGo(t *testing.T) {
 		subject := builtIn(t, name)
 		subject.Promises = nil
 		found := ids(run(t, subject, watchable, probe.Config{Only: []string{"downgrade/"}}), false)
-		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(verdict.WriterInDowngrade)) })
+		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(verdict.TwoHolders)) })
 		if gap != want {
 			t.Errorf("%s: found %q", name, found)
 		}

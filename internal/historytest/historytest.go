@@ -37,7 +37,7 @@ func Parse(text string) (history.Params, history.Events) {
 			continue
 		}
 		for _, w := range words {
-			SetField(w, &s.p, &s.p.Promises)
+			SetField(w, &s.p, &s.p.Promises, &s.p.Contract)
 		}
 	}
 	return s.p, Sort(s.h)

@@ -6,10 +6,10 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Symptom is one way in which a probe went wrong.
+// Symptom is one way in which a history breaks a rule. docs/reference/checker.md specifies the rules.
 type Symptom struct {
 	Kind SymptomKind `json:"kind"`
-	// Limitation reports that no lock with this API could have avoided it, so that it is no violation.
+	// Limitation reports that the declared contract or a fault of the server explains it, so that it is no violation.
 	Limitation bool `json:"limitation,omitempty"`
 	// Warning reports that a brief fault had a cost, though nobody was misled. That is no violation either.
 	Warning bool `json:"warning,omitempty"`
@@ -32,6 +32,11 @@ type Symptom struct {
 	// the client's events.
 	Client int           `json:"client"`
 	At     time.Duration `json:"at_ns"`
+	// Size is the length of an overlap, and Count how many there are. Events are the indexes of the events that
+	// show it, in ascending order. All three are optional.
+	Size   time.Duration `json:"size_ns,omitempty"`
+	Count  int           `json:"count,omitempty"`
+	Events []int         `json:"events,omitempty"`
 }
 
 // Violates reports whether the symptom makes the verdict a violation.
@@ -42,7 +47,7 @@ type SymptomKind string
 
 // The symptoms that are checked for every lock.
 const (
-	// TwoHolders means that more clients believed that they held the lock than it allows.
+	// TwoHolders means that more clients held the lock than it allows.
 	TwoHolders SymptomKind = "two-holders"
 	// StaleHolder is like TwoHolders, but one lease may have ended without its holder's knowledge.
 	StaleHolder SymptomKind = "stale-holder"
@@ -50,22 +55,18 @@ const (
 	NeverTold SymptomKind = "never-told"
 	// ToldLate means that the signal stayed silent for a lease after that had ended, though the holder was running.
 	ToldLate SymptomKind = "told-late"
-	// StaleToken means that such a holder has a higher fencing token than the one whose lease is valid.
+	// StaleToken means that such a holder does not have a lower fencing token than the one whose lease is valid.
 	StaleToken SymptomKind = "stale-token"
 	// Unreplicated means that a lock which promises to wait for a replica was granted while that got no writes.
 	Unreplicated SymptomKind = "unreplicated"
 	// SharedByThreads means that two threads of one client held the lock at once.
 	SharedByThreads SymptomKind = "shared-by-threads"
-	// WriterInDowngrade means that a downgrade succeeded, though another writer held the lock meanwhile.
-	WriterInDowngrade SymptomKind = "writer-in-downgrade"
 	// LeaseLost means that an undisturbed holder lost the lock within its lease.
 	LeaseLost SymptomKind = "lease-lost"
 	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
 	ExpiredGrant SymptomKind = "expired-grant"
 	// Stuck means that nobody held the lock, and a client could not acquire it.
 	Stuck SymptomKind = "stuck"
-	// NoRecovery means that a client could not acquire it after its fault, although others could.
-	NoRecovery SymptomKind = "no-recovery"
 	// NotFreed means that the lock was refused after a successful release.
 	NotFreed SymptomKind = "not-freed"
 	// MissedRelease means that a waiter slept on while the lock was free.
@@ -93,3 +94,15 @@ const (
 	// Overwrite means that a replica wrote the lock's record during the lease of another.
 	Overwrite SymptomKind = "overwrite"
 )
+
+// AsProperty returns what s means for its property, without the property's name, class and evidence.
+func (s Symptom) AsProperty() Property {
+	p := Property{
+		Verdict: Violation, Informational: s.Limitation || s.Warning, Detail: s.Detail,
+		Lock: s.Lock, At: int64(s.At), Count: s.Count, Size: int64(s.Size), Events: s.Events,
+	}
+	if s.Undecided {
+		p.Verdict, p.Informational = Unknown, false
+	}
+	return p
+}

@@ -80,12 +80,12 @@ func gradeOf(v verdict.Verdict) string {
 
 func symptomGrade(s verdict.Symptom) string {
 	switch {
+	case s.Undecided:
+		return "unknown"
 	case s.Limitation:
 		return "limitation"
 	case s.Warning:
 		return "warning"
-	case s.Undecided:
-		return "unknown"
 	}
 	return "violation"
 }

@@ -1,0 +1,116 @@
+package liveness
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+)
+
+// freeSince returns since when a lock has had room for another holder, as of a time. ok is false if it
+// has none then.
+func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Duration, ok bool) {
+	holders := 0
+	for _, h := range p.HoldsOf(lock) {
+		if h.From >= at {
+			break
+		}
+		if end := entitledUntil(p, h, at); end > at {
+			holders++
+		} else {
+			since = max(since, end)
+		}
+	}
+	return since, holders < p.Permits()
+}
+
+// entitledUntil returns until when h may keep others waiting, as far as that is known at a time. A holder that
+// was replaced may not, even if it does not know. Many libraries reenter by acquiring, so a reentry may take a lock that
+// was lost and is free again.
+func entitledUntil(p *timeline.Pass, h *timeline.Hold, at time.Duration) time.Duration {
+	from, end := h.From, h.Known
+	if k := p.LastSuccess(h, history.OpReenter, at); k != nil {
+		g := p.GrantOf(h)
+		from, end = k.From, time.Duration(index.OrNever(index.Earliest(g.Release, g.Crash)))
+		if !p.Profile.Renewed {
+			end = min(end, k.To+p.Expiry)
+		}
+	}
+	if next := p.Takeover(h, from, end); next != nil {
+		return next.From
+	}
+	return end
+}
+
+// A release says how sure it is that a lock which nobody holds is free in the store too.
+type release int
+
+const (
+	// notAtAll means that a lease may have been left to expire.
+	notAtAll release = iota
+	// despiteBriefFaults means that the lock could have found out what the faults did to its requests.
+	despiteBriefFaults
+	// cleanly means that no request failed or timed out.
+	cleanly
+)
+
+// releasedSince returns how a lock was released, as of a time, and since when.
+func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release, since time.Duration) {
+	since, isFree := freeSince(p, lock, at)
+	if !isFree {
+		return notAtAll, 0
+	}
+	expired := since - p.Expiry       // what happened before that has left nothing behind
+	madeUp := map[int]time.Duration{} // by client: repeating a canceled release makes up for what came before
+	for _, h := range p.HoldsOf(lock) {
+		if end := entitledUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
+			continue
+		}
+		first, last := releaseCalls(p, h, at)
+		if last == nil {
+			return notAtAll, 0
+		}
+		if first != last && first.GaveUp != timeline.Never {
+			madeUp[h.Client] = last.From
+		}
+		since = max(since, last.To)
+	}
+	inDoubt := slices.ContainsFunc(p.Calls, func(k *timeline.Call) bool {
+		unknown := k.Failed() && k.To <= at || k.GaveUp < at
+		recent := k.Lock == lock && k.To > max(expired, madeUp[k.Client])
+		return unknown && recent && k.Op != history.OpRepeat
+	})
+	how = cleanly
+	if inDoubt {
+		how = notAtAll
+	}
+	for _, f := range p.Faults {
+		switch {
+		case f.From > at || p.Reach(f).To <= max(expired, madeUp[f.Client]):
+			continue
+		case f.To > at || !p.IsBrief(f):
+			return notAtAll, 0
+		case inDoubt || f.Op != history.OpDelay || f.To-f.From >= p.RequestTimeout:
+			how = despiteBriefFaults
+		}
+		since = max(since, f.To)
+	}
+	return how, since
+}
+
+// releaseCalls returns the release of h, and the call that completed it by a time: the same if it succeeded, or
+// else its repetition. last is nil if there is none.
+func releaseCalls(p *timeline.Pass, h *timeline.Hold, by time.Duration) (first, last *timeline.Call) {
+	for _, k := range slices.Concat(p.CallsOn(h, history.OpRelease), p.CallsOn(h, history.OpRepeat)) {
+		if first == nil {
+			first = k
+		}
+		definite := k.Succeeded() || k != first && k.Result.Phase == history.Fail
+		if definite && k.To <= by {
+			last = k
+		}
+	}
+	return first, last
+}

@@ -1,0 +1,127 @@
+package liveness
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// callReturns checks that a call returns once the faults have healed, unless it waits for the lock.
+func callReturns(p *timeline.Pass) {
+	for _, k := range p.Calls {
+		open := timeline.Span{From: k.From, To: min(k.To, p.End)}
+		if k.Waits() {
+			open.From = k.GaveUp
+		}
+		if open.From == timeline.Never {
+			continue
+		}
+		if late, ok := p.Overdue(k.Client, open, p.CallLimit); ok {
+			s := verdict.Symptom{Kind: verdict.CallHangs, Note: k.Name() + " never returns", Lock: k.Lock, Client: k.Client, At: late.To}
+			p.Report(s, "has been in its %s for %s, with no fault active", k.Name(), late.Text())
+		}
+	}
+}
+
+// callSucceeds checks that no call fails before the first fault. A lock may limit a wait if it then says that
+// it is held, but a limit is of no use unless it lets the lock ask again.
+func callSucceeds(p *timeline.Pass) {
+	for _, k := range p.Calls {
+		if !k.Returned() || k.GaveUp != timeline.Never || p.Exempts(afterFault(p, k.To), index.ExemptDisturbed) {
+			continue
+		}
+		s := verdict.Symptom{Lock: k.Lock, Client: k.Client, At: k.To}
+		switch {
+		case k.Waits() && k.Refused() && k.To-k.From < p.PollEvery/2:
+			s.Kind, s.Note = verdict.NoWait, "gives up at once"
+			p.Report(s, "was refused by a blocking acquire after only %s", timeline.Text(k.To-k.From))
+		case !k.Failed():
+			p.Tally.Count(index.NotExempt)
+		case p.Exempts(outlived(p, k), index.ExemptMayHaveExpired):
+		case p.Exempts(p.Stalled(max(k.From, k.To-p.Period), k.To, p.RequestTimeout/2), index.ExemptStalled):
+		default:
+			s.Kind, s.Note = verdict.CallFails, k.Name()+" fails"
+			p.Report(s, "got an error from its %s, though nothing was disturbed%s", k.Name(), index.DetailSuffix(k.Result.Detail))
+		}
+	}
+}
+
+func afterFault(p *timeline.Pass, at time.Duration) bool {
+	return len(p.Faults) > 0 && p.Faults[0].From <= at
+}
+
+// outlived reports whether k is a call on a lease that may have ended, and so may say that it has. If the
+// lease should not have ended, the rules of package safety say so.
+func outlived(p *timeline.Pass, k *timeline.Call) bool {
+	return slices.ContainsFunc(p.HoldsOf(k.Lock), func(h *timeline.Hold) bool {
+		if h.Grant != k.Grant {
+			return false
+		}
+		_, lost := p.LostAt(h)
+		ended := lost || h.Known < k.From || p.Takeover(h, h.From, k.From) != nil
+		return ended || p.UnavoidableExpiry(h) <= k.To || p.SharedWithThread(h)
+	})
+}
+
+// replicaSucceeds checks that no replica exits with an error before the first fault. A program that does so
+// whenever the lock is held may, unless it has worked.
+func replicaSucceeds(p *timeline.Pass) {
+	worked := map[int]bool{} // since its start, by client
+	for _, e := range p.Index.Events {
+		at := time.Duration(e.At)
+		switch {
+		case e.Op == history.OpStart, e.Op == history.OpWork:
+			worked[e.Client] = e.Op == history.OpWork
+		case e.Op == history.OpExit && e.Phase == history.Info: // it was killed, which is a fault
+			return
+		case e.Op != history.OpExit || afterFault(p, at):
+		case e.Phase == history.OK:
+			p.Tally.Count(index.NotExempt)
+		case p.Exempts(p.Profile.Work.FailsIfHeld && !worked[e.Client], index.ExemptMayBeHeld):
+		case p.Exempts(p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
+		default:
+			s := verdict.Symptom{Kind: verdict.ReplicaFails, Note: "fails without a fault", Client: e.Client, At: at}
+			p.Report(s, "failed, though nothing was disturbed%s", index.DetailSuffix(e.Detail))
+		}
+	}
+}
+
+// requestsEnd checks that a client stops sending requests for a lock that it has given up.
+func requestsEnd(p *timeline.Pass) {
+	for _, q := range p.Index.Events {
+		if q.Op != history.OpRequest || q.Lock == "" {
+			continue
+		}
+		at := time.Duration(q.At)
+		idle, isIdle := idleSince(p, q.Client, q.Lock, at)
+		if !isIdle {
+			continue
+		}
+		if _, healed := p.Exposure(q.Client, at); p.Exceeds(max(idle, healed), at, p.Silence) {
+			s := verdict.Symptom{Kind: verdict.RequestsContinue, Note: "still sending", Lock: q.Lock, Client: q.Client, At: at}
+			p.Report(s, "still sends requests for the lock %s after its last call returned", timeline.Text(at-idle))
+		}
+	}
+}
+
+// idleSince returns when a client's last call on a lock returned. ok is false if it has made none by a time, or
+// has one in progress, or has a grant that it has not released.
+func idleSince(p *timeline.Pass, client int, lock string, at time.Duration) (since time.Duration, ok bool) {
+	for _, k := range p.Calls {
+		if k.Client == client && k.Lock == lock && k.From <= at {
+			since, ok = max(since, k.To), true
+		}
+	}
+	holds := func(h *timeline.Hold) bool {
+		if h.Client != client || h.From > at {
+			return false
+		}
+		g := p.GrantOf(h)
+		return int64(at) <= index.OrNever(index.Earliest(g.Release, g.Crash))
+	}
+	return since, ok && since < at && !slices.ContainsFunc(p.HoldsOf(lock), holds)
+}

@@ -1,0 +1,92 @@
+package promises
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+)
+
+// checkDeadline tallies one case that a client had to finish within d, and that lasted from one
+// time to another. It returns the deadline and whether it was missed. A case that took at most d
+// is tallied under early.
+func (x *checker) checkDeadline(client int32, from, to, d int64, early index.Exemption) (due int64, missed bool) {
+	if to-from <= d {
+		x.tally.Count(early)
+		return from + d, false
+	}
+	due = x.Deadline(client, from, d)
+	if to <= due {
+		x.tally.Count(index.ExemptStalled)
+		return due, false
+	}
+	x.tally.Count(index.NotExempt)
+	return due, true
+}
+
+// stallNote returns a message suffix with the stall time, or "" if there was none.
+func (x *checker) stallNote(from, to int64) string {
+	if d := to - from - int64(x.pass.Running(time.Duration(from), time.Duration(to))); d > 0 {
+		return fmt.Sprintf("; the host was stalled for %s of it", humanize.Time(d))
+	}
+	return ""
+}
+
+// disturbances returns the pauses, stalls and disturbed intervals, sorted by start.
+func (x *checker) disturbances(p *history.Params) []history.Interval {
+	intervals := slices.Clone(x.Pauses)
+	if len(p.Disturbed) == 0 {
+		intervals = append(intervals, history.Interval{Client: history.AllClients, To: p.HealAt + p.TTL})
+	}
+	intervals = append(intervals, p.Disturbed...)
+	slices.SortStableFunc(intervals, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
+	return intervals
+}
+
+// undisturbed reports whether none of the intervals affects the client in [from, to].
+func undisturbed(intervals []history.Interval, client int32, from, to int64) bool {
+	return !slices.ContainsFunc(intervals, func(l history.Interval) bool {
+		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
+	})
+}
+
+// countDisturbed returns the number of clients disturbed in [from, to].
+func countDisturbed(intervals []history.Interval, from, to int64) int {
+	clients := map[int]bool{}
+	for _, l := range intervals {
+		if int64(l.From) <= to && int64(l.To) >= from {
+			clients[l.Client] = true
+		}
+	}
+	return len(clients)
+}
+
+// unmeasured returns exemptNotMeasured if the duration of a wait proves nothing. A call has no
+// request count if the server was slow although no fault was injected.
+func (x *checker) unmeasured(k *index.Call) index.Exemption {
+	if x.cutShort(k.Ret) == index.NotExempt && !x.measured(k.Ret) {
+		return index.ExemptNotMeasured
+	}
+	return index.NotExempt
+}
+
+// measured reports whether the store can be assumed to have responded promptly to the call that
+// returned with event ret. If the history has no request counts at all, as for an external
+// program, only Params.Disturbed can say otherwise.
+func (x *checker) measured(ret int32) bool { return !x.HasRequestCounts || x.Events[ret].Requests > 0 }
+
+// cutShort returns the exemption for an operation that was ended by the given event: a crash, or
+// -1 for the end of the history.
+func (x *checker) cutShort(event int32) index.Exemption {
+	switch {
+	case event < 0:
+		return index.ExemptCutShort
+	case x.Events[event].Op == history.OpCrash:
+		return index.ExemptCutShort
+	}
+	return index.NotExempt
+}

@@ -1,0 +1,183 @@
+package promises
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/model"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// lockLinearizability asks porcupine whether a single, sequential lease lock could have given the responses
+// of each lock. Unlike mutual exclusion, it counts the lease of a holder that has crashed or given up. For
+// a semaphore it asks only whether the unexpired leases fit the permits.
+func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
+	if why := whyUncheckable(p); why != "" {
+		return notApplicable(why)
+	}
+	result, answers := verdict.Property{Verdict: verdict.OK}, 0
+	for i := range x.Locks {
+		l := &x.Locks[i]
+		answers += len(l.Grants) + len(l.Attempts)
+		result = worse(result, x.checkOverlap(l, x.unexpiredLeases(l, &p.Promises), !p.Promises.NoRetake))
+		if p.Promises.Holders > 1 {
+			continue
+		}
+		m, holds := x.leaseHolds(l, p)
+		conflict, err := model.Conflict(x.pass.Context, m, holds)
+		switch {
+		case err != nil:
+			result = worse(result, undecided(l, err))
+		case conflict != nil:
+			return x.describeConflict(l, conflict, p)
+		}
+	}
+	result.Detail = cmp.Or(result.Detail, "the responses to "+humanize.Counted(answers, "acquire")+" are linearizable")
+	if result.Verdict == verdict.Violation {
+		result.Detail = "by the promised leases, " + result.Detail
+	}
+	return result
+}
+
+// whyUncheckable returns the reason why no response of the lock could be wrong, or "".
+func whyUncheckable(p *history.Params) string {
+	switch promised := &p.Promises; {
+	case promised.ShortestLease > 0:
+	case promised.Holders > 1:
+		return "not promised: a permit may expire at any time"
+	case promised.Tokens, promised.Release == history.ReleaseProvesHeld:
+	case promised.Release == history.ReleaseProvesGone && p.TTL > 0:
+		return "cannot be checked without a shortest_lease or tokens"
+	default:
+		return "not promised: no shortest lease, no tokens, and a release proves nothing"
+	}
+	return ""
+}
+
+// unexpiredLeases returns the intervals in which the grants of a lock certainly had it. The lease model lets
+// a lease end when its client asks for it again. That does not free the lock, which these intervals show.
+func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*timeline.Hold) {
+	for _, h := range x.pass.HoldsOf(l.Name) {
+		g := x.pass.GrantOf(h)
+		if h.Began != int(g.OKEvent) {
+			continue
+		}
+		end, _ := possibleEnds(g, p)
+		if p.Holders > 1 {
+			end.From = min(end.From, time.Duration(g.Expiry))
+		}
+		x.countDoubt(g, end.From, p)
+		lease, asReader := *h, *h
+		lease.To = max(time.Duration(g.KeptMode), end.From)
+		asReader.To, asReader.Shared = time.Duration(g.Kept), true
+		if lease.To >= lease.From {
+			leases = append(leases, &lease)
+		}
+		if asReader.To > max(lease.To, lease.From) {
+			leases = append(leases, &asReader)
+		}
+	}
+	return leases
+}
+
+// countDoubt tallies why g may have ended at a time before its release.
+func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
+	released := g.ReleasePhase == history.OK || g.ReleasePhase == history.PhaseInvalid
+	switch {
+	case g.Doubt != index.NotExempt:
+		x.tally.Count(g.Doubt)
+	case g.ReleasePhase == history.Fail && !g.ReleaseFailedInStore(p), max(int64(end), g.Expiry) <= g.OK:
+		x.tally.Count(index.ExemptMayHaveExpired)
+	case !released: // even a release that failed may have ended the grant with an earlier attempt
+		x.tally.Count(index.ExemptUnknownOutcome)
+	}
+}
+
+// possibleEnds returns when the lease of g may have ended, apart from a gap. A successful release must be the
+// end, if it proves that the lock was held. Otherwise the lease may expire, or end by a release whose outcome is unknown.
+// A lost grant never comes back, so it was held up to its last successful renewal.
+func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval) {
+	release := index.OrNever(g.Release)
+	from, to := max(g.Extended, min(release, g.Expiry)), index.Never
+	switch {
+	case g.Merged: // its client may hold the lock through another grant, and a response about one may apply to both
+		return interval(max(g.Sent, min(g.Expiry, g.Retaken, release)), to), gap
+	case g.ReleasePhase == history.OK && g.Proof(p) == history.ReleaseProvesHeld:
+		from, to = max(g.Release, g.Extended), g.Released
+	case g.ReleasePhase == history.OK && g.Proof(p) == history.ReleaseProvesGone:
+		to = g.Released
+	case g.ReleasePhase == history.Fail && g.ReleaseFailedInStore(p) && g.Release > g.OK:
+		to = g.Released
+	case g.ReleaseUntil < 0, g.ReleaseUntil > 0 && g.ReleaseUntil < from: // the release did not take effect
+		from = max(g.Extended, g.Expiry)
+	case g.ReleaseUntil > 0:
+		gap = interval(g.ReleaseUntil, g.Expiry)
+	}
+	if g.RenewFail != index.Unset && g.RenewFailCall > g.OK { // a call at the instant of the grant may precede it
+		to = min(to, g.RenewFail)
+	}
+	return interval(from, to), gap
+}
+
+func interval(from, to int64) model.Interval {
+	return model.Interval{From: time.Duration(from), To: time.Duration(to)}
+}
+
+// LeaseHolds returns the model and the holds by which lock-linearizability checks a lock with one permit.
+func LeaseHolds(pass *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
+	return (&checker{Index: pass.Index, pass: pass}).leaseHolds(l, &pass.Params)
+}
+
+// leaseHolds is LeaseHolds. The IDs of the holds count the lock's grants, and then its attempts.
+func (x *checker) leaseHolds(l *index.Lock, p *history.Params) (model.Model, []*model.Hold) {
+	var holds []*model.Hold
+	var asking, certain index.ClientIntervals
+	for i, at := range l.Grants {
+		g := &x.Grants[at]
+		h := &model.Hold{ID: i, Client: int(g.Client), Shared: g.Mode == history.Shared, Token: g.Rank, Reacquired: g.Reacquired}
+		h.Acquire = interval(g.Sent, g.OK)
+		h.End, h.Gap = possibleEnds(g, &p.Promises)
+		if h.End.From > h.Acquire.To { // it has the lock then, so an earlier start cannot help
+			h.Acquire.From = h.Acquire.To
+			certain.Add(g.Client, g.OK, int64(h.End.From))
+		}
+		asking.Add(g.Client, g.Invoke, g.OK)
+		holds = append(holds, h)
+	}
+	for _, t := range l.Attempts {
+		if !t.Inspect {
+			asking.Add(t.Client, t.Call, t.Finished)
+		}
+	}
+	holds = append(holds, x.reports(l, asking, certain)...)
+	return model.Lease{Tokens: p.Promises.Tokens}, holds
+}
+
+// reports returns the responses that name a holder and could be wrong, and the indeterminate acquires that may
+// explain them. A client that is asking may have taken the lock without knowing, and may have lost it again.
+func (x *checker) reports(l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
+	last := map[int32]int64{} // when each client was last reported
+	for i, t := range l.Attempts {
+		switch {
+		case !t.Failed || t.Holder < 0 || certain.Overlapping(t.Holder, t.Call, t.Ret) > 0:
+		case asking.Overlapping(t.Holder, t.Call, t.Ret) > 0:
+			x.tally.Count(index.ExemptMayBeHeld)
+		default:
+			last[t.Holder] = max(last[t.Holder], t.Ret)
+			holds = append(holds, &model.Hold{ID: len(l.Grants) + i, Kind: model.Reported, Client: int(t.Holder), Acquire: interval(t.Call, t.Ret)})
+		}
+	}
+	for i, t := range l.Attempts {
+		if reported, ok := last[t.Client]; ok && !t.Failed && t.Call <= reported {
+			holds = append(holds, &model.Hold{
+				ID: len(l.Grants) + i, Kind: model.Indeterminate, Client: int(t.Client), Shared: t.Mode == history.Shared,
+				Acquire: interval(t.Call, min(cmp.Or(t.Until, reported), reported)), End: interval(t.Call, index.Never),
+			})
+		}
+	}
+	return holds
+}

@@ -1,0 +1,230 @@
+package promises
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A moment is the time of an event, or the end of the history if that is -1.
+type moment struct {
+	at    int64
+	event int
+}
+
+func (x *checker) momentOf(event int32) moment { return moment{x.TimeOrEnd(event), int(event)} }
+
+func byTime(a, b moment) int { return cmp.Compare(a.at, b.at) }
+
+// An idleTime is an interval in which a lock was requested, and had a permit that nobody held.
+type idleTime struct{ from, to moment }
+
+// progress checks that after HealAt no lock stays requested and free for longer than the bound. It is the form
+// that rule 4 takes in a random run, which records only when its faults had healed.
+//
+//	c0 |====|                     holds
+//	c1    |------------------ok   waits
+//	        |<---- idle ----->|
+func (x *checker) progress(p *history.Params) verdict.Property {
+	bound, heal := progressBound(p), int64(p.HealAt)
+	if bound == 0 {
+		return notApplicable("ttl or liveness bound not given")
+	}
+	acquires, granted, requested := x.acquiresByLock(), 0, (*index.Lock)(nil)
+	for i := range x.Locks {
+		l := &x.Locks[i]
+		idle := slices.Concat(x.idleLock(l, acquires[l.Name], bound), x.idlePermit(l, acquires[l.Name], p))
+		if i := slices.IndexFunc(idle, func(t idleTime) bool { return x.tooLong(t, p) }); i >= 0 {
+			x.stuck(l, idle[i], p)
+		}
+		early := x.GrantsBefore(l, heal)
+		x.tally[index.ExemptDisturbed] += early
+		x.tally[index.NotExempt] += len(l.Grants) - early
+		granted += min(1, len(l.Grants)-early)
+		for _, k := range acquires[l.Name] {
+			if k.Ret < 0 {
+				x.tally.Count(index.ExemptCutShort)
+			}
+			if x.cutShort(k.Ret) == index.NotExempt && x.Events[k.Ret].At >= heal || k.Ret < 0 {
+				requested = cmp.Or(requested, l)
+			}
+		}
+	}
+	after, stalls := humanize.Time(heal), x.stallNote(heal, x.End)
+	switch {
+	case len(x.violations) > 0 || granted > 0:
+		return x.result(first, "%s granted after %s, none stalled for more than %s%s", humanize.Counted(granted, "lock"), after, humanize.Time(bound), stalls)
+	case requested == nil:
+		return verdict.Property{Verdict: verdict.Unknown, Detail: "no lock was requested after " + after + stalls}
+	}
+	return verdict.Property{Verdict: verdict.Unknown, Lock: requested.Name, Detail: fmt.Sprintf(
+		"%s was requested after %s and not granted, but the run ended at %s, before the limit of %s%s%s",
+		requested.Name, after, humanize.Time(x.End), humanize.Time(bound), stalls, x.errorNote(requested))}
+}
+
+// progressBound returns LivenessTTLs x ttl or, if only the round trip is known, the failover
+// bound: ttl x (1 + 2 drift) + two round trips + one poll. 0 means that there is no bound.
+func progressBound(p *history.Params) int64 {
+	ttl := int64(p.TTL)
+	switch {
+	case ttl == 0:
+		return 0
+	case p.LivenessTTLs > 0:
+		return ttl * int64(p.LivenessTTLs)
+	case p.RoundTrip > 0:
+		return ttl + 2*int64(p.MaxDrift()) + 2*int64(p.RoundTrip) + int64(p.PollEvery)
+	}
+	return 0
+}
+
+// acquiresByLock returns the acquires of each lock, in the order of their invokes.
+func (x *checker) acquiresByLock() map[string][]*index.Call {
+	all := map[string][]*index.Call{}
+	for _, k := range slices.SortedFunc(x.AllCalls, func(a, b *index.Call) int { return int(a.At - b.At) }) {
+		if e := &x.Events[k.At]; e.Op == history.OpAcquire {
+			all[e.Lock] = append(all[e.Lock], k)
+		}
+	}
+	return all
+}
+
+func (x *checker) tooLong(idle idleTime, p *history.Params) bool {
+	from, bound := max(idle.from.at, int64(p.HealAt)), progressBound(p)
+	return idle.to.at-from > bound && idle.to.at > x.Deadline(history.AllClients, from, bound)
+}
+
+func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
+	from, to, bound := max(idle.from.at, int64(p.HealAt)), idle.to.at, progressBound(p)
+	free := "free"
+	if p.Promises.Holders > 1 {
+		free = fmt.Sprintf("held by fewer than %d", p.Promises.Holders)
+	}
+	x.violate(l.Name, from, to-from, []int{idle.from.event, idle.to.event},
+		"%s was %s and requested for %s (%s-%s) without being granted, limit %s%s%s", l.Name, free, humanize.Time(to-from),
+		humanize.Time(from), humanize.Time(to), humanize.Time(bound), x.stallNote(from, to), x.errorNote(l))
+}
+
+// idleLock returns the times in which a client asked for a lock that nobody held. Each client counts separately,
+// because only one that keeps watching can detect a dead holder. One that retries counts as watching, unless
+// it has crashed or was closed, or its attempts are more than half the bound apart.
+func (x *checker) idleLock(l *index.Lock, acquires []*index.Call, bound int64) (all []idleTime) {
+	free, since := []idleTime(nil), moment{0, -1}
+	for _, h := range x.pass.HoldsOf(l.Name) {
+		free = append(free, idleTime{since, moment{int64(h.From), h.Began}})
+		since = slices.MaxFunc([]moment{{min(int64(h.Known), index.Never), h.Ended}, since}, byTime)
+	}
+	free = append(free, idleTime{since, x.momentOf(-1)})
+	free = slices.DeleteFunc(free, func(f idleTime) bool { return f.to.at-f.from.at <= bound })
+	demands := map[int]idleTime{} // by client
+	for _, k := range acquires {
+		client, began, ended := x.Events[k.At].Client, x.momentOf(k.At), x.momentOf(k.Ret)
+		d, known := demands[client]
+		if !known || began.at-d.to.at > bound/2 || x.RestartedBetween(client, d.from.event, began.event) {
+			d = idleTime{began, ended}
+		}
+		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)
+		demands[client] = d
+		for _, f := range free[sort.Search(len(free), func(i int) bool { return free[i].to.at >= began.at }):] {
+			if f.from.at > ended.at {
+				break
+			}
+			all = append(all, idleTime{slices.MaxFunc([]moment{d.from, f.from}, byTime), slices.MinFunc([]moment{ended, f.to}, byTime)})
+		}
+	}
+	return all
+}
+
+const (
+	// crashTTLs is how long a permit is lost to an acquire that took it and crashed: a lease, and at
+	// most another until the next poll.
+	crashTTLs = 2
+	// transitTrips are the round trips in which a client takes or releases a permit without holding it:
+	// a read and a write.
+	transitTrips = 2
+)
+
+// idlePermit returns the times in which a semaphore had a free permit and a waiter. That may be granted a different
+// permit, so the demand of all clients counts together. A correct lock soon has either no free permit or no waiter:
+//
+//	permit 1  |== c1 ==|== c2 ==|== c3 ==|== c1 ==|
+//	permit 2  - - - - - - - - - - - - - - - - - - -   leaked: its holder does not know
+//	requests  c2, c3   c3, c1   c1, c2   c2, c3
+func (x *checker) idlePermit(l *index.Lock, acquires []*index.Call, p *history.Params) (all []idleTime) {
+	if p.Promises.Holders <= 1 {
+		return nil
+	}
+	waiters, holders := map[int]int{}, map[int]int{} // their changes, by event
+	for _, k := range acquires {
+		waiters[int(k.At)]++
+		waiters[int(k.Ret)]--
+	}
+	for _, h := range x.pass.HoldsOf(l.Name) {
+		holders[h.Began]++
+		holders[h.Ended]--
+	}
+	waiting, holding, idle, since := 0, 0, false, moment{}
+	for i := range x.Events {
+		e := &x.Events[i]
+		if e.Lock != l.Name && e.Op != history.OpCrash {
+			continue
+		}
+		now := moment{e.At, i}
+		if idle {
+			all = append(all, idleTime{since, now})
+			since.at = min(e.At, max(since.at, int64(p.HealAt))+int64(withoutHolder(e, waiters[i] < 0, p)))
+		} else {
+			since = now
+		}
+		waiting, holding = waiting+waiters[i], holding+holders[i]
+		idle = waiting > 0 && holding < p.Promises.Holders
+	}
+	if idle {
+		all = append(all, idleTime{since, x.momentOf(-1)})
+	}
+	return all
+}
+
+// withoutHolder returns how long a permit may have no holder on account of e, which may end an acquire.
+func withoutHolder(e *history.Event, endsAcquire bool, p *history.Params) time.Duration {
+	takes := e.Op == history.OpAcquire && e.Phase == history.OK
+	releases := e.Op == history.OpRelease && e.Phase != history.Invoke
+	switch {
+	case e.Op == history.OpCrash && endsAcquire:
+		return crashTTLs * p.TTL
+	case (takes || releases) && e.Client < len(p.RoundTrips):
+		return transitTrips * p.RoundTrips[e.Client]
+	}
+	return 0
+}
+
+// errorNote returns a message suffix with the most frequent acquire error of a lock that was
+// never granted. That error is the likely cause.
+func (x *checker) errorNote(l *index.Lock) string {
+	if len(l.Grants) > 0 {
+		return ""
+	}
+	all, seen, text := 0, map[string]int{}, ""
+	for _, t := range l.Attempts {
+		if t.RetEvent < 0 || t.Inspect {
+			continue
+		}
+		all++
+		if detail := x.Events[t.RetEvent].Detail; detail != "" {
+			seen[detail]++
+			if seen[detail] > seen[text] {
+				text = detail
+			}
+		}
+	}
+	if text == "" {
+		return ""
+	}
+	return fmt.Sprintf("; it was never granted: %d of %s ended with %q", seen[text], humanize.Counted(all, "acquire"), text)
+}

@@ -1,0 +1,201 @@
+package promises
+
+import (
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// renewalOff checks that the lock does not renew a lease acquired with renewal disabled. A
+// program that relies on such a lease to expire would wait forever.
+func (x *checker) renewalOff(p *history.Params) verdict.Property {
+	if !p.Promises.RenewalOff {
+		return notApplicable("not promised: renewal cannot be disabled")
+	}
+	checked := 0
+	for i := range x.Grants {
+		if !x.Grants[i].Renews {
+			checked++
+		}
+	}
+	if checked == 0 || checked == len(x.Grants) {
+		// If no grant has Renews set, the recorder may not support the field.
+		x.tally[index.ExemptNotMeasured] = checked
+		return notApplicable("needs leases both with and without automatic renewal")
+	}
+	x.tally[index.NotExempt] = checked
+	for i := range x.Events {
+		e := &x.Events[i]
+		if e.Op != history.OpRenew || !e.Renews {
+			continue
+		}
+		if g := &x.Grants[x.ByGrant[e.Grant]]; !g.Renews {
+			x.violate(e.Lock, e.At, 0, []int{int(g.OKEvent), i},
+				"c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.Client, e.Lock, g.ID, humanize.Time(e.At))
+		}
+	}
+	return x.result(first, "%s without renewal, none renewed by the lock", humanize.Counted(checked, "lease"))
+}
+
+// renewalInterval checks that an automatically renewed lease has a renewal request at least every
+// RenewEvery while its holder considers it valid. A renewal in flight counts. Client pauses and
+// host stalls do not.
+//
+//	ok   renew   renew
+//	|-----|-|-----|-|----------------- expire
+//	                 <-- too long --->
+func (x *checker) renewalInterval(p *history.Params) verdict.Property {
+	if p.Promises.RenewEvery == 0 {
+		return notApplicable("not promised: a lease may be renewed at any interval")
+	}
+	renewals := map[int64][]int32{} // the events of each grant's renewals
+	for i := range x.Events {
+		if e := &x.Events[i]; e.Op == history.OpRenew {
+			renewals[e.Grant] = append(renewals[e.Grant], int32(i))
+		}
+	}
+	held := false
+	for h := range x.pass.AllHolds {
+		if !x.pass.GrantOf(h).Renews || int64(h.From) >= min(int64(h.To), x.End) {
+			continue
+		}
+		held = true
+		idle := int64(h.From) // since when no renewal has been in flight, or Never while one is
+		for _, i := range append(slices.Clip(renewals[h.Grant]), -1) {
+			x.checkGap(h, idle, i, int64(p.Promises.RenewEvery))
+			idle = max(int64(h.From), x.TimeOrEnd(i))
+			if i >= 0 && x.Events[i].Phase == history.Invoke {
+				idle = index.Never
+			}
+		}
+	}
+	if !held {
+		return notApplicable("no self-renewing lease was held")
+	}
+	return x.result(worst, "no lease went without a renewal for more than %s", humanize.Time(int64(p.Promises.RenewEvery)))
+}
+
+// checkGap checks the time from one renewal of h until the next, which event next invokes, or until h ends.
+func (x *checker) checkGap(h *timeline.Hold, from int64, next int32, every int64) {
+	to, end, cause := x.TimeOrEnd(next), "next renewed at", int(next)
+	over := next < 0 || int64(h.To) < to
+	if over {
+		to, end, cause = min(to, int64(h.To)), "held until", h.Ended
+	}
+	if to <= from || over && to-from <= every {
+		return // the hold ended before a renewal was due
+	}
+	if due, missed := x.checkDeadline(int32(h.Client), from, to, every, index.NotExempt); missed {
+		x.violate(h.Lock, due, to-due, []int{int(x.pass.GrantOf(h).OKEvent), cause},
+			"c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s %s%s",
+			h.Client, h.Lock, h.Grant, humanize.Time(to-from), humanize.Time(every), humanize.Time(from), end, humanize.Time(to), x.stallNote(from, to))
+	}
+}
+
+// leaseRenewed checks that an automatically renewed lease neither expires nor is lost if the store
+// could have answered its holder in time during the lease's last TTL. That is decided by
+// Params.RoundTrips and Params.Outages, so a lock cannot excuse itself by sending no requests, or by
+// not waiting for the replies.
+//
+//	  |<------------ TTL ------------>|
+//	==|=====[outage]==[outage]========| expire    wrong, unless the span is too long
+//	        |<---- span ---->|
+func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
+	switch {
+	case p.Promises.MaxRoundTrip == 0:
+		return notApplicable("not promised: a holder may fail to renew its lease")
+	case len(p.RoundTrips) == 0 || p.TTL == 0:
+		return notApplicable("ttl or round_trips not given")
+	}
+	for lock := range x.Locks {
+		l := &x.Locks[lock]
+		busy, readers := x.busyTimes(l, &p.Promises), x.readerTimes(l)
+		for _, at := range l.Grants {
+			g := &x.Grants[at]
+			to := min(g.HoldEnd, x.End)
+			lost := g.EndOp == history.OpExpire || g.EndOp == history.OpLost
+			if !g.Renews || !lost && to-g.OK <= int64(p.TTL) {
+				continue // it may never have needed a renewal
+			}
+			from := to - int64(p.TTL+p.MaxDrift())
+			sharers := 1
+			if g.Mode == history.Shared {
+				sharers = readers.Overlapping(from, to)
+			}
+			why := x.renewalExemption(p, g, index.Period{From: from, To: to}, sharers, busy.Overlapping(from, to) > 1)
+			if x.tally.Count(why) && lost {
+				x.unrenewed(p, g, index.Period{From: from, To: to})
+			}
+		}
+	}
+	return x.result(first, "no holder that could reach the store lost its lease")
+}
+
+// readerTimes returns the intervals in which a lock's shared grants may have written.
+func (x *checker) readerTimes(l *index.Lock) *index.IntervalSet {
+	w := new(index.IntervalSet)
+	for _, at := range l.Grants {
+		if g := &x.Grants[at]; g.Mode == history.Shared {
+			w.Add(g.Invoke, max(g.HoldEnd, g.Released))
+		}
+	}
+	return w
+}
+
+// tripsToNotice is how long a client needs to tell a lost message from a slow one, in round trips. An
+// outage lasts that much longer for it.
+const tripsToNotice = 2
+
+// renewalExemption returns why the holder of g may have been unable to renew it during last.
+// sharers is the number of holders in that time.
+func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Period, sharers int, contended bool) index.Exemption {
+	switch {
+	case int(g.Client) >= len(p.RoundTrips):
+		return index.ExemptNotMeasured
+	case p.StoreContractBroken || x.DamagedDuring(x.Locks[g.Lock].Name, last.From, last.To):
+		return index.ExemptTampered
+	case !undisturbed(x.Pauses, g.Client, last.From, last.To):
+		return index.ExemptStalled
+	}
+	span, cut := outageSpan(p.Outages, g.Client, last)
+	limit := p.Promises.MaxRoundTrip
+	if !contended && !cut {
+		limit = max(limit, p.Promises.MaxQuietRoundTrip)
+	}
+	used := float64(sharers) * float64(p.RoundTrips[g.Client]) / float64(limit)
+	switch {
+	case used > 1:
+		return index.ExemptDisturbed
+	case cut && float64(span+tripsToNotice*int64(p.RoundTrips[g.Client])) >= (1-used)*float64(p.Promises.MaxOutage):
+		return index.ExemptDisturbed
+	}
+	return index.NotExempt
+}
+
+// outageSpan returns the time from the start of a client's first outage within a period to the end
+// of its last, and whether there was any.
+func outageSpan(outages []history.Interval, client int32, within index.Period) (span int64, cut bool) {
+	first, last := within.To, within.From
+	for i, o := range outages {
+		if !undisturbed(outages[i:i+1], client, within.From, within.To) {
+			first, last, cut = min(first, int64(o.From)), max(last, int64(o.To)), true
+		}
+	}
+	return min(last, within.To) - max(first, within.From), cut
+}
+
+// unrenewed records the loss of g at the end of last.
+func (x *checker) unrenewed(p *history.Params, g *index.Grant, last index.Period) {
+	outage := "no outage"
+	if span, cut := outageSpan(p.Outages, g.Client, last); cut {
+		outage = "an outage of only " + humanize.Time(span)
+	}
+	name := x.Locks[g.Lock].Name
+	x.violate(name, last.To, 0, []int{int(g.OKEvent), int(g.RenewedEvent), int(g.EndEvent)},
+		"c%d lost %s (grant %d) at %s although it was running, with a round trip of %s and %s",
+		g.Client, name, g.ID, humanize.Time(last.To), humanize.Time(int64(p.RoundTrips[g.Client])), outage)
+}

@@ -1,0 +1,57 @@
+package linearizability
+
+import "github.com/lockproof/lockproof/linearizability/verdict"
+
+// properties lists the properties in the order of Verdict.Properties. It is the source of
+// docs/reference/properties.md.
+var properties = [...]struct {
+	name  string
+	class verdict.Class
+	// promise enables the property; without one it always applies. It and summary are Markdown.
+	promise, summary string
+}{
+	{verdict.MutualExclusion, verdict.Safety, "",
+		"No two clients hold the lock at the same time, except readers, or as many as a semaphore has permits."},
+	{verdict.LockLinearizability, verdict.Safety, "`shortest_lease`, `tokens` or `release: held`",
+		"A single, sequential lease lock could have given the same responses. For a semaphore, which needs `shortest_lease`, unexpired leases never outnumber permits."},
+	{verdict.ProtectedEffectFenced, verdict.Safety, "`tokens`",
+		"A resource that compares fencing tokens accepts no stale access and loses no update."},
+	{verdict.ProtectedEffectUnfenced, verdict.Safety, "",
+		"A resource that ignores tokens accepts no stale access and loses no update."},
+	{verdict.TokenOrder, verdict.Safety, "`tokens`",
+		"A later hold has a greater token."},
+	{verdict.DataKept, verdict.Safety, "",
+		"A holder reads the data that earlier holders stored with the lock."},
+	{verdict.Recovery, verdict.Safety, "`recovery`",
+		"After the store loses a write or the record is changed from outside, mutual exclusion holds again in time."},
+	{verdict.LossNotice, verdict.Notice, "`loss_notice`",
+		"A holder whose lease expired or was taken over is told in time."},
+	{verdict.LeaseKept, verdict.Notice, "`shortest_lease` and `shortest_belief`",
+		"A lease that is valid, or was released, is not reported lost."},
+	{verdict.EndIsFinal, verdict.Notice, "`end_is_final`",
+		"A lease that has ended for its holder never becomes valid again."},
+	{verdict.ValidAnswers, verdict.Notice, "",
+		"A lease's reported validity agrees with its hold and its last renewal, and no renewal succeeds after another client has held the lock."},
+	{verdict.HolderAnswers, verdict.Notice, "`exact`",
+		"Refused acquires and inspects report the holder correctly."},
+	{verdict.RenewalOff, verdict.Notice, "`renewal_off`",
+		"A lease acquired without automatic renewal is not renewed by the lock."},
+	{verdict.Progress, verdict.Liveness, "",
+		"Once the faults have healed, a requested lock or permit is granted in time."},
+	{verdict.CallReturns, verdict.Liveness, "`call_limit`",
+		"A release, renewal, close or canceled acquire returns in time, and with `wait_round_trips` so does a try."},
+	{verdict.AcquirePersists, verdict.Liveness, "`keeps_trying`",
+		"A blocking acquire retries until it is granted or canceled."},
+	{verdict.NoSpuriousRefusal, verdict.Liveness, "`grants_free`, and `release: gone` or `held`",
+		"A free lock is not refused as held."},
+	{verdict.HandOff, verdict.Liveness, "`hand_off`",
+		"An undisturbed client does not wait long for a free lock."},
+	{verdict.Starvation, verdict.Liveness, "`wait_grants`",
+		"While a client waits, only a limited number of grants go to others."},
+	{verdict.Fairness, verdict.Liveness, "`fair_after`",
+		"An undisturbed waiter is not overtaken by one that arrived much later."},
+	{verdict.RenewalInterval, verdict.Liveness, "`renew_every`",
+		"A running holder sends renewals often enough."},
+	{verdict.LeaseRenewed, verdict.Liveness, "`max_round_trip`",
+		"A running holder whose store answers in time keeps its lease, whatever other clients do."},
+}

@@ -1,0 +1,289 @@
+package safety
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/model"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// MutualExclusion asks porcupine whether the holds of each lock are linearizable. If they are not, it
+// asks again with their excuses. The overlap is then a limitation, or else a violation.
+func MutualExclusion(p *timeline.Pass) {
+	count := 0 // of the grants that overlap, in locks with a violation
+	for lock := range p.Holds {
+		holds := Holds(p, lock)
+		cases, excess := len(holds), 0
+		if !p.IsApplication() {
+			cases, excess = p.Contention(ExcusingModel(p), &p.Index.Locks[lock], holds)
+		}
+		p.Tally[index.NotExempt] += cases
+		overlap := conflict(p, model.Lock{Permits: p.Permits()}, holds, RecordedEnd(p))
+		if overlap == nil {
+			continue
+		}
+		if unexcused := conflict(p, ExcusingModel(p), holds, ExcusedEnd(p)); unexcused != nil && !p.Promises.FencedOnly {
+			p.Symptoms, count = append(p.Symptoms, describeOverlap(p, unexcused)), count+max(1, excess)
+		} else {
+			p.Symptoms = append(p.Symptoms, limitation(p, overlap))
+		}
+	}
+	for i := range p.Symptoms {
+		p.Symptoms[i].Count = count
+	}
+}
+
+// conflict returns holds that are not linearizable, or nil. If porcupine cannot tell, it reports that.
+func conflict(p *timeline.Pass, m model.Lock, holds []*timeline.Hold, end func(*timeline.Hold) time.Duration) []*timeline.Hold {
+	found, err := p.Conflict(m, holds, end)
+	if err != nil {
+		p.Symptoms = append(p.Symptoms, verdict.Symptom{
+			Kind: verdict.TwoHolders, Undecided: true, Note: "undecided", Lock: holds[0].Lock, Detail: "undecided: " + err.Error(),
+		})
+	}
+	return found
+}
+
+// Holds returns the holds of the lock with an index. Two calls imply further ones: a downgrade keeps writers
+// out while it lasts, and a reentry of a lease that has ended has the lock at some instant.
+func Holds(p *timeline.Pass, lock int) (holds []*timeline.Hold) {
+	for _, h := range p.Holds[lock] {
+		if !p.Exempts(h.OverOnArrival(), index.ExemptMayHaveExpired) {
+			holds = append(holds, h)
+		}
+		implied := *h
+		implied.Token = 0
+		if k := p.LastSuccess(h, history.OpDowngrade, timeline.Never); k != nil && h.EndOp == history.OpRelease {
+			implied.Shared, implied.From = true, h.To
+			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
+			holds = append(holds, &implied)
+		} else if k := p.LastSuccess(h, history.OpReenter, timeline.Never); k != nil && endedBefore(p, h, k) {
+			implied.Acquire, implied.From, implied.To, implied.Confirmed = k.Span, k.To, k.From, k.From
+			implied.Began = slices.Index(p.Index.Events, k.Result)
+			holds = append(holds, &implied)
+		}
+	}
+	slices.SortStableFunc(holds, func(a, b *timeline.Hold) int { return cmp.Compare(a.From, b.From) })
+	return holds
+}
+
+// endedBefore reports whether h is the last hold of its grant, and was known to be over when k began.
+func endedBefore(p *timeline.Pass, h *timeline.Hold, k *timeline.Call) bool {
+	return h.Known <= k.From && h.Ended == int(p.GrantOf(h).EndEvent)
+}
+
+// RecordedEnd returns the function that gives the earliest time at which a hold has ended. A unit of work
+// is recorded a little after it began.
+func RecordedEnd(p *timeline.Pass) func(*timeline.Hold) time.Duration {
+	if !p.IsApplication() {
+		return timeline.OwnEnd
+	}
+	return func(h *timeline.Hold) time.Duration {
+		end := h.To - history.WorkSlack
+		for _, s := range slices.Backward(p.Stalls) {
+			if s.From < h.To && s.To > end {
+				end -= min(s.To, h.To) - s.From
+			}
+		}
+		return end
+	}
+}
+
+// ExcusingModel returns the model for the second question. Only a declaration lets threads share a permit.
+func ExcusingModel(p *timeline.Pass) model.Lock {
+	return model.Lock{Permits: p.Permits(), ThreadsShare: p.Contract.SharedByThreads}
+}
+
+// ExcusedEnd is like RecordedEnd, but lets a hold end with its excuse.
+func ExcusedEnd(p *timeline.Pass) func(*timeline.Hold) time.Duration {
+	recorded := RecordedEnd(p)
+	return func(h *timeline.Hold) time.Duration { return min(recorded(h), excuse(p, h)) }
+}
+
+// excuse returns from when h may overlap other holds without a bug in the lock, or Never. A holder with
+// a deadline knows when its lease may expire, and an answer "valid" vouches for the lease up to then.
+func excuse(p *timeline.Pass, h *timeline.Hold) time.Duration {
+	switch {
+	case p.IsApplication():
+		return min(p.ServerFault(h), workUnderWay(p, h))
+	case p.Profile.Deadline:
+		return p.ServerFault(h)
+	}
+	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
+}
+
+// underWay is what an application lacks if workUnderWay excuses it.
+const underWay = "a way to call back work that is under way"
+
+// workUnderWay returns the start of a fault that held up work which had already begun, or Never. A
+// paused replica must stop once it could know of its loss: a renewal interval after its next request, and a
+// lease after the pause in any case. A replica that waits for a message runs, so a delay excuses one unit.
+// A long stall is like a pause of unknown end, and explains at most the last lease of the work.
+func workUnderWay(p *timeline.Pass, h *timeline.Hold) time.Duration {
+	first := timeline.Never
+	for _, pause := range p.Pauses(h.Client) {
+		asked := p.NextRequest(h.Client, pause.To)
+		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= p.TTL/3
+		if inTime && pause.Overlaps(h.Acquire.From, h.To) {
+			first = min(first, pause.From)
+		}
+	}
+	for _, stall := range p.LongStalls() {
+		if stall.Overlaps(h.Acquire.From, h.To) {
+			first = min(first, max(stall.From, h.To-p.TTL))
+		}
+	}
+	for _, f := range p.Faults {
+		delays := f.Op == history.OpDelay && f.Client == h.Client
+		if delays && len(h.Units) == 1 && f.Overlaps(h.Acquire.From, h.From) {
+			first = min(first, f.From)
+		}
+	}
+	return first
+}
+
+// limitation describes an overlap that has an excuse, and counts that.
+func limitation(p *timeline.Pass, overlap []*timeline.Hold) verdict.Symptom {
+	s, why := describeOverlap(p, overlap), index.ExemptMayHaveExpired
+	s.Limitation, s.Lacks = true, "a deadline"
+	hitByServer := func(h *timeline.Hold) bool { return p.ServerFault(h) <= s.At }
+	stale := slices.MinFunc(overlap, func(a, b *timeline.Hold) int { return cmp.Compare(excuse(p, a), excuse(p, b)) })
+	switch {
+	case slices.ContainsFunc(overlap, hitByServer):
+		s.Lacks, why = "a defense against a server that breaks its contract", index.ExemptTampered
+	case p.Contract.SharedByThreads && conflict(p, ExcusingModel(p), overlap, timeline.OwnEnd) == nil:
+		s.Kind, s.Note, s.Lacks, why = verdict.SharedByThreads, "granted to a second thread", "exclusion between threads", index.ExemptOwnLease
+	case p.IsApplication():
+		s.Kind, s.Lacks = verdict.StaleHolder, underWay
+	default:
+		s.Kind, s.Note = verdict.StaleHolder, fmt.Sprintf("c%d still believes that it holds it", stale.Client)
+	}
+	p.Tally.Count(why)
+	return s
+}
+
+// describeOverlap returns the symptom of holds that are not linearizable.
+func describeOverlap(p *timeline.Pass, overlap []*timeline.Hold) verdict.Symptom {
+	s := p.Overlap(overlap)
+	if !p.IsApplication() {
+		return s
+	}
+	// A replica that was held up may come back in the middle of its successor's work.
+	stale, successor := overlap[0], overlap[1]
+	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+		return f.Client == successor.Client && !f.OfServer() && f.Overlaps(successor.Acquire.From, successor.From)
+	}) {
+		stale, successor = successor, stale
+	}
+	s.Events = nil
+	s.Kind, s.Client, s.At, s.Note = verdict.LateWork, stale.Client, stale.To, "both work for "+workTime(s.Size)
+	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over", stale.Client, workTime(stale.To-successor.From), successor.Client)
+	return s
+}
+
+// tokensRise asks porcupine whether the tokens rise in the order of the holds. A change of the record from
+// outside resets them, so the holds between two such changes are checked on their own.
+func tokensRise(p *timeline.Pass) {
+	fences := p.Promises.Tokens || p.IsProbe() // an adapter that passes tokens on offers them for fencing
+	if !fences || p.Permits() > 1 || p.IsApplication() {
+		return
+	}
+	m, end := ExcusingModel(p), ExcusedEnd(p)
+	m.Tokens = true
+	for lock, holds := range p.Holds {
+		l := &p.Index.Locks[lock]
+		epochs := make([][]*timeline.Hold, len(l.Tampered)+1)
+		for _, h := range holds {
+			g := p.GrantOf(h)
+			comparable := h.Token != 0 && !h.OverOnArrival()
+			if epoch := l.Epoch(g.OK); comparable && l.InEpoch(g, epoch) {
+				epochs[epoch] = append(epochs[epoch], h)
+			}
+		}
+		for _, holds := range epochs {
+			// Holds that are not linearizable even without their tokens are a matter of MutualExclusion.
+			if found := conflict(p, m, holds, end); found != nil && conflict(p, ExcusingModel(p), found, end) == nil {
+				reportTokens(p, found[0], found[len(found)-1])
+			}
+		}
+	}
+}
+
+func reportTokens(p *timeline.Pass, first, second *timeline.Hold) {
+	s := verdict.Symptom{
+		Kind: verdict.TokenOrder, Note: "its token is not greater", Lock: second.Lock, Client: second.Client, At: second.From,
+		Events: []int{first.Began, second.Began},
+	}
+	if first.To > second.From {
+		s.Kind, s.Note = verdict.StaleToken, "the stale holder's token is not lower"
+		p.Report(s, "was granted token %d while c%d had token %d, so the holder whose lease has ended is not fenced off",
+			second.Token, first.Client, first.Token)
+		return
+	}
+	p.Report(s, "was granted %s with token %d at %s (grant %d), after c%d had held it with token %d (grant %d)",
+		second.Lock, second.Token, timeline.Text(second.From), second.Grant, first.Client, first.Token, first.Grant)
+}
+
+// noStaleRenewal checks that no renewal succeeds which was sent after another client had held the lock.
+func noStaleRenewal(p *timeline.Pass) {
+	first := map[int64]*timeline.Hold{} // of each grant
+	for h := range p.AllHolds {
+		first[h.Grant] = cmp.Or(first[h.Grant], h)
+	}
+	sent := map[int64]time.Duration{} // the last renewal of each grant
+	for i := range p.Index.Events {
+		e := &p.Index.Events[i]
+		h, at := first[e.Grant], time.Duration(e.At)
+		switch {
+		case h == nil || e.Op != history.OpRenew && e.Op != history.OpExtend:
+		case e.Phase == history.Invoke:
+			sent[e.Grant] = at
+		case e.Phase == history.OK:
+			if rival := p.Takeover(h, h.From, sent[e.Grant]); rival != nil && !mayHaveRegained(p, h, at) {
+				s := verdict.Symptom{
+					Kind: verdict.StaleRenewal, Note: "renews a lease that has ended", Lock: h.Lock, Client: h.Client, At: at,
+					Events: []int{h.Began, rival.Began, i},
+				}
+				p.Report(s, "renewed its lease of %s at %s (grant %d), though c%d had been granted the lock at %s (grant %d)",
+					h.Lock, timeline.Text(at), h.Grant, rival.Client, timeline.Text(rival.From), rival.Grant)
+				delete(first, e.Grant)
+			}
+		}
+	}
+}
+
+// mayHaveRegained reports whether the record may be that of h again by a time: its client has acquired or
+// reentered the lock since, or the server has gone back to an earlier state.
+func mayHaveRegained(p *timeline.Pass, h *timeline.Hold, at time.Duration) bool {
+	g := p.GrantOf(h)
+	retaken := index.OrNever(g.Retaken) <= int64(at) || p.LastSuccess(h, history.OpReenter, at) != nil
+	restored := index.OrNever(p.Index.Locks[g.Lock].NextTamper(int64(h.From))) <= int64(at) && !p.IsProbe()
+	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
+}
+
+// noOverwrite checks that no replica writes the record of a lock during the lease of another.
+func noOverwrite(p *timeline.Pass) {
+	last := map[string]history.Event{} // by lock
+	for _, e := range p.Index.Events {
+		if e.Op != history.OpClaim {
+			continue
+		}
+		held := last[e.Lock]
+		last[e.Lock] = e
+		left := time.Duration(held.At + held.Value - e.At)
+		if p.Exempts(held.Phase == history.Info && left > 0 || e.Phase == history.Info, index.ExemptUnknownOutcome) {
+			continue
+		}
+		p.Tally.Count(index.NotExempt)
+		if held.Client != e.Client && left > history.WorkSlack {
+			s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: time.Duration(e.At), Timing: true}
+			p.Report(s, "overwrote the lease of c%d, which had %s left", held.Client, workTime(left))
+		}
+	}
+}

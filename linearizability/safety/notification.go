@@ -1,0 +1,157 @@
+package safety
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// lossSignaled checks that the holder of a lock with a loss signal learns that another client has taken over.
+func lossSignaled(p *timeline.Pass) {
+	if !p.Profile.LossSignal || p.IsApplication() {
+		return
+	}
+	for h := range p.AllHolds {
+		silent := silentUntil(p, h)
+		for _, rival := range p.Later(h) {
+			if rival.From >= silent {
+				break
+			}
+			if replaces(p, rival, h) {
+				checkSilence(p, h, rival.From, min(silent, showsLossUntil(p, rival, h)))
+			}
+		}
+	}
+}
+
+// silentUntil returns until when the holder of h had no loss signal. The deadline of a fixed lease does not
+// replace the signal: an adapter can compute one for any such lock.
+func silentUntil(p *timeline.Pass, h *timeline.Hold) time.Duration {
+	g := p.GrantOf(h)
+	if p.Profile.Renewed || h.Ended != int(g.EndEvent) {
+		return min(h.To, p.End)
+	}
+	return min(max(h.To, time.Duration(index.OrNever(index.Earliest(g.Lost, g.Release, g.Crash)))), p.End)
+}
+
+// replaces reports whether a later hold may have taken the place of h. In a semaphore it must have
+// found all permits taken, and h must have had a fault that cost it its lease.
+func replaces(p *timeline.Pass, rival, h *timeline.Hold) bool {
+	if rival.OverOnArrival() || !rival.Excludes(h) {
+		return false
+	}
+	if p.Permits() == 1 {
+		return true
+	}
+	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *timeline.Hold) bool { return o.From > rival.From || o.To <= rival.From })
+	exposure, _ := p.Exposure(h.Client, rival.From)
+	return exposure == history.Hit && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
+}
+
+// showsLossUntil returns until when rival shows that h has lost the lock. That ends when h reenters
+// after it. If rival may itself be the stale one of the two, it ends with rival.
+func showsLossUntil(p *timeline.Pass, rival, h *timeline.Hold) time.Duration {
+	if p.MayPrecede(rival, h) {
+		return rival.To
+	}
+	for _, k := range p.CallsOn(h, history.OpReenter) {
+		if k.Succeeded() && k.To > rival.To {
+			return k.To
+		}
+	}
+	return timeline.Never
+}
+
+// checkSilence checks the time in which h had lost the lock and had no signal. The hold must end within a
+// lease, which needs a clock and no server. Only a pause keeps the holder from that, or a reentry for which it
+// already waits. The signal itself is due once the faults have healed.
+func checkSilence(p *timeline.Pass, h *timeline.Hold, from, to time.Duration) {
+	s := verdict.Symptom{Note: "still believes that it holds the lock", Lock: h.Lock, Client: h.Client}
+	gaps := p.Pauses(h.Client)
+	for _, k := range p.CallsOn(h, history.OpReenter) {
+		if k.From <= from {
+			gaps = append(gaps, k.Span)
+		}
+	}
+	if end := min(h.To, to); p.Exceeds(from, end, p.Period, gaps...) {
+		s.Kind, s.At = verdict.ToldLate, end
+		p.Report(s, "had no loss signal %s after another client was granted the lock", timeline.Text(end-from))
+	}
+	if late, ok := p.Overdue(h.Client, timeline.Span{From: from, To: to}, p.Patience); ok {
+		s.Kind, s.At = verdict.NeverTold, late.To
+		p.Report(s, "got no loss signal within %s, though another client had been granted the lock", late.Text())
+	}
+}
+
+// workEndsWithLease checks that no replica works after its lease has ended, whether or not another works then.
+func workEndsWithLease(p *timeline.Pass) {
+	for h := range p.AllHolds {
+		ended, last, reason := timeline.Never, time.Duration(0), ""
+		for _, at := range h.Units {
+			end, why := leaseEnd(p, h.Client, at)
+			if end <= ended && p.Exceeds(end, at, history.WorkSlack) {
+				ended, last, reason = end, at, why
+			}
+		}
+		if ended == timeline.Never {
+			continue
+		}
+		s := verdict.Symptom{Kind: verdict.LateWork, Client: h.Client, At: last}
+		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
+		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
+			s.Kind, s.Limitation, s.Lacks = verdict.StaleHolder, true, underWay
+		}
+		p.Report(s, "still worked %s after %s", workTime(last-ended), reason)
+	}
+}
+
+// leaseEnd returns when the lease that a replica may have had at a time ends, or Never if that is unknown. Its last
+// request may have renewed it, by the lease that it states or else by the declared one, unless it was a release.
+func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
+	q := p.LastRequest(client, at)
+	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
+	switch {
+	case q.Op == history.OpClaim:
+		return time.Duration(q.At), "it had released the lock"
+	case q.Value > 0:
+		return time.Duration(q.At + q.Value), "its lease had ended"
+	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
+		return time.Duration(q.At) + p.TTL, "its lease had ended"
+	}
+	return timeline.Never, ""
+}
+
+// workTime formats a time between units of work, which are recorded to about a millisecond.
+func workTime(d time.Duration) string { return humanize.Duration(max(d, time.Millisecond)) }
+
+// noLossAfterRelease checks that the loss signal does not follow a successful release. It may, if the lease
+// had been lost before, or if another thread that shares it may have ended it.
+func noLossAfterRelease(p *timeline.Pass) {
+	for h := range p.AllHolds {
+		if h.EndOp != history.OpRelease {
+			continue
+		}
+		g := p.GrantOf(h)
+		if g.ReleasePhase != history.OK || g.Lost <= g.Released {
+			continue
+		}
+		if p.Exempts(mayHaveEnded(p, h, time.Duration(g.Released)), index.ExemptMayHaveExpired) {
+			continue
+		}
+		s := verdict.Symptom{
+			Kind: verdict.LostAfterRelease, Note: "after its release", Lock: h.Lock, Client: h.Client, At: time.Duration(g.Lost),
+			Events: []int{h.Began, h.Ended},
+		}
+		p.Report(s, "got the loss signal %s after its release had succeeded (grant %d)", humanize.Time(g.Lost-g.Released), h.Grant)
+	}
+}
+
+// mayHaveEnded reports whether something other than its release may have ended the lease of h by a time.
+func mayHaveEnded(p *timeline.Pass, h *timeline.Hold, at time.Duration) bool {
+	return min(p.UnavoidableExpiry(h), p.ServerFault(h)) <= at || p.SharedWithThread(h)
+}

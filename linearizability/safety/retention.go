@@ -1,0 +1,109 @@
+package safety
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
+func leaseRetained(p *timeline.Pass) {
+	for h := range p.AllHolds {
+		if h.Grant == 0 {
+			continue
+		}
+		switch at, lost := p.LostAt(h); {
+		case h.EndOp == history.OpExpire && h.Known == h.Acquire.To:
+			checkExpiredGrant(p, h)
+		case lost:
+			checkLoss(p, h, at)
+		default:
+			p.Tally.Count(index.NotExempt)
+		}
+	}
+}
+
+func checkExpiredGrant(p *timeline.Pass, h *timeline.Hold) {
+	asked := max(h.Acquire.From, time.Duration(p.LastRequest(h.Client, h.From).At))
+	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
+	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, p.Lease/3)
+	if p.Exempts(heldUp, index.ExemptDisturbed) {
+		return
+	}
+	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
+	p.Report(s, "waited for %s, and was granted a lease that had already expired", timeline.Text(h.From-h.Acquire.From))
+}
+
+// checkLoss checks a lease whose holder learned at a time that it was lost. After brief faults that is a
+// warning. If those began only with the release, its first request may have freed the lock.
+func checkLoss(p *timeline.Pass, h *timeline.Hold, at time.Duration) {
+	faults := faultsOf(p, h, at+p.RequestTimeout) // a query that fails is dated at its start
+	explains := func(f timeline.Fault) bool {
+		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
+		return !p.IsBrief(f) || duringRelease
+	}
+	s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: at}
+	switch {
+	case p.Exempts(mayHaveEnded(p, h, at), index.ExemptMayHaveExpired):
+	case p.Exempts(slices.ContainsFunc(faults, explains), index.ExemptDisturbed):
+	case p.Exempts(p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
+	case len(faults) > 0:
+		s.Kind, s.Note, s.Warning = verdict.LeaseDropped, "lost after a brief fault", true
+		p.Report(s, "lost the lock to a fault that left time to renew it")
+	default:
+		s.Kind, s.Note = verdict.LeaseLost, "lost, though undisturbed"
+		p.Report(s, "lost the lock %s after its grant, though no fault had hit it since", timeline.Text(at-h.Acquire.To))
+	}
+}
+
+// faultsOf returns the faults that hit the holder of h between its acquire and a time.
+func faultsOf(p *timeline.Pass, h *timeline.Hold, until time.Duration) []timeline.Fault {
+	return slices.DeleteFunc(slices.Clone(p.Faults), func(f timeline.Fault) bool {
+		return !f.Hits(h.Client) || !p.Reach(f).Overlaps(h.Acquire.From, until)
+	})
+}
+
+// leaseAsDeclared checks that the lease of a crashed holder lasts as long as declared. A renewed one may belong
+// to a session, and so be half over when it is granted.
+func leaseAsDeclared(p *timeline.Pass) {
+	least := map[history.LeaseKind]time.Duration{history.Fixed: p.TTL * 9 / 10, history.Renewed: p.TTL / 2}[p.Contract.Lease]
+	for h := range p.AllHolds {
+		if h.EndOp != history.OpCrash || least == 0 {
+			continue
+		}
+		start := p.LeaseStart(h)
+		disturbed := slices.ContainsFunc(faultsOf(p, h, start+least), func(f timeline.Fault) bool { return f.Op != history.OpCrash })
+		if p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, p.TTL/3), index.ExemptDisturbed) {
+			continue
+		}
+		p.Tally.Count(index.NotExempt)
+		if next := p.Takeover(h, h.To, start+least); next != nil {
+			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Lock: h.Lock, Client: next.Client, At: next.From}
+			p.Report(s, "was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
+				timeline.Text(next.From-h.Acquire.To), h.Client, timeline.Text(p.TTL))
+		}
+	}
+}
+
+// grantReplicated checks the promise Replicated. A server fault that ends with lost writes is a replica that lags.
+func grantReplicated(p *timeline.Pass) {
+	if !p.Promises.Replicated || len(p.LostWrites) == 0 {
+		return
+	}
+	for _, f := range p.Faults {
+		if f.Op != history.OpBreach {
+			continue
+		}
+		p.Tally.Count(index.NotExempt)
+		for h := range p.AllHolds {
+			if f.From <= h.Acquire.From && h.Acquire.To < f.To {
+				s := verdict.Symptom{Kind: verdict.Unreplicated, Note: "no replica has it", Lock: h.Lock, Client: h.Client, At: h.From, Timing: true}
+				p.Report(s, "was granted the lock while the replica received no writes")
+			}
+		}
+	}
+}
