@@ -212,19 +212,26 @@ const (
 	wordNone = "none"
 )
 
-// ParseKinds parses a selection of kinds from a command line: "none", or a comma-separated list of
+// ParseKinds parses a selection of kinds for the simulator: "none", or a comma-separated list of
 // kinds, groups ("clock", "network", "process", "store", "targeted") and "all". Each kind is
 // returned once, in the order of [Kinds].
 //
-// "all" and the groups select only the kinds that a lock's promises cover. Others must be named, as
-// in "all,lost-write", so that users do not see violations that no lock could avoid.
-// [TargetedReset], [TargetedReject] and [TargetedConflict] must be named too: selecting them would
-// change the plan of every seed.
+// "all" and the groups select every kind that can be injected and that a lock's promises cover. The
+// others break what a lock assumes of its store or its clocks, and must be named, as in "all,lost-write".
 func ParseKinds(s string) ([]Kind, error) {
+	return ParseKindsAmong(s, slices.DeleteFunc(Kinds(), func(k Kind) bool {
+		ok, _ := Injectable(k, Sim)
+		return !ok
+	}))
+}
+
+// ParseKindsAmong is like [ParseKinds] for a world that can inject the given kinds. A kind that is
+// named is returned in any case, but a group of which none can be injected is an error.
+func ParseKindsAmong(s string, injectable []Kind) ([]Kind, error) {
 	if strings.TrimSpace(s) == wordNone {
 		return nil, nil
 	}
-	var words []string
+	var selected []Kind
 	for word := range strings.SplitSeq(s, ",") {
 		word = strings.TrimSpace(word)
 		if word == wordNone {
@@ -233,28 +240,24 @@ func ParseKinds(s string) ([]Kind, error) {
 		if !slices.Contains(vocabulary(), word) {
 			return nil, unknownWord("fault", word, vocabulary())
 		}
-		words = append(words, word)
-	}
-	var kinds []Kind
-	for _, info := range table {
-		if slices.ContainsFunc(words, info.matches) {
-			kinds = append(kinds, info.Kind)
+		kinds := expand(word, injectable)
+		if len(kinds) == 0 {
+			return nil, fmt.Errorf("no fault of the group %s can be injected for this subject and backend", word)
 		}
+		selected = append(selected, kinds...)
 	}
-	return kinds, nil
+	return slices.DeleteFunc(Kinds(), func(k Kind) bool { return !slices.Contains(selected, k) }), nil
 }
 
-// matches reports whether word selects the kind.
-func (i Info) matches(word string) bool {
-	if word == string(i.Kind) {
-		return true
+// expand returns the kinds that a word of the vocabulary selects.
+func expand(word string, injectable []Kind) []Kind {
+	if Describe(Kind(word)).Kind != "" {
+		return []Kind{Kind(word)}
 	}
-	return i.InAll() && (word == wordAll || word == string(i.Group))
-}
-
-// InAll reports whether "all" and the name of its group select the kind; see [ParseKinds].
-func (i Info) InAll() bool {
-	return i.Covered && i.Kind != TargetedReset && i.Kind != TargetedReject && i.Kind != TargetedConflict
+	return slices.DeleteFunc(slices.Clone(injectable), func(k Kind) bool {
+		info := Describe(k)
+		return !info.Covered || word != wordAll && word != string(info.Group)
+	})
 }
 
 // vocabulary returns every word that ParseKinds accepts.

@@ -137,7 +137,7 @@ func targeted() []Kind {
 func TestParseKinds(t *testing.T) {
 	var covered []Kind
 	for _, k := range Kinds() {
-		if Describe(k).Covered && k != TargetedReset && k != TargetedReject && k != TargetedConflict {
+		if Describe(k).Covered && k != TargetedConflict {
 			covered = append(covered, k)
 		}
 	}
@@ -152,9 +152,9 @@ func TestParseKinds(t *testing.T) {
 		{"process,clock-rate", []Kind{ClockRate, Pause, Suspend, Crash}},
 		{"store", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse}},
 		{"store,stale-read", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse, StaleRead}},
-		{"targeted,targeted-reject,targeted-conflict", slices.DeleteFunc(targeted(), func(k Kind) bool { return k == TargetedReset })},
+		{"targeted,targeted-conflict", targeted()},
 		{"clock,clock-stop", []Kind{ClockOffset, ClockRate, ClockJump, ClockStop}},
-		{"all,stale-read,lost-write,clock-stop,clock-back,foreign-record,remove-record,restore-record,targeted-reset,targeted-reject,targeted-conflict", Kinds()},
+		{"all,stale-read,lost-write,clock-stop,clock-back,foreign-record,remove-record,restore-record,targeted-conflict", Kinds()},
 	} {
 		got, err := ParseKinds(c.given)
 		if err != nil {
@@ -163,6 +163,16 @@ func TestParseKinds(t *testing.T) {
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("ParseKinds(%q) (-want +got):\n%s", c.given, diff)
 		}
+	}
+}
+
+func TestParseKindsAmongSelectsWhatCanBeInjected(t *testing.T) {
+	injectable := []Kind{Crash, LostWrite, TargetedConflict}
+	if got, err := ParseKindsAmong("all,pause", injectable); err != nil || !slices.Equal(got, []Kind{Pause, Crash, TargetedConflict}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if got, err := ParseKindsAmong("crash,network", injectable); err == nil {
+		t.Errorf("a group without a member selects %v", got)
 	}
 }
 

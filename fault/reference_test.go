@@ -23,7 +23,7 @@ func TestReferencePage(t *testing.T) {
 			t.Errorf("the page says that the simulator injects every fault, but it lacks %s", kind)
 		}
 		var marks string
-		if !info.InAll() {
+		if !info.Covered {
 			marks += "*"
 		}
 		live := "no"

@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,24 +80,6 @@ func (l *liveRun) bypassed(grants int) bool {
 		return false
 	}
 	return l.opening.bypass.Load() || !slices.ContainsFunc(l.slots, func(s *slot) bool { return s.bytesSent() > 0 })
-}
-
-// LibraryKinds returns the backend's default faults for a subject that uses an unmodified client
-// library.
-func LibraryKinds(k backend.Kind) ([]fault.Kind, error) {
-	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, backend.LibraryFaults))
-	if k.Protocol != "" {
-		kinds = append(kinds, perRequestFaults...)
-	}
-	var injectable []fault.Kind
-	for _, kind := range fault.Kinds() {
-		world, _ := fault.Injectable(kind, fault.LiveLibrary)
-		protocol, _ := k.Protocol.Injectable(kind)
-		if world && protocol && slices.Contains(kinds, kind) {
-			injectable = append(injectable, kind)
-		}
-	}
-	return injectable, err
 }
 
 // perRequestFaults are the kinds of faults that affect a single request or response.

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faketime"
@@ -87,30 +85,6 @@ func describeProgram(ctx context.Context, command []string, s subjects.Settings,
 	defer cancel()
 	rt := live.NewRuntime(live.NewClock(stalls.now, live.ClockConfig{}))
 	return program.Describe(ctx, rt, inspectedProcess{stalls.watchProcess(ctx, watchers.Go, p), inspect}, s)
-}
-
-// ProgramKinds returns the backend's default faults for a subject that is the program p.
-func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
-	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, backend.LibraryFaults))
-	kinds = append(kinds, fault.ClockOffset, fault.ClockJump)
-	if k.Protocol != "" {
-		kinds = append(kinds, perRequestFaults...)
-	}
-	if k.Restarts != nil && k.Restarts() {
-		kinds = append(kinds, fault.StoreRestart)
-	}
-	if live.CanStop {
-		kinds = append(kinds, fault.Pause)
-	}
-	var injectable []fault.Kind
-	for _, kind := range fault.Kinds() {
-		world, _ := fault.Injectable(kind, fault.LiveProcesses)
-		protocol, _ := k.Protocol.Injectable(kind)
-		if world && protocol && slices.Contains(kinds, kind) && scenario.ProgramFaultError(kind, p) == nil {
-			injectable = append(injectable, kind)
-		}
-	}
-	return injectable, err
 }
 
 // programState tracks the successive processes of a client whose subject is a program. A fault that

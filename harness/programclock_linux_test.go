@@ -94,7 +94,7 @@ func TestProgramClockKinds(t *testing.T) {
 		{subjects.Program{WallClockErr: unreachable, Can: []protocol.Capability{protocol.CanSetWallClock}}, "clock-offset clock-jump"},
 		{subjects.Program{WallClockErr: unreachable, Can: []protocol.Capability{protocol.CanSetClock}}, "clock-offset clock-rate clock-jump"},
 	} {
-		kinds, err := ProgramKinds(backend.Kind{Faults: "clock-rate,crash"}, &test.program)
+		kinds, _, err := LiveKinds("all", backend.Kind{Faults: "crash"}, subjects.Subject{Program: &test.program})
 		var got []string
 		for _, k := range kinds {
 			if fault.Describe(k).Group == fault.Clock {

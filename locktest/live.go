@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -19,27 +20,17 @@ const (
 	liveClients  = 3
 )
 
-// liveKinds parses an argument of Faults for a real server.
-func (c *config) liveKinds(subject subjects.Subject, faults string) ([]fault.Kind, error) {
-	switch {
-	case faults == "all" && subject.Program != nil:
-		return harness.ProgramKinds(*c.backend, subject.Program)
-	case faults == "all" && subject.RealServer:
-		return harness.LibraryKinds(*c.backend)
-	case faults == "all" && c.backend.Faults != "":
-		faults = c.backend.Faults
-	}
-	return fault.ParseKinds(faults)
-}
-
 // runLive runs a subtest on a real server.
 func (c *config) runLive(t *testing.T, subject subjects.Subject, faults string) {
 	t.Helper()
-	kinds, err := c.liveKinds(subject, faults)
+	kinds, omitted, err := harness.LiveKinds(faults, *c.backend, subject)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if faults == "all" && subject.Program != nil {
+	if len(omitted) > 0 {
+		t.Logf("not tested, since they cannot be injected here: %v", omitted)
+	}
+	if slices.Contains(omitted, fault.ClockOffset) && subject.Program != nil {
 		if err := scenario.ProgramFaultError(fault.ClockOffset, subject.Program); err != nil {
 			t.Logf("not tested: %s and %s: %v", fault.ClockOffset, fault.ClockJump, err)
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/testbed/local"
 )
 
-// Default faults of the backends that are reached through a proxy.
+// The faults of the backends that are reached through a proxy.
 const (
 	serverFaults  = "clock-offset,clock-rate,clock-jump,network,crash"
 	clusterFaults = serverFaults + ",store-failover"

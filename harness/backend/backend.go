@@ -25,7 +25,8 @@ type Kind struct {
 	Summary string
 	// Server names the server that the backend needs, as in LOCKPROOF_REQUIRE, or is empty.
 	Server string
-	// Faults are the faults that a run injects by default, in the syntax of --faults.
+	// Faults are faults that the backend can inject, in the syntax of --faults. It must list those of its
+	// network and its failovers; harness.LiveKinds adds the others.
 	Faults string
 	// NoStore means that a Connection has no Store. The backend is then only for subjects that use their
 	// own client library, or are programs.
@@ -55,7 +56,7 @@ const (
 	TLS  = live.TLS
 )
 
-// InProcessFaults are the default faults of a store without a network, where faults can be injected only
+// InProcessFaults are the faults of a store without a network, where faults can be injected only
 // into calls.
 const InProcessFaults = "clock-offset,clock-rate,clock-jump,lose-request,lose-reply,duplicate-request,throttle,crash"
 

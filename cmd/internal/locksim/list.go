@@ -110,7 +110,7 @@ func listFaults() *table.Table {
 	t := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
 	for _, k := range fault.Kinds() {
 		d := fault.Describe(k)
-		t.Add(string(k), d.Summary, yesOrDash(d.InAll()),
+		t.Add(string(k), d.Summary, yesOrDash(d.Covered),
 			injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
 	}
 	return t

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,6 +77,11 @@ that backend.
 
 A seed determines the faults and every choice that the clients make. Use
 --workload to change what the clients do; see locksim list workload.
+
+The default, --faults all, is every fault that can be injected, except those
+that break the store's contract, change its records from outside, or stop or
+reverse a monotonic clock. Name those, as in all,lost-write; see locksim list
+faults. A run on a real server lists the faults that it cannot inject.
 
 Every run starts from the same seed, unless you pass --seed random. Run then
 draws the first seed, and prints it with the command that repeats the run.`,
@@ -404,12 +410,11 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if err != nil {
 		return section, err
 	}
-	if faults == "all" && (subject.Program != nil || !cmd.Flags().Changed("faults")) {
-		if s.Kinds, err = injectableKinds(backend, subject); err != nil {
-			return section, err
-		}
-		section.NotTested = untestedKinds(subject)
+	var omitted []fault.Kind
+	if s.Kinds, omitted, err = liveKinds(faults, backend, subject); err != nil {
+		return section, err
 	}
+	section.NotTested = untestedKinds(omitted, subject)
 	s = f.withWorkload(s)
 	if err := s.ValidateFor(subject); err != nil {
 		return section, err
@@ -419,15 +424,23 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	return section, err
 }
 
-// untestedKinds says which default faults do not reach a subject, if the user can change that.
-func untestedKinds(subject subjects.Subject) []string {
-	if subject.Program == nil {
-		return nil
+// untestedKinds names the faults that were selected but cannot be injected. It gives the reason if the user can
+// change that.
+func untestedKinds(omitted []fault.Kind, subject subjects.Subject) (lines []string) {
+	var names []string
+	for _, k := range omitted {
+		names = append(names, string(k))
+	}
+	if len(names) > 0 {
+		lines = append(lines, strings.Join(names, ", ")+", which cannot be injected for this subject and backend")
+	}
+	if subject.Program == nil || !slices.Contains(omitted, fault.ClockOffset) {
+		return lines
 	}
 	if err := scenario.ProgramFaultError(fault.ClockOffset, subject.Program); err != nil {
-		return []string{fmt.Sprintf("%s and %s: %s", fault.ClockOffset, fault.ClockJump, redact.String(err.Error()))}
+		lines = append(lines, fmt.Sprintf("%s and %s: %s", fault.ClockOffset, fault.ClockJump, redact.String(err.Error())))
 	}
-	return nil
+	return lines
 }
 
 // runLiveSeeds runs the seeds of s that the flags select. rate is the --clock-rate in ppm.
@@ -454,16 +467,11 @@ func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subject
 	return search.Summarize(r), nil
 }
 
-// injectableKinds expands "all" for a live backend: the faults that can be injected for this subject.
-func injectableKinds(name string, subject subjects.Subject) ([]fault.Kind, error) {
-	kind, err := backend.Find(lookup.Live(), name)
-	switch {
-	case err != nil:
-		return nil, err
-	case subject.Program != nil:
-		return harness.ProgramKinds(kind, subject.Program)
-	case subject.RealServer:
-		return harness.LibraryKinds(kind)
+// liveKinds is harness.LiveKinds for the backend with a name.
+func liveKinds(faults, name string, subject subjects.Subject) (kinds, omitted []fault.Kind, err error) {
+	k, err := backend.Find(lookup.Live(), name)
+	if err != nil {
+		return nil, nil, err
 	}
-	return fault.ParseKinds(kind.Faults)
+	return harness.LiveKinds(faults, k, subject)
 }
