@@ -200,16 +200,16 @@ func splitRequests(calm *harness.Result) (starting, leading, waiting []wire.Requ
 	return starting, leading, waiting
 }
 
-// applicationMechanism is like mechanismOf, for an application.
+// applicationMechanism is like lockMechanism, for an application.
 func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
 	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite {
-		return mechanism{lockCall, anyFault, s.Kind}
+		return mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind}
 	}
 	if s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0) { // every fault shows that
-		return mechanism{lockCall, anyFault, s.Kind}
+		return mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind}
 	}
 	f, _ := replica.FaultOf(p) // it has run
-	return mechanism{cmp.Or(p.Point.Step, p.Script), f.Trigger, s.Kind}
+	return mechanism{call: cmp.Or(p.Point.Step, p.Script), trigger: f.Trigger, symptom: s.Kind}
 }
 
 // describeApplication returns the title of an application's finding, and what to do about it.
@@ -220,6 +220,10 @@ func describeApplication(p script.Probe, s verdict.Symptom) (title, advice strin
 		cause += " in a standby"
 	}
 	switch {
+	case s.Kind == verdict.ReplicaFails:
+		return "A replica fails without any fault", "Its output says why. A replica that finds the lock held must wait, or exit as it always does then."
+	case s.Kind == verdict.ShortLease:
+		return "The lease is shorter than --ttl", "Give the application's lease with --ttl, or check the expiry that it sends to the server."
 	case f.Trigger == replica.Orphaned && s.Kind != verdict.Overwrite:
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // maxBaselineSize bounds a baseline file, which has a line for each finding.
@@ -89,8 +88,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 // some of the probes were run.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
-		_, _, varies := followUpOf(id)
-		return varies || slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.IDs(), id) })
+		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.IDs(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {
@@ -104,32 +102,3 @@ func (s *Summary) NoteStale(c Config) {
 
 // IDs returns ID and Also, which a baseline needs to accept the finding.
 func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
-
-// accepts reports whether the baseline has a finding. An entry whose own probe was not decided in this run,
-// for example because Only excludes it, also stands for the other probes of its kind and requests. Which probes
-// are followed up varies between runs, so the entry of a follow-up stands for all that do the same harm after a
-// fault in the same call.
-func (e *engine) accepts(id string) bool {
-	call, harm, followsUp := followUpOf(id)
-	return slices.ContainsFunc(e.Accepted, func(known string) bool {
-		if knownCall, knownHarm, ok := followUpOf(known); ok {
-			return followsUp && knownCall == call && sameHarm(knownHarm, harm)
-		}
-		a, b := strings.Split(known, ":"), strings.Split(id, ":")
-		if len(a) < 2 || len(b) < 2 || a[0] != b[0] || !slices.Equal(a[2:], b[2:]) {
-			return known == id
-		}
-		return a[1] == b[1] || !slices.ContainsFunc(e.entries, func(x *entry) bool { return x.probe.Name() == a[1] && x.decided() })
-	})
-}
-
-// followUpOf returns the call of the first fault, and the symptom, in the ID of a finding that needs a continuation
-// or a second fault. ok is false for any other.
-func followUpOf(id string) (call string, harm verdict.SymptomKind, ok bool) {
-	kind, call, _ := strings.Cut(id, ":")
-	parts := strings.Split(kind, "/")
-	if len(parts) != 3 || parts[0] != secondCall && parts[1] != string(afterFault) {
-		return "", "", false
-	}
-	return call, verdict.SymptomKind(parts[2]), true
-}

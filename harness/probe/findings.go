@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// group is the entries that show one mechanism.
+// group is the entries that show one mechanism, and so one kind of symptom, at one grade.
 type group struct {
 	mechanism
 	grade Grade
@@ -21,6 +21,9 @@ type group struct {
 	cause    mechanism
 	entries  []*entry // the clearest is first
 	symptoms map[*entry]verdict.Symptom
+	// ids are the lines that a baseline needs to accept the group, and accepted reports that it has them all.
+	ids      []string
+	accepted bool
 }
 
 // confirmed reports whether a probe of g was repeated.
@@ -33,20 +36,10 @@ func (x *entry) decided() bool {
 	return x.result != nil && !x.is(harness.ProbeUnknown) && !x.is(harness.ProbeNotReached)
 }
 
-// leading returns the symptoms of r that count for findings. Of the violations and warnings that is only the
-// gravest, since the others tend to follow from it. An expired grant and an overwritten lease do not depend
-// on the others, and a lock that was blocked has recovered: these stand apart.
-func leading(r *harness.Result) (all []verdict.Symptom) {
-	violated := false
-	apart := []verdict.SymptomKind{verdict.ExpiredGrant, verdict.StaleHolder, verdict.Blocked, verdict.Overwrite}
-	for _, s := range r.Verdict.Symptoms {
-		independent := s.Limitation || slices.Contains(apart, s.Kind)
-		if !s.Undecided && (independent || !violated) {
-			all = append(all, s)
-			violated = violated || !independent
-		}
-	}
-	return all
+// counts reports whether a symptom of the probe belongs in a finding.
+func (x *entry) counts(s verdict.Symptom) bool {
+	unconfirmed := x.runs > 0 && lacks(x.recurred, s)
+	return !s.Undecided && !unconfirmed
 }
 
 // A failure is a symptom with the calls that led to it: those of a script without faults, or of a continuation.
@@ -65,9 +58,16 @@ func failureOf(x *entry, s verdict.Symptom) failure {
 // hides reports whether longer scripts are folded under f. A symptom that says it all has a finding of its own.
 func (f failure) hides() bool { return f.call != lockCall }
 
-// explains reports whether g is only a longer form of f. A generated script may then fail in any way.
+// explains reports whether g is only a longer form of f, with the same symptom.
 func (f failure) explains(g failure) bool {
-	return g.hides() && (g.inReuse || !f.inReuse) && (f.generated && g.generated || sameHarm(f.symptom, g.symptom)) && g.calls.Contains(f.calls)
+	longer := g.calls.Contains(f.calls) && (g.inReuse || !f.inReuse)
+	return f.symptom == g.symptom && g.hides() && longer
+}
+
+// resembles reports whether f has only calls like those that follow every fault, and fails as g does.
+func (f failure) resembles(g failure) bool {
+	basic := f.generated && !f.inReuse && f.calls.Basic()
+	return basic && f.symptom == g.symptom && f.mechanism != g.mechanism
 }
 
 // A folder folds each failure under the first that explains it.
@@ -77,14 +77,14 @@ type folder struct{ scripts, continuations []failure }
 // one of those that fails alike is the likely cause.
 func (d *folder) fold(x *entry, s verdict.Symptom) (m, cause mechanism) {
 	f, p := failureOf(x, s), x.probe
-	if gradeOf(s) != Violation {
+	if gradeOf(s) != Violation || f.undeclared() {
 		return f.mechanism, cause
 	}
 	for _, known := range d.scripts {
 		if (known.generated || p.Fault == "") && known.explains(f) {
 			return known.mechanism, mechanism{}
 		}
-		if p.Fault != "" && known.generated && !known.inReuse && known.calls.Basic() && known.symptom == s.Kind && known.mechanism != f.mechanism {
+		if p.Fault != "" && known.resembles(f) {
 			cause = cmp.Or(cause, known.mechanism)
 		}
 	}
@@ -108,8 +108,8 @@ func (e *engine) groups() (all []*group) {
 		if !x.decided() {
 			continue
 		}
-		for _, s := range leading(x.result) {
-			if x.runs > 0 && lacks(x.recurred, s) {
+		for _, s := range x.result.Verdict.Symptoms {
+			if !x.counts(s) {
 				continue
 			}
 			m, cause := d.fold(x, s)
@@ -129,40 +129,68 @@ func (e *engine) groups() (all []*group) {
 			ranks[x] = g.obscurity(x)
 		}
 		slices.SortStableFunc(g.entries, func(a, b *entry) int { return slices.Compare(ranks[a], ranks[b]) })
+		e.identify(g)
 	}
 	return all
 }
 
-// obscurity ranks the probes of a group. The clearest shows the group's symptom, and has no fault or one in
-// the call that the group is named after.
-func (g *group) obscurity(x *entry) (rank []int) {
-	p := x.probe
-	for _, obscure := range []bool{
-		g.grade != Violation && x.runs == 0, g.symptoms[x].Kind != g.symptom, p.Second.Fault != "", p.Then != "",
-		p.Fault != "" && string(p.FindStep().Call) != g.call, p.Fault != "", p.Reaction != script.Stays,
-	} {
-		rank = append(rank, map[bool]int{true: 1}[obscure])
+// order turns conditions into a key for slices.Compare, by which false comes before true.
+func order(conditions ...bool) []int {
+	key := make([]int, len(conditions))
+	for i, holds := range conditions {
+		if holds {
+			key[i] = 1
+		}
 	}
+	return key
+}
+
+// obscurity ranks the probes of a group. The clearest has no fault, or one in the call that the group is named after.
+func (g *group) obscurity(x *entry) []int {
+	p := x.probe
+	rank := order(
+		g.grade != Violation && x.runs == 0, p.Second.Fault != "", p.Then != "",
+		p.Fault != "" && string(p.FindStep().Call) != g.call, p.Fault != "", p.Reaction != script.Stays,
+	)
 	if x.result.Scenario.Application != nil { // its probes are planned in that order
 		return rank
 	}
 	return append(rank, strings.Count(p.Then, "+"), p.FaultIndex())
 }
 
-// sameHarm reports whether two symptoms tend to be two faces of one bug.
-func sameHarm(a, b verdict.SymptomKind) bool {
-	lingers := func(k verdict.SymptomKind) bool {
-		return k == verdict.Stuck || k == verdict.NotFreed || k == verdict.RequestsContinue
+// joins reports whether g is listed in the finding of lead, which has the given probes. Only violations share a
+// finding, and one that the baseline lacks is never listed under one that it has.
+func (g *group) joins(lead *group, probes []*harness.Result) bool {
+	if !g.isBug() || !lead.isBug() || g.accepted != lead.accepted {
+		return false
 	}
-	silent := func(k verdict.SymptomKind) bool {
-		return k == verdict.NeverTold || k == verdict.ToldLate
+	if g.symptom == lead.symptom {
+		return g.sameCause(lead)
 	}
-	return a == b || harms(a) && harms(b) || lingers(a) && lingers(b) || silent(a) && silent(b)
+	return !slices.ContainsFunc(g.entries, func(x *entry) bool {
+		return !slices.Contains(probes, x.result) || !slices.Contains(g.graver(x), lead.symptom)
+	})
 }
 
-// sameCause reports whether two violations are taken for one bug. They must do the same harm: in scripts
-// with the same calls, or after faults in the same kind of call, if they are disturbed alike or at the same
-// point. If g did not recur, or needs more than one fault and its aftermath, the same harm is enough.
+// isBug reports whether g is a violation that no declaration would allow.
+func (g *group) isBug() bool { return g.grade == Violation && !g.undeclared() }
+
+// graver returns the kinds of the violations in a probe of g that are graver than that of g.
+func (g *group) graver(x *entry) (kinds []verdict.SymptomKind) {
+	for _, s := range x.result.Verdict.Symptoms {
+		if s.Kind == g.symptom || showsOverlap(g.symptoms[x]) {
+			break
+		}
+		if s.Violates() && x.counts(s) {
+			kinds = append(kinds, s.Kind)
+		}
+	}
+	return kinds
+}
+
+// sameCause reports whether two violations with the same symptom are taken for one bug: in scripts with the
+// same calls, or after faults in the same kind of call, if they are disturbed alike or at the same point. If g
+// did not recur, or needs more than one fault and its recovery, the symptom is enough.
 func (g *group) sameCause(o *group) bool {
 	samePoint := slices.ContainsFunc(g.entries, func(x *entry) bool {
 		return slices.ContainsFunc(o.entries, func(y *entry) bool { return x.probe.Fault != "" && x.probe.Point == y.probe.Point })
@@ -170,12 +198,11 @@ func (g *group) sameCause(o *group) bool {
 	nextLease := func(g *group) bool { return g.call == script.StepRetry || g.call == script.StepReuse }
 	sameCall := g.call == o.call || nextLease(g) && nextLease(o)
 	sameScript := g.trigger == script.NoFault && o.trigger == script.NoFault && g.entries[0].calls.Resembles(o.entries[0].calls)
-	if g.cause == o.mechanism {
-		return true
-	}
-	return g.grade == Violation && o.grade == Violation && sameHarm(g.symptom, o.symptom) &&
-		(o.merelyHolds() || o.mechanism == plainHang || g.seenOnce() || g.followsUp() ||
-			sameScript || sameCall && (g.trigger == o.trigger || samePoint))
+	sameFault := sameCall && (g.trigger == o.trigger || samePoint)
+	showsAnywhere := o.merelyHolds() || o.mechanism == plainHang
+	derived := g.cause == o.mechanism || g.seenOnce() || g.followsUp()
+	alike := sameScript || sameFault
+	return showsAnywhere || derived || alike
 }
 
 // merelyHolds reports whether g is a lease that ends while it is only held, as in every probe that takes long.
@@ -195,22 +222,38 @@ func (g *group) seenOnce() bool { return g.entries[0].runs > 0 && g.shown() == 1
 // shown returns in how many runs the clearest probe showed its symptom.
 func (g *group) shown() int { return 1 + g.entries[0].recurred[g.symptoms[g.entries[0]].Kind] }
 
-// rank orders the groups: a lease that ends by itself, two holders, other violations, those that may have another for their cause,
-// warnings, and limitations.
-func (g *group) rank() int {
-	leads := g.grade == Violation && !g.seenOnce() && !g.followsUp() && g.cause == mechanism{}
-	return slices.Index([]bool{g.merelyHolds(), leads && g.symptom == verdict.TwoHolders, leads, g.grade == Violation, g.grade == Warning, true}, true)
+// rank orders the groups by grade, with two holders first. A group comes after those whose findings it can join.
+func (g *group) rank() []int {
+	accompanies := !slices.ContainsFunc(g.entries, func(x *entry) bool { return len(g.graver(x)) == 0 })
+	derived := g.seenOnce() || g.followsUp() || g.cause != mechanism{}
+	return append([]int{int(g.grade)}, order(g.undeclared(), !showsOverlap(g.symptoms[g.entries[0]]), accompanies, !g.merelyHolds(), derived)...)
 }
 
-// id returns the Finding.ID of g.
-func (e *engine) id(g *group) string {
-	if g.grade == Violation && g.followsUp() { // which probe is followed up varies between runs
-		return g.kind() + ":" + string(g.entries[0].probe.FindStep().Call)
+// identify gives g its IDs. The violation of a lock is known by its clearest probe. Nothing but the fault tells the
+// bugs of an application apart, so each of its probes has an ID, and those that the baseline lacks come first.
+func (e *engine) identify(g *group) {
+	named := g.entries[:1]
+	if g.isBug() && g.entries[0].result.Scenario.Application != nil {
+		isKnown := func(x *entry) []int { return order(slices.Contains(e.Accepted, e.id(g, x))) }
+		slices.SortStableFunc(g.entries, func(a, b *entry) int { return slices.Compare(isKnown(a), isKnown(b)) })
+		named = g.entries
 	}
-	if g.grade != Violation || g.trigger == script.NoFault && strings.TrimSuffix(g.call, reuseSuffix) == g.entries[0].probe.Name() {
+	for _, x := range named {
+		g.ids = append(g.ids, e.id(g, x))
+	}
+	g.accepted = g.grade == Violation && !slices.ContainsFunc(g.ids, func(id string) bool { return !slices.Contains(e.Accepted, id) })
+}
+
+// id returns the ID of g as one of its probes shows it.
+func (e *engine) id(g *group, x *entry) string {
+	namedAfterScript := g.trigger == script.NoFault && strings.TrimSuffix(g.call, reuseSuffix) == x.probe.Name()
+	if !g.isBug() || namedAfterScript {
 		return g.kind()
 	}
-	id := g.kind() + ":" + g.entries[0].probe.Name()
+	if g.followsUp() { // which probe is followed up varies between runs
+		return g.kind() + ":" + string(x.probe.FindStep().Call)
+	}
+	id := g.kind() + ":" + x.probe.Name()
 	i := slices.IndexFunc(e.Calls, func(c Call) bool { return string(c.step.Call) == g.call })
 	if i < 0 {
 		return id
@@ -238,27 +281,9 @@ func (e *engine) summarize() {
 			e.Probes = append(e.Probes, x.result)
 		}
 	}
-	groups := e.groups()
-	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(a.rank(), b.rank()) })
-	var leads []*group // of the findings
-	var listed []map[*entry]bool
-	for _, g := range groups {
-		i := slices.IndexFunc(leads, g.sameCause)
-		if i < 0 {
-			i, leads, e.Findings = len(leads), append(leads, g), append(e.Findings, e.finding(g))
-			listed = append(listed, map[*entry]bool{})
-		} else {
-			e.Findings[i].Also = append(e.Findings[i].Also, e.id(g))
-		}
-		f := &e.Findings[i]
-		f.Accepted = !slices.ContainsFunc(f.IDs(), func(id string) bool { return !e.accepts(id) })
-		for _, x := range g.entries {
-			if !listed[i][x] {
-				listed[i][x], f.Probes = true, append(f.Probes, x.result)
-			}
-		}
-	}
+	e.Findings = e.findings()
 	e.noteSeen()
+	e.noteUnsettled()
 	if e.Interrupted || len(e.failed) > 0 || len(e.Only) > 0 || e.Incomplete != "" {
 		e.Coverage.Partial = true
 	}
@@ -267,16 +292,51 @@ func (e *engine) summarize() {
 	}
 }
 
+// findings returns the findings, in which each group has its IDs.
+func (e *engine) findings() (all []Finding) {
+	groups, ranks := e.groups(), map[*group][]int{}
+	for _, g := range groups {
+		ranks[g] = append(order(g.grade != Violation, g.accepted), g.rank()...)
+	}
+	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(ranks[a], ranks[b]) })
+	var leads []*group // of the findings
+	for _, g := range groups {
+		i := 0
+		for i < len(leads) && !g.joins(leads[i], all[i].Probes) {
+			i++
+		}
+		if i == len(leads) {
+			leads, all = append(leads, g), append(all, e.finding(g))
+		}
+		all[i].add(g)
+	}
+	return all
+}
+
+// add lists the IDs, the probes and the symptom of g in f.
+func (f *Finding) add(g *group) {
+	for _, id := range g.ids {
+		if !slices.Contains(f.IDs(), id) {
+			f.Also = append(f.Also, id)
+		}
+	}
+	for _, x := range g.entries {
+		if !slices.Contains(f.Probes, x.result) {
+			f.Probes = append(f.Probes, x.result)
+		}
+	}
+	if g.symptom != f.Symptom.Kind && !slices.Contains(f.Accompanying, g.symptom) {
+		f.Accompanying = append(f.Accompanying, g.symptom)
+	}
+}
+
+// finding returns the finding that g leads, without its probes.
 func (e *engine) finding(g *group) Finding {
 	x := g.entries[0]
 	f := Finding{
-		Kind: g.kind(), ID: e.id(g), Grade: g.grade, Symptom: g.symptoms[x], Shown: g.shown(), Runs: max(1, x.runs),
+		Kind: g.kind(), ID: g.ids[0], Grade: g.grade, Accepted: g.accepted, Symptom: g.symptoms[x], Shown: g.shown(), Runs: max(1, x.runs),
 	}
-	if e.replicas != nil {
-		f.Title, f.Advice = describeApplication(x.probe, f.Symptom)
-	} else {
-		f.Title, f.Advice = g.title(x.probe), e.advice(g)
-	}
+	f.Title, f.Advice = g.describe(x.result, f.Symptom)
 	if slices.ContainsFunc(e.failed, x.calls.Contains) {
 		f.Skipped = len(filter(e.entries, func(y *entry) bool { return y.skipped && !e.cannotInject(y) && y.calls.Contains(x.calls) }))
 	}
@@ -286,14 +346,33 @@ func (e *engine) finding(g *group) Finding {
 	return f
 }
 
+// Findings returns a finding for each symptom of one probe, described as in the summary of a run. They have no IDs,
+// which depend on the other probes.
+func Findings(r *harness.Result) (all []Finding) {
+	for _, s := range r.Verdict.Symptoms {
+		if s.Undecided {
+			continue
+		}
+		f := Finding{Grade: gradeOf(s), Probes: []*harness.Result{r}, Symptom: s, Shown: 1, Runs: 1}
+		f.Title, f.Advice = mechanismOf(r, s).describe(r, s)
+		all = append(all, f)
+	}
+	return all
+}
+
 // noteSeen adds to Seen what does not count against the lock: two holders in any case, and another symptom
-// if its probe has stayed undecided.
+// if its probe has stayed undecided, or has failed for another reason.
 func (e *engine) noteSeen() {
+	for _, x := range filter(e.entries, (*entry).decided) {
+		for _, s := range x.unconfirmed() {
+			x.doubt(s)
+		}
+	}
 	doubted := filter(e.entries, func(x *entry) bool {
-		if x.doubted == nil || x.is(harness.ProbeViolation) && shows(x.result, x.doubted.Kind) { // a repetition has shown it
+		if x.doubted == nil || x.violates(x.doubted.Kind) { // a repetition has shown it
 			return false
 		}
-		return showsOverlap(*x.doubted) || !x.decided()
+		return showsOverlap(*x.doubted) || !x.decided() || x.is(harness.ProbeViolation)
 	})
 	for len(doubted) > 0 {
 		first, n := doubted[0], len(doubted)
@@ -307,8 +386,15 @@ func (e *engine) noteSeen() {
 		})
 	})
 	if len(overlaps) > 0 {
-		e.Seen = append(e.Seen, "two holders in "+humanize.Counted(len(overlaps), "probe")+", which no such lock can prevent (a limitation)")
+		e.Seen = append(e.Seen, "two holders in "+humanize.Counted(len(overlaps), "probe")+", which is a limitation of this lock")
 	}
+}
+
+// violates reports whether the probe has a violation of some kind that counts.
+func (x *entry) violates(kind verdict.SymptomKind) bool {
+	return x.is(harness.ProbeViolation) && slices.ContainsFunc(x.result.Verdict.Symptoms, func(s verdict.Symptom) bool {
+		return s.Kind == kind && s.Violates() && x.counts(s)
+	})
 }
 
 // showsOverlap reports whether a symptom is what a lock exists to prevent.

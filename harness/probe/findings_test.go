@@ -199,16 +199,38 @@ func TestTimeoutIsNotConfirmedDuringAnOverload(t *testing.T) {
 	}
 }
 
-func TestBaselineAcceptsFollowUpsOfOneCall(t *testing.T) {
-	e := &engine{Config: Config{Accepted: []string{"pass/after-fault/stuck:acquire", "release/late/two-holders:release/1/turn:DEL"}}}
-	for id, want := range map[string]bool{
-		"B.crash/after-fault/stuck:acquire": true, "second-fault/late/not-freed:acquire": true,
-		"B.crash/after-fault/stuck:release": false, "pass/after-fault/stuck:release": false,
-		"pass/after-fault/two-holders:acquire": false, "A.acquire/no-fault/stuck": false, "acquire/late/stuck:acquire/1/turn:SET": false,
-	} {
-		if e.accepts(id) != want {
-			t.Errorf("%s is accepted: %t", id, !want)
-		}
+// A repetition that confirms a mild symptom may show a graver one.
+func TestRepetitionKeepsANewViolation(t *testing.T) {
+	e := new(engine)
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.CallFails})
+	again := new(engine).addFailure(x.probe, verdict.Symptom{Kind: verdict.TwoHolders}).result
+	for _, r := range []*harness.Result{x.result, again, again} {
+		e.keepIfNew(x, r)
+	}
+	if e.summarize(); len(e.Probes) != 2 || e.Findings[0].Symptom.Kind != verdict.TwoHolders {
+		t.Errorf("%d probes, and the findings %+v", len(e.Probes), e.Findings)
+	}
+}
+
+func TestTimeoutThatDoesNotRecurHidesNoOtherViolation(t *testing.T) {
+	e := new(engine)
+	x := e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.Stuck, Timing: true})
+	x.result.Verdict.Symptoms = append(x.result.Verdict.Symptoms, verdict.Symptom{Kind: verdict.StaleToken})
+	x.runs = 3
+	e.settle(x, x.result, nil)
+	if e.summarize(); len(e.Findings) != 1 || e.Findings[0].Symptom.Kind != verdict.StaleToken || len(e.Seen) != 1 {
+		t.Errorf("findings %+v, seen %q", e.Findings, e.Seen)
+	}
+}
+
+func TestViolationUnderAServerFaultIsConfirmed(t *testing.T) {
+	e := new(engine)
+	e.window.init(1, idle)
+	p := script.Probe{Script: script.Hold, Point: script.Point{Step: script.StepHold}, Fault: script.ServerClockAhead}
+	x := e.addFailure(p, verdict.Symptom{Kind: verdict.NeverTold, Timing: true})
+	x.result.Verdict.Symptoms = append(x.result.Verdict.Symptoms, verdict.Symptom{Kind: verdict.TwoHolders, Limitation: true})
+	if all := e.findings(); len(e.due(false)) != 1 || len(all) != 2 || all[0].Kind != "renewal/any/never-told" {
+		t.Errorf("%d probes are repeated, for the findings %+v", len(e.due(false)), all)
 	}
 }
 
@@ -286,7 +308,7 @@ func TestLeaseThatEndsByItselfIsOneFinding(t *testing.T) {
 	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
 	e.addFailure(script.Probe{Script: "A.acquire+A.renew"}, verdict.Symptom{Kind: verdict.TwoHolders})
 	e.addFailure(script.Probe{Script: "A.acquire+pass"}, verdict.Symptom{Kind: verdict.TwoHolders})
-	e.addFailure(script.Probe{Script: "A.try+A.release", Fault: "reset-request"}, verdict.Symptom{Kind: verdict.LeaseLost})
+	e.addFailure(script.Probe{Script: "A.try+A.release", Fault: "reset-request"}, verdict.Symptom{Kind: verdict.TwoHolders})
 	e.addFailure(script.Probe{Script: "A.try+A.crash"}, verdict.Symptom{Kind: verdict.Stuck})
 	if e.summarize(); len(e.Findings) != 2 || e.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
 		t.Errorf("got %+v", e.Findings)

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,6 +19,9 @@ type mechanism struct {
 	call    string // a script.CallKind, a step after the fault, a script, or lockCall if the symptom says it all
 	trigger script.Trigger
 	symptom verdict.SymptomKind
+	// lacks and declare are as in the symptom.
+	lacks   string
+	declare history.Contract
 }
 
 const (
@@ -39,21 +43,52 @@ const reuseSuffix = "+" + script.StepReuse
 
 // plainHang is a call that hangs in a client which no fault has hit, and which only acquires and releases. That
 // tends to depend on what the client has leaked, and not on the script.
-var plainHang = mechanism{lockCall, anyFault, verdict.CallHangs}
+var plainHang = mechanism{call: lockCall, trigger: anyFault, symptom: verdict.CallHangs}
 
 func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/" + string(m.symptom) }
+
+// undeclared reports whether a declaration would allow the symptom.
+func (m mechanism) undeclared() bool { return m.declare != history.Contract{} }
 
 // harms reports whether a symptom means that a valid lease has ended.
 func harms(k verdict.SymptomKind) bool {
 	return k == verdict.TwoHolders || k == verdict.LeaseLost || k == verdict.LateWork
 }
 
-// mechanismOf classifies a symptom of r.
+// mechanismOf classifies a symptom of r. What follows from the lock's contract does not depend on the call.
 func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 	p := r.Scenario.Probe
-	if r.Scenario.Application != nil {
+	m := mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind, lacks: s.Lacks, declare: s.Declare}
+	excusable := s.Limitation || s.Lacks != ""
+	switch {
+	case m.undeclared():
+		m.trigger = undeclaredTrigger(s.Declare)
+	case excusable && p.FindFault().Trigger == script.Breach:
+		m.call, m.trigger = serverCall, script.Trigger(p.Fault)
+	case excusable:
+	case r.Scenario.Application != nil:
 		return applicationMechanism(*p, s)
+	default:
+		return lockMechanism(r, s)
 	}
+	return m
+}
+
+// undeclaredTrigger returns the trigger of the symptoms that c would allow, such as "undeclared-fixed".
+func undeclaredTrigger(c history.Contract) script.Trigger {
+	name := "undeclared"
+	if c.Lease != "" {
+		name += "-" + string(c.Lease)
+	}
+	if c.SharedByThreads {
+		name += "-sharing"
+	}
+	return script.Trigger(name)
+}
+
+// lockMechanism classifies a symptom of a lock by the call and the fault that led to it.
+func lockMechanism(r *harness.Result, s verdict.Symptom) mechanism {
+	p := r.Scenario.Probe
 	m := mechanism{call: string(p.FindStep().Call), trigger: p.FindFault().Trigger, symptom: s.Kind}
 	switch {
 	case p.Fault == "":
@@ -76,14 +111,13 @@ func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 	if during == script.StepLateRelease && s.Kind == verdict.TwoHolders && s.Client == script.Victim {
 		during = script.StepRetry // whose grant came late
 	}
-	lateRelease := mechanism{string(script.Releasing), script.Late, verdict.TwoHolders}
+	lateRelease := mechanism{call: string(script.Releasing), trigger: script.Late, symptom: s.Kind}
 	general := []verdict.SymptomKind{
 		verdict.StaleHolder, verdict.SharedByThreads, verdict.ExpiredGrant, verdict.StaleToken,
-		verdict.NoWait, verdict.LeaseDropped, verdict.Unreplicated, verdict.SymptomKind(s.Property),
+		verdict.NoWait, verdict.LeaseDropped, verdict.Unreplicated, verdict.ShortLease, verdict.StaleRenewal,
+		verdict.LostAfterRelease, verdict.SymptomKind(s.Property),
 	}
 	switch {
-	case m.trigger == script.Breach && s.Kind != verdict.Unreplicated:
-		return mechanism{serverCall, script.Trigger(p.Fault), "broken-contract"}
 	case s.Kind == verdict.LeaseDropped && p.Fault == script.ConflictReply: // a library may retry these errors alone
 		m.call, m.trigger = lockCall, script.ConflictReply
 	case slices.Contains(general, s.Kind):
@@ -94,8 +128,6 @@ func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 		m.call, m.trigger = string(p.FindStep().Call), anyFault
 	case s.Kind == verdict.NeverTold || s.Kind == verdict.ToldLate:
 		m.call, m.trigger = string(script.Renewing), anyFault
-	case p.Profile.Permanent && p.Fault != "" && s.Kind == verdict.Stuck:
-		return mechanism{lockCall, anyFault, "no-expiry"}
 	case harms(s.Kind) && followsLateRelease(r.History, s.At):
 		return lateRelease
 	case m.trigger == script.ClockSkew:
@@ -139,6 +171,33 @@ func followsLateRelease(h history.Events, at time.Duration) bool {
 	return late
 }
 
+// describe returns the title of a finding whose clearest probe is r, and what to do about it.
+func (m mechanism) describe(r *harness.Result, s verdict.Symptom) (title, advice string) {
+	p := *r.Scenario.Probe
+	switch {
+	case m.undeclared():
+		return effectOf(m.symptom).noun + ", which only a declaration would allow", declarationAdvice(m.declare)
+	case p.Script == "": // a bare history does not name its script or its fault
+		return effectOf(m.symptom).noun, ""
+	case r.Scenario.Application != nil:
+		return describeApplication(p, s)
+	}
+	return m.title(p), m.advice(p, gradeOf(s))
+}
+
+// declarationAdvice says how to declare c.
+func declarationAdvice(c history.Contract) string {
+	var inAdapter, inGo []string
+	if c.Lease != "" {
+		inAdapter, inGo = append(inAdapter, fmt.Sprintf("lease to %q", c.Lease)), append(inGo, "Lease")
+	}
+	if c.SharedByThreads {
+		inAdapter, inGo = append(inAdapter, "shared_by_threads to true"), append(inGo, "SharedByThreads")
+	}
+	return fmt.Sprintf("If the lock is meant to work this way, declare that: set the adapter's %s (in locktest, the subject's %s). "+
+		"This is then no violation.", strings.Join(inAdapter, " and "), strings.Join(inGo, " and "))
+}
+
 // title describes the mechanism. It names only what the probe establishes: the disturbed call, and the
 // symptom that did not occur without the fault.
 func (m mechanism) title(p script.Probe) string {
@@ -148,11 +207,14 @@ func (m mechanism) title(p script.Probe) string {
 	if m.symptom == verdict.Blocked {
 		return "A brief fault in the " + m.call + " blocks the lock for a lease"
 	}
-	effect, ok := effects[m.symptom]
-	if !ok {
-		return "The lock violates " + string(m.symptom)
-	}
+	effect := effectOf(m.symptom)
 	switch {
+	case m.call == lockCall && m.trigger == anyFault:
+		return effect.noun
+	case m.call == serverCall:
+		return map[script.Trigger]string{
+			script.ServerClockAhead: "A server's clock jump ", script.ServerLosesWrites: "A lost write ",
+		}[m.trigger] + effect.verb
 	case m.trigger == script.NoFault && p.FindScript().Title == "":
 		return effect.noun + ", without any fault"
 	case m.trigger == afterFault:
@@ -164,34 +226,47 @@ func (m mechanism) title(p script.Probe) string {
 		script.Late: "A late %s", script.Interrupted: "An interrupted %s", script.Canceled: "A canceled %s",
 		script.ServerDown: "A server outage during the %s", script.ClockSkew: "A client's clock skew%.0s",
 		script.NoFault: p.FindScript().Title + "%.0s", anyFault: "The %s after a fault",
+		script.Breach: "A server fault during the %s",
 	}[m.trigger]
 	return fmt.Sprintf(cause, m.call) + " " + effect.verb
 }
 
 var titles = map[string]string{
-	"release/late/two-holders":                   "A late release removes the next holder's lock",
-	"retry/any/two-holders":                      "A client that lost the lock takes it from the next holder",
-	"reuse/any/two-holders":                      "After a fault, the client's next lease does not hold",
-	"reuse/any/lease-lost":                       "After a fault, the client loses its next lease",
-	"renewal/any/told-late":                      "A holder is told of its loss more than a lease too late",
-	"lock/any/stale-token":                       "A holder whose lease has ended has the higher token",
-	"lock/any/unreplicated":                      "The lock is granted before a replica has it",
-	"lock/any/no-wait":                           "A blocking acquire gives up at once",
-	"lock/any/lease-dropped":                     "A brief fault costs the holder its lease",
-	"lock/conflict-reply/lease-dropped":          "A retriable error costs the holder its lease",
-	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",
-	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
-	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",
-	"lock/any/stale-holder":                      "A holder whose lease has ended goes on believing in it",
-	"lock/any/call-hangs":                        "A call of an undisturbed client never returns",
-	"lock/any/call-fails":                        "A call of an undisturbed client fails",
-	"lock/any/no-expiry":                         "A fault leaves the lock held, since it never expires",
-	"lock/any/shared-by-threads":                 "Threads of one client do not exclude each other",
-	"server/server-clock-ahead/broken-contract":  "If the server's clock jumps, leases end early",
-	"server/server-loses-writes/broken-contract": "If a failover loses a write, the lock is granted twice",
+	"release/late/two-holders":               "A late release removes the next holder's lock",
+	"release/late/lease-lost":                "A late release ends the next holder's lease",
+	"retry/any/two-holders":                  "A client that lost the lock takes it from the next holder",
+	"reuse/any/two-holders":                  "After a fault, the client's next lease does not hold",
+	"reuse/any/lease-lost":                   "After a fault, the client loses its next lease",
+	"renewal/any/told-late":                  "A holder is told of its loss more than a lease too late",
+	"lock/any/stale-token":                   "A holder whose lease has ended has the higher token",
+	"lock/any/unreplicated":                  "The lock is granted before a replica has it",
+	"lock/any/no-wait":                       "A blocking acquire gives up at once",
+	"lock/any/lease-dropped":                 "A brief fault costs the holder its lease",
+	"lock/conflict-reply/lease-dropped":      "A retriable error costs the holder its lease",
+	"burst/no-fault/two-holders":             "Plain contention, with no fault, gives two holders",
+	"renewal/any/never-told":                 "A holder that lost the lock never gets the loss signal",
+	"lock/any/expired-grant":                 "A waiter is granted a lease that has already expired",
+	"lock/any/stale-holder":                  "A holder whose lease has ended goes on believing in it",
+	"lock/any/call-hangs":                    "A call of an undisturbed client never returns",
+	"lock/any/call-fails":                    "A call of an undisturbed client fails",
+	"lock/any/short-lease":                   "The lease is shorter than the ttl",
+	"lock/any/stale-renewal":                 "A renewal succeeds after another client has held the lock",
+	"lock/any/lost-after-release":            "The loss signal comes after a successful release",
+	"lock/any/stuck":                         "A fault leaves the lock held, since it never expires",
+	"lock/any/shared-by-threads":             "Threads of one client do not exclude each other",
+	"server/server-clock-ahead/two-holders":  "If the server's clock jumps, leases end early",
+	"server/server-loses-writes/two-holders": "If a failover loses a write, the lock is granted twice",
 }
 
-var effects = map[verdict.SymptomKind]struct{ verb, noun string }{
+// An effect describes a symptom after its cause, and by itself.
+type effect struct{ verb, noun string }
+
+// effectOf also describes the symptoms that are named after a promise.
+func effectOf(k verdict.SymptomKind) effect {
+	return cmp.Or(effects[k], effect{"violates " + string(k), "The lock violates " + string(k)})
+}
+
+var effects = map[verdict.SymptomKind]effect{
 	verdict.TwoHolders:       {"gives two holders", "Two holders"},
 	verdict.LeaseLost:        {"ends a valid lease", "A valid lease ends"},
 	verdict.Stuck:            {"leaves the lock stuck", "The lock is stuck"},
@@ -200,6 +275,17 @@ var effects = map[verdict.SymptomKind]struct{ verb, noun string }{
 	verdict.CallHangs:        {"leaves a call hanging", "A call hangs"},
 	verdict.CallFails:        {"has a call that fails", "A call fails"},
 	verdict.RequestsContinue: {"leaves requests running", "Requests go on for a released lock"},
+	verdict.StaleHolder:      {"leaves a stale holder", "A stale holder"},
+	verdict.SharedByThreads:  {"lets two threads in", "Threads share the lock"},
+	verdict.NeverTold:        {"gives no loss signal", "A holder gets no loss signal"},
+	verdict.ToldLate:         {"delays the loss signal", "The loss signal comes late"},
+	verdict.ExpiredGrant:     {"grants an expired lease", "An expired lease is granted"},
+	verdict.ShortLease:       {"shortens the lease", "The lease is too short"},
+	verdict.StaleRenewal:     {"renews a lost lease", "A lost lease is renewed"},
+	verdict.LostAfterRelease: {"signals a loss after the release", "A loss signal after the release"},
+	verdict.ReplicaFails:     {"makes a replica fail", "A replica fails"},
+	verdict.LateWork:         {"lets a replica work without the lock", "Work without the lock"},
+	verdict.Overwrite:        {"overwrites a valid lease", "A valid lease is overwritten"},
 }
 
 // optional names the ability that lets a script make a call which a correct library may not allow.
@@ -207,14 +293,20 @@ var optional = map[string]protocol.Capability{
 	"reenter": protocol.CanReenter, script.VerbReadInWrite: protocol.CanReadInWrite, "downgrade": protocol.CanDowngrade,
 }
 
-// advice says what to do about a finding, unless that is to fix the lock.
-func (e *engine) advice(g *group) string {
-	m, x := g.mechanism, g.entries[0]
-	ability := optional[x.calls[len(x.calls)-1].Verb()]
+// advice says what to do about a finding, unless the title makes that plain.
+func (m mechanism) advice(p script.Probe, grade Grade) string {
+	calls := p.Calls()
+	refused := m.trigger == script.NoFault && (m.symptom == verdict.CallFails || m.symptom == verdict.CallHangs)
 	switch {
-	case g.grade == Violation && ability != "" && m.trigger == script.NoFault && (m.symptom == verdict.CallFails || m.symptom == verdict.CallHangs):
-		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.", ability)
-	case g.grade == Violation:
+	case refused && len(calls) > 0 && optional[calls[len(calls)-1].Verb()] != "":
+		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.", optional[calls[len(calls)-1].Verb()])
+	case m.symptom == verdict.ShortLease:
+		return "Check the unit and the rounding of the expiry that is sent to the server. If the library ignores the ttl, give its own lease with --ttl."
+	case m.symptom == verdict.StaleRenewal:
+		return "Renew only if the lock still names this lease, in one atomic request. Otherwise report the loss."
+	case m.symptom == verdict.LostAfterRelease:
+		return "Stop the renewals before the release, and ignore the result of one that is under way."
+	case grade == Violation:
 		return ""
 	case m.symptom == verdict.LeaseDropped:
 		return "Retry a renewal that fails, until the lease ends."
@@ -222,15 +314,15 @@ func (e *engine) advice(g *group) string {
 		return "After an error, find out whether the request was applied, and finish or undo it."
 	case m.symptom == verdict.SharedByThreads:
 		return "Give each thread its own client, or put a local mutex in front of the lock."
-	case e.Profile.Permanent && m.call == lockCall:
+	case m.symptom == verdict.Stuck && m.call == lockCall:
 		return "Provide a way for an operator to free the lock."
 	case m.call == serverCall && m.trigger == script.ServerClockAhead:
 		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
 	case m.call == serverCall:
 		return "Replicate synchronously, or use a store with consensus."
-	case e.Profile.Tokens:
+	case p.Profile.Tokens:
 		return "Check the fencing token at the protected resource."
-	case !e.Profile.Renewed:
+	case !p.Profile.Renewed:
 		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
 	}
 	return "A paused or cut-off holder overlaps the next one. If that is unsafe, use fencing tokens."

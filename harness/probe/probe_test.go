@@ -151,7 +151,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, wakeUpIsHandOff: true}, "A.acquire+B.wait+C.wait+C.cancel/no-fault/two-holders", ""},
 		{toy{renews: true, renewalsAddUp: true}, "marathon-crash/no-fault/stuck", "marathon-crash"},
 		{toy{failsSometimes: true}, "A.acquire/no-fault/call-fails", ""},
-		{toy{renews: true, waitFails: true}, "B.acquire+A.wait/no-fault/call-fails", ""},
+		{toy{renews: true, waitFails: true}, "A.acquire+B.wait/no-fault/call-fails", ""},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {
 		t.Run(c.id, func(t *testing.T) {
@@ -223,13 +223,15 @@ func TestStrictMakesLimitationsViolations(t *testing.T) {
 func TestDeclaredLossSignalMustBeGiven(t *testing.T) {
 	subject := toy{renews: true, noDeadline: true}.subject()
 	subject.LossSignal = true
-	if got := ids(run(t, subject, watchable, probe.Config{Only: []string{"hold/0"}}), false); !slices.Equal(got, []string{"renewal/any/never-told"}) {
+	if got := ids(run(t, subject, watchable, probe.Config{Only: []string{"hold/0"}}), false); !slices.Equal(got, []string{"renewal/any/never-told", "renewal/any/told-late"}) {
 		t.Errorf("violations %q", got)
 	}
 }
 
 func TestAcceptedFindingsPassAndNewOnesFail(t *testing.T) {
 	c := probe.Config{Accepted: []string{"release/late/two-holders:release/2/delay-request:Get,Remove"}, Only: []string{"release"}}
+	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.Violation)
+	c.Accepted = append(c.Accepted, "release/late/lease-lost:release/2/delay-request:Get,Remove")
 	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.OK)
 	wantVerdict(t, run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, c), verdict.Violation)
 }
@@ -362,7 +364,7 @@ func TestLockThatNeverExpires(t *testing.T) {
 
 	correct.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
 	s := run(t, correct, watchable, probe.Config{})
-	if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
+	if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/stuck"}) {
 		t.Errorf("limitations %q", ids(s, true))
 	}
 }
@@ -466,6 +468,22 @@ func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
 	known.readThenRemove = true
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.Violation)
+}
+
+// Only scripts that contain the failing call show the two holders.
+func TestFailingCallHidesNoTwoHolders(t *testing.T) {
+	lock, c := toy{failsIfOwn: true}, probe.Config{Only: []string{"A.acquire+A2.t"}}
+	for _, f := range run(t, lock.subject(), watchable, c).Findings {
+		c.Accepted = append(c.Accepted, f.IDs()...)
+	}
+	wantVerdict(t, run(t, lock.subject(), watchable, c), verdict.OK)
+	lock.freesAfterFailure = true
+	for _, c := range []probe.Config{c, {}} {
+		s := run(t, lock.subject(), watchable, c)
+		if f := s.Findings[0]; !f.Fails() || f.Symptom.Kind != verdict.TwoHolders {
+			t.Errorf("with the baseline %q, found %q", c.Accepted, ids(s, false))
+		}
+	}
 }
 
 // Our lock repeats a renewal that is delayed, and so keeps its lease.

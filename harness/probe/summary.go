@@ -99,7 +99,7 @@ const (
 	Violation Grade = iota
 	// Warning means that a brief fault cost a lease or blocked the lock, and nobody was misled.
 	Warning
-	// Limitation means harm that no lock with this API could have avoided.
+	// Limitation means harm that follows from what the lock declares, and from what its API lacks.
 	Limitation
 )
 
@@ -122,14 +122,16 @@ type NotTested struct {
 	Why string `json:"why"`
 }
 
-// Finding is a group of probes that went wrong by the same mechanism.
+// Finding is a group of probes that went wrong by the same mechanism, with the same symptom and grade.
 type Finding struct {
 	// Kind names the mechanism, such as "release/late/two-holders". The ID of a violation adds what tells it from
 	// other bugs of that kind: its clearest probe, and the requests of the call. An example is
 	// "release/late/two-holders:release/2/delay-request:GET,DEL".
 	Kind, ID string
-	// Also has the IDs of other mechanisms that are taken for the same cause.
-	Also []string
+	// Also has the IDs of other mechanisms that are taken for the same cause. They have the same symptom, or one of
+	// Accompanying: the milder symptoms that showed only beside this one.
+	Also         []string
+	Accompanying []verdict.SymptomKind
 	// Title describes it in one line of at most 60 characters. Advice, if set, says what to do about it.
 	Title, Advice string
 	Grade         Grade

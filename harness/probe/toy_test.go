@@ -56,6 +56,8 @@ type toy struct {
 	pool               int32 // an acquire waits while its client holds this many locks
 	firstNameStuck     bool  // a client is refused the first lock that it asks for, for good
 	releaseHangs       bool  // except for a client's first
+	failsIfOwn         bool  // an acquire fails with an error if its client holds the lock
+	freesAfterFailure  bool  // with failsIfOwn: the next acquire of another lock then frees that one
 	// Set-up errors:
 	unreachable, releaseFails bool
 	failsAfterWrite           bool          // the acquire leaves its record
@@ -89,6 +91,8 @@ type toyClient struct {
 	latest atomic.Pointer[toyLease]
 	first  atomic.Pointer[string] // name
 	failed atomic.Int64           // when a renewal last failed
+	// inTheWay is the lease that made an acquire fail, with failsIfOwn.
+	inTheWay atomic.Pointer[toyLease]
 }
 
 type toyLease struct {
@@ -158,6 +162,9 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 	if c.unreachable || c.failsSometimes && c.calls.Add(1)%3 == 0 || c.giveUpAfterError && c.broken.Load() {
 		return nil, errors.New("connection refused")
 	}
+	if err := c.checkOwn(name); err != nil {
+		return nil, err
+	}
 	c.first.CompareAndSwap(nil, &name)
 	if c.firstNameStuck && name == *c.first.Load() {
 		return nil, &lock.HeldError{Name: name}
@@ -226,6 +233,22 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 			return nil, err
 		}
 	}
+}
+
+// checkOwn has the bugs failsIfOwn and freesAfterFailure.
+func (c *toyClient) checkOwn(name string) error {
+	if l := c.inTheWay.Load(); c.freesAfterFailure && l != nil && l.name != name {
+		_ = l.remove()
+	}
+	l := c.latest.Load()
+	if !c.failsIfOwn || l == nil {
+		return nil
+	}
+	if until, _ := l.ValidUntil(); l.name != name || l.lost.Err() != nil || until < c.env.Runtime.Now() {
+		return nil
+	}
+	c.inTheWay.Store(l)
+	return errors.New("already acquired")
 }
 
 // awaitSurplus sleeps for the time that renewals have added, since the store has one expiry for all keys.

@@ -57,7 +57,7 @@ const (
 	Canceled    Trigger = "canceled"
 	ClockSkew   Trigger = "clock"
 	ServerDown  Trigger = "server"
-	// Breach is a fault that no lock can be expected to withstand.
+	// Breach is a fault in which the server breaks its own guarantees.
 	Breach Trigger = "server-contract"
 )
 
