@@ -91,6 +91,13 @@ func mergeProperties(a, b []propertyResult) []propertyResult {
 
 // worse reports whether b should replace a.
 func worse(b, a propertyResult) bool {
+	if a.Informational != b.Informational { // a limitation ranks above a pass, and below all else
+		fails := func(p propertyResult) bool { return p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown }
+		if a.Informational {
+			return fails(b)
+		}
+		return !fails(a)
+	}
 	if a.Verdict != b.Verdict {
 		return verdict.Worst(a.Verdict, b.Verdict) == b.Verdict
 	}

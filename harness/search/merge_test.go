@@ -107,3 +107,15 @@ func TestMergeFindsGaps(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeLetsNoLimitationHideAFailure(t *testing.T) {
+	limitation := verdict.Property{Verdict: verdict.Violation, Informational: true, Size: 2}
+	for status, wins := range map[verdict.Status]bool{verdict.Violation: true, verdict.Unknown: true, verdict.OK: false} {
+		other := verdict.Property{Verdict: status, Size: 1}
+		for _, p := range [][]verdict.Property{{limitation, other}, {other, limitation}} {
+			if got := mergeProperties(propertyResults(1, p[:1]), propertyResults(2, p[1:]))[0]; got.Informational == wins {
+				t.Errorf("a limitation and a result that is %s merge into %+v", status, got.Property)
+			}
+		}
+	}
+}
