@@ -84,7 +84,7 @@ func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget
 func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
 
 // Baseline accepts the findings of probes whose IDs the file lists, one per line, so that only
-// new ones fail the test. It does not affect the subtests with random faults.
+// new ones fail the test. An ID accepts one bug with one symptom. It does not affect the subtests with random faults.
 func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
 
 // Scenario edits the scenario that all runs start from: the number of clients, the ttl,

@@ -63,6 +63,8 @@ func reportProbes(t *testing.T, sum *probe.Summary) {
 		}
 		if err == nil && folder.HasReport() {
 			section.ReportPath = filepath.Join(folder.Dir, report.ReportFile) + " (kept with go test -artifacts)"
+			section.Visualizations = folder.Visualizations
+			section.ProbeFolder = folder.Dir
 		}
 	}
 	var text strings.Builder

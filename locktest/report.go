@@ -126,6 +126,9 @@ func writeFolder(t *testing.T, b *strings.Builder, r *harness.Result, seed uint6
 	case folder.HasReport():
 		fmt.Fprintf(b, "report: %s (kept with go test -artifacts)\n", filepath.Join(folder.Dir, report.ReportFile))
 	}
+	for _, path := range folder.Visualizations {
+		fmt.Fprintf(b, "porcupine: %s\n", path)
+	}
 }
 
 // rerunCommand returns a command that reruns a seed.

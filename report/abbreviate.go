@@ -53,6 +53,9 @@ func newAbbreviator(r *harness.Result, requests []wire.Request) *abbreviator {
 	}
 	slices.Sort(a.locks)
 	for _, name := range a.locks {
+		if isBare(r) { // its locks may have any name, even a single letter
+			break
+		}
 		a.patterns = append(a.patterns, regexp.MustCompile(`(?:`+namespacePattern+`[-_:/.]?)?`+regexp.QuoteMeta(strings.ToValidUTF8(name, ""))))
 	}
 	issued := map[string]int{} // by prefix

@@ -80,6 +80,7 @@
 //	              showed it; story[]; replay
 //	seen[]        harm that was seen, but is no violation
 //	coverage      the bounds up to which the run was exhaustive (probe.Coverage)
+//	contract      what the lock declares (history.Contract)
 //	profile       what was measured without faults (history.Profile)
 //	calls[]       step, ops[]: the victim's requests without faults
 //	not_tested[]  what, why

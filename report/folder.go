@@ -12,7 +12,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
@@ -28,7 +30,7 @@ const (
 	HistoryFile       = "history.jsonl"
 	VerdictFile       = "verdict.json"
 	ReportFile        = "report.html"
-	visualizationFile = "porcupine.html"
+	VisualizationFile = "porcupine.html"
 )
 
 // verdictSchema identifies the format of a verdict file.
@@ -44,8 +46,10 @@ type Folder struct {
 	// the scenario file if the recording is incomplete.
 	Replay, Source string
 	// Missing reports which files could not be written and why, or is nil.
-	Missing   error
-	hasReport bool
+	Missing error
+	// Visualizations has the path of porcupine's visualization for each run in which mutual exclusion failed.
+	Visualizations []string
+	hasReport      bool
 }
 
 // HasReport reports whether the folder contains ReportFile.
@@ -60,7 +64,17 @@ type verdictFile struct {
 	Interrupted bool             `json:"interrupted,omitempty"`
 	Counters    harness.Counters `json:"counters"`
 	Outcome     *harness.Outcome `json:"outcome,omitempty"`
+	Firings     []firing         `json:"firings,omitempty"`
 	verdict.Verdict
+}
+
+// firing is a fault of a probe as it fired, with what a story needs.
+type firing struct {
+	Kind   fault.Kind    `json:"kind"`
+	Target int           `json:"target"`
+	Amount int64         `json:"amount,omitempty"`
+	At     time.Duration `json:"at_ns"`
+	Until  time.Duration `json:"until_ns"`
 }
 
 // WriteFolder writes a run folder atomically, by renaming a temporary directory to dir. If
@@ -248,8 +262,13 @@ func (f *Folder) fill(temp string, r *harness.Result) error {
 	o := HTMLOptions{Replay: f.Replay}
 	if isProbe(r) {
 		f.add(temp, RequestsFile, func(w io.Writer) error { return writeRequests(w, r) })
-	} else if writeFile(temp, visualizationFile, func(w io.Writer) error { return visualize(w, r) }) == nil {
-		o.Visualization = visualizationFile
+	}
+	_, overlaps := overlapOf(r)
+	if (overlaps || !isProbe(r)) && writeFile(temp, VisualizationFile, func(w io.Writer) error { return visualize(w, r) }) == nil {
+		o.Visualization = VisualizationFile
+		if overlaps {
+			f.Visualizations = []string{filepath.Join(f.Dir, VisualizationFile)}
+		}
 	}
 	f.hasReport = f.add(temp, ReportFile, func(w io.Writer) error { return HTML(w, r, o) })
 	return nil
@@ -262,8 +281,33 @@ func (f *Folder) add(temp, name string, write func(io.Writer) error) bool {
 	return err == nil
 }
 
-// visualize writes porcupine's visualization of the lock with the first violation, or else of the first lock.
+// overlapOf returns the lock for which mutual exclusion failed, as a violation or as a limitation. An
+// application's lock has no name.
+func overlapOf(r *harness.Result) (lock string, ok bool) {
+	if i := slices.IndexFunc(r.Verdict.Symptoms, isOverlap); i >= 0 {
+		return r.Verdict.Symptoms[i].Lock, true
+	}
+	p, _ := r.Verdict.Property(verdict.MutualExclusion)
+	return p.Lock, p.Verdict == verdict.Violation
+}
+
+// FindVisualizations returns Folder.Visualizations for the existing run folder of r.
+func FindVisualizations(dir string, r *harness.Result) []string {
+	path := filepath.Join(dir, VisualizationFile)
+	if _, overlaps := overlapOf(r); !overlaps || !exists(path) {
+		return nil
+	}
+	return []string{path}
+}
+
+func isOverlap(s verdict.Symptom) bool { return s.Property == verdict.MutualExclusion && !s.Undecided }
+
+// visualize writes porcupine's visualization of the lock for which mutual exclusion failed, or else of the lock
+// with the first violation, or else of the first lock.
 func visualize(w io.Writer, r *harness.Result) error {
+	if lock, ok := overlapOf(r); ok {
+		return linearizability.Visualize(w, r.Params, r.History, lock)
+	}
 	if foci := fociOf(r); len(foci) > 0 && foci[0].lock != "" {
 		return linearizability.Visualize(w, r.Params, r.History, foci[0].lock)
 	}
@@ -281,6 +325,9 @@ func writeVerdict(w io.Writer, r *harness.Result) error {
 		secrets, outcome := redact.FromProcess(), *r.Outcome
 		outcome.Reason = secrets.String(outcome.Reason)
 		v.Outcome, v.Symptoms = &outcome, redactSymptoms(secrets, v.Symptoms)
+		for _, f := range r.Firings {
+			v.Firings = append(v.Firings, firing{f.Fault.Kind, f.Fault.Target, f.Fault.Amount, f.At, f.Until})
+		}
 	}
 	return writeIndented(w, v)
 }

@@ -37,8 +37,8 @@ func TestFolderRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	drawn := exists(filepath.Join(dir, visualizationFile))
-	if linked := strings.Contains(string(page), `href="`+visualizationFile+`"`); linked != drawn {
+	drawn := exists(filepath.Join(dir, VisualizationFile))
+	if linked := strings.Contains(string(page), `href="`+VisualizationFile+`"`); linked != drawn {
 		t.Errorf("linked %v, drawn: %v", linked, drawn)
 	}
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".lockproof-*"))

@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
@@ -39,7 +40,7 @@ func resultHeadline(r *harness.Result) headline {
 	case r.Verdict.Vacuous != "":
 		return headline{lead: "no violation, but that proves nothing: " + r.Verdict.Vacuous}
 	case r.Verdict.Verdict == verdict.OK:
-		return headline{lead: plural(countOK(r.Verdict.Properties), "property", "properties") + " held"}
+		return headline{lead: plural(countOK(r.Verdict.Properties), "property", "properties") + " held", found: limitationsOf(r.Verdict.Properties)}
 	}
 	return headline{lead: "nothing was proved"}
 }
@@ -59,6 +60,20 @@ func decidedBy(status verdict.Status, properties []verdict.Property) string {
 		return p.Name + ": " + p.Detail
 	}
 	return ""
+}
+
+// limitationsOf names the properties that are limitations, or returns "" if there is none.
+func limitationsOf(properties []verdict.Property) string {
+	var names []string
+	for _, p := range properties {
+		if isLimitation(p) {
+			names = append(names, p.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "limitation: " + strings.Join(names, ", ")
 }
 
 // countOK counts the properties that held, ignoring informational ones.
@@ -88,7 +103,7 @@ func resultWarnings(r *harness.Result) []string {
 		all = append(all, storeBrokenWarning(r.Verdict.Properties))
 	}
 	if beyond := r.Scenario.Plan.Uncovered(r.Scenario.MaxClockDriftPPM); len(beyond) > 0 {
-		who := "no lock promises anything"
+		who := "the lock promises nothing"
 		if r.Params.Promises.Recovery > 0 {
 			who = "the lock promises only recovery"
 		}
@@ -126,7 +141,7 @@ func summaryHeadline(s *search.Summary) headline {
 	case s.Vacuous != "":
 		return headline{lead: "no violation in " + seeds + ", but that proves nothing: " + s.Vacuous}
 	case s.Verdict == verdict.OK:
-		return headline{lead: "no violation in " + seeds}
+		return headline{lead: "no violation in " + seeds, found: limitationsOf(s.Properties)}
 	case s.Seeds == 1 && found != "":
 		return headline{found: found}
 	case s.UndecidedCount > 0:

@@ -100,7 +100,7 @@ type quantileRow struct {
 func HTML(w io.Writer, r *harness.Result, o HTMLOptions) error {
 	if isProbe(r) {
 		p := Section{Result: r}.view().probes
-		p.replay = o.Replay
+		p.replay, p.visualization = o.Replay, o.Visualization
 		return p.html(w)
 	}
 	return execute(w, "report.html.tmpl", newPage(r, o))

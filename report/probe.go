@@ -28,8 +28,8 @@ type probeView struct {
 	verdict  verdict.Status
 	reason   string // why the verdict is unknown, or the run incomplete
 	findings []findingView
-	// replay is the command that repeats a single run, for its page.
-	replay string
+	// replay is the command that repeats a single run, and visualization the URL of porcupine's, for its page.
+	replay, visualization string
 }
 
 // findingView is a finding with its number in the report and the command that repeats it, if there is one.
@@ -41,14 +41,20 @@ type findingView struct {
 	// calls tell the finding if its probe is a generated script without a fault.
 	calls  []callLine
 	replay string
+	// visualization is the path of porcupine's visualization, if the finding has one.
+	visualization string
 }
 
 func (f *findingView) name() string { return probeName(f.Probes[0]) }
 
+// probeName returns the name of a probe. It is empty for a bare history.
 func probeName(r *harness.Result) string { return r.Scenario.Probe.Name() }
 
 // isProbe reports whether r is the result of running a probe, as opposed to checking its history.
 func isProbe(r *harness.Result) bool { return r != nil && r.Outcome != nil && r.Scenario.Probe != nil }
+
+// isBare reports whether all that is known of a probe is its history.
+func isBare(r *harness.Result) bool { return r.Scenario.Probe.Script == "" }
 
 // findingFolder returns the run folder of the finding with the given number.
 func findingFolder(dir string, number int) string { return filepath.Join(dir, strconv.Itoa(number)) }
@@ -65,6 +71,10 @@ func (p Section) probesView() view {
 		if p.ProbeFolder != "" {
 			fv.replay = replayFolderLine(findingFolder(p.ProbeFolder, fv.number), f.Probes[0].Scenario)
 		}
+		path := filepath.Join(findingFolder(p.ProbeFolder, fv.number), VisualizationFile)
+		if isOverlap(f.Symptom) && slices.Contains(p.Visualizations, path) {
+			fv.visualization = path
+		}
 		if p.ProbeReplay != nil {
 			fv.replay = p.ProbeReplay(f)
 		}
@@ -76,7 +86,7 @@ func (p Section) probesView() view {
 // unsent describes requests that the victim sends without a fault, and did not send before the symptom.
 // A story cannot show what is missing.
 func unsent(calls []probe.Call, r *harness.Result, s *verdict.Symptom) string {
-	if r.Scenario.Application != nil {
+	if r.Scenario.Application != nil || len(r.Requests) == 0 {
 		return ""
 	}
 	switch s.Kind {
@@ -124,7 +134,7 @@ func unsentSuccessor(calls []probe.Call, r *harness.Result, s *verdict.Symptom) 
 	return "the victim did not send " + next + ", which follows " + r.Requests[hit].Op + " if there is no fault"
 }
 
-// probeRunView returns the view of one run of one probe. Its finding is its first symptom.
+// probeRunView returns the view of one run of one probe. Each symptom is a finding.
 func (p Section) probeRunView() view {
 	r := p.Result
 	s := &probe.Summary{
@@ -140,13 +150,12 @@ func (p Section) probeRunView() view {
 	case status == harness.ProbeUnknown || status == harness.ProbeNotReached:
 		pv.verdict, pv.reason = verdict.Unknown, withDetail(string(status), r.Outcome.Reason)
 	}
-	if symptom := firstSymptom(r); symptom != nil && pv.verdict != verdict.Unknown {
-		f := probe.Finding{Title: symptom.Note, Probes: s.Probes, Symptom: *symptom, Shown: 1, Runs: 1}
-		f.Grade = map[harness.ProbeStatus]probe.Grade{harness.ProbeWarning: probe.Warning, harness.ProbeLimitation: probe.Limitation}[r.Outcome.Status]
-		pv.findings = []findingView{{Finding: f, number: 1}}
+	for i, f := range probe.Findings(r) {
+		fv := findingView{Finding: f, number: i + 1, unsent: unsent(nil, r, &f.Symptom), calls: callLines(r, &f.Symptom)}
 		if dir, ok := p.Folders[r.Scenario.Seed]; ok {
-			pv.findings[0].replay = replayFolderLine(dir, r.Scenario)
+			fv.replay = replayFolderLine(dir, r.Scenario)
 		}
+		pv.findings = append(pv.findings, fv)
 	}
 	return pv.view()
 }
@@ -189,10 +198,26 @@ func (p *probeView) lock() string {
 	return p.Scenario.Subject
 }
 
-func (p *probeView) title() string { return p.lock() + " on " + worldName(p.Scenario.Backend) }
+func (p *probeView) title() string {
+	if p.Scenario.Subject == "" {
+		return "recorded history"
+	}
+	return p.lock() + " on " + worldName(p.Scenario.Backend)
+}
+
+// contract returns what the lock declares. A probe that could not be run does not have that.
+func (p *probeView) contract() history.Contract {
+	if i := slices.IndexFunc(p.Probes, func(r *harness.Result) bool { return len(r.History) > 0 }); i >= 0 {
+		return p.Probes[i].Params.Contract
+	}
+	return history.Contract{}
+}
 
 // counts returns the answer in a few words, such as "2 findings in 84 probes".
 func (p *probeView) counts() string {
+	if p.single && isBare(p.Probes[0]) {
+		return humanize.Counted(len(p.findings), "finding")
+	}
 	if p.single {
 		return "probe " + probeName(p.Probes[0])
 	}
@@ -226,14 +251,19 @@ func (p *probeView) counts() string {
 	return headline{text, strings.Join(rest, ", ")}.String()
 }
 
-// profileFacts describes the lock as it was measured without faults.
+// profileFacts describes the lock as it is declared, and as it was measured without faults.
 func (p *probeView) profileFacts() []fact {
 	m := p.Profile
 	if m == (history.Profile{}) {
 		return nil
 	}
-	if p.Scenario.Application != nil {
+	declared := fact{"declared", p.contract().String()}
+	if p.Scenario.Application != nil && p.contract() == (history.Contract{}) {
 		return workFacts(m)
+	}
+	declared.Value += "; ttl " + humanize.Duration(p.Scenario.TTL.D())
+	if p.Scenario.Application != nil {
+		return append([]fact{declared}, workFacts(m)...)
 	}
 	show := func(d scenario.Duration) string { return humanize.Duration(d.D()) }
 	lease := show(m.Lease)
@@ -274,7 +304,7 @@ func (p *probeView) profileFacts() []fact {
 		}
 	}
 	return []fact{
-		{"lease", lease}, {"waiters", waiters},
+		declared, {"lease", lease}, {"waiters", waiters},
 		{"holder", "gets " + cmp.Or(strings.Join(gets, ", "), "no deadline, loss signal or fencing token")},
 	}
 }
@@ -352,6 +382,36 @@ func (f *findingView) evidence() string {
 		text += "; skipped " + humanize.Counted(f.Skipped, "probe") + " with these calls"
 	}
 	return text
+}
+
+// grounds says why a finding is a limitation: what the lock lacks, and what it declares.
+func (f *findingView) grounds() string {
+	if f.Grade != probe.Limitation {
+		return ""
+	}
+	var parts []string
+	if f.Symptom.Lacks != "" {
+		parts = append(parts, "lacks "+f.Symptom.Lacks)
+	}
+	if c := f.Probes[0].Params.Contract; c != (history.Contract{}) {
+		parts = append(parts, "declares "+c.String())
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return "This lock " + strings.Join(parts, ", and ") + "."
+}
+
+// accompanying names the milder symptoms that the finding includes, if there are any.
+func (f *findingView) accompanying() string {
+	if len(f.Accompanying) == 0 {
+		return ""
+	}
+	var names []string
+	for _, kind := range f.Accompanying {
+		names = append(names, string(kind))
+	}
+	return "these probes also show: " + strings.Join(names, ", ")
 }
 
 // continuation describes the calls that follow the fault of a finding, if it needs any.

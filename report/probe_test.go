@@ -183,7 +183,7 @@ func probeSummary() *probe.Summary {
 			finding("hold/stale-holder", "A holder outlives its lease", paused),
 		},
 		NotTested: []probe.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
-		Seen:      []string{"two holders in 1 probe, which no such lock can prevent (a limitation)"},
+		Seen:      []string{"two holders in 1 probe, which is a limitation of this lock"},
 		Notes:     []string{"the number of requests of wait varies"},
 	}
 	s.Findings[2].Probes, s.Findings[2].Skipped = append(s.Findings[2].Probes, longer), 1200
@@ -234,17 +234,52 @@ func TestProbesExitCode(t *testing.T) {
 		{Section{Probes: probeSummary()}, ExitViolation, "3 findings in 8 probes; 1 warning, 1 limitation, 1 not reached"},
 		{Section{Probes: accepted}, ExitOK, "no new violation in 7 probes; 3 accepted, 1 warning, 1 limitation"},
 		{Section{Probes: accepted}, ExitOK, "4. A brief fault costs the holder its lease (warning)"},
-		{Section{Result: droppedLease()}, ExitOK, "This is a warning"},
+		{Section{Result: droppedLease()}, ExitOK, "(warning)"},
 		{Section{Probes: interrupted}, ExitUnknown, "72 not run"},
 		{Section{Probes: partial}, ExitViolation, "interrupted"},
 		{one(harness.ProbeViolation), ExitViolation, "probe hold/0/pause"},
-		{one(harness.ProbeLimitation), ExitOK, "This is a limitation"},
+		{one(harness.ProbeLimitation), ExitOK, "(limitation)"},
 		{one(harness.ProbeNotReached), ExitUnknown, "not reached"},
 		{one(harness.ProbeUnknown), ExitUnknown, "UNKNOWN"},
 		{mismatch, ExitUnknown, "not the run that was recorded: another hash"},
 	} {
 		if code, text := ExitCode(nil, c.section), terminalText(t, TerminalOptions{}, c.section); code != c.code || !strings.Contains(text, c.text) {
 			t.Errorf("exit code %d, want %d with %q:\n%s", code, c.code, c.text, text)
+		}
+	}
+}
+
+func TestLimitationNamesItsGrounds(t *testing.T) {
+	s := probeSummary()
+	for _, r := range s.Probes {
+		r.Params.Contract.Lease = history.Fixed
+	}
+	f := &s.Findings[4]
+	f.Symptom.Lacks, f.Probes[0].Verdict.Symptoms[0].Lacks = "a deadline", "a deadline"
+	const want = "This lock lacks a deadline, and declares a fixed lease."
+	for _, section := range []Section{{Probes: s}, {Result: f.Probes[0]}} {
+		var page strings.Builder
+		if err := section.view().probes.html(&page); err != nil {
+			t.Fatal(err)
+		}
+		if text := terminalText(t, TerminalOptions{}, section); !strings.Contains(text, want) || !strings.Contains(page.String(), want) {
+			t.Errorf("the page or this text lacks %q:\n%s", want, text)
+		}
+	}
+	if text := terminalText(t, TerminalOptions{}, Section{Probes: s}); !strings.Contains(text, "declared  a fixed lease; ttl 1s") {
+		t.Errorf("the contract is missing:\n%s", text)
+	}
+}
+
+func TestLimitationOfARandomRunIsShown(t *testing.T) {
+	for _, p := range []verdict.Property{
+		{Verdict: verdict.Violation, Informational: true},
+		{Verdict: verdict.OK, Evidence: verdict.Evidence{Checked: 9, Exempted: map[string]int{"may-have-expired": 1}}},
+	} {
+		p.Name, p.Class, p.Detail = verdict.MutualExclusion, verdict.Safety, "two holders"
+		r := &harness.Result{Verdict: verdict.Verdict{Verdict: verdict.OK, Properties: []verdict.Property{p}}}
+		if text := terminalText(t, TerminalOptions{}, Section{Result: r}); !strings.Contains(text, "limitation  mutual-exclusion: two holders") {
+			t.Errorf("got:\n%s", text)
 		}
 	}
 }

@@ -27,7 +27,7 @@ var acquireVerb = regexp.MustCompile(`^(acquire|try|wait|downgrade)`)
 // symptom, and the symptom. It returns nil for any other probe.
 func callLines(r *harness.Result, s *verdict.Symptom) []callLine {
 	calls, err := script.Parse(probeName(r))
-	if err != nil {
+	if err != nil || len(calls) == 0 {
 		return nil
 	}
 	var lines []callLine

@@ -30,8 +30,10 @@ type probePage struct {
 	Facts, Profile                          []fact
 	Findings                                []pageFinding
 	// Single is the probe of a page about one run. Such a page has no tree and no grid.
-	Single *pageProbe
-	Replay string
+	Single                *pageProbe
+	Replay, Visualization string
+	// Symptoms describe the findings of such a page.
+	Symptoms []pageFinding
 	// Tree has the generated scripts, and Written the others.
 	Tree, Written  scriptNode
 	Faults         []string
@@ -45,7 +47,7 @@ type pageFinding struct {
 	Number                                                  int
 	ID, Title, Label, Class, Name, Advice, Evidence, Replay string
 	Remarks                                                 []string
-	Open                                                    bool
+	Open, Visualized                                        bool
 	Calls                                                   []callLine
 	Probe                                                   *pageProbe // nil beyond maxDiagrams
 }
@@ -158,11 +160,15 @@ func (p *probeView) html(w io.Writer) error {
 		Facts: slices.DeleteFunc([]fact{{"subject", p.Scenario.Subject}, {"server", p.Server}, {"ttl", humanize.Duration(p.Scenario.TTL.D())}},
 			func(f fact) bool { return f.Value == "" }),
 	}
-	if a := p.Scenario.Application; a != nil {
+	if a := p.Scenario.Application; a != nil && len(a.Command) > 0 {
 		page.Facts = []fact{{"command", strings.Join(a.Command, " ")}, {"server", p.Server}}
 	}
 	if p.single {
 		page.Single, page.Replay = newPageProbe(p.Probes[0], firstSymptom(p.Probes[0]), singleDiagramLines), p.replay
+		page.Visualization = p.visualization
+		for i := range p.findings {
+			page.Symptoms = append(page.Symptoms, newPageFinding(&p.findings[i]))
+		}
 	} else {
 		page.addFindings(p)
 		page.addProbes(p)
@@ -174,15 +180,20 @@ func (p *probeView) html(w io.Writer) error {
 	return execute(w, "probe.html.tmpl", page)
 }
 
+func newPageFinding(f *findingView) pageFinding {
+	return pageFinding{
+		Number: f.number, ID: strings.Join(f.IDs(), " "), Title: f.Title, Name: f.name(),
+		Label: f.label(), Class: statusStyles[gravity(harness.ProbeStatus(f.label()))].Class,
+		Advice: f.Advice, Evidence: f.evidence(), Replay: f.replay, Calls: f.calls, Visualized: f.visualization != "",
+		Remarks: []string{symptomText(f.Probes[0], &f.Symptom), f.accompanying(), f.grounds(), f.unsent, f.continuation()},
+	}
+}
+
 func (page *probePage) addFindings(p *probeView) {
 	for i := range p.findings {
 		f := &p.findings[i]
-		one := pageFinding{
-			Number: f.number, ID: strings.Join(f.IDs(), " "), Title: f.Title, Name: f.name(), Label: f.label(),
-			Advice: f.Advice, Evidence: f.evidence(), Replay: f.replay, Calls: f.calls, Open: f.label() == p.gravest() && i < maxStories,
-			Remarks: []string{symptomText(f.Probes[0], &f.Symptom), f.unsent, f.continuation()},
-		}
-		one.Class = statusStyles[gravity(harness.ProbeStatus(one.Label))].Class
+		one := newPageFinding(f)
+		one.Open = f.label() == p.gravest() && i < maxStories
 		if i < maxDiagrams {
 			one.Probe = newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines)
 		}

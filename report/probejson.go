@@ -41,6 +41,7 @@ type jsonProbing struct {
 	Findings  []jsonFinding     `json:"findings"`
 	Seen      []string          `json:"seen,omitempty"`
 	Coverage  probe.Coverage    `json:"coverage,omitzero"`
+	Contract  history.Contract  `json:"contract"`
 	Profile   history.Profile   `json:"profile"`
 	Calls     []probe.Call      `json:"calls,omitempty"`
 	NotTested []probe.NotTested `json:"not_tested,omitempty"`
@@ -87,7 +88,7 @@ func (v *view) probeDocument(exitCode int, errs []string) jsonProbeDocument {
 func (p *probeView) json() *jsonProbing {
 	secrets := redact.FromProcess()
 	j := &jsonProbing{Library: p.Library, Findings: []jsonFinding{}, Profile: p.Profile, Calls: p.Calls, Planned: p.Planned, Probes: []jsonProbe{}}
-	j.Seen, j.Coverage = p.Seen, p.Coverage
+	j.Seen, j.Coverage, j.Contract = p.Seen, p.Coverage, p.contract()
 	for _, n := range p.NotTested {
 		j.NotTested = append(j.NotTested, probe.NotTested{What: n.What, Why: secrets.String(n.Why)})
 	}

@@ -59,25 +59,38 @@ func (t *terminal) probes(v *view) {
 		t.profile(p)
 		t.remarks(p)
 	}
-	if v.reportPath != "" {
+	if v.reportPath != "" || v.visualization != "" {
 		t.line("")
+	}
+	if v.reportPath != "" {
 		t.line("report: " + humanize.Line(v.reportPath))
+	}
+	if v.visualization != "" {
+		t.line("porcupine: " + humanize.Line(v.visualization))
 	}
 }
 
-// probeRun writes the story of one probe, whatever its status.
+// probeRun writes the findings of one probe, or its story if it has none.
 func (t *terminal) probeRun(p *probeView) {
 	r := p.Probes[0]
-	if r.Outcome.Status == harness.ProbeLimitation {
-		t.wrapped(indent, "This is a limitation, not a violation: the lock offers nothing against it, or the server broke its contract.")
+	for i := range p.findings {
+		f := &p.findings[i]
+		t.line("")
+		t.findingTitle(f)
+		t.findingStory(f, true)
+		if f.calls != nil && !t.Verbose { // only here is there room for the requests too
+			t.probeStory(r, &f.Symptom)
+		}
+		t.findingRemarks(f, symptomText(r, &f.Symptom), "")
 	}
-	if r.Outcome.Status == harness.ProbeWarning {
-		t.wrapped(indent, "This is a warning, not a violation: a brief fault had a cost, but nobody was misled.")
+	if len(p.findings) == 0 {
+		t.line("")
+		t.probeStory(r, firstSymptom(r))
 	}
-	t.line("")
-	t.probeStory(r, firstSymptom(r))
-	for i := range r.Verdict.Symptoms {
-		t.wrapped(findingIndent, symptomText(r, &r.Verdict.Symptoms[i]))
+	for _, s := range r.Verdict.Symptoms {
+		if s.Undecided {
+			t.wrapped(findingIndent, "undecided: "+symptomText(r, &s))
+		}
 	}
 }
 
@@ -102,21 +115,21 @@ func (t *terminal) findings(p *probeView) {
 	}
 }
 
-func (t *terminal) finding(f *findingView, withStory bool) {
+func (t *terminal) findingTitle(f *findingView) {
 	title := strconv.Itoa(f.number) + ". " + f.Title
 	if !f.Fails() {
 		title += " (" + f.label() + ")"
 	}
-	if f.calls != nil {
+	if f.calls != nil || f.name() == "" {
 		t.line(t.bold(humanize.Line(title)))
 	} else {
 		t.spread(title, f.name(), t.bold)
 	}
-	t.findingStory(f, withStory)
-	remarks := []string{f.continuation(), f.unsent, "", f.Advice, f.evidence()}
-	if t.Verbose || f.Symptom.Kind != verdict.TwoHolders { // which the title and the story say better
-		remarks[2] = symptomText(f.Probes[0], &f.Symptom)
-	}
+}
+
+// findingRemarks writes what follows the story of a finding. symptom and evidence may be empty.
+func (t *terminal) findingRemarks(f *findingView, symptom, evidence string) {
+	remarks := []string{f.continuation(), f.unsent, symptom, f.accompanying(), f.grounds(), f.Advice, evidence}
 	if f.Grade == probe.Warning {
 		remarks = append(remarks, "a warning fails the run only with --strict")
 	}
@@ -128,6 +141,16 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 			t.wrapped(findingIndent, text)
 		}
 	}
+}
+
+func (t *terminal) finding(f *findingView, withStory bool) {
+	t.findingTitle(f)
+	t.findingStory(f, withStory)
+	symptom := ""
+	if t.Verbose || f.Symptom.Kind != verdict.TwoHolders { // which the title and the story say better
+		symptom = symptomText(f.Probes[0], &f.Symptom)
+	}
+	t.findingRemarks(f, symptom, f.evidence())
 	for i, id := range f.IDs() {
 		if i == maxIDs && len(f.Also) > maxIDs && !t.Verbose { // a single one takes no more room
 			t.line(findingIndent + "and " + humanize.Counted(len(f.Also)+1-i, "more id"))
@@ -141,6 +164,9 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 			names = append(names, probeName(r))
 		}
 		t.wrapped(findingIndent, "also: "+strings.Join(names, ", "))
+	}
+	if f.visualization != "" {
+		t.line(findingIndent + "porcupine: " + humanize.Line(f.visualization))
 	}
 	if f.replay != "" {
 		t.line(findingIndent + "replay: " + humanize.Line(f.replay))
@@ -183,9 +209,15 @@ func (t *terminal) briefFindings(p *probeView, heading, label string) {
 	t.line(t.bold(heading))
 	for i, f := range findings {
 		t.spread(strconv.Itoa(f.number)+". "+f.Title, humanize.Counted(len(f.Probes), "probe"), func(s string) string { return s })
+		if grounds := f.grounds(); grounds != "" {
+			t.wrapped(findingIndent, grounds)
+		}
 		if f.Advice != "" && (i == len(findings)-1 || findings[i+1].Advice != f.Advice) {
 			t.wrapped(findingIndent, f.Advice)
 		}
+	}
+	if i := slices.IndexFunc(findings, func(f findingView) bool { return f.visualization != "" }); i >= 0 {
+		t.line(fmt.Sprintf("%sporcupine %d: %s", findingIndent, findings[i].number, humanize.Line(findings[i].visualization)))
 	}
 	if f := findings[0]; f.replay != "" {
 		t.line(fmt.Sprintf("%sreplay %d: %s", findingIndent, f.number, humanize.Line(f.replay)))

@@ -33,7 +33,7 @@ func ReplayLine(s scenario.Scenario) string {
 	add(server || s.Duration != d.Duration, "--duration", s.Duration.String())
 	add(s.RenewEvery.D() != s.TTL.D()/3, "--renew", s.RenewEvery.String())
 	add(s.MaxClockDriftPPM != d.MaxClockDriftPPM, "--max-clock-drift", fmt.Sprintf("%dppm", s.MaxClockDriftPPM))
-	words = append(words, "--faults "+humanize.ShellQuote(faultsFlag(s.Kinds)))
+	words = append(words, "--faults "+humanize.ShellQuote(faultsFlag(s.Kinds, s.Backend)))
 	var workload []string
 	for _, w := range s.ChangedWorkload() {
 		workload = append(workload, w.Name+"="+w.Text(&s.Workload))
@@ -44,8 +44,9 @@ func ReplayLine(s scenario.Scenario) string {
 	return strings.Join(words, " ")
 }
 
-// faultsFlag returns the shortest value of --faults for the kinds.
-func faultsFlag(kinds []fault.Kind) string {
+// faultsFlag returns the shortest value of --faults for the kinds. What a group selects on a real server depends on
+// the subject, so its name is used there only if no member is missing.
+func faultsFlag(kinds []fault.Kind, backend string) string {
 	if len(kinds) == 0 {
 		return "none"
 	}
@@ -54,6 +55,9 @@ func faultsFlag(kinds []fault.Kind) string {
 	missing := func(k fault.Kind) bool { return !slices.Contains(rest, k) }
 	for _, group := range append([]fault.Group{"all"}, fault.Groups()...) {
 		members, _ := fault.ParseKinds(string(group))
+		if backend != scenario.BackendSim {
+			members, _ = fault.ParseKindsAmong(string(group), fault.Kinds())
+		}
 		if len(members) > 0 && !slices.ContainsFunc(members, missing) {
 			words = append(words, string(group))
 			rest = slices.DeleteFunc(rest, func(k fault.Kind) bool { return slices.Contains(members, k) })

@@ -36,10 +36,12 @@ type Section struct {
 	Folders map[uint64]string
 	// ReportPath is the path of this section's HTML report, which [Terminal] prints.
 	ReportPath string
+	// Visualizations are those of the [Folder] that was written. A failure of mutual exclusion names its own.
+	Visualizations []string
 	// Mismatch describes how a replay differs from its recording. If it is set, the
 	// verdict is unknown, because this is not the run that was requested.
 	Mismatch string
-	// NotTested lists default faults that could not be injected, each with its reason and remedy.
+	// NotTested lists requested faults that could not be injected, with the reason.
 	NotTested []string
 	// Repeat is the command that runs the same seeds again. It is set if the first was drawn at random.
 	Repeat string
@@ -81,7 +83,9 @@ type view struct {
 	// sample is the run whose folder and page are written, or nil.
 	sample     *harness.Result
 	reportPath string
-	repeat     string
+	// visualization is the path of porcupine's picture of sample, if mutual exclusion failed in it.
+	visualization string
+	repeat        string
 	// caveats are reasons for an unknown verdict other than a property.
 	caveats []caveat
 	// probes is set for a section about one or more probes.
@@ -128,6 +132,9 @@ func (p Section) view() view {
 		return view{headline: headline{lead: "nothing was run"}}
 	}
 	v.reportPath, v.notTested, v.repeat = p.ReportPath, p.NotTested, p.Repeat
+	if p.Probes == nil && len(p.Visualizations) > 0 {
+		v.visualization = p.Visualizations[0]
+	}
 	for _, what := range p.NotTested {
 		v.notes = append(v.notes, "not tested: "+what)
 	}
@@ -241,7 +248,7 @@ func groupsNote(s *search.Summary) string {
 	}
 	names := make([]string, len(s.Groups))
 	for i, kinds := range s.Groups {
-		names[i] = faultsFlag(kinds)
+		names[i] = faultsFlag(kinds, s.Base.Backend)
 	}
 	each := humanize.Counted(s.Seeds/len(s.Groups), "seed")
 	if s.Seeds%len(s.Groups) > 0 {
@@ -262,6 +269,9 @@ func sweepProperties(s *search.Summary) []verdict.Property {
 		switch p.Verdict {
 		case verdict.OK:
 			p.Detail = "held in " + humanize.Counted(s.Seeds, "seed")
+			if isLimitation(*p) {
+				p.Detail += ", apart from overlaps that have an excuse (" + p.Counts() + ")"
+			}
 		case verdict.Violation, verdict.Unknown:
 			p.Detail = seedOf(s, *p) + p.Detail
 		}

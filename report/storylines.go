@@ -125,6 +125,8 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 		b.describeResult(&l, e)
 	case e.Op == history.OpCancel:
 		l.text = "cancels its call"
+	case faultEvents[e.Op] != "" && b.Scenario.Probe != nil && isBare(b.Result):
+		l.describeFault(e)
 	case e.Op.OfProbe():
 		return storyLine{} // the lines of faults and requests show it
 	case e.Op == history.OpLost:
@@ -154,6 +156,23 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 		l.text, l.brief = l.text+" ("+b.short.text(e.Lock)+")", ""
 	}
 	return l
+}
+
+// faultEvents names the faults that a history records.
+var faultEvents = map[history.Op]string{
+	history.OpDelay: "delay", history.OpCut: "network fault", history.OpPause: "pause", history.OpSkew: "clock fault",
+	history.OpOutage: "outage", history.OpBreach: "server fault",
+}
+
+// describeFault describes the start or the end of a fault, for a bare history, which has no other record of it.
+func (l *storyLine) describeFault(e *history.Event) {
+	l.text, l.faulted = faultEvents[e.Op]+" ends", true
+	if e.Phase == history.Invoke {
+		l.text = faultEvents[e.Op] + " begins"
+	}
+	if e.Op == history.OpOutage || e.Op == history.OpBreach {
+		l.client = fault.Store
+	}
 }
 
 // asksAtOnce reports whether event i has the time of its predecessor, which is then the one to be shown.

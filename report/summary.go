@@ -44,6 +44,24 @@ type summaryRow struct {
 	class  string // "" if the previous row has the same class
 	status verdict.Status
 	text   string
+	// limitation reports that the property was violated in a way that does not fail the run.
+	limitation bool
+}
+
+func (r summaryRow) label() string {
+	if r.limitation {
+		return "limitation"
+	}
+	return r.status.String()
+}
+
+// isLimitation reports whether p did not hold, in a way that does not fail the run. Each exemption from mutual
+// exclusion is an overlap. What happens to a resource that ignores the lock's tokens is not the lock's doing.
+func isLimitation(p verdict.Property) bool {
+	if p.Name == verdict.MutualExclusion && p.Verdict == verdict.OK {
+		return len(p.Exempted) > 0
+	}
+	return p.Informational && p.Verdict == verdict.Violation && p.Name != verdict.ProtectedEffectUnfenced
 }
 
 func summaryRows(v *view) []summaryRow {
@@ -51,12 +69,15 @@ func summaryRows(v *view) []summaryRow {
 	for _, g := range byClass(v.properties) {
 		class := string(g.class)
 		add := func(status verdict.Status, text string) {
-			rows = append(rows, summaryRow{class, status, text})
+			rows = append(rows, summaryRow{class: class, status: status, text: text})
 			class = ""
 		}
 		var held []string
 		for _, p := range g.properties {
 			switch {
+			case isLimitation(p):
+				add(verdict.Unknown, p.Name+": "+p.Detail) // for its color
+				rows[len(rows)-1].limitation = true
 			case p.Informational:
 			case p.Verdict == verdict.OK:
 				held = append(held, p.Name)
@@ -88,13 +109,13 @@ func (v *view) reason(p verdict.Property) string {
 func (t *terminal) verdicts(rows []summaryRow) {
 	class, status := 0, 0
 	for _, r := range rows {
-		class, status = max(class, len(r.class)), max(status, len(r.status.String()))
+		class, status = max(class, len(r.class)), max(status, len(r.label()))
 	}
 	left := len(indent) + class + 2 + status + 2
 	for _, r := range rows {
 		// Pad manually: escape sequences have no width.
-		padding := strings.Repeat(" ", status-len(r.status.String()))
-		head := fmt.Sprintf("%s%-*s  %s%s  ", indent, class, humanize.Line(r.class), t.colored(r.status, r.status.String()), padding)
+		padding := strings.Repeat(" ", status-len(r.label()))
+		head := fmt.Sprintf("%s%-*s  %s%s  ", indent, class, humanize.Line(r.class), t.colored(r.status, r.label()), padding)
 		t.hanging(head, left, r.text)
 	}
 }
@@ -176,6 +197,9 @@ func (t *terminal) footer(v *view) {
 	}
 	if v.reportPath != "" {
 		t.unwrapped("report", v.reportPath)
+	}
+	if v.visualization != "" {
+		t.unwrapped("porcupine", v.visualization)
 	}
 	if v.repeat != "" {
 		t.unwrapped("repeat", v.repeat)

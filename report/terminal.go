@@ -95,6 +95,9 @@ func (t *terminal) verbose(v *view) {
 		t.line("")
 		t.unwrapped("report", v.reportPath)
 	}
+	if v.visualization != "" {
+		t.unwrapped("porcupine", v.visualization)
+	}
 	if v.repeat != "" {
 		t.unwrapped("repeat", v.repeat)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
@@ -25,7 +26,7 @@ import (
 )
 
 func checkCommand() *cobra.Command {
-	var o outputFlags
+	o := outputFlags{noFolder: true}
 	var set []string
 	cmd := &cobra.Command{
 		Use:   "check HISTORY|DIR",
@@ -34,7 +35,10 @@ func checkCommand() *cobra.Command {
 
 HISTORY is a history.jsonl written by a program in any language (see
 docs/reference/histories.md), or - for standard input. It may be compressed with
-gzip. Given a run folder, check reads the history in it.`,
+gzip. Given a run folder, check reads the history in it.
+
+For the folder of a probe's finding, check prints the findings of that probe,
+with their stories. It uses no baseline. A history alone lacks the requests.`,
 		Example: `  locksim check history.jsonl --html report.html
   zcat history.jsonl.gz | locksim check - --set ttl=10s`,
 		Args: namedArgs("HISTORY|DIR"),
@@ -86,7 +90,11 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 			return report.Section{}, fmt.Errorf("--set %w", err)
 		}
 	}
-	r.Verdict = linearizability.Check(ctx, r.Params, r.History)
+	if r.Params.Profile != nil || r.Scenario.Probe != nil {
+		probe.Check(ctx, r)
+	} else {
+		r.Verdict = linearizability.Check(ctx, r.Params, r.History)
+	}
 	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	if r.Verdict.Malformed != "" {
 		return report.Section{}, fmt.Errorf("%s: %s", path, eventsToLines(r.Verdict.Malformed))
@@ -103,18 +111,24 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 	section := report.Section{Result: r}
 	if folder != "" {
 		section.Folders = map[uint64]string{r.Scenario.Seed: folder}
+		section.Visualizations = report.FindVisualizations(folder, r)
 	}
 	return section, nil
 }
 
 // historyPath returns the path of the history file. If path is a run folder, it also reads
-// the scenario into r and returns the folder.
+// the scenario and the record of a probe into r, and returns the folder.
 func historyPath(path string, r *harness.Result) (file, folder string, err error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return path, "", nil
 	}
 	file = filepath.Join(path, report.HistoryFile)
+	if _, err := os.Stat(filepath.Join(path, report.SummaryFile)); err == nil {
+		return "", "", fmt.Errorf("%s has the summary of many probes; give the folder of one finding, such as %s", path, filepath.Join(path, "1"))
+	}
 	switch r.Scenario, err = report.ReadScenario(path); {
+	case err == nil && r.Scenario.Probe != nil:
+		return file, path, report.ReadProbeRecord(path, r)
 	case err == nil:
 		return file, path, nil
 	case errors.Is(err, fs.ErrNotExist):

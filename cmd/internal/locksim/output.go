@@ -33,6 +33,8 @@ type outputFlags struct {
 	html  string // report of the first section
 	// verbose prints all details instead of a summary.
 	verbose bool
+	// noFolder is set for a command that only reads a run.
+	noFolder bool
 }
 
 func (f *outputFlags) register(fl *pflag.FlagSet) {
@@ -243,6 +245,8 @@ func (o *output) writeFolder(s *report.Section) error {
 	var folder report.Folder
 	var err error
 	switch {
+	case o.flags.noFolder:
+		return nil
 	case s.Probes != nil:
 		folder, err = o.freeFolder(probeFolderName(s.Probes.Scenario), func(dir string) (report.Folder, error) { return report.WriteProbeFolder(dir, *s) })
 		s.ProbeFolder = folder.Dir
@@ -256,7 +260,7 @@ func (o *output) writeFolder(s *report.Section) error {
 	if err != nil {
 		return err
 	}
-	s.ReportPath = folder.Dir
+	s.ReportPath, s.Visualizations = folder.Dir, folder.Visualizations
 	if folder.HasReport() {
 		s.ReportPath = filepath.Join(folder.Dir, report.ReportFile)
 	}

@@ -47,12 +47,13 @@ each of their requests: a delay, a lost reply, a pause, a crash, a clock jump
 and others, followed by further calls. It needs no promises from the lock. Each
 finding is shown as the requests that led to it.
 
-A limitation is harm that no lock with this API could avoid, such as a paused
-holder outliving its lease. A warning is a brief fault that costs a lease or
-blocks the lock. Both are reported, but do not fail the run.
+A limitation is harm that follows from what the lock declares and from what its
+API lacks, such as a paused holder without a deadline that outlives its lease.
+A warning is a brief fault that costs a lease or blocks the lock. Both are
+reported, but do not fail the run.
 
 A baseline lists the IDs of known findings, one per line, so that only new
-ones fail the run.
+ones fail the run. An ID accepts one bug with one symptom.
 
 ` + lookup.ApplicationHelp,
 		Example: `  locksim probe --subject natslock
