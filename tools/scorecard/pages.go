@@ -143,7 +143,7 @@ func (*card) Method() []string {
 			"Documented means that the authors warn of it, reported that their issue tracker has it, and undocumented that we found it in neither. " +
 			"A bug that is missed by probes was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
 		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
-			"A limitation is harm that no lock with that API could have avoided, such as a paused holder that outlives its lease. It may mean two holders. " +
+			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
 		"A model is our own implementation of a published protocol, probed in the simulator. It is not counted among the libraries. " +
 			"Its violations are counted by finding, so several may have one cause, and no script confirms them with the library.",
