@@ -127,7 +127,7 @@ func (l lockLibrary) lock(ctx context.Context, name string) (*lockSession, error
 // libraryLock returns a subject that uses lockLibrary unmodified.
 func libraryLock() subjects.Subject {
 	return subjects.Subject{
-		Name: "library", RealServer: true,
+		Name: "library", RealServer: true, Contract: history.Contract{Lease: history.Connection},
 		Promises: func(subjects.Settings) history.Promises {
 			return history.Promises{Tokens: true, FencedOnly: true, EndIsFinal: true}
 		},

@@ -61,7 +61,7 @@ func libraryAdapter() lockproof.Adapter[subjects.Lease] {
 		return lease, err
 	}
 	return lockproof.Adapter[subjects.Lease]{
-		LossCallback: true, Token: subjects.Lease.Token,
+		Lease: "connection", LossCallback: true, Token: subjects.Lease.Token,
 		Promises: func(lockproof.Env) map[string]any {
 			return map[string]any{"tokens": true, "fenced_only": true, "end_is_final": true}
 		},

@@ -154,7 +154,7 @@ type plainRecord struct {
 // subject returns the lock as a subject with the given promises.
 func (p plain) subject(promised history.Promises) subjects.Subject {
 	return subjects.Subject{
-		Name: "plain", Raw: true, Preemptible: true,
+		Name: "plain", Raw: true, Preemptible: true, Contract: history.Contract{Lease: history.Renewed},
 		Promises: func(subjects.Settings) history.Promises { return promised },
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &plainLocker{plain: p, env: env, boot: env.Runtime.Uint64(), seen: map[string]seenRecord{}}, nil

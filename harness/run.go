@@ -171,7 +171,7 @@ func (r *run) params(end time.Duration) history.Params {
 	p := history.Params{
 		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.HealAt(), End: end,
 		LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(), NoticeSlack: time.Millisecond,
-		Promises: r.promises, Clients: s.Clients,
+		Contract: r.subject.ContractFor(r.promises), Promises: r.promises, Clients: s.Clients,
 	}
 	for _, f := range s.Plan {
 		switch f.Kind {

@@ -58,7 +58,8 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) search.Sweep 
 	t.Helper()
 	var key expiringKey
 	subject := subjects.Subject{
-		Name: "expiring", Promises: func(subjects.Settings) history.Promises { return e.promises },
+		Name: "expiring", Contract: history.Contract{Lease: history.Fixed},
+		Promises: func(subjects.Settings) history.Promises { return e.promises },
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			n := env.Node.(*sim.Node)
 			if key.world != n.World() {

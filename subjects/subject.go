@@ -91,6 +91,9 @@ type Subject struct {
 	// subject is expected to violate.
 	Mutant bool
 	Breaks string
+	// Contract declares the kind of lease, and whether the threads of a client share the lock. Harm that
+	// follows from the lock's design is a limitation only if the design is declared here.
+	Contract history.Contract
 	// Promises returns what the lock promises with the given settings. If it is nil, only mutual
 	// exclusion is promised.
 	Promises func(Settings) history.Promises
@@ -118,9 +121,6 @@ type Subject struct {
 	Reentrant bool
 	// ReadInWrite means that the lock's exclusive leases implement ReadReentrant. It needs SharedMode.
 	ReadInWrite bool
-	// Lease says what keeps a lease alive. If it is empty, probes go by what they measure, and so cannot
-	// tell a lock whose renewals fail from one that has none.
-	Lease protocol.LeaseKind
 	// Downgrades means that the lock's exclusive leases implement Downgrader. It needs SharedMode.
 	Downgrades bool
 	// RealServer means that the lock is a client library that opens its own connections through

@@ -19,7 +19,7 @@ public class Adapter extends Lockproof<FileLock> {
 
   Adapter() {
     name = "FileLock in Java";
-    lease = "connection"; // or "fixed" if it expires, "renewed" if it is renewed in the background
+    lease = "connection"; // or "fixed" if it expires, "renewed" if it is renewed, "permanent" if it outlasts a crash
   }
 
   @Override

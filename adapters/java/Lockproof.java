@@ -83,10 +83,13 @@ public abstract class Lockproof<L> {
   /** The library and its version, for reports. */
   protected String name = getClass().getSimpleName();
   /**
-   * What keeps a lease alive: "fixed" if it expires, "renewed" if it is renewed in the background, or
-   * "connection" if it lasts as long as the holder's connection or process.
+   * The kind of lease: "fixed" if it expires after {@code env.ttl}, "renewed" if it is renewed in the background,
+   * "connection" if it lasts as long as the holder's connection or process, or "permanent" if it outlasts a crash
+   * for good. Harm that follows from the kind of lease is a violation unless that is declared.
    */
   protected String lease;
+  /** Set it if the library says that a lock belongs to a client, and does not exclude that client's threads. */
+  protected boolean sharedByThreads;
   /** Set it if the library calls back on a loss, and have it call {@link Call#lost}. */
   protected boolean lossCallback;
   /** Set it if the library has read locks, and look at {@link Call#shared}. */
@@ -622,7 +625,7 @@ public abstract class Lockproof<L> {
       can.values().removeAll(List.of(false));
       answer(request, "ok", new Json().with("protocol", 1).with("name", name).with("promises", promises())
           .with("can", can.keySet()).with("permits", permits == 1 ? null : permits).with("lease_kind", lease)
-          .with("wall_ns", System.currentTimeMillis() * 1_000_000));
+          .with("shared_by_threads", sharedByThreads).with("wall_ns", System.currentTimeMillis() * 1_000_000));
     }
 
     void keepConnecting() throws InterruptedException {

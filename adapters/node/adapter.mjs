@@ -11,7 +11,7 @@ import { createServer } from 'node:net'
 
 run({
   name: 'a socket lock in Node',
-  lease: 'connection', // or 'fixed' if it expires, 'renewed' if it is renewed in the background
+  lease: 'connection', // or 'fixed' if it expires, 'renewed' if it is renewed, 'permanent' if it outlasts a crash
 
   connect(env) {
     // EDIT 1: connect to env.host and env.port, and to no other address.

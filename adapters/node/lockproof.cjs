@@ -37,8 +37,11 @@ const { pathToFileURL } = require('node:url')
  * @template Lock whatever tryAcquire or acquire returns
  * @typedef {object} Adapter
  * @property {string} [name] The library and its version, for reports.
- * @property {'fixed' | 'renewed' | 'connection'} [lease] What keeps a lease alive: nothing, so that it expires;
- *   renewals in the background; or the holder's connection or process.
+ * @property {'fixed' | 'renewed' | 'connection' | 'permanent'} [lease] The kind of lease: it expires after env.ttl,
+ *   is renewed in the background, lasts as long as the holder's connection or process, or outlasts a crash for good.
+ *   Harm that follows from the kind of lease is a violation unless that is declared.
+ * @property {boolean} [sharedByThreads] Set it if the library says that a lock belongs to a client, and does not
+ *   exclude that client's concurrent calls.
  * @property {(env: Env) => unknown} [connect] Connects to the server. It is called again until it succeeds.
  * @property {(call: Call) => Lock | Promise<Lock>} tryAcquire Tries once to acquire call.key. Returns the
  *   lock, or null, undefined or false if another client holds it.
@@ -290,6 +293,7 @@ class Server {
       protocol: 1, name: a.name ?? 'a lock in Node', promises: a.promises?.(new Env(request)),
       can: Object.keys(can).filter(c => can[c]), permits: a.permits, wall_ns: Date.now() * 1e6,
       lease_kind: typeof a.lease === 'function' ? undefined : a.lease?.toString(),
+      shared_by_threads: Boolean(a.sharedByThreads),
     })
   }
 

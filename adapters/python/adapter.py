@@ -11,7 +11,7 @@ import os
 
 class MyLock(lockproof.Adapter):
     name = "flock in Python"
-    lease = "connection"  # or "fixed" if it expires, "renewed" if it is renewed in the background
+    lease = "connection"  # or "fixed" if it expires, "renewed" if it is renewed, "permanent" if it outlasts a crash
 
     def connect(self):
         # EDIT 1: connect to self.env.host and self.env.port, and to no other address.

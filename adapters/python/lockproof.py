@@ -90,8 +90,11 @@ class Adapter:
     name = None
     """The library and its version, for reports. The default is the name of the class."""
     lease = None
-    """What keeps a lease alive: "fixed" if it expires, "renewed" if it is renewed in the background, or
-    "connection" if it lasts as long as the holder's connection or process."""
+    """The kind of lease: "fixed" if it expires after env.ttl, "renewed" if it is renewed in the background,
+    "connection" if it lasts as long as the holder's connection or process, or "permanent" if it outlasts a crash
+    for good. Harm that follows from the kind of lease is a violation unless that is declared."""
+    shared_by_threads = False
+    """Set it if the library says that a lock belongs to a client, and does not exclude that client's threads."""
     loss_callback = False
     """Set it if the library calls back on a loss, and pass it call.lost."""
     shared = False
@@ -445,7 +448,7 @@ class _Client:
         lease = {} if a.lease is None or self.has("lease") else {"lease_kind": str(a.lease)}
         name = a.name or type(a).__name__
         self.answer(request, protocol=1, name=name, promises=a.promises(), can=[c for c in can if can[c]],
-                    wall_ns=int(time.time() * 1e9), **permits, **lease)
+                    wall_ns=int(time.time() * 1e9), shared_by_threads=bool(a.shared_by_threads), **permits, **lease)
 
     def connect(self):
         while True:

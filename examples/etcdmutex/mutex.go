@@ -27,8 +27,9 @@ import (
 func Subject() subjects.Subject {
 	return subjects.Subject{
 		Name: "etcd-mutex", RealServer: true, LossSignal: true, Promises: promises,
-		Source: "go.etcd.io/etcd/client/v3/concurrency, unmodified",
-		New:    func(env subjects.Env) (subjects.Locker, error) { return open(env) },
+		Contract: history.Contract{Lease: history.Renewed},
+		Source:   "go.etcd.io/etcd/client/v3/concurrency, unmodified",
+		New:      func(env subjects.Env) (subjects.Locker, error) { return open(env) },
 	}
 }
 

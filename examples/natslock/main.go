@@ -28,9 +28,8 @@ func newAdapter() lockproof.Adapter[string] {
 	c := new(client)
 	return lockproof.Adapter[string]{
 		Name:    "Get, then Put, on NATS",
+		Lease:   "permanent", // the key never expires
 		Connect: c.connect, TryAcquire: c.tryAcquire, Release: c.release, Disconnect: func() { c.conn.Close() },
-		// The key never expires, so probes need not wait for the lock of a crashed holder.
-		Promises: func(lockproof.Env) map[string]any { return map[string]any{"shortest_lease": "forever"} },
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // Subject returns the lock as a subject for locktest.
 func Subject() subjects.Subject {
 	return subjects.Subject{
-		Name: "ownlock", LossSignal: true,
+		Name: "ownlock", LossSignal: true, Contract: history.Contract{Lease: history.Renewed},
 		// A lease excludes others for its ttl minus the clock skew, which is zero without
 		// clock faults.
 		Promises: func(s subjects.Settings) history.Promises {

@@ -47,6 +47,7 @@ def request(address, subject, payload, headers, timeout):
 
 class Lock(lockproof.Adapter):
     name = "natslock.py"
+    lease = "fixed"
 
     def __init__(self):
         self.seen = {}  # by lock: the last revision, and when it was first seen

@@ -25,7 +25,7 @@ func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s sce
 	s = s.WithVariant(subject)
 	p := &player{
 		Timing: s.Probe.Profile.Timing(s.TTL.D()), probe: *s.Probe, step: s.Probe.FindStep(), scenario: s, subject: subject,
-		handles: map[script.Handle][]*harness.Acquisition{},
+		contract: subject.ContractFor(s.Promises(subject)), handles: map[script.Handle][]*harness.Acquisition{},
 	}
 	p.first.Fault, _ = p.probe.Injected(s.TTL.D())
 	p.second.Fault, _ = script.Probe{Point: p.probe.Second.Point, Fault: p.probe.Second.Fault}.Injected(s.TTL.D())
@@ -59,6 +59,7 @@ type player struct {
 	step     script.Step // in which the fault begins
 	scenario scenario.Scenario
 	subject  subjects.Subject
+	contract history.Contract
 	locks    []string
 	began    time.Duration
 

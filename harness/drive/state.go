@@ -78,8 +78,8 @@ func (p *player) in(s harness.Status, state script.State) bool {
 	return state == script.Renewable && s.Renewable
 }
 
-// Has reports whether a lock is in a state that its declared abilities or its profile decide.
-func Has(subject subjects.Subject, m history.Profile, state script.State) bool {
+// Has reports whether a lock is in a state that its declared abilities, its contract or its profile decide.
+func Has(subject subjects.Subject, c history.Contract, m history.Profile, state script.State) bool {
 	switch state {
 	case script.SharedMode:
 		return subject.SharedMode
@@ -87,6 +87,8 @@ func Has(subject subjects.Subject, m history.Profile, state script.State) bool {
 		return m.Takeover > 0
 	case script.Permanent:
 		return m.Permanent
+	case script.DeclaredPermanent:
+		return c.Lease == history.Permanent
 	case script.Renewed:
 		return m.Renewed
 	case script.SendsRenewals:
@@ -120,7 +122,7 @@ func (p *player) is(state script.State) bool {
 	case script.InDoubt:
 		return p.unit(script.RestOfDoubt) > 0
 	default:
-		return Has(p.subject, m, state)
+		return Has(p.subject, p.contract, m, state)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -41,7 +40,7 @@ func ofScript(results []*harness.Result, name string) []*harness.Result {
 // bound wider, or a renewal late, it measures again.
 func (e *engine) measure(ctx context.Context) error {
 	for e.calmer = 0; e.calmer < retries; e.calmer++ {
-		e.Profile, e.Incomplete = history.Profile{}, ""
+		e.Profile = history.Profile{}
 		expiries, err := e.measureExpiry(ctx)
 		if err != nil {
 			return err
@@ -51,13 +50,10 @@ func (e *engine) measure(ctx context.Context) error {
 			return err
 		}
 		e.measureUse(results)
-		e.trustRenewals()
-		if e.Incomplete != "" {
-			e.notify(e.Incomplete)
-		}
 		m, ttl := e.Profile, e.Scenario.TTL
 		if (m.Takeover <= ttl*5/4 || !allStalled(expiries)) && (m.Renewed || !allStalled(ofScript(results, script.Hold))) &&
 			(m.HandOff <= ttl/8 || !allStalled(ofScript(results, script.Waiter))) {
+			e.Incomplete = e.contradiction()
 			return nil
 		}
 	}
@@ -65,13 +61,23 @@ func (e *engine) measure(ctx context.Context) error {
 	return nil
 }
 
-// trustRenewals expects a lock to expire after the ttl, though none did, if its holder says that it renews its
-// lease, and does so within the ttl. Then the library has not ignored that.
-func (e *engine) trustRenewals() {
-	m := &e.Profile
-	if e.Incomplete != "" && e.subject.Lease == protocol.AutoRenewed && m.RenewEvery > 0 && m.RenewEvery <= e.Scenario.TTL {
-		m.Permanent, e.Incomplete = false, ""
+// contract returns what the lock declares.
+func (e *engine) contract() history.Contract {
+	return e.subject.ContractFor(e.Scenario.Promises(e.subject))
+}
+
+// contradiction says how the profile contradicts the declared kind of lease, or returns "". The checker would
+// excuse harm that such a lock can avoid, so the probes can show bugs, but not that there are none. A lease that
+// ends too soon, or never, needs no mention here: its history has a violation.
+func (e *engine) contradiction() string {
+	switch m, kind := e.Profile, e.contract().Lease; {
+	case m.Permanent:
+	case kind == history.Fixed && m.Renewed:
+		return `the lease is declared fixed, but it did not expire while it was held; declare it "renewed" or "connection"`
+	case kind == history.Connection && !m.Deadline && m.Lease > e.Scenario.TTL*3/4:
+		return `the lease is declared to end with its connection, but it outlasted a crash; declare it "renewed" or "fixed"`
 	}
+	return ""
 }
 
 const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
@@ -84,11 +90,10 @@ func stalled(r *harness.Result) bool {
 
 func allStalled(results []*harness.Result) bool { return len(filter(results, stalled)) == len(results) }
 
-// measureExpiry sets the lease in the profile, and returns its samples. A lock that is not freed in time is
-// probed as if it never expired, which can show bugs, but not that there are none.
+// measureExpiry sets the lease in the profile, and returns its samples. If the lock is not freed in time, the
+// scripts are timed as if it never expired. Unless it is declared permanent, script.Crashed reports that.
 func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
-	const forever = `promise a shortest_lease of "forever"`
-	promises, ttl := e.Scenario.Promises(e.subject), e.Scenario.TTL
+	kind, ttl := e.contract().Lease, e.Scenario.TTL
 	longest := history.Profile{}.TakeoverLimit(ttl.D())
 	results, err := e.sample(ctx, script.Once)
 	if err != nil {
@@ -104,9 +109,10 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 	once := results[0].Outcome
 	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
 	e.Profile, longest = m, m.TakeoverLimit(ttl.D())
-	if promises.ShortestLease < history.Forever {
+	if kind != history.Permanent {
 		slow := time.AfterFunc(max(history.StartupTime, 2*ttl.D()), func() {
-			e.notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. If the lock never expires, %s.", longest, forever))
+			e.notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. "+
+				`If the lock never expires, declare its lease "permanent".`, longest))
 		})
 		results, err = e.sample(ctx, script.Crashed)
 		slow.Stop()
@@ -114,18 +120,14 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 			measureLease(&m, r)
 		}
 	}
-	if m.Takeover == 0 && promises.ShortestLease < history.Forever && m.Deadline { // the lock itself says that it expires
+	if m.Takeover == 0 && kind != history.Permanent && m.Deadline { // the lock itself says that it expires
 		m.Takeover = max(ttl, m.Lease)
 	}
-	if err == nil && m.Takeover == 0 && promises.ShortestLease < history.Forever {
-		e.Incomplete = fmt.Sprintf("a crashed holder kept the lock for more than %s, so its expiry was not tested. "+
-			"Pass the ttl to the library, or give its lease with --ttl, or %s", longest, forever)
-	}
 	if m.Takeover == 0 {
-		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: promises.Tokens}
+		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: e.Scenario.Promises(e.subject).Tokens}
 	}
 	m.Lease, m.Manual, m.Closes = min(m.Lease, m.Takeover), once.Manual, once.Closes
-	m.Renewed = m.Renewed || e.subject.Lease == protocol.AutoRenewed || e.subject.Lease == protocol.Tied
+	m.Renewed = m.Renewed || kind == history.Renewed || kind == history.Connection
 	e.Profile = m
 	return results, err
 }
@@ -147,8 +149,13 @@ func (e *engine) measureUse(results []*harness.Result) {
 			m.HandOff = shorter(m.HandOff, s.To-s.From)
 		}
 	}
-	m.SharedByThreads = slices.ContainsFunc(results, func(r *harness.Result) bool { return shows(r, verdict.SharedByThreads) })
+	m.SharedByThreads = e.contract().SharedByThreads || slices.ContainsFunc(results, showsSharing)
 	m.LossSignal = e.subject.LossSignal || e.Scenario.Promises(e.subject).LossNotice
+}
+
+// showsSharing reports whether two threads of a client held the lock at once, though that is not declared.
+func showsSharing(r *harness.Result) bool {
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Declare.SharedByThreads && !s.Undecided })
 }
 
 func shows(r *harness.Result, kind verdict.SymptomKind) bool {
@@ -164,9 +171,6 @@ func (e *engine) noteProfile() {
 	}
 	if m.Lease < m.Takeover/4 && !m.Tied(e.Scenario.TTL.D()) && !m.Renewed {
 		e.noteNotTested("early expiry", "a try waits for the lock and is not refused, so the lease could not be measured")
-	}
-	if e.subject.Lease == "" && e.subject.Program != nil && !m.Renewed {
-		e.note(`the adapter does not state its kind of lease, and it was not seen to be renewed; if it should be, declare the lease "renewed"`)
 	}
 	if m.RenewEvery > m.Takeover && !m.Tied(e.Scenario.TTL.D()) && !m.Session {
 		e.note("the holder renews less often than the lock of a crashed one expires")
@@ -218,16 +222,14 @@ func measureLease(m *history.Profile, r *harness.Result) {
 	m.Lease = max(m.Lease, scenario.Duration(lease))
 }
 
-// measureHold adds a run of script.Hold to m. The lease is renewed if it lasted for the whole hold, if a
-// request extended it, or if the lock reports renewals. Lasting half as long again as a crashed holder's counts
-// too, unless the lease is declared fixed: a store that rounds times can make one twice as long as another.
+// measureHold adds a run of script.Hold to m. Whatever is declared, scripts must not wait for the expiry of a
+// lease that lasted for the whole hold, or whose renewals the lock reports.
 func (e *engine) measureHold(m *history.Profile, r *harness.Result) {
-	first, next, ok := succession(r.History)
+	_, next, ok := succession(r.History)
 	hold, _ := findStep(r, script.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Renews })
-	lease := max(m.Takeover, e.Scenario.TTL).D()
-	outlasted := e.subject.Lease != protocol.Fixed && time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2
-	if reports || !ok || e.subject.Lease == protocol.AutoRenewed || extended(r, first, next, lease) || outlasted || time.Duration(next.At) > hold.To {
+	kept := !ok || time.Duration(next.At) > hold.To
+	if e.contract().Lease == history.Renewed || reports || kept {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {
 			m.RenewEvery, e.renewals = shorter(m.RenewEvery, every), stepRequests(r, script.StepHold)
@@ -247,18 +249,6 @@ func (e *engine) repeatsOnlyIdleOps(requests []wire.Request) bool {
 		repeats, seen[q.Op] = repeats || seen[q.Op], true
 	}
 	return repeats
-}
-
-// extended reports whether the holder fell silent in the middle of its lease, and the lock then lasted for
-// a whole lease from its last request. A holder that only watches its lease goes on until that ends.
-func extended(r *harness.Result, first, next history.Event, lease time.Duration) bool {
-	var last time.Duration
-	for _, q := range stepRequests(r, script.StepHold) {
-		if q.Sent < time.Duration(next.At) && q.Answered > 0 && !q.Opaque {
-			last = q.Sent
-		}
-	}
-	return last-time.Duration(first.At) > lease/5+r.Counters.Stalled && time.Duration(next.At)-last > lease*9/10+r.Counters.Stalled
 }
 
 // interval returns the usual time between a client's most frequent requests in a step, or 0 if none is

@@ -52,7 +52,9 @@ func (e *engine) planScripts() (sites []string) {
 	}
 	for _, s := range script.Scripts() {
 		p := script.Probe{Script: s.Name}
-		if slices.ContainsFunc(s.Needs, func(c script.Condition) bool { return drive.Has(e.subject, e.Profile, c.State) == c.Negated }) {
+		if slices.ContainsFunc(s.Needs, func(c script.Condition) bool {
+			return drive.Has(e.subject, e.contract(), e.Profile, c.State) == c.Negated
+		}) {
 			continue
 		}
 		e.add(p)
@@ -87,6 +89,7 @@ func (e *engine) plan(ctx context.Context) error {
 	if err := e.selectEntries(); err != nil {
 		return err
 	}
+	e.keepMissingExpiry(planned)
 	e.adoptSamples(ctx, planned, runs)
 	err = e.checkProxied(ctx, sites[0], acquire)
 	// A lock that has two holders anyway may only seem to ignore its requests.
@@ -94,6 +97,15 @@ func (e *engine) plan(ctx context.Context) error {
 		e.Incomplete, err = harness.ErrBypassed.Error(), nil
 	}
 	return err
+}
+
+// keepMissingExpiry selects script.Crashed, whatever Only says, if the lock of a crashed holder was never freed.
+// The other probes then do not wait for an expiry, and so may all pass.
+func (e *engine) keepMissingExpiry(planned []*entry) {
+	isExpiry := func(x *entry) bool { return x.probe.Name() == script.Crashed }
+	if e.Profile.Permanent && !slices.ContainsFunc(e.entries, isExpiry) {
+		e.entries = append(e.entries, filter(planned, isExpiry)...)
+	}
 }
 
 // sampleCalmly is like sample, but repeats the scripts whose runs have all stalled, and so may lack requests.

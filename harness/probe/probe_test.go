@@ -22,7 +22,6 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
@@ -356,19 +355,6 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 	}
 }
 
-func TestLockThatNeverExpires(t *testing.T) {
-	correct, buggy := toy{noDeadline: true}.subject(), toy{noDeadline: true, errorIsSuccess: true}.subject()
-	correct.BucketTTL, buggy.BucketTTL = false, false
-	wantVerdict(t, run(t, correct, watchable, probe.Config{}), verdict.Unknown)
-	wantVerdict(t, run(t, buggy, watchable, probe.Config{}), verdict.Violation)
-
-	correct.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
-	s := run(t, correct, watchable, probe.Config{})
-	if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/stuck"}) {
-		t.Errorf("limitations %q", ids(s, true))
-	}
-}
-
 // kinds returns the kind of a finding, and of those that are folded into it.
 func kinds(f probe.Finding) (all []string) {
 	for _, id := range append([]string{f.ID}, f.Also...) {
@@ -536,25 +522,8 @@ func TestFixedLeaseThatOutlastsTheFaultIsDecided(t *testing.T) {
 	}
 }
 
-// Otherwise scripts would use two threads, and accuse the lock of what follows from that.
-func TestSharingByThreadsIsMeasuredOfAFencedLock(t *testing.T) {
-	subject := toy{sharedByThreads: true}.subject()
-	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
-	if s := run(t, subject, watchable, probe.Config{Only: []string{script.Once}}); !s.Profile.SharedByThreads {
-		t.Errorf("the profile is %+v", s.Profile)
-	}
-}
-
 func TestWarmUpOnALockThatIsStuckDoesNotBlameTheAdapter(t *testing.T) {
 	wantVerdict(t, run(t, toy{firstNameStuck: true}.subject(), watchable, probe.Config{Only: []string{"once"}}), verdict.OK)
-}
-
-func TestRenewedLeaseThatNeverExpiresIsStuck(t *testing.T) {
-	for kind, want := range map[protocol.LeaseKind]verdict.Status{"": verdict.Unknown, protocol.AutoRenewed: verdict.Violation} {
-		subject := toy{renews: true, noDeadline: true}.subject()
-		subject.BucketTTL, subject.Lease = false, kind
-		wantVerdict(t, run(t, subject, watchable, probe.Config{Only: []string{"once", "hold/0/crash"}}), want)
-	}
 }
 
 func TestOnlyWithAnUnknownVariantIsAnError(t *testing.T) {

@@ -54,7 +54,7 @@ func TestMain(m *testing.M) {
 			return ok, err
 		}
 		return lockproof.Adapter[string]{
-			IsValid: wavering(quirk),
+			Lease: "fixed", IsValid: wavering(quirk),
 			Connect: func(env lockproof.Env) error {
 				address = env.Address
 				lastAddress.Store(&env.Address)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -22,7 +23,7 @@ type rwToy struct {
 
 func (t rwToy) subject() subjects.Subject {
 	return subjects.Subject{
-		Name: "rw-toy", BucketTTL: true, SharedMode: true,
+		Name: "rw-toy", BucketTTL: true, SharedMode: true, Contract: history.Contract{Lease: history.Fixed},
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &rwClient{rwToy: t, base: &toyClient{env: env}}, nil
 		},

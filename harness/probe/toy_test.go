@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -17,6 +18,8 @@ import (
 type toy struct {
 	// Features:
 	renews, noDeadline, signals, watches, reentrant, manual bool
+	asks                                                    bool // with noDeadline: the deadline shows only in the answers of Valid
+	noTimeout                                               bool // of requests
 	declinesRenewal                                         bool // with manual: as a program that declared the ability for all its leases
 	session                                                 bool // with renews: leases end with a session, which has its own heartbeat
 	pings                                                   bool // a client reads an unrelated key now and then
@@ -55,6 +58,8 @@ type toy struct {
 	fragileAfterWait   bool  // the renewals of a lease that was waited for end at the first error
 	pool               int32 // an acquire waits while its client holds this many locks
 	firstNameStuck     bool  // a client is refused the first lock that it asks for, for good
+	leaseFromReply     bool  // the lease counts from the reply
+	shortLease         bool  // a record is taken over after a tenth of the ttl
 	releaseHangs       bool  // except for a client's first
 	failsIfOwn         bool  // an acquire fails with an error if its client holds the lock
 	freesAfterFailure  bool  // with failsIfOwn: the next acquire of another lock then frees that one
@@ -65,8 +70,12 @@ type toy struct {
 }
 
 func (t toy) subject() subjects.Subject {
+	contract := history.Contract{Lease: history.Fixed, SharedByThreads: t.sharedByThreads}
+	if t.renews {
+		contract.Lease = history.Renewed
+	}
 	return subjects.Subject{
-		Name: "toy", Raw: true, BucketTTL: true, Reentrant: t.reentrant, LossSignal: t.neverSignals,
+		Name: "toy", Contract: contract, Raw: true, BucketTTL: true, Reentrant: t.reentrant, LossSignal: t.neverSignals,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			c := &toyClient{toy: t, env: env, id: fmt.Append(nil, env.Runtime.Uint64()), held: map[string]*toyLease{}}
 			if t.session {
@@ -112,6 +121,9 @@ type toyLease struct {
 
 // call makes a request with a timeout of half a lease.
 func (c *toyClient) call(ctx context.Context, request func(context.Context) error) error {
+	if c.noTimeout {
+		return request(ctx)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c.env.Runtime.Go(func() {
@@ -197,10 +209,7 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 		if !c.leaseFromFirstTry {
 			began = rt.Now()
 		}
-		err := c.call(ctx, func(ctx context.Context) error {
-			_, err := c.env.Store.CompareAndSwap(ctx, name, "", l.value)
-			return err
-		})
+		err := c.call(ctx, l.create)
 		conflict := errors.Is(err, lock.ErrConflict)
 		if conflict && c.refusals != nil {
 			c.refusals.Add(1)
@@ -212,10 +221,11 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 		case err == nil && c.failsAfterWrite:
 			return nil, errors.New("invalid expiry")
 		case err == nil || c.errorIsSuccess && !conflict:
-			if l.grant(began); c.manual {
-				return manualLease{l}, nil
+			if c.leaseFromReply {
+				began = rt.Now()
 			}
-			return l, nil
+			l.grant(began)
+			return l.withOptions(), nil
 		case !conflict:
 			if c.broken.Store(true); c.renewsAfterCancel && ctx.Err() != nil {
 				l.grant(began)
@@ -249,6 +259,23 @@ func (c *toyClient) checkOwn(name string) error {
 	}
 	c.inTheWay.Store(l)
 	return errors.New("already acquired")
+}
+
+// create writes the record, unless the lock is held.
+func (l *toyLease) create(ctx context.Context) error {
+	c := l.c
+	var expired lock.Revision
+	if c.shortLease { // the store has one expiry for all keys, so the record has its own
+		var until time.Duration
+		r, err := c.env.Store.Get(ctx, l.name)
+		_, _ = fmt.Sscanf(string(r.Value), "%d", &until)
+		if err == nil && until < c.env.Wall() {
+			expired = r.Revision
+		}
+		l.value = fmt.Appendf(nil, "%d %s", c.env.Wall()+c.env.Settings.TTL/10, c.id)
+	}
+	_, err := c.env.Store.CompareAndSwap(ctx, l.name, expired, l.value)
+	return err
 }
 
 // awaitSurplus sleeps for the time that renewals have added, since the store has one expiry for all keys.
@@ -478,6 +505,28 @@ func (l innerLease) Release(context.Context) error {
 		return nil
 	}
 	return l.remove()
+}
+
+// withOptions returns l with the optional methods of its lock.
+func (l *toyLease) withOptions() subjects.Lease {
+	switch {
+	case l.c.manual:
+		return manualLease{l}
+	case l.c.asks:
+		return askedLease{l}
+	}
+	return l
+}
+
+type askedLease struct{ *toyLease }
+
+func (l askedLease) Remaining() time.Duration { return 0 }
+
+func (l askedLease) Valid() bool {
+	if until, _ := l.ValidUntil(); l.c.env.Runtime.Now() >= until {
+		l.lose(lock.ErrLost)
+	}
+	return l.lost.Err() == nil
 }
 
 type manualLease struct{ *toyLease }

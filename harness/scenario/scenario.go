@@ -272,6 +272,9 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	if _, err := s.WithFeatures(subject); err != nil {
 		return err
 	}
+	if err := subject.ValidateContract(s.Promises(subject)); err != nil {
+		return fmt.Errorf("subject %s: %w", subject.Name, err)
+	}
 	if err := s.validateSettings(subject); err != nil {
 		return err
 	}

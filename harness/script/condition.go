@@ -58,8 +58,9 @@ const (
 
 // The states of the lock and of the probe.
 const (
-	// SharedMode is what the subject declares.
+	// SharedMode and DeclaredPermanent are what the subject declares.
 	SharedMode State = iota + 100
+	DeclaredPermanent
 	// These are as in history.Profile. Measured means that the takeover time is known, and SendsRenewals
 	// that a holder repeats a request.
 	Measured

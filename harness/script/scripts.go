@@ -56,7 +56,7 @@ func scripts() []Script {
 		}},
 		{Name: Hold, Title: "A long hold", Calls: held, Actions: holdFor(LongHold)},
 		// While the lease is being measured, the observer's refusals show how long it lasts at least.
-		{Name: Crashed, Title: "A holder's crash", Calls: crashed, Needs: []Condition{Not(Is(Permanent))}, Actions: []Action{
+		{Name: Crashed, Title: "A holder's crash", Calls: crashed, Needs: []Condition{Not(Is(DeclaredPermanent))}, Actions: []Action{
 			Acquire(Victim, "a"), Crash(Victim), Acquire(Contender, "b").For(NoWait),
 			Repeat(Try(Observer, "c"), Await("b").For(PeriodBound.Times(0.04))).
 				For(TakeoverLimit.Times(1)).Until(Granted.Of("b"), Granted.Of("c")).If(Not(Is(Measured))),

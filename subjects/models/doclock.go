@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 const docLockSource = "a model of the protocol of doclock at e207442, from its description; not the library itself"
@@ -21,8 +20,8 @@ func DocLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
 		Source: docLockSource, Breaks: "mutual-exclusion", Raw: true, LossSignal: true, Promises: docLockPromises,
-		Lease: protocol.AutoRenewed,
-		New:   func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
 	}
 }
 

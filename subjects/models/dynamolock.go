@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // DynamoLock returns a model of dynamolock.
@@ -22,8 +21,8 @@ func DynamoLock() subjects.Subject {
 		Source:          "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
 		Breaks:          "mutual-exclusion", // if a holder is suspended
 		ValueConditions: true, Promises: dynamoLockPromises,
-		Lease: protocol.AutoRenewed,
-		New:   func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // LockGate2020 returns a model of lockgate as first published.
@@ -33,8 +32,8 @@ func lockGate(name, summary, revision string, times gateVersion) subjects.Subjec
 		Name: name, Summary: summary,
 		Source: "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
 		Breaks: "mutual-exclusion", SharedMode: true, LossSignal: true, Promises: lockGatePromises,
-		Lease: protocol.AutoRenewed,
-		New:   func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // NATSLock returns a model of natslock.
@@ -20,10 +19,11 @@ func NATSLock() subjects.Subject {
 		Breaks:     "mutual-exclusion",
 		BucketTTL:  true,
 		LossSignal: true,
-		Lease:      protocol.AutoRenewed,
-		Raw:        true,
-		Promises:   natslockPromises,
-		New:        func(env subjects.Env) (subjects.Locker, error) { return newNATSLock(env), nil },
+		// A leader is a client: AcquireLead succeeds for every thread that has its id.
+		Contract: history.Contract{Lease: history.Renewed, SharedByThreads: true},
+		Raw:      true,
+		Promises: natslockPromises,
+		New:      func(env subjects.Env) (subjects.Locker, error) { return newNATSLock(env), nil },
 	}
 }
 

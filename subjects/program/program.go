@@ -47,7 +47,7 @@ type Description struct {
 	Name     string
 	Promises history.Promises
 	Can      []protocol.Capability
-	Lease    protocol.LeaseKind
+	Contract history.Contract
 	// Wall is the program's wall clock when it responded, or zero if it did not say.
 	Wall time.Time
 }
@@ -59,9 +59,6 @@ var capabilities = []protocol.Capability{
 	protocol.CanReadInWrite,
 }
 
-// leaseKinds are the valid values of Description.Lease, if it is set.
-var leaseKinds = []protocol.LeaseKind{protocol.Fixed, protocol.AutoRenewed, protocol.Tied}
-
 // Subject returns a subject with the given name and the program's capabilities. The caller sets its
 // promises, which depend on the settings, and how it is started.
 func (d Description) Subject(name string) subjects.Subject {
@@ -70,7 +67,7 @@ func (d Description) Subject(name string) subjects.Subject {
 		Name: name, Summary: d.Name, Source: name,
 		SharedMode: can(protocol.CanShare), BucketTTL: can(protocol.NeedsExpiry), Reentrant: can(protocol.CanReenter),
 		Downgrades: can(protocol.CanDowngrade), LossSignal: can(protocol.CanSignalLoss) || d.Promises.LossNotice,
-		ReadInWrite: can(protocol.CanReadInWrite), Lease: d.Lease,
+		ReadInWrite: can(protocol.CanReadInWrite), Contract: d.Contract,
 	}
 }
 
@@ -92,7 +89,7 @@ func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subje
 
 // description validates and converts the response to Describe.
 func description(a protocol.Response) (Description, error) {
-	d := Description{Name: a.Name, Can: a.Can, Lease: a.LeaseKind}
+	d := Description{Name: a.Name, Can: a.Can, Contract: history.Contract{Lease: a.LeaseKind, SharedByThreads: a.SharedByThreads}}
 	if a.Wall != 0 {
 		d.Wall = time.Unix(0, a.Wall)
 	}
@@ -106,9 +103,8 @@ func description(a protocol.Response) (Description, error) {
 			return Description{}, &Error{fmt.Errorf("declares invalid promises: %w", err)}
 		}
 	}
-	if d.Lease != "" && !slices.Contains(leaseKinds, d.Lease) {
-		err := fmt.Errorf("declares the unknown kind of lease %q; valid kinds are %v", d.Lease, leaseKinds)
-		return Description{}, &Error{err}
+	if err := d.Subject(d.Name).ValidateContract(d.Promises); err != nil {
+		return Description{}, &Error{fmt.Errorf("declares an invalid contract: %w", err)}
 	}
 	for _, can := range []protocol.Capability{protocol.CanDowngrade, protocol.CanReadInWrite} {
 		if slices.Contains(a.Can, can) && !slices.Contains(a.Can, protocol.CanShare) {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -507,14 +508,17 @@ func TestDescribe(t *testing.T) {
 		for text, want := range map[string]string{
 			`{},"can":["downgrade"]`: `without "shared"`, `{"holders":2},"permits":3`: "3 permits, but promises 2", `{},"permits":-1`: "-1 permits",
 			`{},"can":["read_in_write"]`: `without "shared"`, `{},"lease_kind":"renew"`: `unknown kind of lease "renew"`,
+			`{"no_retake":true},"shared_by_threads":true`:       "contradicts the promise no_retake",
+			`{"shortest_lease":"1s"},"lease_kind":"permanent"`:  "never expires, but the promise shortest_lease is 1s",
+			`{"shortest_lease":"forever"},"lease_kind":"fixed"`: "needs a permanent lease",
 		} {
 			if _, err := describe(text); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v, want %q", text, err, want)
 			}
 		}
-		d, err = describe(`{},"can":["shared","read_in_write"],"lease_kind":"connection"`)
-		if s := d.Subject("x"); err != nil || !s.ReadInWrite || s.Lease != protocol.Tied {
-			t.Errorf("%+v, %v; want a read inside a write, and the kind of lease", d, err)
+		d, err = describe(`{},"can":["shared","read_in_write"],"lease_kind":"connection","shared_by_threads":true`)
+		if s := d.Subject("x"); err != nil || !s.ReadInWrite || s.Contract != (history.Contract{Lease: history.Connection, SharedByThreads: true}) {
+			t.Errorf("%+v, %v; want a read inside a write, and the contract", d, err)
 		}
 		for text, want := range map[string]string{
 			`{}`:                     "0 false false false",

@@ -1,6 +1,10 @@
 package protocol
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/lockproof/lockproof/history"
+)
 
 // RequestType is the type of a Request.
 type RequestType string
@@ -185,27 +189,15 @@ type Response struct {
 	Name     string          `json:"name,omitempty"`
 	Promises json.RawMessage `json:"promises,omitempty"`
 	Can      []Capability    `json:"can,omitempty"`
-	// LeaseKind is optional.
-	LeaseKind LeaseKind `json:"lease_kind,omitempty"`
+	// LeaseKind and SharedByThreads declare the lock's history.Contract.
+	LeaseKind       history.LeaseKind `json:"lease_kind,omitempty"`
+	SharedByThreads bool              `json:"shared_by_threads,omitempty"`
 	// Permits is the number of permits of a semaphore. It is short for the promise "holders".
 	Permits int `json:"permits,omitempty"`
 	// Wall is the program's wall clock, in nanoseconds since 1970. It is optional, and lets the harness
 	// see that clock faults reach the program.
 	Wall int64 `json:"wall_ns,omitempty"`
 }
-
-// LeaseKind says what keeps a lease alive.
-type LeaseKind string
-
-// The kinds of leases.
-const (
-	// Fixed leases expire, unless the caller renews them.
-	Fixed LeaseKind = "fixed"
-	// AutoRenewed leases are kept by the library, or by its session, until they are released.
-	AutoRenewed LeaseKind = "renewed"
-	// Tied leases last as long as the holder's connection or process.
-	Tied LeaseKind = "connection"
-)
 
 // Capability is an optional feature of a program.
 type Capability string

@@ -44,7 +44,8 @@ func combine(name, summary string, f features) subjects.Subject {
 	return subjects.Subject{
 		Name: name, Summary: summary, Source: "lock/", Promises: f.promises,
 		Preemptible: true, LossSignal: true, SharedMode: !f.has(permits), UsesOracle: true,
-		New: func(env subjects.Env) (subjects.Locker, error) { return newCombined(env, f) },
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subjects.Env) (subjects.Locker, error) { return newCombined(env, f) },
 	}
 }
 

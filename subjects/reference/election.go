@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // Election returns package lock/election as a subject. A client holds the lock while its
@@ -20,7 +19,7 @@ func Election() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/election", Summary: "package lock/election: leader callbacks on the reference lock",
 		Source: "lock/election", Promises: electionPromises, Preemptible: true, LossSignal: true,
-		Lease: protocol.AutoRenewed,
+		Contract: history.Contract{Lease: history.Renewed},
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil
 		},

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // Mutants returns variants of the reference lock with one injected bug each. Some bugs are inside
@@ -150,7 +150,7 @@ func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Loc
 	return subjects.Subject{
 		Name: name, Summary: "mutant: " + summary, Source: "lock/, with one rule broken",
 		Mutant: true, Breaks: breaks, Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true, New: build,
-		Lease: protocol.AutoRenewed,
+		Contract: history.Contract{Lease: history.Renewed},
 	}
 }
 

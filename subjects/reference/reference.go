@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // Name is the name of the reference lock. Its variants are named reference/VARIANT.
@@ -24,7 +23,7 @@ func Subject() subjects.Subject {
 		Summary:  "package lock: a lease lock with fencing tokens over compare-and-swap",
 		Source:   "lock/",
 		Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true,
-		Lease: protocol.AutoRenewed,
+		Contract: history.Contract{Lease: history.Renewed},
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return newLocker(env, env.Store, env.Runtime, plain)
 		},

@@ -6,7 +6,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // semaphoreHolders is the number of permits.
@@ -18,8 +17,8 @@ func Semaphore() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
 		Promises: semaphorePromises, Preemptible: true, LossSignal: true,
-		Lease: protocol.AutoRenewed,
-		New:   func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
 	}
 }
 

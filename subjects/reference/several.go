@@ -10,7 +10,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // Several returns the reference lock with each lock made of two. A writer acquires both
@@ -20,8 +19,8 @@ func Several() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/several", Summary: "package lock: two locks at once (AcquireAll)", Source: "lock/",
 		Promises: severalPromises, Preemptible: true, LossSignal: true, SharedMode: true,
-		Lease: protocol.AutoRenewed,
-		New:   func(env subjects.Env) (subjects.Locker, error) { return newSeveral(env, env.Runtime) },
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subjects.Env) (subjects.Locker, error) { return newSeveral(env, env.Runtime) },
 	}
 }
 

@@ -9,9 +9,9 @@ type realBug struct {
 	summary       string
 	reports       []string // URLs; none if the bug has not been reported
 	// want has a pattern for the kind of each finding that is this bug. It is empty if the probes miss it.
-	// The findings must be violations, or with warning at least warnings. With limitation, any grade counts.
-	want                []string
-	warning, limitation bool
+	// The findings must be violations, or with warning at least warnings.
+	want    []string
+	warning bool
 	// only has values of --only that show it, and ttl is as in lock.
 	only []string
 	ttl  string
@@ -202,16 +202,15 @@ var cases = []realBug{
 		first: "at 975322ea the probe `long-wait` missed it: it repeats a wait that fails, and reports nothing. No other probe was run.",
 	},
 	{
-		id:         "R13",
-		library:    filelock,
-		broken:     version{number: "3.10.7", option: "one-object"},
-		fixed:      version{number: "3.11.0", option: "one-object"},
-		summary:    "The reentrancy count is shared by all threads, so a second thread enters a lock that the first one holds.",
-		reports:    []string{"https://github.com/tox-dev/filelock/pull/219"},
-		want:       []string{"lock/any/shared-by-threads"},
-		only:       []string{"threads"},
-		limitation: true, // many locks belong to a process on purpose, and only the promise no_retake says otherwise
-		first:      "at 087adaf9 the probe `threads` found it, but as a limitation, so the exit code was 0.",
+		id:      "R13",
+		library: filelock,
+		broken:  version{number: "3.10.7", option: "one-object"},
+		fixed:   version{number: "3.11.0", option: "one-object"},
+		summary: "The reentrancy count is shared by all threads, so a second thread enters a lock that the first one holds.",
+		reports: []string{"https://github.com/tox-dev/filelock/pull/219"},
+		want:    []string{".*/two-holders"},
+		only:    []string{"threads"},
+		first:   "at 087adaf9 the probe `threads` found it, but as a limitation, so the exit code was 0.",
 	},
 	{
 		id:      "R14",

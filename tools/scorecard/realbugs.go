@@ -82,7 +82,7 @@ func (p *probeResult) undecided() error {
 
 // counts reports whether a finding is grave enough to be the bug.
 func (b realBug) counts(f finding) bool {
-	return f.violates() || f.Warning && b.warning || b.limitation
+	return f.violates() || f.Warning && b.warning
 }
 
 // check returns an error unless the broken version has every expected finding, and the fixed one none.

@@ -48,9 +48,13 @@ import (
 type Adapter[L any] struct {
 	// Name is the library and its version, for reports.
 	Name string
-	// Lease says what keeps a lease alive: "fixed" if it expires, "renewed" if it is renewed in the
-	// background, or "connection" if it lasts as long as the holder's connection or process.
+	// Lease is the kind of lease: "fixed" if it expires after Env.TTL, "renewed" if it is renewed in the
+	// background, "connection" if it lasts as long as the holder's connection or process, or "permanent" if it
+	// outlasts a crash for good. Harm that follows from the kind of lease is a violation unless that is declared.
 	Lease string
+	// SharedByThreads declares that a lock belongs to a client, and does not exclude that client's goroutines.
+	// Set it only if the library says so.
+	SharedByThreads bool
 	// Connect connects to the server. It is called again until it succeeds.
 	Connect func(Env) error
 	// TryAcquire tries once to acquire call.Key, and returns ErrHeld if another client holds it. The
@@ -528,9 +532,7 @@ func (s *server[L]) describe(r request, many bool) {
 	}
 	slices.Sort(can)
 	m := message{"protocol": 1, "name": cmp.Or(s.Name, "a lock in Go"), "can": can, "permits": s.Permits, "wall_ns": time.Now().UnixNano()}
-	if s.Lease != "" {
-		m["lease_kind"] = s.Lease
-	}
+	m["lease_kind"], m["shared_by_threads"] = s.Lease, s.SharedByThreads
 	if s.Promises != nil {
 		m["promises"] = s.Promises(r.Env)
 	}

@@ -18,7 +18,7 @@ import (
 func main() {
 	lockproof.Run(lockproof.Adapter[*os.File]{
 		Name: "flock in Go", Connect: connect, TryAcquire: tryAcquire, Release: release,
-		Lease: "connection", // or "fixed" if it expires, "renewed" if it is renewed in the background
+		Lease: "connection", // or "fixed" if it expires, "renewed" if it is renewed, "permanent" if it outlasts a crash
 		// EDIT 4: if the library can tell a holder of a loss, set IsValid, or set LossCallback and
 		// have the library call call.Lost.
 	})

@@ -40,13 +40,13 @@ func describe(t *testing.T, p program) {
 		can      []protocol.Capability
 		permits  int
 		promises history.Promises
-		lease    protocol.LeaseKind
+		contract history.Contract
 	}{
 		"plain":  {can: []protocol.Capability{"many_clients"}},
 		"asking": {can: []protocol.Capability{"loss", "read_in_write", "reentrant", "shared"}},
 		"full": {
 			[]protocol.Capability{"close", "downgrade", "expiry", "loss", "many_clients", "reentrant", "shared"}, 3,
-			history.Promises{ShortestLease: ttl, Tokens: true}, protocol.AutoRenewed,
+			history.Promises{ShortestLease: ttl, Tokens: true}, history.Contract{Lease: history.Renewed, SharedByThreads: true},
 		},
 	} {
 		d := p.start(t, variant)
@@ -61,8 +61,11 @@ func describe(t *testing.T, p program) {
 		}
 		slices.Sort(a.Can)
 		if a.Name != "toy" || a.Protocol != 1 || !slices.Equal(a.Can, want.can) || a.Permits != want.permits ||
-			promises != want.promises || a.LeaseKind != want.lease {
+			promises != want.promises {
 			t.Errorf("%s: got %+v with %+v, want %+v", variant, a, promises, want)
+		}
+		if got := (history.Contract{Lease: a.LeaseKind, SharedByThreads: a.SharedByThreads}); got != want.contract {
+			t.Errorf("%s: declares %s, want %s", variant, got, want.contract)
 		}
 	}
 }

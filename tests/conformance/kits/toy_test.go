@@ -121,7 +121,7 @@ func (y *toy) adapter(variant string) lockproof.Adapter[string] {
 		a.LossCallback, a.Shared, a.NeedsExpiry, a.Permits = true, true, true, 3
 		a.Acquire = func(ctx context.Context, c call) (string, error) { return y.ask(ctx, "acquire", c.Key, c) }
 		a.Token = func(string) uint64 { return 1<<53 + 1 }
-		a.Lease, a.Reenter, a.NoReadInWrite = "renewed", reenter, true
+		a.Lease, a.SharedByThreads, a.Reenter, a.NoReadInWrite = "renewed", true, reenter, true
 		a.Downgrade = func(ctx context.Context, lock string, c call) (string, error) {
 			return y.ask(ctx, "downgrade", lock, c)
 		}

@@ -62,7 +62,7 @@ public class Adapter extends Lockproof<String> {
 
   static class Full extends Adapter {
     Full() {
-      lossCallback = shared = needsExpiry = true;
+      lossCallback = shared = sharedByThreads = needsExpiry = true;
       permits = 3;
       lease = "renewed";
       readInWrite = false;

@@ -67,7 +67,7 @@ class Plain(lockproof.Adapter):
 
 
 class Full(Plain):
-    loss_callback = shared = needs_expiry = True
+    loss_callback = shared = shared_by_threads = needs_expiry = True
     permits, lease, read_in_write = 3, "renewed", False
 
     def acquire(self, call):
