@@ -511,7 +511,7 @@ func (g *grant) askAfterLoss(ctx context.Context) {
 // refresh queries the lease, and records what has changed.
 func (g *grant) refresh(ctx context.Context) {
 	if r, ok := g.lease.(subjects.Remote); ok && r.Lost().Err() == nil {
-		_ = r.Check(ctx) // without a response, the previous one counts
+		_ = g.check(ctx, r) // without a response, the previous one counts
 	}
 	if g.poll() {
 		g.queryValidity()

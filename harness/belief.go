@@ -51,6 +51,7 @@ type grant struct {
 	until            time.Duration // the end of validity as last seen, on the client's clock
 	bounded          bool          // until is set
 	lastPoll         time.Duration // in true time
+	confirmed        time.Duration // the last subjects.Report.Confirmed that was recorded
 	expired          bool          // the validity has ended and was not resumed
 	ended            bool          // released, or reported lost
 	released         bool          // by its holder, or by closing its client

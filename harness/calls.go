@@ -254,7 +254,7 @@ func (t *task) release(ctx context.Context, g *grant) { _ = t.releaseOrError(ctx
 // releaseOrError is like release, and also returns the error of the call.
 func (t *task) releaseOrError(ctx context.Context, g *grant) error {
 	if r, ok := g.lease.(subjects.Remote); ok {
-		_ = r.Check(ctx) // a process that is stopped releases nothing
+		_ = g.check(ctx, r) // a process that is stopped releases nothing
 	}
 	return t.releaseWith(ctx, g, g.callRelease)
 }
@@ -380,4 +380,26 @@ func (g *grant) queryValidity() {
 	}
 	e.Value = int64(left)
 	g.c.record(e)
+}
+
+// check queries the program that holds the lease r. If its lock confirms the lease, that is recorded as a query
+// of the validity, unless the hold has ended anyway.
+func (g *grant) check(ctx context.Context, r subjects.Remote) error {
+	err := r.Check(ctx)
+	confirmed := r.Report().Confirmed
+	if err != nil || confirmed == 0 {
+		return err
+	}
+	g.poll()
+	began := g.c.m.trueAt(confirmed)
+	g.c.mu.Lock()
+	defer g.c.mu.Unlock()
+	holds := !g.ended && !g.expired && !g.c.dead
+	if holds && confirmed > g.confirmed && began >= g.from {
+		g.confirmed = confirmed
+		e := g.event
+		e.Op, e.Phase, e.Value, e.Since = history.OpAsk, history.OK, 1, int64(began)
+		g.c.run.rec.add(e)
+	}
+	return nil
 }

@@ -185,7 +185,7 @@ func (t *task) abandon(ctx context.Context, g *grant) {
 // counts as expired, because its clock may have stopped since its last response.
 func (g *grant) leaseEnded() bool {
 	if r, ok := g.lease.(subjects.Remote); ok && r.Lost().Err() == nil && g.lapsed() {
-		_ = r.Check(context.Background()) // without a response, the previous one counts
+		_ = g.check(context.Background(), r) // without a response, the previous one counts
 		g.poll()
 	}
 	return g.lapsed()
@@ -275,7 +275,7 @@ func (c *client) access(g *grant, f func()) error {
 	if !ok {
 		return c.m.access(g.lease.Lost(), f)
 	}
-	if err := r.Check(context.Background()); err != nil {
+	if err := g.check(context.Background(), r); err != nil {
 		return err
 	}
 	return c.m.access(context.Background(), f)
@@ -327,7 +327,7 @@ var errReleasedByClose = errors.New("closing the client has released the lease")
 // and a concurrent shared acquire that does not wait.
 func (t *task) convertToShared(ctx context.Context, g *grant, noRenewal bool) (*grant, error) {
 	if r, ok := g.lease.(subjects.Remote); ok {
-		_ = r.Check(ctx) // a process that is stopped downgrades nothing
+		_ = g.check(ctx, r) // a process that is stopped downgrades nothing
 	}
 	if !g.end(history.OpRelease, history.Invoke) {
 		return nil, errReleasedByClose

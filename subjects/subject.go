@@ -286,9 +286,13 @@ type DataCarrier interface {
 	SetData(data []byte)
 }
 
-// ValidityChecker is a Lease that reports its remaining time on Env.Runtime's clock.
+// ValidityChecker is a Lease that can be asked whether it is valid.
 type ValidityChecker interface {
+	// Valid is a claim about now: nothing excuses another holder at the time of a call that returns true. A flag
+	// that a background task sets makes no such claim, and belongs in Lost alone. Valid may return false only
+	// once ValidUntil has passed or Lost is canceled.
 	Valid() bool
+	// Remaining returns the time left on Env.Runtime's clock, or 0 if the lock does not say.
 	Remaining() time.Duration
 }
 
@@ -326,4 +330,6 @@ type Report struct {
 	Bounded bool
 	// HeldUntil is the latest time at which the holder had certainly not been notified of a loss.
 	HeldUntil time.Duration
+	// Confirmed is when the latest query began to which the lock itself answered that the lease is valid, or 0.
+	Confirmed time.Duration
 }

@@ -125,7 +125,11 @@ public abstract class Lockproof<L> {
     throw new UnsupportedOperationException();
   }
 
-  /** The library's "do I still hold it?". A holder that gets an exception or no answer does not use the lock. */
+  /**
+   * The library's "do I still hold it?". True is a claim about now: if another client holds the lock then, that is
+   * a violation whatever the fault. A mere flag that a background task sets belongs in the loss callback. A holder
+   * that gets an exception or no answer does not use the lock.
+   */
   protected boolean isValid(L lock) throws Exception {
     return true;
   }
@@ -298,6 +302,9 @@ public abstract class Lockproof<L> {
       this.lock = lock;
     }
   }
+
+  /** What isValid has said to a check. It has doubted the lease if it said no, failed, or took too long. */
+  private enum Answer { NOT_ASKED, CONFIRMED, DOUBTED }
 
   /** A request that can be cancelled. */
   private static final class Waiter {
@@ -764,27 +771,29 @@ public abstract class Lockproof<L> {
       synchronized (this) {
         lease = leases.get(request.number("lease"));
         if (lease != null && overridden.contains("isValid") && !lease.ending && (lease.denied || !lease.call.lost)) {
-          var sure = new CompletableFuture<Boolean>().completeOnTimeout(false, CHECK_LIMIT_MS, TimeUnit.MILLISECONDS);
-          sure.thenAccept(answered -> guard(() -> report(request, lease, at, answered)));
-          lease.call.jobs.add(() -> sure.complete(!sure.isDone() && ask(lease)));
+          var answer = new CompletableFuture<Answer>().completeOnTimeout(Answer.DOUBTED, CHECK_LIMIT_MS, TimeUnit.MILLISECONDS);
+          answer.thenAccept(a -> guard(() -> report(request, lease, at, a)));
+          lease.call.jobs.add(() -> answer.complete(answer.isDone() ? Answer.DOUBTED : ask(lease)));
           return;
         }
       }
-      report(request, lease, at, true);
+      report(request, lease, at, Answer.NOT_ASKED);
     }
 
-    /** Calls isValid, and reports whether it answered. */
-    boolean ask(Lease lease) {
+    /** Calls isValid, unless the release has begun. */
+    Answer ask(Lease lease) {
+      if (lease.ending) {
+        return Answer.NOT_ASKED;
+      }
       try {
-        if (!lease.ending) {
-          noteValidity(lease, isValid(lease.lock));
-        }
-        return true;
+        boolean valid = isValid(lease.lock);
+        noteValidity(lease, valid);
+        return valid ? Answer.CONFIRMED : Answer.DOUBTED;
       } catch (Exception | Error e) {
         if (!dropped.isDone()) {
           System.err.println("isValid: " + explain(e));
         }
-        return false;
+        return Answer.DOUBTED;
       }
     }
 
@@ -797,13 +806,14 @@ public abstract class Lockproof<L> {
       lease.denied = !valid;
     }
 
-    void report(Json request, Lease lease, long at, boolean sure) {
-      Json fields = lease != null && sure ? validity(lease, at) : new Json().with("at_ns", at).with("valid_ns", 0);
+    void report(Json request, Lease lease, long at, Answer answer) {
+      boolean usable = lease != null && answer != Answer.DOUBTED;
+      Json fields = usable ? validity(lease, at) : new Json().with("at_ns", at).with("valid_ns", 0);
       synchronized (this) {
         if (lease == null || lease.call.lost) {
           fail(request, new Lost());
         } else {
-          answer(request, "ok", fields);
+          answer(request, "ok", fields.with("confirmed", answer == Answer.CONFIRMED));
         }
       }
     }

@@ -51,8 +51,10 @@ const { pathToFileURL } = require('node:url')
  *   Without it, the kit polls tryAcquire. It must settle soon after call.signal aborts. If it returns no lock,
  *   the library has stopped waiting.
  * @property {boolean} [lossCallback] Set it if the library calls back on a loss, and pass it call.lost.
- * @property {(lock: Lock) => boolean | Promise<boolean>} [isValid] The library's "do I still hold it?". A holder
- *   that gets an exception or no answer does not use the lock.
+ * @property {(lock: Lock) => boolean | Promise<boolean>} [isValid] The library's "do I still hold it?". True is a
+ *   claim about now: if another client holds the lock then, that is a violation whatever the fault. A mere flag that
+ *   a background task sets belongs in the loss callback. A holder that gets an exception or no answer does not use
+ *   the lock.
  * @property {(lock: Lock) => number} [remaining] The time that the library says is left of the lease.
  * @property {(lock: Lock) => number | bigint | string} [token] The fencing token, a positive integer.
  * @property {boolean} [shared] Set it if the library has read locks, and look at call.shared.
@@ -375,19 +377,20 @@ class Server {
     const at = now()
     const lease = this.leases.get(request.lease)
     const asks = lease && this.adapter.isValid && !lease.ending && (lease.denied || !lease.hold.lost)
-    const sure = !asks || (await this.ask(lease))
+    const confirmed = Boolean(asks && (await this.ask(lease)))
     if (!lease || lease.hold.lost) this.fail(request, new Lost())
-    else this.answer(request, 'ok', sure ? this.validity(lease, at) : { at_ns: at, valid_ns: 0 })
+    else if (asks && !confirmed) this.answer(request, 'ok', { at_ns: at, valid_ns: 0 })
+    else this.answer(request, 'ok', { confirmed, ...this.validity(lease, at) })
   }
 
-  /** Calls isValid, and reports whether it answered in time. */
+  /** Calls isValid, and reports whether it said yes in time. */
   async ask(lease) {
     const asking = async () => {
       const valid = await this.adapter.isValid(lease.lock)
       if (!valid) this.lose(lease.hold)
       else if (lease.denied) lease.hold.lost = false
       lease.denied = !valid
-      return true
+      return valid
     }
     return within(CHECK_LIMIT, asking().catch(console.error))
   }

@@ -71,7 +71,9 @@ class Adapter:
         return or raise soon after call.cancelled is set: see Call.on_cancel. None means that the library
         stopped waiting.
     is_valid(lock)
-        The library's "do I still hold it?". A holder that gets an exception or no answer does not use the lock.
+        The library's "do I still hold it?". True is a claim about now: if another client holds the lock then, that
+        is a violation whatever the fault. A mere flag that a background task sets belongs in the loss callback.
+        A holder that gets an exception or no answer does not use the lock.
     remaining(lock)
         The seconds that the library says are left of the lease. It runs on any thread and must not block.
     token(lock)
@@ -533,25 +535,26 @@ class _Client:
     def check(self, request):
         at, once = time.monotonic_ns(), threading.Lock()
 
-        def report(sure):
+        def report(sure, confirmed=False):
             if not once.acquire(blocking=False):
                 return
             validity = lease and (self.validity(lease, at) if sure else {"at_ns": at, "valid_ns": 0})
             with self.mutex:
                 if lease and not lease.call._lost:
-                    self.answer(request, **validity)
+                    self.answer(request, confirmed=confirmed, **validity)
                 else:
                     self.fail(request, Lost())
 
         def ask():
-            sure = True
+            sure, valid = True, False
             try:
                 if not (once.locked() or lease.ending):
-                    self.note_validity(lease, self.adapter.is_valid(lease.lock))
+                    valid = bool(self.adapter.is_valid(lease.lock))
+                    self.note_validity(lease, valid)
             except Exception as e:
                 self.log(e)
                 sure = False
-            report(sure)
+            report(sure, confirmed=valid)
 
         with self.mutex:
             lease = self.leases.get(request["lease"])

@@ -227,6 +227,10 @@ func (p *player) heal(f *injection) {
 	if f.fired() && (f.Kind == fault.Crash || f.Kind == fault.TargetedCrash) {
 		p.crashed, p.cold = true, true
 	}
+	if f.fired() { // a stale holder is asked at once, before its library has caught up
+		p.nextQuery = 0
+		p.queryLeases()
+	}
 }
 
 // record returns what has happened so far.

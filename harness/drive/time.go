@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -116,9 +117,23 @@ func (p *player) queryLeases() {
 	p.grants = grants
 	for _, k := range p.all {
 		s := k.Status()
+		if s.Phase != harness.Holding || s.Busy {
+			continue
+		}
 		regularly := p.fired() || s.Validity > 0 && p.probe.Profile.Renewed
-		if s.Phase == harness.Holding && !s.Busy && (s.Granted < last || due && regularly) {
+		// The grant to a victim that was held up may arrive after a later one.
+		late := p.fired() && s.Client == script.Victim && p.grantedToOthers(s.Client, s.Asked)
+		overtaken := s.Granted < last || late
+		if overtaken || due && regularly {
 			k.Call(history.OpAsk)
 		}
 	}
+}
+
+// grantedToOthers reports whether another client than the given one was granted a lock after a time.
+func (p *player) grantedToOthers(client int, after time.Duration) bool {
+	return slices.ContainsFunc(p.all, func(k *harness.Acquisition) bool {
+		s := k.Status()
+		return s.Client != client && s.Granted > after
+	})
 }

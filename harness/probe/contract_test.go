@@ -121,3 +121,13 @@ func TestContractIsValidatedAndRecorded(t *testing.T) {
 		t.Errorf("got error %v", err)
 	}
 }
+
+// The victim is paused while its grant is on the way. If its lease counts from the reply, it calls it valid beside
+// the next holder.
+func TestAnswerValidIsEvidence(t *testing.T) {
+	const name = "acquire/1/pause"
+	lock := toy{noDeadline: true, asks: true, noTimeout: true}
+	wantVerdict(t, run(t, lock.subject(), watchable, only(name)), verdict.OK)
+	lock.leaseFromReply = true
+	violation(t, run(t, lock.subject(), watchable, only(name)), name, verdict.TwoHolders)
+}

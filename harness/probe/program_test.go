@@ -88,8 +88,12 @@ func TestMain(m *testing.M) {
 	lockproof.RunMany(newAdapter)
 }
 
-// wavering returns a test of validity that says yes to all but the first query of a lease, or nil.
+// wavering returns a test of validity that says yes to all queries of a lease, or to all but the first. Other quirks
+// have none.
 func wavering(quirk string) func(context.Context, string) (bool, error) {
+	if quirk == "always valid" {
+		return func(context.Context, string) (bool, error) { return true, nil }
+	}
 	first, wavers := map[string]error{"denies once": nil, "doubts once": errors.New("timeout")}[quirk]
 	if !wavers {
 		return nil
@@ -266,6 +270,16 @@ func TestLeaseThatIsValidAgainIsBelieved(t *testing.T) {
 			t.Errorf("%s: the victim's belief did not resume", quirk)
 		}
 	}
+}
+
+// The lease is fixed and has no deadline, so the overlap would be a limitation if the lock did not confirm it.
+func TestProgramThatConfirmsAnExpiredLeaseHasTwoHolders(t *testing.T) {
+	const name = "A.acquire+B.wait+pass"
+	s, _, err := probeProgram(t.Context(), t, "always valid", only(name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	violation(t, s, name, verdict.TwoHolders)
 }
 
 func TestLockThatBypassesItsProxyIsNotOK(t *testing.T) {

@@ -79,7 +79,10 @@ func (l *lease) update(a protocol.Response, from, now instant) {
 		l.report.At, l.report.By, l.report.HeldUntil = reported.local, by, reported.local
 	case a.Type == protocol.OK || a.Type == protocol.Renewed:
 		before := l.report
-		l.report = subjects.Report{At: reported.local, By: by, HeldUntil: reported.local}
+		l.report = subjects.Report{At: reported.local, By: by, HeldUntil: reported.local, Confirmed: before.Confirmed}
+		if a.Confirmed {
+			l.report.Confirmed = reported.local
+		}
 		if a.Valid != nil {
 			l.report.Until, l.report.Bounded = reported.local+time.Duration(*a.Valid), true
 			if *a.Valid == 0 && before.Bounded {

@@ -160,6 +160,9 @@ type Response struct {
 	// Valid is how long after At the holder may use the lease: nil if it knows no deadline, negative
 	// if the lease expired that long ago, and 0 if it is over and the holder does not say since when.
 	Valid *int64 `json:"valid_ns,omitempty"`
+	// Confirmed, in an OK to Check, means that the lock itself was asked after At, and called the lease valid.
+	// Otherwise OK means only that no loss is known.
+	Confirmed bool `json:"confirmed,omitempty"`
 	// Since, in Lost, is the last time at which the lease had certainly not been reported lost.
 	Since int64 `json:"since_ns,omitempty"`
 	// Started and Ended, in a response to Acquire or Release, are optional clock readings taken just

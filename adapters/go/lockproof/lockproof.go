@@ -69,8 +69,9 @@ type Adapter[L any] struct {
 	Acquire func(context.Context, *Call) (L, error)
 	// LossCallback says that the library reports a loss, and that the adapter then calls Call.Lost.
 	LossCallback bool
-	// IsValid is the library's "do I still hold it?". A holder that gets an error or no answer does
-	// not use the lock.
+	// IsValid is the library's "do I still hold it?". True is a claim about now: if another client holds
+	// the lock then, that is a violation whatever the fault. A mere flag that a background task sets belongs
+	// in the loss callback. A holder that gets an error or no answer does not use the lock.
 	IsValid func(context.Context, L) (bool, error)
 	// Remaining is the time that the library says is left of the lease. It must not block.
 	Remaining func(L) time.Duration
@@ -643,8 +644,12 @@ func (s *server[L]) check(r request) {
 		return
 	}
 	m := s.validity(l)
-	if active && s.IsValid != nil && !s.ask(l) {
-		m["valid_ns"] = 0
+	if active && s.IsValid != nil {
+		valid := s.ask(l)
+		m["confirmed"] = valid
+		if !valid {
+			m["valid_ns"] = 0
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -655,7 +660,7 @@ func (s *server[L]) check(r request) {
 	}
 }
 
-// ask calls IsValid, and reports whether it answered in time.
+// ask calls IsValid, and reports whether it said yes in time.
 func (s *server[L]) ask(l *lease) bool {
 	ctx, cancel := context.WithTimeout(s.alive, checkLimit)
 	defer cancel()
@@ -668,11 +673,11 @@ func (s *server[L]) ask(l *lease) bool {
 		} else {
 			s.noteValidity(l, valid)
 		}
-		answered <- err == nil
+		answered <- valid && err == nil
 	}()
 	select {
-	case sure := <-answered:
-		return sure
+	case valid := <-answered:
+		return valid
 	case <-ctx.Done():
 		return false
 	}

@@ -8,6 +8,8 @@ import (
 	"database/sql"
 	"errors"
 	"net/url"
+	"sync/atomic"
+	"time"
 
 	"cirello.io/pglock"
 
@@ -19,35 +21,61 @@ const schema = `
 CREATE TABLE IF NOT EXISTS locks (name VARCHAR(255) PRIMARY KEY, record_version_number BIGINT, data BYTEA, owner VARCHAR(255));
 CREATE SEQUENCE IF NOT EXISTS locks_rvn`
 
+const watchEvery = 10 * time.Millisecond
+
 func main() { lockproof.RunMany(newAdapter) }
 
-func newAdapter() lockproof.Adapter[*pglock.Lock] {
+func newAdapter() lockproof.Adapter[*held] {
 	var client *pglock.Client
-	return lockproof.Adapter[*pglock.Lock]{
-		Name: "pglock", Lease: "renewed",
+	return lockproof.Adapter[*held]{
+		Name: "pglock", Lease: "renewed", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
 			client, err = connect(env)
 			return err
 		},
-		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*pglock.Lock, error) {
+		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*held, error) {
 			lock, err := client.AcquireContext(ctx, call.Key, pglock.FailIfLocked())
 			if errors.Is(err, pglock.ErrNotAcquired) && ctx.Err() == nil {
-				err = lockproof.ErrHeld
+				return nil, lockproof.ErrHeld
 			}
-			return lock, err
+			return watch(call, lock, err)
 		},
-		Acquire: func(ctx context.Context, call *lockproof.Call) (*pglock.Lock, error) {
-			return client.AcquireContext(ctx, call.Key)
+		Acquire: func(ctx context.Context, call *lockproof.Call) (*held, error) {
+			lock, err := client.AcquireContext(ctx, call.Key)
+			return watch(call, lock, err)
 		},
-		IsValid: func(_ context.Context, lock *pglock.Lock) (bool, error) { return !lock.IsReleased(), nil },
-		Release: func(ctx context.Context, lock *pglock.Lock) error {
-			err := client.ReleaseContext(ctx, lock)
+		Release: func(ctx context.Context, h *held) error {
+			h.releasing.Store(true)
+			err := client.ReleaseContext(ctx, h.lock)
 			if errors.Is(err, pglock.ErrLockAlreadyReleased) {
 				return lockproof.ErrLost
 			}
 			return err
 		},
 	}
+}
+
+// held is an acquired lock.
+type held struct {
+	lock      *pglock.Lock
+	releasing atomic.Bool
+}
+
+// watch reports a loss once IsReleased is true. That is only a flag, which a failed heartbeat or the release sets.
+func watch(call *lockproof.Call, lock *pglock.Lock, err error) (*held, error) {
+	if err != nil {
+		return nil, err
+	}
+	h := &held{lock: lock}
+	go func() {
+		for !h.releasing.Load() && !lock.IsReleased() {
+			time.Sleep(watchEvery)
+		}
+		if !h.releasing.Load() {
+			call.Lost()
+		}
+	}()
+	return h, nil
 }
 
 func connect(env lockproof.Env) (*pglock.Client, error) {

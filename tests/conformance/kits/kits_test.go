@@ -282,7 +282,9 @@ func release(t *testing.T, p program) {
 	}
 	id := d.on(a, protocol.Release)
 	h := d.hook("release a").on(thread)
-	d.expect(d.on(a, protocol.Check), protocol.OK)
+	if d.expect(d.on(a, protocol.Check), protocol.OK).Confirmed {
+		t.Error("the lease is confirmed, though the library was not asked")
+	}
 	h.end("fail reset")
 	d.expectError(id, "reset", false)
 	id = d.on(a, protocol.Release)
@@ -372,8 +374,12 @@ func validity(t *testing.T, p program) {
 		h := d.hook("valid a").on(thread)
 		asked := now(t)
 		h.end(c.reply)
-		if a := d.expect(id, protocol.OK); a.Valid == nil || *a.Valid != int64(c.want) || a.At == 0 || a.At > asked {
+		a := d.expect(id, protocol.OK)
+		if a.Valid == nil || *a.Valid != int64(c.want) || a.At == 0 || a.At > asked {
 			t.Errorf("%s: got %+v, want valid for %s from before %d", c.reply, a, c.want, asked)
+		}
+		if a.Confirmed != (c.want > 0) {
+			t.Errorf("%s: confirmed is %t", c.reply, a.Confirmed)
 		}
 	}
 	check := func(reply string) int64 {
