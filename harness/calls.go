@@ -271,6 +271,7 @@ func (t *task) releaseWith(ctx context.Context, g *grant, call func(context.Cont
 	case !released:
 	case err == nil:
 		g.recordRelease(history.OK, "", requests.sent())
+		g.watchAfterRelease()
 	case errors.Is(err, lock.ErrLost):
 		g.recordRelease(history.Fail, err.Error(), requests.sent())
 	default:
@@ -278,6 +279,20 @@ func (t *task) releaseWith(ctx context.Context, g *grant, call func(context.Cont
 		t.nextProcess()
 	}
 	return err
+}
+
+// watchAfterRelease records a loss signal that follows the successful release. Only a program can give one: a lease
+// in this process may cancel Lost to show that it was released.
+func (g *grant) watchAfterRelease() {
+	r, ok := g.lease.(subjects.Remote)
+	if !ok {
+		return
+	}
+	r.OnLossAfterRelease(func() {
+		e := g.event
+		e.Op, e.Phase = history.OpLost, history.Info
+		g.c.record(e)
+	})
 }
 
 // callRelease calls the lease's Release or ReleaseTo.

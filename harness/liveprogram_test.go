@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -47,6 +48,7 @@ func TestMain(m *testing.M) {
 
 // libraryAdapter is libraryLock for the adapter kit.
 func libraryAdapter() lockproof.Adapter[subjects.Lease] {
+	var unwatch sync.Map // by lease, since a release cancels Lost too
 	acquire := func(ctx context.Context, call *lockproof.Call, o subjects.Options) (subjects.Lease, error) {
 		dial := func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", call.Address)
@@ -56,7 +58,7 @@ func libraryAdapter() lockproof.Adapter[subjects.Lease] {
 			return nil, lockproof.ErrHeld
 		}
 		if err == nil {
-			context.AfterFunc(lease.Lost(), call.Lost)
+			unwatch.Store(lease, context.AfterFunc(lease.Lost(), call.Lost))
 		}
 		return lease, err
 	}
@@ -71,7 +73,12 @@ func libraryAdapter() lockproof.Adapter[subjects.Lease] {
 		Acquire: func(ctx context.Context, call *lockproof.Call) (subjects.Lease, error) {
 			return acquire(ctx, call, subjects.Options{})
 		},
-		Release: func(ctx context.Context, lease subjects.Lease) error { return lease.Release(ctx) },
+		Release: func(ctx context.Context, lease subjects.Lease) error {
+			if stop, ok := unwatch.LoadAndDelete(lease); ok {
+				stop.(func() bool)()
+			}
+			return lease.Release(ctx)
+		},
 	}
 }
 

@@ -305,6 +305,9 @@ type Remote interface {
 	Check(ctx context.Context) error
 	// Report returns the latest state that the program reported.
 	Report() Report
+	// OnLossAfterRelease has f called if the program reports the loss of the lease after a release has succeeded.
+	// If it has done so already, f is called at once. f must not block.
+	OnLossAfterRelease(f func())
 }
 
 // Timed is a Lease of a program that times its own calls to the library. A benchmark uses these times,

@@ -248,6 +248,7 @@ public abstract class Lockproof<L> {
     private final List<Lease> leases;
     private volatile Long began, until, ifGranted;
     private boolean lost;
+    private Lease released; // whose successful release has ended the hold
 
     private Call(Server server, Json request, Call outer) {
       this.server = server;
@@ -259,12 +260,15 @@ public abstract class Lockproof<L> {
       renew = !request.is("no_renewal");
     }
 
-    /** Call it, on any thread, when the library reports a loss. */
+    /**
+     * Call it, on any thread, when the library reports a loss. A call after a successful release is a bug of the
+     * library. If one event stands for both a release and a loss, stop listening to it before the release.
+     */
     public void lost() {
       if (!lossCallback) {
         fatal("the adapter uses call.lost: set lossCallback = true");
       }
-      server.lose(this);
+      server.signalLoss(this);
     }
 
     /**
@@ -758,6 +762,13 @@ public abstract class Lockproof<L> {
       send(new Json().with("type", "lost").with("lease", lease.id).with("at_ns", System.nanoTime()));
     }
 
+    synchronized void signalLoss(Call call) {
+      if (call.released != null && !call.lost) {
+        sendLost(call.released);
+      }
+      lose(call);
+    }
+
     synchronized void lose(Call call) {
       if (!call.lost) {
         call.lost = true;
@@ -841,6 +852,14 @@ public abstract class Lockproof<L> {
       lease.call.leases.remove(lease);
     }
 
+    synchronized void answerReleased(Json request, Lease lease) {
+      forget(lease);
+      if (lease.call.leases.stream().noneMatch(other -> other.call == lease.call)) {
+        lease.call.released = lease;
+      }
+      answer(request, "ok", new Json());
+    }
+
     void end(Json request, Lease lease, Waiter waiter) {
       lease.ending = true;
       try {
@@ -849,8 +868,7 @@ public abstract class Lockproof<L> {
           release(lease.lock);
           return null;
         });
-        forget(lease);
-        answer(request, "ok", new Json());
+        answerReleased(request, lease);
       } catch (Exception e) {
         if (e instanceof Lost) {
           forget(lease);

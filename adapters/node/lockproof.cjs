@@ -151,10 +151,13 @@ class Call {
     return this.#hold.signal
   }
 
-  /** @returns {() => void} The function to call when the library reports a loss. */
+  /**
+   * @returns {() => void} The function to call when the library reports a loss. A call after a successful release is
+   *   a bug of the library. If one event stands for both a release and a loss, stop listening to it before the release.
+   */
   get lost() {
     if (!this.#server.adapter.lossCallback) fatal('the adapter uses call.lost: set lossCallback: true')
-    return () => this.#server.lose(this.#hold)
+    return () => this.#server.signalLoss(this.#hold)
   }
 
   /**
@@ -174,6 +177,7 @@ class Call {
 /** The kit's side of a Call. */
 class Hold {
   lost = false
+  released // the ID of the lease whose successful release has ended the hold
 
   constructor(server, request, outer) {
     // A read inside a write has the holder of the outer call. turn is its last release, reenter or downgrade.
@@ -366,6 +370,11 @@ class Server {
     return { at_ns: at, valid_ns: hold.until === undefined ? undefined : hold.until - at }
   }
 
+  signalLoss(hold) {
+    if (hold.released && !hold.lost) this.send({ type: 'lost', lease: hold.released, at_ns: now() })
+    this.lose(hold)
+  }
+
   lose(hold) {
     if (hold.lost) return
     hold.lost = true
@@ -425,6 +434,8 @@ class Server {
       return this.fail(request, error)
     }
     this.forget(lease)
+    const { hold } = lease
+    if (![...hold.holder.leases].some(other => other.hold === hold)) hold.released = lease.id
     this.answer(request, 'ok')
   }
 

@@ -180,6 +180,7 @@ class Call:
         self.shared, self.renew = request.get("shared", False), not request.get("no_renewal")
         self.cancelled = self._waiter = self._began = self._until = self._if_granted = None
         self._client, self._lost = client, False
+        self._released = None  # the ID of the lease whose successful release has ended the hold
         # These belong to the thread, which a read inside a write shares with the outer call.
         self._leases, self._jobs = (outer._leases, outer._jobs) if outer else ({}, queue.SimpleQueue())
 
@@ -190,10 +191,14 @@ class Call:
 
     @property
     def lost(self):
-        """The function to call, on any thread, when the library reports a loss. It ignores its arguments."""
+        """The function to call, on any thread, when the library reports a loss. It ignores its arguments.
+
+        A call after a successful release is a bug of the library. If one event stands for both a release and a loss,
+        stop listening to it before the release.
+        """
         if not self._client.adapter.loss_callback:
             _fatal("the adapter uses call.lost: set loss_callback = True")
-        return lambda *_, **__: self._client.lose(self)
+        return lambda *_, **__: self._client.signal_loss(self)
 
     def valid_for(self, seconds, since=None):
         """Says that the server grants a lease of this length, so the holder stops in time.
@@ -515,6 +520,12 @@ class _Client:
         until = lease.call._until
         return {"at_ns": at} if until is None else {"at_ns": at, "valid_ns": int(until * 1e9) - at}
 
+    def signal_loss(self, call):
+        with self.mutex:
+            if call._released and not call._lost:
+                self.send({"type": "lost", "lease": call._released, "at_ns": time.monotonic_ns()})
+            self.lose(call)
+
     def lose(self, call):
         with self.mutex:
             if call._lost:
@@ -598,8 +609,11 @@ class _Client:
             if isinstance(e, Lost):
                 self.forget(lease)
             return self.fail(request, e)
-        self.forget(lease)
-        return self.answer(request)
+        with self.mutex:
+            self.forget(lease)
+            if not any(other.call is lease.call for other in lease.call._leases.values()):
+                lease.call._released = lease.id
+            return self.answer(request)
 
     def derive(self, request, lease, waiter):
         """Answers a reenter or a downgrade."""

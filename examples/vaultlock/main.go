@@ -14,6 +14,7 @@ package main
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -26,10 +27,13 @@ import (
 // Each client is a process, because nothing but its exit stops all of Vault's goroutines.
 func main() {
 	c := new(client)
-	lockproof.Run(lockproof.Adapter[physical.Lock]{
+	lockproof.Run(lockproof.Adapter[*held]{
 		Name: "Vault's lock on DynamoDB", Lease: "renewed", LossCallback: true, Promises: promises,
 		Connect: c.connect, TryAcquire: c.try, Acquire: c.acquire,
-		Release: func(_ context.Context, lock physical.Lock) error { return lock.Unlock() },
+		Release: func(_ context.Context, h *held) error {
+			h.releasing.Store(true)
+			return h.lock.Unlock()
+		},
 	})
 }
 
@@ -37,6 +41,12 @@ func main() {
 func promises(env lockproof.Env) map[string]any {
 	drift := dynamodb.DynamoDBLockTTL * time.Duration(env.MaxClockDriftPPM) / 1e6
 	return map[string]any{"shortest_lease": (dynamodb.DynamoDBLockTTL - drift).String(), "fenced_only": true}
+}
+
+// held is an acquired lock.
+type held struct {
+	lock      physical.Lock
+	releasing atomic.Bool
 }
 
 type client struct{ backend physical.HABackend }
@@ -54,13 +64,13 @@ func (c *client) connect(env lockproof.Env) error {
 }
 
 // try stops Vault before its second attempt, because it cannot try just once.
-func (c *client) try(ctx context.Context, call *lockproof.Call) (physical.Lock, error) {
+func (c *client) try(ctx context.Context, call *lockproof.Call) (*held, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, dynamodb.DynamoDBLockRetryInterval*3/2, lockproof.ErrHeld)
 	defer cancel()
 	return c.acquire(ctx, call)
 }
 
-func (c *client) acquire(ctx context.Context, call *lockproof.Call) (physical.Lock, error) {
+func (c *client) acquire(ctx context.Context, call *lockproof.Call) (*held, error) {
 	lock, err := c.backend.LockWith(call.Name, call.Owner)
 	if err != nil {
 		return nil, err
@@ -72,9 +82,12 @@ func (c *client) acquire(ctx context.Context, call *lockproof.Call) (physical.Lo
 	if lost == nil {
 		return nil, context.Cause(ctx)
 	}
+	h := &held{lock: lock}
 	go func() {
-		<-lost // Vault closes it after a release too, when the kit ignores a loss
-		call.Lost()
+		<-lost // Vault closes it after a release too
+		if !h.releasing.Load() {
+			call.Lost()
+		}
 	}()
-	return lock, nil
+	return h, nil
 }

@@ -53,8 +53,9 @@ func TestMain(m *testing.M) {
 			}
 			return ok, err
 		}
+		var calls sync.Map // by lease
 		return lockproof.Adapter[string]{
-			Lease: "fixed", IsValid: wavering(quirk),
+			Lease: "fixed", LossCallback: quirk == "signals late", IsValid: wavering(quirk),
 			Connect: func(env lockproof.Env) error {
 				address = env.Address
 				lastAddress.Store(&env.Address)
@@ -70,6 +71,13 @@ func TestMain(m *testing.M) {
 					call.ValidFor(call.TTL)
 				}
 				lease := call.Key + " " + rand.Text()
+				if quirk == "signals late" { // of the client's earlier leases, which it has released
+					calls.Range(func(_, earlier any) bool {
+						earlier.(*lockproof.Call).Lost()
+						return true
+					})
+					calls.Store(lease, call)
+				}
 				return lease, takeWithQuirk(quirk, direct, "take "+lease, send)
 			},
 			Release: func(_ context.Context, lease string) error {
@@ -280,6 +288,15 @@ func TestProgramThatConfirmsAnExpiredLeaseHasTwoHolders(t *testing.T) {
 		t.Fatal(err)
 	}
 	violation(t, s, name, verdict.TwoHolders)
+}
+
+func TestLossSignalAfterReleaseIsAViolation(t *testing.T) {
+	const name = "A.acquire+A.release"
+	s, _, err := probeProgram(t.Context(), t, "signals late", only(name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	violation(t, s, name, verdict.LostAfterRelease)
 }
 
 func TestLockThatBypassesItsProxyIsNotOK(t *testing.T) {

@@ -24,7 +24,9 @@ type Client struct {
 	lastID int64
 	calls  map[int64]*call
 	leases map[int64]*lease // not yet released
-	err    error
+	// released has the latest leases whose release has succeeded, oldest first.
+	released []*lease
+	err      error
 	// unsolicited counts the unsolicited messages received after since.
 	unsolicited int
 	since       time.Duration
@@ -52,6 +54,10 @@ const (
 
 // maxUnsolicited is the maximum number of unsolicited messages per second.
 const maxUnsolicited = 10_000
+
+// maxReleased is how many released leases a client remembers, in case the program reports their loss. A benchmark
+// has too many to keep them all.
+const maxReleased = 1024
 
 // validResponses lists the valid response types for each request type.
 var validResponses = map[protocol.RequestType][]protocol.ResponseType{
@@ -257,12 +263,36 @@ func (c *Client) handle(line []byte) error {
 		// That a Reenter fails is no loss signal: a holder that does not reenter would never get it.
 		l.update(a, k.sent, now)
 	}
+	if k.request.Type == protocol.Release && a.Type == protocol.OK {
+		c.remember(c.leases[k.request.Lease])
+	}
 	if k.request.Type == protocol.Downgrade || k.request.Type == protocol.Release && a.Type != protocol.Error {
 		delete(c.leases, k.request.Lease)
 	}
 	k.response, k.received = &a, now
 	if k.wake != nil {
 		k.wake()
+	}
+	return nil
+}
+
+// remember adds l, unless it is nil, to the released leases. c.mu must be held.
+func (c *Client) remember(l *lease) {
+	if l == nil {
+		return
+	}
+	if len(c.released) == maxReleased {
+		c.released = c.released[1:]
+	}
+	c.released = append(c.released, l)
+}
+
+// findReleased returns a lease whose release has succeeded, or nil.
+func (c *Client) findReleased(id int64) *lease {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := slices.IndexFunc(c.released, func(l *lease) bool { return l.id == id }); i >= 0 {
+		return c.released[i]
 	}
 	return nil
 }
@@ -282,6 +312,9 @@ func (c *Client) handleUnsolicited(a protocol.Response, now instant) error {
 	case !known:
 		return errors.New("reported a lease that was never granted")
 	case l == nil:
+		if released := c.findReleased(a.Lease); released != nil && a.Type == protocol.Lost {
+			released.loseAfterRelease()
+		}
 		return nil
 	}
 	l.update(a, l.lastUpdate(), now)

@@ -30,6 +30,9 @@ type lease struct {
 	// These are replaced if the program takes back a loss.
 	lost context.Context
 	lose context.CancelCauseFunc
+	// lostAfterRelease is set once the program has reported that, and onLoss is called then.
+	lostAfterRelease bool
+	onLoss           func()
 }
 
 var (
@@ -149,6 +152,31 @@ func (l *lease) Report() subjects.Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.report
+}
+
+// OnLossAfterRelease implements subjects.Remote.
+func (l *lease) OnLossAfterRelease(f func()) {
+	l.mu.Lock()
+	lost := l.lostAfterRelease
+	l.onLoss = f
+	l.mu.Unlock()
+	if lost {
+		f()
+	}
+}
+
+// loseAfterRelease handles a loss that follows a successful release. The repetition of an earlier one is no news.
+func (l *lease) loseAfterRelease() {
+	l.mu.Lock()
+	known := l.lostAfterRelease || errors.Is(context.Cause(l.lost), lock.ErrLost)
+	if !known {
+		l.lostAfterRelease = true
+	}
+	f := l.onLoss
+	l.mu.Unlock()
+	if !known && f != nil {
+		f()
+	}
 }
 
 // AcquireTimes implements subjects.Timed.

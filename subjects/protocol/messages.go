@@ -133,7 +133,7 @@ const (
 	// Held means that another client holds the lock and it was definitely not acquired.
 	Held ResponseType = "held"
 	// Lost means that the lease ended without a release. It is a response to Check, Renew and
-	// Release, and is sent unsolicited as soon as the holder learns of a loss.
+	// Release, and is sent unsolicited as soon as the holder is told of a loss, even after its release.
 	Lost ResponseType = "lost"
 	// Error means that the request failed. Unless Definite is set, it may have taken effect or may
 	// do so later.

@@ -161,6 +161,7 @@ type Call struct {
 	// Guarded by session.mu:
 	began, until, ifGranted time.Time // zero if unknown
 	lost                    bool
+	released                int64 // the ID of the lease whose successful release has ended the hold
 }
 
 // holder is what a read inside a write shares with the outer call.
@@ -171,11 +172,14 @@ type holder struct {
 
 // Lost is to be called, from any goroutine, when the library reports a loss. If the library cancels a
 // context instead, use context.AfterFunc(ctx, call.Lost).
+//
+// A call after a successful release is a bug of the library. If its context or channel also ends with a
+// release, or outlives the lock, stop watching that before the release.
 func (c *Call) Lost() {
 	if !c.session.lossCallback {
 		fatal("the adapter uses Call.Lost: set LossCallback")
 	}
-	c.session.lose(c)
+	c.session.signalLoss(c)
 }
 
 // ValidFor says, in TryAcquire, Reenter or Downgrade, that the server grants a lease of this length if
@@ -425,9 +429,17 @@ func (s *session) cancel(id int64) {
 	}
 }
 
-func (s *session) lose(c *Call) {
+func (s *session) signalLoss(c *Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if c.released != 0 && !c.lost {
+		s.send(message{"type": "lost", "lease": c.released, "at_ns": nanotime()})
+	}
+	s.lose(c)
+}
+
+// lose reports the loss of the leases of c. s.mu must be held.
+func (s *session) lose(c *Call) {
 	for _, l := range c.leases {
 		if l.call == c && !c.lost {
 			s.send(message{"type": "lost", "lease": l.id, "at_ns": nanotime()})
@@ -437,11 +449,11 @@ func (s *session) lose(c *Call) {
 }
 
 func (s *session) noteValidity(l *lease, valid bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !valid {
 		s.lose(l.call)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if valid && l.denied {
 		l.call.lost = false
 	}
@@ -456,11 +468,25 @@ func (s *session) find(id int64) (l *lease, active bool) {
 	return l, l != nil && !l.ending && (l.denied || !l.call.lost)
 }
 
+// forget removes a lease that has ended. s.mu must be held.
 func (s *session) forget(l *lease) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	delete(s.leases, l.id)
 	l.call.leases = slices.DeleteFunc(l.call.leases, func(other *lease) bool { return other == l })
+}
+
+// finishRelease answers the release r, which has ended l. err is nil, or says that l was lost.
+func (s *session) finishRelease(r request, l *lease, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.forget(l)
+	if err != nil {
+		s.answerLocked(r, "lost", message{"at_ns": nanotime()})
+		return
+	}
+	if !slices.ContainsFunc(l.call.leases, func(other *lease) bool { return other.call == l.call }) {
+		l.call.released = l.id
+	}
+	s.answerLocked(r, "ok", message{})
 }
 
 func (s *session) connection() (failures int, attempted <-chan struct{}, err error) {
@@ -695,9 +721,10 @@ func (s *server[L]) takeTurn(ctx context.Context, r request) {
 	case r.Type == "release":
 		err := s.release(ctx, &r, l)
 		if err == nil || errors.Is(err, ErrLost) {
-			s.forget(l)
+			s.finishRelease(r, l, err)
+		} else {
+			s.finish(r, err)
 		}
-		s.finish(r, err)
 	default:
 		s.derive(ctx, r, l)
 	}
@@ -729,8 +756,8 @@ func (s *server[L]) derive(ctx context.Context, r request, l *lease) {
 		}
 		s.mu.Lock()
 		call.lost = false // a loss until now was the writer's
-		s.mu.Unlock()
 		s.forget(l)
+		s.mu.Unlock()
 	}
 	if err != nil {
 		s.finish(r, err)

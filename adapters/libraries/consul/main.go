@@ -6,6 +6,7 @@ package main
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -16,24 +17,31 @@ import (
 // tryWait is how long a try waits. Zero would select the default of 15 seconds.
 const tryWait = 50 * time.Millisecond
 
+// held is an acquired lock.
+type held struct {
+	lock      *api.Lock
+	releasing atomic.Bool
+}
+
 func main() { lockproof.RunMany(newAdapter) }
 
-func newAdapter() lockproof.Adapter[*api.Lock] {
+func newAdapter() lockproof.Adapter[*held] {
 	var client *api.Client
-	return lockproof.Adapter[*api.Lock]{
+	return lockproof.Adapter[*held]{
 		Name: "Consul api.Lock", Lease: "renewed", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
 			client, err = api.NewClient(&api.Config{Address: env.Address})
 			return err
 		},
-		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*api.Lock, error) {
+		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*held, error) {
 			return acquire(ctx, client, call, &api.LockOptions{LockWaitTime: tryWait, LockTryOnce: true})
 		},
-		Acquire: func(ctx context.Context, call *lockproof.Call) (*api.Lock, error) {
+		Acquire: func(ctx context.Context, call *lockproof.Call) (*held, error) {
 			return acquire(ctx, client, call, &api.LockOptions{LockWaitTime: call.TTL})
 		},
-		Release: func(_ context.Context, lock *api.Lock) error {
-			err := lock.Unlock()
+		Release: func(_ context.Context, h *held) error {
+			h.releasing.Store(true)
+			err := h.lock.Unlock()
 			if errors.Is(err, api.ErrLockNotHeld) {
 				return lockproof.ErrLost
 			}
@@ -42,7 +50,7 @@ func newAdapter() lockproof.Adapter[*api.Lock] {
 	}
 }
 
-func acquire(ctx context.Context, client *api.Client, call *lockproof.Call, options *api.LockOptions) (*api.Lock, error) {
+func acquire(ctx context.Context, client *api.Client, call *lockproof.Call, options *api.LockOptions) (*held, error) {
 	options.Key, options.SessionTTL, options.LockDelay = call.Key, call.TTL.String(), call.TTL
 	lock, err := client.LockOpts(options)
 	if err != nil {
@@ -55,9 +63,12 @@ func acquire(ctx context.Context, client *api.Client, call *lockproof.Call, opti
 	if lost == nil {
 		return nil, lockproof.ErrHeld
 	}
+	h := &held{lock: lock}
 	go func() {
-		<-lost
-		call.Lost()
+		<-lost // the library closes it after a release too
+		if !h.releasing.Load() {
+			call.Lost()
+		}
 	}()
-	return lock, nil
+	return h, nil
 }

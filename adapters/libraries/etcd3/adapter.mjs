@@ -8,6 +8,7 @@ import etcd3 from 'etcd3'
 
 let client
 const elections = new Map() // one for each name, as in the documentation's example
+const resigned = new WeakSet() // of campaigns
 
 // A candidate cannot try once, so a try resigns when it sees another leader.
 async function otherLeader(election, me, call, ended) {
@@ -24,7 +25,10 @@ async function campaign(call, once) {
   const campaign = election.campaign(me)
   let leads = false
   let failed = false
-  campaign.on('error', () => (leads ? call.lost() : (failed = true)))
+  campaign.on('error', () => {
+    if (!leads) failed = true
+    else if (!resigned.has(campaign)) call.lost() // later errors are those of the resignation
+  })
   const ended = new AbortController()
   const ends = [campaign.wait().then(() => (leads = true)), new Promise(resolve => call.signal.addEventListener('abort', resolve))]
   if (once) ends.push(otherLeader(election, me, call, ended.signal))
@@ -48,6 +52,9 @@ run({
 
   tryAcquire: call => campaign(call, true),
   acquire: call => campaign(call, false),
-  release: campaign => campaign.resign(),
+  release(campaign) {
+    resigned.add(campaign)
+    return campaign.resign()
+  },
   disconnect: () => client.close(),
 })

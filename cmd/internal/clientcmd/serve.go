@@ -275,10 +275,14 @@ func (s *server) endCall(id int64) {
 	delete(s.calls, id)
 }
 
-// watch reports the loss of a lease. It returns when the lease ends.
+// watch reports the loss of a lease. It returns when the lease ends. A lock may cancel Lost because of the
+// release, so a loss is not reported once that has returned.
 func (s *server) watch(h *heldLease) {
 	<-h.Lost().Done()
-	if a := s.state(h); a.Type == protocol.Lost {
+	a := s.state(h)
+	s.mu.Lock()
+	defer s.mu.Unlock() // so that the response to the release cannot overtake the message
+	if a.Type == protocol.Lost && s.leases[h.id] != nil {
 		a.Lease = h.id
 		s.send(a)
 	}

@@ -26,7 +26,7 @@ func TestKits(t *testing.T) {
 				"deadline": deadline, "release": release, "loss callback": lossCallback, "validity": validity,
 				"silent validity": silentValidity, "reentrancy": reentrancy, "downgrade": downgrade, "close": closing,
 				"call times": callTimes, "misuse": misuse, "end": end, "channels": channels,
-				"read in write": readInWrite, "cancelled release": cancelledRelease,
+				"read in write": readInWrite, "cancelled release": cancelledRelease, "loss after release": lossAfterRelease,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, p) })
 			}
@@ -325,7 +325,7 @@ func lossCallback(t *testing.T, p program) {
 	d.hook("release failed").end("fail reset")
 	d.expect(id, protocol.Error)
 
-	// The callback comes from another thread, twice. It counts until a release has succeeded.
+	// The callback comes from another thread, twice.
 	id = d.on(b, protocol.Release)
 	h := d.hook("release b")
 	h.order("lose b")
@@ -360,6 +360,36 @@ func lossCallback(t *testing.T, p program) {
 			d.expect(d.on(id, protocol.Check), protocol.OK)
 		}
 	}
+}
+
+// A loss after a successful release is passed on, once. After any other end of a lease it is no news.
+func lossAfterRelease(t *testing.T, p program) {
+	d := p.connect(t, "full")
+	release := func(lease int64, lock, last string, want protocol.ResponseType) {
+		id := d.on(lease, protocol.Release)
+		d.hook("release " + lock).end(last)
+		d.expect(id, want)
+	}
+	released, _ := d.hold("released")
+	release(released, "released", "return", protocol.OK)
+	refused, _ := d.hold("refused")
+	release(refused, "refused", "lost", protocol.Lost)
+	outer, _ := d.hold("outer")
+	inner := d.on(outer, protocol.Reenter)
+	d.hook("reenter outer").end("return inner")
+	d.expect(inner, protocol.OK)
+	release(inner, "inner", "return", protocol.OK)
+
+	d.try("other")
+	h := d.hook("try ns-other")
+	for _, lock := range []string{"released", "released", "refused", "outer"} {
+		h.order("lose " + lock)
+	}
+	d.expectLoss(released)
+	d.expectLoss(outer)
+	release(outer, "outer", "return", protocol.OK)
+	h.order("lose outer")
+	d.quiet()
 }
 
 // A check asks the library. A holder that cannot find out does not use the lock, but has not lost it.
