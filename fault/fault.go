@@ -104,6 +104,9 @@ const (
 	// TargetedConflict answers one request with its protocol's retriable error for contention, such
 	// as a serialization failure. The request is not applied, and an SQL transaction fails with it.
 	TargetedConflict Kind = "targeted-conflict"
+	// TargetedRetry delays one request, and then answers it like TargetedConflict, or with NOSCRIPT if it calls a
+	// script of Redis. The client's retry then follows the requests that it has sent meanwhile.
+	TargetedRetry Kind = "targeted-retry"
 )
 
 // Store is the Target of faults that affect the store. Any other Target is a client index.

@@ -152,6 +152,7 @@ var table = [...]Info{
 	{TargetedReset, Targeted, "the connection is reset at one request, or at its reply", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent, Applied}},
 	{TargetedReject, Targeted, "one request gets a transient error and is not applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent}},
 	{TargetedConflict, Targeted, "one request gets its protocol's error for contention, such as SQLSTATE 40001, and is not applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent}},
+	{TargetedRetry, Targeted, "one request is delayed, and then gets an error that asks for a retry, such as NOSCRIPT", NoUnit, 0, 0, Lasting, client, covered, byOps, []Moment{Sent}},
 }
 
 // Kinds returns every kind, always in the same order.
@@ -259,6 +260,9 @@ func expand(word string, injectable []Kind) []Kind {
 		return !info.Covered || word != wordAll && word != string(info.Group)
 	})
 }
+
+// NeedsProtocol reports whether a fault of kind k answers with an error that only the protocol of a real server has.
+func (k Kind) NeedsProtocol() bool { return k == TargetedConflict || k == TargetedRetry }
 
 // vocabulary returns every word that ParseKinds accepts.
 func vocabulary() []string {

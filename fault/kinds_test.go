@@ -39,8 +39,8 @@ func TestKindTable(t *testing.T) {
 			t.Errorf("%s: unit %q with amounts from %d to %d", k, info.Unit, info.MinAmount, info.MaxAmount)
 		}
 	}
-	if len(seen) != 36 {
-		t.Errorf("%d kinds, want 36", len(seen))
+	if len(seen) != 37 {
+		t.Errorf("%d kinds, want 37", len(seen))
 	}
 	if diff := cmp.Diff(Info{}, Describe("weather")); diff != "" {
 		t.Errorf("a kind that does not exist is described:\n%s", diff)
@@ -73,7 +73,7 @@ func TestUncovered(t *testing.T) {
 
 func TestInjectable(t *testing.T) {
 	rejected := map[World][]Kind{
-		Sim: {TargetedConflict},
+		Sim: {TargetedConflict, TargetedRetry},
 		LiveOneProcess: {ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
 			ForeignRecord, RemoveRecord, RestoreRecord, TargetedPause},
 		LiveLibrary: {ClockOffset, ClockRate, ClockJump, ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
@@ -131,13 +131,13 @@ func TestPlanKindsAreInTableOrder(t *testing.T) {
 }
 
 func targeted() []Kind {
-	return []Kind{TargetedPause, TargetedCrash, TargetedPartition, TargetedDelay, TargetedLoseRequest, TargetedLoseReply, TargetedReset, TargetedReject, TargetedConflict}
+	return []Kind{TargetedPause, TargetedCrash, TargetedPartition, TargetedDelay, TargetedLoseRequest, TargetedLoseReply, TargetedReset, TargetedReject, TargetedConflict, TargetedRetry}
 }
 
 func TestParseKinds(t *testing.T) {
 	var covered []Kind
 	for _, k := range Kinds() {
-		if Describe(k).Covered && k != TargetedConflict {
+		if Describe(k).Covered && !k.NeedsProtocol() {
 			covered = append(covered, k)
 		}
 	}
@@ -152,9 +152,9 @@ func TestParseKinds(t *testing.T) {
 		{"process,clock-rate", []Kind{ClockRate, Pause, Suspend, Crash}},
 		{"store", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse}},
 		{"store,stale-read", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse, StaleRead}},
-		{"targeted,targeted-conflict", targeted()},
+		{"targeted,targeted-conflict,targeted-retry", targeted()},
 		{"clock,clock-stop", []Kind{ClockOffset, ClockRate, ClockJump, ClockStop}},
-		{"all,stale-read,lost-write,clock-stop,clock-back,foreign-record,remove-record,restore-record,targeted-conflict", Kinds()},
+		{"all,stale-read,lost-write,clock-stop,clock-back,foreign-record,remove-record,restore-record,targeted-conflict,targeted-retry", Kinds()},
 	} {
 		got, err := ParseKinds(c.given)
 		if err != nil {

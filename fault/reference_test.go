@@ -19,7 +19,7 @@ func TestReferencePage(t *testing.T) {
 			fmt.Fprintf(&page, "\n## Group `%s`\n\n| fault | effect | real servers |\n| --- | --- | --- |\n", group)
 		}
 		can := func(w fault.World) bool { ok, _ := fault.Injectable(kind, w); return ok }
-		if !can(fault.Sim) && kind != fault.TargetedConflict {
+		if !can(fault.Sim) && !kind.NeedsProtocol() {
 			t.Errorf("the page says that the simulator injects every fault, but it lacks %s", kind)
 		}
 		var marks string

@@ -26,7 +26,7 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 	if Describe(k).Kind == "" {
 		return false, fmt.Sprintf("unknown fault %q", k)
 	}
-	if k == TargetedConflict && w == Sim {
+	if k.NeedsProtocol() && w == Sim {
 		return false, "only the proxy of a real server answers with a protocol's error for contention"
 	}
 	switch w {

@@ -204,7 +204,7 @@ func (c Client) missing(f fault.Fault) string {
 		if c.Stop == nil || c.Continue == nil {
 			return "the client's process cannot be stopped"
 		}
-	case fault.TargetedConflict:
+	case fault.TargetedConflict, fault.TargetedRetry:
 		if c.storeLogs() {
 			return "a store call has no retriable error for contention"
 		}

@@ -51,6 +51,8 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 		case len(next.bytes) == 0: // a random fault has taken the request
 		case k == fault.TargetedConflict:
 			rejection, ok = c.decoder.Conflict(next.id)
+		case k == fault.TargetedRetry:
+			rejection, ok = c.decoder.Retry(next.id)
 		default:
 			rejection, ok = c.decoder.Reject(next.id)
 		}
@@ -71,7 +73,10 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 			return false
 		case fault.TargetedReset:
 			next.bytes, next.end = nil, aborted
-		case fault.TargetedReject, fault.TargetedConflict:
+		case fault.TargetedReject, fault.TargetedConflict, fault.TargetedRetry:
+			if t.fault.Kind == fault.TargetedRetry && !c.hold(dir, t) {
+				return false
+			}
 			c.respond(next.id, rejection)
 			next.bytes, next.id = c.decoder.Withdraw(next.bytes), 0
 		case fault.TargetedCrash:

@@ -67,7 +67,7 @@ func (c Client) arm(f fault.Fault, each func(wire.Request) bool, fired func()) *
 }
 
 // reach fires the fault if it waits for request id to reach the moment at, which is Sent or Applied.
-// reject prepares the reply of a TargetedReject or TargetedConflict, and reports whether there is one.
+// reject prepares the reply of a TargetedReject, TargetedConflict or TargetedRetry, and reports whether there is one.
 func (t *trigger) reach(id wire.ID, at fault.Moment, reject func(fault.Kind) bool) (fired bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,7 +92,7 @@ func (t *trigger) reach(id wire.ID, at fault.Moment, reject func(fault.Kind) boo
 	case t.nth == 0 || id < t.nth:
 	case t.fault.Amount > 0 && t.selects(id):
 		t.fireAfter(time.Duration(t.fault.Amount))
-	case id == t.nth && (k != fault.TargetedReject && k != fault.TargetedConflict || reject(k)):
+	case id == t.nth && (k != fault.TargetedReject && !k.NeedsProtocol() || reject(k)):
 		t.fire(id)
 		return true
 	}

@@ -371,7 +371,7 @@ func (l storyLine) hit(q *wire.Request, s scenario.Scenario) []storyLine {
 	switch {
 	case q.Fault == fault.TargetedReject || q.Fault == fault.TargetedConflict:
 		return []storyLine{first}
-	case before:
+	case before && q.Fault != fault.TargetedRetry:
 		first.at, first.reply, first.answered, first.undelivered, first.unanswered = q.Sent, "", 0, true, true
 		second.notes = []string{"arrives"}
 		if q.Delivered == 0 {
@@ -397,6 +397,7 @@ func hitNote(k fault.Kind, before bool) string {
 		fault.TargetedReset:       {"not delivered: connection reset", "applied, then connection reset"},
 		fault.TargetedReject:      {"injected error", "injected error"},
 		fault.TargetedConflict:    {"injected error", "injected error"},
+		fault.TargetedRetry:       {"injected error, delayed", "injected error, delayed"},
 		fault.TargetedPartition:   {"not delivered: cut off", "applied, then cut off"},
 		fault.TargetedPause:       {"paused before sending", "applied, then paused"},
 		fault.TargetedCrash:       {"never sent", "applied"},

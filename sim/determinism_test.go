@@ -17,7 +17,7 @@ func allFaults(seed uint64) fault.Plan {
 	r := sim.NewRandom(seed)
 	var p fault.Plan
 	for _, k := range fault.Kinds() {
-		if k == fault.TargetedReset || k == fault.TargetedReject || k == fault.TargetedConflict {
+		if k == fault.TargetedReset || k == fault.TargetedReject || k.NeedsProtocol() {
 			continue
 		}
 		info := fault.Describe(k)

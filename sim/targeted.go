@@ -62,7 +62,7 @@ func (n *Node) reach(c *call, at fault.Moment) {
 		if !p.selects(c, n.w.log) || !p.count(c, at) {
 			continue
 		}
-		if p.Kind == fault.TargetedConflict {
+		if p.Kind.NeedsProtocol() {
 			continue
 		}
 		switch {

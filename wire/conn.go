@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -194,6 +195,29 @@ func (c *Conn) Reject(id ID) (reply []byte, ok bool) { return c.reject(id, false
 // Conflict is like Reject, with the protocol's retriable error for contention. ok is false for a request
 // that cannot have it. It also works in an SQL transaction, if the server gets the result of Withdraw.
 func (c *Conn) Conflict(id ID) (reply []byte, ok bool) { return c.reject(id, true) }
+
+// Retry is like Conflict, but prefers an error after which every client sends the request again: a call of a Redis
+// script by its hash gets NOSCRIPT, as from a server that has not yet seen the script.
+func (c *Conn) Retry(id ID) (reply []byte, ok bool) {
+	if c.forgetScript(id) {
+		return []byte("-NOSCRIPT No matching script. Please use EVAL.\r\n"), true
+	}
+	return c.Conflict(id)
+}
+
+// forgetScript logs NOSCRIPT as the reply to request id, and reports whether that can have it.
+func (c *Conn) forgetScript(id ID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, redis := c.decoder.(*resp); !redis || c.index(id) != 0 {
+		return false
+	}
+	if first := c.pending[0]; first.committed || !strings.HasPrefix(first.op, "EVALSHA") {
+		return false
+	}
+	c.answer(0, "error NOSCRIPT")
+	return true
+}
 
 func (c *Conn) reject(id ID, conflict bool) (reply []byte, ok bool) {
 	c.mu.Lock()

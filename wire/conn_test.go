@@ -322,6 +322,20 @@ func TestConflict(t *testing.T) {
 	}
 }
 
+func TestRetryAsksForTheScript(t *testing.T) {
+	for want, turns := range map[string][]turn{
+		"error NOSCRIPT": {up(cmd("EVALSHA", "abcd", "1", "k"))},
+		"error LOADING":  {up(cmd("DEL", "k"))},
+		"":               {up(cmd("GET", "k"), cmd("EVALSHA", "abcd", "1", "k"))}, // an earlier reply must come first
+	} {
+		s := newSession(turns...)
+		id := ID(len(s.requests()))
+		if reply, ok := s.Retry(id); s.log.Get(id).Reply != want || ok != (want != "") {
+			t.Errorf("Retry = %q, %v and logged %q, want %q", reply, ok, s.log.Get(id).Reply, want)
+		}
+	}
+}
+
 func TestConflictInHTTP2(t *testing.T) {
 	const get = "\x82\x04\x02/k"
 	s := newSession(down(h2(4, 0, 0, "123456")), up(http2Preface, h2(4, 1, 0, ""), h2(http2Headers, http2EndHeaders|http2EndStream, 1, get)))

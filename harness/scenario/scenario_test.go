@@ -38,7 +38,7 @@ func anyScenario(t *rapid.T) scenario.Scenario {
 			HoldMax: between("hold", 1, scenario.MaxDuration), ThinkMax: between("think", 1, scenario.MaxDuration), EffectEvery: between("effect", 1, scenario.MaxDuration),
 			Try: permille("try"), GiveUp: permille("give up"), Abandon: permille("abandon"), Die: permille("die"),
 		},
-		Kinds: rapid.SliceOfNDistinct(rapid.SampledFrom(fault.Kinds()).Filter(func(k fault.Kind) bool { return k != fault.TargetedConflict }), 0, 5, rapid.ID[fault.Kind]).Draw(t, "kinds"),
+		Kinds: rapid.SliceOfNDistinct(rapid.SampledFrom(fault.Kinds()).Filter(func(k fault.Kind) bool { return !k.NeedsProtocol() }), 0, 5, rapid.ID[fault.Kind]).Draw(t, "kinds"),
 	}
 	s, err := s.Draw(subject, s.Seed, 0)
 	if err != nil {

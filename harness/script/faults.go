@@ -39,7 +39,7 @@ func (s Site) AtRequest() bool { return s.Inject.Selector.Moment != "" }
 func (s Site) Answers() bool { return s.Inject.Kind == fault.TargetedReject }
 
 // NeedsConflict reports whether the fault fires only at requests that have an error for contention.
-func (s Site) NeedsConflict() bool { return s.Inject.Kind == fault.TargetedConflict }
+func (s Site) NeedsConflict() bool { return s.Inject.Kind.NeedsProtocol() }
 
 // Selects reports whether the site is in a step.
 func (s Site) Selects(step Step) bool {
@@ -140,6 +140,8 @@ func faults() []Fault {
 		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
 		{"error-reply", Interrupted, orLeaving(sent(fault.TargetedReject)), goOn()},
 		{ConflictReply, Interrupted, []Site{sent(fault.TargetedConflict)}, goOn()},
+		// Even on one connection, the repeated renewal arrives after the release.
+		{"retry-reply", Late, []Site{sent(fault.TargetedRetry).in(Renewing).with(Overlaps)}, goOn()},
 		{"partition", Interrupted, []Site{
 			applied(fault.TargetedPartition), holding(fault.Partition).inEveryHold(), client(fault.Partition, 0, StepWaiting),
 		}, contend()},
