@@ -48,7 +48,7 @@ func backendAllows(kind fault.Kind, k backend.Kind, listed []fault.Kind, subject
 func subjectAllows(kind fault.Kind, k backend.Kind, subject subjects.Subject) bool {
 	if !hasOwnClient(subject) {
 		ok, _ := fault.Injectable(kind, fault.LiveOneProcess)
-		return ok && kind != fault.TargetedConflict // a store call has no such error
+		return ok && !kind.NeedsProtocol()
 	}
 	if ok, _ := k.Protocol.Injectable(kind); !ok {
 		return false

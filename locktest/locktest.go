@@ -3,7 +3,10 @@
 // lost responses:
 //
 //	func TestMyLock(t *testing.T) {
-//		locktest.Run(t, subjects.Subject{Name: "mylock", New: newMyLock, Promises: myPromises})
+//		locktest.Run(t, subjects.Subject{
+//			Name: "mylock", New: newMyLock, Promises: myPromises,
+//			Contract: history.Contract{Lease: history.Renewed},
+//		})
 //	}
 //
 // The lock must do all its I/O and timing through [subjects.Env]. [Run] first probes the

@@ -59,7 +59,7 @@ func TestPermanentLeaseIsALimitation(t *testing.T) {
 	promised.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
 	for _, subject := range []subjects.Subject{neverExpiring(toy{}, history.Permanent), promised} {
 		s := run(t, subject, watchable, probe.Config{})
-		if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
+		if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/stuck"}) {
 			t.Errorf("limitations %q", ids(s, true))
 		}
 	}

@@ -350,4 +350,15 @@ var cases = []realBug{
 		want:    []string{".*read-in-write.*/no-fault/" + harm},
 		only:    []string{"A.acquire+A.read-in-write+A.leave"},
 	},
+	{
+		id:      "R27",
+		library: library{adapter: "redis-semaphore", registry: npm, name: "redis-semaphore", requires: ioredis5, backend: "redis"},
+		broken:  version{number: "5.5.0"},
+		fixed:   version{number: "5.5.1"},
+		summary: "A renewal that the release overtakes finds no lock, and calls `onLockLost` after the release has succeeded.",
+		reports: []string{"https://github.com/swarthy/redis-semaphore/issues/205"},
+		want:    []string{".*/lost-after-release"},
+		only:    []string{"hold/1/retry-reply/overlaps"},
+		first:   "at 152c1503 the probes missed it: no rule covered it, the kits dropped the signal, and no fault gave that order.",
+	},
 }
