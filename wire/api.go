@@ -59,10 +59,11 @@ var (
 	// shownParameters are the parameters of Consul and S3 whose values are shown.
 	shownParameters = []string{"acquire", "release", "cas", "index", "wait", "prefix", "versionId"}
 
-	apiVersion  = regexp.MustCompile(`^v\d[a-z]*\d?$`)
-	consulPath  = regexp.MustCompile(`^/v1/(kv|session)/`)
-	consulField = regexp.MustCompile(`"(ID|Session|ModifyIndex|TTL|LockDelay|Behavior)": ?"?([\w.-]+)`)
-	s3Error     = regexp.MustCompile(`<Code>(\w+)</Code>`)
+	apiVersion    = regexp.MustCompile(`^v\d[a-z]*\d?$`)
+	consulPath    = regexp.MustCompile(`^/v1/(kv|session)/`)
+	consulField   = regexp.MustCompile(`"(ID|Session|ModifyIndex|TTL|LockDelay|Behavior)": ?"?([\w.-]+)`)
+	consulRefusal = regexp.MustCompile(`: false$`)
+	s3Error       = regexp.MustCompile(`<Code>(\w+)</Code>`)
 )
 
 func (p plainHTTP) request(r *http.Request, body []byte) Request {
@@ -92,7 +93,28 @@ func (p plainHTTP) request(r *http.Request, body []byte) Request {
 		ttl, _, _ = strings.Cut(ttl, " ")
 		q.Lease, _ = time.ParseDuration(ttl) // the server will say what is wrong with it
 	}
+	if r.Method == http.MethodDelete {
+		q.Deletes = &Deletion{Keys: []string{tidy(r.URL.Path, maxLine)}}
+	}
+	if p.consul {
+		q.refusal = consulRefusal
+		q.Takes, q.Releases = consulHolds(r)
+	}
 	return q
+}
+
+// consulHolds returns the key that a request acquires for a session, and what it releases.
+func consulHolds(r *http.Request) (takes, releases Hold) {
+	query := r.URL.Query()
+	switch session, destroys := strings.CutPrefix(r.URL.Path, "/v1/session/destroy/"); {
+	case destroys:
+		releases = Hold{Owner: session}
+	case query.Has("acquire"):
+		takes = Hold{Name: r.URL.Path, Owner: query.Get("acquire")}
+	case query.Has("release"):
+		releases = Hold{Name: r.URL.Path, Owner: query.Get("release")}
+	}
+	return takes, releases
 }
 
 // maxVerb is the length of the longest word in a path that says what a request does, such as "destroy". It
@@ -202,8 +224,12 @@ func (d dynamoDB) request(_ *http.Request, body []byte) Request {
 	if d.op == "GetItem" && !r.ConsistentRead {
 		consistency = "(eventually consistent)"
 	}
-	return Request{Op: d.op, Text: words(d.op, r.Key.String(), expand(r.KeyConditionExpression), consistency,
+	q := Request{Op: d.op, Text: words(d.op, r.Key.String(), expand(r.KeyConditionExpression), consistency,
 		labeled("if ", expand(r.ConditionExpression)), expand(r.UpdateExpression), labeled("item ", r.Item.String()))}
+	if key := strings.Fields(r.Key.String()); d.op == "DeleteItem" && len(key) > 0 {
+		q.Deletes = &Deletion{From: key[0], Keys: key[1:]} // a key has one or two attributes, and both must match
+	}
+	return q
 }
 
 func (d dynamoDB) reply(status int, _ http.Header, body []byte) string {
@@ -347,7 +373,18 @@ func (k kubernetes) request(r *http.Request, body []byte) Request {
 	if holder := o.Spec.HolderIdentity; holder != nil && *holder != "" { // a release states a duration too
 		q.Lease = time.Duration(o.Spec.LeaseDurationSeconds) * time.Second
 	}
+	if k.resource == "leases" && o.freesLease(verb) {
+		q.Deletes = &Deletion{Keys: []string{tidy(name, maxValue)}}
+	}
 	return q
+}
+
+// freesLease reports whether a request with the body o leaves a Lease without a holder. A patch keeps what it omits.
+func (o object) freesLease(verb string) bool {
+	if holder := o.Spec.HolderIdentity; holder != nil {
+		return *holder == ""
+	}
+	return verb == "delete" || verb == "update"
 }
 
 func (kubernetes) reply(status int, _ http.Header, body []byte) string {

@@ -104,11 +104,11 @@ func TestScriptCacheForgetsOnlyUnusedScripts(t *testing.T) {
 	unused, _ := cache.learn("return 'unused'")
 	for i := range 3 * maxScripts {
 		cache.learn(fmt.Sprint("return ", i))
-		if cache.recall(used) == "" {
+		if cache.recall(used).summary == "" {
 			t.Fatalf("a script in use is forgotten after %d others", i)
 		}
 	}
-	if cache.recall(unused) != "" {
+	if cache.recall(unused).summary != "" {
 		t.Error("no script is forgotten")
 	}
 }

@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 )
@@ -36,6 +37,7 @@ type Frame struct {
 type Conn struct {
 	log            *Log
 	client, server int
+	name           string // as the owner of locks
 
 	mu       sync.Mutex
 	decoder  decoder // nil until the protocol is recognized
@@ -44,6 +46,8 @@ type Conn struct {
 	// substitute is what the server must get in place of the request that was rejected last. It makes
 	// the server's transaction fail as the client was told.
 	substitute []byte
+	// transaction has the writes of the open transaction.
+	transaction []ID
 }
 
 // stream is the state of one direction.
@@ -106,7 +110,9 @@ const (
 )
 
 // NewConn returns the Conn for a new connection between a client and a server.
-func (l *Log) NewConn(client, server int) *Conn { return &Conn{log: l, client: client, server: server} }
+func (l *Log) NewConn(client, server int) *Conn {
+	return &Conn{log: l, client: client, server: server, name: "connection " + strconv.FormatInt(l.conns.Add(1), 10)}
+}
 
 // FromClient returns the frames that b completes, and buffers the rest. It does not retain b. A nil b
 // ends the stream, and returns what is buffered.
@@ -305,6 +311,11 @@ func (c *Conn) commit(id ID) {
 // tell logs a request that has no reply.
 func (c *Conn) tell(r Request) ID {
 	r.Client, r.Server, r.Op, r.Text = c.client, c.server, line(r.Op), line(r.Text)
+	for _, h := range []*Hold{&r.Takes, &r.Releases} {
+		if h.Owner == thisConnection {
+			h.Owner = c.name
+		}
+	}
 	return c.log.Sent(r)
 }
 
@@ -330,6 +341,13 @@ func (c *Conn) answer(i int, text string) ID {
 
 // background returns a request that is shown by its name only.
 func background(op string) Request { return Request{Op: op, Text: op, Background: true} }
+
+// goodbye is like background, for the request that ends a connection, and with it its locks. It gets no reply.
+func goodbye(op string) Request {
+	r := background(op)
+	r.Releases, r.result = Hold{Owner: thisConnection}, "OK"
+	return r
+}
 
 // signature is how the stream of a protocol begins.
 type signature struct {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/net/http2/hpack"
 )
@@ -175,20 +174,13 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 	case s.method != "" && f.kind == http2Data && len(f.payload) > 0:
 		isSetup := strings.HasSuffix(s.method, "/Authenticate") || strings.HasPrefix(s.method, "Health/")
 		text := s.method + " (" + size(len(f.payload)) + ")"
-		m.id = c.ask(Request{Op: s.method, Text: text, Background: isSetup, Lease: etcdLease(s.method, f.payload)}, s)
+		r := Request{Op: s.method, Text: text, Background: isSetup, Lease: etcdLease(s.method, f.payload), refusal: grpcRefusal}
+		r.Takes, r.Releases = etcdHolds(s.method, f.payload)
+		m.id = c.ask(r, s)
 	case s.request != nil && f.kind <= http2Headers:
 		m.id = s.continueRequest(c, f)
 	}
 	return m
-}
-
-// etcdLease returns the TTL of a LeaseGrantRequest (etcd's rpc.proto), or 0 for any other message of gRPC.
-func etcdLease(method string, message []byte) time.Duration {
-	const prefix, ttlField = 5, 1 // a flag and a length precede the message
-	if method != "Lease/LeaseGrant" || len(message) < prefix {
-		return 0
-	}
-	return time.Duration(int32(protoNumber(message[prefix:], ttlField))) * time.Second
 }
 
 // continueRequest logs the request if f completes it. A server need not wait for the end of the stream
@@ -240,7 +232,7 @@ func (d *http2) fromServer(c *Conn, b []byte) message {
 		s.response.status, s.response.header = status, h
 		m.id = c.answer(i, s.response.describe())
 	case f.kind == http2Data:
-		m.id = c.answer(i, size(len(f.payload)))
+		m.id = c.answer(i, grpcReply(s.method, f.payload))
 	case f.endsStream():
 		m.id = c.answer(i, "no message")
 	}

@@ -5,8 +5,10 @@ package wire
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -28,6 +30,11 @@ type Request struct {
 	Reply string `json:"reply,omitempty"`
 	// Lease is how long the request asks the server to keep what it writes, such as a key or a session, or 0.
 	Lease time.Duration `json:"lease_ns,omitempty"`
+	// Takes is the lock of the store's own that the request asks for, and Releases the one that it gives up.
+	Takes    Hold `json:"-"`
+	Releases Hold `json:"-"`
+	// Deletes is set if all that the request writes is a deletion. For a Kubernetes Lease, so is a write without a holder.
+	Deletes *Deletion `json:"-"`
 	// Opaque reports that the protocol is unknown or encrypted.
 	Opaque bool `json:"opaque,omitempty"`
 	// Conflicts reports that the request can get its protocol's error for contention; see [Conn.Conflict].
@@ -42,6 +49,16 @@ type Request struct {
 	Answered  time.Duration `json:"answered_ns,omitempty"`
 	// Fault is the targeted fault that fired at this request, if any.
 	Fault fault.Kind `json:"fault,omitempty"`
+
+	// refusal, if set, matches the replies other than errors by which the server turns the request down. If ambiguous
+	// is set, a request that was applied can get them too.
+	refusal   *regexp.Regexp
+	ambiguous bool
+	// result takes the place of Reply if the outcome shows elsewhere, as in the reply to a commit.
+	result string
+	// The state of the request's transaction, if it has one.
+	uncommitted, rolledBack bool
+	committed               time.Duration
 }
 
 // ID identifies a request in a Log. The zero ID is no request.
@@ -56,6 +73,8 @@ const kept = 1 << 16
 type Log struct {
 	now     func() time.Duration
 	changed func()
+	// conns counts the connections.
+	conns atomic.Int64
 
 	mu       sync.Mutex
 	requests []Request

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -120,7 +121,33 @@ func mongoCommand(fields bsonFields) Request {
 	arguments := slices.DeleteFunc(slices.Clone(fields[1:]), func(f bsonField) bool {
 		return strings.HasPrefix(f.name, "$") || slices.Contains(mongoNoise, f.name) || f.text == "false"
 	})
-	return Request{Op: op, Text: words(op, fields[0].text, tidy(arguments.String(), maxLine))}
+	r := Request{Op: op, Text: words(op, fields[0].text, tidy(arguments.String(), maxLine)), refusal: mongoRefusal}
+	if op == "count" {
+		r.refusal = nil
+	}
+	filter := fields.get("query")
+	if deletes := fields.get("deletes").fields; len(deletes) == 1 {
+		filter = deletes[0].fields.get("q")
+	}
+	// In a transaction, a deletion may yet be undone.
+	if (op == "delete" || fields.get("remove").text == "true") && fields.get("autocommit").text == "" {
+		r.Deletes = &Deletion{From: fields[0].text, Keys: filter.values()}
+	}
+	return r
+}
+
+// mongoRefusal matches the reply to a write whose filter matched no document.
+var mongoRefusal = regexp.MustCompile(`^\{?n: 0\b`)
+
+// values returns the texts in f, at any depth.
+func (f bsonField) values() (all []string) {
+	if f.text != "" {
+		return []string{f.text}
+	}
+	for _, field := range f.fields {
+		all = append(all, field.values()...)
+	}
+	return all
 }
 
 func (mongoDB) fromServer(c *Conn, b []byte) message {

@@ -42,9 +42,10 @@ const (
 	// myProgress begins MariaDB's report on a slow statement, which is not its reply.
 	myProgress = "\xff\xff\xff"
 
-	myMoreResults  = 0x08 // a status flag
-	myCursorExists = 0x40 // a status flag
-	myHasCount     = 0x08 // a flag of COM_STMT_EXECUTE
+	myInTransaction = 0x01 // a status flag
+	myMoreResults   = 0x08 // a status flag
+	myCursorExists  = 0x40 // a status flag
+	myHasCount      = 0x08 // a flag of COM_STMT_EXECUTE
 )
 
 // mySetup has the commands that maintain a connection, and whose reply is one packet.
@@ -59,6 +60,7 @@ const myResetConnection = 0x1f
 type mySQL struct {
 	capabilities                uint64 // of the server, and then of both sides
 	greeted, loggingIn, started bool
+	inTransaction               bool                    // after the last statement that succeeded
 	statements                  map[uint64]*myStatement // by id
 }
 
@@ -150,9 +152,9 @@ func (d *mySQL) fromClient(c *Conn, b []byte) message {
 		delete(d.statements, body.little(4))
 		m.id = c.tell(background("CloseStatement"))
 	case myQuit:
-		m.id = c.tell(background("Quit"))
+		m.id = c.tell(goodbye("Quit"))
 	case myResetConnection:
-		m.id = c.ask(Request{Op: "ResetConnection", Text: "ResetConnection"}, nil)
+		m.id = c.ask(Request{Op: "ResetConnection", Text: "ResetConnection", Releases: Hold{Owner: thisConnection}}, nil)
 	default:
 		if mySetup[code] == "" {
 			return message{size: invalid}
@@ -284,6 +286,9 @@ func (s *myStatement) request(parameters []string) Request {
 		return token
 	})
 	r := sqlRequest([]statement{{sql: sql}})
+	if r.Op == "UPDATE" || strings.Contains(strings.ToUpper(s.sql), "ON DUPLICATE KEY") {
+		r.ambiguous = true // a row that has the new values already is not counted
+	}
 	if function := myLockFunction.FindStringSubmatch(s.sql); function != nil {
 		r.Op, r.Background = r.Op+" "+strings.ToUpper(function[1]), false
 	} else if mySettings.MatchString(r.Text) {
@@ -324,6 +329,7 @@ func (d *mySQL) fromServer(c *Conn, b []byte) message {
 	if p.stopped {
 		return message{size: p.size}
 	}
+	followTransaction(c, d.inTransaction, text)
 	return message{size: p.size, id: c.answer(0, text)}
 }
 
@@ -394,6 +400,9 @@ func (d *mySQL) readResults(p *myPackets, first reader, s *myStatement) string {
 	for ; !p.stopped; first = p.next() {
 		result, status := d.readResult(p, first, s)
 		results = append(results, result)
+		if !p.stopped && !errorReply.MatchString(result) {
+			d.inTransaction = status&myInTransaction != 0
+		}
 		if status&myMoreResults == 0 {
 			break
 		}

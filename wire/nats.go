@@ -145,7 +145,11 @@ func published(m natsMessage) Request {
 		case revision == "0":
 			op, revision = "KV.Create", ""
 		}
-		return Request{Op: op, Text: words(op, key, labeled("if revision ", revision), payload)}
+		r := Request{Op: op, Text: words(op, key, labeled("if revision ", revision), payload)}
+		if op == "KV.Delete" || op == "KV.Purge" {
+			r.Deletes = &Deletion{Keys: []string{key}}
+		}
+		return r
 	case isAPI:
 		// The name of the operation is followed by those of a stream and a consumer.
 		tokens := strings.Split(api, ".")

@@ -132,7 +132,7 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 			d.executed, d.prepared = nil, ""
 		}
 	case 'X':
-		m.id = c.tell(background("Terminate"))
+		m.id = c.tell(goodbye("Terminate"))
 	case 'p':
 		m.id = c.ask(background("Authenticate"), nil)
 		c.commit(m.id)
@@ -256,7 +256,9 @@ func (d *postgres) fromServer(c *Conn, b []byte) message {
 		return false
 	})
 	if !alone {
-		m.id = c.answer(0, cmp.Or(strings.Join(d.results, "; "), "OK"))
+		reply := cmp.Or(strings.Join(d.results, "; "), "OK")
+		followTransaction(c, d.status != pgIdle, reply)
+		m.id = c.answer(0, reply)
 		d.row, d.results = "", nil
 	}
 	return m

@@ -259,7 +259,7 @@ var otherConversations = []conversation{
 		up(http2Preface, h2(4, 0, 0, ""), h2(1, 4, 1, "\x83"+unhex("448f60a924882d9dcb6571af9b8b1bfcd5")+"\x40\x05token\x07"+secret), h2(0, 1, 1, secret)),
 		up(h2(1, 4, 3, "\x83\xbf\xbe"), h2(0, 1, 3, "12345"), h2(6, 0, 0, "12345678"), h2(1, 5, 5, "\x82\x04\x02/k")),
 		down(h2(4, 0, 0, ""), h2(1, 5, 3, "\x88"), h2(1, 4, 1, "\x88"), h2(0, 0, 1, "123456"), h2(1, 5, 1, "")),
-	}, want: []string{"[KV/Txn] (7 bytes) -> 6 bytes", "[KV/Txn] (5 bytes) -> no message", "[GET /k]"}},
+	}, want: []string{"[KV/Txn] (7 bytes) -> 6 bytes, condition failed", "[KV/Txn] (5 bytes) -> no message", "[GET /k]"}},
 	{name: "memcached", byWrites: true, turns: []turn{up("get k\r\n"), down("END\r\n")}, want: []string{"[write] 7 bytes -> 5 bytes"}},
 	{name: "server first", byWrites: true, turns: []turn{down("220 hi\r\n"), up("AUTH ", secret, "\r\n")}, want: []string{"[write] 14 bytes"}},
 	{name: "like the beginning of HTTP", byWrites: true, turns: []turn{up("GET k"), down("vv"), up("!")}, want: []string{"[write] 6 bytes"}},

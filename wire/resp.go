@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -166,7 +167,7 @@ func command(args []string) Request {
 	case "CONFIG", "ACL", "MIGRATE", "FUNCTION": // their arguments may be passwords
 		return Request{Op: op, Text: op}
 	}
-	var script string
+	var script luaScript
 	if len(args) > 0 {
 		switch op {
 		case "EVAL", "EVAL_RO", "SCRIPT LOAD":
@@ -181,13 +182,54 @@ func command(args []string) Request {
 			op, args = op+" "+args[0], args[min(2, len(args)):]
 		}
 	}
-	text := []string{words(op, script)}
+	text := []string{words(op, script.summary)}
 	for _, arg := range args[:min(maxItems, len(args))] {
 		text = append(text, value(arg, maxValue))
 	}
 	// Most clients load a script only when the server lacks it.
 	isSetup := strings.HasPrefix(op, "SCRIPT LOAD") || op == "SCRIPT EXISTS"
-	return Request{Op: op, Text: strings.Join(text, " "), Background: isSetup, Lease: expiry(op, args)}
+	r := Request{Op: op, Text: strings.Join(text, " "), Background: isSetup, Lease: expiry(op, args)}
+	describeEffect(&r, script, text[1:])
+	return r
+}
+
+// queued is the reply to a command in a transaction.
+const queued = "QUEUED"
+
+var (
+	// conditionalCommands did nothing if their reply is a respRefusal. To others, such as HSET, 0 is an ordinary reply.
+	conditionalCommands = []string{
+		"SETNX", "HSETNX", "MSETNX", "RENAMENX", "LPUSHX", "RPUSHX", "COPY", "SMOVE", "EXEC", "DEL", "UNLINK", "GETDEL", "DELEX", "DELIFEQ",
+	}
+	respRefusal = regexp.MustCompile(`^(0|nil|false|-\d+)$`)
+	nilReply    = regexp.MustCompile(`^nil$`)
+)
+
+// describeEffect sets what a command deletes, and how it is refused. args are its arguments as they are shown.
+func describeEffect(r *Request, script luaScript, args []string) {
+	switch {
+	case strings.HasPrefix(r.Op, "EVAL") || strings.HasPrefix(r.Op, "FCALL"):
+		if !script.unconditional {
+			r.refusal, r.ambiguous = respRefusal, true
+		}
+		if 0 < script.deletes && script.deletes <= len(args) {
+			r.Deletes = &Deletion{Keys: []string{args[script.deletes-1]}}
+		}
+	case r.Op == "SET" && len(args) > 2:
+		// With the option GET, the reply is the old value.
+		if !slices.ContainsFunc(args[2:], func(option string) bool { return strings.EqualFold(option, "GET") }) {
+			r.refusal = nilReply
+		}
+	case slices.Contains(conditionalCommands, r.Op):
+		r.refusal = respRefusal
+	}
+	switch {
+	case len(args) == 0:
+	case r.Op == "DEL" || r.Op == "UNLINK":
+		r.Deletes = &Deletion{Keys: args}
+	case r.Op == "GETDEL" || r.Op == "DELEX" || r.Op == "DELIFEQ":
+		r.Deletes = &Deletion{Keys: args[:1]}
+	}
 }
 
 // expiryUnits has the unit of the time in the commands, and in the options of SET, that make a key expire.
@@ -220,9 +262,10 @@ func (d *resp) fromServer(c *Conn, b []byte) message {
 		return message{size: size}
 	}
 	text := v.String()
+	d.followMulti(c, v)
 	switch name, _, _ := strings.Cut(c.pending[0].op, " "); {
 	case slices.Contains(privateReplies, name), name == "EXEC" && d.private:
-		d.private = name != "EXEC" && (d.private || text == "QUEUED")
+		d.private = name != "EXEC" && (d.private || text == queued)
 		text = "OK"
 		if v.kind == '-' || v.kind == '!' {
 			code, _, _ := strings.Cut(v.text, " ") // the rest may repeat the arguments
@@ -232,6 +275,23 @@ func (d *resp) fromServer(c *Conn, b []byte) message {
 		d.subscribed = false
 	}
 	return message{size: size, id: c.answer(0, text)}
+}
+
+// followMulti notes what v, the reply to the oldest command, means for a transaction.
+func (d *resp) followMulti(c *Conn, v respValue) {
+	switch op := c.pending[0].op; {
+	case op == "EXEC" || op == "DISCARD" || op == "RESET":
+		results := make([]string, len(v.items))
+		for i, item := range v.items {
+			results[i] = "OK"
+			if !d.private {
+				results[i] = item.String()
+			}
+		}
+		c.endTransaction(v.kind == '*', results)
+	case v.kind == '+' && v.text == queued:
+		c.enlist(c.pending[0].id)
+	}
 }
 
 // unsolicited reports whether v is not the reply to the oldest command. A subscription is confirmed

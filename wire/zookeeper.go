@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,7 +94,26 @@ func (d *zooKeeper) fromClient(c *Conn, b []byte) message {
 	case "ping", "auth", "sasl", "setWatches", "whoAmI":
 		return message{size: size, id: c.ask(background(op), xid)}
 	default:
-		return message{size: size, id: c.ask(Request{Op: op, Text: zkRequest(code, &body)}, xid)}
+		record := body
+		r := Request{Op: op, Text: zkRequest(code, &body)}
+		describeNode(&r, record.buffer())
+		return message{size: size, id: c.ask(r, xid)}
+	}
+}
+
+// zkSequence matches the number that the server appends to the name of a sequential node.
+var zkSequence = regexp.MustCompile(`\d{10}$`)
+
+// describeNode sets the ephemeral node that a request creates, or what it deletes. path is its first argument.
+func describeNode(r *Request, path string) {
+	switch sequential := strings.HasSuffix(r.Text, " ephemeral sequential"); {
+	case r.Op == "create" && (sequential || strings.HasSuffix(r.Text, " ephemeral")):
+		r.Takes = Hold{Name: path, Owner: thisConnection, Counted: sequential}
+	case r.Op == "delete":
+		r.Releases = Hold{Name: zkSequence.ReplaceAllString(path, "")}
+		r.Deletes = &Deletion{Keys: []string{tidy(path, maxPart)}}
+	case r.Op == "closeSession":
+		r.Releases = Hold{Owner: thisConnection}
 	}
 }
 

@@ -1,0 +1,61 @@
+package wire
+
+import (
+	"regexp"
+	"strconv"
+	"time"
+)
+
+// grpcPrefix is the size of the flag and the length that precede a message of gRPC.
+const grpcPrefix = 5
+
+// The numbers of the fields in etcd's rpc.proto.
+const (
+	etcdGrantTTL, etcdRevokeID = 1, 1
+	etcdKey, etcdPutLease      = 1, 3
+	etcdTxnSuccess             = 2
+	etcdOpPut, etcdOpDelete    = 2, 3
+	// etcdDone is "succeeded" in the response to a transaction, and "deleted" in that to a deletion.
+	etcdDone = 2
+)
+
+// grpcRefusal matches a call that has ended with an error, and one that grpcReply has marked.
+var grpcRefusal = regexp.MustCompile(`^no message$|, (condition failed|none deleted)$`)
+
+// etcdLease returns the TTL of a LeaseGrantRequest, or 0 for any other message of gRPC.
+func etcdLease(method string, message []byte) time.Duration {
+	if method != "Lease/LeaseGrant" || len(message) < grpcPrefix {
+		return 0
+	}
+	return time.Duration(int32(protoNumber(message[grpcPrefix:], etcdGrantTTL))) * time.Second
+}
+
+// etcdHolds returns the key with a lease that a message of gRPC writes, and what it deletes or revokes. Of a
+// transaction it reads the first operation.
+func etcdHolds(method string, message []byte) (takes, releases Hold) {
+	message = message[min(grpcPrefix, len(message)):]
+	var put, deletion []byte
+	switch method {
+	case "KV/Put":
+		put = message
+	case "KV/DeleteRange":
+		deletion = message
+	case "KV/Txn":
+		put, deletion = protoField(message, etcdTxnSuccess, etcdOpPut), protoField(message, etcdTxnSuccess, etcdOpDelete)
+	case "Lease/LeaseRevoke":
+		return Hold{}, Hold{Owner: strconv.FormatUint(protoNumber(message, etcdRevokeID), 16)}
+	}
+	if lease := protoNumber(put, etcdPutLease); lease != 0 {
+		takes = Hold{Name: string(protoField(put, etcdKey)), Owner: strconv.FormatUint(lease, 16)}
+	}
+	return takes, Hold{Name: string(protoField(deletion, etcdKey))}
+}
+
+// grpcReply describes a response by its size, and says if etcd did not do what it was asked to.
+func grpcReply(method string, message []byte) string {
+	refusal := map[string]string{"KV/Txn": ", condition failed", "KV/DeleteRange": ", none deleted"}[method]
+	if refusal == "" || len(message) <= grpcPrefix || protoNumber(message[grpcPrefix:], etcdDone) != 0 {
+		return size(len(message))
+	}
+	return size(len(message)) + refusal
+}

@@ -1,0 +1,89 @@
+package wire
+
+import (
+	"cmp"
+	"regexp"
+	"time"
+)
+
+// An Outcome is what the server did with a request.
+type Outcome uint8
+
+// The outcomes.
+const (
+	// Unknown means that there is no reply yet, or that the server has only queued the request.
+	Unknown Outcome = iota
+	// Applied means that the server did what it was asked to.
+	Applied
+	// Ambiguous means that the reply may be a refusal or an ordinary result, as when a script returns 0.
+	Ambiguous
+	// Refused means that the request had no effect. It got an error, its condition failed, or it was rolled back.
+	Refused
+)
+
+// errorReply matches the errors of all protocols. A number alone is no status of HTTP: it may be the length of a list.
+var errorReply = regexp.MustCompile(`^(error\b|[45]\d\d [A-Z]|status [45]\d\d)`)
+
+// Outcome returns what the server did with r. A write in an open SQL transaction is Applied until that is rolled back.
+func (r Request) Outcome() Outcome {
+	switch reply := cmp.Or(r.result, r.Reply); {
+	case r.rolledBack || errorReply.MatchString(reply):
+		return Refused
+	case reply == "" || r.uncommitted && reply == queued:
+		return Unknown
+	case r.refusal == nil || !r.refusal.MatchString(reply):
+		return Applied
+	case r.ambiguous:
+		return Ambiguous
+	}
+	return Refused
+}
+
+// TookEffect returns when r took effect, which in a transaction is at its commit. It returns 0 unless r is known to have.
+func (r Request) TookEffect() time.Duration {
+	if r.uncommitted || r.Outcome() != Applied {
+		return 0
+	}
+	return max(r.Delivered, r.committed)
+}
+
+// A Hold is a lock that the store itself keeps for an owner: an advisory lock, an ephemeral node, or a key with a
+// session or a lease. In a release, an empty field stands for any value.
+type Hold struct {
+	// Owner identifies the connection, the session or the lease.
+	Name, Owner string
+	// Counted reports that it must be released as often as it was taken.
+	Counted bool
+}
+
+// thisConnection stands for the Owner that is a request's own connection, until the request is logged.
+const thisConnection = "this connection"
+
+// A Deletion is what a request deletes, in the words by which the Text of other requests names it.
+type Deletion struct {
+	// From is the table or the collection, if the store has such.
+	From string
+	// Keys are the keys, or the values by which rows are selected.
+	Keys []string
+}
+
+// enlist notes that the effect of a request depends on the open transaction of its connection.
+func (c *Conn) enlist(id ID) {
+	if len(c.transaction) < maxPending {
+		c.transaction = append(c.transaction, id)
+		c.log.update(id, func(r *Request) { r.uncommitted = true })
+	}
+}
+
+// endTransaction settles the requests of the open transaction. results has their replies, if those were put off.
+func (c *Conn) endTransaction(committed bool, results []string) {
+	for i, id := range c.transaction {
+		c.log.update(id, func(r *Request) {
+			r.uncommitted, r.rolledBack, r.committed = false, !committed, c.log.now()
+			if i < len(results) {
+				r.result = results[i]
+			}
+		})
+	}
+	c.transaction = nil
+}
