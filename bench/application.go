@@ -36,13 +36,14 @@ func (c FailoverConfig) validateApplication() error {
 func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
 	lab := &replica.Lab{Application: c.Subject.Application, Backends: c.Backends, Busy: probe.BusyHost()}
 	s := c.scenario(script.Roles)
+	s.Application = replica.WithoutSecrets(c.Subject.Application)
 	c.progress("measuring the application")
 	calm, crash, err := probe.MeasureApplication(ctx, lab, s)
 	if err != nil {
 		return err
 	}
 	if crash == nil {
-		return errors.New("two replicas work without any fault, so there is no failover; see locksim probe")
+		return errors.New("the replicas fail without any fault, so there is no failover; see locksim probe")
 	}
 	b.Server = calm.Server
 	failures, m := c.Failures, calm.Scenario.Probe.Profile

@@ -48,6 +48,8 @@ type Work struct {
 	Once Duration `json:"once,omitzero"`
 	// FailsIfHeld reports that a replica exits with an error, and does not wait, while another holds the lock.
 	FailsIfHeld bool `json:"fails_if_held,omitempty"`
+	// AmbiguousWork has a line for each kind of request that is work although its reply, such as 0, looks like a refusal.
+	AmbiguousWork string `json:"ambiguous_work,omitempty"`
 	// LockRequests is a regular expression for the lock's own requests. The empty one stands for all but work.
 	LockRequests string `json:"lock_requests,omitempty"`
 }

@@ -259,11 +259,11 @@ func (p *probeView) profileFacts() []fact {
 	}
 	declared := fact{"declared", p.contract().String()}
 	if p.Scenario.Application != nil && p.contract() == (history.Contract{}) {
-		return workFacts(m)
+		return workFacts(m, p.Scenario.Application.TTL)
 	}
 	declared.Value += "; ttl " + humanize.Duration(p.Scenario.TTL.D())
 	if p.Scenario.Application != nil {
-		return append([]fact{declared}, workFacts(m)...)
+		return append([]fact{declared}, workFacts(m, p.Scenario.Application.TTL)...)
 	}
 	show := func(d scenario.Duration) string { return humanize.Duration(d.D()) }
 	lease := show(m.Lease)

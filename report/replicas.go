@@ -92,12 +92,14 @@ func disturbances(r *harness.Result) (all fault.Plan) {
 	return all
 }
 
-// workFacts describes an application as it was measured.
-func workFacts(m history.Profile) []fact {
+// workFacts describes an application as it was measured. declared is the lease that --ttl gave, or 0.
+func workFacts(m history.Profile, declared history.Duration) []fact {
 	show := func(d history.Duration) string { return humanize.Duration(d.D()) }
 	lease := "not stated in any request"
 	if m.Deadline {
 		lease = show(m.Lease) + ", as its requests state"
+	} else if declared > 0 {
+		lease = show(declared) + ", as --ttl declares"
 	}
 	if m.Permanent {
 		lease += "; nobody took over after a crash"

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // Application is an unmodified program of which only one replica may work at a time. Its commands may contain the
@@ -12,9 +14,13 @@ import (
 type Application struct {
 	// Command is the executable of a replica, and its arguments.
 	Command []string `json:"command"`
-	// Work is a regular expression. Each line of output and each successful request that it matches is a unit of work.
+	// Work is a regular expression. Each line of output that it matches is a unit of work. So is each request that
+	// the store did not refuse, if it matches the request's text or "TEXT -> REPLY".
 	// On Kubernetes it may be empty, which stands for writes other than to Leases, Events and reviews.
 	Work string `json:"work,omitempty"`
+	// TTL declares how long the program's lease lasts after a request of its lock. If it is 0, the lease is checked
+	// only if those requests state it.
+	TTL history.Duration `json:"ttl,omitzero"`
 	// Setup and Load are optional commands for sh. Setup runs before the replicas of each probe start, and Load
 	// beside them, again whenever it exits.
 	Setup string `json:"setup,omitempty"`
@@ -26,10 +32,13 @@ type Application struct {
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][\w.-]*(=|$)`)
 
-// Validate returns an error if a has no command, an invalid pattern or an invalid variable.
+// Validate returns an error if a has no command, a negative ttl, an invalid pattern or an invalid variable.
 func (a *Application) Validate() error {
 	if len(a.Command) == 0 {
 		return errors.New("the application has no command")
+	}
+	if a.TTL < 0 {
+		return fmt.Errorf("the application's ttl is %s and must not be negative", a.TTL)
 	}
 	if _, err := regexp.Compile(a.Work); err != nil {
 		return fmt.Errorf("the pattern of work: %w", err)

@@ -20,30 +20,40 @@ import (
 )
 
 // MeasureApplication runs an application without a fault, and returns that run, whose probe has the profile. Unless
-// it is a violation, it also returns a run in which the leader crashes. The errors are those of replica.Lab.Play.
+// that run leaves nothing to learn from faults, it also returns one in which the leader crashes. The errors are those of replica.Lab.Play.
 func MeasureApplication(ctx context.Context, lab *replica.Lab, s scenario.Scenario) (calm, crash *harness.Result, err error) {
 	s.Probe = &script.Probe{Script: replica.InTurn}
 	if calm, err = lab.Play(ctx, s); err != nil {
 		return nil, nil, err
 	}
 	judge(ctx, calm)
-	if calm.Outcome.Status == harness.ProbeViolation {
+	// A replica that merely fails says nothing about what the others do under faults.
+	if slices.ContainsFunc(calm.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() && s.Kind != verdict.ReplicaFails }) {
 		return calm, nil, nil
 	}
-	m := &calm.Scenario.Probe.Profile
+	crash, err = measureCrash(ctx, lab, s, &calm.Scenario.Probe.Profile)
+	if err != nil && (calm.Outcome.Status != harness.ProbeViolation || ctx.Err() != nil) {
+		return nil, nil, err
+	}
+	return calm, crash, nil // after a violation, the error is taken for its consequence
+}
+
+// measureCrash returns a run in which the leader crashes, and adds the time of the takeover to m.
+func measureCrash(ctx context.Context, lab *replica.Lab, s scenario.Scenario, m *history.Profile) (*harness.Result, error) {
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: replica.Crash, Profile: *m}
 	for range retries {
-		if crash, err = lab.Play(ctx, s); err != nil {
-			return nil, nil, err
+		crash, err := lab.Play(ctx, s)
+		if err != nil {
+			return nil, err
 		}
 		judge(ctx, crash)
 		if takeover, crashed := measureTakeover(m.Work, crash.History); crashed {
 			m.Takeover, m.Permanent = cmp.Or(takeover, max(s.TTL, m.Lease)), takeover == 0
 			m.Lease = cmp.Or(m.Lease, m.Takeover)
-			return calm, crash, nil
+			return crash, nil
 		}
 	}
-	return nil, nil, errors.New("the leader kept losing its lock before it could be killed; if the host is busy, give it a longer lease")
+	return nil, errors.New("the leader kept losing its lock before it could be killed; if the host is busy, give it a longer lease")
 }
 
 // measureTakeover returns the time from the victim's last request, with which its lease began, until a successor got
@@ -75,20 +85,23 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		return err
 	}
 	e.Profile, e.Server = calm.Scenario.Probe.Profile, calm.Server
+	defer e.noteFailsIfHeld()
 	if crash == nil {
 		e.entries, e.Incomplete = []*entry{{probe: *calm.Scenario.Probe, result: calm}}, "no fault was injected, since the replicas fail without one"
 		return e.confirm(ctx, true)
 	}
 	e.planApplication(calm)
+	if err := e.selectEntries(); err != nil {
+		return err
+	}
 	for _, x := range e.entries {
 		if x.probe.Name() == crash.Scenario.Probe.Name() && crash.Outcome.Status == harness.ProbeViolation {
 			x.result = crash // it has waited for longer than any later one will
 			e.count(x, 1)
 		}
 	}
-	if err := e.selectEntries(); err != nil {
-		return err
-	}
+	e.keepViolation(calm)
+	e.noteLease(calm)
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
 	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
 	workers := e.workers(harness.Fresh)
@@ -101,6 +114,59 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		return err
 	}
 	return e.confirm(ctx, true)
+}
+
+// keepViolation makes a violation in the first run the result of its probe, even if that was not selected.
+func (e *engine) keepViolation(calm *harness.Result) {
+	if calm.Outcome.Status != harness.ProbeViolation {
+		return
+	}
+	x := &entry{probe: *calm.Scenario.Probe, result: calm}
+	e.entries = append([]*entry{x}, filter(e.entries, func(o *entry) bool { return o.probe.Name() != x.probe.Name() })...)
+	e.count(x, 1)
+}
+
+// noteFailsIfHeld says so if any probe took the failure of a replica for its answer to a lock that was held.
+func (e *engine) noteFailsIfHeld() {
+	assumed := func(x *entry) bool { return x.result != nil && x.result.Scenario.Probe.Profile.Work.FailsIfHeld }
+	if slices.ContainsFunc(e.entries, assumed) {
+		e.note("the program is assumed to exit with an error if the lock is held, so a replica that fails before it works is not reported")
+	}
+}
+
+// noteLease says so if the end of an application's lease cannot be checked, or if its requests overrule --ttl.
+func (e *engine) noteLease(calm *harness.Result) {
+	const what = "work after the end of the lease"
+	m, p, declared := e.Profile, calm.Params, e.subject.Application.TTL
+	if m.Deadline && declared > 0 && declared != m.Lease {
+		e.note(fmt.Sprintf("the program's requests state a lease of %s, which counts in place of --ttl %s", m.Lease, declared))
+	}
+	switch {
+	case statesEveryLease(calm.History):
+	case m.RenewEvery == 0:
+		e.noteNotTested(what, "the leader was not seen to renew its lock. If that ends with a connection or a process, there is no lease; "+
+			"otherwise configure more frequent renewals, and give the lease with --ttl")
+	case p.Contract.Lease != history.Renewed:
+		e.noteNotTested(what, "the program's requests state no lease; if its lock has one, give it with --ttl")
+	case m.RenewEvery.D() >= p.TTL:
+		e.noteNotTested(what, fmt.Sprintf("the leader sent no renewal for %s, and its lease is %s; give the true lease with --ttl, or renew more often",
+			humanize.Duration(m.RenewEvery.D()), humanize.Duration(p.TTL)))
+	}
+}
+
+// statesEveryLease reports whether each unit of the victim's work follows a request that states a lease.
+func statesEveryLease(h history.Events) bool {
+	stated := false
+	for _, e := range h {
+		switch {
+		case e.Client != script.Victim:
+		case e.Op == history.OpRequest:
+			stated = e.Value > 0
+		case e.Op == history.OpWork && !stated:
+			return false
+		}
+	}
+	return true
 }
 
 // maxStartSites is at how many requests of an application's start faults are injected.
@@ -232,7 +298,7 @@ func describeApplication(p script.Probe, s verdict.Symptom) (title, advice strin
 	case s.Kind == verdict.Overwrite:
 		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
 	case s.Kind == verdict.Stuck:
-		return cause + " leaves nobody working", "The lock must expire, and a replica must keep trying, or exit. If a takeover only needs longer, give its time with --ttl."
+		return cause + " leaves nobody working", "The lock must expire, and a replica must keep trying, or exit. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
 	case p.Fault == "":
 		return "A replica works without the lock, with no fault", "Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work."
 	case p.Point.Step == replica.Starting:

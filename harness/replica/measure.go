@@ -64,7 +64,8 @@ func (w *world) measure(victim, contender *replica) error {
 	})
 	exact, masked := w.lockPattern(r.Requests, polls)
 	work.LockRequests = masked
-	m := history.Profile{Renewed: true, Work: work}
+	work.AmbiguousWork, work.FailsIfHeld = w.secrets.String(w.work.learned()), w.failsIfHeld(r.History, work.Job)
+	m := history.Profile{Lease: w.app.TTL, Renewed: true, Work: work}
 	w.ofLock = regexp.MustCompile(exact)
 	for _, q := range r.Requests {
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
@@ -72,6 +73,7 @@ func (w *world) measure(victim, contender *replica) error {
 			m.Lease, m.Deadline = history.Duration(q.Lease), true
 		}
 	}
+	m.RenewEvery = renewalInterval(w.leaseEvents(r.History, w.log.Since(0)), victim.index, began, last)
 	w.mu.Lock()
 	w.scenario.Probe = &script.Probe{Script: InTurn, Profile: m}
 	w.mu.Unlock()
@@ -147,7 +149,7 @@ func (w *world) explainTwoWorkers(r *harness.Result) error {
 	host, _ := os.Hostname() // without one, nothing contains it
 	identities := [2]string{}
 	for _, q := range r.Requests {
-		if succeeded(q) && q.Lease > 0 {
+		if q.TookEffect() > 0 && q.Lease > 0 {
 			identities[q.Client] = cmp.Or(holder.FindString(q.Text), identities[q.Client])
 		}
 		if host != "" && slices.Contains(strings.FieldsFunc(q.Text, func(c rune) bool { return strings.ContainsRune(` ='",`, c) }), host) {

@@ -43,6 +43,9 @@ const lease = 2 * time.Second
 
 // service is the application under test. bug is "none", or says what is wrong with it.
 func service(bug, address, lock string) {
+	if program := electors[bug]; program != nil {
+		program(address, lock)
+	}
 	var until atomic.Pointer[time.Time]
 	until.Store(new(time.Time))
 	go func() {
@@ -101,11 +104,16 @@ func startStore(t *testing.T) string {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if held := time.Now().Before(ends[key]); op == "SET" && held || op == "RENEW" && (!held || owners[key] != owner) {
+		held, takes := time.Now().Before(ends[key]), op == "SET" || op == "TAKE"
+		switch owns := held && owners[key] == owner; {
+		case takes && held, !takes && !owns:
 			fmt.Fprint(conn, "$-1\r\n")
 			return
+		case op == "DEL":
+			delete(ends, key)
+		case op != "FCALL": // a fenced write
+			owners[key], ends[key] = owner, time.Now().Add(time.Duration(ms)*time.Millisecond)
 		}
-		owners[key], ends[key] = owner, time.Now().Add(time.Duration(ms)*time.Millisecond)
 		fmt.Fprint(conn, "+OK\r\n")
 	}
 	go func() {

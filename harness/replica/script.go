@@ -271,7 +271,7 @@ func (p *player) lead(r *replica) {
 	}
 	r.wanted.Store(true)
 	works := func() bool {
-		return r.units >= units || r.units > 0 && r.exits > 0 || measured.Job && len(p.awaited) > 0
+		return r.units >= units || r.units > 0 && r.exits > 0 || measured.Job && p.awaitsWork()
 	}
 	limit := p.startLimit()
 	p.until(limit, func() bool { return works() || r.exits >= exits })

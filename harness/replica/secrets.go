@@ -46,7 +46,7 @@ func WithoutSecrets(a *subjects.Application) *subjects.Application {
 		}
 		return secrets.String(text)
 	}
-	shown := &subjects.Application{Work: a.Work, Setup: mask(a.Setup), Load: mask(a.Load)}
+	shown := &subjects.Application{Work: a.Work, TTL: a.TTL, Setup: mask(a.Setup), Load: mask(a.Load)}
 	if secrets.String(a.Work) != a.Work {
 		shown.Work = redact.Mask // a part of it may not be a valid pattern
 	}

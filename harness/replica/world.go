@@ -4,6 +4,9 @@
 //	faults.go       the faults
 //	script.go       when replicas start, and faults begin and end
 //	world.go        the server, the processes and the record
+//	work.go         which requests are work
+//	lease.go        which requests renew or release the lock
+//	exits.go        why a replica has failed
 //	environment.go  placeholders and variables
 //	inherit.go      the variables that a program gets from this process
 //	stores.go       the variables by which programs find servers
@@ -42,8 +45,7 @@ import (
 type world struct {
 	scenario  scenario.Scenario
 	app       *subjects.Application
-	isWork    func(wire.Request) bool
-	work      *regexp.Regexp // nil if no output is work
+	work      *workFilter
 	ofLock    *regexp.Regexp // see namesLock
 	secrets   *redact.Redactor
 	instance  backend.Instance
@@ -58,7 +60,7 @@ type world struct {
 
 	log     *wire.Log
 	scanned wire.ID
-	// awaited are the requests that are work if they succeed, and have no reply yet.
+	// awaited are the requests that have no outcome yet.
 	awaited []wire.ID
 	// maskedLeases are the names of Leases that have a secret in them.
 	maskedLeases []string
@@ -84,32 +86,19 @@ type replica struct {
 	due     time.Duration
 	killed  atomic.Pointer[time.Time] // when its process was, or nil
 	output  string                    // of its last process
+	said    *lastWords                // by its process; they may be read once that is done
 
 	// Guarded by world.mu. progress is the time of its last unit of work, or of its exit if that counts as one.
 	units, lines, exits int
 	progress            time.Duration
 }
 
-// On Kubernetes, work is by default each kubernetesWrite but those of notWork.
-var (
-	kubernetesWrite = regexp.MustCompile(`^(create|update|patch|delete) `)
-	notWork         = regexp.MustCompile(`^\w+ (leases|events|\w+reviews)$`)
-	errorReply      = regexp.MustCompile(`^(error|[45]\d\d)\b`)
-)
-
 const kubernetes = "kubernetes"
-
-func succeeded(q wire.Request) bool {
-	return q.Delivered > 0 && q.Reply != "" && !errorReply.MatchString(q.Reply)
-}
 
 // open starts the server and the proxies. The caller must call close, even after an error.
 func (w *world) open(ctx context.Context, backends []backend.Kind, f Fault) (err error) {
-	w.isWork = func(q wire.Request) bool { return kubernetesWrite.MatchString(q.Op) && !notWork.MatchString(q.Op) }
-	if w.app.Work != "" {
-		w.work = regexp.MustCompile(w.app.Work) // the scenario was validated
-		w.isWork = func(q wire.Request) bool { return !q.Background && w.work.MatchString(q.Text) }
-	} else if w.scenario.Backend != kubernetes {
+	w.work = newWorkFilter(w.app.Work, w.scenario.Probe.Profile.Work) // the scenario was validated
+	if w.app.Work == "" && w.scenario.Backend != kubernetes {
 		return setupError("on this backend, --work must say which lines of output, or which requests, are work")
 	}
 	if w.ofLock == nil {
@@ -252,18 +241,21 @@ func (w *world) start(r *replica) error {
 		w.note(history.Event{Op: history.OpStart, Phase: history.Info, Client: r.index, Detail: "starts"})
 	}
 	var keys redact.KeyFilter
+	said := new(lastWords)
 	p, err := live.StartProgram(command, variables, func(line string) {
 		e := history.Event{Op: history.OpOutput, Phase: history.Info, Client: r.index, Detail: keys.Line(line)}
-		if w.work != nil && w.work.MatchString(line) {
+		if w.work.pattern != nil && w.work.pattern.MatchString(line) {
 			e.Op = history.OpWork
 		}
 		if r.index != load && strings.TrimSpace(line) != "" {
 			w.note(e)
+			said.add(e.Detail)
 		}
 	})
 	if err != nil {
 		return setupError("%v"+reduced, err)
 	}
+	r.said = said
 	r.killed.Store(nil)
 	r.process.Store(p)
 	if r.index != load {
@@ -311,7 +303,7 @@ func (w *world) supervise() error {
 		if killed := r.killed.Load(); killed != nil && p.Result() != nil {
 			e.At, e.Phase, e.Detail = int64(killed.Sub(w.began)), history.Info, "is killed"
 		} else if p.Result() != nil {
-			e.Phase, e.Detail = history.Fail, "exits: "+p.Result().Error()
+			e.Phase, e.Detail = history.Fail, strings.TrimSuffix(fmt.Sprintf("exits: %v: %v", p.Result(), r.said), ": ")
 		}
 		w.note(e)
 		if e.Phase == history.Fail && portInUse.MatchString(r.output) {
@@ -331,26 +323,9 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// scan notes the requests that have turned out to be work. A unit begins when its request is sent.
-func (w *world) scan() {
-	for w.scanned < w.log.Last() {
-		w.scanned++
-		if q := w.log.Get(w.scanned); w.isWork(q) {
-			w.awaited = append(w.awaited, w.scanned)
-		}
-	}
-	w.awaited = slices.DeleteFunc(w.awaited, func(id wire.ID) bool {
-		q := w.log.Get(id)
-		if succeeded(q) {
-			w.note(history.Event{At: int64(q.Sent), Op: history.OpWork, Phase: history.Info, Client: q.Client, Detail: q.Text})
-		}
-		return q.Reply != ""
-	})
-}
-
 // isLockRequest reports whether q is one of the lock's own requests.
 func (w *world) isLockRequest(q wire.Request) bool {
-	return !q.Background && !w.isWork(q) && w.namesLock(q)
+	return !q.Background && !w.work.attempts(q) && w.namesLock(q)
 }
 
 // namesLock reports whether q matches the pattern of the lock's requests. A replay has only the stored pattern, in
@@ -363,21 +338,6 @@ func (w *world) namesLock(q wire.Request) bool {
 	return w.ofLock.String() == stored && strings.Contains(stored, redact.Mask) && w.ofLock.MatchString(w.secrets.String(q.Text))
 }
 
-// leaseWrite matches a write of a Kubernetes Lease, and its name.
-var leaseWrite = regexp.MustCompile(`^(?:create|update|patch|delete) leases (\S+)`)
-
-// leaseName returns the name of a Lease for the history. One that is masked gets a number, so that it differs from others.
-func (w *world) leaseName(name string) string {
-	masked := w.secrets.String(name)
-	if masked == name {
-		return name
-	}
-	if !slices.Contains(w.maskedLeases, name) {
-		w.maskedLeases = append(w.maskedLeases, name)
-	}
-	return fmt.Sprintf("%s#%d", masked, slices.Index(w.maskedLeases, name)+1)
-}
-
 // record returns what has happened so far. Its requests are those of the lock.
 func (w *world) record() *harness.Result {
 	w.scan()
@@ -385,31 +345,22 @@ func (w *world) record() *harness.Result {
 	h := slices.Clone(w.history)
 	w.mu.Unlock()
 	r := &harness.Result{Scenario: w.scenario, Server: w.secrets.String(w.instance.Describe()), Outcome: new(harness.Outcome)}
-	for _, q := range w.log.Since(0) {
-		if q.Background || !w.namesLock(q) { // work that names the lock may renew it too
-			continue
-		}
-		if !w.isWork(q) {
+	requests := w.log.Since(0)
+	for _, q := range requests {
+		if w.isLockRequest(q) {
 			r.Requests = append(r.Requests, q)
 		}
-		if q.Delivered == 0 {
-			continue
-		}
-		e := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-		if w.ofLock.String() != "" { // or the lease may be that of anything else
-			e.Value = int64(q.Lease)
-		}
-		h = append(h, e)
-		if name := leaseWrite.FindStringSubmatch(q.Text); name != nil && !errorReply.MatchString(q.Reply) {
-			e.Op, e.Lock = history.OpClaim, w.leaseName(name[1])
-			if q.Reply != "" {
-				e.Phase = history.OK
-			}
-			h = append(h, e)
-		}
 	}
-	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
-	r.History, r.Params = h, Params(w.scenario)
+	byTime := func(a, b history.Event) int { return cmp.Compare(a.At, b.At) }
+	h = withoutUndoneWork(h, requests)
+	slices.SortStableFunc(h, byTime)
+	if m := w.scenario.Probe.Profile; m.Work.Job && w.failsIfHeldLater(h, m.Work.Startup.D()) {
+		probe := *w.scenario.Probe
+		probe.Profile.Work.FailsIfHeld, r.Scenario.Probe = true, &probe
+	}
+	h = append(h, w.leaseEvents(h, requests)...)
+	slices.SortStableFunc(h, byTime)
+	r.History, r.Params = h, Params(r.Scenario)
 	r.Params.End, r.Params.Stalls = w.now(), w.stalls.Close()
 	r.Counters = harness.Counters{
 		Events: int64(len(h)), StoreOps: int64(len(r.Requests)), Virtual: r.Params.End, Wall: r.Params.End, Stalled: r.Params.Stalled(0, r.Params.End),
@@ -418,14 +369,18 @@ func (w *world) record() *harness.Result {
 }
 
 // Params returns the parameters of the probe of s, apart from those that depend on its run. Its ttl is the lease that the
-// program's requests state, or else the longer of that of s and the time of a takeover.
+// program's requests state, or else the one that is declared. Without either it only sets the pace: it is the longer of
+// the ttl of s and the time of a takeover, and the contract declares no lease.
 func Params(s scenario.Scenario) history.Params {
 	m := s.Probe.Profile
-	ttl := max(s.TTL, m.Takeover)
-	if m.Deadline {
-		ttl = m.Lease
+	ttl, contract := max(s.TTL, m.Takeover), history.Contract{}
+	switch {
+	case m.Deadline:
+		ttl, contract.Lease = m.Lease, history.Renewed
+	case s.Application != nil && s.Application.TTL > 0:
+		ttl, contract.Lease = s.Application.TTL, history.Renewed
 	}
-	return history.Params{TTL: ttl.D(), Clients: script.Roles, Profile: &m, Strict: s.Probe.Strict, RequestTimeout: ttl.D()}
+	return history.Params{TTL: ttl.D(), Contract: contract, Clients: script.Roles, Profile: &m, Strict: s.Probe.Strict, RequestTimeout: ttl.D()}
 }
 
 func setupError(format string, args ...any) error {

@@ -67,7 +67,7 @@ ones fail the run. An ID accepts one bug with one symptom.
 	fl := cmd.Flags()
 	registerSubject(fl, &f.subject)
 	fl.StringVar(&f.backend, "backend", scenario.BackendSim, backendUsage)
-	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request")
+	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
 	registerProcesses(fl, &f.processes)
 	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
 	fl.DurationVar(&f.budget, "budget", 0, "run for this long, with longer scripts once the default probes are done")

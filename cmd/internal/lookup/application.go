@@ -30,6 +30,11 @@ KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
   {lock} {namespace} {shared}     names and a directory that the replicas share
   {name} {dir} {free-port}        its own name, directory and port
 
+--ttl declares the program's lease, unless its requests state one. Work later
+than that after its last renewal is a violation, and so is work after a release.
+--work matches a request as TEXT and as "TEXT -> REPLY". A write that the store
+refuses is no work.
+
 The program, --setup and --load get an empty HOME and few of your variables,
 such as PATH. --env passes more. This is no sandbox.`
 
@@ -44,7 +49,7 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 	fl.StringArrayVar(&f.Env, "env", nil, "pass the variable `NAME[=VALUE]` to the program, --setup and --load (repeatable)")
 }
 
-// Args is a cobra.PositionalArgs that takes the arguments after "--" for the command.
+// Args is a cobra.PositionalArgs that takes the arguments after "--" for the command, and --ttl for its lease.
 func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	f.Command = args
 	changed := cmd.Flags().Changed
@@ -56,6 +61,10 @@ func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 		return errors.New("--work, --setup, --load and --env describe a program, which must follow --")
 	case len(args) > 0 && (changed("subject") || changed("processes")):
 		return errors.New("the program after -- is the subject; drop --subject and --processes")
+	case len(args) > 0 && changed("ttl"): // the default declares nothing
+		ttl, err := cmd.Flags().GetDuration("ttl")
+		f.TTL = scenario.Duration(ttl)
+		return err
 	}
 	return nil
 }

@@ -1,0 +1,145 @@
+//go:build linux
+
+package replica_test
+
+import (
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// An elector is a service whose standbys ask so rarely that a leader's mistakes overlap with nobody's work.
+type elector struct {
+	// take is SET, which states the lease, or TAKE, which does not.
+	take string
+	// trusts is for how long it works after a renewal. drains makes it work on after its release.
+	trusts time.Duration
+	drains bool
+	// fenced makes its work a write that the store refuses without the lock.
+	fenced bool
+}
+
+var electors = map[string]func(address, lock string){
+	"careful":         elector{take: "TAKE", trusts: lease / 2}.run,
+	"overstays":       elector{take: "TAKE", trusts: 3 * lease / 2}.run,
+	"overstays-known": elector{take: "SET", trusts: 3 * lease / 2}.run,
+	"drains":          elector{take: "SET", trusts: lease / 2, drains: true}.run,
+	"fenced":          elector{take: "SET", trusts: time.Hour, fenced: true}.run,
+}
+
+func (e elector) run(address, lock string) {
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
+	call := func(op, argument string) bool {
+		reply, _ := ask(address, op, lock, strconv.Itoa(os.Getpid()), argument, "PX", strconv.FormatInt(lease.Milliseconds(), 10))
+		return reply == "+OK"
+	}
+	work := func() {
+		if e.fenced {
+			call("FCALL", "tick")
+		} else {
+			fmt.Println("tick")
+		}
+		time.Sleep(lease / 20)
+	}
+	renewed := time.Now()
+	for ; !call(e.take, "NX"); renewed = time.Now() {
+		time.Sleep(2 * lease)
+	}
+	for time.Since(renewed) < e.trusts && len(stop) == 0 {
+		work()
+		if sent := time.Now(); call("RENEW", "XX") {
+			renewed = sent
+		}
+	}
+	call("DEL", "XX")
+	for end := time.Now().Add(lease / 2); e.drains && time.Now().Before(end); {
+		work()
+	}
+	os.Exit(1)
+}
+
+// checkKinds checks the kinds of the findings that fail s.
+func checkKinds(t *testing.T, s *probe.Summary, want string) {
+	t.Helper()
+	status, why := s.Verdict()
+	if status == verdict.Unknown && slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 }) {
+		t.Skip("the host is too busy")
+	}
+	if got := violations(s); !strings.HasSuffix(got, want) || want == "" && status != verdict.OK {
+		t.Fatalf("got %q, %s %s; want %q", got, status, why, want)
+	}
+}
+
+func TestLeaseEnds(t *testing.T) {
+	t.Parallel()
+	store := startStore(t)
+	type test struct {
+		program, only string
+		ttl           time.Duration
+		want          string
+		untested      bool
+	}
+	sideBySide(t, map[string]test{
+		"within a declared lease": {program: "careful", only: "leader/0/partition,leader/0/terminate", ttl: lease},
+		"after a declared lease":  {program: "overstays", only: "leader/0/partition", ttl: lease, want: "late-work"},
+		"after a stated lease":    {program: "overstays-known", only: "leader/0/partition", want: "late-work"},
+		"an unknown lease":        {program: "careful", only: "in-turn", untested: true},
+		"after a release":         {program: "drains", only: "leader/0/terminate", want: "late-work"},
+		"refused writes":          {program: "fenced", only: "leader/1/lose-request"},
+	}, func(t *testing.T, _ string, c test) {
+		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, c.program, "{address}", "{lock}"}, Work: "tick"}
+		a.TTL = scenario.Duration(c.ttl)
+		s, err := run(t, backend.TCPPrefix+store, a, strings.Split(c.only, ",")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, c.want)
+		if got := slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.Why, "--ttl") }); got != c.untested {
+			t.Errorf("not tested: %v", s.NotTested)
+		}
+		if r := s.Probes[0]; !c.untested && (r.Params.TTL != lease || r.Scenario.Application.TTL != a.TTL) {
+			t.Errorf("the ttl is %s, and %s in the scenario", r.Params.TTL, r.Scenario.Application.TTL)
+		}
+	})
+}
+
+func TestFailingJobs(t *testing.T) {
+	t.Parallel()
+	const work = " {shared}/lock sh -c 'echo tick; sleep 1; echo tick'"
+	sideBySide(t, map[string]string{
+		"flock -n" + work:            "",
+		"sleep 1.5; flock -n" + work: "",
+		"flock -w 1.5" + work:        "",
+		"flock" + work + "; mkdir {shared}/done 2>/dev/null || { echo 'error: it exists'; echo bye; false; }": "replica-fails",
+	}, func(t *testing.T, job, want string) {
+		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, want)
+		explained := func(e history.Event) bool {
+			return e.Op == history.OpExit && strings.HasSuffix(e.Detail, "error: it exists")
+		}
+		if want != "" && !slices.ContainsFunc(s.Findings[0].Probes[0].History, explained) {
+			t.Error("no exit has the last error")
+		}
+		if want == "" && strings.Contains(job, "-n") && !strings.Contains(strings.Join(s.Notes, " "), "if the lock is held") {
+			t.Errorf("the notes are %q", s.Notes)
+		}
+	})
+}
