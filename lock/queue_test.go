@@ -321,6 +321,30 @@ func TestQueueIsJoinedThroughInbox(t *testing.T) {
 	})
 }
 
+// A call that is past its wait limit needs the time that is left to find out who holds the lock.
+func TestQueueInboxIsNotUsedAfterWaitLimit(t *testing.T) {
+	for limit := time.Second; limit < 5*time.Second; limit += 700 * time.Millisecond {
+		eachStore(t, func(t *testing.T, holder, far testClient) {
+			mustAcquire(t, holder.Client, "k")
+			deadline := time.Now().Add(limit)
+			far.store.setQueue(func(c call) effect {
+				switch {
+				case c.op != "cas":
+					return pass
+				case c.key == queueKey: // another client is always faster
+					put(t, far.store.Store, queueKey, queueOf(ticketOf("near", 1, lock.Exclusive)))
+				case time.Now().After(deadline):
+					t.Errorf("with a limit of %v, the inbox is written %v after it", limit, time.Since(deadline))
+				}
+				return slow
+			})
+			if _, err := far.Acquire(t.Context(), "k", lock.WithWaitLimit(limit)); !errors.Is(err, lock.ErrWaitLimit) {
+				t.Errorf("with a limit of %v: %v", limit, err)
+			}
+		})
+	}
+}
+
 // outrunStore makes every write of the queue conflict.
 type outrunStore struct{ *link }
 

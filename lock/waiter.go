@@ -243,8 +243,11 @@ func (k *claim) post(ctx context.Context, p position) bool {
 		k.retryAt = c.rt.Now() + c.cfg.PollEvery
 		return false
 	}
-	// It tries the inbox even if that was occupied: otherwise a nearer client would always be first.
 	k.posting.lose(now)
+	if c.rt.Now() > k.endsAt { // the ticket has expired, and the call has little time left for its answer
+		return false
+	}
+	// It tries the inbox even if that was occupied: otherwise a nearer client would always be first.
 	if k.posting.outrun(c) {
 		k.inboxed = true
 		if _, err = c.putAdvisory(ctx, k.local, inboxPrefix, "", queue{tickets: []ticket{k.ticket}}.encode()); err == nil {
