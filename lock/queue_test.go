@@ -321,6 +321,30 @@ func TestQueueIsJoinedThroughInbox(t *testing.T) {
 	})
 }
 
+// A reader whose renewals keep conflicting takes a ticket. It must not stay when the lease turns out to be lost.
+func TestQueueIsLeftByReaderThatLostItsLease(t *testing.T) {
+	eachStore(t, func(t *testing.T, reader, operator testClient) {
+		mem, l := reader.store.Store, mustAcquire(t, reader.Client, "k", shared())
+		reader.store.set(func(c call) effect {
+			if c.op == "cas" {
+				put(t, mem, "k", stored(mem, "k")) // another client is always faster
+			}
+			return slow
+		})
+		for stored(mem, queueKey) == "" && l.Valid() {
+			time.Sleep(time.Second / 10)
+		}
+		if err := operator.ForceRelease(t.Context(), inspect(t, operator.Client)); err != nil {
+			t.Fatal(err)
+		}
+		<-l.Context().Done()
+		if err := reader.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantKeys(t, mem, "k")
+	})
+}
+
 // A call that is past its wait limit needs the time that is left to find out who holds the lock.
 func TestQueueInboxIsNotUsedAfterWaitLimit(t *testing.T) {
 	for limit := time.Second; limit < 5*time.Second; limit += 700 * time.Millisecond {

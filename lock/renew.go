@@ -151,6 +151,9 @@ func (l *Lease) renewWithEdit(ctx context.Context, background bool) error {
 		e = nil
 	}
 	err := l.renew(ctx, e)
+	if l.lostErr() != nil { // a reader may have queued for this renewal
+		l.claim.leaveQueueLater(ctx)
+	}
 	if e != nil {
 		e.refused = errors.Is(err, ErrRefused)
 	}
