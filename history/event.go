@@ -153,6 +153,9 @@ const (
 	Shared
 )
 
+// Excludes reports whether two holders with these modes cannot share a permit.
+func (m Mode) Excludes(other Mode) bool { return m == Exclusive || other == Exclusive }
+
 func (m Mode) String() string {
 	if m == Shared {
 		return "shared"

@@ -13,13 +13,13 @@ const second = history.Duration(time.Second)
 
 func TestBriefFaultLeavesTimeToRenew(t *testing.T) {
 	for m, want := range map[history.Profile]time.Duration{
-		{Takeover: 8 * second}:                           2 * time.Second,
-		{Takeover: 8 * second, RenewEvery: 4 * second}:   2 * time.Second,
-		{Takeover: 8 * second, RenewEvery: 6 * second}:   time.Second,
-		{Takeover: 8 * second, RenewEvery: 8 * second}:   0,
-		{Takeover: 30 * second, RenewEvery: 10 * second}: 2 * time.Second,
+		{Takeover: 6 * second}:                          2 * time.Second,
+		{Takeover: 6 * second, RenewEvery: second}:      3 * time.Second,
+		{Takeover: 6 * second, RenewEvery: 3 * second}:  2 * time.Second,
+		{Takeover: 6 * second, RenewEvery: 6 * second}:  time.Second,
+		{Takeover: 30 * second, RenewEvery: 2 * second}: 3 * time.Second,
 	} {
-		if got := m.Timing(8 * time.Second).Brief; got != want {
+		if got := m.Timing(6 * time.Second).Brief; got != want {
 			t.Errorf("%+v: got %v, want %v", m, got, want)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/liveness"
+	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
-	"github.com/lockproof/lockproof/linearizability/liveness"
-	"github.com/lockproof/lockproof/linearizability/safety"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 

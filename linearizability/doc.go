@@ -4,11 +4,11 @@
 // Every lock is checked against the default invariants, which docs/reference/checker.md specifies on one page,
 // and against what it promises beyond them (see [history.Promises]). Each part can be read on its own:
 //
-//	model     the sequential models of a lock, for porcupine
-//	safety    rules 1 to 3: mutual exclusion, loss notification and lease retention
-//	liveness  rules 4 and 5: progress and termination
-//	promises  the further properties, such as fairness, most of which only the reference lock promises
-//	verdict   the result
+//	model              the sequential models of a lock, for porcupine
+//	internal/safety    rules 1 to 3: mutual exclusion, loss notification and lease retention
+//	internal/liveness  rules 4 and 5: progress and termination
+//	internal/promises  the further properties, such as fairness, most of which only the reference lock promises
+//	verdict            the result
 //
 // This package runs them, and applies the tolerance for stalls of the host.
 //

@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -240,7 +241,11 @@ func TestEvidenceIsDocumented(t *testing.T) {
 		reason := strings.TrimSuffix(cells[0], "`")
 		reasons, appliesTo[reason] = append(reasons, reason), cells[1]
 	}
-	if diff := cmp.Diff(index.Reasons(), reasons); diff != "" {
+	var all index.Tally
+	for why := range all {
+		all[why] = 1
+	}
+	if diff := cmp.Diff(slices.Sorted(maps.Keys(all.Evidence().Exempted)), slices.Sorted(slices.Values(reasons))); diff != "" {
 		t.Error(diff)
 	}
 	check := func(params history.Params, h history.Events) {

@@ -11,8 +11,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
-	"github.com/lockproof/lockproof/linearizability/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -42,8 +42,11 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		return
 	}
 	// A probe is one of many, so it need not put a safety property to the test.
-	if v.Verdict == verdict.OK || v.Vacuous != "" {
-		v.Verdict, v.Vacuous = verdict.OK, cmp.Or(doubt, skipped(t, v.Symptoms))
+	if v.Vacuous != "" {
+		v.Verdict = verdict.OK
+	}
+	if v.Verdict != verdict.Violation {
+		v.Vacuous = cmp.Or(doubt, skipped(t, v.Symptoms))
 	}
 	if v.Vacuous != "" {
 		v.Verdict = verdict.Unknown

@@ -89,7 +89,8 @@ func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 			}
 		}
 		got := CheckExclusion(p, h)
-		if got.At != first || count > 0 && !overlaps[[2]int64{got.At, got.Size}] || (got.Verdict == verdict.Violation) != (count > 0) {
+		wrongSize := count > 0 && !overlaps[[2]int64{got.At, got.Size}]
+		if got.At != first || wrongSize || (got.Verdict == verdict.Violation) != (count > 0) {
 			t.Fatalf("porcupine: %d overlaps, first at %d (%v); pairs: %d, %d\n%s", got.Count, got.At, got.Verdict, count, first, historytest.Encode(p, h))
 		}
 	})

@@ -151,7 +151,9 @@ func (g planting) verify(t rapid.TB) {
 				// Only such a lock permits a second holder at any time.
 				permitted := plant.property == verdict.MutualExclusion && p.Promises.FencedOnly && p.Promises.ShortestLease == 0
 				// A stall may begin with an unrelated request just before the slot.
-				if got.Verdict != verdict.Violation || (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot) || v.Verdict != verdict.Violation && !permitted {
+				elsewhere := (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot)
+				passed := v.Verdict != verdict.Violation && !permitted
+				if got.Verdict != verdict.Violation || elsewhere || passed {
 					t.Fatalf("%s before slot %d: verdict %v, %+v\n%s", plant.name, slot, v.Verdict, got, historytest.Encode(p, h))
 				}
 			}

@@ -8,8 +8,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
-	"github.com/lockproof/lockproof/linearizability/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -31,7 +31,8 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 					continue
 				}
 				readers := a.Mode == history.Shared && b.Mode == history.Shared
-				bad = bad || a.Token == b.Token && !readers || a.OK < b.Sent && b.Token < a.Token
+				repeated, falls := a.Token == b.Token && !readers, a.OK < b.Sent && b.Token < a.Token
+				bad = bad || repeated || falls
 			}
 		}
 		want := verdict.OK

@@ -7,10 +7,10 @@ import (
 	"io"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/promises"
+	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/model"
-	"github.com/lockproof/lockproof/linearizability/promises"
-	"github.com/lockproof/lockproof/linearizability/safety"
 )
 
 // Visualize writes porcupine's visualization of one lock as a self-contained HTML page. It shows the holds around

@@ -4,6 +4,7 @@ package verdict
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -55,18 +56,8 @@ func (s *Status) UnmarshalText(b []byte) error {
 // Worst returns the worse of two statuses. From worst to best: Violation, Unknown, OK,
 // NotApplicable.
 func Worst(a, b Status) Status {
-	rank := func(s Status) int {
-		switch s {
-		case NotApplicable:
-			return 0
-		case OK:
-			return 1
-		case Violation:
-			return 3
-		}
-		return 2
-	}
-	if rank(b) > rank(a) {
+	order := []Status{Violation, Unknown, OK, NotApplicable}
+	if slices.Index(order, b) < slices.Index(order, a) {
 		return b
 	}
 	return a

@@ -158,12 +158,14 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			g.Kept = Never
 			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.releaseSettled < firstSent[k] })
 			next := successor(own[k+1:], firstSent[k+1:])
-			over := next == nil || g.ReleasePhase == history.OK && p.Release >= history.ReleaseProvesGone && x.releasedBefore(g, next)
+			gone := g.ReleasePhase == history.OK && p.Release >= history.ReleaseProvesGone
+			over := next == nil || gone && x.releasedBefore(g, next)
 			if !over {
 				g.mayBeRetaken(next.Sent, ExemptOwnLease)
 				own[k+1].Reacquired = true
 				// orderGrants may only have guessed that the writer came first.
-				g.Reacquired = g.Reacquired || next.Mode == history.Shared && next.Sent <= g.OK && !tokensDiffer(g, next)
+				guessed := next.Mode == history.Shared && next.Sent <= g.OK && !tokensDiffer(g, next)
+				g.Reacquired = g.Reacquired || guessed
 			}
 			// A successful renewal clears earlier doubts, unless it may have renewed a lease that
 			// the client reacquired.

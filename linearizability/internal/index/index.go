@@ -1,3 +1,4 @@
+// Package index validates a history, and arranges it by lock, grant and call.
 package index
 
 import (
@@ -254,11 +255,12 @@ func (x *Index) add(i int, e *history.Event) error {
 		return x.resume(i, e, g, at)
 	case history.OpLost:
 		x.recordLoss(i, e, g)
+		known := cmp.Or(e.Since, e.At) // the earliest time at which the holder may have known
 		if g.Lost == Unset {
-			g.Lost = earliestNotice(e)
+			g.Lost = known
 		}
 		x.endHold(i, e, g)
-		g.HoldEnd = min(g.HoldEnd, max(g.HoldStart, earliestNotice(e)))
+		g.HoldEnd = min(g.HoldEnd, max(g.HoldStart, known))
 	}
 	return nil
 }
@@ -274,7 +276,7 @@ func (x *Index) process(e *history.Event) *process {
 	return &x.processes[at]
 }
 
-// lockID returns the position of a lock in x.locks, adding it if it is new.
+// lockID returns the position of a lock in x.Locks, adding it if it is new.
 func (x *Index) lockID(name string) int32 {
 	at, ok := x.ByName[name]
 	if !ok {
@@ -531,7 +533,7 @@ type Resumption struct {
 
 // resume handles an OpResume.
 func (x *Index) resume(i int, e *history.Event, g *Grant, at int32) error {
-	if g.EndOp != history.OpExpire && g.EndOp != history.OpLost || g.Release != Unset || g.Crash != Unset {
+	if lost := g.EndOp == history.OpExpire || g.EndOp == history.OpLost; !lost || Earliest(g.Release, g.Crash) != Unset {
 		return malformed(i, e, "grant %d did not end by an expiry or a loss", g.ID)
 	}
 	x.Resumed = append(x.Resumed, Resumption{To: g.HoldEnd, Grant: at, EndEvent: g.EndEvent, ResumeEvent: int32(i)})
@@ -706,7 +708,8 @@ func (x *Index) WritersAfter(l *Lock, patient bool) func(int64) int64 {
 	var writers []*Grant
 	for _, at := range l.Grants {
 		g := &x.Grants[at]
-		if call := &x.Events[g.InvokeEvent]; g.Mode == history.Exclusive && (!patient || !call.Try && !call.Limit) {
+		limited := x.Events[g.InvokeEvent].Try || x.Events[g.InvokeEvent].Limit
+		if g.Mode == history.Exclusive && (!patient || !limited) {
 			writers = append(writers, g)
 		}
 	}
@@ -731,23 +734,10 @@ type EarlyLoss struct {
 
 // recordLoss records a reported loss if it came while the lease was still valid.
 func (x *Index) recordLoss(i int, e *history.Event, g *Grant) {
-	over := g.Lost != Unset || g.Expire != Unset || g.Release != Unset || g.Crash != Unset
+	over := Earliest(g.Lost, g.Expire, g.Release, g.Crash) != Unset
 	if over || x.MinValidity == 0 || e.At-g.Extended >= x.MinValidity {
 		return
 	}
 	at := x.ByGrant[g.ID]
 	x.EarlyLosses = append(x.EarlyLosses, EarlyLoss{At: int32(i), Grant: at, Extended: g.Extended})
-}
-
-// earliestNotice returns the earliest time at which the holder may have known of the loss e.
-func earliestNotice(e *history.Event) int64 {
-	if e.Since != 0 {
-		return e.Since
-	}
-	return e.At
-}
-
-// NeverValid reports whether g had expired or was lost when its last hold was to start.
-func (g *Grant) NeverValid() bool {
-	return g.HoldEnd == g.HoldStart && (g.EndOp == history.OpExpire || g.EndOp == history.OpLost)
 }

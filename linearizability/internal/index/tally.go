@@ -43,9 +43,6 @@ func (t *Tally) Count(why Exemption) bool {
 	return why == NotExempt
 }
 
-// Reasons returns the names of all exemptions.
-func Reasons() []string { return exemptionNames[NotExempt+1:] }
-
 // Evidence returns the counts.
 func (t *Tally) Evidence() verdict.Evidence {
 	e := verdict.Evidence{Checked: t[NotExempt]}

@@ -13,6 +13,7 @@ func SortedUnique(events []int) []int {
 	return slices.Compact(events)
 }
 
+// ModeNote returns what a description adds for a mode: nothing for an exclusive one.
 func ModeNote(m history.Mode) string {
 	if m == history.Shared {
 		return " (shared)"

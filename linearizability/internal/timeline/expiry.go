@@ -66,7 +66,7 @@ func (p *Pass) missedRenewal(h *Hold) time.Duration {
 			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
 		}
 		takesOver := func(o *Hold) bool { return o != h && o.From > i.From && p.Running(i.To, o.From) <= 2*p.Expiry }
-		if reach.Overlaps(h.Acquire.From, h.Known) && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
+		if h.Acquire.From < reach.To && reach.From <= h.Known && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
 			first = min(first, expiry)
 		}
 	}
@@ -117,8 +117,8 @@ func (p *Pass) Takeover(h *Hold, from, to time.Duration) *Hold {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
-		certain := next.Token > h.Token && h.Token != 0 || !next.OverOnArrival() && !p.MayPrecede(next, h)
-		if next.From >= from && next.Excludes(h) && certain {
+		byToken, byTime := next.Token > h.Token && h.Token != 0, !next.OverOnArrival() && !p.MayPrecede(next, h)
+		if isLater := byToken || byTime; next.From >= from && next.Excludes(h) && isLater {
 			return next
 		}
 	}

@@ -17,7 +17,7 @@ type Hold struct {
 	Acquire Span
 	Client  int
 	Lock    string
-	Shared  bool
+	Mode    history.Mode
 	Grant   int64
 	Token   uint64
 	// Began and Ended are the indexes of its first and last events. Ended is -1 if it outlasted the history.
@@ -75,7 +75,7 @@ func (t *Timeline) readHolds() {
 		g := &x.Grants[at]
 		h := &Hold{
 			Span: Span{time.Duration(x.Events[began].At), time.Duration(to)}, Acquire: Span{time.Duration(g.Invoke), time.Duration(g.OK)},
-			Client: int(g.Client), Lock: x.Locks[g.Lock].Name, Shared: g.Mode == history.Shared, Grant: g.ID,
+			Client: int(g.Client), Lock: x.Locks[g.Lock].Name, Mode: g.Mode, Grant: g.ID,
 			Began: int(began), Ended: int(ended), Known: Never,
 		}
 		if began == g.OKEvent { // a lease that resumes may be a new one, whose token is unknown
@@ -114,5 +114,5 @@ func (t *Timeline) Later(h *Hold) []*Hold { return t.HoldsOf(h.Lock)[h.position+
 
 // Excludes reports whether two holds of different clients cannot have one permit together.
 func (h *Hold) Excludes(other *Hold) bool {
-	return h.Client != other.Client && (!h.Shared || !other.Shared)
+	return h.Client != other.Client && h.Mode.Excludes(other.Mode)
 }

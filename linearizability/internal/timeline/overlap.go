@@ -19,7 +19,7 @@ import (
 func ForModel(holds []*Hold, end func(*Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
-		m := &model.Hold{ID: i, Client: h.Client, Shared: h.Shared, Token: h.Token, Reacquired: true}
+		m := &model.Hold{ID: i, Client: h.Client, Shared: h.Mode == history.Shared, Token: h.Token, Reacquired: true}
 		m.Acquire, m.End = model.At(h.From), model.At(end(h))
 		if m.End.To < h.From {
 			m.Acquire.From, m.End.To = min(h.Acquire.From, h.From), h.From
@@ -49,7 +49,7 @@ func (t *Timeline) Overlap(conflict []*Hold) verdict.Symptom {
 	var holders []string
 	for _, h := range conflict {
 		s.Size, s.Events = max(0, min(s.Size, h.To-last.From)), append(s.Events, h.Began, max(h.Began, h.Ended))
-		holders = append(holders, fmt.Sprintf("c%d from %s%s (grant %d)", h.Client, Text(h.From), index.ModeNote(h.mode()), h.Grant))
+		holders = append(holders, fmt.Sprintf("c%d from %s%s (grant %d)", h.Client, Text(h.From), index.ModeNote(h.Mode), h.Grant))
 	}
 	s.Events = index.SortedUnique(s.Events)
 	if len(conflict) > 2 {
@@ -64,8 +64,8 @@ func (t *Timeline) Overlap(conflict []*Hold) verdict.Symptom {
 		size = "at that instant"
 	}
 	s.Detail = fmt.Sprintf("c%d held %s%s %s%s (grant %d); c%d %s%s at %s (grant %d): overlap %s",
-		first.Client, s.Lock, index.ModeNote(first.mode()), Text(first.From), until, first.Grant,
-		last.Client, t.howBegan(last), index.ModeNote(last.mode()), Text(last.From), last.Grant, size)
+		first.Client, s.Lock, index.ModeNote(first.Mode), Text(first.From), until, first.Grant,
+		last.Client, t.howBegan(last), index.ModeNote(last.Mode), Text(last.From), last.Grant, size)
 	return s
 }
 
@@ -77,21 +77,14 @@ func (t *Timeline) howBegan(h *Hold) string {
 	return cmp.Or(map[history.Op]string{history.OpResume: "considered it valid again", history.OpReenter: "reentered it"}[e.Op], "acquired it")
 }
 
-func (h *Hold) mode() history.Mode {
-	if h.Shared {
-		return history.Shared
-	}
-	return history.Exclusive
-}
-
 // Contention counts how often a lock was put to the test, given holds of it. Its cases are the acquires
 // that were in progress while m left them no permit, and excess is the number of grants made then.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*Hold) (cases, excess int) {
 	var all, own [2]index.ClientIntervals // by mode; all has them under client 0
 	for _, h := range holds {
 		if h.To > h.From {
-			all[h.mode()].Add(0, int64(h.From), int64(h.To)-1)
-			own[h.mode()].Add(int32(h.Client), int64(h.From), int64(h.To)-1)
+			all[h.Mode].Add(0, int64(h.From), int64(h.To)-1)
+			own[h.Mode].Add(int32(h.Client), int64(h.From), int64(h.To)-1)
 		}
 	}
 	// full looks at the instants in [from, to), which is the moment before from if that is empty.

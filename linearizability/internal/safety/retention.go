@@ -38,13 +38,13 @@ func checkExpiredGrant(p *timeline.Pass, h *timeline.Hold) {
 	p.Report(s, "waited for %s, and was granted a lease that had already expired", timeline.Text(h.From-h.Acquire.From))
 }
 
-// checkLoss checks a lease whose holder learned at a time that it was lost. After brief faults that is a
-// warning. If those began only with the release, its first request may have freed the lock.
+// checkLoss checks a lease whose holder learned at a time that it was lost. After brief faults or a jump of its
+// clock that is a warning. If those began only with the release, its first request may have freed the lock.
 func checkLoss(p *timeline.Pass, h *timeline.Hold, at time.Duration) {
 	faults := faultsOf(p, h, at+p.RequestTimeout) // a query that fails is dated at its start
 	explains := func(f timeline.Fault) bool {
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
-		return !p.IsBrief(f) || duringRelease
+		return !p.IsBrief(f) && f.Op != history.OpSkew || duringRelease
 	}
 	s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: at}
 	switch {
@@ -68,7 +68,8 @@ func faultsOf(p *timeline.Pass, h *timeline.Hold, until time.Duration) []timelin
 }
 
 // leaseAsDeclared checks that the lease of a crashed holder lasts as long as declared. A renewed one may belong
-// to a session, and so be half over when it is granted.
+// to a session, and so be half over when it is granted. After other faults, an early grant says nothing
+// about the length of the lease, and it harms no holder.
 func leaseAsDeclared(p *timeline.Pass) {
 	least := map[history.LeaseKind]time.Duration{history.Fixed: p.TTL * 9 / 10, history.Renewed: p.TTL / 2}[p.Contract.Lease]
 	for h := range p.AllHolds {
@@ -76,12 +77,13 @@ func leaseAsDeclared(p *timeline.Pass) {
 			continue
 		}
 		start := p.LeaseStart(h)
-		disturbed := slices.ContainsFunc(faultsOf(p, h, start+least), func(f timeline.Fault) bool { return f.Op != history.OpCrash })
-		if p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, p.TTL/3), index.ExemptDisturbed) {
+		next := p.Takeover(h, h.To, start+least)
+		if next == nil {
+			p.Tally.Count(index.NotExempt)
 			continue
 		}
-		p.Tally.Count(index.NotExempt)
-		if next := p.Takeover(h, h.To, start+least); next != nil {
+		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Op != history.OpCrash && f.From <= next.From })
+		if !p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, p.TTL/3), index.ExemptDisturbed) {
 			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Lock: h.Lock, Client: next.Client, At: next.From}
 			p.Report(s, "was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
 				timeline.Text(next.From-h.Acquire.To), h.Client, timeline.Text(p.TTL))

@@ -21,7 +21,7 @@ import (
 type checker struct {
 	*index.Index
 	pass       *timeline.Pass
-	tally      index.Tally
+	tally      *index.Tally // that of pass
 	violations []verdict.Property
 }
 
@@ -97,7 +97,7 @@ func Check(pass *timeline.Pass, property string) verdict.Property {
 		}
 		return notApplicable(fmt.Sprintf("%s: %d clients can hold the lock at once", why, pass.Permits()))
 	}
-	x := &checker{Index: pass.Index, pass: pass}
+	x := &checker{Index: pass.Index, pass: pass, tally: &pass.Tally}
 	result := checks[property](x, p)
 	result.Evidence = x.tally.Evidence()
 	return result

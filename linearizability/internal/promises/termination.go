@@ -69,8 +69,8 @@ func (x *checker) lateCall(k *index.Call, from, limit, due int64) {
 	if k.GaveUp >= 0 && x.Events[k.GaveUp].Lock == e.Lock {
 		events = append(events, int(k.GaveUp))
 	}
-	x.violate(e.Lock, due, until-due, events, "c%d's %s %s %s, %s late, limit %s%s",
-		e.Client, what, end, humanize.Time(until), humanize.Time(until-due), humanize.Time(limit), x.stallNote(from, until))
+	x.violate(e.Lock, due, until-due, events, "c%d's %s %s %s, %s late, limit %s",
+		e.Client, what, end, humanize.Time(until), humanize.Time(until-due), humanize.Time(limit))
 }
 
 // acquirePersists checks that a blocking acquire keeps retrying until it is granted or abandoned,

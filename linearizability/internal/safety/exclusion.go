@@ -60,7 +60,7 @@ func Holds(p *timeline.Pass, lock int) (holds []*timeline.Hold) {
 		implied := *h
 		implied.Token = 0
 		if k := p.LastSuccess(h, history.OpDowngrade, timeline.Never); k != nil && h.EndOp == history.OpRelease {
-			implied.Shared, implied.From = true, h.To
+			implied.Mode, implied.From = history.Shared, h.To
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
 			holds = append(holds, &implied)
 		} else if k := p.LastSuccess(h, history.OpReenter, timeline.Never); k != nil && endedBefore(p, h, k) {
@@ -188,37 +188,37 @@ func describeOverlap(p *timeline.Pass, overlap []*timeline.Hold) verdict.Symptom
 }
 
 // tokensRise asks porcupine whether the tokens rise in the order of the holds. A change of the record from
-// outside resets them, so the holds between two such changes are checked on their own.
+// outside resets them, so the holds between two such changes are checked on their own. In a probe, tokens
+// that do not rise across a server fault are a limitation.
 func tokensRise(p *timeline.Pass) {
 	fences := p.Promises.Tokens || p.IsProbe() // an adapter that passes tokens on offers them for fencing
 	if !fences || p.Permits() > 1 || p.IsApplication() {
 		return
 	}
-	m, end := ExcusingModel(p), ExcusedEnd(p)
-	m.Tokens = true
 	for lock, holds := range p.Holds {
-		l := &p.Index.Locks[lock]
-		epochs := make([][]*timeline.Hold, len(l.Tampered)+1)
-		for _, h := range holds {
-			g := p.GrantOf(h)
-			comparable := h.Token != 0 && !h.OverOnArrival()
-			if epoch := l.Epoch(g.OK); comparable && l.InEpoch(g, epoch) {
-				epochs[epoch] = append(epochs[epoch], h)
-			}
+		l, before := &p.Index.Locks[lock], len(p.Symptoms)
+		holds = slices.DeleteFunc(slices.Clone(holds), func(h *timeline.Hold) bool { return h.Token == 0 || h.OverOnArrival() })
+		for epoch := range len(l.Tampered) + 1 {
+			checkTokens(p, slices.DeleteFunc(slices.Clone(holds), func(h *timeline.Hold) bool { return !l.InEpoch(p.GrantOf(h), epoch) }), "")
 		}
-		for _, holds := range epochs {
-			// Holds that are not linearizable even without their tokens are a matter of MutualExclusion.
-			if found := conflict(p, m, holds, end); found != nil && conflict(p, ExcusingModel(p), found, end) == nil {
-				reportTokens(p, found[0], found[len(found)-1])
-			}
+		if resets := len(l.Tampered) > 0 && p.IsProbe(); resets && len(p.Symptoms) == before {
+			checkTokens(p, holds, "tokens that survive a server fault")
 		}
 	}
 }
 
-func reportTokens(p *timeline.Pass, first, second *timeline.Hold) {
+// checkTokens reports holds whose tokens do not rise, as a limitation if lacks says what would prevent that.
+func checkTokens(p *timeline.Pass, holds []*timeline.Hold, lacks string) {
+	m, end := ExcusingModel(p), ExcusedEnd(p)
+	m.Tokens = true
+	found := conflict(p, m, holds, end)
+	if found == nil || conflict(p, ExcusingModel(p), found, end) != nil {
+		return // holds that are not linearizable even without their tokens are a matter of MutualExclusion
+	}
+	first, second := found[0], found[len(found)-1]
 	s := verdict.Symptom{
 		Kind: verdict.TokenOrder, Note: "its token is not greater", Lock: second.Lock, Client: second.Client, At: second.From,
-		Events: []int{first.Began, second.Began},
+		Events: []int{first.Began, second.Began}, Limitation: lacks != "", Lacks: lacks,
 	}
 	if first.To > second.From {
 		s.Kind, s.Note = verdict.StaleToken, "the stale holder's token is not lower"

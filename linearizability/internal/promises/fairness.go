@@ -180,7 +180,7 @@ func (x *checker) overtakenBy(e *history.Event, from, until int64, blind []histo
 	all := x.Locks[x.ByName[e.Lock]].Grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := &x.Grants[all[i]], &x.Grants[all[i-1]]
-		conflicts := g.Mode == history.Exclusive || e.Mode == history.Exclusive
+		conflicts := g.Mode.Excludes(e.Mode)
 		if g.Invoke < from || !conflicts || !undisturbed(blind, g.Client, g.Invoke, g.OK) {
 			continue
 		}

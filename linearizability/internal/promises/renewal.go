@@ -91,8 +91,8 @@ func (x *checker) checkGap(h *timeline.Hold, from int64, next int32, every int64
 	}
 	if due, missed := x.checkDeadline(int32(h.Client), from, to, every, index.NotExempt); missed {
 		x.violate(h.Lock, due, to-due, []int{int(x.pass.GrantOf(h).OKEvent), cause},
-			"c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s %s%s",
-			h.Client, h.Lock, h.Grant, humanize.Time(to-from), humanize.Time(every), humanize.Time(from), end, humanize.Time(to), x.stallNote(from, to))
+			"c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s %s",
+			h.Client, h.Lock, h.Grant, humanize.Time(to-from), humanize.Time(every), humanize.Time(from), end, humanize.Time(to))
 	}
 }
 

@@ -29,11 +29,11 @@ func lossSignaled(p *timeline.Pass) {
 	}
 }
 
-// silentUntil returns until when the holder of h had no loss signal. The deadline of a fixed lease does not
-// replace the signal: an adapter can compute one for any such lock.
+// silentUntil returns until when the holder of h had no loss signal. A deadline does not replace the signal, since
+// an application may listen to either.
 func silentUntil(p *timeline.Pass, h *timeline.Hold) time.Duration {
 	g := p.GrantOf(h)
-	if p.Profile.Renewed || h.Ended != int(g.EndEvent) {
+	if h.Ended != int(g.EndEvent) {
 		return min(h.To, p.End)
 	}
 	return min(max(h.To, time.Duration(index.OrNever(index.Earliest(g.Lost, g.Release, g.Crash)))), p.End)
@@ -71,7 +71,7 @@ func showsLossUntil(p *timeline.Pass, rival, h *timeline.Hold) time.Duration {
 // lease, which needs a clock and no server. Only a pause keeps the holder from that, or a reentry for which it
 // already waits. The signal itself is due once the faults have healed.
 func checkSilence(p *timeline.Pass, h *timeline.Hold, from, to time.Duration) {
-	s := verdict.Symptom{Note: "still believes that it holds the lock", Lock: h.Lock, Client: h.Client}
+	s := verdict.Symptom{Note: "has had no loss signal", Lock: h.Lock, Client: h.Client}
 	gaps := p.Pauses(h.Client)
 	for _, k := range p.CallsOn(h, history.OpReenter) {
 		if k.From <= from {

@@ -2,12 +2,9 @@ package promises
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
@@ -28,14 +25,6 @@ func (x *checker) checkDeadline(client int32, from, to, d int64, early index.Exe
 	return due, true
 }
 
-// stallNote returns a message suffix with the stall time, or "" if there was none.
-func (x *checker) stallNote(from, to int64) string {
-	if d := to - from - int64(x.pass.Running(time.Duration(from), time.Duration(to))); d > 0 {
-		return fmt.Sprintf("; the host was stalled for %s of it", humanize.Time(d))
-	}
-	return ""
-}
-
 // disturbances returns the pauses, stalls and disturbed intervals, sorted by start.
 func (x *checker) disturbances(p *history.Params) []history.Interval {
 	intervals := slices.Clone(x.Pauses)
@@ -50,7 +39,8 @@ func (x *checker) disturbances(p *history.Params) []history.Interval {
 // undisturbed reports whether none of the intervals affects the client in [from, to].
 func undisturbed(intervals []history.Interval, client int32, from, to int64) bool {
 	return !slices.ContainsFunc(intervals, func(l history.Interval) bool {
-		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
+		affects := l.Client == history.AllClients || l.Client == int(client)
+		return affects && int64(l.From) <= to && int64(l.To) >= from
 	})
 }
 
@@ -65,7 +55,7 @@ func countDisturbed(intervals []history.Interval, from, to int64) int {
 	return len(clients)
 }
 
-// unmeasured returns exemptNotMeasured if the duration of a wait proves nothing. A call has no
+// unmeasured returns ExemptNotMeasured if the duration of a wait proves nothing. A call has no
 // request count if the server was slow although no fault was injected.
 func (x *checker) unmeasured(k *index.Call) index.Exemption {
 	if x.cutShort(k.Ret) == index.NotExempt && !x.measured(k.Ret) {
@@ -82,10 +72,7 @@ func (x *checker) measured(ret int32) bool { return !x.HasRequestCounts || x.Eve
 // cutShort returns the exemption for an operation that was ended by the given event: a crash, or
 // -1 for the end of the history.
 func (x *checker) cutShort(event int32) index.Exemption {
-	switch {
-	case event < 0:
-		return index.ExemptCutShort
-	case x.Events[event].Op == history.OpCrash:
+	if event < 0 || x.Events[event].Op == history.OpCrash {
 		return index.ExemptCutShort
 	}
 	return index.NotExempt

@@ -97,7 +97,7 @@ func (x *checker) overtakenLocally(e *history.Event, behind []*index.Call, until
 		if k.GaveUp >= 0 && x.Events[k.GaveUp].Limit {
 			continue
 		}
-		if g := x.grantOf(k); g != nil && g.OK < until && (g.Mode == history.Exclusive || e.Mode == history.Exclusive) {
+		if g := x.grantOf(k); g != nil && g.OK < until && g.Mode.Excludes(e.Mode) {
 			return g
 		}
 	}

@@ -2,11 +2,12 @@ package promises
 
 import (
 	"fmt"
-	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -24,63 +25,29 @@ func (x *checker) lossNotice(p *history.Params) verdict.Property {
 	if p.NoticeSlack == 0 {
 		return notApplicable("notice_slack not given")
 	}
-	for i := range x.Locks {
-		grants := x.Locks[i].Grants
-		var later, laterExclusive []*index.Grant // the next one is last
-		for k := len(grants) - 1; k >= 0; k-- {
-			g := &x.Grants[grants[k]]
-			rivals := later
-			switch {
-			case p.Promises.Holders > 1:
-				rivals = nil // they may hold other permits
-			case g.Mode == history.Shared:
-				rivals = laterExclusive
-			}
-			if loss, taker := x.loss(g, nextRival(g, rivals, p.Promises.Tokens)); loss != index.Unset {
-				x.checkNotice(g, taker, loss, int64(p.NoticeSlack))
-			}
-			later = append(later, g)
-			if g.Mode == history.Exclusive {
-				laterExclusive = append(laterExclusive, g)
-			}
+	for h := range x.pass.AllHolds {
+		if g := x.pass.GrantOf(h); h.Began == int(g.OKEvent) {
+			x.checkNotice(h, g, int64(p.NoticeSlack))
 		}
 	}
 	return x.result(worst, "losses reported in time: %d", x.tally[index.NotExempt]+x.tally[index.ExemptStalled])
 }
 
-// nextRival returns the last element of rivals, all of which returned after g, or nil. It skips
-// those whose token and lease show that they held the lock before g and only responded late. Without
-// tokens, that is a lease that had already ended when it was returned.
-func nextRival(g *index.Grant, rivals []*index.Grant, tokens bool) *index.Grant {
-	for _, r := range slices.Backward(rivals) {
-		older := tokens && r.Token != 0 && r.Token < g.Token || !tokens && r.Token == 0 && r.NeverValid()
-		if !older || r.Expiry > g.OK {
-			return r
-		}
+// checkNotice checks one grant, whose first hold is h. It was lost at its local expiry or, without one, when
+// another client took over.
+func (x *checker) checkNotice(h *timeline.Hold, g *index.Grant, slack int64) {
+	loss, gaveUp := index.OrNever(g.Expire), index.OrNever(index.Earliest(g.Release, g.Crash))
+	var taker *index.Grant
+	if next := x.pass.Takeover(h, h.From, time.Duration(gaveUp)); next != nil && g.Expire == index.Unset {
+		loss, taker = int64(next.From), x.pass.GrantOf(next)
 	}
-	return nil
-}
-
-// loss returns when g was lost, or unset if its holder need not be notified. That is its local
-// expiry or, without one, the time of rival, the next conflicting grant.
-func (x *checker) loss(g, rival *index.Grant) (at int64, taker *index.Grant) {
-	at = g.Expire
-	if at == index.Unset && rival != nil {
-		at, taker = rival.OK, rival
+	if gaveUp <= loss {
+		return
 	}
-	switch {
-	case index.OrNever(index.Earliest(g.Release, g.Crash)) <= at:
-	case taker != nil && taker.Reacquired && taker.Client == g.Client:
-		x.tally.Count(index.ExemptOwnLease)
-	case taker != nil && index.OrNever(g.Tampered) <= at:
+	if taker != nil && index.OrNever(g.Tampered) <= loss {
 		x.tally.Count(index.ExemptTampered) // the holder learns of that when it renews
-	default:
-		return at, taker
+		return
 	}
-	return index.Unset, nil
-}
-
-func (x *checker) checkNotice(g, taker *index.Grant, loss, slack int64) {
 	notified := min(index.OrNever(index.Earliest(g.Lost, g.Release, g.Crash, g.Closed)), x.End)
 	early := index.ExemptCutShort
 	if notified == g.Lost {
@@ -92,7 +59,7 @@ func (x *checker) checkNotice(g, taker *index.Grant, loss, slack int64) {
 	}
 	why, told, lock := "its lease ended at "+humanize.Time(g.Expire)+" by its own clock", "was never told of its loss", x.Locks[g.Lock].Name
 	if taker != nil {
-		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", taker.Client, humanize.Time(taker.OK), taker.ID)
+		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", taker.Client, humanize.Time(loss), taker.ID)
 	}
 	if g.Lost != index.Unset {
 		told = fmt.Sprintf("was told of its loss at %s, %s late", humanize.Time(g.Lost), humanize.Time(g.Lost-due))
@@ -154,8 +121,8 @@ func (x *checker) lossExemption(loss index.EarlyLoss, p *history.Promises) index
 	}
 	for _, k := range l.Grants[x.GrantsBefore(l, loss.Extended):x.GrantsBefore(l, at+1)] {
 		other := &x.Grants[k]
-		earlier := p.Tokens && other.Token != 0 && other.Token < g.Token && other.OK < g.OK
-		if k != loss.Grant && !earlier && (g.Mode == history.Exclusive || other.Mode == history.Exclusive) {
+		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
+		if earlier := lower && other.OK < g.OK; k != loss.Grant && !earlier && g.Mode.Excludes(other.Mode) {
 			return index.ExemptMayBeHeld
 		}
 	}

@@ -106,7 +106,7 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Attempt) verdict.Property 
 		break
 	}
 	for _, a := range slices.Backward(l.Attempts) {
-		if a.Client == t.Holder && !a.Inspect && a.RetEvent > last && a.RetEvent < t.RetEvent {
+		if between := a.RetEvent > last && a.RetEvent < t.RetEvent; between && a.Client == t.Holder && !a.Inspect {
 			events = append(events, int(a.CallEvent), int(a.RetEvent))
 			break
 		}

@@ -27,7 +27,7 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 		if p.Promises.Holders > 1 {
 			continue
 		}
-		m, holds := x.leaseHolds(l, p)
+		m, holds := LeaseHolds(x.pass, l)
 		conflict, err := model.Conflict(x.pass.Context, m, holds)
 		switch {
 		case err != nil:
@@ -73,7 +73,7 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 		x.countDoubt(g, end.From, p)
 		lease, asReader := *h, *h
 		lease.To = max(time.Duration(g.KeptMode), end.From)
-		asReader.To, asReader.Shared = time.Duration(g.Kept), true
+		asReader.To, asReader.Mode = time.Duration(g.Kept), history.Shared
 		if lease.To >= lease.From {
 			leases = append(leases, &lease)
 		}
@@ -127,17 +127,13 @@ func interval(from, to int64) model.Interval {
 	return model.Interval{From: time.Duration(from), To: time.Duration(to)}
 }
 
-// LeaseHolds returns the model and the holds by which lock-linearizability checks a lock with one permit.
-func LeaseHolds(pass *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
-	return (&checker{Index: pass.Index, pass: pass}).leaseHolds(l, &pass.Params)
-}
-
-// leaseHolds is LeaseHolds. The IDs of the holds count the lock's grants, and then its attempts.
-func (x *checker) leaseHolds(l *index.Lock, p *history.Params) (model.Model, []*model.Hold) {
+// LeaseHolds returns the model and the holds by which lock-linearizability checks a lock with one permit. The
+// IDs of the holds count the lock's grants, and then its attempts.
+func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	var holds []*model.Hold
 	var asking, certain index.ClientIntervals
 	for i, at := range l.Grants {
-		g := &x.Grants[at]
+		g := &p.Index.Grants[at]
 		h := &model.Hold{ID: i, Client: int(g.Client), Shared: g.Mode == history.Shared, Token: g.Rank, Reacquired: g.Reacquired}
 		h.Acquire = interval(g.Sent, g.OK)
 		h.End, h.Gap = possibleEnds(g, &p.Promises)
@@ -153,19 +149,19 @@ func (x *checker) leaseHolds(l *index.Lock, p *history.Params) (model.Model, []*
 			asking.Add(t.Client, t.Call, t.Finished)
 		}
 	}
-	holds = append(holds, x.reports(l, asking, certain)...)
+	holds = append(holds, reports(p, l, asking, certain)...)
 	return model.Lease{Tokens: p.Promises.Tokens}, holds
 }
 
 // reports returns the responses that name a holder and could be wrong, and the indeterminate acquires that may
 // explain them. A client that is asking may have taken the lock without knowing, and may have lost it again.
-func (x *checker) reports(l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
+func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
 	last := map[int32]int64{} // when each client was last reported
 	for i, t := range l.Attempts {
 		switch {
 		case !t.Failed || t.Holder < 0 || certain.Overlapping(t.Holder, t.Call, t.Ret) > 0:
 		case asking.Overlapping(t.Holder, t.Call, t.Ret) > 0:
-			x.tally.Count(index.ExemptMayBeHeld)
+			p.Tally.Count(index.ExemptMayBeHeld)
 		default:
 			last[t.Holder] = max(last[t.Holder], t.Ret)
 			holds = append(holds, &model.Hold{ID: len(l.Grants) + i, Kind: model.Reported, Client: int(t.Holder), Acquire: interval(t.Call, t.Ret)})

@@ -57,16 +57,16 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 			}
 		}
 	}
-	after, stalls := humanize.Time(heal), x.stallNote(heal, x.End)
+	after := humanize.Time(heal)
 	switch {
 	case len(x.violations) > 0 || granted > 0:
-		return x.result(first, "%s granted after %s, none stalled for more than %s%s", humanize.Counted(granted, "lock"), after, humanize.Time(bound), stalls)
+		return x.result(first, "%s granted after %s, none stalled for more than %s", humanize.Counted(granted, "lock"), after, humanize.Time(bound))
 	case requested == nil:
-		return verdict.Property{Verdict: verdict.Unknown, Detail: "no lock was requested after " + after + stalls}
+		return verdict.Property{Verdict: verdict.Unknown, Detail: "no lock was requested after " + after}
 	}
 	return verdict.Property{Verdict: verdict.Unknown, Lock: requested.Name, Detail: fmt.Sprintf(
-		"%s was requested after %s and not granted, but the run ended at %s, before the limit of %s%s%s",
-		requested.Name, after, humanize.Time(x.End), humanize.Time(bound), stalls, x.errorNote(requested))}
+		"%s was requested after %s and not granted, but the run ended at %s, before the limit of %s%s",
+		requested.Name, after, humanize.Time(x.End), humanize.Time(bound), x.errorNote(requested))}
 }
 
 // progressBound returns LivenessTTLs x ttl or, if only the round trip is known, the failover
@@ -107,8 +107,8 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 		free = fmt.Sprintf("held by fewer than %d", p.Promises.Holders)
 	}
 	x.violate(l.Name, from, to-from, []int{idle.from.event, idle.to.event},
-		"%s was %s and requested for %s (%s-%s) without being granted, limit %s%s%s", l.Name, free, humanize.Time(to-from),
-		humanize.Time(from), humanize.Time(to), humanize.Time(bound), x.stallNote(from, to), x.errorNote(l))
+		"%s was %s and requested for %s (%s-%s) without being granted, limit %s%s", l.Name, free, humanize.Time(to-from),
+		humanize.Time(from), humanize.Time(to), humanize.Time(bound), x.errorNote(l))
 }
 
 // idleLock returns the times in which a client asked for a lock that nobody held. Each client counts separately,

@@ -159,17 +159,18 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 	e, ret := &x.Events[k.At], &x.Events[k.Ret]
 	limited := k.GaveUp >= 0 && x.Events[k.GaveUp].Limit
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, e.At, ret.At) > 0)
+	sawHolder := ret.Requests > 0 && ret.At-e.At >= int64(p.TTL)/4 && undisturbed(disturbances, int32(e.Client), e.At, ret.At)
 	switch {
 	case ret.Limit && !limited:
 		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail)
-	case !limited || reported || ret.Requests == 0 || ret.At-e.At < int64(p.TTL)/4 || !undisturbed(disturbances, int32(e.Client), e.At, ret.At):
-		return "" // it may not have seen the holder
+	case !limited || reported || !sawHolder:
+		return ""
 	case tooFar(p, e.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
 		return "" // it may have had no time to withdraw, and so cannot report a definite failure
 	}
 	l := &x.Locks[x.ByName[e.Lock]]
 	g := x.heldThroughout(l, x.GrantsBefore(l, e.At), e.At-int64(p.TTL)/2, ret.At)
-	if g != nil && (g.Mode == history.Exclusive || e.Mode == history.Exclusive) {
+	if g != nil && g.Mode.Excludes(e.Mode) {
 		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s",
 			g.Client, g.ID, index.DetailSuffix(ret.Detail))
 	}
@@ -241,7 +242,8 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 	}
 	// A holder that never learned of its grant has a token that is not in the history.
 	for _, at := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
-		if g := &x.Grants[at]; g.Token == ret.Token && g.Mode == history.Exclusive && int(g.Client) != ret.Holder-1 && l.InEpoch(g, l.Epoch(ret.At)) {
+		g := &x.Grants[at]
+		if owns := g.Token == ret.Token && g.Mode == history.Exclusive; owns && int(g.Client) != ret.Holder-1 && l.InEpoch(g, l.Epoch(ret.At)) {
 			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", ret.Holder-1, ret.Token, g.Client, g.ID)
 		}
 	}

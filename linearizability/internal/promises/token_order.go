@@ -70,7 +70,7 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 			}
 		}
 		twin := slices.IndexFunc(grants[equal:i], func(o *index.Grant) bool {
-			return (o.Mode == history.Exclusive || g.Mode == history.Exclusive) && !mayBeOneLease(o, g)
+			return o.Mode.Excludes(g.Mode) && !mayBeOneLease(o, g)
 		})
 		downgraded := uint64(x.Events[g.OKEvent].Value)
 		switch {
@@ -96,5 +96,6 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 
 // mayBeOneLease reports whether two grants may be a lease that its client acquired again.
 func mayBeOneLease(a, b *index.Grant) bool {
-	return a.Client == b.Client && a.Token == b.Token && (a.Reacquired || b.Reacquired)
+	again := a.Reacquired || b.Reacquired
+	return again && a.Client == b.Client && a.Token == b.Token
 }

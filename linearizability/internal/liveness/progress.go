@@ -95,7 +95,10 @@ func checkBlocked(p *timeline.Pass, d *demand) {
 // leftBehind reports whether a fault before a time has kept a client from releasing a lock, or from learning that it had it.
 func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		unreleased := func(h *timeline.Hold) bool { return f.Hits(h.Client) && p.GrantOf(h).ReleasePhase != history.OK }
+		unreleased := func(h *timeline.Hold) bool {
+			released := p.GrantOf(h).ReleasePhase == history.OK || p.LastSuccess(h, history.OpRepeat, at) != nil
+			return f.Hits(h.Client) && h.Acquire.From <= p.Reach(f).To && !released
+		}
 		inDoubt := func(k *timeline.Call) bool {
 			hit := f.Hits(k.Client) && f.Overlaps(k.From, k.To)
 			return hit && k.Op == history.OpAcquire && k.Lock == lock

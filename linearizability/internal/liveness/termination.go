@@ -27,11 +27,11 @@ func callReturns(p *timeline.Pass) {
 	}
 }
 
-// callSucceeds checks that no call fails before the first fault. A lock may limit a wait if it then says that
+// callSucceeds checks that no call fails unless a fault explains it. A lock may limit a wait if it then says that
 // it is held, but a limit is of no use unless it lets the lock ask again.
 func callSucceeds(p *timeline.Pass) {
 	for _, k := range p.Calls {
-		if !k.Returned() || k.GaveUp != timeline.Never || p.Exempts(afterFault(p, k.To), index.ExemptDisturbed) {
+		if !k.Returned() || k.GaveUp != timeline.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
 			continue
 		}
 		s := verdict.Symptom{Lock: k.Lock, Client: k.Client, At: k.To}
@@ -42,16 +42,27 @@ func callSucceeds(p *timeline.Pass) {
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(outlived(p, k), index.ExemptMayHaveExpired):
-		case p.Exempts(p.Stalled(max(k.From, k.To-p.Period), k.To, p.RequestTimeout/2), index.ExemptStalled):
+		case p.Exempts(afterLongStall(p, k.To) || p.Stalled(max(k.From, k.To-p.Period), k.To, p.RequestTimeout/2), index.ExemptStalled):
 		default:
 			s.Kind, s.Note = verdict.CallFails, k.Name()+" fails"
-			p.Report(s, "got an error from its %s, though nothing was disturbed%s", k.Name(), index.DetailSuffix(k.Result.Detail))
+			p.Report(s, "got an error from its %s, which no fault explains%s", k.Name(), index.DetailSuffix(k.Result.Detail))
 		}
 	}
 }
 
-func afterFault(p *timeline.Pass, at time.Duration) bool {
-	return len(p.Faults) > 0 && p.Faults[0].From <= at
+// disturbed reports whether a fault may explain an error of k. After any fault a client may need time to reconnect. A
+// later grant shows that it has, so a call on that lease has an excuse only if a fault reaches into its hold.
+func disturbed(p *timeline.Pass, k *timeline.Call) bool {
+	since := time.Duration(0)
+	if at, known := p.Index.ByGrant[k.Grant]; known {
+		since = time.Duration(p.Index.Grants[at].Invoke)
+	}
+	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Reach(f).Overlaps(since, k.To) })
+}
+
+// afterLongStall reports whether the host has stalled before a time, for long enough to end a session.
+func afterLongStall(p *timeline.Pass, at time.Duration) bool {
+	return slices.ContainsFunc(p.LongStalls(), func(s timeline.Span) bool { return s.From <= at })
 }
 
 // outlived reports whether k is a call on a lease that may have ended, and so may say that it has. If the
@@ -78,11 +89,11 @@ func replicaSucceeds(p *timeline.Pass) {
 			worked[e.Client] = e.Op == history.OpWork
 		case e.Op == history.OpExit && e.Phase == history.Info: // it was killed, which is a fault
 			return
-		case e.Op != history.OpExit || afterFault(p, at):
+		case e.Op != history.OpExit || len(p.Faults) > 0 && p.Faults[0].From <= at:
 		case e.Phase == history.OK:
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(p.Profile.Work.FailsIfHeld && !worked[e.Client], index.ExemptMayBeHeld):
-		case p.Exempts(p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
+		case p.Exempts(afterLongStall(p, at) || p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
 		default:
 			s := verdict.Symptom{Kind: verdict.ReplicaFails, Note: "fails without a fault", Client: e.Client, At: at}
 			p.Report(s, "failed, though nothing was disturbed%s", index.DetailSuffix(e.Detail))

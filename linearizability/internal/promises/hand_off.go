@@ -54,7 +54,7 @@ func (x *checker) handedOver(k *index.Call, e *history.Event) bool {
 		return false
 	}
 	previous := &x.Grants[grants[i-1]]
-	return previous.ReleasePhase == history.OK && previous.Release >= e.At && (previous.Mode == history.Exclusive || e.Mode == history.Exclusive)
+	return previous.ReleasePhase == history.OK && previous.Release >= e.At && previous.Mode.Excludes(e.Mode)
 }
 
 // handOffChecker finds clients that wait for a free lock.
@@ -95,8 +95,8 @@ func (f *handOffChecker) checkWait(k *index.Call, e *history.Event) index.Exempt
 			continue
 		}
 		why = index.NotExempt
-		x.violate(e.Lock, due, to-due, []int{int(k.At), int(k.Ret)}, "c%d waited for %s from %s to %s although nobody held it, limit %s%s",
-			e.Client, e.Lock, humanize.Time(since), humanize.Time(to), humanize.Time(f.limit), x.stallNote(since, to))
+		x.violate(e.Lock, due, to-due, []int{int(k.At), int(k.Ret)}, "c%d waited for %s from %s to %s although nobody held it, limit %s",
+			e.Client, e.Lock, humanize.Time(since), humanize.Time(to), humanize.Time(f.limit))
 	}
 	return why
 }
@@ -145,8 +145,8 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Period {
 	}
 	// Even a release that proves nothing must free the lock if nothing kept it from the store.
 	// A client that may have retaken its own lease unknowingly may have to release it more than once.
-	if g.ReleasePhase == history.OK && (!g.Reacquired || !g.MayEndEarly) &&
-		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release, g.Released)) {
+	freed := g.ReleasePhase == history.OK && (f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release, g.Released))
+	if freed && (!g.Reacquired || !g.MayEndEarly) {
 		return index.Period{From: from, To: g.Released}
 	}
 	if k+1 < len(l.Grants) && f.p.Promises.Tokens {
