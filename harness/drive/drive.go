@@ -128,11 +128,14 @@ func (p *player) play() {
 		p.noteSituation()
 		p.do(after)
 	}
-	p.heal(&p.first)
+	if p.first.Kind != fault.ClockOffset { // a clock stays wrong during the second fault
+		p.heal(&p.first)
+	}
 	if p.second.fired() {
 		p.fault = &p.second
 		p.do(p.probe.SecondAftermath())
 	}
+	p.heal(&p.first)
 	p.heal(&p.second)
 	p.release(p.all, script.Span{})
 }

@@ -49,7 +49,7 @@ func (p *player) in(s harness.Status, state script.State) bool {
 	case script.Unreleased:
 		return s.Unreleased
 	case script.Believed:
-		return s.Believed || fixed && p.probe.Profile.LossSignal && s.Phase == harness.Holding && !s.Lost
+		return s.Believed || p.probe.Profile.LossSignal && s.Phase == harness.Holding && !s.Lost
 	case script.Superseded:
 		return granted && s.Lock == p.locks[0] && slices.ContainsFunc(p.handles[script.OfAll], func(k *harness.Acquisition) bool {
 			o := k.Status()
@@ -119,6 +119,8 @@ func (p *player) is(state script.State) bool {
 		return !slices.ContainsFunc(recent, func(q wire.Request) bool { return strings.Contains(q.Text, p.locks[0]) })
 	case script.Settled:
 		return p.settled()
+	case script.Reconnecting:
+		return p.unit(script.RestOfReconnect) > 0
 	case script.InDoubt:
 		return p.unit(script.RestOfDoubt) > 0
 	default:

@@ -45,6 +45,11 @@ func (p *player) unit(u script.Unit) time.Duration {
 			return 0
 		}
 		return p.fault.healedAt + p.Expiry - p.Now()
+	case script.RestOfReconnect:
+		if !p.fired() || p.fault.Target != fault.Store {
+			return 0
+		}
+		return p.fault.healedAt + history.StartupTime - p.Now()
 	case script.TakeoverLimit:
 		return m.TakeoverLimit(p.scenario.TTL.D())
 	}

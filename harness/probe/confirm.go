@@ -131,7 +131,7 @@ func (e *engine) keepIfNew(x *entry, r *harness.Result) {
 }
 
 // settle updates x after the repetitions of its first run. A run whose violations are all timeouts that did not
-// recur is replaced by a clean one if a stall explains it, and is unknown otherwise.
+// recur is unknown, since the recorded stalls do not explain them. Only a warning is replaced by a clean run.
 func (e *engine) settle(x *entry, first *harness.Result, again []*harness.Result) {
 	x.recurred, x.decidedAgain = recurrences(first, again), slices.ContainsFunc(again, decidesAll)
 	s := first.Verdict.Symptoms[0]
@@ -141,19 +141,15 @@ func (e *engine) settle(x *entry, first *harness.Result, again []*harness.Result
 	case x.recurred[s.Kind] > 0:
 		e.noteFailure(x, s)
 	case stands || !s.Timing || s.Limitation:
-	case clean >= 0 && (s.Warning || stallExplains(first, s)):
+	case clean >= 0 && s.Warning:
 		x.doubt(s)
 		x.result = again[clean]
 	case !s.Warning:
 		x.doubt(s)
+		x.retried = retries // a clean run would only hide it
 		first.Outcome.Status = harness.ProbeUnknown
 		first.Outcome.Reason = fmt.Sprintf("in 1 of %d runs, %s%s", x.runs, s.Detail, Needs(first.Outcome.Earlier))
 	}
-}
-
-// stallExplains reports whether the host stalled for long enough to cause a timeout.
-func stallExplains(r *harness.Result, s verdict.Symptom) bool {
-	return r.Params.Stalled(0, s.At) > r.Params.RequestTimeout
 }
 
 // lacks reports whether s is a violation that counts only if it recurs, and has not.
@@ -177,7 +173,7 @@ func (e *engine) noteUnsettled() {
 	}
 	for _, x := range e.entries {
 		for _, s := range x.unconfirmed() {
-			explained := x.decidedAgain && (s.Undecided || stallExplains(x.result, s))
+			explained := x.decidedAgain && s.Undecided
 			if !explained && !slices.ContainsFunc(e.entries, func(y *entry) bool { return y.violates(s.Kind) }) {
 				e.Incomplete = cmp.Or(e.Incomplete, x.probe.Name()+" is undecided, apart from its known findings: "+s.Detail)
 			}

@@ -59,7 +59,11 @@ func (e *engine) planContinuations(all bool) {
 
 // planSecondFaults adds every fault at each request that only a fault has led to: a retry, or one with an
 // operation that the victim never sends without a fault. After a crash, those are of a new process starting.
+// It also adds the fixed pairs of faults.
 func (e *engine) planSecondFaults() {
+	for _, p := range filter(e.pairs, e.selectsFollowUp) {
+		e.add(p)
+	}
 	seen := map[string]bool{}
 	for _, r := range e.samples {
 		for _, q := range r.Requests {
@@ -92,6 +96,22 @@ func (e *engine) planSecondFaults() {
 			e.Coverage.Second += min(1, len(e.entries)-planned)
 		}
 	}
+}
+
+// cutsAfterMiscount returns probes that cut a holder off after each of the two faults that can make it count its lease
+// wrongly: a slow reply to a renewal, and a clock that is set back. Otherwise its next renewal would hide the mistake.
+func cutsAfterMiscount(planned []*entry) (probes []script.Probe) {
+	for _, x := range planned {
+		slow, clock, at := x.probe, x.probe, x.probe.Point
+		if at.Step != script.StepHold || slow.Fault != script.SlowReply {
+			continue
+		}
+		slow.Second = script.Second{Point: script.Point{Index: 1, Op: at.Op, Nth: at.Nth + 1}, Fault: script.CutRequest}
+		clock.Second = script.Second{Point: script.Point{Index: at.Index, Op: at.Op, Nth: at.Nth}, Fault: script.CutRequest}
+		clock.Point, clock.Fault = script.Point{Step: at.Step}, script.ClockBehind
+		probes = append(probes, slow, clock)
+	}
+	return probes
 }
 
 // batch is how many scripts are planned at a time, once a budget makes them too many to list.

@@ -106,7 +106,8 @@ func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
 					named := slices.ContainsFunc(f.IDs(), func(id string) bool { return namesSymptom(id, symptom.Kind) })
 					led := !showsOverlap(symptom) || f.Symptom.Kind == symptom.Kind
 					alike := f.Grade == gradeOf(symptom) && f.Symptom.Declare == symptom.Declare
-					return named && led && alike && slices.Contains(f.Probes, r)
+					shows := named && slices.Contains(f.Probes, r)
+					return shows && led && alike
 				}) {
 					t.Fatalf("no finding has the %s %s of %s", gradeOf(symptom), symptom.Kind, r.Scenario.Probe.Name())
 				}

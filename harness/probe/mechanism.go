@@ -115,7 +115,7 @@ func lockMechanism(r *harness.Result, s verdict.Symptom) mechanism {
 	general := []verdict.SymptomKind{
 		verdict.StaleHolder, verdict.SharedByThreads, verdict.ExpiredGrant, verdict.StaleToken,
 		verdict.NoWait, verdict.LeaseDropped, verdict.Unreplicated, verdict.ShortLease, verdict.StaleRenewal,
-		verdict.LostAfterRelease, verdict.SymptomKind(s.Property),
+		verdict.LostAfterRelease,
 	}
 	switch {
 	case s.Kind == verdict.LeaseDropped && p.Fault == script.ConflictReply: // a library may retry these errors alone
@@ -215,6 +215,8 @@ func (m mechanism) title(p script.Probe) string {
 		return map[script.Trigger]string{
 			script.ServerClockAhead: "A server's clock jump ", script.ServerLosesWrites: "A lost write ",
 		}[m.trigger] + effect.verb
+	case m.trigger == script.NoFault && p.FindScript().Title == "" && strings.Contains(p.Script, script.VictimCrash):
+		return effect.noun + ", after a crash"
 	case m.trigger == script.NoFault && p.FindScript().Title == "":
 		return effect.noun + ", without any fault"
 	case m.trigger == afterFault:
@@ -267,25 +269,27 @@ func effectOf(k verdict.SymptomKind) effect {
 }
 
 var effects = map[verdict.SymptomKind]effect{
-	verdict.TwoHolders:       {"gives two holders", "Two holders"},
-	verdict.LeaseLost:        {"ends a valid lease", "A valid lease ends"},
-	verdict.Stuck:            {"leaves the lock stuck", "The lock is stuck"},
-	verdict.NotFreed:         {"keeps a released lock held", "A released lock stays held"},
-	verdict.MissedRelease:    {"misses the release", "A waiter misses the release"},
-	verdict.CallHangs:        {"leaves a call hanging", "A call hangs"},
-	verdict.CallFails:        {"has a call that fails", "A call fails"},
-	verdict.RequestsContinue: {"leaves requests running", "Requests go on for a released lock"},
-	verdict.StaleHolder:      {"leaves a stale holder", "A stale holder"},
-	verdict.SharedByThreads:  {"lets two threads in", "Threads share the lock"},
-	verdict.NeverTold:        {"gives no loss signal", "A holder gets no loss signal"},
-	verdict.ToldLate:         {"delays the loss signal", "The loss signal comes late"},
-	verdict.ExpiredGrant:     {"grants an expired lease", "An expired lease is granted"},
-	verdict.ShortLease:       {"shortens the lease", "The lease is too short"},
-	verdict.StaleRenewal:     {"renews a lost lease", "A lost lease is renewed"},
-	verdict.LostAfterRelease: {"signals a loss after the release", "A loss signal after the release"},
-	verdict.ReplicaFails:     {"makes a replica fail", "A replica fails"},
-	verdict.LateWork:         {"lets a replica work without the lock", "Work without the lock"},
-	verdict.Overwrite:        {"overwrites a valid lease", "A valid lease is overwritten"},
+	verdict.TwoHolders:          {"gives two holders", "Two holders"},
+	verdict.LeaseLost:           {"ends a valid lease", "A valid lease ends"},
+	verdict.Stuck:               {"leaves the lock stuck", "The lock is stuck"},
+	verdict.NotFreed:            {"keeps a released lock held", "A released lock stays held"},
+	verdict.MissedRelease:       {"misses the release", "A waiter misses the release"},
+	verdict.CallHangs:           {"leaves a call hanging", "A call hangs"},
+	verdict.CallFails:           {"has a call that fails", "A call fails"},
+	verdict.RequestsContinue:    {"leaves requests running", "Requests go on for a released lock"},
+	verdict.StaleHolder:         {"leaves a stale holder", "A stale holder"},
+	verdict.SharedByThreads:     {"lets two threads in", "Threads share the lock"},
+	verdict.NeverTold:           {"gives no loss signal", "A holder gets no loss signal"},
+	verdict.ToldLate:            {"delays the loss signal", "The loss signal comes late"},
+	verdict.ExpiredGrant:        {"grants an expired lease", "An expired lease is granted"},
+	verdict.ShortLease:          {"shortens the lease", "The lease is too short"},
+	verdict.StaleRenewal:        {"renews a lost lease", "A lost lease is renewed"},
+	verdict.LostAfterRelease:    {"signals a loss after the release", "A loss signal after the release"},
+	verdict.TokenOrder:          {"gives a token that is not greater", "A later holder's token is not greater"},
+	verdict.LockLinearizability: {"gives responses that contradict each other", "The lock's responses contradict each other"},
+	verdict.ReplicaFails:        {"makes a replica fail", "A replica fails"},
+	verdict.LateWork:            {"lets a replica work without the lock", "Work without the lock"},
+	verdict.Overwrite:           {"overwrites a valid lease", "A valid lease is overwritten"},
 }
 
 // optional names the ability that lets a script make a call which a correct library may not allow.

@@ -86,6 +86,7 @@ func (e *engine) plan(ctx context.Context) error {
 		}
 	}
 	planned := e.entries
+	e.pairs = cutsAfterMiscount(planned)
 	if err := e.selectEntries(); err != nil {
 		return err
 	}

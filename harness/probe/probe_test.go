@@ -130,6 +130,9 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, noDeadline: true, renewsLatestOnly: true}, "A.acquire+A.acquire-other/no-fault/two-holders", ""},
 		{toy{renews: true, noDeadline: true, fragileAfterWait: true}, "renewal/interrupted/two-holders", "B.acquire+A.wait+B.release+pass/1/reset-request"},
 		{toy{neverSignals: true}, "renewal/any/never-told", ""},
+		{toy{renews: true, neverSignals: true}, "renewal/any/never-told", ""},
+		{toy{renews: true, renewalFromReply: true}, "second-fault/interrupted/two-holders", "hold/2/slow-reply/then/1/cut-request"},
+		{toy{renews: true, wallClock: true}, "second-fault/interrupted/two-holders", "hold/0/clock-behind/then/1/cut-request"},
 		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
@@ -151,7 +154,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, renewalsAddUp: true}, "marathon-crash/no-fault/stuck", "marathon-crash"},
 		{toy{failsSometimes: true}, "A.acquire/no-fault/call-fails", ""},
 		{toy{renews: true, waitFails: true}, "A.acquire+B.wait/no-fault/call-fails", ""},
-		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
+		{toy{giveUpAfterError: true}, "acquire/interrupted/stuck", ""},
 	} {
 		t.Run(c.id, func(t *testing.T) {
 			t.Parallel()
@@ -281,6 +284,12 @@ func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(2, harness.ProbeNotReached)}}, verdict.Unknown)
 	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(1, harness.ProbeUnknown)}}, verdict.Unknown)
 	wantVerdict(t, &probe.Summary{}, verdict.Unknown)
+
+	stalled := result(1, harness.ProbeUnknown)
+	stalled.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.Blocked, Warning: true, Undecided: true}}
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, stalled}}, verdict.OK)
+	stalled.Verdict.Symptoms = append(stalled.Verdict.Symptoms, verdict.Symptom{Kind: verdict.Stuck, Undecided: true})
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, stalled}}, verdict.Unknown)
 }
 
 func TestReferencePasses(t *testing.T) {

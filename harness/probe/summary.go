@@ -177,7 +177,7 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	reached := map[script.Point]bool{}
 	for _, r := range s.Probes {
 		p := r.Scenario.Probe
-		if r.Outcome.Status == harness.ProbeUnknown {
+		if r.Outcome.Status == harness.ProbeUnknown && !doubtsOnlyWarnings(r.Verdict) {
 			return verdict.Unknown, fmt.Sprintf("%s undecided; %s: %s", humanize.Counted(s.Count(harness.ProbeUnknown), "probe"), p.Name(), r.Outcome.Reason)
 		}
 		reached[p.Point] = reached[p.Point] || p.Second.Fault != "" || r.Outcome.Status != harness.ProbeNotReached
@@ -191,6 +191,12 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 		return verdict.Unknown, "no probe could be run"
 	}
 	return verdict.OK, ""
+}
+
+// doubtsOnlyWarnings reports whether an unknown probe has a warning at worst, which would not fail the run either.
+func doubtsOnlyWarnings(v verdict.Verdict) bool {
+	graver := func(s verdict.Symptom) bool { return !s.Warning && !s.Limitation }
+	return v.Vacuous == "" && len(v.Symptoms) > 0 && !slices.ContainsFunc(v.Symptoms, graver)
 }
 
 // mayBePoll reports whether a probe may have missed its request because it repeats an earlier one and was

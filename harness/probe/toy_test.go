@@ -59,6 +59,8 @@ type toy struct {
 	pool               int32 // an acquire waits while its client holds this many locks
 	firstNameStuck     bool  // a client is refused the first lock that it asks for, for good
 	leaseFromReply     bool  // the lease counts from the reply
+	renewalFromReply   bool  // a renewed lease counts from the reply
+	wallClock          bool  // the deadline follows the wall clock
 	shortLease         bool  // a record is taken over after a tenth of the ttl
 	releaseHangs       bool  // except for a client's first
 	failsIfOwn         bool  // an acquire fails with an error if its client holds the lock
@@ -385,7 +387,15 @@ func (l *toyLease) awaitRenewal(ctx context.Context, n int) error {
 func (l *toyLease) extend(sent time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until = sent + max(l.c.lease, l.c.env.Settings.TTL*99/100)
+	l.until = sent + max(l.c.lease, l.c.env.Settings.TTL*99/100) + l.c.offset()
+}
+
+// offset returns how far the clock of the deadline is ahead of the monotonic one.
+func (c *toyClient) offset() time.Duration {
+	if !c.wallClock {
+		return 0
+	}
+	return (c.env.Wall() - c.env.Runtime.Now()).Round(time.Millisecond)
 }
 
 // renew reports whether the lease may still be held.
@@ -399,6 +409,8 @@ func (l *toyLease) renew() bool {
 		return err
 	}, c.renewalRecreates)
 	switch {
+	case err == nil && c.renewalFromReply:
+		l.extend(c.env.Runtime.Now())
 	case err == nil:
 		l.extend(sent)
 	case errors.Is(err, lock.ErrLost) && c.signals:
@@ -431,7 +443,7 @@ func (l *toyLease) Lost() context.Context { return l.lost }
 func (l *toyLease) ValidUntil() (time.Duration, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.until, !l.c.noDeadline
+	return l.until - l.c.offset(), !l.c.noDeadline
 }
 
 func (l *toyLease) Release(ctx context.Context) error {

@@ -64,6 +64,15 @@ func contend(otherwise ...Action) Action {
 	)
 }
 
+// pounce is like contend, but the contender first tries much more often than a waiter polls, to show a short overlap.
+func pounce() Action {
+	tries := Repeat(Try(Contender, rival), Wait(LeaseBound.Times(1.0/50)).If(Not(Holding.Of(rival))))
+	return Do(
+		Release(OfContender), tries.For(Beyond(PeriodBound)).Until(Holding.Of(rival)),
+		Acquire(Contender, rival).For(Expiry).If(Not(Holding.Of(rival))), unblock(),
+	)
+}
+
 // overtake is like contend, but the lock changes hands even if the victim has got around its delayed request.
 func overtake() Action {
 	return contend(
@@ -215,7 +224,11 @@ func reuse() Action {
 		).If(Is(InDoubt)),
 		Fill().If(Not(Is(Renewed))),
 		Do(Acquire(Victim, "reader").Read(), keep("reader")).If(Reading.Of(OfVictim)),
-		Acquire(Victim, "writer"), keep("writer"), fallSilent(),
+		Acquire(Victim, "writer"), keep("writer"),
+		// A broken connection may excuse the loss of that lease or an error of its release, but only for a while.
+		Pick("kept", Released.Of("writer")), Pick("kept", Not(Superseded.Of("kept"))),
+		Do(Wait(RestOfReconnect.Times(1)), Wait(Instant), Acquire(Victim, "writer"), keep("writer")).If(Not(Granted.Of("kept")), Is(Reconnecting)),
+		fallSilent(),
 	).As(Step{Name: StepReuse})
 }
 

@@ -31,7 +31,7 @@ const (
 	// Released: its release has succeeded. Unreleased: it has failed, and may be repeated.
 	Released
 	Unreleased
-	// Believed: it is holding, and its holder knows of no expiry or loss. If a lease that is not renewed has a loss
+	// Believed: it is holding, and its holder knows of no expiry or loss. If the lock has a loss
 	// signal, only that counts.
 	Believed
 	// Superseded: it is of the first lock, which another role has been granted since, in a conflicting mode.
@@ -88,6 +88,8 @@ const (
 	Settled
 	// InDoubt: the victim's session may still expire because of the fault.
 	InDoubt
+	// Reconnecting: the fault was one of the server, and so recent that a pool may still have broken connections.
+	Reconnecting
 )
 
 // Of returns the condition that an acquire of h is in the state s.
@@ -126,6 +128,8 @@ const (
 	RestOfPeriod
 	// RestOfDoubt is how much longer the victim is InDoubt.
 	RestOfDoubt
+	// RestOfReconnect is how much longer the clients are Reconnecting.
+	RestOfReconnect
 	// TakeoverLimit is how long a lock that is being measured may stay with a crashed holder.
 	TakeoverLimit
 )

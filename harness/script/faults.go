@@ -86,6 +86,10 @@ const (
 	DelayReply   = "delay-reply"
 	// ConflictReply is an error with which the server asks for a retry.
 	ConflictReply = "conflict-reply"
+	// SlowReply comes before the request times out. CutRequest is a partition that begins with the request.
+	SlowReply   = "slow-reply"
+	CutRequest  = "cut-request"
+	ClockBehind = "clock-behind"
 	// LongPartition is run in new processes, so that owner IDs that are not unique collide.
 	LongPartition     = "long-partition"
 	ServerClockAhead  = "server-clock-ahead"
@@ -145,13 +149,15 @@ func faults() []Fault {
 		{"partition", Interrupted, []Site{
 			applied(fault.TargetedPartition), holding(fault.Partition).inEveryHold(), client(fault.Partition, 0, StepWaiting),
 		}, contend()},
+		{CutRequest, Interrupted, []Site{sent(fault.TargetedPartition).in(Renewing)}, pounce()},
+		{SlowReply, Late, []Site{applied(fault.TargetedDelay).in(Renewing)}, Do(Wait(LeaseBound.Times(Brief.Times*3/4)), Heal(), goOn())},
 		{"lose-push", Interrupted, []Site{client(fault.Partition, 0, StepWaiting)}, Do(Release(OfContender), Wait(Brief), Heal(), settle())},
 		{LongPartition, Interrupted, []Site{client(fault.Partition, 0, StepHold)}, outlast()},
 		{"pause", Late, []Site{
 			applied(fault.TargetedPause), holding(fault.Pause), client(fault.Pause, 0, StepWaiting, "downgrade"),
 		}, contend()},
 		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
-		{"clock-behind", ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
+		{ClockBehind, ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
 		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold)}, Do(Heal(), goOn())},
 		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold, StepWaiting)}, Do(Wait(Expiry), Heal(), goOn())},
 		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}, Do(Heal(), goOn())},
