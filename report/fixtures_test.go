@@ -166,7 +166,8 @@ func passing() *harness.Result {
 	r.Verdict.Verdict = verdict.OK
 	for _, p := range violating().Verdict.Properties {
 		p = verdict.Property{Name: p.Name, Class: p.Class, Informational: p.Informational, Verdict: verdict.OK, Detail: "held throughout"}
-		if p.Checked = 1200; p.Name == verdict.Progress {
+		p.Checked = 1200
+		if p.Name == verdict.Progress {
 			p.Exempted = map[string]int{"disturbed": 30, "stalled": 2}
 		}
 		r.Verdict.Properties = append(r.Verdict.Properties, p)

@@ -257,14 +257,10 @@ func (p *probeView) profileFacts() []fact {
 	if m == (history.Profile{}) {
 		return nil
 	}
-	declared := fact{"declared", p.contract().String()}
-	if p.Scenario.Application != nil && p.contract() == (history.Contract{}) {
+	if p.Scenario.Application != nil {
 		return workFacts(m, p.Scenario.Application.TTL)
 	}
-	declared.Value += "; ttl " + humanize.Duration(p.Scenario.TTL.D())
-	if p.Scenario.Application != nil {
-		return append([]fact{declared}, workFacts(m, p.Scenario.Application.TTL)...)
-	}
+	declared := fact{"declared", p.contract().String() + "; ttl " + humanize.Duration(p.Scenario.TTL.D())}
 	show := func(d scenario.Duration) string { return humanize.Duration(d.D()) }
 	lease := show(m.Lease)
 	if !m.Deadline { // this may include a delay that the server adds to the lease
@@ -286,6 +282,9 @@ func (p *probeView) profileFacts() []fact {
 	}
 	if !m.Permanent {
 		lease += "; takeover " + show(m.Takeover)
+	}
+	if m.Takeover > 2*p.Scenario.TTL && !m.Permanent {
+		lease += ", more than twice the ttl, so the time limits count from that"
 	}
 	waiters := "send no repeated requests"
 	if m.PollEvery > 0 {

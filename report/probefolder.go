@@ -81,7 +81,8 @@ func ReadProbeRecord(dir string, r *harness.Result) error {
 	for _, f := range v.Firings {
 		r.AddFiring(fault.Fault{Kind: f.Kind, Target: f.Target, Amount: f.Amount}, f.At, f.Until)
 	}
-	if r.Requests, err = readRequests(filepath.Join(dir, RequestsFile)); errors.Is(err, fs.ErrNotExist) {
+	r.Requests, err = readRequests(filepath.Join(dir, RequestsFile))
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err

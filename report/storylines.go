@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -365,6 +366,9 @@ func (b *storyBuilder) plain(l storyLine, q *wire.Request) storyLine {
 func (l storyLine) hit(q *wire.Request, s scenario.Scenario) []storyLine {
 	l.faulted = true
 	f, _ := s.Probe.Injected(s.TTL.D())
+	if f.Kind != q.Fault {
+		f, _ = script.Probe{Point: s.Probe.Second.Point, Fault: s.Probe.Second.Fault}.Injected(s.TTL.D())
+	}
 	before := f.Selector.Moment != fault.Applied
 	first, second := l, l
 	first.notes = append(slices.Clip(l.notes), hitNote(q.Fault, before))
