@@ -27,7 +27,8 @@ import (
 func Subject() subjects.Subject {
 	return subjects.Subject{
 		Name: "etcd-mutex", RealServer: true, LossSignal: true, Promises: promises,
-		Contract: history.Contract{Lease: history.Renewed},
+		// The key of a Mutex is named after its session, which all threads of a client use.
+		Contract: history.Contract{Lease: history.Renewed, SharedByThreads: true},
 		Source:   "go.etcd.io/etcd/client/v3/concurrency, unmodified",
 		New:      func(env subjects.Env) (subjects.Locker, error) { return open(env) },
 	}
