@@ -296,6 +296,7 @@ type fakeRemoteLease struct {
 }
 
 func (l *fakeRemoteLease) Check(context.Context) error { return nil }
+func (l *fakeRemoteLease) OnLossAfterRelease(func())   {}
 func (l *fakeRemoteLease) Report() subjects.Report     { return l.report }
 
 // reportAt sets the report made at one true time, of a lease valid until another.

@@ -34,7 +34,8 @@ const (
 func cause(r *Result, writes []sim.Write) string {
 	p := r.Violated()
 	// A store that breaks its contract changes records without a write.
-	if len(writes) == 0 || p == nil || p.Name != verdict.MutualExclusion || r.Params.StoreContractBroken || r.Params.Promises.Holders > 1 {
+	traceable := len(writes) > 0 && !r.Params.StoreContractBroken && r.Params.Promises.Holders <= 1
+	if !traceable || p == nil || p.Name != verdict.MutualExclusion {
 		return ""
 	}
 	first, second := grantsOf(r.History, p)

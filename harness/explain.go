@@ -78,8 +78,8 @@ func (r *Result) Violated() *verdict.Property {
 	var first *verdict.Property
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		if p.Verdict == verdict.Violation && !p.Informational && len(p.Events) > 0 &&
-			slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History) {
+		located := len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History)
+		if p.Verdict == verdict.Violation && !p.Informational && located {
 			if first == nil || p.Name == verdict.Recovery {
 				first = p
 			}

@@ -21,7 +21,8 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	injectable := slices.DeleteFunc(fault.Kinds(), func(kind fault.Kind) bool {
 		return !backendAllows(kind, k, listed, subject) || !subjectAllows(kind, k, subject)
 	})
-	if kinds, err = fault.ParseKindsAmong(faults, injectable); err != nil {
+	kinds, err = fault.ParseKindsAmong(faults, injectable)
+	if err != nil {
 		return nil, nil, err
 	}
 	meant, err := fault.ParseKindsAmong(faults, fault.Kinds())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/fault"
@@ -137,7 +138,7 @@ func TestStoreCountsOnlyRequestsSinceInject(t *testing.T) {
 			Op: "Wait", Text: "Wait k", Reply: "revision " + string(revision) + ": v",
 			Sent: 1, Delivered: 1, Answered: 1 + time.Second, Fault: fault.TargetedDelay,
 		}
-		if diff := cmp.Diff(want, r.requests.Get(4)); diff != "" {
+		if diff := cmp.Diff(want, r.requests.Get(4), cmpopts.IgnoreUnexported(want)); diff != "" {
 			t.Error(diff)
 		}
 	})

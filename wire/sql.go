@@ -93,7 +93,7 @@ var (
 	unlockCall    = regexp.MustCompile(`(?i)\b(?:pg_advisory_unlock\s*\(([^)]+)|RELEASE_LOCK\s*\(([^,)]+))`)
 	unlockAllCall = regexp.MustCompile(`(?i)\b(pg_advisory_unlock_all|RELEASE_ALL_LOCKS)\s*\(|^DISCARD ALL`)
 
-	deleteStatement = regexp.MustCompile("(?i)^(?:BEGIN; )?DELETE FROM ([^\\s;]+)([^;]*)(?:; COMMIT)?$")
+	deleteStatement = regexp.MustCompile(`(?i)^(?:BEGIN; )?DELETE FROM ([^\s;]+)([^;]*)(?:; COMMIT)?$`)
 	// comparedValue matches the value of a parameter, or one with which a column is compared. MySQL's parameters have no quotes.
 	comparedValue = regexp.MustCompile(`= ?(?:'([^']+)'|([^\s'$();]+))`)
 )

@@ -131,7 +131,8 @@ func (w *world) failsIfHeld(h history.Events, job bool) bool {
 	for _, l := range all {
 		switch {
 		case !l.failed():
-			confirmed = confirmed || failed && (l.firstWork > 0 || l.exit.Phase == history.OK)
+			succeeded := l.firstWork > 0 || l.exit.Phase == history.OK
+			confirmed = confirmed || failed && succeeded
 		case w.wasRefusedLock(l, requests):
 			failed, confirmed = true, true
 		case w.heldOut(l, all, requests):

@@ -271,7 +271,8 @@ func (p *player) lead(r *replica) {
 	}
 	r.wanted.Store(true)
 	works := func() bool {
-		return r.units >= units || r.units > 0 && r.exits > 0 || measured.Job && p.awaitsWork()
+		finished, idleJob := r.units > 0 && r.exits > 0, measured.Job && p.awaitsWork()
+		return r.units >= units || finished || idleJob
 	}
 	limit := p.startLimit()
 	p.until(limit, func() bool { return works() || r.exits >= exits })

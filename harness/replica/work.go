@@ -54,7 +54,10 @@ func (f *workFilter) attempts(q wire.Request) bool {
 	if f.pattern == nil {
 		return kubernetesWrite.MatchString(q.Op) && !notWork.MatchString(q.Op)
 	}
-	return !q.Background && (f.request.MatchString(q.Text) || f.pattern.MatchString(q.Text) || f.matchesReply(q))
+	if q.Background {
+		return false
+	}
+	return f.request.MatchString(q.Text) || f.pattern.MatchString(q.Text) || f.matchesReply(q)
 }
 
 // matchesReply reports whether the pattern matches q with its reply, and not without.

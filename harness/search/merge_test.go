@@ -52,7 +52,7 @@ func TestSweepSumsEvidence(t *testing.T) {
 		return s
 	}
 	s := sweep(alone, contended, contended)
-	if counts := s.Properties[0].Counts(); s.Verdict != verdict.OK || s.UndecidedCount != 0 || counts != "checked 2; exempted 2 same-time" {
+	if counts := s.Properties[0].Counts(); s.Verdict != verdict.OK || s.UndecidedCount != 0 || counts != "checked 2" {
 		t.Errorf("with evidence in two of three seeds: %v, %d undecided, %s", s.Verdict, s.UndecidedCount, counts)
 	}
 	if s := sweep(alone, alone); s.Verdict != verdict.Unknown || s.Vacuous == "" {

@@ -411,7 +411,8 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 		return section, err
 	}
 	var omitted []fault.Kind
-	if s.Kinds, omitted, err = liveKinds(faults, backend, subject); err != nil {
+	s.Kinds, omitted, err = liveKinds(faults, backend, subject)
+	if err != nil {
 		return section, err
 	}
 	section.NotTested = untestedKinds(omitted, subject)
