@@ -60,13 +60,14 @@ func (e *engine) due(final bool) (entries []*entry) {
 }
 
 // repeat runs an entry again until its gravest symptom and its timeouts recur, and updates it.
+// A repetition that a stall left undecided is made up for, as often as a first run is.
 func (e *engine) repeat(ctx context.Context, x *entry) error {
 	e.mu.Lock()
 	first := x.result
 	e.mu.Unlock()
 	var again []*harness.Result
 	runs := 1
-	for ; runs <= repeats && needsRepetition(first, again); runs++ {
+	for ; runs <= repeats+min(countStalled(again), retries) && needsRepetition(first, again); runs++ {
 		r, err := e.play(ctx, x.probe, harness.Fresh)
 		if isProgramError(err) || errors.Is(err, harness.ErrSetup) && e.window.overloaded() {
 			continue
@@ -97,10 +98,19 @@ func needsRepetition(first *harness.Result, again []*harness.Result) bool {
 	})
 }
 
+// countStalled returns the number of runs with a symptom that a stall may have caused.
+func countStalled(runs []*harness.Result) int {
+	return len(filter(runs, hasUndecided))
+}
+
+func hasUndecided(r *harness.Result) bool {
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Undecided })
+}
+
 // decidesAll reports whether a probe reached its fault, and left nothing undecided.
 func decidesAll(r *harness.Result) bool {
 	decided := r.Outcome.Status != harness.ProbeUnknown && r.Outcome.Status != harness.ProbeNotReached
-	return decided && !slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Undecided })
+	return decided && !hasUndecided(r)
 }
 
 // recurrences counts the repetitions that showed each kind of symptom, at least as gravely as the first run did.
@@ -149,6 +159,9 @@ func (e *engine) settle(x *entry, first *harness.Result, again []*harness.Result
 		x.retried = retries // a clean run would only hide it
 		first.Outcome.Status = harness.ProbeUnknown
 		first.Outcome.Reason = fmt.Sprintf("in 1 of %d runs, %s%s", x.runs, s.Detail, Needs(first.Outcome.Earlier))
+		if n := countStalled(again); n > 0 {
+			first.Outcome.Reason += fmt.Sprintf("; the host stalled in %d of the others", n)
+		}
 	}
 }
 

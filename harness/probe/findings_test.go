@@ -223,6 +223,19 @@ func TestTimeoutThatDoesNotRecurHidesNoOtherViolation(t *testing.T) {
 	}
 }
 
+func TestStalledRepetitionsAreNamed(t *testing.T) {
+	e := new(engine)
+	p, late := script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.LateWork, Timing: true}
+	x := e.addFailure(p, late)
+	late.Undecided = true
+	stalled := new(engine).addFailure(p, late).result
+	x.runs = 3
+	e.settle(x, x.result, []*harness.Result{stalled, stalled})
+	if o := x.result.Outcome; o.Status != harness.ProbeUnknown || !strings.HasSuffix(o.Reason, "the host stalled in 2 of the others") {
+		t.Errorf("%s: %s", o.Status, o.Reason)
+	}
+}
+
 func TestViolationUnderAServerFaultIsConfirmed(t *testing.T) {
 	e := new(engine)
 	e.window.init(1, idle)

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
@@ -76,10 +75,8 @@ func (e elector) run(address, lock string) {
 // checkKinds checks the kinds of the findings that fail s.
 func checkKinds(t *testing.T, s *probe.Summary, want string) {
 	t.Helper()
+	skipIfStalled(t, s)
 	status, why := s.Verdict()
-	if status == verdict.Unknown && slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 }) {
-		t.Skip("the host is too busy")
-	}
 	if got := violations(s); !strings.HasSuffix(got, want) || want == "" && status != verdict.OK {
 		t.Fatalf("got %q, %s %s; want %q", got, status, why, want)
 	}

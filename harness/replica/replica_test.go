@@ -153,9 +153,7 @@ func TestServices(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if status, _ := s.Verdict(); status == verdict.Unknown && slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 }) {
-			t.Skip("the host is too busy")
-		}
+		skipIfStalled(t, s)
 		if status, why := s.Verdict(); violations(s) != want.kind || want.kind == "" && status != verdict.OK {
 			t.Fatalf("got %q, %s %s; want %q", violations(s), status, why, want.kind)
 		}
@@ -166,6 +164,16 @@ func TestServices(t *testing.T) {
 			checkFolder(t, s)
 		}
 	})
+}
+
+// skipIfStalled skips a test whose verdict is unknown because the host stalled, in a probe or in its repetitions.
+func skipIfStalled(t *testing.T, s *probe.Summary) {
+	t.Helper()
+	status, why := s.Verdict()
+	longStall := slices.ContainsFunc(s.Probes, func(r *harness.Result) bool { return r.Counters.Stalled > lease/3 })
+	if status == verdict.Unknown && (longStall || strings.Contains(why, "stalled")) {
+		t.Skip("the host is too busy")
+	}
 }
 
 // checkFolder checks that the folder of s has a timeline and no secret, and that its history gives the finding again.
@@ -200,10 +208,8 @@ func TestJobs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		skipIfStalled(t, s)
 		got, why := s.Verdict()
-		if got == verdict.Unknown && strings.Contains(why, "stalled") {
-			t.Skip("the host is too busy")
-		}
 		if got != want || !s.Profile.Work.Job || s.Profile.Work.Once > 0 {
 			t.Errorf("got %s %s, and %+v", got, why, s.Profile.Work)
 		}
@@ -228,10 +234,8 @@ func TestOrphans(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		skipIfStalled(t, s)
 		status, why := s.Verdict()
-		if status == verdict.Unknown && strings.Contains(why, "stalled") {
-			t.Skip("the host is too busy")
-		}
 		if got := violations(s); got != want || want == "" && status != verdict.OK {
 			t.Errorf("got %q, %s %s; want %q", got, status, why, want)
 		}
