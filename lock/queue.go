@@ -55,7 +55,7 @@ func (q queue) waiting(served uint64, now time.Duration) []ticket {
 func (q queue) unserved(served uint64) []ticket { return q.waiting(served, -never) }
 
 // with returns the waiting tickets of q, and then the given ones. A ticket that is there already
-// keeps its place.
+// keeps its place, and its heartbeat if that is the later one.
 func (q queue) with(served uint64, now time.Duration, tickets ...ticket) queue {
 	last := served
 	for _, t := range q.tickets {
@@ -66,7 +66,9 @@ func (q queue) with(served uint64, now time.Duration, tickets ...ticket) queue {
 		t.stored = nil
 		if i := indexOf(q.tickets, t.id); i >= 0 {
 			t.number, t.unknown = q.tickets[i].number, q.tickets[i].unknown
-			q.tickets[i] = t
+			if t.seq >= q.tickets[i].seq {
+				q.tickets[i] = t
+			}
 		} else if len(q.tickets) < maxQueue {
 			// Whole queues may have come and gone since a distant client saw served, so a new one starts well above it.
 			last++

@@ -63,6 +63,15 @@ func TestQueueWithNoRoomTakesOnlyHeartbeats(t *testing.T) {
 	}
 }
 
+// An inbox may be copied after its client has got a later heartbeat into the queue. A waiter that saw
+// only the versions before and after would take the ticket for one without a heartbeat.
+func TestQueueWithKeepsLaterHeartbeat(t *testing.T) {
+	q := queue{}.with(0, 0, ticket{entry: entry{id: "a", seq: 4}})
+	if q = q.with(0, 0, ticket{entry: entry{id: "a", seq: 3}}); q.tickets[0].seq != 4 {
+		t.Errorf("the ticket is %+v", q.tickets[0])
+	}
+}
+
 func TestQueuePosition(t *testing.T) {
 	r := rulesFor(&Config{})
 	for _, c := range []struct {

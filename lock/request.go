@@ -24,6 +24,7 @@ type latency struct {
 	last     atomic.Int64 // the round trip of the last request with an answer; 0 if there was none
 	estimate atomic.Int64 // the smaller of the last two, since one may include a reconnect or a pause
 	timedOut atomic.Int64 // the timeout that has passed since then, or 0
+	read     atomic.Int64 // how long the last read with an answer took; reads may be much slower than writes
 }
 
 func (l *latency) answered(roundTrip time.Duration) {
@@ -145,7 +146,11 @@ func (c *Client) request(ctx context.Context, send func(context.Context) (Record
 
 // get reads a key. The Record is empty if the key does not exist.
 func (c *Client) get(ctx context.Context, key string) (Record, error) {
+	began := c.rt.Now()
 	rec, _, err := c.request(ctx, func(ctx context.Context) (Record, error) { return c.store.Get(ctx, key) })
+	if isAnswer(err) {
+		c.latency.read.Store(int64(c.rt.Now() - began))
+	}
 	if errors.Is(err, ErrNotFound) {
 		return Record{}, nil
 	}

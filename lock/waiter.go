@@ -49,12 +49,13 @@ type queueView struct {
 func (c *Client) hasQueue(k *local) bool { return c.rt.Now() >= k.queueFrom() }
 
 // queueRequest sends a request for the queue or the inbox, and counts it in timeouts if it gets no
-// answer. Those keys must not hold up the lock, so it waits for at most a turn.
+// answer. Those keys must not hold up the lock, so it waits for at most a turn, or for twice as long
+// as the last read took.
 func (c *Client) queueRequest(ctx context.Context, k *local, timeouts *atomic.Int32, send func(context.Context) (Record, error)) (Record, error) {
 	if !c.hasQueue(k) {
 		return Record{}, ErrRefused
 	}
-	limited, stop := withTimeout(ctx, c.rt, c.turn(), errRequestTimeout)
+	limited, stop := withTimeout(ctx, c.rt, max(c.turn(), 2*time.Duration(c.latency.read.Load())), errRequestTimeout)
 	defer stop()
 	rec, err := send(limited)
 	switch {

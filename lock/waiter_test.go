@@ -1,6 +1,7 @@
 package lock_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync"
@@ -143,6 +144,34 @@ func TestOutageIsNotTakenForForbiddenQueue(t *testing.T) {
 			}
 		})
 	}
+}
+
+// slowReads is a store whose reads take longer than a turn, while its writes are fast.
+type slowReads struct{ lock.Store }
+
+func (s slowReads) Get(ctx context.Context, key string) (lock.Record, error) {
+	select {
+	case <-time.After(pollEvery * 4 / 3):
+		return s.Store.Get(ctx, key)
+	case <-ctx.Done():
+		return lock.Record{}, ctx.Err()
+	}
+}
+
+func TestSlowReadsAreNotTakenForForbiddenQueue(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		b := newClient(t, slowReads{a.store.Store}, config("b"))
+		mustAcquire(t, b, "other") // its renewals keep the estimate of the round trip low
+		mustAcquire(t, b, "third")
+		mustAcquire(t, a.Client, "k")
+		startAcquire(t.Context(), b, "k")
+		for range 10 {
+			if time.Sleep(ttl); waiters(t, a.Client) != "b" {
+				t.Fatalf("the queue is %q", waiters(t, a.Client))
+			}
+		}
+	})
 }
 
 func TestOutageFailsNameSuccessor(t *testing.T) {
