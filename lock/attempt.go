@@ -122,9 +122,9 @@ func (a *attempt) act(ctx context.Context, v *view, now time.Duration) error {
 		postAt = a.postAt(p)
 	}
 	due, late := now >= p.turnAt, now >= a.deadline
-	// A call that others always outrun needs a ticket even for an open lock.
-	outrun := a.taking.outrun(a.c) || a.posting.lost > 0
-	needsTicket := !due || outrun && p.own == nil
+	// A call that others always outrun needs a ticket, and its heartbeats, even for an open lock.
+	joining := p.own == nil && a.posting.lost > 0
+	needsTicket := !due || joining || a.taking.outrun(a.c)
 	// A late call still waits if that takes only a few round trips.
 	brief := a.joinsReaders(p, now) || now >= p.openAt && a.doubtsQueue(v, p)
 	switch {

@@ -345,6 +345,27 @@ func TestQueueIsLeftByReaderThatLostItsLease(t *testing.T) {
 	})
 }
 
+// A reader whose turn has come may lose every race to the renewals of the readers that it joins.
+func TestQueueKeepsPlaceOfReaderThatIsOutrun(t *testing.T) {
+	eachCrowd(t, "", 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
+		mem, reader, writer := holder.store.Store, others[0], others[1]
+		mustRelease(t, l)
+		mustAcquire(t, holder.Client, "k", shared())
+		reader.store.set(func(c call) effect {
+			if c.op == "cas" {
+				put(t, mem, "k", stored(mem, "k"))
+			}
+			return slow
+		})
+		startAcquire(t.Context(), reader.Client, "k", shared())
+		time.Sleep(ttl)
+		startAcquire(t.Context(), writer.Client, "k")
+		if time.Sleep(3 * ttl); waiters(t, holder.Client) != "w0 w1" {
+			t.Errorf("the queue is %q", waiters(t, holder.Client))
+		}
+	})
+}
+
 // A call that is past its wait limit needs the time that is left to find out who holds the lock.
 func TestQueueInboxIsNotUsedAfterWaitLimit(t *testing.T) {
 	for limit := time.Second; limit < 5*time.Second; limit += 700 * time.Millisecond {
