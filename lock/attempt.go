@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,7 @@ type attempt struct {
 
 	current   bool          // the client's view is from a reply to this attempt, or from a watch since then
 	steppedAt time.Duration // when its last action began
+	pollAt    time.Duration // when it reads the queue, if it has watched an open lock since its last request; or 0
 	lastReply *view         // of a request of this attempt
 	watched   *Revision     // to pass to the next watch; nil before the first
 	failures  int           // consecutive
@@ -133,7 +135,7 @@ func (a *attempt) act(ctx context.Context, v *view, now time.Duration) error {
 	case needsTicket && now >= postAt:
 		a.noteWaiting(v)
 		a.current = a.post(ctx, p)
-		if a.current {
+		if a.current || a.posting.outrun(a.c) { // it has tried the inbox too, and must not miss its turn
 			a.taking = races{}
 		}
 		return nil
@@ -278,8 +280,11 @@ func (a *attempt) wait(ctx context.Context, v *view, p position, postAt time.Dur
 	poll = min(max(poll, c.cfg.PollEvery/pollRange), c.cfg.PollEvery)
 	if c.watcher != nil && len(p.ahead) < maxWatchers {
 		limit := c.cfg.waiterTTL() / 2 // a watch may miss a change
-		if now >= p.openAt {
-			limit = poll // those ahead may have left the queue
+		if now >= p.openAt {           // those ahead may have left the queue, which the watch does not report
+			a.pollAt = cmp.Or(a.pollAt, now+poll)
+			limit = a.pollAt - now
+		} else {
+			a.pollAt = 0
 		}
 		if err := a.watch(ctx, min(limit, until-now)); err == nil {
 			a.current = a.current && (c.rt.Now() < now+limit) && c.rt.Now() < postAt
@@ -311,7 +316,7 @@ func (a *attempt) watch(ctx context.Context, d time.Duration) error {
 // error if the attempt must end.
 func (a *attempt) handle(ctx context.Context, r reply) error {
 	c, err := a.c, r.err()
-	a.current = r.view != nil && err == nil
+	a.current, a.pollAt = r.view != nil && err == nil, 0
 	if r.view != nil {
 		a.lastReply = r.view
 	}

@@ -366,6 +366,30 @@ func TestQueueKeepsPlaceOfReaderThatIsOutrun(t *testing.T) {
 	})
 }
 
+// A reader behind a writer learns only from the queue that the writer has left, however often a watch reports a renewal.
+func TestQueueIsPolledWhileReadersRenew(t *testing.T) {
+	eachCrowd(t, "", 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
+		mustRelease(t, l)
+		l = mustAcquire(t, holder.Client, "k", shared())
+		writing, giveUp := context.WithCancel(t.Context())
+		startAcquire(writing, others[0].Client, "k")
+		time.Sleep(ttl)
+		reader := startAcquire(t.Context(), others[1].Client, "k", shared())
+		time.Sleep(ttl + pollEvery/2)
+		giveUp()
+		for range 6 {
+			time.Sleep(pollEvery / 4)
+			if err := l.Renew(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := waiters(t, holder.Client); got != "" {
+			t.Errorf("the queue is %q", got)
+		}
+		reader.wait(t)
+	})
+}
+
 // A call that is past its wait limit needs the time that is left to find out who holds the lock.
 func TestQueueInboxIsNotUsedAfterWaitLimit(t *testing.T) {
 	for limit := time.Second; limit < 5*time.Second; limit += 700 * time.Millisecond {
