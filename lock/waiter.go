@@ -49,13 +49,12 @@ type queueView struct {
 func (c *Client) hasQueue(k *local) bool { return c.rt.Now() >= k.queueFrom() }
 
 // queueRequest sends a request for the queue or the inbox, and counts it in timeouts if it gets no
-// answer. Those keys must not hold up the lock, so it waits for at most a turn, or for twice as long
-// as the last read took.
+// answer.
 func (c *Client) queueRequest(ctx context.Context, k *local, timeouts *atomic.Int32, send func(context.Context) (Record, error)) (Record, error) {
 	if !c.hasQueue(k) {
 		return Record{}, ErrRefused
 	}
-	limited, stop := withTimeout(ctx, c.rt, max(c.turn(), 2*time.Duration(c.latency.read.Load())), errRequestTimeout)
+	limited, stop := withTimeout(ctx, c.rt, c.queueTimeout(), errRequestTimeout)
 	defer stop()
 	rec, err := send(limited)
 	switch {
@@ -70,6 +69,15 @@ func (c *Client) queueRequest(ctx context.Context, k *local, timeouts *atomic.In
 		}
 	}
 	return rec, err
+}
+
+// queueTimeout returns the timeout of a request for the queue or the inbox. Those keys must not hold up
+// the lock, so it is a turn, unless other reads are as slow or the client may still be connecting.
+func (c *Client) queueTimeout() time.Duration {
+	if c.roundTrip() == 0 {
+		return c.timeout()
+	}
+	return max(c.turn(), 2*time.Duration(c.latency.read.Load()))
 }
 
 // getAdvisory is get for the queue or the inbox.

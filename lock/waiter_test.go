@@ -174,6 +174,18 @@ func TestSlowReadsAreNotTakenForForbiddenQueue(t *testing.T) {
 	})
 }
 
+// The first requests of a client may have to open a connection, which takes longer than a turn.
+func TestNewClientWaitsForItsFirstReadOfQueue(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		mustAcquire(t, a.Client, "k")
+		startAcquire(t.Context(), newClient(t, slowReads{a.store.Store}, config("b")), "k")
+		if time.Sleep(2 * pollEvery); waiters(t, a.Client) != "b" {
+			t.Errorf("after one read, the queue is %q", waiters(t, a.Client))
+		}
+	})
+}
+
 func TestOutageFailsNameSuccessor(t *testing.T) {
 	for _, e := range []effect{loseRequest, unavailable} {
 		run(t, "", func(t *testing.T) {
