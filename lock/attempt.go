@@ -280,7 +280,8 @@ func (a *attempt) wait(ctx context.Context, v *view, p position, postAt time.Dur
 	poll = min(max(poll, c.cfg.PollEvery/pollRange), c.cfg.PollEvery)
 	if c.watcher != nil && len(p.ahead) < maxWatchers {
 		limit := c.cfg.waiterTTL() / 2 // a watch may miss a change
-		if now >= p.openAt {           // those ahead may have left the queue, which the watch does not report
+		if now >= p.openAt {
+			// Those ahead may have left the queue, which the watch does not report.
 			a.pollAt = cmp.Or(a.pollAt, now+poll)
 			limit = a.pollAt - now
 		} else {
