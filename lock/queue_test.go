@@ -357,6 +357,7 @@ func TestQueueKeepsPlaceOfReaderThatIsOutrun(t *testing.T) {
 			}
 			return slow
 		})
+		defer reader.store.set(nil) // put fails once the test's context has ended
 		startAcquire(t.Context(), reader.Client, "k", shared())
 		time.Sleep(ttl)
 		startAcquire(t.Context(), writer.Client, "k")
