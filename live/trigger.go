@@ -88,11 +88,13 @@ func (t *trigger) reach(id wire.ID, at fault.Moment, reject func(fault.Kind) boo
 			}
 		}
 	}
-	switch k := t.fault.Kind; {
+	k := t.fault.Kind
+	needsReply := k == fault.TargetedReject || k.NeedsProtocol()
+	switch {
 	case t.nth == 0 || id < t.nth:
 	case t.fault.Amount > 0 && t.selects(id):
 		t.fireAfter(time.Duration(t.fault.Amount))
-	case id == t.nth && (k != fault.TargetedReject && !k.NeedsProtocol() || reject(k)):
+	case id == t.nth && (!needsReply || reject(k)):
 		t.fire(id)
 		return true
 	}

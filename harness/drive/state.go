@@ -49,7 +49,8 @@ func (p *player) in(s harness.Status, state script.State) bool {
 	case script.Unreleased:
 		return s.Unreleased
 	case script.Believed:
-		return s.Believed || p.probe.Profile.LossSignal && s.Phase == harness.Holding && !s.Lost
+		notTold := s.Phase == harness.Holding && !s.Lost
+		return s.Believed || p.probe.Profile.LossSignal && notTold
 	case script.Superseded:
 		return granted && s.Lock == p.locks[0] && slices.ContainsFunc(p.handles[script.OfAll], func(k *harness.Acquisition) bool {
 			o := k.Status()

@@ -208,7 +208,8 @@ func gradeOfKind(r *harness.Result, kind verdict.SymptomKind) Grade {
 // graver. Those that contain a milder failure still could.
 func (e *engine) noteFailure(x *entry, s verdict.Symptom) {
 	f := failureOf(x, s)
-	gravest, general := s.Violates() && showsOverlap(s), f.generated && f.hides() && !f.inReuse
+	gravest := s.Violates() && showsOverlap(s)
+	general := f.generated && f.hides() && !f.inReuse
 	if gravest && general && !e.exhaustive() {
 		e.failed = append(e.failed, x.calls)
 	}
