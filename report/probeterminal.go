@@ -101,7 +101,7 @@ func (t *terminal) findings(p *probeView) {
 		if f := &p.findings[i]; f.label() == gravest || t.Verbose {
 			told++
 			t.line("")
-			t.finding(f, t.Verbose || told <= maxStories)
+			t.finding(f, told <= maxStories && !slices.Contains(t.Told, f.ID))
 		}
 	}
 	for _, group := range []struct{ label, heading string }{

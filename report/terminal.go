@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -22,6 +23,8 @@ type TerminalOptions struct {
 	// Verbose prints the details of every property, all counts and latencies, and
 	// more failures, instead of a summary that fits on a screen.
 	Verbose bool
+	// Told lists the IDs of the findings that [Tell] has written. They are listed without their stories.
+	Told []string
 }
 
 const (
@@ -57,6 +60,17 @@ func Terminal(w io.Writer, o TerminalOptions, sections ...Section) error {
 		t.line(t.status(worst) + "  overall")
 	}
 	if _, err := io.WriteString(w, t.b.String()); err != nil {
+		return fmt.Errorf("report: write: %w", err)
+	}
+	return nil
+}
+
+// Tell writes one finding with its story, as soon as it is known.
+func Tell(w io.Writer, o TerminalOptions, f finding.Finding) error {
+	o.Width = max(o.Width, defaultWidth)
+	t := &terminal{TerminalOptions: o}
+	t.finding(&findingView{Finding: f, number: len(o.Told) + 1}, true)
+	if _, err := io.WriteString(w, t.b.String()+"\n"); err != nil {
 		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil

@@ -99,6 +99,3 @@ func (s *Summary) NoteStale(c Config) {
 		s.Notes = append(s.Notes, "in the baseline, but not found in this run: "+strings.Join(stale, ", "))
 	}
 }
-
-// IDs returns ID and Also, which a baseline needs to accept the finding.
-func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }

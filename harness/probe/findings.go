@@ -308,13 +308,13 @@ func (e *engine) findings() (all []Finding) {
 		if i == len(leads) {
 			leads, all = append(leads, g), append(all, e.finding(g))
 		}
-		all[i].add(g)
+		g.addTo(&all[i])
 	}
 	return all
 }
 
-// add lists the IDs, the probes and the symptom of g in f.
-func (f *Finding) add(g *group) {
+// addTo lists the IDs, the probes and the symptom of g in f.
+func (g *group) addTo(f *Finding) {
 	for _, id := range g.ids {
 		if !slices.Contains(f.IDs(), id) {
 			f.Also = append(f.Also, id)
@@ -334,7 +334,8 @@ func (f *Finding) add(g *group) {
 func (e *engine) finding(g *group) Finding {
 	x := g.entries[0]
 	f := Finding{
-		Kind: g.kind(), ID: g.ids[0], Grade: g.grade, Accepted: g.accepted, Symptom: g.symptoms[x], Shown: g.shown(), Runs: max(1, x.runs),
+		Kind: g.kind(), ID: g.ids[0], Grade: g.grade, Accepted: g.accepted,
+		Run: x.result, Symptom: g.symptoms[x], Shown: g.shown(), Runs: max(1, x.runs),
 	}
 	f.Title, f.Advice = g.describe(x.result, f.Symptom)
 	if slices.ContainsFunc(e.failed, x.calls.Contains) {
@@ -353,7 +354,7 @@ func Findings(r *harness.Result) (all []Finding) {
 		if s.Undecided {
 			continue
 		}
-		f := Finding{Grade: gradeOf(s), Probes: []*harness.Result{r}, Symptom: s, Shown: 1, Runs: 1}
+		f := Finding{Grade: gradeOf(s), Run: r, Probes: []*harness.Result{r}, Symptom: s, Shown: 1, Runs: 1}
 		f.Title, f.Advice = mechanismOf(r, s).describe(r, s)
 		all = append(all, f)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
@@ -91,29 +92,20 @@ func (c Coverage) String() string {
 	return text
 }
 
-// Grade says how grave a finding is.
-type Grade int
-
-// The grades, from the gravest. Only a violation fails a run.
-const (
-	Violation Grade = iota
-	// Warning means that a brief fault cost a lease or blocked the lock, and nobody was misled.
-	Warning
-	// Limitation means harm that follows from what the lock declares, and from what its API lacks.
-	Limitation
+// Finding and Grade are those of package finding.
+type (
+	Finding = finding.Finding
+	Grade   = finding.Grade
 )
 
-func (g Grade) String() string { return [...]string{"violation", "warning", "limitation"}[g] }
+// The grades.
+const (
+	Violation  = finding.Violation
+	Warning    = finding.Warning
+	Limitation = finding.Limitation
+)
 
-func gradeOf(s verdict.Symptom) Grade {
-	switch {
-	case s.Limitation:
-		return Limitation
-	case s.Warning:
-		return Warning
-	}
-	return Violation
-}
+func gradeOf(s verdict.Symptom) Grade { return finding.GradeOf(s) }
 
 // NotTested is a fault or script that was left out.
 type NotTested struct {
@@ -121,36 +113,6 @@ type NotTested struct {
 	// Why gives the reason and, if there is one, the remedy.
 	Why string `json:"why"`
 }
-
-// Finding is a group of probes that went wrong by the same mechanism, with the same symptom and grade.
-type Finding struct {
-	// Kind names the mechanism, such as "release/late/two-holders". The ID of a violation adds what tells it from
-	// other bugs of that kind: its clearest probe, and the requests of the call. An example is
-	// "release/late/two-holders:release/2/delay-request:GET,DEL".
-	Kind, ID string
-	// Also has the IDs of other mechanisms that are taken for the same cause. They have the same symptom, or one of
-	// Accompanying: the milder symptoms that showed only beside this one.
-	Also         []string
-	Accompanying []verdict.SymptomKind
-	// Title describes it in one line of at most 60 characters. Advice, if set, says what to do about it.
-	Title, Advice string
-	Grade         Grade
-	// Accepted reports that Config.Accepted lists the ID, and all of Also. It then does not affect the verdict.
-	Accepted bool
-	// Probes are the probes that showed it. The first is the clearest, and Symptom is its symptom.
-	Probes  []*harness.Result
-	Symptom verdict.Symptom
-	// The first probe was run Runs times, and showed the symptom in Shown of them.
-	// All runs but the first were in new processes. If none of those showed it, Earlier names the probes
-	// that the victim's process had served before, and that it may need.
-	Shown, Runs int
-	Earlier     []string
-	// Skipped is the number of probes that were not run because they contain the first one's script.
-	Skipped int
-}
-
-// Fails reports whether the finding makes the verdict a violation.
-func (f Finding) Fails() bool { return f.Grade == Violation && !f.Accepted }
 
 // Count returns the number of probes with the given status.
 func (s *Summary) Count(status harness.ProbeStatus) int {

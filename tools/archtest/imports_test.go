@@ -40,6 +40,7 @@ var layers = []layer{
 	{dir: "harness"},
 	{dir: "harness/drive", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
 	{dir: "harness/replica", only: []string{"internal", "fault", "wire", "history", "subjects", "sim", "live", "harness"}},
+	{dir: "harness/finding", only: []string{"history", "linearizability", "harness"}},
 	{dir: "harness/search"},
 	{dir: "harness/probe"},
 	{dir: "report", only: []string{"internal", "lock", "fault", "wire", "history", "linearizability", "harness"}, external: true},
