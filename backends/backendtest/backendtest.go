@@ -31,6 +31,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
@@ -91,7 +92,7 @@ type Case struct {
 	// needs returns the reason to skip a store, or "". It is nil if the case applies
 	// to every store.
 	needs func(lock.Store) string
-	run   func(ctx context.Context, e *env) error
+	run   func(*env)
 }
 
 // Skip returns the reason why the case does not apply to store, or "" if it does.
@@ -113,11 +114,14 @@ func (c Case) Run(ctx context.Context, store lock.Store, options Options) error 
 		return nil
 	}
 	options = options.withDefaults()
-	e := newEnv(store, options)
 	ctx, cancel := context.WithTimeoutCause(ctx, 6*options.Timeout, errCaseTimeout)
 	defer cancel()
-	err := e.mustReturn(ctx, func() error { return c.run(ctx, e) })
+	e := &env{Options: options, store: store, id: rand.Text()[:12], ctx: ctx, keys: new(sync.Map), failure: make(chan error, 1)}
+	err := e.runUntil(ctx, func() { c.run(e) })
 	e.cleanUp()
+	if len(e.failure) > 0 {
+		err = <-e.failure
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w\n\tguarantee: %s", c.Name, err, c.Guarantee)
 	}
@@ -155,14 +159,8 @@ func Run(ctx context.Context, store lock.Store, options Options) error {
 // Cases returns all cases, the most basic first, so that the first failure is the
 // most informative.
 func Cases() []Case {
-	return slices.Concat(
-		basicCases(), revisionCases(), deleteCases(), keyCases(), valueCases(),
-		contentionCases(), contextCases(), watchCases(), waitCancelCases(), listCases(),
-	)
+	return slices.Concat(basicCases, revisionCases, deleteCases, dataCases, contentionCases, contextCases, watchCases, listCases)
 }
 
 // errCaseTimeout is the context cause when a case times out.
 var errCaseTimeout = errors.New("the case took longer than six times Options.Timeout")
-
-// randomID returns a random key component, so that runs can share a store.
-func randomID() string { return rand.Text()[:12] }

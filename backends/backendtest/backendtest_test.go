@@ -157,3 +157,23 @@ func TestCasesHaveUniqueNamesAndGuarantees(t *testing.T) {
 		seen[c.Name] = true
 	}
 }
+
+// hangingDelete is a store whose Delete blocks until stop is closed, if its context is done.
+type hangingDelete struct {
+	lock.Store
+	stop <-chan struct{}
+}
+
+func (s hangingDelete) Delete(ctx context.Context, key string, old lock.Revision) error {
+	if ctx.Err() != nil {
+		<-s.stop
+	}
+	return s.Store.Delete(ctx, key, old)
+}
+
+func TestCanceledCallMustReturn(t *testing.T) {
+	err := caseNamed(t, "canceled-context").Run(t.Context(), hangingDelete{memory.New(), t.Context().Done()}, shortTimeout)
+	if err == nil || !strings.Contains(err.Error(), "did not return") {
+		t.Errorf("got %v, want a call that did not return", err)
+	}
+}

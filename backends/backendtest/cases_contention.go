@@ -1,9 +1,7 @@
 package backendtest
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"runtime"
 	"strconv"
 	"sync/atomic"
@@ -11,185 +9,119 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func contentionCases() []Case {
-	return []Case{
-		{
-			Name:      "one-creator-wins",
-			Guarantee: "Exactly one of several concurrent creates of a key succeeds; the others fail with ErrConflict.",
-			run:       oneCreatorWins,
-		},
-		{
-			Name:      "one-winner-per-revision",
-			Guarantee: "Exactly one of several concurrent updates and deletes of the same revision succeeds.",
-			run:       oneWinnerPerRevision,
-		},
-		{
-			Name:      "no-lost-update",
-			Guarantee: "Concurrent read-modify-write increments are never lost.",
-			run:       noLostUpdate,
-		},
-		{
-			Name:      "reads-see-acknowledged-writes",
-			Guarantee: "A Get that begins after a write was acknowledged returns that write or a later one, through any handle.",
-			run:       readsSeeWrites,
-		},
-		{
-			Name:      "no-stale-reads",
-			Guarantee: "During concurrent writes, Get never returns a version older than one acknowledged before it began.",
-			run:       noStaleReads,
-		},
-	}
-}
-
-func oneCreatorWins(ctx context.Context, e *env) error {
-	for round := range e.options.Rounds {
-		key := e.key("k" + strconv.Itoa(round))
-		revisions := make([]lock.Revision, e.options.Parallel)
-		err := e.clients(func(i int) error {
-			var err error
-			revisions[i], err = e.handle(i).CompareAndSwap(ctx, key, "", []byte(strconv.Itoa(i)))
-			if err != nil && !errors.Is(err, lock.ErrConflict) {
-				return fmt.Errorf("create by client %d: %w", i, err)
+var contentionCases = []Case{
+	{
+		Name:      "one-creator-wins",
+		Guarantee: "Exactly one of several concurrent creates of a key succeeds; the others fail with ErrConflict.",
+		run:       oneCreatorWins,
+	},
+	{
+		Name:      "one-winner-per-revision",
+		Guarantee: "Exactly one of several concurrent updates and deletes of the same revision succeeds.",
+		run:       oneWinnerPerRevision,
+	},
+	{
+		Name:      "no-lost-update",
+		Guarantee: "Concurrent read-modify-write increments are never lost.",
+		run: func(e *env) {
+			key := e.create(e.key("counter"), "0").key
+			e.clients(func(i int, e *env) {
+				for range e.Rounds {
+					e.increment(i, key)
+				}
+			})
+			if got, want := e.number(e.get(0, key)), e.Parallel*e.Rounds; got != want {
+				e.fatalf("%d increments were acknowledged, the counter is %d", want, got)
 			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		if err := e.checkOneWinner(ctx, key, revisions); err != nil {
-			return fmt.Errorf("round %d: %w", round, err)
-		}
-	}
-	return nil
+		},
+	},
+	{
+		Name:      "reads-see-acknowledged-writes",
+		Guarantee: "A Get that begins after a write was acknowledged returns that write or a later one, through any handle.",
+		run: func(e *env) {
+			v := e.create(e.key("k"), "0")
+			for round, e := range e.rounds(4 * e.Rounds) {
+				v = e.write(round, v, strconv.Itoa(round))
+				e.checkStored(v)
+			}
+		},
+	},
+	{
+		Name:      "no-stale-reads",
+		Guarantee: "During concurrent writes, Get never returns a version older than one acknowledged before it began.",
+		run:       noStaleReads,
+	},
 }
 
-// checkOneWinner checks that exactly one client got a revision, and that the store
-// holds that revision with the client's index as the value.
-func (e *env) checkOneWinner(ctx context.Context, key string, revisions []lock.Revision) error {
-	winner := -1
-	for i, revision := range revisions {
-		if revision == "" {
-			continue
-		}
-		if winner >= 0 {
-			return fmt.Errorf("clients %d and %d both succeeded, with revisions %q and %q", winner, i, revisions[winner], revision)
-		}
-		winner = i
-	}
-	if winner < 0 {
-		return errors.New("no client succeeded")
-	}
-	return e.checkValue(ctx, key, revisions[winner], strconv.Itoa(winner))
-}
-
-func oneWinnerPerRevision(ctx context.Context, e *env) error {
-	for round := range e.options.Rounds {
+func oneCreatorWins(e *env) {
+	for round, e := range e.rounds(e.Rounds) {
 		key := e.key("k" + strconv.Itoa(round))
-		revision, err := e.create(ctx, key, "old")
-		if err != nil {
-			return err
+		winners := make(chan version, e.Parallel)
+		e.clients(func(i int, e *env) {
+			revision, err := e.handle(i).CompareAndSwap(e.ctx, key, "", []byte(strconv.Itoa(i)))
+			if !errors.Is(err, lock.ErrConflict) {
+				e.must(err, "create")
+			}
+			if revision != "" {
+				winners <- version{key, revision, strconv.Itoa(i)}
+			}
+		})
+		if len(winners) != 1 {
+			e.fatalf("%d clients succeeded, want one", len(winners))
 		}
+		e.checkStored(<-winners)
+	}
+}
+
+func oneWinnerPerRevision(e *env) {
+	for round, e := range e.rounds(e.Rounds) {
+		v := e.create(e.key("k"+strconv.Itoa(round)), "old")
 		var deleted, updated atomic.Int64
-		err = e.clients(func(i int) error {
+		e.clients(func(i int, e *env) {
 			var err error
 			succeeded := &updated
 			if i%3 == 2 {
 				succeeded = &deleted
-				err = e.handle(i).Delete(ctx, key, revision)
+				err = e.handle(i).Delete(e.ctx, v.key, v.revision)
 			} else {
-				_, err = e.handle(i).CompareAndSwap(ctx, key, revision, []byte("new"))
+				err = e.tryWrite(i, v.key, v.revision)
 			}
 			switch {
 			case err == nil:
 				succeeded.Add(1)
-			case errors.Is(err, lock.ErrConflict):
 			case succeeded == &deleted && errors.Is(err, lock.ErrNotFound):
 			default:
-				return fmt.Errorf("client %d: %w", i, err)
+				e.want(lock.ErrConflict, err, "a write that lost")
 			}
-			return nil
 		})
-		if err != nil {
-			return err
-		}
 		if deleted.Load()+updated.Load() != 1 {
-			return fmt.Errorf("round %d: %d updates and %d deletes of one revision succeeded, want one in total",
-				round, updated.Load(), deleted.Load())
+			e.fatalf("%d updates and %d deletes of one revision succeeded, want one in total", updated.Load(), deleted.Load())
 		}
-		_, err = e.store.Get(ctx, key)
+		_, err := e.store.Get(e.ctx, v.key)
 		if gone := errors.Is(err, lock.ErrNotFound); gone != (deleted.Load() == 1) {
-			return fmt.Errorf("round %d: %d delete succeeded, but afterwards get returned %v", round, deleted.Load(), err)
+			e.fatalf("%d delete succeeded, but afterwards get returned %v", deleted.Load(), err)
 		}
 	}
-	return nil
 }
 
-func noLostUpdate(ctx context.Context, e *env) error {
-	key := e.key("counter")
-	if _, err := e.create(ctx, key, "0"); err != nil {
-		return err
-	}
-	err := e.clients(func(i int) error {
-		for range e.options.Rounds {
-			if err := increment(ctx, e.handle(i), key); err != nil {
-				return fmt.Errorf("client %d: %w", i, err)
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	record, err := e.store.Get(ctx, key)
-	if err != nil {
-		return fmt.Errorf("get: %w", err)
-	}
-	want := e.options.Parallel * e.options.Rounds
-	if got := string(record.Value); got != strconv.Itoa(want) {
-		return fmt.Errorf("%d increments were acknowledged, the counter is %s", want, got)
-	}
-	return nil
+// number returns the value of a counter.
+func (e *env) number(counter lock.Record) int {
+	n, err := strconv.Atoi(string(counter.Value))
+	e.must(err, "the counter")
+	return n
 }
 
-// increment adds one to the counter, retrying on conflicts.
-func increment(ctx context.Context, store lock.Store, key string) error {
+// increment adds one to a counter through handle i, retrying on conflicts.
+func (e *env) increment(i int, key string) {
 	for {
-		record, err := store.Get(ctx, key)
-		if err != nil {
-			return fmt.Errorf("get: %w", err)
-		}
-		n, err := strconv.Atoi(string(record.Value))
-		if err != nil {
-			return fmt.Errorf("the counter reads %s", show(record.Value))
-		}
+		record := e.get(i, key)
 		runtime.Gosched() // invite a conflict
-		_, err = store.CompareAndSwap(ctx, key, record.Revision, []byte(strconv.Itoa(n+1)))
+		_, err := e.handle(i).CompareAndSwap(e.ctx, key, record.Revision, []byte(strconv.Itoa(e.number(record)+1)))
 		if err == nil {
-			return nil
+			return
 		}
-		if !errors.Is(err, lock.ErrConflict) {
-			return fmt.Errorf("update: %w", err)
-		}
+		e.want(lock.ErrConflict, err, "an update that lost")
 	}
-}
-
-func readsSeeWrites(ctx context.Context, e *env) error {
-	key := e.key("k")
-	revision, err := e.create(ctx, key, "0")
-	if err != nil {
-		return err
-	}
-	for round := range 4 * e.options.Rounds {
-		value := strconv.Itoa(round)
-		revision, err = e.handle(round).CompareAndSwap(ctx, key, revision, []byte(value))
-		if err != nil {
-			return fmt.Errorf("round %d: update: %w", round, err)
-		}
-		if err := e.checkValue(ctx, key, revision, value); err != nil {
-			return fmt.Errorf("round %d: %w", round, err)
-		}
-	}
-	return nil
 }
 
 // noStaleReads has one client write increasing numbers while the others read. A
@@ -197,45 +129,32 @@ func readsSeeWrites(ctx context.Context, e *env) error {
 // After each write, the writer waits for Parallel reads to finish. There are fewer
 // readers than that, each with at most one read in flight, so at least one of those
 // reads began after the write.
-func noStaleReads(ctx context.Context, e *env) error {
+func noStaleReads(e *env) {
 	key := e.key("k")
-	revision, err := e.create(ctx, key, "0")
-	if err != nil {
-		return err
-	}
+	v := e.create(key, "0")
 	var acknowledged, reads atomic.Int64
 	var finished atomic.Bool
-	write := func() error {
-		for n := range int64(e.options.Rounds) {
-			if revision, err = e.update(ctx, key, revision, strconv.FormatInt(n+1, 10)); err != nil {
-				return err
-			}
-			acknowledged.Store(n + 1)
-			for goal := reads.Load() + int64(e.options.Parallel); reads.Load() < goal && !finished.Load(); {
+	write := func() {
+		for n := 1; n <= e.Rounds; n++ {
+			v = e.update(v, strconv.Itoa(n))
+			acknowledged.Store(int64(n))
+			for goal := reads.Load() + int64(e.Parallel); reads.Load() < goal && !finished.Load(); {
 				runtime.Gosched()
 			}
 		}
-		return nil
 	}
-	read := func(store lock.Store) error {
+	e.clients(func(i int, e *env) {
+		defer finished.Store(true) // the first client to end stops the others
+		if i == 0 {
+			write()
+			return
+		}
 		for !finished.Load() {
-			atLeast := acknowledged.Load()
-			record, err := store.Get(ctx, key)
-			if err != nil {
-				return fmt.Errorf("get: %w", err)
-			}
-			if n, err := strconv.ParseInt(string(record.Value), 10, 64); err != nil || n < atLeast {
-				return fmt.Errorf("write %d was acknowledged before the read began, which returned %s", atLeast, show(record.Value))
+			atLeast := int(acknowledged.Load())
+			if n := e.number(e.get(i, key)); n < atLeast {
+				e.fatalf("write %d was acknowledged before the read began, which returned %d", atLeast, n)
 			}
 			reads.Add(1)
 		}
-		return nil
-	}
-	return e.clients(func(i int) error {
-		defer finished.Store(true) // the first client to return stops the others
-		if i == 0 {
-			return write()
-		}
-		return read(e.handle(i))
 	})
 }

@@ -10,113 +10,76 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func contextCases() []Case {
-	return []Case{
-		{
-			Name:      "canceled-context",
-			Guarantee: "A call with a canceled context returns promptly, with an error that does not misreport the state of the key.",
-			run:       canceledContext,
-		},
-		{
-			Name:      "cancel-during-write",
-			Guarantee: "A write that is canceled in flight returns promptly; if its error is definite, it is never applied.",
-			run:       cancelDuringWrite,
-		},
-		{
-			Name:      "cancel-cause-is-not-wrapped",
-			Guarantee: "A context cause that is itself a store error does not determine the class of the call's error.",
-			run:       cancelCauseIsNotWrapped,
-		},
-	}
+var contextCases = []Case{
+	{
+		Name:      "canceled-context",
+		Guarantee: "A call with a canceled context returns promptly, with an error that does not misreport the state of the key.",
+		run:       func(e *env) { e.checkCanceledCalls(e.create(e.key("k"), "one"), errCanceled) },
+	},
+	{
+		Name:      "cancel-during-write",
+		Guarantee: "A write that is canceled in flight returns promptly; if its error is definite, it is never applied.",
+		run:       func(e *env) { e.raceCancel(errCanceled) },
+	},
+	{
+		Name:      "cancel-cause-is-not-wrapped",
+		Guarantee: "A context cause that is itself a store error does not determine the class of the call's error.",
+		run:       cancelCauseIsNotWrapped,
+	},
 }
 
 // errCanceled is the cause with which the cases cancel contexts.
 var errCanceled = errors.New("canceled by the test case")
 
-func canceledContext(ctx context.Context, e *env) error {
-	key := e.key("k")
-	revision, err := e.create(ctx, key, "one")
-	if err != nil {
-		return err
-	}
-	return e.checkCanceledCalls(ctx, key, revision, errCanceled)
-}
-
 // checkCanceledCalls calls each method with a context that is already canceled with
-// cause. The key must hold "one" at revision.
-func (e *env) checkCanceledCalls(ctx context.Context, key string, revision lock.Revision, cause error) error {
-	canceled, cancel := context.WithCancelCause(ctx)
+// cause. v must be the current version of its key.
+func (e *env) checkCanceledCalls(v version, cause error) {
+	canceled, cancel := e.cancelable()
 	cancel(cause)
-	check := func(what string, call func() error) error {
-		err := e.mustReturn(canceled, call)
-		switch {
+	check := func(what string, call func() error) {
+		e := e.at("%s with a canceled context", what)
+		switch err := e.mustReturn(canceled.ctx, call); {
 		case err == nil:
-			return fmt.Errorf("%s with a canceled context succeeded", what)
+			e.fatalf("it succeeded")
 		case errors.Is(err, lock.ErrConflict), errors.Is(err, lock.ErrNotFound):
-			return fmt.Errorf("%s with a canceled context misreported the state of the key: %w", what, err)
-		case !lock.Definite(err):
-			return nil
+			e.fatalf("it misreported the state of the key: %w", err)
+		case lock.Definite(err):
+			e.at("after a definite error").checkStored(v)
 		}
-		if err := e.checkValue(ctx, key, revision, "one"); err != nil {
-			return fmt.Errorf("%s with a canceled context was applied despite a definite error: %w", what, err)
-		}
-		return nil
 	}
-	if err := check("get", func() error { _, err := e.store.Get(canceled, key); return err }); err != nil {
-		return err
-	}
-	if err := check("update", func() error {
-		_, err := e.store.CompareAndSwap(canceled, key, revision, []byte("two"))
-		return err
-	}); err != nil {
-		return err
-	}
-	return check("delete", func() error { return e.store.Delete(canceled, key, revision) })
-}
-
-func cancelDuringWrite(ctx context.Context, e *env) error {
-	return e.raceCancel(ctx, func(int) error { return errCanceled })
+	check("get", func() error { _, err := e.store.Get(canceled.ctx, v.key); return err })
+	check("update", func() error { return canceled.tryWrite(0, v.key, v.revision) })
+	check("delete", func() error { return e.store.Delete(canceled.ctx, v.key, v.revision) })
 }
 
 // raceCancel races writes against the cancellation of their contexts with the given
 // causes. A write that failed with a definite error must never become visible, even
 // later.
-func (e *env) raceCancel(ctx context.Context, cause func(round int) error) error {
-	key := e.key("k")
-	if _, err := e.create(ctx, key, "start"); err != nil {
-		return err
-	}
+func (e *env) raceCancel(causes ...error) {
+	key := e.create(e.key("k"), "start").key
 	rejected := make(map[string]error)
 	var delay time.Duration // before the next write is canceled
-	for round := range 4 * e.options.Rounds {
-		record, err := e.store.Get(ctx, key)
-		if err != nil {
-			return fmt.Errorf("get: %w", err)
-		}
+	for round, e := range e.rounds(4 * e.Rounds) {
 		value := "round " + strconv.Itoa(round)
-		err = e.writeAndCancel(ctx, delay, cause(round), key, record.Revision, value)
+		err := e.writeAndCancel(delay, causes[round%len(causes)], key, e.get(0, key).Revision, value)
 		if err != nil && lock.Definite(err) {
 			rejected[value] = err
 		}
-		after, getErr := e.store.Get(ctx, key)
-		if getErr != nil {
-			return fmt.Errorf("get: %w", getErr)
+		after := string(e.get(0, key).Value)
+		if err == nil && after != value {
+			e.fatalf("the write was acknowledged, then read as %q", after)
 		}
-		if err == nil && string(after.Value) != value {
-			return fmt.Errorf("round %d was acknowledged, then read as %s", round, show(after.Value))
+		if rejection := rejected[after]; rejection != nil {
+			e.fatalf("%q was written despite a definite error: %w", after, rejection)
 		}
-		if rejection := rejected[string(after.Value)]; rejection != nil {
-			return fmt.Errorf("%s was written despite a definite error: %w", show(after.Value), rejection)
-		}
-		delay = nextDelay(delay, err == nil, string(after.Value) == value)
+		delay = nextDelay(delay, err == nil, after == value)
 	}
-	return nil
 }
 
 // writeAndCancel writes with a context that is canceled with cause after about
 // delay.
-func (e *env) writeAndCancel(ctx context.Context, delay time.Duration, cause error, key string, old lock.Revision, value string) error {
-	short, cancel := context.WithCancelCause(ctx)
+func (e *env) writeAndCancel(delay time.Duration, cause error, key string, old lock.Revision, value string) error {
+	short, cancel := context.WithCancelCause(e.ctx)
 	if delay == 0 {
 		go cancel(cause)
 	} else {
@@ -147,33 +110,24 @@ func nextDelay(delay time.Duration, acknowledged, written bool) time.Duration {
 }
 
 // cancelCauseIsNotWrapped cancels contexts with causes that are store errors.
-func cancelCauseIsNotWrapped(ctx context.Context, e *env) error {
-	key := e.key("canceled")
-	revision, err := e.create(ctx, key, "one")
-	if err != nil {
-		return err
-	}
-	causes := storeErrorCauses()
-	for _, cause := range causes {
-		if err := e.checkCanceledCalls(ctx, key, revision, cause); err != nil {
-			return fmt.Errorf("cause %q: %w", cause, err)
-		}
-		if !e.caps.Watch {
+func cancelCauseIsNotWrapped(e *env) {
+	v := e.create(e.key("canceled"), "one")
+	for _, cause := range storeErrorCauses() {
+		e := e.at("cause %q", cause)
+		e.checkCanceledCalls(v, cause)
+		if !lock.CapabilitiesOf(e.store).Watch {
 			continue
 		}
-		short, cancel := context.WithCancelCause(ctx)
-		blocked := e.wait(short, 0, key, revision)
-		e.settle(ctx, key)
+		short, cancel := e.cancelable()
+		blocked := short.wait(0, v)
+		e.settle(v.key)
 		cancel(cause)
-		w, err := e.await(blocked)
-		switch {
-		case err != nil:
-			return fmt.Errorf("Wait, cause %q: %w", cause, err)
-		case w.err == nil, errors.Is(w.err, lock.ErrConflict), errors.Is(w.err, lock.ErrNotFound), errors.Is(w.err, lock.ErrRefused):
-			return fmt.Errorf("Wait canceled with cause %q returned a misleading result: %v", cause, w.err)
+		switch err := e.await(blocked).err; {
+		case err == nil, errors.Is(err, lock.ErrConflict), errors.Is(err, lock.ErrNotFound), errors.Is(err, lock.ErrRefused):
+			e.fatalf("a canceled Wait returned a misleading result: %v", err)
 		}
 	}
-	return e.raceCancel(ctx, func(round int) error { return causes[round%len(causes)] })
+	e.raceCancel(storeErrorCauses()...)
 }
 
 // storeErrorCauses returns one error of each class, as if from another request.

@@ -2,7 +2,6 @@ package backendtest
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,60 +9,40 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func keyCases() []Case {
-	return []Case{
-		{
-			Name:      "empty-key-refused",
-			Guarantee: "Every method rejects the empty key with ErrRefused.",
-			run:       emptyKey,
-		},
-		{
-			Name:      "keys-independent",
-			Guarantee: "Distinct keys never collide; every method rejects an unsupported key with ErrRefused.",
-			run:       keysIndependent,
-		},
-	}
+var dataCases = []Case{
+	{
+		Name:      "empty-key-refused",
+		Guarantee: "Every method rejects the empty key with ErrRefused.",
+		run:       emptyKey,
+	},
+	{
+		Name:      "keys-independent",
+		Guarantee: "Distinct keys never collide; every method rejects an unsupported key with ErrRefused.",
+		run:       keysIndependent,
+	},
+	{
+		Name:      "values-unchanged",
+		Guarantee: "Values round-trip byte for byte: empty, with zero bytes, not valid UTF-8, 64 KiB.",
+		run:       valuesUnchanged,
+	},
+	{
+		Name:      "buffers-not-shared",
+		Guarantee: "The store neither retains a caller's buffer nor returns one of its own.",
+		run:       buffersNotShared,
+	},
 }
 
-func valueCases() []Case {
-	return []Case{
-		{
-			Name:      "values-unchanged",
-			Guarantee: "Values round-trip byte for byte: empty, with zero bytes, not valid UTF-8, 64 KiB.",
-			run:       valuesUnchanged,
-		},
-		{
-			Name:      "buffers-not-shared",
-			Guarantee: "The store neither retains a caller's buffer nor returns one of its own.",
-			run:       buffersNotShared,
-		},
-	}
-}
-
-func emptyKey(ctx context.Context, e *env) error {
-	_, err := e.store.Get(ctx, "")
-	if err := mustRefuse("get", err); err != nil {
-		return err
-	}
-	_, err = e.store.CompareAndSwap(ctx, "", "", []byte("x"))
-	if err := mustRefuse("create", err); err != nil {
-		return err
-	}
-	revision, err := e.create(ctx, e.key("elsewhere"), "one")
-	if err != nil {
-		return err
-	}
-	_, err = e.store.CompareAndSwap(ctx, "", revision, []byte("x"))
-	if err := mustRefuse("update", err); err != nil {
-		return err
-	}
+func emptyKey(e *env) {
+	_, err := e.store.Get(e.ctx, "")
+	e.want(lock.ErrRefused, err, "get")
+	e.want(lock.ErrRefused, e.tryWrite(0, "", ""), "create")
+	revision := e.create(e.key("elsewhere"), "one").revision
+	e.want(lock.ErrRefused, e.tryWrite(0, "", revision), "update")
 	if watcher, ok := e.store.(lock.Watcher); ok {
-		_, err := watcher.Wait(ctx, "", revision)
-		if err := mustRefuse("wait", err); err != nil {
-			return err
-		}
+		_, err := watcher.Wait(e.ctx, "", revision)
+		e.want(lock.ErrRefused, err, "wait")
 	}
-	return mustRefuse("delete", e.store.Delete(ctx, "", revision))
+	e.want(lock.ErrRefused, e.store.Delete(e.ctx, "", revision), "delete")
 }
 
 // trickyNames returns names that are easily confused, are special in some store, or
@@ -79,111 +58,66 @@ func trickyNames() []string {
 
 // keysIndependent uses each tricky name at the start and at the end of a key. It
 // creates all keys before it reads any, so that collisions show.
-func keysIndependent(ctx context.Context, e *env) error {
-	type version struct {
-		key      string
-		revision lock.Revision
-	}
+func keysIndependent(e *env) {
 	var written []version
 	for _, name := range trickyNames() {
 		for _, key := range []string{e.key(name), e.track(name + "/" + e.id)} {
-			revision, err := e.store.CompareAndSwap(ctx, key, "", []byte(key))
+			revision, err := e.store.CompareAndSwap(e.ctx, key, "", []byte(key))
 			if errors.Is(err, lock.ErrRefused) {
-				_, err := e.store.Get(ctx, key)
-				if err := mustRefuse(fmt.Sprintf("get of key %q, which create refused", key), err); err != nil {
-					return err
-				}
+				_, err := e.store.Get(e.ctx, key)
+				e.want(lock.ErrRefused, err, fmt.Sprintf("get of key %q, which create refused", key))
 				continue
 			}
-			if err != nil {
-				return fmt.Errorf("create of key %q: %w", key, err)
-			}
-			written = append(written, version{key, revision})
+			e.at("key %q", key).must(err, "create")
+			written = append(written, version{key, revision, key})
 		}
 	}
-	for _, m := range written {
-		if err := e.checkValue(ctx, m.key, m.revision, m.key); err != nil {
-			return fmt.Errorf("key %q: %w", m.key, err)
-		}
+	for _, v := range written {
+		e.at("key %q", v.key).checkStored(v)
 	}
-	for i, m := range written {
-		if err := e.store.Delete(ctx, m.key, m.revision); err != nil {
-			return fmt.Errorf("delete of key %q: %w", m.key, err)
-		}
+	for i, v := range written {
+		e.at("key %q", v.key).delete(v)
 		if i+1 < len(written) {
 			next := written[i+1]
-			if err := e.checkValue(ctx, next.key, next.revision, next.key); err != nil {
-				return fmt.Errorf("key %q after the delete of %q: %w", next.key, m.key, err)
-			}
+			e.at("key %q after the delete of %q", next.key, v.key).checkStored(next)
 		}
 	}
-	return nil
 }
 
-func valuesUnchanged(ctx context.Context, e *env) error {
+func valuesUnchanged(e *env) {
 	every := make([]byte, 256)
 	for i := range every {
 		every[i] = byte(i)
 	}
-	key := e.key("k")
-	revision, err := e.create(ctx, key, "first")
-	if err != nil {
-		return err
-	}
+	v := e.create(e.key("k"), "first")
 	for _, value := range []string{"", "\x00", "\x00\x00a\x00", string(every), "\xff\xfe", "{\"a\":1}\r\n", strings.Repeat(string(every), 256)} {
-		if revision, err = e.update(ctx, key, revision, value); err != nil {
-			return fmt.Errorf("value %s: %w", show([]byte(value)), err)
-		}
-		if err := e.checkValue(ctx, key, revision, value); err != nil {
-			return err
-		}
-		fresh := e.key(fmt.Sprintf("created with %d bytes", len(value)))
-		written, err := e.create(ctx, fresh, value)
-		if err != nil {
-			return fmt.Errorf("value %s: %w", show([]byte(value)), err)
-		}
-		if err := e.checkValue(ctx, fresh, written, value); err != nil {
-			return err
-		}
+		e := e.at("value %s", show([]byte(value)))
+		v = e.update(v, value)
+		e.checkStored(v)
+		e.checkStored(e.create(e.key(fmt.Sprintf("created with %d bytes", len(value))), value))
 	}
-	return nil
 }
 
-func buffersNotShared(ctx context.Context, e *env) error {
-	key := e.key("k")
-	buffer := []byte("one")
-	revision, err := e.store.CompareAndSwap(ctx, key, "", buffer)
-	if err != nil {
-		return fmt.Errorf("create: %w", err)
-	}
+func buffersNotShared(e *env) {
+	key, buffer := e.key("k"), []byte("one")
+	revision, err := e.store.CompareAndSwap(e.ctx, key, "", buffer)
+	e.must(err, "create")
+	v := version{key, revision, "one"}
 	overwrite(buffer)
-	if err := e.checkValue(ctx, key, revision, "one"); err != nil {
-		return fmt.Errorf("after the writer changed its buffer: %w", err)
-	}
-	record, err := e.store.Get(ctx, key)
-	if err != nil {
-		return fmt.Errorf("get: %w", err)
-	}
-	overwrite(record.Value)
-	if err := e.checkValue(ctx, key, revision, "one"); err != nil {
-		return fmt.Errorf("after a reader modified the returned value: %w", err)
-	}
-	_, err = e.store.CompareAndSwap(ctx, key, "", []byte("two"))
-	var conflict *lock.ConflictError
-	if errors.As(err, &conflict) {
+	e.at("after the writer changed its buffer").checkStored(v)
+
+	overwrite(e.get(0, key).Value)
+	e.at("after a reader modified the returned value").checkStored(v)
+
+	if conflict, ok := errors.AsType[*lock.ConflictError](e.tryWrite(0, key, "")); ok {
 		overwrite(conflict.Current.Value)
 	}
 	if watcher, ok := e.store.(lock.Watcher); ok {
-		record, err := watcher.Wait(ctx, key, "")
-		if err != nil {
-			return fmt.Errorf("wait: %w", err)
-		}
+		record, err := watcher.Wait(e.ctx, key, "")
+		e.must(err, "wait")
 		overwrite(record.Value)
 	}
-	if err := e.checkValue(ctx, key, revision, "one"); err != nil {
-		return fmt.Errorf("after a caller modified the value from a conflict or from Wait: %w", err)
-	}
-	return nil
+	e.at("after a caller modified the value from a conflict or from Wait").checkStored(v)
 }
 
 func overwrite(buffer []byte) { copy(buffer, bytes.Repeat([]byte{'!'}, len(buffer))) }

@@ -1,189 +1,217 @@
 package backendtest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"runtime"
 	"sync"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
 
-// env is the environment of one case.
+// env is to a case what a *testing.T is to a test: a check that fails records why, and ends its goroutine.
 type env struct {
-	store   lock.Store
-	other   lock.Store // store itself if there is no second handle
-	caps    lock.Capabilities
-	options Options
-	id      string
+	Options
+	store lock.Store
+	id    string // a random part of every key, so that runs can share a store
+	ctx   context.Context
+	where string // the beginning of the message of a failure
 
-	mu   sync.Mutex
-	keys []string
+	// These are shared by all copies of an env.
+	keys    *sync.Map  // the set of keys to delete after the case
+	failure chan error // holds the first failure
 }
 
-func newEnv(store lock.Store, options Options) *env {
-	e := &env{
-		store:   store,
-		other:   options.Other,
-		caps:    lock.CapabilitiesOf(store),
-		options: options,
-		id:      randomID(),
+// version is what a case has written to a key. Without a revision it stands for a key that does not exist.
+type version struct {
+	key      string
+	revision lock.Revision
+	value    string
+}
+
+// fatalf fails the case, and ends the calling goroutine.
+func (e *env) fatalf(format string, args ...any) {
+	select {
+	case e.failure <- fmt.Errorf("%s%w", e.where, fmt.Errorf(format, args...)):
+	default:
 	}
-	if e.other == nil {
-		e.other = store
+	runtime.Goexit()
+}
+
+// must fails the case if a call has failed.
+func (e *env) must(err error, call string) {
+	if err != nil {
+		e.fatalf("%s: %w", call, err)
 	}
-	return e
+}
+
+// want fails the case unless a call has failed with the given error.
+func (e *env) want(want, err error, call string) {
+	if !errors.Is(err, want) {
+		e.must(err, fmt.Sprintf("%s: want the error %q, got", call, want))
+		e.fatalf("%s: want the error %q, but it succeeded", call, want)
+	}
+}
+
+// at returns a copy of e whose failures say where they happened.
+func (e *env) at(format string, args ...any) *env {
+	inner := *e
+	inner.where += fmt.Sprintf(format, args...) + ": "
+	return &inner
+}
+
+// rounds yields the numbers from 0 to n-1, each with an env whose failures name that round.
+func (e *env) rounds(n int) iter.Seq2[int, *env] {
+	return func(yield func(int, *env) bool) {
+		for round := range n {
+			if !yield(round, e.at("round %d", round)) {
+				return
+			}
+		}
+	}
+}
+
+// cancelable returns a copy of e whose calls can be canceled.
+func (e *env) cancelable() (*env, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(e.ctx)
+	inner := *e
+	inner.ctx = ctx
+	return &inner, cancel
 }
 
 // key returns a unique key that is deleted after the case.
-func (e *env) key(name string) string {
-	return e.track(e.options.Prefix + "/" + e.id + "/" + name)
-}
+func (e *env) key(name string) string { return e.track(e.Prefix + "/" + e.id + "/" + name) }
 
 // track registers key for deletion after the case.
 func (e *env) track(key string) string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.keys = append(e.keys, key)
+	e.keys.Store(key, nil)
 	return key
 }
 
 // handle returns the handle of client i. Clients alternate between the two.
 func (e *env) handle(i int) lock.Store {
-	if i%2 == 1 {
-		return e.other
+	if i%2 == 1 && e.Other != nil {
+		return e.Other
 	}
 	return e.store
 }
 
 // cleanUp deletes the keys of the case, ignoring errors.
 func (e *env) cleanUp() {
-	ctx, cancel := context.WithTimeout(context.Background(), e.options.Timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), e.Timeout)
 	defer cancel()
-	_ = e.mustReturn(ctx, func() error {
-		for _, key := range e.keys {
-			if record, err := e.store.Get(ctx, key); err == nil {
-				_ = e.store.Delete(ctx, key, record.Revision)
+	_ = e.runUntil(ctx, func() {
+		for key := range e.keys.Range {
+			if record, err := e.store.Get(ctx, key.(string)); err == nil {
+				_ = e.store.Delete(ctx, key.(string), record.Revision)
 			}
 		}
-		return nil
 	})
 }
 
-// mustReturn runs f and returns its error. It fails if f is still running
+// runUntil runs f in a goroutine and waits for that. It returns an error if f is still running
 // Options.Timeout after ctx is done.
-func (e *env) mustReturn(ctx context.Context, f func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- f() }()
+func (e *env) runUntil(ctx context.Context, f func()) error {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
 	select {
-	case err := <-done:
-		return err
+	case <-done:
 	case <-ctx.Done():
 	}
 	select {
-	case err := <-done:
-		return err
-	case <-time.After(e.options.Timeout):
-		return fmt.Errorf("a call did not return within %v after its context was done (%w)", e.options.Timeout, context.Cause(ctx))
+	case <-done:
+		return nil
+	case <-time.After(e.Timeout):
+		return fmt.Errorf("a call did not return within %v after its context was done (%w)", e.Timeout, context.Cause(ctx))
 	}
 }
 
-// clients runs f concurrently for each client and joins the errors.
-func (e *env) clients(f func(i int) error) error {
-	errs := make([]error, e.options.Parallel)
+// mustReturn returns the error of a call that uses ctx. It fails the case if the call ignores the end of ctx.
+func (e *env) mustReturn(ctx context.Context, call func() error) error {
+	var err error
+	e.must(e.runUntil(ctx, func() { err = call() }), "the store hangs")
+	return err
+}
+
+// clients runs f concurrently for each client. If one fails, the case ends when all have ended.
+func (e *env) clients(f func(i int, e *env)) {
 	start := make(chan struct{})
 	var all sync.WaitGroup
-	for i := range errs {
+	for i := range e.Parallel {
+		client := e.at("client %d", i)
 		all.Go(func() {
 			<-start
-			errs[i] = f(i)
+			f(i, client)
 		})
 	}
 	close(start)
 	all.Wait()
-	return errors.Join(errs...)
+	if len(e.failure) > 0 {
+		runtime.Goexit()
+	}
+}
+
+// write replaces the current version of a key through handle i.
+func (e *env) write(i int, current version, value string) version {
+	revision, err := e.handle(i).CompareAndSwap(e.ctx, current.key, current.revision, []byte(value))
+	e.must(err, fmt.Sprintf("write with the current revision %q", current.revision))
+	if revision == "" {
+		e.fatalf("a write returned an empty revision")
+	}
+	return version{current.key, revision, value}
 }
 
 // create creates key, which must not exist.
-func (e *env) create(ctx context.Context, key, value string) (lock.Revision, error) {
-	revision, err := e.store.CompareAndSwap(ctx, key, "", []byte(value))
-	if err != nil {
-		return "", fmt.Errorf("create of a new key: %w", err)
-	}
-	if revision == "" {
-		return "", errors.New("create returned an empty revision")
-	}
-	return revision, nil
+func (e *env) create(key, value string) version { return e.write(0, version{key: key}, value) }
+
+// update replaces the current version of a key.
+func (e *env) update(current version, value string) version { return e.write(0, current, value) }
+
+// tryWrite returns the error of a write through handle i that names the revision old.
+func (e *env) tryWrite(i int, key string, old lock.Revision) error {
+	_, err := e.handle(i).CompareAndSwap(e.ctx, key, old, []byte("tried"))
+	return err
 }
 
-// update replaces revision old of key, which must be current.
-func (e *env) update(ctx context.Context, key string, old lock.Revision, value string) (lock.Revision, error) {
-	revision, err := e.store.CompareAndSwap(ctx, key, old, []byte(value))
-	if err != nil {
-		return "", fmt.Errorf("update with the current revision %q: %w", old, err)
-	}
-	if revision == "" {
-		return "", errors.New("update returned an empty revision")
-	}
-	return revision, nil
+// delete deletes the current version of a key.
+func (e *env) delete(current version) {
+	e.must(e.store.Delete(e.ctx, current.key, current.revision), "delete with the current revision")
 }
 
-// createAndDelete creates and deletes key, and returns the revision that it had.
-func (e *env) createAndDelete(ctx context.Context, key, value string) (lock.Revision, error) {
-	revision, err := e.create(ctx, key, value)
-	if err != nil {
-		return "", err
-	}
-	if err := e.store.Delete(ctx, key, revision); err != nil {
-		return "", fmt.Errorf("delete with the current revision %q: %w", revision, err)
-	}
-	return revision, nil
+// get reads key, which must exist, through handle i.
+func (e *env) get(i int, key string) lock.Record {
+	record, err := e.handle(i).Get(e.ctx, key)
+	e.must(err, "get")
+	return record
 }
 
-// checkValue checks that both handles read value at revision.
-func (e *env) checkValue(ctx context.Context, key string, revision lock.Revision, value string) error {
+// checkRecord checks that a record is the given version.
+func (e *env) checkRecord(got lock.Record, want version) {
+	if got.Revision != want.revision || string(got.Value) != want.value {
+		e.fatalf("got %s at revision %q, want %s at %q", show(got.Value), got.Revision, show([]byte(want.value)), want.revision)
+	}
+}
+
+// checkStored checks that both handles read v.
+func (e *env) checkStored(v version) {
 	for i := range 2 {
-		record, err := e.handle(i).Get(ctx, key)
-		if err != nil {
-			return fmt.Errorf("get through handle %d: %w", i, err)
-		}
-		if record.Revision != revision || !bytes.Equal(record.Value, []byte(value)) {
-			return fmt.Errorf("get through handle %d: %s at revision %q, want %s at %q",
-				i, show(record.Value), record.Revision, show([]byte(value)), revision)
-		}
+		e := e.at("handle %d", i)
+		e.checkRecord(e.get(i, v.key), v)
 	}
-	return nil
 }
 
 // checkMissing checks that both handles report key as not found.
-func (e *env) checkMissing(ctx context.Context, key string) error {
+func (e *env) checkMissing(key string) {
 	for i := range 2 {
-		if record, err := e.handle(i).Get(ctx, key); !errors.Is(err, lock.ErrNotFound) {
-			return fmt.Errorf("get through handle %d: want ErrNotFound, got %s at %q, error %v", i, show(record.Value), record.Revision, err)
-		}
+		_, err := e.handle(i).Get(e.ctx, key)
+		e.at("handle %d", i).want(lock.ErrNotFound, err, "get")
 	}
-	return nil
-}
-
-// mustConflict checks that a write failed with ErrConflict.
-func mustConflict(what string, revision lock.Revision, err error) error {
-	if err == nil {
-		return fmt.Errorf("%s: want ErrConflict, but it was written as revision %q", what, revision)
-	}
-	if !errors.Is(err, lock.ErrConflict) {
-		return fmt.Errorf("%s: want ErrConflict, got %w", what, err)
-	}
-	return nil
-}
-
-// mustRefuse checks that a request failed with ErrRefused.
-func mustRefuse(what string, err error) error {
-	if !errors.Is(err, lock.ErrRefused) {
-		return fmt.Errorf("%s: want ErrRefused, got %v", what, err)
-	}
-	return nil
 }
 
 // show formats a value, truncating a long one.
