@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/live"
@@ -125,6 +126,7 @@ func openRedisReplica(ctx context.Context, o backend.Options) (backend.Instance,
 	faults := backend.Faults{
 		Failover:   func() (func() error, error) { return restore, pair.Promote(ctx) },
 		LoseWrites: func() (func() error, error) { return failover, pair.Detach(ctx) },
+		Lag:        func(d time.Duration) error { return pair.Lag(ctx, d) },
 	}
 	addresses := []string{pair.Address(), pair.ReplicaAddress()}
 	return &backend.Servers{Description: pair.Describe(), HostPorts: addresses, Inject: faults, Stop: pair.Stop}, nil

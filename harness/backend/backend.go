@@ -139,6 +139,8 @@ type Faults struct {
 	// LoseWrites detaches the replica from a primary that goes on acknowledging writes. failover promotes
 	// the replica, so that those writes are lost, and restores a healthy pair. It must be called.
 	LoseWrites func() (failover func() error, err error)
+	// Lag delays the writes that reach a replica, which stays connected. 0 ends that.
+	Lag func(d time.Duration) error
 	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
 	// time to confirm it. The error wraps errors.ErrUnsupported, and names the remedy, if the clock
 	// cannot be set on this host. Clock needs Options.ClockFaults, and a server that Open started.

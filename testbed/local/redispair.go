@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // RedisPair is a Redis primary with one asynchronous replica, both child processes without
@@ -16,12 +20,14 @@ import (
 type RedisPair struct {
 	port, replicaPort int
 	description       string
+	link              *live.Proxy // through which the replica follows the primary
 
 	mu       sync.Mutex
 	ports    reservation
 	primary  *Process
 	replica  *Process // nil between Promote and Restore
 	detached bool     // the replica no longer follows the primary
+	lag      time.Duration
 }
 
 // redisPairOptions make a new replica synchronize at once. By default the primary waits five seconds
@@ -40,6 +46,9 @@ func StartRedisPair(ctx context.Context) (*RedisPair, error) {
 		return nil, errors.Join(fmt.Errorf("%w; a failover needs Redis 7 or later", err), p.Stop())
 	}
 	p.replicaPort, err = p.ports.reserve()
+	if err == nil {
+		p.link, err = live.NewProxy(p.Address(), live.ProxyConfig{Chooser: live.NewSyncChooser(sim.NewRandom(0))})
+	}
 	if err == nil {
 		err = p.Restore(ctx)
 	}
@@ -62,6 +71,20 @@ func (p *RedisPair) ReplicaAddress() string { return loopback(p.replicaPort) }
 // primary goes on accepting writes, which the next Promote loses.
 func (p *RedisPair) Detach(ctx context.Context) error {
 	return p.locked(ctx, p.detach)
+}
+
+// Lag makes each write from now on reach the replica late by d. The replica stays connected and goes on
+// reporting to the primary, which takes it for healthy. No write is lost. With 0, Lag waits until the replica
+// has caught up.
+func (p *RedisPair) Lag(ctx context.Context, d time.Duration) error {
+	return p.locked(ctx, func(ctx context.Context) error {
+		p.link.AddLatency(live.Replies, d-p.lag)
+		p.lag = d
+		if d > 0 || p.replica == nil || p.detached {
+			return nil
+		}
+		return p.awaitReplica(ctx)
+	})
 }
 
 // Promote kills the primary and moves the replica to its address. It loses no acknowledged write,
@@ -114,7 +137,8 @@ func (p *RedisPair) restore(ctx context.Context) error {
 	if err := moveRedis(ctx, replica, p.replicaPort); err != nil {
 		return err
 	}
-	if err := redisOK(ctx, replica, "REPLICAOF", "127.0.0.1", strconv.Itoa(p.port)); err != nil {
+	host, port, _ := net.SplitHostPort(p.link.Addr()) // it is a listener's address
+	if err := redisOK(ctx, replica, "REPLICAOF", host, port); err != nil {
 		return err
 	}
 	return p.awaitReplica(ctx)
@@ -167,6 +191,9 @@ func (p *RedisPair) Stop() error {
 		if r != nil {
 			err = errors.Join(err, r.Stop())
 		}
+	}
+	if p.link != nil {
+		err = errors.Join(err, p.link.Close())
 	}
 	p.primary, p.replica = nil, nil
 	p.ports.release()

@@ -122,6 +122,37 @@ func TestRedisReplicaAddress(t *testing.T) {
 	}
 }
 
+// min-replicas-to-write looks like a way to make sure that a replica has a lock, and a detached replica
+// seems to confirm that. Only one that lags shows that it is not.
+func TestRedisReplicaLags(t *testing.T) {
+	slow.Test(t)
+	ctx, opened := t.Context(), open(t, sdk.Backend(t, "redis-replica"))
+	addresses := backend.Addresses(opened, 0)
+	primary := redisClient(t, addresses[0])
+	must(t, primary.Set(ctx, "k", "free", 0).Err())
+	must(t, primary.Wait(ctx, 1, recoveryTimeout).Err())
+	must(t, primary.ConfigSet(ctx, "min-replicas-to-write", "1").Err())
+
+	must(t, opened.Faults().Lag(5*time.Second))
+	must(t, primary.Set(ctx, "k", "held", 0).Err())
+	if n, err := primary.Wait(ctx, 1, 50*time.Millisecond).Result(); n != 0 || err != nil {
+		t.Fatalf("WAIT returned %d, %v", n, err)
+	}
+	wantRedisValue(t, addresses[1], "free")
+	must(t, opened.Faults().Lag(0))
+	wantRedisValue(t, addresses[1], "held")
+
+	failover, err := opened.Faults().LoseWrites()
+	must(t, err)
+	for err == nil { // until the primary has noticed
+		err = primary.Set(ctx, "k", "lost", 0).Err()
+	}
+	if !goredis.HasErrorPrefix(err, "NOREPLICAS") {
+		t.Errorf("a write without a replica: %v", err)
+	}
+	must(t, failover())
+}
+
 func TestRedisLoseWrites(t *testing.T) {
 	slow.Test(t)
 	opened := open(t, sdk.Backend(t, "redis-replica"))
