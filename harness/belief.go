@@ -245,7 +245,7 @@ func (g *grant) recordLoss(since, at time.Duration) {
 	e := g.event
 	e.Op, e.Phase = history.OpLost, history.Info
 	if since < at {
-		e.Since = int64(since)
+		e.NotBefore = int64(since)
 	}
 	g.c.run.rec.addAt(at, e)
 }
@@ -282,7 +282,7 @@ func (a *acquireCall) granted(e history.Event, lease subjects.Lease) *grant {
 	c := a.t.c
 	e.Phase, e.Token, e.Grant = history.OK, lease.Token(), c.run.rec.newGrant()
 	g := &grant{c: c, lease: lease, event: e, lock: a.lock, endIsFinal: c.run.promises.EndIsFinal, requests: a.requests}
-	g.event.Renews, g.event.Requests, g.event.Value = false, 0, 0
+	g.event.AutoRenew, g.event.Requests, g.event.OldToken = false, 0, 0
 	c.mu.Lock()
 	a.ended = true
 	if !c.dead {
@@ -331,7 +331,7 @@ func (c *client) crash() {
 // granted again, its belief is certain only up to its last response.
 func (g *grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
-	if v.remote && !v.bounded && !v.lost && r.rec.grantedAfter(g.event) && v.now-v.heldUntil >= r.promises.ShortestBelief {
+	if v.remote && !v.bounded && !v.lost && r.rec.grantedAfter(g.event) && v.now-v.heldUntil >= r.promises.ShortestHold {
 		v.lost, v.notifiedBy = true, v.now
 	}
 	return v

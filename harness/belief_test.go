@@ -95,8 +95,8 @@ func (p *fakeRun) events(c *client) string {
 	for _, e := range p.rec.history {
 		if e.Client == c.index && e.Op != history.OpAcquire {
 			when := strconv.FormatInt(e.At, 10)
-			if e.Since != 0 {
-				when = strconv.FormatInt(e.Since, 10) + "-" + when
+			if e.NotBefore != 0 {
+				when = strconv.FormatInt(e.NotBefore, 10) + "-" + when
 			}
 			all = append(all, when+" "+e.Op.String())
 		}

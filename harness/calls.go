@@ -62,7 +62,7 @@ func (t *task) beginNamedAcquire(ctx context.Context, name string, o *subjects.O
 	a.closes = c.closes
 	a.event = history.Event{
 		Client: c.index, Process: t.process, Lock: name, Op: history.OpAcquire, Phase: history.Invoke,
-		Try: o.Try, Limit: o.WaitLimit > 0,
+		Options: history.Options{Try: o.Try, HasLimit: o.WaitLimit > 0},
 	}
 	if o.Shared {
 		a.event.Mode = history.Shared
@@ -71,7 +71,7 @@ func (t *task) beginNamedAcquire(ctx context.Context, name string, o *subjects.O
 		c.run.rec.add(a.event)
 	}
 	c.mu.Unlock()
-	a.event.Try, a.event.Limit = false, false
+	a.event.Options = history.Options{}
 	a.deadline, a.waitLimit = c.rt.Now()+o.WaitLimit, o.WaitLimit
 	a.startTimeout(ctx, o, cancellable)
 	return a
@@ -120,7 +120,7 @@ func (a *acquireCall) giveUp() {
 
 func (a *acquireCall) giveUpEvent() history.Event {
 	e := a.event
-	e.Op, e.Phase, e.Limit = history.OpGiveUp, history.Info, a.limited
+	e.Op, e.Phase, e.TimedOut = history.OpGiveUp, history.Info, a.limited
 	return e
 }
 
@@ -154,7 +154,7 @@ func (a *acquireCall) returned(lease subjects.Lease, err error) *grant {
 	e := a.event
 	e.Requests = a.requests.sent()
 	if err == nil {
-		e.Renews, e.Value = a.renews, int64(a.downgrades)
+		e.AutoRenew, e.OldToken = a.renews, a.downgrades
 		return a.granted(e, lease)
 	}
 	e.Phase, e.Detail, e.Refused = history.Info, err.Error(), a.requests.refused.Load()
@@ -164,20 +164,20 @@ func (a *acquireCall) returned(lease subjects.Lease, err error) *grant {
 	var held *lock.HeldError
 	switch {
 	case errors.As(err, &held) && held.Reserved:
-		e.Phase, e.Held, e.Detail, e.Value = history.Fail, true, "", int64(held.FreeIn)
+		e.Phase, e.Held, e.Detail, e.TTL = history.Fail, true, "", held.FreeIn
 	case errors.As(err, &held):
-		e.Phase, e.Held, e.Holder, e.Detail = history.Fail, true, ownerIndex(held.Owner)+1, ""
-		e.Token, e.Value = held.Token, int64(held.FreeIn)
+		e.Phase, e.Held, e.Holder, e.Detail = history.Fail, true, holderOf(held.Owner), ""
+		e.Token, e.TTL = held.Token, held.FreeIn
 	case lock.Definite(err):
 		e.Phase = history.Fail
 	}
 	e.Held = e.Held || errors.Is(err, lock.ErrContended)
-	e.Limit = errors.Is(err, lock.ErrWaitLimit)
+	e.TimedOut = errors.Is(err, lock.ErrWaitLimit)
 	e.Unsure = e.Phase == history.Fail && a.requests.inDoubt.Load()
 	now := c.run.rec.now()
 	c.mu.Lock()
 	a.recordWaitLimit(now)
-	if e.Limit && a.limitedByProgram() {
+	if e.TimedOut && a.limitedByProgram() {
 		a.gaveUp = true
 		c.run.rec.addAt(now, a.giveUpEvent())
 	}
@@ -385,7 +385,7 @@ func (g *grant) queryValidity() {
 	}
 	e := g.event
 	e.Op, e.Phase = history.OpAsk, history.OK
-	e.Since = int64(max(g.from, g.c.run.rec.now()))
+	e.NotBefore = int64(max(g.from, g.c.run.rec.now()))
 	left, valid := asker.Remaining(), asker.Valid()
 	switch {
 	case !valid:
@@ -393,7 +393,7 @@ func (g *grant) queryValidity() {
 	case left <= 0:
 		left = 1 // Valid returned true
 	}
-	e.Value = int64(left)
+	e.TTL = left
 	g.c.record(e)
 }
 
@@ -413,7 +413,7 @@ func (g *grant) check(ctx context.Context, r subjects.Remote) error {
 	if holds && confirmed > g.confirmed && began >= g.from {
 		g.confirmed = confirmed
 		e := g.event
-		e.Op, e.Phase, e.Value, e.Since = history.OpAsk, history.OK, 1, int64(began)
+		e.Op, e.Phase, e.TTL, e.NotBefore = history.OpAsk, history.OK, 1, int64(began)
 		g.c.run.rec.add(e)
 	}
 	return nil

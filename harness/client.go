@@ -215,7 +215,7 @@ func (t *task) inspect(ctx context.Context, i int) {
 	case err != nil:
 		e.Phase, e.Detail = history.Fail, err.Error()
 	default:
-		e.Holder, e.Token = ownerIndex(owner)+1, token
+		e.Holder, e.Token = holderOf(owner), token
 	}
 	t.c.record(e)
 }
@@ -314,7 +314,7 @@ func (g *grant) recordRenew(phase history.Phase, detail string, requests int32) 
 	g.renewing = phase == history.Invoke
 	e := g.event
 	e.Op, e.Phase, e.Detail, e.Requests = history.OpRenew, phase, detail, requests
-	e.Renews = phase == history.Invoke && g.manualRenewals.Load() == 0
+	e.Background = phase == history.Invoke && g.manualRenewals.Load() == 0
 	if r, ok := g.lease.(subjects.Remote); ok {
 		g.renewedAt = max(g.renewedAt, g.from, g.reportedRenewal(r.Report(), phase))
 		g.c.run.rec.addAt(g.renewedAt, e)
@@ -343,4 +343,12 @@ func inspectHolder(ctx context.Context, i subjects.Inspector, name string) (owne
 	}
 	owner, err = i.Inspect(ctx, name)
 	return owner, 0, err
+}
+
+// holderOf returns the client with an owner name, or nil if there is none.
+func holderOf(owner string) *int {
+	if i := ownerIndex(owner); i >= 0 {
+		return &i
+	}
+	return nil
 }

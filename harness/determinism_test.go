@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -31,7 +30,7 @@ func compareTwoRuns(t testing.TB, s scenario.Scenario) string {
 	switch {
 	case a.TraceHash != b.TraceHash:
 		return fmt.Sprintf("trace hashes %016x and %016x", a.TraceHash, b.TraceHash)
-	case !slices.Equal(a.History, b.History):
+	case !reflect.DeepEqual(a.History, b.History):
 		return "same trace hash, different histories"
 	case a.TraceHash == 0:
 		return "no trace hash"

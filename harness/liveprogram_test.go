@@ -166,7 +166,7 @@ func TestProgramSurvivesTargetedFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantNoViolation(t, r)
-	if len(r.Firings) != 3 || r.Coverage.Crashes == 0 || len(r.Params.Faulty) != 1 {
-		t.Errorf("fired %v, with %d crashes and the pauses %v", r.Firings, r.Coverage.Crashes, r.Params.Faulty)
+	if len(r.Firings) != 3 || r.Coverage.Crashes == 0 || len(r.Params.Paused) != 1 {
+		t.Errorf("fired %v, with %d crashes and the pauses %v", r.Firings, r.Coverage.Crashes, r.Params.Paused)
 	}
 }

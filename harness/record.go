@@ -59,7 +59,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		p.HealAt = max(p.HealAt, x.Until)
 		switch FaultOp(x.Fault) {
 		case history.OpPause:
-			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
+			p.Paused = append(p.Paused, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
 		case history.OpBreach:
 			p.StoreContractBroken = true
 		}

@@ -191,8 +191,8 @@ func (r *recorder) take(since time.Duration, locks []string) history.Events {
 	r.history = nil
 	for i := range h {
 		h[i].At -= from
-		if h[i].Since > 0 {
-			h[i].Since = max(1, h[i].Since-from)
+		if h[i].NotBefore > 0 {
+			h[i].NotBefore = max(1, h[i].NotBefore-from)
 		}
 	}
 	return h

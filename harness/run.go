@@ -176,10 +176,10 @@ func (r *run) params(end time.Duration) history.Params {
 	for _, f := range s.Plan {
 		switch f.Kind {
 		case fault.Pause:
-			p.Faulty = append(p.Faulty, history.Interval{Client: f.Target, From: f.Start, To: f.End()})
+			p.Paused = append(p.Paused, history.Interval{Client: f.Target, From: f.Start, To: f.End()})
 		case fault.Suspend:
 			// After a suspend, timers are late by up to this time.
-			p.Faulty = append(p.Faulty, history.Interval{Client: f.Target, From: f.Start, To: f.End() + 250*time.Millisecond})
+			p.Paused = append(p.Paused, history.Interval{Client: f.Target, From: f.Start, To: f.End() + 250*time.Millisecond})
 		case fault.LostWrite:
 			p.StoreContractBroken, p.LostWrites = true, append(p.LostWrites, f.Start)
 		case fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord:
@@ -292,7 +292,7 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 		case history.OpCrash, history.OpClose:
 			causes = append(causes, history.Interval{Client: e.Client, From: at, To: at})
 		case history.OpAcquire, history.OpRenew:
-			if e.Phase == history.OK || e.Held && !e.Limit {
+			if e.Phase == history.OK || e.Held && !e.TimedOut {
 				responses[e.Client] = append(responses[e.Client], at)
 			}
 		}

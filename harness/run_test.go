@@ -79,10 +79,10 @@ func TestTargetedPauseIsExcusedWhenItFires(t *testing.T) {
 	s.Plan = fault.Plan{{Kind: fault.TargetedPause, Target: 1, Start: 5 * time.Second, Duration: 12 * time.Second,
 		Selector: fault.Selector{Moment: fault.Before, Nth: 3}}}
 	r := simulated(t, s)
-	if len(r.Params.Faulty) != 1 {
-		t.Fatalf("faulty: %v", r.Params.Faulty)
+	if len(r.Params.Paused) != 1 {
+		t.Fatalf("faulty: %v", r.Params.Paused)
 	}
-	x := r.Params.Faulty[0]
+	x := r.Params.Paused[0]
 	if x.Client != 1 || x.From <= 5*time.Second || x.To-x.From != 12*time.Second {
 		t.Errorf("faulty: %+v", x)
 	}

@@ -200,7 +200,7 @@ func TestProgramVerdicts(t *testing.T) {
 		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", verdict.MutualExclusion},
 		"prompt hand-off":        {expiring{promises: promises{HandOff: 110 * time.Millisecond}}, "pause,crash", ""},
 		"slow hand-off":          {expiring{poll: 2 * time.Second, promises: promises{HandOff: 110 * time.Millisecond}}, "none", verdict.HandOff},
-		"unfair":                 {expiring{promises: promises{FairAfter: 200 * time.Millisecond}}, "none", verdict.Fairness},
+		"unfair":                 {expiring{promises: promises{Fairness: history.Fairness{FairAfter: 200 * time.Millisecond}}}, "none", verdict.Fairness},
 		"local mutex":            {expiring{localMutex: true, promises: promises{RenewalOff: true}}, "none", ""},
 		"constant lease promise": {expiring{promises: promises{ShortestLease: 990 * time.Millisecond, NoRetake: true}}, "crash", ""},
 	} {
@@ -220,7 +220,7 @@ func TestProgramVerdicts(t *testing.T) {
 }
 
 func TestProgramUncheckedPromises(t *testing.T) {
-	promises := history.Promises{GrantsFree: true, ShortestBelief: time.Millisecond}
+	promises := history.Promises{GrantsFree: true, ShortestHold: time.Millisecond}
 	names := []string{verdict.NoSpuriousRefusal, verdict.LeaseKept}
 	for _, promises.Holders = range []int{1, 2} {
 		s, err := expiring{promises: promises}.sweep(t, "none", 1)

@@ -250,7 +250,7 @@ func setOutages(p *history.Params, s scenario.Scenario, firings []sim.Firing) {
 func allowForPauses(p *history.Params, firings []sim.Firing) {
 	for _, x := range firings {
 		if x.Fault.Kind == fault.TargetedPause {
-			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
+			p.Paused = append(p.Paused, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
 		}
 	}
 }

@@ -15,23 +15,23 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-const minimalHeader = `{"schema":"lockproof.history/v1"}` + "\n"
+const minimalHeader = `{"schema":"lockproof.history/v2"}` + "\n"
 
 func TestReadErrors(t *testing.T) {
 	const event = `{"at":1,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"a"}`
 	for _, test := range []struct{ name, file, says string }{
 		{"empty", "", "line 1: empty: no header"},
 		{"not JSON", "at,client\n", "line 1: not a header"},
-		{"another version", `{"schema":"lockproof.history/v2"}` + "\n", `line 1: schema "lockproof.history/v2" is not supported; this version reads "lockproof.history/v1"`},
+		{"another version", `{"schema":"lockproof.history/v1"}` + "\n", `line 1: schema "lockproof.history/v1" is not supported; this version reads "lockproof.history/v2"`},
 		{"no schema", `{"ttl":"1s"}` + "\n", `line 1: schema "" is not supported`},
-		{"unknown parameter", `{"schema":"lockproof.history/v1","lease":"1s"}` + "\n", `line 1: json: unknown field "lease"`},
-		{"invalid duration", `{"schema":"lockproof.history/v1","ttl":"soon"}` + "\n", "line 1: "},
-		{"negative ttl", `{"schema":"lockproof.history/v1","ttl":"-1s"}` + "\n", "line 1: ttl -1s is out of range"},
-		{"bound overflows", `{"schema":"lockproof.history/v1","ttl":"87600h","liveness_ttls":999999}` + "\n", "line 1: liveness_ttls 999999 x ttl"},
-		{"pause ends before it starts", `{"schema":"lockproof.history/v1","faulty":[{"client":0,"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid faulty interval of client 0"},
+		{"unknown parameter", `{"schema":"lockproof.history/v2","lease":"1s"}` + "\n", `line 1: json: unknown field "lease"`},
+		{"invalid duration", `{"schema":"lockproof.history/v2","ttl":"soon"}` + "\n", "line 1: "},
+		{"negative ttl", `{"schema":"lockproof.history/v2","ttl":"-1s"}` + "\n", "line 1: ttl -1s is out of range"},
+		{"bound overflows", `{"schema":"lockproof.history/v2","ttl":"87600h","liveness_ttls":999999}` + "\n", "line 1: liveness_ttls 999999 is out of range"},
+		{"pause ends before it starts", `{"schema":"lockproof.history/v2","paused":[{"client":0,"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid interval: 2s to 1s"},
 		{"truncated inside a line", minimalHeader + event[:30], "line 2: truncated: the file ends inside a line"},
-		{"truncated between lines", `{"schema":"lockproof.history/v1","events":3}` + "\n" + event + "\n", "line 2: truncated: the header declares 3 events, but the file ends after 1"},
-		{"more than announced", `{"schema":"lockproof.history/v1","events":0}` + "\n" + event + "\n", "the header declares 0 events, but the file has 1"},
+		{"truncated between lines", `{"schema":"lockproof.history/v2","events":3}` + "\n" + event + "\n", "line 2: truncated: the header declares 3 events, but the file ends after 1"},
+		{"more than announced", `{"schema":"lockproof.history/v2","events":0}` + "\n" + event + "\n", "the header declares 0 events, but the file has 1"},
 		{"blank line", minimalHeader + "\n", "line 2: not a complete JSON object"},
 		{"unknown field", minimalHeader + `{"at":1,"op":"acquire","phase":"invoke","lock":"a","color":"red"}` + "\n", `line 2: json: unknown field "color"`},
 		{"unknown op", minimalHeader + event + "\n" + strings.Replace(event, "acquire", "steal", 1) + "\n", `line 3: unknown op "steal"`},
@@ -40,27 +40,27 @@ func TestReadErrors(t *testing.T) {
 		{"negative time", minimalHeader + strings.Replace(event, `"at":1`, `"at":-1`, 1) + "\n", "line 2: time -1 is out of range"},
 		{"time too large", minimalHeader + strings.Replace(event, `"at":1`, `"at":9000000000000000000`, 1) + "\n", "line 2: time 9000000000000000000 is out of range"},
 		{"client too large", minimalHeader + strings.Replace(event, `"client":0`, `"client":99999999`, 1) + "\n", "line 2: client 99999999 is out of range"},
-		{"time is text", minimalHeader + strings.Replace(event, `"at":1`, `"at":"1"`, 1) + "\n", "line 2: json: cannot unmarshal"},
+		{"time is text", minimalHeader + strings.Replace(event, `"at":1`, `"at":"1"`, 1) + "\n", "line 2: at has the wrong type: string"},
 		{"two values", minimalHeader + event + event + "\n", "line 2: more than one JSON value"},
 		{"no lock", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":""`, 1) + "\n", "line 2: lock is missing"},
 		{"grant on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"grant":1,"lock"`, 1) + "\n", "line 2: acquire invoke with grant 1"},
-		{"holder on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"holder":1,"lock"`, 1) + "\n", "line 2: acquire invoke: holder is only valid on"},
+		{"holder on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"holder":1,"lock"`, 1) + "\n", "line 2: acquire invoke: holder must not be set"},
 		{"no time", minimalHeader + strings.Replace(event, `"at":1,`, "", 1) + "\n", "line 2: at is missing"},
+		{"null time", minimalHeader + strings.Replace(event, `"at":1`, `"at":null`, 1) + "\n", "line 2: null is not allowed"},
 		{"no client", minimalHeader + strings.Replace(event, `"client":0,`, "", 1) + "\n", "line 2: client is missing"},
 		{"no process", minimalHeader + strings.Replace(event, `"process":0,`, "", 1) + "\n", "line 2: process is missing"},
 		{"duplicate key", minimalHeader + strings.Replace(event, `"client":0`, `"client":0,"client":1`, 1) + "\n", `line 2: duplicate key "client"`},
 		{"duplicate key in another case", minimalHeader + strings.Replace(event, `"at":1`, `"at":1,"AT":2`, 1) + "\n", `line 2: duplicate key "AT"`},
-		{"duplicate parameter", `{"schema":"lockproof.history/v1","ttl":"1s","ttl":"2s"}` + "\n", `line 1: duplicate key "ttl"`},
-		{"duplicate nested key", `{"schema":"lockproof.history/v1","faulty":[{"client":0,"from":"1s","from":"2s","to":"3s"}]}` + "\n", `line 1: duplicate key "from"`},
-		{"end before the last event", `{"schema":"lockproof.history/v1","end":"1ns"}` + "\n" + event + "\n" + strings.Replace(event, `"at":1,"client":0,"process":0`, `"at":2,"client":1,"process":1`, 1) + "\n",
+		{"duplicate parameter", `{"schema":"lockproof.history/v2","ttl":"1s","ttl":"2s"}` + "\n", `line 1: duplicate key "ttl"`},
+		{"duplicate nested key", `{"schema":"lockproof.history/v2","paused":[{"client":0,"from":"1s","from":"2s","to":"3s"}]}` + "\n", `line 1: duplicate key "from"`},
+		{"end before the last event", `{"schema":"lockproof.history/v2","end":"1ns"}` + "\n" + event + "\n" + strings.Replace(event, `"at":1,"client":0,"process":0`, `"at":2,"client":1,"process":1`, 1) + "\n",
 			"line 3: the event is at 2ns, after the end of the run in the header, 1ns"},
-		{"lock is not UTF-8", minimalHeader + event + "\n" + strings.Replace(event, `"lock":"a"`, "\"lock\":\"a\xff\"", 1) + "\n", `line 3: lock name is not UTF-8: "\"a\xff\""`},
-		{"lock has a lone surrogate", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: lock name has a lone surrogate: "a\ud800"`},
-		{"surrogates in the wrong order", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: lock name has a lone surrogate"},
-		{"promises and legacy fields", `{"schema":"lockproof.history/v1","tokens":true,"promises":{"release":"held"}}` + "\n", "line 1: promises_notice and tokens belong inside promises"},
-		{"unknown proof", `{"schema":"lockproof.history/v1","promises":{"release":"maybe"}}` + "\n", `line 1: invalid release proof "maybe"`},
-		{"negative promise", `{"schema":"lockproof.history/v1","promises":{"release":"held","call_limit":"-1s"}}` + "\n", "line 1: promises: call_limit -1s is out of range"},
-		{"stall ends before it starts", `{"schema":"lockproof.history/v1","stalls":[{"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid stall: 2s to 1s"},
+		{"lock is not UTF-8", minimalHeader + event + "\n" + strings.Replace(event, `"lock":"a"`, "\"lock\":\"a\xff\"", 1) + "\n", `line 3: lock name is not UTF-8`},
+		{"lock has a lone surrogate", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: lock name is not UTF-8`},
+		{"surrogates in the wrong order", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: lock name is not UTF-8"},
+		{"unknown proof", `{"schema":"lockproof.history/v2","promises":{"release":"maybe"}}` + "\n", `line 1: unknown release proof "maybe"`},
+		{"negative promise", `{"schema":"lockproof.history/v2","promises":{"release":"held","call_limit":"-1s"}}` + "\n", "line 1: promises: call_limit -1s is out of range"},
+		{"stall ends before it starts", `{"schema":"lockproof.history/v2","stalls":[{"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid stall: 2s to 1s"},
 		{"line too long", minimalHeader + `{"detail":"` + strings.Repeat("x", 1<<20) + `"}` + "\n", "line 2: longer than 1048576 bytes"},
 	} {
 		_, _, err := history.Read(strings.NewReader(test.file))
@@ -71,7 +71,7 @@ func TestReadErrors(t *testing.T) {
 }
 
 func TestReadLimits(t *testing.T) {
-	header := func(fields string) string { return `{"schema":"lockproof.history/v1",` + fields + "}\n" }
+	header := func(fields string) string { return `{"schema":"lockproof.history/v2",` + fields + "}\n" }
 	const tamper = `{"at":2,"op":"tamper","phase":"info","lock":"a"}` + "\n"
 	with := func(fields string) string { return minimalHeader + strings.Replace(tamper, `"a"`, fields, 1) }
 	for text, want := range map[string]string{
@@ -90,10 +90,10 @@ func TestReadLimits(t *testing.T) {
 		with(`"a","process":0`):                                            "client is missing",
 		with(`"a","mode":"any"`):                                           "unknown mode",
 		with(`"a","mode":"exclusive"`):                                     "",
-		with(`7`):                                                          "lock: json",
+		with(`7`):                                                          "lock has the wrong type",
 		with(`"\\ud800\n\ud83d\ude00\td800"`):                              "",
-		with(`"\ud83d\ude00\ud800"`):                                       "lone surrogate",
-		with(`"\ud83dxude00"`):                                             "lone surrogate",
+		with(`"\ud83d\ude00\ud800"`):                                       "not UTF-8",
+		with(`"\ud83dxude00"`):                                             "not UTF-8",
 		strings.Replace(with(`"a"`), "tamper", "crash", 1):                 "client is missing",
 	} {
 		_, h, err := history.Read(strings.NewReader(text))
@@ -119,7 +119,7 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 
 func TestReadSurrogatePairs(t *testing.T) {
 	for _, test := range []struct{ escaped, want string }{
-		{`\ud83d\udd12`, "\U0001f512"}, {`\\ud800`, `\ud800`}, {`x\ud83d\udd12\ud83d\udd13`, "x\U0001f512\U0001f513"}, {"\ufffd", "\ufffd"},
+		{`\ud83d\udd12`, "\U0001f512"}, {`\\ud800`, `\ud800`}, {`x\ud83d\udd12\ud83d\udd13`, "x\U0001f512\U0001f513"},
 	} {
 		line := `{"at":1,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"` + test.escaped + `"}` + "\n"
 		_, h, err := history.Read(strings.NewReader(minimalHeader + line))
@@ -130,27 +130,25 @@ func TestReadSurrogatePairs(t *testing.T) {
 }
 
 // A header without promises implies LeasePromises.
-func TestReadLegacyHeader(t *testing.T) {
+func TestReadHeaderWithoutPromises(t *testing.T) {
 	expire := `{"at":1,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"a"}
 {"at":2,"client":0,"process":0,"op":"acquire","phase":"ok","lock":"a","grant":1}
 {"at":3,"client":0,"process":0,"op":"expire","phase":"info","lock":"a","grant":1}
 `
-	plain := history.Promises{ShortestLease: 9900 * time.Millisecond, ShortestBelief: 9800 * time.Millisecond,
+	plain := history.Promises{ShortestLease: 9900 * time.Millisecond, ShortestHold: 9800 * time.Millisecond,
 		Release: history.ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}
-	told, fenced := plain, plain
-	told.LossNotice, fenced.Tokens = true, true
+	told := plain
+	told.LossNotice = true
 	for _, test := range []struct {
 		name, header, events string
 		want                 history.Promises
 	}{
 		{"ttl alone", `"ttl":"10s","max_clock_drift_ppm":10000`, "", plain},
-		{"tokens", `"ttl":"10s","max_clock_drift_ppm":10000,"tokens":true`, "", fenced},
-		{"notice", `"ttl":"10s","max_clock_drift_ppm":10000,"promises_notice":true`, "", told},
 		{"expiry implies loss notice", `"ttl":"10s","max_clock_drift_ppm":10000`, expire, told},
 		{"no ttl", `"clients":3`, "", history.Promises{Release: history.ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}},
 		{"none", `"ttl":"10s","promises":{"release":"nothing"}`, expire, history.Promises{}},
 	} {
-		p, _, err := history.Read(strings.NewReader(`{"schema":"lockproof.history/v1",` + test.header + "}\n" + test.events))
+		p, _, err := history.Read(strings.NewReader(`{"schema":"lockproof.history/v2",` + test.header + "}\n" + test.events))
 		if err != nil {
 			t.Fatal(err)
 		}

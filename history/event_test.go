@@ -56,20 +56,26 @@ func TestValidateOptionalFields(t *testing.T) {
 		return strings.ReplaceAll("acquire P,renew P,release P,inspect P,close P,", "P", phase)
 	}
 	for fields, allowed := range map[string]string{
-		"Lock=":          "crash,close,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
-		"Holder=1":       "acquire fail,inspect ok",
-		"Since=1":        "acquire ok,renew ok,ask,lost",
-		"Until=1":        "acquire info,renew info,release info",
-		"Fenced":         "read,write",
-		"Value=1":        "read,write,ask,load,store,request,claim,acquire fail",
-		"Value=1 Mode=1": "read,write,ask,load,store,request,claim,acquire fail,acquire ok",
-		"Requests=1":     calls("ok") + calls("fail") + calls("info"),
-		"Refused":        calls("fail") + calls("info"),
-		"Held":           "acquire fail,acquire info",
-		"Unsure":         "acquire fail",
-		"Limit":          "give-up,acquire invoke,acquire fail,acquire info",
-		"Try":            "acquire invoke",
-		"Renews":         "acquire ok,renew invoke",
+		"Lock=":                 "crash,close,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
+		"Holder=0":              "acquire fail,inspect ok",
+		"NotBefore=1":           "acquire ok,renew ok,ask,lost",
+		"NotAfter=1":            "acquire info,renew info,release info",
+		"Fenced":                "read,write",
+		"Value=1":               "read,write,load,store",
+		"TTL=1":                 "ask,request,claim,acquire fail",
+		"OldToken=1":            "",
+		"OldToken=1 Mode=1":     "acquire ok",
+		"NotApplied":            "acquire info,renew info,release info",
+		"NotApplied NotAfter=1": "",
+		"HasLimit":              "acquire invoke",
+		"Background":            "renew invoke",
+		"Requests=1":            calls("ok") + calls("fail") + calls("info"),
+		"Refused":               calls("fail") + calls("info"),
+		"Held":                  "acquire fail,acquire info",
+		"Unsure":                "acquire fail",
+		"TimedOut":              "give-up,acquire fail,acquire info",
+		"Try":                   "acquire invoke",
+		"AutoRenew":             "acquire ok",
 	} {
 		for name, e := range validEvents() {
 			for _, field := range strings.Fields(fields) {
@@ -90,9 +96,9 @@ func TestValidateRanges(t *testing.T) {
 		lo, hi       int64
 	}{
 		{"crash info", "At", 0, 1 << 60}, {"crash info", "Client", 0, 1<<20 - 1}, {"crash info", "Process", 0, 1<<31 - 1},
-		{"crash info", "Grant", 0, 1<<31 - 1}, {"inspect ok", "Holder", 0, 1 << 20}, {"acquire ok", "Token", 0, 1<<63 - 1},
-		{"read ok", "Value", -1 << 60, 1 << 60}, {"acquire ok", "Mode", 0, 1}, {"acquire ok", "Since", 0, 5},
-		{"acquire info", "Until", -1, 1 << 60}, {"acquire ok", "Requests", 0, 1<<31 - 1},
+		{"crash info", "Grant", 0, 1<<31 - 1}, {"inspect ok", "Holder", 0, 1<<20 - 1}, {"acquire ok", "Token", 0, 1<<63 - 1},
+		{"read ok", "Value", -1 << 60, 1 << 60}, {"acquire ok", "Mode", 0, 1}, {"acquire ok", "NotBefore", 0, 5},
+		{"acquire info", "NotAfter", 0, 1 << 60}, {"acquire ok", "Requests", 0, 1<<31 - 1},
 	} {
 		checkRange(t, c.field+"=#", c.lo, c.hi, func(field string) error {
 			e := valid[c.event]
@@ -109,22 +115,22 @@ func TestValidateRanges(t *testing.T) {
 
 func TestEventString(t *testing.T) {
 	for item, want := range map[string]string{
-		"tamper c0 1":                "external modification of the record of a",
-		"acquire c0 1 fail":          "c0 did not acquire a",
-		"acquire c0 1 info Until=1":  "c0 acquire of a: unknown outcome, applied by 1ns or never",
-		"lost c0 1":                  "c0 was told that grant 1 is lost",
-		"resume c0 1":                "c0 considers grant 1 valid again",
-		"crash c0 1":                 "c0 crashed",
-		"give-up c0 1":               "c0 gave up waiting for a",
-		"close c0 1":                 "c0 closed its client",
-		"inspect c0 1":               "c0 inspected a: free",
-		"inspect c0 1 Holder=1":      "c0 inspected a: held by c0",
-		"ask c0 1":                   "c0 was told that grant 1 is not valid",
-		"ask c0 1 Value=1":           "c0 was told that grant 1 is valid for 1ns",
-		"load c0 1 Value=12":         "c0 found 12 in the data of a (grant 1)",
-		"store c0 1 Value=12":        "c0 stored 12 in the data of a",
-		"read c0 1 Value=7 Token=12": "c0 read 7 (token 12, unfenced)",
-		"acquire c0 1-1 Token=12":    "c0 acquired a (grant 2, token 12)",
+		"tamper c0 1":                  "external modification of the record of a",
+		"acquire c0 1 fail":            "c0 did not acquire a",
+		"acquire c0 1 info NotAfter=1": "c0 acquire of a: unknown outcome, applied by 1ns or never",
+		"lost c0 1":                    "c0 was told that grant 1 is lost",
+		"resume c0 1":                  "c0 considers grant 1 valid again",
+		"crash c0 1":                   "c0 crashed",
+		"give-up c0 1":                 "c0 gave up waiting for a",
+		"close c0 1":                   "c0 closed its client",
+		"inspect c0 1":                 "c0 inspected a: free",
+		"inspect c0 1 Holder=0":        "c0 inspected a: held by c0",
+		"ask c0 1":                     "c0 was told that grant 1 is not valid",
+		"ask c0 1 TTL=1":               "c0 was told that grant 1 is valid for 1ns",
+		"load c0 1 Value=12":           "c0 found 12 in the data of a (grant 1)",
+		"store c0 1 Value=12":          "c0 stored 12 in the data of a",
+		"read c0 1 Value=7 Token=12":   "c0 read 7 (token 12, unfenced)",
+		"acquire c0 1-1 Token=12":      "c0 acquired a (grant 2, token 12)",
 	} {
 		if _, h := historytest.Parse("acquire c0 0-0;" + item); h[len(h)-1].String() != "1ns "+want {
 			t.Errorf("%s: %s, want %s", item, h[len(h)-1], want)
@@ -148,16 +154,16 @@ func TestEventStringByPhase(t *testing.T) {
 		{history.Event{Op: history.OpAcquire, Phase: history.Invoke}, "requests job"},
 		{history.Event{Op: history.OpAcquire, Phase: history.OK, Grant: 14, Token: 9}, "acquired job (grant 14, token 9)"},
 		{history.Event{Op: history.OpAcquire, Phase: history.OK, Grant: 14, Mode: history.Shared}, "acquired job, shared (grant 14)"},
-		{history.Event{Op: history.OpAcquire, Phase: history.Fail, Holder: 1}, "did not acquire job: c0 holds it"},
+		{history.Event{Op: history.OpAcquire, Phase: history.Fail, Holder: new(0)}, "did not acquire job: c0 holds it"},
 		{history.Event{Op: history.OpAcquire, Phase: history.Info}, "acquire of job: unknown outcome, may still be applied"},
-		{history.Event{Op: history.OpRenew, Phase: history.Info, Grant: 14, Until: 41_000_000_000}, "renewal of grant 14: unknown outcome, applied by 41s or never"},
-		{history.Event{Op: history.OpRelease, Phase: history.Info, Grant: 14, Until: -1}, "release of grant 14: unknown outcome, never applied"},
+		{history.Event{Op: history.OpRenew, Phase: history.Info, Grant: 14, NotAfter: 41_000_000_000}, "renewal of grant 14: unknown outcome, applied by 41s or never"},
+		{history.Event{Op: history.OpRelease, Phase: history.Info, Grant: 14, Failure: history.Failure{NotApplied: true}}, "release of grant 14: unknown outcome, never applied"},
 		{history.Event{Op: history.OpRelease, Phase: history.Fail, Grant: 14, Detail: "lease lost"}, "failed to release grant 14: it no longer holds the lock: lease lost"},
 		{history.Event{Op: history.OpExpire, Phase: history.Info, Grant: 14}, "reached the end of grant 14 on its own clock"},
-		{history.Event{Op: history.OpWrite, Phase: history.OK, Grant: 14, Token: 9, Value: 7, Fenced: true}, "wrote 7 (token 9)"},
+		{history.Event{Op: history.OpWrite, Phase: history.OK, Grant: 14, Token: 9, Value: 7, Options: history.Options{Fenced: true}}, "wrote 7 (token 9)"},
 		{history.Event{Op: history.OpRead, Phase: history.Fail, Grant: 14}, "had a read rejected (grant 14, unfenced)"},
-		{history.Event{Op: history.OpAsk, Phase: history.OK, Grant: 14, Value: 2_500_000_000}, "was told that grant 14 is valid for 2.5s"},
-		{history.Event{Op: history.OpInspect, Phase: history.OK, Holder: 3}, "inspected job: held by c2"},
+		{history.Event{Op: history.OpAsk, Phase: history.OK, Grant: 14, TTL: 2_500_000_000}, "was told that grant 14 is valid for 2.5s"},
+		{history.Event{Op: history.OpInspect, Phase: history.OK, Holder: new(2)}, "inspected job: held by c2"},
 	} {
 		c.e.At, c.e.Client, c.e.Lock = at, 2, "job"
 		if got, want := fmt.Sprint(c.e), "39.801s c2 "+c.want; got != want {

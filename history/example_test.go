@@ -16,7 +16,7 @@ func ExampleWrite() {
 		fmt.Println(err)
 	}
 	// Output:
-	// {"schema":"lockproof.history/v1","events":2,"ttl":"10s","promises":{"shortest_lease":"9s","release":"nothing","tokens":true}}
+	// {"schema":"lockproof.history/v2","events":2,"ttl":"10s","promises":{"shortest_lease":"9s","release":"nothing","tokens":true}}
 	// {"at":0,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"orders"}
 	// {"at":1200000,"client":0,"process":0,"op":"acquire","phase":"ok","lock":"orders","token":7,"grant":1}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
-	StoreContractBroken Holders=1 ShortestLease=11 ShortestBelief=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
+	StoreContractBroken Holders=1 ShortestLease=11 ShortestHold=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
 	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient Reserves RenewalOff FencedOnly
 	Reconnect=5 HandOff=22 Exact Recovery=24; lost-writes c-1 13-13; lost-writes c-1 14-14;
 	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12;
@@ -50,7 +50,7 @@ func TestSet(t *testing.T) {
 	p.Promises.Tokens = true
 	for _, s := range []string{
 		"ttl=10s", "max_clock_drift_ppm=10000", "notice_slack=500ms", "clients=5",
-		"promises.shortest_belief=9s", "promises.release=gone", "promises.no_retake=false",
+		"promises.shortest_hold=9s", "promises.release=gone", "promises.no_retake=false",
 	} {
 		name, value, _ := strings.Cut(s, "=")
 		if err := p.Set(name, value); err != nil {
@@ -59,7 +59,7 @@ func TestSet(t *testing.T) {
 	}
 	want := history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, NoticeSlack: 500 * time.Millisecond, Clients: 5,
 		Promises: history.LeasePromises(10*time.Second, 10_000)}
-	want.Promises.ShortestBelief, want.Promises.Release, want.Promises.NoRetake = 9*time.Second, history.ReleaseProvesGone, false
+	want.Promises.ShortestHold, want.Promises.Release, want.Promises.NoRetake = 9*time.Second, history.ReleaseProvesGone, false
 	want.Promises.Tokens = true
 	if p.Promises != want.Promises || p.TTL != want.TTL || p.MaxClockDriftPPM != want.MaxClockDriftPPM || p.NoticeSlack != want.NoticeSlack || p.Clients != want.Clients {
 		t.Errorf("got  %+v\nwant %+v", p, want)
@@ -69,10 +69,10 @@ func TestSet(t *testing.T) {
 func TestSetKeepsOtherPromises(t *testing.T) {
 	const others = " Holders=2 HandOff=7 Release=gone"
 	for _, c := range []struct{ before, set, want string }{
-		{"TTL=100 ShortestLease=100 ShortestBelief=100", "ttl=50ns", "ShortestLease=50 ShortestBelief=50"},
+		{"TTL=100 ShortestLease=100 ShortestHold=100", "ttl=50ns", "ShortestLease=50 ShortestHold=50"},
 		{"TTL=100 ShortestLease=100", "max_clock_drift_ppm=100000", "ShortestLease=90"},
-		{"TTL=100 ShortestLease=70 ShortestBelief=60", "ttl=200ns", "ShortestLease=70 ShortestBelief=60"},
-		{"ShortestLease=forever ShortestBelief=forever", "ttl=50ns", "ShortestLease=50 ShortestBelief=50"},
+		{"TTL=100 ShortestLease=70 ShortestHold=60", "ttl=200ns", "ShortestLease=70 ShortestHold=60"},
+		{"ShortestLease=forever ShortestHold=forever", "ttl=50ns", "ShortestLease=50 ShortestHold=50"},
 		{"TTL=100 ShortestLease=forever", "heal_at=5ns", "ShortestLease=forever"},
 		{"ShortestLease=forever", "ttl=0s", "ShortestLease=forever"},
 		{"ShortestLease=forever", "max_clock_drift_ppm=100000", "ShortestLease=forever"},
@@ -94,7 +94,7 @@ func TestSetErrors(t *testing.T) {
 		{"promises.magic", "true", `unknown field "magic"`},
 		{"promises", "all", "promises=all"},
 		{"promises.tokens", "perhaps", "promises.tokens=perhaps"},
-		{"promises.release", "sure", "must be nothing, gone or held"},
+		{"promises.release", "sure", "must be one of nothing, gone, held"},
 		{"clients", "-1", "out of range"},
 		{"", "x", "unknown field"},
 	} {
@@ -125,7 +125,7 @@ func TestValidateParams(t *testing.T) {
 		return p.Validate()
 	}
 	for fields, hi := range map[string]int64{
-		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestBelief CallLimit RenewEvery HandOff FairAfter Recovery": 1 << 60,
+		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestHold CallLimit RenewEvery HandOff FairAfter Recovery": 1 << 60,
 		"Clients Holders WaitGrants": 1 << 20,
 		"MaxClockDriftPPM":           999_999, "LivenessTTLs": 1_000_000, "Release": 2,
 	} {
@@ -148,8 +148,8 @@ func TestValidateParams(t *testing.T) {
 	for _, kind := range []string{"paused", "disturbed", "outage", "stall"} {
 		checkRange(t, kind+" c0 0-0;"+kind+" c0 5-#", 5, 1<<60, check)
 	}
-	for _, p := range []history.Params{{Faulty: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}},
-		{LostWrites: []time.Duration{-1}}, {RoundTrips: []time.Duration{-1}}} {
+	for _, p := range []history.Params{{Paused: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}},
+		{LostWrites: []time.Duration{-1}}, {Network: history.Network{RoundTrips: []time.Duration{-1}}}} {
 		if p.Validate() == nil {
 			t.Errorf("accepted %+v", p)
 		}
@@ -160,21 +160,21 @@ func TestPromisesString(t *testing.T) {
 	const and = "mutual exclusion, "
 	for fields, want := range map[string]string{
 		"Holders=1": "mutual exclusion", "Holders=2": "at most 2 holders at once",
-		"FencedOnly":                                   "no mutual exclusion for holders that learn of a loss late",
-		"FencedOnly Tokens":                            "mutual exclusion at resources that check tokens, fencing tokens",
-		"ShortestLease=1 ShortestBelief=1":             and + "leases of at least 1ns, belief of at least 1ns",
-		"ShortestLease=forever ShortestBelief=forever": and + "grants that never expire",
-		"Release=held":                                 and + "a successful release proves that the lock was held",
-		"Release=gone":                                 and + "a successful release proves that the grant has ended",
-		"NoRetake EndIsFinal":                          and + "no grant to a client that holds the lock, an ended lease stays ended",
-		"LossNotice Tokens KeepsTrying":                and + "notice of every loss, fencing tokens, waiting until granted or given up",
-		"GrantsFree RenewalOff Exact":                  and + "a free lock is not refused, leases without renewal, exact answers about leases",
-		"CallLimit=1 RenewEvery=1":                     and + "calls that return within 1ns, a renewal every 1ns",
-		"WaitGrants=1 FairAfter=1":                     and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
-		"FairAfter=1 FairPerClient":                    and + "no waiter overtaken by one that arrived 1ns later, one place in that order per client",
-		"MaxRoundTrip=1 MaxOutage=2":                   and + "leases kept at a round trip of 1ns, or through an outage of 2ns",
-		"Recovery=1":                                   and + "recovery from a lost write within 1ns",
-		"HandOff=1":                                    and + "hand-off to a waiter within 1ns",
+		"FencedOnly":                                 "no mutual exclusion for holders that learn of a loss late",
+		"FencedOnly Tokens":                          "mutual exclusion at resources that check tokens, fencing tokens",
+		"ShortestLease=1 ShortestHold=1":             and + "leases of at least 1ns, holds of at least 1ns",
+		"ShortestLease=forever ShortestHold=forever": and + "grants that never expire",
+		"Release=held":                               and + "a successful release proves that the lock was held",
+		"Release=gone":                               and + "a successful release proves that the grant has ended",
+		"NoRetake EndIsFinal":                        and + "no grant to a client that holds the lock, an ended lease stays ended",
+		"LossNotice Tokens KeepsTrying":              and + "notice of every loss, fencing tokens, waiting until granted or given up",
+		"GrantsFree RenewalOff Exact":                and + "a free lock is not refused, leases without renewal, exact answers about leases",
+		"CallLimit=1 RenewEvery=1":                   and + "calls that return within 1ns, a renewal every 1ns",
+		"WaitGrants=1 FairAfter=1":                   and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
+		"FairAfter=1 FairPerClient":                  and + "no waiter overtaken by one that arrived 1ns later, one place in that order per client",
+		"MaxRoundTrip=1 MaxOutage=2":                 and + "leases kept at a round trip of 1ns, or through an outage of 2ns",
+		"Recovery=1":                                 and + "recovery from a lost write within 1ns",
+		"HandOff=1":                                  and + "hand-off to a waiter within 1ns",
 	} {
 		if p, _ := historytest.Parse(fields); p.Promises.String() != want {
 			t.Errorf("%s:\n got %s\nwant %s", fields, p.Promises, want)

@@ -2,7 +2,7 @@ package history
 
 import (
 	"cmp"
-	"errors"
+	"reflect"
 	"time"
 )
 
@@ -59,7 +59,7 @@ const WorkSlack = 50 * time.Millisecond
 
 // WorkLimit returns how long it may take until some replica works, once nothing keeps it from that.
 func (m Profile) WorkLimit(ttl time.Duration) time.Duration {
-	limit := m.Timing(ttl).Patience(Hit)
+	limit := m.Timing(ttl).LivenessTimeout(ThisClient)
 	if m.Takeover == 0 {
 		limit = max(limit, m.TakeoverLimit(ttl))
 	}
@@ -71,12 +71,7 @@ const maxProfileTime = 720 * time.Hour
 
 // Validate returns an error if a duration is out of range.
 func (m Profile) Validate() error {
-	for _, d := range []Duration{m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff, m.Work.Every, m.Work.Startup, m.Work.Once} {
-		if d < 0 || d.D() > maxProfileTime {
-			return errors.New("the durations of the profile must be between 0 and 720h")
-		}
-	}
-	return nil
+	return checkDurations("profile:", reflect.ValueOf(m), maxProfileTime)
 }
 
 // Tied reports whether the lock ends with its holder's connection or process, and not by expiry.
@@ -99,7 +94,7 @@ func (m Profile) LeaseKind(ttl time.Duration) LeaseKind {
 // the holder has reported its lease, that covers those of libraries that ignore the ttl, which last up to a minute.
 func (m Profile) TakeoverLimit(ttl time.Duration) time.Duration {
 	if m.Deadline {
-		return m.Timing(max(ttl, m.Lease.D())).Patience(Hit)
+		return m.Timing(max(ttl, m.Lease.D())).LivenessTimeout(ThisClient)
 	}
 	return 70 * time.Second
 }
@@ -125,8 +120,8 @@ type Timing struct {
 	Silence time.Duration
 	// Brief is how long faults must last to keep a holder from renewing. Shorter ones should cost nothing.
 	Brief time.Duration
-	// patience is the result of Patience for an undisturbed client.
-	patience time.Duration
+	// livenessTimeout is the result of LivenessTimeout for an undisturbed client.
+	livenessTimeout time.Duration
 }
 
 // Timing returns the bounds for a lock that was asked for leases of ttl.
@@ -149,7 +144,7 @@ func (m Profile) Timing(ttl time.Duration) Timing {
 		// A renewal is due a third to two thirds into the lease, and needs a sixth of it.
 		Brief: ttl - min(max(cmp.Or(m.RenewEvery.D(), ttl/2), ttl/3), 2*ttl/3) - ttl/6,
 		// A write in doubt may cost one lease, and its retry another. This allows for twice that.
-		patience: 4*period + notice,
+		livenessTimeout: 4*period + notice,
 	}
 	if !m.Renewed && lease > 0 {
 		t.Lease = lease
@@ -157,26 +152,26 @@ func (m Profile) Timing(ttl time.Duration) Timing {
 	return t
 }
 
-// Exposure says what the faults so far have done to a client.
-type Exposure uint8
+// FaultScope says what the faults so far have done to a client.
+type FaultScope uint8
 
-// The exposures, from the least to the most.
+// The scopes, from the mildest to the worst.
 const (
-	// Undisturbed means that there was no fault.
-	Undisturbed Exposure = iota
-	// Nearby means that another client had a fault, and may have left a lease behind.
-	Nearby
-	// Hit means that the client or the server had a fault, so that the client may have to reconnect.
-	Hit
+	// NoFault means that there was no fault.
+	NoFault FaultScope = iota
+	// OtherClient means that another client had a fault, and may have left a lease behind.
+	OtherClient
+	// ThisClient means that the client or the server had a fault, so that the client may have to reconnect.
+	ThisClient
 )
 
-// Patience returns how long a client may need to acquire a lock that nobody holds, or to learn of a loss.
-func (t Timing) Patience(e Exposure) time.Duration {
-	return t.patience + [...]time.Duration{Nearby: t.Expiry, Hit: max(t.Expiry, StartupTime)}[e]
+// LivenessTimeout returns how long a client may need to acquire a lock that nobody holds, or to learn of a loss.
+func (t Timing) LivenessTimeout(e FaultScope) time.Duration {
+	return t.livenessTimeout + [...]time.Duration{OtherClient: t.Expiry, ThisClient: max(t.Expiry, StartupTime)}[e]
 }
 
 // CallLimit returns how long a call may take that does not wait for the lock.
-func (t Timing) CallLimit(e Exposure) time.Duration { return max(t.Patience(e), StartupTime) }
+func (t Timing) CallLimit(e FaultScope) time.Duration { return max(t.LivenessTimeout(e), StartupTime) }
 
 // Stalled returns for how long the host stalled between two true times.
 func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {

@@ -1,9 +1,11 @@
 package history
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -32,94 +34,101 @@ type Promises struct {
 	// Holders is the maximum number of concurrent holders: the permits of a semaphore. All shared
 	// holders together take one permit. 0 means 1. Properties that assume a single holder are n/a
 	// if it is greater than 1.
-	Holders int
+	Holders int `json:"holders,omitzero"`
 	// ShortestLease is the minimum time for which an unreleased grant excludes others, measured
 	// from when the last request that extended it was sent. 0 means that a lease may end at any
 	// time, Forever that it never expires.
-	ShortestLease time.Duration
-	// ShortestBelief is the minimum time, measured from the same request, before a running holder
+	ShortestLease time.Duration `json:"shortest_lease,omitzero"`
+	// ShortestHold is the minimum time, measured from the same request, before a running holder
 	// considers its lease expired by its own clock. Any loss reported earlier must come from the
 	// store. 0 means no minimum.
-	ShortestBelief time.Duration
+	ShortestHold time.Duration `json:"shortest_hold,omitzero"`
 	// Release is what a successful release proves.
-	Release ReleaseProof
+	Release ReleaseProof `json:"release"`
 	// NoRetake promises that a client is never granted a lock that it already holds. Without it,
 	// a client may reacquire its own lease, and releasing either grant may end both.
-	NoRetake bool
+	NoRetake bool `json:"no_retake,omitzero"`
 	// EndIsFinal promises that a lease that has ended for its holder never becomes valid again.
 	// Without it, a holder may resume if its lease turns out to be intact.
-	EndIsFinal bool
+	EndIsFinal bool `json:"end_is_final,omitzero"`
 	// LossNotice promises that a holder is notified of every loss, even if its lease has no local
 	// expiry.
-	LossNotice bool
+	LossNotice bool `json:"loss_notice,omitzero"`
 	// Tokens promises fencing tokens that increase with every grant.
-	Tokens bool
+	Tokens bool `json:"tokens,omitzero"`
 	// KeepsTrying promises that a waiting acquire fails only if its caller gives up or the store
 	// returns a non-retryable error.
-	KeepsTrying bool
+	KeepsTrying bool `json:"keeps_trying,omitzero"`
 	// GrantsFree promises that a free lock is never refused as held.
-	GrantsFree bool
-	// Reserves weakens GrantsFree and Exact: a free lock may be refused, without naming a holder, while it is
-	// the turn of a waiter. Its queue is only advice, so it weakens FairAfter too: a disturbed client may overtake.
-	Reserves bool
+	GrantsFree bool `json:"grants_free,omitzero"`
 	// CallLimit is the maximum duration of a release, renewal or close, and of an acquire after
 	// its caller gave up. 0 means no limit.
-	CallLimit time.Duration
+	CallLimit time.Duration `json:"call_limit,omitzero"`
 	// RenewEvery is the maximum interval between a running client's renewals of an automatically
 	// renewed lease. 0 means no limit.
-	RenewEvery time.Duration
-	// MaxRoundTrip promises that a running holder keeps an automatically renewed lease if its round
-	// trip to the store takes at most this long, whatever other clients do. The round trips of
-	// readers add up. 0 means that a lease may expire at any time.
-	MaxRoundTrip time.Duration
-	// MaxQuietRoundTrip, if greater, replaces MaxRoundTrip while nobody else wants the lock and
-	// there is no outage.
-	MaxQuietRoundTrip time.Duration
-	// MaxOutage extends MaxRoundTrip to a holder that is cut off from the store for at most this
-	// long. The two share one budget: half of MaxRoundTrip leaves half of MaxOutage.
-	MaxOutage time.Duration
-	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
-	// absence of faults. 0 means no limit.
-	WaitGrants int
-	// WaitRoundTrips is how many round trips of every client, one after the other, an undisturbed acquire
-	// may need to take its place among the waiters. WaitGrants and FairAfter apply after that. One that
-	// does not wait returns by then, or one poll later. 0 means that they apply at once, and no limit for a try.
-	WaitRoundTrips int
-	// FairAfter promises that an undisturbed waiter is not overtaken by an acquire that began at
-	// least this much later. 0 means no fairness.
-	FairAfter time.Duration
-	// FairPerClient weakens FairAfter and WaitGrants, one of which it requires, for a lock that
-	// queues the blocking acquires of each client locally. An acquire takes its place among other
-	// clients only once the client's earlier blocking acquires of that lock have returned, and the
-	// exclusive leases granted to them have ended. It is still not overtaken by its own client.
-	FairPerClient bool
+	RenewEvery time.Duration `json:"renew_every,omitzero"`
+	Resilience
+	Fairness
 	// Replicated promises that the lock is granted only once a replica of the server has the grant, so that a
 	// failover does not lose it. Only probes check it.
-	Replicated bool
+	Replicated bool `json:"replicated,omitzero"`
 	// RenewalOff promises that a lease can be acquired without automatic renewal, and then
 	// expires by its holder's clock. Without it, the workload lets no lease expire.
-	RenewalOff bool
+	RenewalOff bool `json:"renewal_off,omitzero"`
 	// FencedOnly weakens mutual exclusion: a partitioned holder may learn of its loss late, and
 	// consider its lease valid while another client holds the lock, for example if it relies on
 	// notifications instead of a clock. Such overlaps are reported but do not affect the verdict.
 	// It requires Tokens, which protect a resource that compares them, or a ShortestLease, during
 	// which the store grants the lock to no other client.
-	FencedOnly bool
+	FencedOnly bool `json:"fenced_only,omitzero"`
 	// HandOff is the maximum time an undisturbed client waits for a free lock, measured from the
 	// release or from when another client abandoned its acquire. 0 means no limit.
-	HandOff time.Duration
+	HandOff time.Duration `json:"hand_off,omitzero"`
 	// Exact promises that refused acquires and inspects report the holder, its token and an upper
 	// bound on its remaining lease, and that a lease reports its remaining validity. Without it,
 	// these may be missing or rounded.
-	Exact bool
+	Exact bool `json:"exact,omitzero"`
 	// Recovery is the maximum time for which holders may overlap after the store has lost an
 	// acknowledged write (Params.LostWrites), or the record was changed from outside (OpTamper).
 	// 0 means no limit.
-	Recovery time.Duration
+	Recovery time.Duration `json:"recovery,omitzero"`
 }
 
-// Forever is the ShortestLease of a lock whose grants never expire.
-const Forever = time.Duration(maxTime)
+// Resilience has the promises about the networks in which a holder keeps its lease.
+type Resilience struct {
+	// MaxRoundTrip promises that a running holder keeps an automatically renewed lease if its round
+	// trip to the store takes at most this long, whatever other clients do. The round trips of
+	// readers add up. 0 means that a lease may expire at any time.
+	MaxRoundTrip time.Duration `json:"max_round_trip,omitzero"`
+	// MaxQuietRoundTrip, if greater, replaces MaxRoundTrip while nobody else wants the lock and
+	// there is no outage.
+	MaxQuietRoundTrip time.Duration `json:"max_quiet_round_trip,omitzero"`
+	// MaxOutage extends MaxRoundTrip to a holder that is cut off from the store for at most this
+	// long. The two share one budget: half of MaxRoundTrip leaves half of MaxOutage.
+	MaxOutage time.Duration `json:"max_outage,omitzero"`
+}
+
+// Fairness has the promises about the order in which waiters are granted the lock.
+type Fairness struct {
+	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
+	// absence of faults. 0 means no limit.
+	WaitGrants int `json:"wait_grants,omitzero"`
+	// WaitRoundTrips is how many round trips of every client, one after the other, an undisturbed acquire
+	// may need to take its place among the waiters. WaitGrants and FairAfter apply after that. One that
+	// does not wait returns by then, or one poll later. 0 means that they apply at once, and no limit for a try.
+	WaitRoundTrips int `json:"wait_round_trips,omitzero"`
+	// FairAfter promises that an undisturbed waiter is not overtaken by an acquire that began at
+	// least this much later. 0 means no fairness.
+	FairAfter time.Duration `json:"fair_after,omitzero"`
+	// FairPerClient weakens FairAfter and WaitGrants, one of which it requires, for a lock that
+	// queues the blocking acquires of each client locally. An acquire takes its place among other
+	// clients only once the client's earlier blocking acquires of that lock have returned, and the
+	// exclusive leases granted to them have ended. It is still not overtaken by its own client.
+	FairPerClient bool `json:"fair_per_client,omitzero"`
+	// Reserves weakens GrantsFree and Exact: a free lock may be refused, without naming a holder, while it is
+	// the turn of a waiter. Its queue is only advice, so it weakens FairAfter too: a disturbed client may overtake.
+	Reserves bool `json:"reserves,omitzero"`
+}
 
 var releaseProofNames = [...]string{"nothing", "gone", "held"}
 
@@ -140,127 +149,38 @@ func (r ReleaseProof) MarshalText() ([]byte, error) {
 
 // UnmarshalText reads what MarshalText writes.
 func (r *ReleaseProof) UnmarshalText(b []byte) error {
-	for i, name := range releaseProofNames {
-		if name == string(b) {
-			*r = ReleaseProof(i)
-			return nil
-		}
-	}
-	return fmt.Errorf("invalid release proof %q: must be nothing, gone or held", b)
+	return parseName(r, "release proof", b, ReleaseProvesNothing, ReleaseProvesHeld)
 }
 
 // Validate returns an error if a promise is out of range or contradicts another.
 func (p *Promises) Validate() error {
-	for _, d := range []struct {
-		name string
-		d    time.Duration
-	}{
-		{"shortest_lease", p.ShortestLease}, {"shortest_belief", p.ShortestBelief},
-		{"call_limit", p.CallLimit}, {"renew_every", p.RenewEvery},
-		{"hand_off", p.HandOff}, {"fair_after", p.FairAfter},
-		{"recovery", p.Recovery},
-		{"max_round_trip", p.MaxRoundTrip}, {"max_quiet_round_trip", p.MaxQuietRoundTrip}, {"max_outage", p.MaxOutage},
-	} {
-		if d.d < 0 || int64(d.d) > maxTime {
-			return fmt.Errorf("promises: %s %v is out of range", d.name, d.d)
-		}
-	}
-	for _, n := range []struct {
-		name string
-		n    int
-	}{
-		{"holders", p.Holders}, {"wait_grants", p.WaitGrants}, {"wait_round_trips", p.WaitRoundTrips},
-	} {
-		if n.n < 0 || n.n > MaxClients {
-			return fmt.Errorf("promises: %s %d is out of range", n.name, n.n)
-		}
-	}
-	if p.FencedOnly && !p.Tokens && p.ShortestLease == 0 {
+	switch {
+	case p.FencedOnly && !p.Tokens && p.ShortestLease == 0:
 		return errors.New("promises: fenced_only needs tokens or a shortest_lease")
-	}
-	if p.FencedOnly && p.Holders > 1 {
+	case p.FencedOnly && p.Holders > 1:
 		return errors.New("promises: fenced_only needs a lock with one holder")
-	}
-	if p.FairPerClient && p.FairAfter == 0 && p.WaitGrants == 0 {
+	case p.FairPerClient && p.FairAfter == 0 && p.WaitGrants == 0:
 		return errors.New("promises: fair_per_client needs fair_after or wait_grants")
-	}
-	if p.MaxRoundTrip == 0 && max(p.MaxQuietRoundTrip, p.MaxOutage) > 0 {
+	case p.MaxRoundTrip == 0 && max(p.MaxQuietRoundTrip, p.MaxOutage) > 0:
 		return errors.New("promises: max_quiet_round_trip and max_outage need max_round_trip")
 	}
-	if p.Release > ReleaseProvesHeld {
-		return fmt.Errorf("promises: unknown release proof %d", uint8(p.Release))
-	}
-	return nil
-}
-
-// promisesJSON is Promises as written in a header line.
-type promisesJSON struct {
-	Holders        int          `json:"holders,omitempty"`
-	ShortestLease  Duration     `json:"shortest_lease,omitzero"`
-	ShortestBelief Duration     `json:"shortest_belief,omitzero"`
-	Release        ReleaseProof `json:"release"`
-	NoRetake       bool         `json:"no_retake,omitempty"`
-	EndIsFinal     bool         `json:"end_is_final,omitempty"`
-	LossNotice     bool         `json:"loss_notice,omitempty"`
-	Tokens         bool         `json:"tokens,omitempty"`
-	KeepsTrying    bool         `json:"keeps_trying,omitempty"`
-	GrantsFree     bool         `json:"grants_free,omitempty"`
-	Reserves       bool         `json:"reserves,omitempty"`
-	CallLimit      Duration     `json:"call_limit,omitzero"`
-	RenewEvery     Duration     `json:"renew_every,omitzero"`
-	WaitGrants     int          `json:"wait_grants,omitempty"`
-	FairAfter      Duration     `json:"fair_after,omitzero"`
-	FairPerClient  bool         `json:"fair_per_client,omitempty"`
-	Replicated     bool         `json:"replicated,omitempty"`
-	RenewalOff     bool         `json:"renewal_off,omitempty"`
-	FencedOnly     bool         `json:"fenced_only,omitempty"`
-	HandOff        Duration     `json:"hand_off,omitzero"`
-	Exact          bool         `json:"exact,omitempty"`
-	Recovery       Duration     `json:"recovery,omitzero"`
-
-	MaxRoundTrip      Duration `json:"max_round_trip,omitzero"`
-	MaxQuietRoundTrip Duration `json:"max_quiet_round_trip,omitzero"`
-	MaxOutage         Duration `json:"max_outage,omitzero"`
-	WaitRoundTrips    int      `json:"wait_round_trips,omitempty"`
-}
-
-func (p Promises) toJSON() *promisesJSON {
-	return &promisesJSON{
-		Holders: p.Holders, ShortestLease: Duration(p.ShortestLease), ShortestBelief: Duration(p.ShortestBelief), Release: p.Release,
-		NoRetake: p.NoRetake, EndIsFinal: p.EndIsFinal, LossNotice: p.LossNotice, Tokens: p.Tokens,
-		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: Duration(p.CallLimit),
-		RenewEvery: Duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
-		FairAfter: Duration(p.FairAfter), HandOff: Duration(p.HandOff), Exact: p.Exact,
-		FairPerClient: p.FairPerClient, Recovery: Duration(p.Recovery), WaitRoundTrips: p.WaitRoundTrips,
-		MaxRoundTrip: Duration(p.MaxRoundTrip), MaxQuietRoundTrip: Duration(p.MaxQuietRoundTrip),
-		MaxOutage: Duration(p.MaxOutage), Reserves: p.Reserves, Replicated: p.Replicated,
-	}
-}
-
-func (j *promisesJSON) promises() Promises {
-	return Promises{
-		Holders: j.Holders, ShortestLease: time.Duration(j.ShortestLease), ShortestBelief: time.Duration(j.ShortestBelief), Release: j.Release,
-		NoRetake: j.NoRetake, EndIsFinal: j.EndIsFinal, LossNotice: j.LossNotice, Tokens: j.Tokens,
-		KeepsTrying: j.KeepsTrying, GrantsFree: j.GrantsFree, CallLimit: time.Duration(j.CallLimit),
-		RenewEvery: time.Duration(j.RenewEvery), WaitGrants: j.WaitGrants, RenewalOff: j.RenewalOff, FencedOnly: j.FencedOnly,
-		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), Exact: j.Exact,
-		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery), WaitRoundTrips: j.WaitRoundTrips,
-		MaxRoundTrip: time.Duration(j.MaxRoundTrip), MaxQuietRoundTrip: time.Duration(j.MaxQuietRoundTrip),
-		MaxOutage: time.Duration(j.MaxOutage), Reserves: j.Reserves, Replicated: j.Replicated,
-	}
+	return cmp.Or(
+		checkDurations("promises:", reflect.ValueOf(*p), Forever),
+		inRange("promises: holders", p.Holders, 0, MaxClients),
+		inRange("promises: wait_grants", p.WaitGrants, 0, MaxClients),
+		inRange("promises: wait_round_trips", p.WaitRoundTrips, 0, MaxClients),
+		inRange("promises: release", p.Release, ReleaseProvesNothing, ReleaseProvesHeld),
+	)
 }
 
 // MarshalJSON writes the promises as in the header of a history.
-func (p Promises) MarshalJSON() ([]byte, error) { return json.Marshal(p.toJSON()) }
+func (p Promises) MarshalJSON() ([]byte, error) { return json.Marshal(textual(&p)) }
 
 // UnmarshalJSON reads what MarshalJSON writes, and validates it.
 func (p *Promises) UnmarshalJSON(b []byte) error {
-	var j promisesJSON
-	if err := unmarshalStrict(b, &j); err != nil {
-		return err
-	}
-	*p = j.promises()
-	return p.Validate()
+	*p = Promises{}
+	_, err := unmarshalStrict(b, textual(p))
+	return cmp.Or(err, p.Validate())
 }
 
 // LeasePromises returns the promises of a simple lease lock whose clocks drift by at most
@@ -272,7 +192,7 @@ func LeasePromises(ttl time.Duration, driftPPM int64) Promises {
 		return Promises{Release: ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}
 	}
 	margin := time.Duration(scalePPM(int64(ttl), driftPPM))
-	return Promises{ShortestLease: ttl - margin, ShortestBelief: max(0, ttl-2*margin),
+	return Promises{ShortestLease: ttl - margin, ShortestHold: max(0, ttl-2*margin),
 		Release: ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}
 }
 
@@ -295,7 +215,7 @@ func (p Promises) String() string {
 	expires := p.ShortestLease < Forever
 	add(p.ShortestLease > 0 && expires, "leases of at least %s", humanize.Time(int64(p.ShortestLease)))
 	add(!expires, "grants that never expire")
-	add(p.ShortestBelief > 0 && p.ShortestBelief < Forever, "belief of at least %s", humanize.Time(int64(p.ShortestBelief)))
+	add(p.ShortestHold > 0 && p.ShortestHold < Forever, "holds of at least %s", humanize.Time(int64(p.ShortestHold)))
 	add(p.Release == ReleaseProvesHeld, "a successful release proves that the lock was held")
 	add(p.Release == ReleaseProvesGone, "a successful release proves that the grant has ended")
 	add(p.NoRetake, "no grant to a client that holds the lock")

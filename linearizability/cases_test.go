@@ -114,8 +114,8 @@ func relabel(h history.Events) history.Events {
 	h = slices.Clone(h)
 	for i := range h {
 		e := &h[i]
-		if e.Client += clients; e.Holder > 0 {
-			e.Holder += clients
+		if e.Client += clients; e.Holder != nil {
+			e.Holder = new(*e.Holder + clients)
 		}
 		if e.Lock != "" {
 			e.Lock += "'"
@@ -129,7 +129,7 @@ func TestLocksAreIndependent(t *testing.T) {
 	eachCase(t, func(t *testing.T, property int, c tableCase) {
 		p, one := historytest.Parse(c.script)
 		_, other := historytest.Parse(c.previous)
-		p.End, p.Faulty, p.Disturbed, p.Outages = 900, nil, nil, nil
+		p.End, p.Paused, p.Disturbed, p.Outages = 900, nil, nil, nil
 		if len(p.RoundTrips) > 0 {
 			p.RoundTrips = slices.Repeat(p.RoundTrips[:1], 20) // also for the relabeled clients
 		}

@@ -81,7 +81,7 @@ func (c boundCase) history(t *testing.T) (history.Params, history.Events) {
 const (
 	bareHeader   = `"promises":{}`
 	fencedHeader = `"promises":{"shortest_lease":"9s","fenced_only":true}`
-	strictHeader = `"end":"200s","liveness_ttls":2,"promises":{"shortest_lease":"9s","shortest_belief":"9s","release":"held","no_retake":true,
+	strictHeader = `"end":"200s","liveness_ttls":2,"promises":{"shortest_lease":"9s","shortest_hold":"9s","release":"held","no_retake":true,
 		"tokens":true,"grants_free":true,"exact":true,"call_limit":"5s","wait_grants":1,"hand_off":"1s","fair_after":"1s"}`
 )
 
@@ -149,7 +149,7 @@ var boundCases = []boundCase{
 	{"expiry of a far holder", `"round_trips":["2s"],"promises":{"max_round_trip":"1s"}`, verdict.LeaseRenewed, "disturbed",
 		func(l *recording) {
 			g := l.grant(0, 1, 3, 0)
-			l.h[len(l.h)-1].Renews = true
+			l.h[len(l.h)-1].AutoRenew = true
 			l.add(11, g, history.OpExpire, history.Info)
 		}},
 	{"overlap until the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, verdict.Recovery, "tampered",

@@ -87,7 +87,7 @@ func TestExposingLessDoesNotPay(t *testing.T) {
 		p.Profile.Deadline = !hides(history.OpExpire) && p.Profile.Deadline
 		p.Profile.LossSignal = !hides(history.OpLost) && p.Profile.LossSignal
 		v := Check(context.Background(), p, h)
-		if !hasSymptom(v, twoHolders) && !hasSymptom(v, func(s verdict.Symptom) bool { return s.Limitation && s.Lacks != "" }) {
+		if !hasSymptom(v, twoHolders) && !hasSymptom(v, func(s verdict.Symptom) bool { return s.Grade == verdict.GradeLimitation && s.Lacks != "" }) {
 			t.Fatalf("%s\nhas no overlap with %+v", script, *p.Profile)
 		}
 		p.Contract = history.Contract{}

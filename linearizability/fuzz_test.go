@@ -30,8 +30,8 @@ func FuzzRead(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	f.Add([]byte(`{"schema":"lockproof.history/v1"}` + "\n"))
-	f.Add([]byte(`{"schema":"lockproof.history/v1","ttl":"1h2m3.000000004s","faulty":[{"client":3,"from":"1ns","to":"2ns"}]}` + "\n"))
+	f.Add([]byte(`{"schema":"lockproof.history/v2"}` + "\n"))
+	f.Add([]byte(`{"schema":"lockproof.history/v2","ttl":"1h2m3.000000004s","paused":[{"client":3,"from":"1ns","to":"2ns"}]}` + "\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, h, err := history.Read(bytes.NewReader(b))
 		if err != nil {
@@ -78,10 +78,10 @@ func TestGeneratedHistoriesRoundTrip(t *testing.T) {
 		for i := range h {
 			h[i].Detail = rapid.String().Draw(t, "detail")
 			if h[i].Op != history.OpCrash {
-				h[i].Lock = rapid.StringN(1, 5, 20).Draw(t, "lock")
+				h[i].Lock = strings.ReplaceAll(rapid.StringN(1, 5, 20).Draw(t, "lock"), "\ufffd", "?")
 			}
 		}
-		p.Faulty = []history.Interval{{Client: 1, From: 1, To: 1234567890123}}
+		p.Paused = []history.Interval{{Client: 1, From: 1, To: 1234567890123}}
 		p.MaxClockDriftPPM = rapid.Int64Range(0, 999_999).Draw(t, "drift")
 		gotP, gotH, err := history.Read(bytes.NewReader([]byte(historytest.Encode(p, h))))
 		if err != nil {

@@ -241,12 +241,21 @@ func (w *simService) loseResponse(i int, c *genClient) {
 	if op == history.OpAcquire {
 		c.grant = 0
 	}
-	w.event(i, c, op, history.Info).Until = until
+	e := w.event(i, c, op, history.Info)
+	e.NotAfter, e.NotApplied = max(0, until), until < 0
 	c.grant = grant
 	if op != history.OpRenew {
 		c.has = false
 		w.newProcess(c)
 	}
+}
+
+// reported returns a client as an Event.Holder, or nil for -1.
+func reported(client int) *int {
+	if client < 0 {
+		return nil
+	}
+	return &client
 }
 
 // respond completes the open operation.
@@ -261,11 +270,11 @@ func (w *simService) respond(i int, c *genClient) {
 			e.Token = c.token
 		}
 		if c.sent > c.invoked && w.chance("since", 500) {
-			e.Since = c.sent
+			e.NotBefore = c.sent
 		}
 		c.has, c.hasMode = true, c.mode
 	case op == history.OpAcquire:
-		e.Grant, e.Holder = 0, c.holder
+		e.Grant, e.Holder = 0, reported(c.holder-1)
 	case op == history.OpRelease:
 		c.has = false
 	case c.result == history.Fail:
@@ -306,11 +315,11 @@ func addOtherOps(t *rapid.T, h history.Events) history.Events {
 				continue
 			}
 			more.Op, more.Phase, more.Grant = history.OpAsk, history.OK, e.Grant
-			more.Value = rapid.Int64Range(-1, 2).Draw(t, "valid for")
+			more.TTL = time.Duration(rapid.Int64Range(-1, 2).Draw(t, "valid for"))
 		case 3:
 			more.Op, more.Phase = history.OpInspect, history.Invoke
 			if asked[e.Process] {
-				more.Phase, more.Holder = history.OK, rapid.IntRange(0, 3).Draw(t, "inspected")
+				more.Phase, more.Holder = history.OK, reported(rapid.IntRange(-1, 2).Draw(t, "inspected"))
 			}
 			asked[e.Process] = !asked[e.Process]
 		case 4:
@@ -333,7 +342,7 @@ func addOptionalFields(t *rapid.T, e history.Event) history.Event {
 	case e.Op == history.OpAcquire && e.Phase == history.Invoke:
 		e.Try = rapid.Bool().Draw(t, "try")
 	case e.Op == history.OpAcquire && e.Phase == history.OK:
-		e.Renews = rapid.Bool().Draw(t, "renews")
+		e.AutoRenew = rapid.Bool().Draw(t, "renews")
 	case e.Op == history.OpAcquire && e.Phase == history.Fail:
 		e.Held = rapid.Bool().Draw(t, "held")
 	}
@@ -362,8 +371,8 @@ func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises
 	weak.Holders = strong.Holders // more holders is not weaker: each permit must be granted
 	strong.ShortestLease = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "lease"))
 	weak.ShortestLease = time.Duration(rapid.Int64Range(0, int64(strong.ShortestLease)).Draw(t, "less lease"))
-	strong.ShortestBelief = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "belief"))
-	weak.ShortestBelief = time.Duration(rapid.Int64Range(0, int64(strong.ShortestBelief)).Draw(t, "less belief"))
+	strong.ShortestHold = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "belief"))
+	weak.ShortestHold = time.Duration(rapid.Int64Range(0, int64(strong.ShortestHold)).Draw(t, "less belief"))
 	strong.Release = genProof(t)
 	weak.Release = history.ReleaseProof(rapid.IntRange(0, int(strong.Release)).Draw(t, "less proof"))
 	strong.NoRetake, weak.NoRetake = flag("no retake")

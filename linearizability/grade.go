@@ -96,7 +96,7 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 				s.Declare = missingDeclaration(ctx, t, rule, s)
 			}
 			if t.Strict {
-				s.Limitation, s.Warning = false, false
+				s.Grade = verdict.GradeViolation
 			}
 			v.Symptoms = append(v.Symptoms, s)
 		}
@@ -164,7 +164,7 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 // tolerate applies the one tolerance: a symptom that vanishes when the recorded stalls count as time in which
 // nobody ran is undecided. If a stall of one lease that went unnoticed would make it vanish, it must be repeated.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
-	if s.Limitation || s.Undecided || !t.IsProbe() {
+	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {
 		return s
 	}
 	remaining := apply(rule, t.Tolerantly(ctx))
@@ -207,10 +207,10 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown.Name, shown.Class, shown.Evidence = p.Name, p.Class, p.Evidence
 	shown.Detail += index.CountNote("first", s.Count)
 	switch {
-	case t.IsProbe(), t.Promises.FencedOnly && s.Limitation:
+	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
 	case p.Verdict == verdict.Violation && !p.Informational:
 		return
-	case s.Limitation:
+	case s.Grade == verdict.GradeLimitation:
 		p.Detail = "a limitation, since the lock lacks " + s.Lacks + ": " + s.Detail
 		return
 	case s.Declare.SharedByThreads:
@@ -241,9 +241,9 @@ func rank(s verdict.Symptom) int {
 	switch {
 	case s.Undecided:
 		return rank + 3
-	case s.Warning:
+	case s.Grade == verdict.GradeWarning:
 		return rank + 6
-	case s.Limitation:
+	case s.Grade == verdict.GradeLimitation:
 		return rank + 9
 	}
 	return rank

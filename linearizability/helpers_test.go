@@ -96,8 +96,8 @@ func appendAt(h, more history.Events, delay int64) history.Events {
 		e := &all[i]
 		e.At, e.Process = e.At+delay, e.Process+top.Process
 		raise(&e.Grant, top.Grant)
-		raise(&e.Since, delay)
-		raise(&e.Until, delay)
+		raise(&e.NotBefore, delay)
+		raise(&e.NotAfter, delay)
 		if e.Token > 0 && delay > 0 {
 			e.Token += top.Token
 		}

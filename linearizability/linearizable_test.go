@@ -76,14 +76,14 @@ func failsAtGrant(h history.Events) bool {
 // boundary of something else.
 func denseScript(r *rand.Rand) string {
 	pick := func(choices ...string) string { return choices[r.IntN(len(choices))] }
-	s := "TTL=4 NoRetake ShortestLease=4 ShortestBelief=" + pick("2", "9") + " Release=" + pick("held", "gone", "nothing") + pick("", " Tokens")
+	s := "TTL=4 NoRetake ShortestLease=4 ShortestHold=" + pick("2", "9") + " Release=" + pick("held", "gone", "nothing") + pick("", " Tokens")
 	now := 0
 	span := func() string {
 		from := now + r.IntN(2)
 		now = from + r.IntN(3)
 		return fmt.Sprintf(" %d-%d", from, now)
 	}
-	until := func() string { return pick("", " Until=-1", fmt.Sprint(" Until=", now+1)) }
+	until := func() string { return pick("", " NotApplied", fmt.Sprint(" NotAfter=", now+1)) }
 	for i := range 1 + r.IntN(3) {
 		c := pick(" c0", " c1")
 		s += "; acquire" + c + span() + pick("", "", " shared") + fmt.Sprint(" Token=", max(0, 2*i+r.IntN(4)))
@@ -158,7 +158,7 @@ func TestLinearizabilityIsSoundWithRetakes(t *testing.T) {
 
 // Two overlapping acquires of a client may be one lease. A renewal extends it in either order.
 func TestRenewalExtendsRetakenLease(t *testing.T) {
-	const renewed = "ShortestLease=50 ShortestBelief=50 Release=held; acquire c0 0-5; acquire c0 0-15; renew c0 15-20"
+	const renewed = "ShortestLease=50 ShortestHold=50 Release=held; acquire c0 0-5; acquire c0 0-15; renew c0 15-20"
 	for rival, want := range map[string]verdict.Status{"acquire c1 50-64": verdict.Violation, "acquire c1 50-65": verdict.OK} {
 		p, h := historytest.Parse(renewed + "; " + rival)
 		if oracle, got := oracleVerdict(p, h), checked(t, verdict.LockLinearizability, p, h); oracle != want || got.Verdict != want {
@@ -168,7 +168,7 @@ func TestRenewalExtendsRetakenLease(t *testing.T) {
 }
 
 func TestRetakeAgreesWithOracle(t *testing.T) {
-	const lease = "ShortestLease=50 ShortestBelief=50 Release=gone; "
+	const lease = "ShortestLease=50 ShortestHold=50 Release=gone; "
 	const crashed = lease + "acquire c0 0-5; crash c0 6; "
 	for text, want := range map[string]verdict.Status{
 		// A client that takes its own lease again does not free the lock in between.
@@ -227,7 +227,7 @@ func TestLinearizabilityDecidesManyIndeterminateReaders(t *testing.T) {
 	const clients, observer, second = 16, 16, int64(1e9)
 	var h history.Events
 	add := func(at int64, client, process int, phase history.Phase, holder int) {
-		h = append(h, history.Event{At: at, Client: client, Process: process, Lock: "a", Op: history.OpAcquire, Phase: phase, Mode: history.Shared, Holder: holder, Held: holder > 0})
+		h = append(h, history.Event{At: at, Client: client, Process: process, Lock: "a", Op: history.OpAcquire, Phase: phase, Mode: history.Shared, Holder: reported(holder - 1), Failure: history.Failure{Held: holder > 0}})
 	}
 	for c := range clients {
 		from := int64(c) * second

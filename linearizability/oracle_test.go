@@ -59,7 +59,7 @@ type oracleAcquire struct {
 
 // oracleOps converts the events of one lock to operations.
 func oracleOps(p history.Params, h history.Events) []oracleOp {
-	lease, belief := int64(p.Promises.ShortestLease), int64(p.Promises.ShortestBelief)
+	lease, belief := int64(p.Promises.ShortestLease), int64(p.Promises.ShortestHold)
 	grants := map[int64]*oracleGrant{}
 	var order []int64
 	var acquires []*oracleAcquire
@@ -76,9 +76,12 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 		case e.Op == history.OpAcquire:
 			a := open[e.Process]
 			delete(open, e.Process)
-			a.to, a.ended, a.until, a.holder = e.At, e.Phase, e.Until, e.Holder
+			a.to, a.ended, a.until = e.At, e.Phase, appliedBy(e)
+			if e.Holder != nil {
+				a.holder = *e.Holder + 1
+			}
 			if e.Phase == history.OK {
-				sent := max(a.from, e.Since)
+				sent := max(a.from, e.NotBefore)
 				grants[e.Grant] = &oracleGrant{extended: sent, expire: -1,
 					take: oracleOp{kind: "take", lo: sent, hi: e.At, grant: e.Grant, client: e.Client, mode: e.Mode, token: e.Token}}
 				grants[e.Grant].take.follows = a.follows
@@ -98,7 +101,7 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 		case e.Op == history.OpRenew && e.Phase == history.Invoke:
 			g.renewCall = e.At
 		case e.Op == history.OpRenew && e.Phase == history.OK:
-			sent := max(g.renewCall, e.Since)
+			sent := max(g.renewCall, e.NotBefore)
 			g.extended = max(g.extended, sent)
 			g.held = append(g.held, oracleOp{kind: "held", lo: sent, hi: e.At, grant: e.Grant, client: e.Client})
 		case e.Op == history.OpRenew && e.Phase == history.Fail:
@@ -108,7 +111,7 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 		case e.Op == history.OpRelease && e.Phase == history.Invoke:
 			g.release, g.releasePhase = e.At, history.Invoke
 		case e.Op == history.OpRelease:
-			g.released, g.releasePhase, g.releaseUntil = e.At, e.Phase, e.Until
+			g.released, g.releasePhase, g.releaseUntil = e.At, e.Phase, appliedBy(e)
 			if e.Phase != history.Info {
 				released[e.Process] = e.Grant
 			}
@@ -384,4 +387,12 @@ func (s *oracleSearch) perform(st oracleState, op oracleOp) (oracleState, bool) 
 		st.holders = slices.Delete(slices.Clone(st.holders), at, at+1)
 	}
 	return st, true
+}
+
+// appliedBy returns e.NotAfter, or -1 if the call was never applied.
+func appliedBy(e history.Event) int64 {
+	if e.NotApplied {
+		return -1
+	}
+	return e.NotAfter
 }

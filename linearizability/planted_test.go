@@ -45,7 +45,7 @@ func safetyPromises() []history.Promises {
 	for bits := range 1 << 5 {
 		for _, lease := range []time.Duration{0, 100, history.Forever} {
 			for proof := range history.ReleaseProvesHeld + 1 {
-				p := history.Promises{ShortestLease: lease, Release: proof, Holders: 1 + bits&1, ShortestBelief: time.Duration(bits & 2 * 45),
+				p := history.Promises{ShortestLease: lease, Release: proof, Holders: 1 + bits&1, ShortestHold: time.Duration(bits & 2 * 45),
 					NoRetake: bits&4 != 0, Tokens: bits&8 != 0, FencedOnly: bits&16 != 0}
 				if p.Validate() == nil {
 					all = append(all, p)
@@ -91,7 +91,7 @@ func genPlanting(t *rapid.T, promises history.Promises) planting {
 	leave := oneOf(t, "release c1 99-100", "release c1 120-121 info", "crash c1 120") + drain
 	add("second holder", verdict.MutualExclusion, victim+intruder, oneOf(t, "release c0 100-101;", "expire c0 100;", "crash c0 130;")+leave)
 	if promises.ShortestLease > 0 {
-		unaware := oneOf(t, "", "lost c0 5;", "expire c0 5;", "crash c0 5;", "renew c0 4-5 info;", "release c0 4-5 info Until=-1;")
+		unaware := oneOf(t, "", "lost c0 5;", "expire c0 5;", "crash c0 5;", "renew c0 4-5 info;", "release c0 4-5 info NotApplied;")
 		add("steal", verdict.LockLinearizability, victim+unaware+intruder, "crash c0 130;"+leave)
 	}
 	if promises.Tokens {
@@ -109,7 +109,7 @@ func genPlanting(t *rapid.T, promises history.Promises) planting {
 // genNoise returns a call of 10 ns that is cancelled or has an unknown outcome. If the lock and
 // the client are idle, it may also crash, be granted, or be an external modification.
 func genNoise(t *rapid.T, client, lock string, idle bool) history.Events {
-	choices := []string{"acquire C 0-10 info L; give-up C 5", "acquire C 0-10 fail L; give-up C 5", "acquire C 0-10 info Try Until=10 L", "inspect C 0-10 info L", ""}
+	choices := []string{"acquire C 0-10 info L; give-up C 5", "acquire C 0-10 fail L; give-up C 5", "acquire C 0-10 info Try NotAfter=10 L", "inspect C 0-10 info L", ""}
 	if idle || lock != "a" {
 		choices = append(choices, "acquire C 0-1 L; release C 2-10 info", "acquire C 0-1 L; renew C 2-3 info; release C 4-10", "tamper C 10 L")
 	}

@@ -18,13 +18,13 @@ import (
 // probeHistory parses a history in milliseconds. Before the first ";" are the words that describe its lock.
 // The ttl and the takeover time are 1000, the timeout 160, and a hand-off takes 10. So these are the bounds:
 // 900 for the shortest lease, 1520 for an expiry, 250 for a release, 333 for a brief fault, 270 for a wake-up, 3000
-// for silence, and for patience 4020, 5540 near a fault, and 14020 after one.
+// for silence, and for the liveness timeout 4020, 5540 near a fault, and 14020 after one.
 func probeHistory(text string) (history.Params, history.Events) {
 	const ms = time.Millisecond
 	traits, text, _ := strings.Cut(text, ";")
 	p, h := historytest.Parse(text)
 	for i := range h {
-		h[i].At, h[i].Since = h[i].At*int64(ms), h[i].Since*int64(ms)
+		h[i].At, h[i].NotBefore = h[i].At*int64(ms), h[i].NotBefore*int64(ms)
 	}
 	for i := range p.Stalls {
 		p.Stalls[i].From, p.Stalls[i].To = p.Stalls[i].From*ms, p.Stalls[i].To*ms
@@ -164,11 +164,11 @@ var probeCases = []struct{ history, want string }{
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012", "(stale-holder)"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; reenter! c0 1011-1012", "never-told told-late (stale-holder)"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
-		"lost c0 4000 Since=1; reenter! c0 4001-4002; resume c0 4003", ""},
+		"lost c0 4000 NotBefore=1; reenter! c0 4001-4002; resume c0 4003", ""},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
-		"lost c0 4000 Since=1; resume c0 4003; ask c0 4005 Since=4004 Value=1; acquire c2 4001-4002", "two-holders never-told told-late"},
+		"lost c0 4000 NotBefore=1; resume c0 4003; ask c0 4005 NotBefore=4004 TTL=1; acquire c2 4001-4002", "two-holders never-told told-late"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
-		"lost c0 1003 Since=1; reenter! c0 1011-1012; resume c0 1013; pause! c0 1100-2200; acquire c2 1101-2100; release c2 2101-2102",
+		"lost c0 1003 NotBefore=1; reenter! c0 1011-1012; resume c0 1013; pause! c0 1100-2200; acquire c2 1101-2100; release c2 2101-2102",
 		"never-told told-late (stale-holder)"},
 	// A holder that waits for its reentry cannot ask. That excuses no silence before or after.
 	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2-3000 fail; acquire c1 4-1000; lost c0 4000", "(stale-holder)"},
@@ -231,7 +231,7 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; delay! c0 0-480", "expired-grant"},
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; delay! c0 0-2081", "expired-grant"},
 	{"deadline; acquire c1 1910-2000; expire c1 2000; delay! c0 0-1990", "expired-grant"},
-	{"deadline; acquire c0 0-1; expire c0 990; lost c0 1100 Since=1", ""},
+	{"deadline; acquire c0 0-1; expire c0 990; lost c0 1100 NotBefore=1", ""},
 	// A brief fault that costs the lease is a warning if the holder is told in time.
 	{"renewed; acquire c0 0-1; cut! c0 5-338; lost c0 2000", "[lease-dropped]"},
 	{"renewed; acquire c0 0-1; cut! c0 5-6; release c0 7-10 fail", "[lease-dropped]"},
@@ -370,7 +370,7 @@ var probeCases = []struct{ history, want string }{
 	// A blocking acquire waits
 	{"fixed; acquire c1 0-1; acquire c0 2-51 fail Held", "no-wait"},
 	{"fixed; acquire c1 0-1; acquire c0 2-52 fail Held", ""},
-	{"fixed; acquire c1 0-1; acquire c0 2-3 fail Limit", "no-wait"},
+	{"fixed; acquire c1 0-1; acquire c0 2-3 fail TimedOut", "no-wait"},
 	{"fixed; acquire c1 0-1; acquire c0 2-3 fail Held Try", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-4 fail Held; give-up c0 3", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-5 fail Held; cut! c0 3-4", ""},
@@ -434,9 +434,9 @@ var probeCases = []struct{ history, want string }{
 	{"renewed tied; acquire c0 0-1; crash c0 2; acquire c1 3-4", ""},
 	// No excuse covers an answer "valid" to a query that began after the other grant.
 	{"renewed signal; pause! c0 1-1500; acquire c1 2-1000; acquire c0 0-1501 Token=0; lost c0 1800", "(stale-holder)"},
-	{"renewed signal; pause! c0 1-1500; acquire c1 2-1000; acquire c0 0-1501 Token=0; ask c0 1503 Since=1502 Value=1; lost c0 1800", "two-holders"},
-	{"fixed; acquire c0 0-1; ask c0 1001 Since=1000 Value=1; acquire c1 2-1000", "(stale-holder)"},
-	{"fixed; acquire c0 0-1; ask c0 1002 Since=1001 Value=1; acquire c1 2-1000", "two-holders"},
+	{"renewed signal; pause! c0 1-1500; acquire c1 2-1000; acquire c0 0-1501 Token=0; ask c0 1503 NotBefore=1502 TTL=1; lost c0 1800", "two-holders"},
+	{"fixed; acquire c0 0-1; ask c0 1001 NotBefore=1000 TTL=1; acquire c1 2-1000", "(stale-holder)"},
+	{"fixed; acquire c0 0-1; ask c0 1002 NotBefore=1001 TTL=1; acquire c1 2-1000", "two-holders"},
 	// A fault of the server excuses the holds that it hit, from then on, and no silence.
 	{"renewed; acquire c0 0-1; acquire c1 2-3; breach! c0 5000-5001", "two-holders"},
 	{"renewed; breach! c0 0-10; acquire c0 11-12; acquire c1 13-14", "two-holders"},
@@ -480,9 +480,9 @@ func TestProbeSymptoms(t *testing.T) {
 			switch {
 			case s.Undecided:
 				got, want = append(got, string(s.Kind)+"?"), verdict.Worst(want, verdict.Unknown)
-			case s.Limitation:
+			case s.Grade == verdict.GradeLimitation:
 				got = append(got, "("+string(s.Kind)+")")
-			case s.Warning:
+			case s.Grade == verdict.GradeWarning:
 				got = append(got, "["+string(s.Kind)+"]")
 			default:
 				got, want = append(got, string(s.Kind)+declaration(s.Declare)), verdict.Violation

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // workHistory parses lines such as "0 work 1 2", in which client 0 works every 100 ms from 1 s to 2 s. The second
@@ -24,7 +25,7 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 		}
 		from, to := time.Duration(a*1e9), time.Duration(b*1e9)
 		add := func(op history.Op, phase history.Phase, at, value time.Duration) {
-			e.Op, e.Phase, e.At, e.Value = op, phase, int64(at), int64(value)
+			e.Op, e.Phase, e.At, e.TTL = op, phase, int64(at), value
 			h = append(h, e)
 		}
 		switch op {
@@ -117,7 +118,7 @@ func TestWork(t *testing.T) {
 		var got []string
 		for _, s := range v.Symptoms {
 			grade := map[[2]bool]string{{false, false}: "violation", {true, false}: "limitation", {false, true}: "undecided"}
-			got = append(got, fmt.Sprintf("c%d %s %s", s.Client, s.Kind, grade[[2]bool{s.Limitation, s.Undecided}]))
+			got = append(got, fmt.Sprintf("c%d %s %s", s.Client, s.Kind, grade[[2]bool{s.Grade == verdict.GradeLimitation, s.Undecided}]))
 		}
 		if strings.Join(got, ", ") != c.want || v.Malformed != "" {
 			t.Errorf("%s: got %q, want %q %s", c.name, got, c.want, v.Malformed)

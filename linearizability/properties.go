@@ -26,7 +26,7 @@ var properties = [...]struct {
 		"After the store loses a write or the record is changed from outside, mutual exclusion holds again in time."},
 	{verdict.LossNotice, verdict.Notice, "`loss_notice`",
 		"A holder whose lease expired or was taken over is told in time."},
-	{verdict.LeaseKept, verdict.Notice, "`shortest_lease` and `shortest_belief`",
+	{verdict.LeaseKept, verdict.Notice, "`shortest_lease` and `shortest_hold`",
 		"A lease that is valid, or was released, is not reported lost."},
 	{verdict.EndIsFinal, verdict.Notice, "`end_is_final`",
 		"A lease that has ended for its holder never becomes valid again."},

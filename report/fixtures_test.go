@@ -82,7 +82,7 @@ func violating() *harness.Result {
 	s.grant(212, 0, 1, 1)
 	s.acquire(900, 1)
 	s.event(2600, 2, history.OpAcquire, history.Invoke, 0, 0)
-	s.event(2611, 2, history.OpAcquire, history.Fail, 0, 0).Holder = 1
+	s.event(2611, 2, history.OpAcquire, history.Fail, 0, 0).Holder = new(0)
 	e := s.event(3000, 0, history.OpRead, history.OK, 1, 1)
 	e.Value, e.Fenced = 0, true
 	s.renew(3545, 0, 1, 1)
@@ -107,7 +107,7 @@ func violating() *harness.Result {
 	s.grant(33020, 0, 4, 4)
 	s.event(35000, 0, history.OpExpire, history.Info, 4, 4)
 	s.event(35000, 0, history.OpRelease, history.Invoke, 4, 4)
-	s.event(36000, 0, history.OpRelease, history.Info, 4, 4).Until = 41e9
+	s.event(36000, 0, history.OpRelease, history.Info, 4, 4).NotAfter = 41e9
 	plan := fault.Plan{
 		{Kind: fault.ClockRate, Target: 1, Start: 0, Duration: 40 * time.Second, Amount: 9000},
 		{Kind: fault.Pause, Target: 0, Start: 6900 * time.Millisecond, Duration: 11600 * time.Millisecond},

@@ -133,7 +133,7 @@ func TestFolderErrorNamesCorruptFile(t *testing.T) {
 	for name, content := range map[string]string{
 		ScenarioFile: `{"schema":"lockproof.scenario/v1","subject":"nobody"}`,
 		VerdictFile:  `{"schema":"lockproof.verdict/v9"}`,
-		HistoryFile:  `{"schema":"lockproof.history/v1","events":4}` + "\n",
+		HistoryFile:  `{"schema":"lockproof.history/v2","events":4}` + "\n",
 	} {
 		dir := filepath.Join(t.TempDir(), "run")
 		if _, err := WriteFolder(dir, passing()); err != nil {

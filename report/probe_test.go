@@ -71,7 +71,7 @@ func (p *probeScript) fire(from, to int64) {
 func (p *probeScript) end(ms int64, client int, note, detail string) *harness.Result {
 	p.Verdict.Symptoms = []verdict.Symptom{{
 		Kind: verdict.TwoHolders, Property: "mutual-exclusion", Client: client, At: millis(ms), Note: note, Detail: detail,
-		Limitation: p.Outcome.Status == harness.ProbeLimitation,
+		Grade: map[harness.ProbeStatus]verdict.Grade{harness.ProbeLimitation: verdict.GradeLimitation}[p.Outcome.Status],
 	}}
 	return p.done()
 }
@@ -151,7 +151,7 @@ func droppedLease() *harness.Result {
 	q.Fault, q.Delivered, q.Answered = fault.TargetedReset, 0, 0
 	p.event(302, script.Victim, history.OpLost, history.Info, 1, 0)
 	r := p.end(302, script.Victim, "after a brief fault", "the victim lost its lease")
-	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property, r.Verdict.Symptoms[0].Warning = verdict.LeaseDropped, "progress", true
+	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property, r.Verdict.Symptoms[0].Grade = verdict.LeaseDropped, "progress", verdict.GradeWarning
 	return r
 }
 

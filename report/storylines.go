@@ -140,14 +140,14 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 		l.text, l.faulted = "crashes", true
 	case e.Op == history.OpGiveUp && e.Client != b.victim:
 		return storyLine{} // the result of the call says so
-	case e.Op == history.OpGiveUp && e.Limit:
+	case e.Op == history.OpGiveUp && e.TimedOut:
 		l.text = "reaches its wait limit"
 	case e.Op == history.OpGiveUp:
 		l.text = "cancels its acquire"
-	case e.Op == history.OpAsk && e.Value <= 0:
+	case e.Op == history.OpAsk && e.TTL <= 0:
 		return storyLine{} // an expiry follows
 	case e.Op == history.OpAsk && symptom && !asksAtOnce(b.History, i):
-		l.text = "is told that its lease is valid for " + humanize.Duration(time.Duration(e.Value))
+		l.text = "is told that its lease is valid for " + humanize.Duration(e.TTL)
 	case e.Op != history.OpAsk && symptom:
 		l.text = b.short.text(e.Text())
 	default:

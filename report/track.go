@@ -123,7 +123,13 @@ func (b *tracker) acquire(t *track, i int, e *history.Event) {
 	}
 	if w, ok := b.open[key]; ok {
 		delete(b.open, key)
-		w.to, w.end, w.holder, w.until = e.At, e.Phase, e.Holder, e.Until
+		w.to, w.end, w.until = e.At, e.Phase, e.NotAfter
+		if e.Holder != nil {
+			w.holder = *e.Holder + 1
+		}
+		if e.NotApplied {
+			w.until = -1
+		}
 	}
 	if e.Phase != history.OK {
 		t.marks = append(t.marks, i)

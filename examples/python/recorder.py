@@ -14,7 +14,7 @@ class Recorder:
     def __init__(self, file, **header):
         self.file, self.mutex, self.zero = file, threading.Lock(), time.monotonic_ns()
         self.grants, self.processes = itertools.count(1), itertools.count()
-        self.line({"schema": "lockproof.history/v1", **header})
+        self.line({"schema": "lockproof.history/v2", **header})
 
     def line(self, fields):
         self.file.write(json.dumps(fields) + "\n")

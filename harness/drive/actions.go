@@ -124,7 +124,7 @@ func (p *player) await(set []*harness.Acquisition, limit script.Span) {
 	done := func() bool { return p.any(set, script.Granted) || !p.any(set, script.Waiting) }
 	if limit != (script.Span{}) {
 		p.wait(limit, done)
-	} else if !p.outwait(p.Patience(p.exposure(set)), done) {
+	} else if !p.outwait(p.LivenessTimeout(p.exposure(set)), done) {
 		p.abort("an acquire was not granted in time, but the lock may have been held")
 	}
 }
@@ -232,7 +232,7 @@ const burstHold = 2 * time.Millisecond
 
 func (p *player) burst(o subjects.Options) {
 	grants, limit := p.burstSize()
-	from, patience := p.Now(), limit+script.Roles*p.CallLimit(history.Undisturbed)
+	from, patience := p.Now(), limit+script.Roles*p.CallLimit(history.NoFault)
 	var granted atomic.Int32
 	var hangs atomic.Bool
 	turn := func(client int) {

@@ -146,14 +146,14 @@ func (p *player) hit(client int) bool {
 }
 
 // exposure returns the greatest exposure among the clients of the acquires.
-func (p *player) exposure(set []*harness.Acquisition) history.Exposure {
+func (p *player) exposure(set []*harness.Acquisition) history.FaultScope {
 	switch {
 	case slices.ContainsFunc(set, func(k *harness.Acquisition) bool { return p.hit(k.Status().Client) }):
-		return history.Hit
+		return history.ThisClient
 	case p.hit(script.Victim):
-		return history.Nearby
+		return history.OtherClient
 	}
-	return history.Undisturbed
+	return history.NoFault
 }
 
 // requests returns a client's requests since a true time, without those in the background.

@@ -29,7 +29,7 @@ func (p *player) unit(u script.Unit) time.Duration {
 	case script.SilenceBound:
 		return p.Silence
 	case script.PatienceBound:
-		return p.Patience(p.exposure(p.handles[script.OfVictim]))
+		return p.LivenessTimeout(p.exposure(p.handles[script.OfVictim]))
 	case script.Renewal:
 		return m.RenewEvery.D()
 	case script.Gap:

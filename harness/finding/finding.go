@@ -91,9 +91,9 @@ func (g Grade) String() string { return [...]string{"violation", "warning", "lim
 // GradeOf returns the grade of a symptom.
 func GradeOf(s verdict.Symptom) Grade {
 	switch {
-	case s.Limitation:
+	case s.Grade == verdict.GradeLimitation:
 		return Limitation
-	case s.Warning:
+	case s.Grade == verdict.GradeWarning:
 		return Warning
 	}
 	return Violation

@@ -161,7 +161,7 @@ func statesEveryLease(h history.Events) bool {
 		switch {
 		case e.Client != script.Victim:
 		case e.Op == history.OpRequest:
-			stated = e.Value > 0
+			stated = e.TTL > 0
 		case e.Op == history.OpWork && !stated:
 			return false
 		}

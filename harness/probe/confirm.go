@@ -150,11 +150,11 @@ func (e *engine) settle(x *entry, first *harness.Result, again []*harness.Result
 	switch {
 	case x.recurred[s.Kind] > 0:
 		e.noteFailure(x, s)
-	case stands || !s.Timing || s.Limitation:
-	case clean >= 0 && s.Warning:
+	case stands || !s.Timing || s.Grade == verdict.GradeLimitation:
+	case clean >= 0 && s.Grade == verdict.GradeWarning:
 		x.doubt(s)
 		x.result = again[clean]
-	case !s.Warning:
+	case s.Grade != verdict.GradeWarning:
 		x.doubt(s)
 		x.retried = retries // a clean run would only hide it
 		first.Outcome.Status = harness.ProbeUnknown

@@ -383,7 +383,7 @@ func (e *engine) noteSeen() {
 	}
 	overlaps := filter(e.entries, func(x *entry) bool {
 		return x.decided() && slices.ContainsFunc(x.result.Verdict.Symptoms, func(s verdict.Symptom) bool {
-			return s.Limitation && s.Property == verdict.MutualExclusion
+			return s.Grade == verdict.GradeLimitation && s.Property == verdict.MutualExclusion
 		})
 	})
 	if len(overlaps) > 0 {

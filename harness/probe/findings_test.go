@@ -241,7 +241,7 @@ func TestViolationUnderAServerFaultIsConfirmed(t *testing.T) {
 	e.window.init(1, idle)
 	p := script.Probe{Script: script.Hold, Point: script.Point{Step: script.StepHold}, Fault: script.ServerClockAhead}
 	x := e.addFailure(p, verdict.Symptom{Kind: verdict.NeverTold, Timing: true})
-	x.result.Verdict.Symptoms = append(x.result.Verdict.Symptoms, verdict.Symptom{Kind: verdict.TwoHolders, Limitation: true})
+	x.result.Verdict.Symptoms = append(x.result.Verdict.Symptoms, verdict.Symptom{Kind: verdict.TwoHolders, Grade: verdict.GradeLimitation})
 	if all := e.findings(); len(e.due(false)) != 1 || len(all) != 2 || all[0].Kind != "renewal/any/never-told" {
 		t.Errorf("%d probes are repeated, for the findings %+v", len(e.due(false)), all)
 	}

@@ -46,9 +46,9 @@ func drawSymptom(t *rapid.T) verdict.Symptom {
 	}).Draw(t, "kind")}
 	switch rapid.IntRange(0, 7).Draw(t, "grade") {
 	case 0:
-		s.Limitation = true
+		s.Grade = verdict.GradeLimitation
 	case 1:
-		s.Warning = true
+		s.Grade = verdict.GradeWarning
 	case 2:
 		s.Declare.Lease = history.Fixed
 	}

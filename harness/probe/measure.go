@@ -102,7 +102,7 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 	if results[0].Bypassed { // its first turn may have had the requests with which it connects
 		return nil, fmt.Errorf("%w: %w", harness.ErrSetup, harness.ErrBypassed)
 	}
-	if lease := results[0].Outcome.Validity; lease > max(longest, history.Profile{}.Timing(ttl.D()).Patience(history.Undisturbed)) {
+	if lease := results[0].Outcome.Validity; lease > max(longest, history.Profile{}.Timing(ttl.D()).LivenessTimeout(history.NoFault)) {
 		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take at least %s; pass the ttl to the library, "+
 			"or accept that time with --ttl %[2]s", harness.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, maxWorkers))
 	}
@@ -227,7 +227,7 @@ func measureLease(m *history.Profile, r *harness.Result) {
 func (e *engine) measureHold(m *history.Profile, r *harness.Result) {
 	_, next, ok := succession(r.History)
 	hold, _ := findStep(r, script.StepHold)
-	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Renews })
+	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Background })
 	kept := !ok || time.Duration(next.At) > hold.To
 	if e.contract().Lease == history.Renewed || reports || kept {
 		m.Renewed = true

@@ -59,7 +59,7 @@ func harms(k verdict.SymptomKind) bool {
 func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 	p := r.Scenario.Probe
 	m := mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind, lacks: s.Lacks, declare: s.Declare}
-	excusable := s.Limitation || s.Lacks != ""
+	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
 	case m.undeclared():
 		m.trigger = undeclaredTrigger(s.Declare)

@@ -286,7 +286,7 @@ func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 	wantVerdict(t, &probe.Summary{}, verdict.Unknown)
 
 	stalled := result(1, harness.ProbeUnknown)
-	stalled.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.Blocked, Warning: true, Undecided: true}}
+	stalled.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.Blocked, Grade: verdict.GradeWarning, Undecided: true}}
 	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, stalled}}, verdict.OK)
 	stalled.Verdict.Symptoms = append(stalled.Verdict.Symptoms, verdict.Symptom{Kind: verdict.Stuck, Undecided: true})
 	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, stalled}}, verdict.Unknown)

@@ -157,7 +157,7 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 
 // doubtsOnlyWarnings reports whether an unknown probe has a warning at worst, which would not fail the run either.
 func doubtsOnlyWarnings(v verdict.Verdict) bool {
-	graver := func(s verdict.Symptom) bool { return !s.Warning && !s.Limitation }
+	graver := func(s verdict.Symptom) bool { return s.Grade == verdict.GradeViolation }
 	return v.Vacuous == "" && len(v.Symptoms) > 0 && !slices.ContainsFunc(v.Symptoms, graver)
 }
 

@@ -23,7 +23,7 @@ func (w *world) leaseEvents(h history.Events, requests []wire.Request) (events h
 		}
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
 		if w.ofLock.String() != "" { // or the lease may be that of anything else
-			request.Value = int64(q.Lease)
+			request.TTL = q.Lease
 		}
 		recorded := !q.Background && w.namesLock(q) // work that names the lock may renew it too
 		if recorded {
@@ -45,9 +45,9 @@ func (w *world) leaseEvents(h history.Events, requests []wire.Request) (events h
 		case lease != nil && recorded && outcome != wire.Refused:
 			if q.Deletes == nil { // a patch need not repeat the duration
 				stated[claim.Lock] = cmp.Or(q.Lease, stated[claim.Lock])
-				claim.Value = int64(stated[claim.Lock])
+				claim.TTL = stated[claim.Lock]
 			}
-			if outcome == wire.Unknown || claim.Value == 0 {
+			if outcome == wire.Unknown || claim.TTL == 0 {
 				claim.Phase = history.Info
 			}
 			events = append(events, claim)

@@ -67,7 +67,7 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	s.Leases = nil
 	full := subject.PromisesFor(s.Settings(client))
 	fixed := func(a, b time.Duration) bool { return a == b && a > 0 && a < history.Forever }
-	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestBelief, full.ShortestBelief)
+	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestHold, full.ShortestHold)
 }
 
 // validateSettings returns an error if the subject rejects the settings of a client.
@@ -121,7 +121,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	}
 	count := func(a, b int) int { return int(bound(int64(a), int64(b))) }
 	a.Holders = max(a.Holders, b.Holders)
-	a.ShortestLease, a.ShortestBelief = min(a.ShortestLease, b.ShortestLease), min(a.ShortestBelief, b.ShortestBelief)
+	a.ShortestLease, a.ShortestHold = min(a.ShortestLease, b.ShortestLease), min(a.ShortestHold, b.ShortestHold)
 	a.Release = min(a.Release, b.Release)
 	for _, both := range []struct {
 		a *bool

@@ -90,7 +90,7 @@ func TestCommonPromises(t *testing.T) {
 		t.Error("FencedOnly was lost")
 	}
 	all.Reserves = false // so does Reserves
-	if got := scenario.CommonPromises(all, history.Promises{Reserves: true}); !got.Reserves {
+	if got := scenario.CommonPromises(all, history.Promises{Fairness: history.Fairness{Reserves: true}}); !got.Reserves {
 		t.Error("Reserves was lost")
 	}
 	all.Holders = 0 // and more holders

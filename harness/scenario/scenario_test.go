@@ -194,7 +194,7 @@ func TestDecodeErrors(t *testing.T) {
 		"null":            {"null", `schema ""`},
 		"no schema":       {"{}", `schema ""`},
 		"another version": {edited("scenario/v1", "scenario/v2"), "lockproof.scenario/v1"},
-		"a history":       {`{"schema":"lockproof.history/v1"}`, "lockproof.history/v1"},
+		"a history":       {`{"schema":"lockproof.history/v2"}`, "lockproof.history/v2"},
 		"unknown field":   {edited(`"seed"`, `"sead"`), "sead"},
 		"two of them":     {string(whole) + string(whole), "not valid JSON"},
 		"wrong type":      {edited(`"clients": 5`, `"clients": "five"`), "clients"},

@@ -1,7 +1,7 @@
 package search
 
 import (
-	"slices"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -34,7 +34,7 @@ func TestReproNATSGetPut(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := simulated(t, read)
-	if again.TraceHash != r.TraceHash || !slices.Equal(again.History, r.History) {
+	if again.TraceHash != r.TraceHash || !reflect.DeepEqual(again.History, r.History) {
 		t.Errorf("trace hash %016x, replayed %016x", r.TraceHash, again.TraceHash)
 	}
 	if len(shown.Requests) == 0 {

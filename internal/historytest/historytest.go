@@ -19,7 +19,7 @@ import (
 //
 //	TTL=100 Tokens NoRetake=0     fields of Params or Promises
 //	acquire c0 1-2                a call of client 0 that returns ok; "1-" never returns
-//	acquire c1 3-4 fail Holder=1  another phase, and fields of Event
+//	acquire c1 3-4 fail Holder=0  another phase, and fields of Event
 //	expire c0 9                   a single event
 //	paused c0 5-7                 also "disturbed c0 5-7", "outage c0 5-7" and "stall c-1 5-7"
 //	round-trip c0 5               the next element of Params.RoundTrips
@@ -83,23 +83,18 @@ func (s *scriptState) item(process int, words []string) {
 		return
 	}
 	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke,
-		Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Try: e.Try}
+		Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background}}
 	switch op {
-	case history.OpRenew:
-		invoke.Renews, e.Renews = e.Renews, false
 	case history.OpStore:
 		invoke.Value = e.Value
 	case history.OpAcquire:
-		if e.Phase == history.OK {
-			invoke.Limit, e.Limit = e.Limit, false
-		}
 		s.acquire[client] = e
 	}
 	s.h = append(s.h, invoke)
 	if to == "" {
 		return
 	}
-	e.At, e.Try = number(to), false
+	e.At, e.Options = number(to), history.Options{AutoRenew: e.AutoRenew, Fenced: e.Fenced}
 	if op == history.OpAcquire && e.Phase == history.OK {
 		s.grants++
 		e.Grant = s.grants
@@ -135,7 +130,7 @@ func (s *scriptState) defaults(e history.Event) history.Event {
 func (s *scriptState) interval(kind string, i history.Interval) {
 	switch kind {
 	case "paused":
-		s.p.Faulty = append(s.p.Faulty, i)
+		s.p.Paused = append(s.p.Paused, i)
 	case "disturbed":
 		s.p.Disturbed = append(s.p.Disturbed, i)
 	case "outage":
@@ -165,6 +160,8 @@ func SetField(word string, structs ...any) {
 		switch {
 		case !f.IsValid():
 			continue
+		case f.Type() == reflect.TypeFor[*int]():
+			f.Set(reflect.ValueOf(new(int(number(value)))))
 		case f.CanInt():
 			f.SetInt(number(value))
 		case f.CanUint():
@@ -248,7 +245,7 @@ func Contended(clients, operations int, seed uint64) (history.Params, history.Ev
 		}
 		for c := range clients {
 			if c != holder && waiting[c] && r.IntN(4) == 0 {
-				add(c, history.OpAcquire, history.Fail, 0).Holder = holder + 1
+				add(c, history.OpAcquire, history.Fail, 0).Holder = &holder
 				waiting[c] = false
 			}
 		}

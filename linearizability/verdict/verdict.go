@@ -43,14 +43,16 @@ func (s Status) MarshalText() ([]byte, error) {
 }
 
 // UnmarshalText reads what MarshalText writes.
-func (s *Status) UnmarshalText(b []byte) error {
-	for i, name := range statusNames {
-		if name == string(b) {
-			*s = Status(i)
-			return nil
-		}
+func (s *Status) UnmarshalText(b []byte) error { return parseName(s, "status", statusNames[:], b) }
+
+// parseName sets *into to the position of name among names.
+func parseName[T ~uint8](into *T, what string, names []string, name []byte) error {
+	i := slices.Index(names, string(name))
+	if i < 0 {
+		return fmt.Errorf("unknown %s %q", what, name)
 	}
-	return fmt.Errorf("unknown status %q", b)
+	*into = T(i)
+	return nil
 }
 
 // Worst returns the worse of two statuses. From worst to best: Violation, Unknown, OK,

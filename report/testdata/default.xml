@@ -67,6 +67,6 @@
     <testcase name="call-returns" classname="lockproof.reference.nats.liveness" time="0.000">
       <system-out>ok: held throughout</system-out>
     </testcase>
-    <system-out>7 properties held&#xA;Promised: mutual exclusion, leases of at least 10s, belief of at least 10s, a successful release proves that the lock was held, no grant to a client that holds the lock, an ended lease stays ended, fencing tokens.</system-out>
+    <system-out>7 properties held&#xA;Promised: mutual exclusion, leases of at least 10s, holds of at least 10s, a successful release proves that the lock was held, no grant to a client that holds the lock, an ended lease stays ended, fencing tokens.</system-out>
   </testsuite>
 </testsuites>

@@ -33,6 +33,6 @@
     <testcase name="call-returns" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: every release, renewal and close returned in time</system-out>
     </testcase>
-    <system-out>mutual-exclusion: c0 held orders 212ms-18.512s (grant 1); c1 acquired it at 17.05s (grant 2): overlap 1.462s&#xA;Promised: mutual exclusion, leases of at least 9.9s, belief of at least 9.8s, a successful release proves that the lock was held, no grant to a client that holds the lock, an ended lease stays ended, fencing tokens.</system-out>
+    <system-out>mutual-exclusion: c0 held orders 212ms-18.512s (grant 1); c1 acquired it at 17.05s (grant 2): overlap 1.462s&#xA;Promised: mutual exclusion, leases of at least 9.9s, holds of at least 9.8s, a successful release proves that the lock was held, no grant to a client that holds the lock, an ended lease stays ended, fencing tokens.</system-out>
   </testsuite>
 </testsuites>

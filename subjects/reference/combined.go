@@ -168,7 +168,7 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	}
 	lease, _ := f.leaseSettings(s)
 	own := referencePromises(lease)
-	p.ShortestBelief = own.ShortestBelief
+	p.ShortestHold = own.ShortestHold
 	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = own.MaxRoundTrip, own.MaxQuietRoundTrip, own.MaxOutage
 	// expose needs a gap between renewals.
 	p.MaxQuietRoundTrip = min(p.MaxQuietRoundTrip, lease.RenewEvery*3/4)

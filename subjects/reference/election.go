@@ -33,7 +33,7 @@ func electionPromises(s subjects.Settings) history.Promises {
 	p.Release = history.ReleaseProvesGone
 	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
 	// A leader that cannot renew steps down before its lease expires.
-	p.ShortestBelief = 0
+	p.ShortestHold = 0
 	p.MaxRoundTrip, p.MaxOutage = s.TTL/10, s.TTL/2
 	return p
 }

@@ -33,7 +33,7 @@ func Subject() subjects.Subject {
 // referencePromises returns every promise.
 func referencePromises(s subjects.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
-	margin := 2 * (p.ShortestLease - p.ShortestBelief) // for a slow clock
+	margin := 2 * (p.ShortestLease - p.ShortestHold) // for a slow clock
 	// A release or renewal retries for as long as the lease may last. It may then have a request in
 	// flight, and a write in doubt to resolve.
 	p.CallLimit = s.TTL + margin + 4*s.RequestTimeout + 2*s.PollEvery

@@ -33,7 +33,7 @@ func severalPromises(s subjects.Settings) history.Promises {
 	p.MaxQuietRoundTrip = 0 // the first lease must last until the second lock is acquired
 	p.Recovery = 0          // the history does not show external changes to all of its records
 	p.CallLimit, p.HandOff = 2*p.CallLimit, 2*p.HandOff
-	p.ShortestLease = p.ShortestBelief // then the other lock is released
+	p.ShortestLease = p.ShortestHold // then the other lock is released
 	return p
 }
 

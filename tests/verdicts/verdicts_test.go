@@ -82,9 +82,9 @@ func symptomGrade(s verdict.Symptom) string {
 	switch {
 	case s.Undecided:
 		return "unknown"
-	case s.Limitation:
+	case s.Grade == verdict.GradeLimitation:
 		return "limitation"
-	case s.Warning:
+	case s.Grade == verdict.GradeWarning:
 		return "warning"
 	}
 	return "violation"

@@ -27,7 +27,7 @@ func gzipped(t *testing.T, content string) string {
 
 func TestCheckReadsHistory(t *testing.T) {
 	t.Chdir(t.TempDir())
-	good := `{"schema":"lockproof.history/v1","ttl":"10s"}` + "\n"
+	good := `{"schema":"lockproof.history/v2","ttl":"10s"}` + "\n"
 	for grant := 1; grant <= 200; grant++ {
 		for i, event := range []string{
 			`"op":"acquire","phase":"invoke"`, `"op":"acquire","phase":"ok","grant":%d`, `"op":"release","phase":"invoke","grant":%d`, `"op":"release","phase":"ok","grant":%d`,
@@ -80,7 +80,7 @@ func TestCheckRejectsGzipBomb(t *testing.T) {
 	var bomb bytes.Buffer
 	z := gzip.NewWriter(&bomb)
 	event := `{"at":1,"client":0,"process":0,"op":"crash","phase":"info","detail":"` + strings.Repeat("x", 1<<19) + "\"}\n"
-	_, err := z.Write([]byte(`{"schema":"lockproof.history/v1"}` + "\n" + strings.Repeat(event, 48)))
+	_, err := z.Write([]byte(`{"schema":"lockproof.history/v2"}` + "\n" + strings.Repeat(event, 48)))
 	if err := errors.Join(err, z.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -391,7 +391,7 @@ func (x *Index) DamagedDuring(lock string, from, to int64) bool {
 // ReleaseFailedInStore reports whether the failure of a release must have come from the store,
 // because the lease had not yet expired locally.
 func (g *Grant) ReleaseFailedInStore(p *history.Promises) bool {
-	return g.Released < g.Extended+OrForever(p.ShortestBelief) && (g.Expire == Unset || g.Expire > g.Released)
+	return g.Released < g.Extended+OrForever(p.ShortestHold) && (g.Expire == Unset || g.Expire > g.Released)
 }
 
 // timerChain is the number of consecutive timers that a deadline may depend on. Each may fire
@@ -400,7 +400,7 @@ const timerChain = 4
 
 // collectPauses collects the intervals that extend every deadline.
 func (x *Index) collectPauses(p *history.Params) {
-	x.Pauses = slices.Clone(p.Faulty)
+	x.Pauses = slices.Clone(p.Paused)
 	for _, s := range p.Stalls {
 		x.Pauses = append(x.Pauses, history.Interval{Client: history.AllClients, From: s.From, To: s.To})
 	}

@@ -139,8 +139,8 @@ type Index struct {
 	// reported.
 	unnotified map[int][]int32
 	clients    int
-	// shortestBelief is Promises.ShortestBelief, or Never for Forever.
-	shortestBelief int64
+	// shortestHold is Promises.ShortestHold, or Never for Forever.
+	shortestHold int64
 	// MinValidity is how long after an extension a lease cannot be lost.
 	MinValidity int64
 	// crashed lists the crash events of each client.
@@ -174,8 +174,8 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 }
 
 func (x *Index) build(p *history.Params, h history.Events) error {
-	x.shortestBelief = OrForever(p.Promises.ShortestBelief)
-	x.MinValidity = min(x.shortestBelief, OrForever(p.Promises.ShortestLease))
+	x.shortestHold = OrForever(p.Promises.ShortestHold)
+	x.MinValidity = min(x.shortestHold, OrForever(p.Promises.ShortestLease))
 	x.HasRequestCounts = slices.ContainsFunc(h, func(e history.Event) bool { return e.Requests > 0 })
 	x.collectPauses(p)
 	last := int64(0)
@@ -200,7 +200,7 @@ func (x *Index) build(p *history.Params, h history.Events) error {
 }
 
 func (x *Index) add(i int, e *history.Event) error {
-	if x.clients > 0 && (e.Client >= x.clients || e.Holder > x.clients) {
+	if x.clients > 0 && max(e.Client, int(holderOf(e))) >= x.clients {
 		return malformed(i, e, "there are only %s", humanize.Counted(x.clients, "client"))
 	}
 	if e.Op == history.OpTamper {
@@ -255,7 +255,7 @@ func (x *Index) add(i int, e *history.Event) error {
 		return x.resume(i, e, g, at)
 	case history.OpLost:
 		x.recordLoss(i, e, g)
-		known := cmp.Or(e.Since, e.At) // the earliest time at which the holder may have known
+		known := cmp.Or(e.NotBefore, e.At) // the earliest time at which the holder may have known
 		if g.Lost == Unset {
 			g.Lost = known
 		}
@@ -285,6 +285,14 @@ func (x *Index) lockID(name string) int32 {
 		x.Locks = append(x.Locks, Lock{Name: name})
 	}
 	return at
+}
+
+// holderOf returns the client that e reports as the holder, or -1.
+func holderOf(e *history.Event) int32 {
+	if e.Holder == nil {
+		return -1
+	}
+	return int32(*e.Holder)
 }
 
 // malformed returns an error about event i.
@@ -319,21 +327,21 @@ func (x *Index) acquire(i int, e *history.Event, p *process) error {
 		return malformed(i, e, "mode %v, invoked as %v", e.Mode, invoke.Mode)
 	}
 	l := &x.Locks[lock]
-	t := Attempt{Call: invoke.At, Ret: e.At, Finished: e.At, Client: int32(e.Client), Holder: int32(e.Holder) - 1,
+	t := Attempt{Call: invoke.At, Ret: e.At, Finished: e.At, Client: int32(e.Client), Holder: holderOf(e),
 		CallEvent: call, RetEvent: int32(i), Mode: e.Mode}
 	switch e.Phase {
 	case history.OK:
 		return x.addGrant(i, e, call, lock)
 	case history.Fail:
-		t.Failed, t.Held = true, e.Held || e.Holder > 0
+		t.Failed, t.Held = true, e.Held || e.Holder != nil
 		l.Attempts = append(l.Attempts, t)
 	case history.Info:
 		p.ended = true
-		if e.Until > 0 && e.Until < invoke.At {
-			return malformed(i, e, "until is before its invoke")
+		if e.NotAfter > 0 && e.NotAfter < invoke.At {
+			return malformed(i, e, "not_after is before its invoke")
 		}
-		if e.Until >= 0 {
-			t.Until, t.Ret = e.Until, Never
+		if !e.NotApplied {
+			t.Until, t.Ret = e.NotAfter, Never
 			l.Attempts = append(l.Attempts, t)
 		}
 	}
@@ -358,10 +366,10 @@ func (x *Index) addGrant(i int, e *history.Event, call, lock int32) error {
 		return malformed(i, e, "grant %d already exists", e.Grant)
 	}
 	invoke := x.Events[call].At
-	if e.Since != 0 && e.Since < invoke {
-		return malformed(i, e, "since is before its invoke")
+	if e.NotBefore != 0 && e.NotBefore < invoke {
+		return malformed(i, e, "not_before is before its invoke")
 	}
-	sent := max(invoke, e.Since)
+	sent := max(invoke, e.NotBefore)
 	at := int32(len(x.Grants))
 	x.ByGrant[e.Grant] = at
 	x.Grants = append(x.Grants, Grant{
@@ -370,7 +378,7 @@ func (x *Index) addGrant(i int, e *history.Event, call, lock int32) error {
 		Release: Unset, Released: Unset, Expire: Unset, Lost: Unset, Crash: Unset, Closed: Unset,
 		Client: int32(e.Client), Lock: lock, InvokeEvent: call, OKEvent: int32(i), EndEvent: -1, RenewedEvent: -1,
 		renewOpenEvent: -1, RenewFailEvent: -1, ReleaseEvent: -1, Mode: e.Mode,
-		Renews: e.Renews,
+		Renews: e.AutoRenew,
 	})
 	x.Locks[lock].Grants = append(x.Locks[lock].Grants, at)
 	x.holding[e.Client] = append(x.holding[e.Client], at)
@@ -389,20 +397,20 @@ func (x *Index) renew(i int, e *history.Event, g *Grant) error {
 		return malformed(i, e, "no renew of grant %d is open", g.ID)
 	}
 	call := g.RenewOpen
-	if e.Since != 0 && e.Since < call {
-		return malformed(i, e, "since is before its invoke")
+	if e.NotBefore != 0 && e.NotBefore < call {
+		return malformed(i, e, "not_before is before its invoke")
 	}
 	g.RenewOpen = Unset
 	x.addCall(g.renewOpenEvent, int32(i), -1)
 	switch e.Phase {
 	case history.OK:
-		g.Extended, g.RenewedEvent = max(g.Extended, call, e.Since), int32(i)
+		g.Extended, g.RenewedEvent = max(g.Extended, call, e.NotBefore), int32(i)
 	case history.Fail:
 		x.recordLoss(i, e, g)
 		// If the lease may have expired locally, the failure need not come from the store. A
 		// failure invoked no later than the grant proves less, so a later one replaces it.
 		first := g.RenewFail == Unset || g.RenewFailCall <= g.OK
-		if first && g.Expire == Unset && e.At < g.Extended+x.shortestBelief {
+		if first && g.Expire == Unset && e.At < g.Extended+x.shortestHold {
 			g.RenewFailCall, g.RenewFail, g.RenewFailEvent = call, e.At, int32(i)
 		}
 	}
@@ -426,10 +434,13 @@ func (x *Index) release(i int, e *history.Event, g *Grant, p *process) error {
 	if g.ReleasePhase != history.Invoke {
 		return malformed(i, e, "no release of grant %d is open", g.ID)
 	}
-	if e.Until > 0 && e.Until < g.Release {
-		return malformed(i, e, "until is before its invoke")
+	if e.NotAfter > 0 && e.NotAfter < g.Release {
+		return malformed(i, e, "not_after is before its invoke")
 	}
-	g.Released, g.ReleasePhase, g.ReleaseUntil = e.At, e.Phase, e.Until
+	g.Released, g.ReleasePhase, g.ReleaseUntil = e.At, e.Phase, e.NotAfter
+	if e.NotApplied {
+		g.ReleaseUntil = Unset
+	}
 	x.addCall(g.ReleaseEvent, int32(i), -1)
 	if e.Phase == history.Info {
 		p.ended = true
@@ -654,11 +665,11 @@ func (x *Index) inspectOrClose(i int, e *history.Event) error {
 		call := x.open[k]
 		x.addCall(call, int32(i), -1)
 		x.open = slices.Delete(x.open, k, k+1)
-		if e.Holder > 0 {
+		if e.Holder != nil {
 			// It reports a holder, like a refused acquire.
 			l := &x.Locks[x.lockID(e.Lock)]
 			l.Attempts = append(l.Attempts, Attempt{Call: x.Events[call].At, Ret: e.At, Finished: e.At, Client: int32(e.Client),
-				Holder: int32(e.Holder) - 1, CallEvent: call, RetEvent: int32(i), Failed: true, Inspect: true})
+				Holder: holderOf(e), CallEvent: call, RetEvent: int32(i), Failed: true, Inspect: true})
 		}
 		return nil
 	}
@@ -708,7 +719,7 @@ func (x *Index) WritersAfter(l *Lock, patient bool) func(int64) int64 {
 	var writers []*Grant
 	for _, at := range l.Grants {
 		g := &x.Grants[at]
-		limited := x.Events[g.InvokeEvent].Try || x.Events[g.InvokeEvent].Limit
+		limited := x.Events[g.InvokeEvent].Try || x.Events[g.InvokeEvent].HasLimit
 		if g.Mode == history.Exclusive && (!patient || !limited) {
 			writers = append(writers, g)
 		}

@@ -71,10 +71,10 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
 			continue
 		}
-		if late, ok := p.Overdue(k.Client, timeline.Span{From: max(d.From, free), To: at}, p.Patience); ok {
+		if late, ok := p.Overdue(k.Client, timeline.Span{From: max(d.From, free), To: at}, p.LivenessTimeout); ok {
 			s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody holds it: stuck", Lock: k.Lock, Client: k.Client, At: late.To}
 			if p.Contract.Lease == history.Permanent && leftBehind(p, k.Lock, late.To) {
-				s.Limitation, s.Lacks = true, "an expiry"
+				s.Grade, s.Lacks = verdict.GradeLimitation, "an expiry"
 			}
 			p.Report(s, "was not granted the lock within %s, though nobody held it%s", late.Text(), index.DetailSuffix(d.lastError))
 			return true
@@ -87,7 +87,7 @@ func checkBlocked(p *timeline.Pass, d *demand) {
 	released, since := releasedSince(p, d.last.Lock, d.To)
 	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.WakeUp+p.Release) {
 		s := verdict.Symptom{Kind: verdict.Blocked, Note: "had to wait, though nobody held it", Lock: d.last.Lock, Client: d.last.Client, At: d.To}
-		s.Warning = true
+		s.Grade = verdict.GradeWarning
 		p.Report(s, "waited for %s after a brief fault, though nobody held the lock", timeline.Text(d.To-from))
 	}
 }

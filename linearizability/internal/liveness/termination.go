@@ -112,7 +112,7 @@ func requestsEnd(p *timeline.Pass) {
 		if !isIdle {
 			continue
 		}
-		if _, healed := p.Exposure(q.Client, at); p.Exceeds(max(idle, healed), at, p.Silence) {
+		if _, healed := p.FaultScope(q.Client, at); p.Exceeds(max(idle, healed), at, p.Silence) {
 			s := verdict.Symptom{Kind: verdict.RequestsContinue, Note: "still sending", Lock: q.Lock, Client: q.Client, At: at}
 			p.Report(s, "still sends requests for the lock %s after its last call returned", timeline.Text(at-idle))
 		}

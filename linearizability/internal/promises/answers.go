@@ -26,7 +26,7 @@ func (x *checker) validAnswers(p *history.Params) verdict.Property {
 		switch e := &x.Events[i]; {
 		case e.Op == history.OpRenew:
 			renewed[e.Grant] = e
-		case e.Op == history.OpAsk && e.Value > 0:
+		case e.Op == history.OpAsk && e.TTL > 0:
 			asked++
 			if !x.checkValid(i, holds[e.Grant]) && p.Promises.Exact && p.TTL > 0 {
 				x.checkRemaining(i, renewed[e.Grant], p)
@@ -59,14 +59,14 @@ func (x *checker) checkValid(i int, holds []*timeline.Hold) (wrong bool) {
 			h = resumed
 		}
 	}
-	end, since := int64(h.Known), cmp.Or(e.Since, e.At)
+	end, since := int64(h.Known), cmp.Or(e.NotBefore, e.At)
 	if h.EndOp == history.OpRelease {
 		end = index.OrNever(x.pass.GrantOf(h).Released)
 	}
 	if end < since {
 		reason := map[history.Op]string{history.OpExpire: "by its holder's clock", history.OpLost: "reported lost", history.OpRelease: "released"}
 		x.wrongAnswer(i, h.Ended, since-end, "valid for %s, but it ended at %s (%s)",
-			humanize.Time(e.Value), humanize.Time(end), cmp.Or(reason[h.EndOp], h.EndOp.String()))
+			humanize.Time(int64(e.TTL)), humanize.Time(end), cmp.Or(reason[h.EndOp], h.EndOp.String()))
 	}
 	return end < since
 }
@@ -80,7 +80,7 @@ func (x *checker) checkInvalid(i int, holds []*timeline.Hold, slack int64) {
 			until = "the end of the run"
 		}
 		switch {
-		case int64(h.From) > cmp.Or(e.Since, e.At) || int64(h.To) <= e.At+slack:
+		case int64(h.From) > cmp.Or(e.NotBefore, e.At) || int64(h.To) <= e.At+slack:
 		case x.End <= e.At+slack:
 			x.tally.Count(index.ExemptCutShort)
 		case to <= x.Deadline(int32(h.Client), e.At, slack):
@@ -98,11 +98,11 @@ func (x *checker) checkRemaining(i int, renewal *history.Event, p *history.Param
 	last := cmp.Or(renewal, &x.Events[x.Grants[x.ByGrant[e.Grant]].OKEvent])
 	limit := int64(p.TTL + 3*p.MaxDrift() + p.NoticeSlack)
 	if last.Phase != history.Invoke {
-		limit -= cmp.Or(e.Since, e.At) - last.At
+		limit -= cmp.Or(e.NotBefore, e.At) - last.At
 	}
-	if e.Value > max(limit, 1) { // 1 says only that it is valid
-		x.wrongAnswer(i, -1, e.Value-limit, "valid for %s, which should be at most %s: it was last extended no later than %s",
-			humanize.Time(e.Value), humanize.Time(limit), humanize.Time(last.At))
+	if int64(e.TTL) > max(limit, 1) { // 1 says only that it is valid
+		x.wrongAnswer(i, -1, int64(e.TTL)-limit, "valid for %s, which should be at most %s: it was last extended no later than %s",
+			humanize.Time(int64(e.TTL)), humanize.Time(limit), humanize.Time(last.At))
 	}
 }
 
@@ -157,11 +157,11 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 // reporting that another client held the lock throughout.
 func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) string {
 	e, ret := &x.Events[k.At], &x.Events[k.Ret]
-	limited := k.GaveUp >= 0 && x.Events[k.GaveUp].Limit
+	limited := k.GaveUp >= 0 && x.Events[k.GaveUp].TimedOut
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, e.At, ret.At) > 0)
 	sawHolder := ret.Requests > 0 && ret.At-e.At >= int64(p.TTL)/4 && undisturbed(disturbances, int32(e.Client), e.At, ret.At)
 	switch {
-	case ret.Limit && !limited:
+	case ret.TimedOut && !limited:
 		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail)
 	case !limited || reported || !sawHolder:
 		return ""
@@ -200,9 +200,9 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 		return "reported a definite failure although one of its writes may still be applied" + index.DetailSuffix(ret.Detail)
 	case refused && !ret.Held:
 		return ""
-	case refused && ret.Value > longest:
+	case refused && int64(ret.TTL) > longest:
 		return fmt.Sprintf("was told that the lock may be free in %s, but no lease is longer than %s",
-			humanize.Time(ret.Value), humanize.Time(int64(p.TTL)))
+			humanize.Time(int64(ret.TTL)), humanize.Time(int64(p.TTL)))
 	case ret.Phase == history.Fail && !refused:
 		if ret.Requests > 0 && undisturbed(disturbances, int32(e.Client), e.At, ret.At) {
 			return "failed although it was undisturbed" + index.DetailSuffix(ret.Detail)
@@ -210,12 +210,12 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 		return ""
 	case ret.Phase != history.OK && !refused:
 		return ""
-	case refused && ret.Holder == 0 && x.mayBeReserved(l, k.At, ret.At, p):
+	case refused && ret.Holder == nil && x.mayBeReserved(l, k.At, ret.At, p):
 		if g := x.heldThroughout(l, known, e.At, ret.At); g != nil {
 			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)", g.Client, humanize.Time(g.OK), g.ID)
 		}
 		return ""
-	case !refused && ret.Holder == 0:
+	case !refused && ret.Holder == nil:
 		if g := x.heldThroughout(l, known, e.At, ret.At); g != nil {
 			return fmt.Sprintf("reported it free, but c%d had held it since %s (grant %d)", g.Client, humanize.Time(g.OK), g.ID)
 		}
@@ -234,17 +234,17 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 				ret.Token, g.Client, g.Token, humanize.Time(g.OK), g.ID)
 		}
 	}
-	if ret.Holder == 0 {
+	if ret.Holder == nil {
 		return ""
 	}
 	if ret.Token == 0 {
-		return fmt.Sprintf("reported that c%d holds it, but no token", ret.Holder-1)
+		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder)
 	}
 	// A holder that never learned of its grant has a token that is not in the history.
 	for _, at := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
 		g := &x.Grants[at]
-		if owns := g.Token == ret.Token && g.Mode == history.Exclusive; owns && int(g.Client) != ret.Holder-1 && l.InEpoch(g, l.Epoch(ret.At)) {
-			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", ret.Holder-1, ret.Token, g.Client, g.ID)
+		if owns := g.Token == ret.Token && g.Mode == history.Exclusive; owns && int(g.Client) != *ret.Holder && l.InEpoch(g, l.Epoch(ret.At)) {
+			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", *ret.Holder, ret.Token, g.Client, g.ID)
 		}
 	}
 	return ""

@@ -216,7 +216,7 @@ func (x *checker) wasTry(g *index.Grant) bool {
 	}
 	for k := range x.AllCalls {
 		if k.At == g.InvokeEvent {
-			return k.GaveUp >= 0 && x.Events[k.GaveUp].Limit
+			return k.GaveUp >= 0 && x.Events[k.GaveUp].TimedOut
 		}
 	}
 	return false

@@ -28,7 +28,7 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
 		// Stalls extend the deadline. Those long enough to make a request fail are in Disturbed too.
-		f.faults = slices.Concat(p.Faulty, p.Disturbed)
+		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = make([][]index.Period, len(x.Locks))
 	for lock := range x.Locks {

@@ -94,7 +94,7 @@ func (x *checker) overtakenLocally(e *history.Event, behind []*index.Call, until
 		if x.Events[k.At].At >= until {
 			break
 		}
-		if k.GaveUp >= 0 && x.Events[k.GaveUp].Limit {
+		if k.GaveUp >= 0 && x.Events[k.GaveUp].TimedOut {
 			continue
 		}
 		if g := x.grantOf(k); g != nil && g.OK < until && g.Mode.Excludes(e.Mode) {

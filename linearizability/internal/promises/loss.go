@@ -78,7 +78,7 @@ func (x *checker) leaseKept(p *history.Params) verdict.Property {
 	switch {
 	case x.MinValidity == 0 && p.TTL == 0:
 		return notApplicable("ttl not given")
-	case x.MinValidity == 0 && p.Promises.ShortestBelief > 0:
+	case x.MinValidity == 0 && p.Promises.ShortestHold > 0:
 		return notApplicable("cannot be checked without a shortest_lease")
 	case x.MinValidity == 0:
 		return notApplicable("not promised: a lease may be lost at any time")

@@ -30,7 +30,7 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 	x.tally[index.NotExempt] = checked
 	for i := range x.Events {
 		e := &x.Events[i]
-		if e.Op != history.OpRenew || !e.Renews {
+		if e.Op != history.OpRenew || !e.Background {
 			continue
 		}
 		if g := &x.Grants[x.ByGrant[e.Grant]]; !g.Renews {

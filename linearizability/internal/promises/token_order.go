@@ -72,7 +72,7 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 		twin := slices.IndexFunc(grants[equal:i], func(o *index.Grant) bool {
 			return o.Mode.Excludes(g.Mode) && !mayBeOneLease(o, g)
 		})
-		downgraded := uint64(x.Events[g.OKEvent].Value)
+		downgraded := x.Events[g.OKEvent].OldToken
 		switch {
 		case latest != nil && g.OK < latest.Sent:
 			x.violate(lock, latest.OK, 0, []int{int(g.OKEvent), int(latest.InvokeEvent), int(latest.OKEvent)},

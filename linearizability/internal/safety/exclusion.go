@@ -151,7 +151,7 @@ func workUnderWay(p *timeline.Pass, h *timeline.Hold) time.Duration {
 // limitation describes an overlap that has an excuse, and counts that.
 func limitation(p *timeline.Pass, overlap []*timeline.Hold) verdict.Symptom {
 	s, why := describeOverlap(p, overlap), index.ExemptMayHaveExpired
-	s.Limitation, s.Lacks = true, "a deadline"
+	s.Grade, s.Lacks = verdict.GradeLimitation, "a deadline"
 	hitByServer := func(h *timeline.Hold) bool { return p.ServerFault(h) <= s.At }
 	stale := slices.MinFunc(overlap, func(a, b *timeline.Hold) int { return cmp.Compare(excuse(p, a), excuse(p, b)) })
 	switch {
@@ -218,7 +218,10 @@ func checkTokens(p *timeline.Pass, holds []*timeline.Hold, lacks string) {
 	first, second := found[0], found[len(found)-1]
 	s := verdict.Symptom{
 		Kind: verdict.TokenOrder, Note: "its token is not greater", Lock: second.Lock, Client: second.Client, At: second.From,
-		Events: []int{first.Began, second.Began}, Limitation: lacks != "", Lacks: lacks,
+		Events: []int{first.Began, second.Began},
+	}
+	if lacks != "" {
+		s.Grade, s.Lacks = verdict.GradeLimitation, lacks
 	}
 	if first.To > second.From {
 		s.Kind, s.Note = verdict.StaleToken, "the stale holder's token is not lower"
@@ -276,7 +279,7 @@ func noOverwrite(p *timeline.Pass) {
 		}
 		held := last[e.Lock]
 		last[e.Lock] = e
-		left := time.Duration(held.At + held.Value - e.At)
+		left := time.Duration(held.At + int64(held.TTL) - e.At)
 		if p.Exempts(held.Phase == history.Info && left > 0 || e.Phase == history.Info, index.ExemptUnknownOutcome) {
 			continue
 		}

@@ -49,8 +49,8 @@ func replaces(p *timeline.Pass, rival, h *timeline.Hold) bool {
 		return true
 	}
 	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *timeline.Hold) bool { return o.From > rival.From || o.To <= rival.From })
-	exposure, _ := p.Exposure(h.Client, rival.From)
-	return exposure == history.Hit && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
+	scope, _ := p.FaultScope(h.Client, rival.From)
+	return scope == history.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
 
 // showsLossUntil returns until when rival shows that h has lost the lock. That ends when h reenters
@@ -82,7 +82,7 @@ func checkSilence(p *timeline.Pass, h *timeline.Hold, from, to time.Duration) {
 		s.Kind, s.At = verdict.ToldLate, end
 		p.Report(s, "had no loss signal %s after another client was granted the lock", timeline.Text(end-from))
 	}
-	if late, ok := p.Overdue(h.Client, timeline.Span{From: from, To: to}, p.Patience); ok {
+	if late, ok := p.Overdue(h.Client, timeline.Span{From: from, To: to}, p.LivenessTimeout); ok {
 		s.Kind, s.At = verdict.NeverTold, late.To
 		p.Report(s, "got no loss signal within %s, though another client had been granted the lock", late.Text())
 	}
@@ -104,7 +104,7 @@ func workEndsWithLease(p *timeline.Pass) {
 		s := verdict.Symptom{Kind: verdict.LateWork, Client: h.Client, At: last}
 		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
 		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
-			s.Kind, s.Limitation, s.Lacks = verdict.StaleHolder, true, underWay
+			s.Kind, s.Grade, s.Lacks = verdict.StaleHolder, verdict.GradeLimitation, underWay
 		}
 		p.Report(s, "still worked %s after %s", workTime(last-ended), reason)
 	}
@@ -118,8 +118,8 @@ func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration
 	switch {
 	case q.Op == history.OpClaim:
 		return time.Duration(q.At), "it had released the lock"
-	case q.Value > 0:
-		return time.Duration(q.At + q.Value), "its lease had ended"
+	case q.TTL > 0:
+		return time.Duration(q.At + int64(q.TTL)), "its lease had ended"
 	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
 		return time.Duration(q.At) + p.TTL, "its lease had ended"
 	}

@@ -52,7 +52,7 @@ func checkLoss(p *timeline.Pass, h *timeline.Hold, at time.Duration) {
 	case p.Exempts(slices.ContainsFunc(faults, explains), index.ExemptDisturbed):
 	case p.Exempts(p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
 	case len(faults) > 0:
-		s.Kind, s.Note, s.Warning = verdict.LeaseDropped, "lost after a brief fault", true
+		s.Kind, s.Note, s.Grade = verdict.LeaseDropped, "lost after a brief fault", verdict.GradeWarning
 		p.Report(s, "lost the lock to a fault that left time to renew it")
 	default:
 		s.Kind, s.Note = verdict.LeaseLost, "lost, though undisturbed"

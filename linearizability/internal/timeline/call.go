@@ -43,7 +43,7 @@ func (k *Call) Returned() bool { return k.Result.Op == k.Op }
 func (k *Call) Succeeded() bool { return k.Result.Phase == history.OK }
 
 // Refused reports whether k was told that another client holds the lock.
-func (k *Call) Refused() bool { return k.Result.Held || k.Result.Limit }
+func (k *Call) Refused() bool { return k.Result.Held || k.Result.TimedOut }
 
 // Failed reports whether k returned an error, other than a refusal or that the lock has no such call.
 func (k *Call) Failed() bool {
@@ -74,7 +74,7 @@ func (t *Timeline) readProbe() {
 	var open []*Call
 	for _, e := range t.Index.Events {
 		open = slices.DeleteFunc(open, func(k *Call) bool { return k.Client == e.Client && k.endsWith(e) })
-		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.Value == 0
+		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
 		switch {
 		case e.Op == history.OpRequest, releases:
 			t.requests[e.Client] = append(t.requests[e.Client], e)

@@ -48,18 +48,18 @@ func (t *Timeline) readFault(e history.Event) {
 	}
 }
 
-// Exposure returns what the faults up to a time have done to a client, and since when none has kept it
+// FaultScope returns what the faults up to a time have done to a client, and since when none has kept it
 // from working. That is later than at if one is still active.
-func (t *Timeline) Exposure(client int, at time.Duration) (e history.Exposure, healed time.Duration) {
+func (t *Timeline) FaultScope(client int, at time.Duration) (e history.FaultScope, healed time.Duration) {
 	for _, f := range t.Faults {
 		switch {
 		case f.From > at:
 		case f.Hits(client):
-			e, healed = history.Hit, max(healed, f.To)
+			e, healed = history.ThisClient, max(healed, f.To)
 		case f.Op == history.OpCrash:
-			e, healed = max(e, history.Nearby), max(healed, f.From)
+			e, healed = max(e, history.OtherClient), max(healed, f.From)
 		default:
-			e, healed = max(e, history.Nearby), max(healed, f.To)
+			e, healed = max(e, history.OtherClient), max(healed, f.To)
 		}
 	}
 	return e, healed
@@ -78,11 +78,11 @@ func (t *Timeline) Checkpoints(s Span) (all []time.Duration) {
 
 // Overdue returns the first part of s in which a client had to wait for longer than its limit, after the faults until
 // then had healed. ok is false if there is none.
-func (p *Pass) Overdue(client int, s Span, limit func(history.Exposure) time.Duration) (late Span, ok bool) {
+func (p *Pass) Overdue(client int, s Span, limit func(history.FaultScope) time.Duration) (late Span, ok bool) {
 	for _, at := range p.Checkpoints(s) {
-		exposure, healed := p.Exposure(client, at)
+		scope, healed := p.FaultScope(client, at)
 		late = Span{max(s.From, healed), at}
-		if !p.Exempts(healed > at, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(exposure)) {
+		if !p.Exempts(healed > at, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(scope)) {
 			return late, true
 		}
 	}

@@ -101,9 +101,9 @@ func (t *Timeline) readHolds() {
 		}
 	}
 	for i := range x.Events {
-		if e := &x.Events[i]; e.Op == history.OpAsk && e.Value > 0 {
+		if e := &x.Events[i]; e.Op == history.OpAsk && e.TTL > 0 {
 			if h := latest[x.ByGrant[e.Grant]]; i > h.Began {
-				h.Confirmed = time.Duration(cmp.Or(e.Since, e.At))
+				h.Confirmed = time.Duration(cmp.Or(e.NotBefore, e.At))
 			}
 		}
 	}

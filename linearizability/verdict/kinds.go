@@ -1,0 +1,105 @@
+package verdict
+
+import "cmp"
+
+// SymptomKind classifies symptoms. The kind of a broken promise is the name of its property.
+type SymptomKind string
+
+// The symptoms that are checked for every lock.
+const (
+	// TwoHolders means that more clients held the lock than it allows.
+	TwoHolders SymptomKind = "two-holders"
+	// StaleHolder is like TwoHolders, but one lease may have ended without its holder's knowledge.
+	StaleHolder SymptomKind = "stale-holder"
+	// NeverTold means that such a holder got no loss signal after the fault, though the lock has one.
+	NeverTold SymptomKind = "never-told"
+	// ToldLate means that the signal stayed silent for a lease after that had ended, though the holder was running.
+	ToldLate SymptomKind = "told-late"
+	// StaleToken means that such a holder does not have a lower fencing token than the one whose lease is valid.
+	StaleToken SymptomKind = "stale-token"
+	// Unreplicated means that a lock which promises to wait for a replica was granted while that got no writes.
+	Unreplicated SymptomKind = "unreplicated"
+	// SharedByThreads means that two threads of one client held the lock at once.
+	SharedByThreads SymptomKind = "shared-by-threads"
+	// LeaseLost means that an undisturbed holder lost the lock within its lease.
+	LeaseLost SymptomKind = "lease-lost"
+	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
+	ExpiredGrant SymptomKind = "expired-grant"
+	// Stuck means that nobody held the lock, and a client could not acquire it.
+	Stuck SymptomKind = "stuck"
+	// NotFreed means that the lock was refused after a successful release.
+	NotFreed SymptomKind = "not-freed"
+	// MissedRelease means that a waiter slept on while the lock was free.
+	MissedRelease SymptomKind = "missed-release"
+	// LeaseDropped and Blocked are warnings: a brief fault cost the lease, or kept the lock from everybody.
+	LeaseDropped SymptomKind = "lease-dropped"
+	Blocked      SymptomKind = "blocked"
+	// NoWait means that a blocking acquire gave up at once.
+	NoWait SymptomKind = "no-wait"
+	// CallHangs means that a call did not return, and CallFails that it failed without a fault.
+	CallHangs SymptomKind = "call-hangs"
+	CallFails SymptomKind = "call-fails"
+	// RequestsContinue means that a client kept sending requests for a lock that it had given up.
+	RequestsContinue SymptomKind = "requests-continue"
+	// ShortLease means that the lock of a crashed holder was granted again well before the declared ttl.
+	ShortLease SymptomKind = "short-lease"
+	// StaleRenewal means that a renewal succeeded after another client had held the lock.
+	StaleRenewal SymptomKind = "stale-renewal"
+	// LostAfterRelease means that the loss signal came after a successful release.
+	LostAfterRelease SymptomKind = "lost-after-release"
+	// ReplicaFails means that a replica exited with an error before any fault.
+	ReplicaFails SymptomKind = "replica-fails"
+	// LateWork means that a replica worked beside another, or after its own lease had ended.
+	LateWork SymptomKind = "late-work"
+	// Overwrite means that a replica wrote the lock's record during the lease of another.
+	Overwrite SymptomKind = "overwrite"
+)
+
+// A Description has the words with which a finding names a kind of symptom.
+type Description struct {
+	// Title stands by itself, and Effect follows a cause, as in "A late release gives two holders".
+	Title, Effect string
+	// Advice says what to do about it. It is empty if that depends on the cause.
+	Advice string
+}
+
+// Describe returns the words for k.
+func (k SymptomKind) Describe() Description {
+	return cmp.Or(descriptions[k], Description{Title: "The lock violates " + string(k), Effect: "violates " + string(k)})
+}
+
+var descriptions = map[SymptomKind]Description{
+	TwoHolders:          {Title: "Two holders", Effect: "gives two holders"},
+	NeverTold:           {Title: "A holder that lost the lock never gets the loss signal", Effect: "gives no loss signal"},
+	ToldLate:            {Title: "A holder is told of its loss more than a lease too late", Effect: "delays the loss signal"},
+	StaleToken:          {Title: "A holder whose lease has ended has the higher token", Effect: "gives a stale holder the higher token"},
+	Unreplicated:        {Title: "The lock is granted before a replica has it", Effect: "gives a grant that no replica has"},
+	LeaseLost:           {Title: "A valid lease ends", Effect: "ends a valid lease"},
+	ExpiredGrant:        {Title: "A waiter is granted a lease that has already expired", Effect: "grants an expired lease"},
+	Stuck:               {Title: "The lock is stuck", Effect: "leaves the lock stuck"},
+	NotFreed:            {Title: "A released lock stays held", Effect: "keeps a released lock held"},
+	MissedRelease:       {Title: "A waiter misses the release", Effect: "misses the release"},
+	NoWait:              {Title: "A blocking acquire gives up at once", Effect: "makes a blocking acquire give up at once"},
+	CallHangs:           {Title: "A call never returns", Effect: "leaves a call hanging"},
+	CallFails:           {Title: "A call fails", Effect: "makes a call fail"},
+	RequestsContinue:    {Title: "Requests go on for a released lock", Effect: "leaves requests running"},
+	ReplicaFails:        {Title: "A replica fails", Effect: "makes a replica fail"},
+	LateWork:            {Title: "A replica works without the lock", Effect: "lets a replica work without the lock"},
+	Overwrite:           {Title: "A valid lease is overwritten", Effect: "overwrites a valid lease"},
+	TokenOrder:          {Title: "A later holder's token is not greater", Effect: "gives a token that is not greater"},
+	LockLinearizability: {Title: "The lock's responses contradict each other", Effect: "gives responses that contradict each other"},
+	StaleHolder: {Title: "A holder keeps using a lease that has ended", Effect: "leaves a stale holder",
+		Advice: "A paused or cut-off holder overlaps the next one. If that is unsafe, check fencing tokens at the protected resource."},
+	SharedByThreads: {Title: "Threads of one client do not exclude each other", Effect: "lets two threads in",
+		Advice: "Give each thread its own client, or put a local mutex in front of the lock."},
+	LeaseDropped: {Title: "A brief fault costs the holder its lease", Effect: "costs the holder its lease",
+		Advice: "Retry a renewal that fails, until the lease ends."},
+	Blocked: {Title: "A brief fault blocks the lock for a lease", Effect: "blocks the lock for a lease",
+		Advice: "After an error, find out whether the request was applied, and finish or undo it."},
+	ShortLease: {Title: "The lease is shorter than the ttl", Effect: "shortens the lease",
+		Advice: "Check the unit and the rounding of the expiry that is sent to the server. If the library ignores the ttl, give its own lease with --ttl."},
+	StaleRenewal: {Title: "A renewal succeeds after another client has held the lock", Effect: "renews a lost lease",
+		Advice: "Renew only if the lock still names this lease, in one atomic request. Otherwise report the loss."},
+	LostAfterRelease: {Title: "The loss signal comes after a successful release", Effect: "signals a loss after the release",
+		Advice: "Stop the renewals before the release, and ignore the result of one that is under way."},
+}
