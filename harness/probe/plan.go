@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/drive"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -51,15 +50,8 @@ func (e *engine) planScripts() (sites []string) {
 		e.add(script.Probe{Script: s.String()})
 	}
 	for _, s := range script.Scripts() {
-		p := script.Probe{Script: s.Name}
-		if slices.ContainsFunc(s.Needs, func(c script.Condition) bool {
-			return drive.Has(e.subject, e.contract(), e.Profile, c.State) == c.Negated
-		}) {
-			continue
-		}
-		e.add(p)
-		if p.FindStep().Call != "" {
-			sites = append(sites, s.Name)
+		if s.Suits(e.contract(), e.Profile) {
+			e.add(script.Probe{Script: s.Name})
 		}
 	}
 	return sites

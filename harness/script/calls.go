@@ -24,12 +24,13 @@ const (
 	A2
 	B
 	C
-	holders
+	Holders // their number
 )
 
 func (h Holder) String() string { return [...]string{"A", "A2", "B", "C"}[h] }
-func (h Holder) role() int      { return [...]int{Victim, Victim, Contender, Observer}[h] }
-func (h Holder) handle() Handle { return Handle(h.String()) }
+
+// Role returns the client of h.
+func (h Holder) Role() int { return [...]int{Victim, Victim, Contender, Observer}[h] }
 
 // A Phase is what a holder has asked for so far.
 type Phase uint8
@@ -58,7 +59,7 @@ type Lease struct {
 // serve its waiters in another order, but has no open acquire where the model has none.
 type model struct {
 	Abilities
-	leases [holders]Lease
+	leases [Holders]Lease
 	// other is set while A holds the second lock.
 	other bool
 	// orphan is set while the lease of a crashed holder may last.
@@ -82,14 +83,14 @@ func (m *model) count(phases ...Phase) (n int) {
 }
 
 func (m *model) hasRoom() bool {
-	open := int(holders) - m.count(PhaseIdle)
+	open := int(Holders) - m.count(PhaseIdle)
 	return open < maxOpen-1 || open < maxOpen && !m.other
 }
 
 // mayAsk reports whether h can begin an acquire. Idle holders are alike, so A2 and C act only if needed.
 func (m *model) mayAsk(h Holder, shared bool) bool {
 	busy := func(h Holder) bool { return m.leases[h].Phase != PhaseIdle }
-	needed := [holders]bool{A: m.Threads || !busy(A2), A2: m.Threads && busy(A), B: !m.recovering || !m.ended, C: busy(A) && busy(B)}
+	needed := [Holders]bool{A: m.Threads || !busy(A2), A2: m.Threads && busy(A), B: !m.recovering || !m.ended, C: busy(A) && busy(B)}
 	return needed[h] && !busy(h) && m.hasRoom() && (m.Shared || !shared)
 }
 
@@ -121,12 +122,12 @@ func (m *model) wake() {
 
 // end forgets all that the client of h has.
 func (m *model) end(h Holder) {
-	for other := range holders {
-		if other.role() == h.role() {
+	for other := range Holders {
+		if other.Role() == h.Role() {
 			m.leases[other] = Lease{}
 		}
 	}
-	m.other, m.ended = m.other && h.role() != Victim, true
+	m.other, m.ended = m.other && h.Role() != Victim, true
 }
 
 // A verb is one kind of call.
@@ -137,22 +138,25 @@ type verb struct {
 	kind  CallKind
 	legal func(m *model, h Holder) bool
 	apply func(m *model, h Holder)
-	// act makes the call. It must be harmless if the lock is in another state than the model.
-	act func(role int, h Handle) Action
 }
 
-// The verbs that other functions refer to.
+// The names of the verbs.
 const (
-	verbAcquire = "acquire"
-	verbTry     = "try"
-	verbWait    = "wait"
-	verbCancel  = "cancel"
-	verbRelease = "release"
-	verbCrash   = "crash"
-	verbClose   = "close"
-	verbPass    = "pass"
-	// VerbReadInWrite acquires the lock in shared mode, on the thread that holds it exclusively.
-	VerbReadInWrite = "read-in-write"
+	VerbAcquire      = "acquire"
+	VerbTry          = "try"
+	VerbWait         = "wait"
+	VerbCancel       = "cancel"
+	VerbRelease      = "release"
+	VerbRenew        = "renew"
+	VerbReenter      = "reenter"
+	VerbReadInWrite  = "read-in-write"
+	VerbLeave        = "leave"
+	VerbDowngrade    = "downgrade"
+	VerbPass         = "pass"
+	VerbAcquireOther = "acquire-other"
+	VerbReleaseOther = "release-other"
+	VerbClose        = "close"
+	VerbCrash        = "crash"
 
 	sharedSuffix = "-shared"
 )
@@ -167,85 +171,69 @@ func acquires(shared bool) []verb {
 	if shared {
 		suffix, mode = sharedSuffix, " shared"
 	}
-	in := func(acquire func(int, Handle) Action) func(int, Handle) Action {
-		return func(role int, h Handle) Action {
-			a := acquire(role, h)
-			a.Shared = shared
-			return a
-		}
-	}
 	take := func(m *model, h Holder) {
 		if m.free(shared) {
 			m.leases[h], m.orphan = Lease{Phase: PhaseHolding, Shared: shared}, false
 		}
 	}
 	return []verb{{
-		verbAcquire + suffix, "acquires" + mode, Acquiring,
+		VerbAcquire + suffix, "acquires" + mode, Acquiring,
 		func(m *model, h Holder) bool { return m.mayAsk(h, shared) && m.free(shared) && h != C && !m.recovering },
-		take, in(Acquire),
+		take,
 	}, {
 		// The observer makes the tries of other clients that are refused.
-		verbTry + suffix, "tries" + mode, Acquiring,
+		VerbTry + suffix, "tries" + mode, Acquiring,
 		func(m *model, h Holder) bool {
-			return m.mayAsk(h, shared) && !m.orphan && (h.role() == Victim || h == B && m.free(shared))
+			return m.mayAsk(h, shared) && !m.orphan && (h.Role() == Victim || h == B && m.free(shared))
 		},
-		take, in(Try),
+		take,
 	}, {
-		verbWait + suffix, "waits for" + mode, Acquiring,
+		VerbWait + suffix, "waits for" + mode, Acquiring,
 		func(m *model, h Holder) bool { return m.mayAsk(h, shared) && !m.free(shared) && !m.recovering },
-		func(m *model, h Holder) { m.leases[h] = Lease{Phase: PhaseWaiting, Shared: shared} }, in(Enqueue),
+		func(m *model, h Holder) { m.leases[h] = Lease{Phase: PhaseWaiting, Shared: shared} },
 	}}
 }
 
 func leaseVerbs() []verb {
-	on := func(call func(Handle) Action) func(int, Handle) Action {
-		return func(_ int, h Handle) Action { return call(h) }
-	}
 	forget := func(m *model, h Holder) { m.leases[h] = Lease{} }
 	reenter := func(name string) func(*model, Holder) {
 		return func(m *model, h Holder) { m.leases[h].inner = name }
 	}
 	return []verb{{
-		verbRelease, "releases", Releasing,
+		VerbRelease, "releases", Releasing,
 		func(m *model, h Holder) bool { return m.leases[h].Phase >= PhaseHolding && m.leases[h].inner == "" },
-		forget, on(releaseOrRepeat),
+		forget,
 	}, {
-		// The next waiter must not take that for a release.
-		verbCancel, "gives up", Acquiring,
+		VerbCancel, "gives up", Acquiring,
 		func(m *model, h Holder) bool { return m.leases[h].Phase == PhaseWaiting },
-		forget, on(func(h Handle) Action { return Do(Release(h), letWaitersErr()) }),
+		forget,
 	}, {
-		// A renewal that directly follows the grant cannot show that it extends the lease.
-		"renew", "renews", Renewing,
+		VerbRenew, "renews", Renewing,
 		func(m *model, h Holder) bool { return m.Manual && m.has(h) && !m.leases[h].extended },
 		func(m *model, h Holder) { m.leases[h].extended = true },
-		on(func(h Handle) Action {
-			return Do(Wait(LeaseBound.Times(0.5)).If(Not(Is(Renewed)), Current.Of(h)), Renew(h))
-		}),
 	}, {
-		"reenter", "reenters", Reentering,
+		VerbReenter, "reenters", Reentering,
 		func(m *model, h Holder) bool { return m.Reentrant && m.has(h) && m.leases[h].inner == "" },
-		reenter("reenter"), on(Reenter),
+		reenter(VerbReenter),
 	}, {
 		VerbReadInWrite, "acquires shared, inside its exclusive lease", Reentering,
 		func(m *model, h Holder) bool { return m.ReadInWrite && m.writes(h) },
-		reenter(VerbReadInWrite), on(func(h Handle) Action { return Reenter(h).Read() }),
+		reenter(VerbReadInWrite),
 	}, {
-		"leave", "releases the inner lease", Reentering,
+		VerbLeave, "releases the inner lease", Reentering,
 		func(m *model, h Holder) bool { return m.leases[h].inner != "" },
-		reenter(""), on(Leave),
+		reenter(""),
 	}, {
-		"downgrade", "downgrades to shared", Downgrading,
+		VerbDowngrade, "downgrades to shared", Downgrading,
 		func(m *model, h Holder) bool { return m.Downgrades && m.writes(h) },
 		func(m *model, h Holder) { m.leases[h].Shared = true },
-		on(func(h Handle) Action { return Do(Downgrade(h), letWaitersErr()) }),
 	}}
 }
 
 func clientVerbs() []verb {
 	toggle := func(m *model, _ Holder) { m.other = !m.other }
 	return []verb{{
-		verbPass, "1.5 leases pass", Renewing,
+		VerbPass, "1.5 leases pass", Renewing,
 		func(m *model, h Holder) bool { return h == A && !m.passed && m.count(PhaseHolding, PhaseStale) > 0 },
 		func(m *model, _ Holder) {
 			m.passed = true
@@ -255,27 +243,23 @@ func clientVerbs() []verb {
 				}
 			}
 		},
-		func(int, Handle) Action { return pass() },
 	}, {
-		"acquire-other", "acquires a second lock", "",
+		VerbAcquireOther, "acquires a second lock", "",
 		func(m *model, h Holder) bool {
-			return h == A && !m.other && !m.recovering && m.hasRoom() && m.count(PhaseIdle) < int(holders)
+			return h == A && !m.other && !m.recovering && m.hasRoom() && m.count(PhaseIdle) < int(Holders)
 		},
-		toggle, func(role int, _ Handle) Action { return Acquire(role, other).OnLock(1) },
+		toggle,
 	}, {
-		"release-other", "releases the second lock", "",
+		VerbReleaseOther, "releases the second lock", "",
 		func(m *model, h Holder) bool { return h == A && m.other },
-		toggle, func(int, Handle) Action { return Release(other) },
+		toggle,
 	}, {
-		verbClose, "closes its client", Releasing,
+		VerbClose, "closes its client", Releasing,
 		func(m *model, h Holder) bool { return m.Closes && m.has(h) && !m.ended },
 		(*model).end,
-		func(_ int, h Handle) Action {
-			return Do(Do(Close(h), Finish(OfVictim)).If(Holding.Of(h)), Release(OfVictim))
-		},
 	}, {
 		// After a fault, it is the victim's successor that crashes.
-		verbCrash, "crashes", "",
+		VerbCrash, "crashes", "",
 		func(m *model, h Holder) bool {
 			mortal := h == A && !m.recovering && m.leases[h].Phase != PhaseIdle || h == B && m.recovering && m.leases[h].Phase == PhaseHolding
 			return mortal && !m.Permanent && !m.ended
@@ -284,6 +268,5 @@ func clientVerbs() []verb {
 			m.end(h)
 			m.orphan = true
 		},
-		func(role int, _ Handle) Action { return Crash(role) },
 	}}
 }

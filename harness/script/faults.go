@@ -13,9 +13,6 @@ type Fault struct {
 	Trigger Trigger
 	// Sites says where the fault begins, and what the world injects there.
 	Sites []Site
-	// Then is what the clients do once it has fired. The fault lasts until its first Heal. Use contend if it
-	// holds the victim up, goOn if its call goes on, and cancel to cancel that; all three heal it.
-	Then Action
 }
 
 // A Site selects places in scripts: each request of a step if Inject has a Moment, and otherwise its start.
@@ -124,45 +121,44 @@ func faults() []Fault {
 	// A holder whose renewal has failed may acquire again before it releases.
 	orLeaving := func(s Site) []Site { return []Site{s, s.in(Renewing).with(Leaves)} }
 	calls := []CallKind{Acquiring, Releasing, Reentering, Downgrading}
-	beforeTimeout, afterTimeout := LeaseBound.Times(Brief.Times/4), LeaseBound.Times(2*Brief.Times)
 	return []Fault{
-		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}, overtake()},
+		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}},
 		{VictimCrash, Interrupted, []Site{
 			applied(fault.TargetedCrash), client(fault.Crash, 0, StepHold, holdShared, StepWaiting),
-		}, Do(Heal(), contend())},
-		{"cancel-early", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}, cancel(beforeTimeout)},
-		{"cancel-reply", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}, cancel(afterTimeout)},
-		{"cancel-request", Canceled, []Site{sent(fault.TargetedDelay).in(calls...)}, cancel(afterTimeout)},
-		{"cancel-unsent", Canceled, []Site{sent(fault.TargetedLoseRequest).in(calls...)}, cancel(beforeTimeout)},
-		{CutIn, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves)}, cutIn()},
+		}},
+		{"cancel-early", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}},
+		{"cancel-reply", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}},
+		{"cancel-request", Canceled, []Site{sent(fault.TargetedDelay).in(calls...)}},
+		{"cancel-unsent", Canceled, []Site{sent(fault.TargetedLoseRequest).in(calls...)}},
+		{CutIn, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves)}},
 		{DelayReply, Late, []Site{
 			applied(fault.TargetedDelay).with(Stays, Leaves), applied(fault.TargetedDelay).in(Renewing).with(Overlaps),
-		}, contend()},
-		{"lose-request", Interrupted, orLeaving(sent(fault.TargetedLoseRequest)), contend()},
-		{"lose-reply", Interrupted, []Site{applied(fault.TargetedLoseReply)}, contend()},
-		{"reset-request", Interrupted, orLeaving(sent(fault.TargetedReset).inEveryHold()), goOn()},
-		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}, goOn()},
-		{"error-reply", Interrupted, orLeaving(sent(fault.TargetedReject)), goOn()},
-		{ConflictReply, Interrupted, []Site{sent(fault.TargetedConflict)}, goOn()},
+		}},
+		{"lose-request", Interrupted, orLeaving(sent(fault.TargetedLoseRequest))},
+		{"lose-reply", Interrupted, []Site{applied(fault.TargetedLoseReply)}},
+		{"reset-request", Interrupted, orLeaving(sent(fault.TargetedReset).inEveryHold())},
+		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}},
+		{"error-reply", Interrupted, orLeaving(sent(fault.TargetedReject))},
+		{ConflictReply, Interrupted, []Site{sent(fault.TargetedConflict)}},
 		// Even on one connection, the repeated renewal arrives after the release.
-		{"retry-reply", Late, []Site{sent(fault.TargetedRetry).in(Renewing).with(Overlaps)}, goOn()},
+		{"retry-reply", Late, []Site{sent(fault.TargetedRetry).in(Renewing).with(Overlaps)}},
 		{"partition", Interrupted, []Site{
 			applied(fault.TargetedPartition), holding(fault.Partition).inEveryHold(), client(fault.Partition, 0, StepWaiting),
-		}, contend()},
-		{CutRequest, Interrupted, []Site{sent(fault.TargetedPartition).in(Renewing)}, pounce()},
-		{SlowReply, Late, []Site{applied(fault.TargetedDelay).in(Renewing)}, Do(Wait(LeaseBound.Times(Brief.Times*3/4)), Heal(), goOn())},
-		{"lose-push", Interrupted, []Site{client(fault.Partition, 0, StepWaiting)}, Do(Release(OfContender), Wait(Brief), Heal(), settle())},
-		{LongPartition, Interrupted, []Site{client(fault.Partition, 0, StepHold)}, outlast()},
+		}},
+		{CutRequest, Interrupted, []Site{sent(fault.TargetedPartition).in(Renewing)}},
+		{SlowReply, Late, []Site{applied(fault.TargetedDelay).in(Renewing)}},
+		{"lose-push", Interrupted, []Site{client(fault.Partition, 0, StepWaiting)}},
+		{LongPartition, Interrupted, []Site{client(fault.Partition, 0, StepHold)}},
 		{"pause", Late, []Site{
 			applied(fault.TargetedPause), holding(fault.Pause), client(fault.Pause, 0, StepWaiting, "downgrade"),
-		}, contend()},
-		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
-		{ClockBehind, ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, StepWaiting)}, goOn()},
-		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold)}, Do(Heal(), goOn())},
-		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold, StepWaiting)}, Do(Wait(Expiry), Heal(), goOn())},
-		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}, Do(Heal(), goOn())},
-		{ServerClockAhead, Breach, []Site{server(fault.ClockOffset, 2, StepHold)}, goOn()},
-		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepAcquire)}, Do(Finish(OfVictim), Heal(), goOn())},
+		}},
+		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, StepWaiting)}},
+		{ClockBehind, ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, StepWaiting)}},
+		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold)}},
+		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold, StepWaiting)}},
+		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}},
+		{ServerClockAhead, Breach, []Site{server(fault.ClockOffset, 2, StepHold)}},
+		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepAcquire)}},
 	}
 }
 

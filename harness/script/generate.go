@@ -17,28 +17,30 @@ type Call struct {
 // Verb returns the name of the call, such as "acquire-shared".
 func (c Call) Verb() string { return c.verb.name }
 
-// base is like Verb, without the mode of an acquire.
-func (c Call) base() string {
+// Base is like Verb, without the mode of an acquire.
+func (c Call) Base() string {
 	if c.verb.kind != Acquiring {
 		return c.Verb()
 	}
 	return strings.TrimSuffix(c.Verb(), sharedSuffix)
 }
 
-func (c Call) shared() bool { return c.base() != c.Verb() }
+// Shared reports whether c is an acquire in shared mode.
+func (c Call) Shared() bool { return c.Base() != c.Verb() }
 
-func (c Call) acquires() bool { return c.verb.kind == Acquiring && c.Verb() != verbCancel }
+// Acquires reports whether c begins an acquire of the first lock.
+func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
 func (c Call) String() string {
-	if c.Verb() == verbPass {
-		return verbPass
+	if c.Verb() == VerbPass {
+		return VerbPass
 	}
 	return c.Holder.String() + "." + c.Verb()
 }
 
 // Text describes the call in a story: who makes it, if anybody, and what it does.
 func (c Call) Text() (who, what string) {
-	if c.Verb() == verbPass {
+	if c.Verb() == VerbPass {
 		return "", c.verb.text
 	}
 	return c.Holder.String(), c.verb.text
@@ -47,7 +49,7 @@ func (c Call) Text() (who, what string) {
 // alphabet returns every call by every holder.
 var alphabet = sync.OnceValue(func() (calls []Call) {
 	all := verbs()
-	for h := range holders {
+	for h := range Holders {
 		for i := range all {
 			calls = append(calls, Call{h, &all[i]})
 		}
@@ -88,6 +90,15 @@ func Parse(name string) (s Sequence, err error) {
 		s = append(s, c)
 	}
 	return s, nil
+}
+
+// calls is like Parse, for a name that is known to be valid.
+func calls(name string) Sequence {
+	s, err := Parse(name)
+	if err != nil {
+		panic(err)
+	}
+	return s
 }
 
 // after returns the state after a call, and whether that is legal.
@@ -149,8 +160,8 @@ func (m model) all(n int) iter.Seq[Sequence] {
 func (s Sequence) mirror() Sequence {
 	s = slices.Clone(s)
 	for i, c := range s {
-		if c.Verb() != verbPass {
-			s[i].Holder = [holders]Holder{A: B, A2: A2, B: A, C: C}[c.Holder]
+		if c.Verb() != VerbPass {
+			s[i].Holder = [Holders]Holder{A: B, A2: A2, B: A, C: C}[c.Holder]
 		}
 	}
 	return s
@@ -159,7 +170,7 @@ func (s Sequence) mirror() Sequence {
 // redundant reports whether another script does the same as s: its mirror image, or, as the ending holds a
 // renewed lease anyway, s without its last call.
 func (m model) redundant(s Sequence) bool {
-	if s[len(s)-1].Verb() == verbPass && !m.Fixed {
+	if s[len(s)-1].Verb() == VerbPass && !m.Fixed {
 		return true
 	}
 	_, mirrored := m.last(s.mirror())
@@ -228,11 +239,11 @@ func Sites(a Abilities) (scripts []Sequence) {
 	for n := 1; n <= Reach; n++ {
 		for s := range (model{Abilities: a}).all(n) {
 			t, _ := model{Abilities: a}.last(s)
-			used := t.call.acquires() && slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A && c.Verb() == verbRelease })
+			used := t.call.Acquires() && slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A && c.Verb() == VerbRelease })
 			at := site{s.step().Name, t.call.Verb(), "", t.from.leases[B].Phase != PhaseIdle, used, t.from.orphan}
 			origin := s[:n-1].lastVerbOf(A)
 			switch {
-			case s.step().Holds() && origin != verbAcquire:
+			case s.step().Holds() && origin != VerbAcquire:
 				at = site{step: at.step, after: origin}
 			case n > Depth:
 				continue
@@ -251,7 +262,7 @@ func Sites(a Abilities) (scripts []Sequence) {
 func (s Sequence) lastVerbOf(h Holder) string {
 	for _, c := range slices.Backward(s) {
 		if c.Holder == h {
-			return c.base()
+			return c.Base()
 		}
 	}
 	return ""
@@ -268,28 +279,28 @@ func (s Sequence) step() Step {
 	}
 	own, c := t.from.leases[A], t.call
 	mode := ""
-	if own.Shared || c.shared() {
+	if own.Shared || c.Shared() {
 		mode = sharedSuffix
 	}
 	switch {
-	case own.Phase == PhaseWaiting && c.Holder == B && c.Verb() == verbRelease:
+	case own.Phase == PhaseWaiting && c.Holder == B && c.Verb() == VerbRelease:
 		return Step{Name: StepHandOff + mode, Call: Acquiring, Repeats: true}
-	case c.Holder != A || c.verb.kind == "" || c.Verb() == verbPass && own.Phase == PhaseIdle:
+	case c.Holder != A || c.verb.kind == "" || c.Verb() == VerbPass && own.Phase == PhaseIdle:
 		return Step{}
-	case c.Verb() == verbPass && own.Phase == PhaseWaiting:
+	case c.Verb() == VerbPass && own.Phase == PhaseWaiting:
 		return Step{Name: StepWaiting + mode, Call: Acquiring, Repeats: true, Secondary: true}
-	case c.Verb() == verbPass:
+	case c.Verb() == VerbPass:
 		return Step{Name: StepHold + mode, Call: Renewing, Repeats: true}
-	case c.base() == verbWait: // a watch gets its reply only at the hand-off
-		return Step{Name: verbWait + mode, Call: Acquiring, Repeats: true, ArmedUntil: StepEnding}
-	case c.acquires() && t.from.free(c.shared()):
+	case c.Base() == VerbWait: // a watch gets its reply only at the hand-off
+		return Step{Name: VerbWait + mode, Call: Acquiring, Repeats: true, StaysArmed: true}
+	case c.Acquires() && t.from.free(c.Shared()):
 		return Step{Name: StepAcquire + mode, Call: Acquiring, Repeats: t.from.orphan}
-	case c.Verb() == verbCancel:
-		return Step{Name: verbCancel, Call: Acquiring, Secondary: true}
-	case c.Verb() == verbRelease && t.from.leases[B].Phase == PhaseHolding:
+	case c.Verb() == VerbCancel:
+		return Step{Name: VerbCancel, Call: Acquiring, Secondary: true}
+	case c.Verb() == VerbRelease && t.from.leases[B].Phase == PhaseHolding:
 		return Step{Name: "release-one", Call: Releasing}
 	}
-	return Step{Name: c.base() + mode, Call: c.verb.kind}
+	return Step{Name: c.Base() + mode, Call: c.verb.kind}
 }
 
 // Contains reports whether s makes the calls of t in their order, after some renaming of the holders that
@@ -304,16 +315,16 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 	}
 	want := t[0]
 	for i, c := range s {
-		alike := c.verb == want.verb || want.base() == verbAcquire && c.acquires() && c.shared() == want.shared()
+		alike := c.verb == want.verb || want.Base() == VerbAcquire && c.Acquires() && c.Shared() == want.Shared()
 		if !alike {
 			continue
 		}
-		if c.Verb() == verbPass {
+		if c.Verb() == VerbPass {
 			return s[i+1:].contains(t[1:], renamed)
 		}
 		names := map[Holder]Holder{want.Holder: c.Holder}
 		for from, to := range renamed {
-			alike = alike && (from == want.Holder) == (to == c.Holder) && (from.role() == want.Holder.role()) == (to.role() == c.Holder.role())
+			alike = alike && (from == want.Holder) == (to == c.Holder) && (from.Role() == want.Holder.Role()) == (to.Role() == c.Holder.Role())
 			names[from] = to
 		}
 		if alike && s[i+1:].contains(t[1:], names) {
@@ -328,8 +339,8 @@ func (s Sequence) Resembles(t Sequence) bool {
 	surplus := map[string]int{}
 	count := func(calls Sequence, n int) {
 		for _, c := range calls {
-			if c.acquires() {
-				surplus[verbAcquire] += n
+			if c.Acquires() {
+				surplus[VerbAcquire] += n
 			} else {
 				surplus[c.Verb()] += n
 			}
@@ -347,7 +358,7 @@ func (s Sequence) Resembles(t Sequence) bool {
 
 // Basic reports whether s has only calls like those that follow every fault.
 func (s Sequence) Basic() bool {
-	basic := []string{verbAcquire, verbTry, verbWait, verbRelease, verbPass, verbCrash}
+	basic := []string{VerbAcquire, VerbTry, VerbWait, VerbRelease, VerbPass, VerbCrash}
 	return !slices.ContainsFunc(s, func(c Call) bool { return !slices.Contains(basic, c.Verb()) || c.Holder == A2 })
 }
 
@@ -356,5 +367,5 @@ func (s Sequence) MerelyHolds() bool { return calls("A.acquire+pass").Contains(s
 
 // EndsClient reports whether s crashes or closes a client.
 func (s Sequence) EndsClient() bool {
-	return slices.ContainsFunc(s, func(c Call) bool { return c.Verb() == verbCrash || c.Verb() == verbClose })
+	return slices.ContainsFunc(s, func(c Call) bool { return c.Verb() == VerbCrash || c.Verb() == VerbClose })
 }

@@ -1,7 +1,6 @@
 package script
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -71,11 +70,8 @@ func (p Probe) Name() string {
 	return name
 }
 
-// Scripts and Faults return the scripts that are not generated, and all faults. The lists are built once, and must not be modified.
-var (
-	Scripts = sync.OnceValue(scripts)
-	Faults  = sync.OnceValue(faults)
-)
+// Faults returns all faults. The list must not be modified.
+var Faults = sync.OnceValue(faults)
 
 // FindScript returns the probe's script, or the zero Script if there is no such one.
 func (p Probe) FindScript() Script {
@@ -83,19 +79,18 @@ func (p Probe) FindScript() Script {
 		return Scripts()[i]
 	}
 	if s, err := Parse(p.Script); err == nil {
-		return s.Script()
+		return Script{Name: p.Script, Calls: s}
 	}
 	return Script{}
 }
 
 // Calls returns the calls of the probe's script, and those of its continuation.
-func (p Probe) Calls() Sequence {
-	s, err := Parse(p.Script)
-	if err != nil {
-		s = p.FindScript().Calls
-	}
-	then, _ := Parse(p.Then) // it may have none
-	return slices.Concat(s, then)
+func (p Probe) Calls() Sequence { return slices.Concat(p.FindScript().Calls, p.Continuation()) }
+
+// Continuation returns the calls that follow the fault, if any.
+func (p Probe) Continuation() Sequence {
+	s, _ := Parse(p.Then)
+	return s
 }
 
 // FindFault returns the probe's fault. If there is none, it has only the trigger NoFault.
@@ -116,17 +111,7 @@ func (p Probe) FindStep() Step {
 	if s, err := Parse(p.Script); err == nil {
 		return s.step()
 	}
-	return faultStep(p.FindScript().Actions)
-}
-
-func faultStep(actions []Action) (step Step) {
-	for _, a := range actions {
-		if a.Step.Call != "" {
-			return a.Step
-		}
-		step = cmp.Or(step, faultStep(a.Body))
-	}
-	return step
+	return Step{}
 }
 
 // Injected returns the fault that a world injects for the probe, given the ttl. ok is false if its fault

@@ -57,7 +57,7 @@ func TestLists(t *testing.T) {
 		checkList(t, model{Abilities: a}, Sites(a))
 		for _, victim := range leases {
 			for _, contender := range leases[:4] {
-				m := model{Abilities: a, leases: [holders]Lease{A: victim, B: contender}, recovering: true}
+				m := model{Abilities: a, leases: [Holders]Lease{A: victim, B: contender}, recovering: true}
 				checkList(t, m, Continuations(a, Situation{victim, contender}))
 			}
 		}
@@ -73,7 +73,7 @@ func TestGenerateIsExhaustive(t *testing.T) {
 		}
 		for n := 1; n <= Depth; n++ {
 			for s := range (model{Abilities: a}).all(n) {
-				if !a.Fixed && s[n-1].Verb() == verbPass { // the ending does that
+				if !a.Fixed && s[n-1].Verb() == VerbPass { // the ending does that
 					s = s[:n-1]
 				}
 				if !generated[s.String()] && !generated[s.mirror().String()] {

@@ -38,7 +38,7 @@ var layers = []layer{
 	{dir: "harness/script", only: []string{"fault", "history"}},
 	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "harness/script"}},
 	{dir: "harness"},
-	{dir: "harness/drive", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
+	{dir: "harness/library", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
 	{dir: "harness/replica", only: []string{"internal", "fault", "wire", "history", "subjects", "sim", "live", "harness"}},
 	{dir: "harness/finding", only: []string{"history", "linearizability", "harness"}},
 	{dir: "harness/search"},

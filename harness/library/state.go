@@ -1,0 +1,159 @@
+package library
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/wire"
+)
+
+func status(a *harness.Acquisition) harness.Status {
+	if a == nil {
+		return harness.Status{Phase: harness.Done}
+	}
+	return a.Status()
+}
+
+func waiting(a *harness.Acquisition) bool  { return status(a).Phase == harness.Waiting }
+func holding(a *harness.Acquisition) bool  { return status(a).Phase == harness.Holding }
+func open(a *harness.Acquisition) bool     { return status(a).Phase != harness.Done }
+func busy(a *harness.Acquisition) bool     { return status(a).Busy }
+func granted(a *harness.Acquisition) bool  { return status(a).Granted > 0 }
+func released(a *harness.Acquisition) bool { return status(a).Released > 0 && a.Err() == nil }
+func shared(a *harness.Acquisition) bool   { return status(a).Shared }
+
+func some(is func(*harness.Acquisition) bool, set []*harness.Acquisition) bool {
+	return slices.ContainsFunc(set, is)
+}
+
+// none returns the condition, for a wait, that is holds for no acquire of the set.
+func none(is func(*harness.Acquisition) bool, set ...*harness.Acquisition) func() bool {
+	return func() bool { return !some(is, set) }
+}
+
+func filter(is func(*harness.Acquisition) bool, set []*harness.Acquisition) []*harness.Acquisition {
+	return slices.DeleteFunc(slices.Clone(set), func(a *harness.Acquisition) bool { return !is(a) })
+}
+
+// fixed reports whether a lease expires while it is held.
+func (p *player) fixed() bool { return !p.probe.Profile.Renewed }
+
+// older reports whether a has a fixed lease that was granted more than age ago.
+func (p *player) older(a *harness.Acquisition, age time.Duration) bool {
+	return p.fixed() && granted(a) && p.Now()-status(a).Granted > age
+}
+
+// superseded reports whether a is of the first lock, which another role has been granted since, in a conflicting mode.
+func (p *player) superseded(a *harness.Acquisition) bool {
+	s := status(a)
+	return s.Granted > 0 && s.Lock == p.locks[0] && slices.ContainsFunc(p.ofRoles, func(b *harness.Acquisition) bool {
+		o := b.Status()
+		conflicts := o.Lock == s.Lock && (!o.Shared || !s.Shared)
+		return conflicts && o.Client != s.Client && o.Granted > s.Granted
+	})
+}
+
+// stale reports whether the lease of a has ended, and was not released.
+func (p *player) stale(a *harness.Acquisition) bool {
+	return holding(a) && (p.superseded(a) || p.older(a, p.Lease))
+}
+
+// current reports whether a holds the first lock, and is not stale.
+func (p *player) current(a *harness.Acquisition) bool {
+	return holding(a) && status(a).Lock == p.locks[0] && !p.stale(a)
+}
+
+// outlived reports whether the lease of a may have ended for lack of a renewal, though no fault has hit its client.
+func (p *player) outlived(a *harness.Acquisition) bool {
+	return (status(a).Expired || p.older(a, p.Lease)) && !p.hit(status(a).Client)
+}
+
+// unaware reports whether the holder of a knows of no expiry or loss. If the lock has a loss signal, only that counts.
+func (p *player) unaware(a *harness.Acquisition) bool {
+	s := status(a)
+	return holding(a) && !s.Lost && (!s.Expired || p.probe.Profile.LossSignal)
+}
+
+// mustSignalLoss reports whether the lock has a loss signal, and another client's grant proves a loss.
+func (p *player) mustSignalLoss() bool {
+	mutex := p.scenario.Clients == len(p.of)
+	return p.probe.Profile.LossSignal && (mutex || !p.fixed())
+}
+
+// starved reports whether the host has stalled for a good part of a lease.
+func (p *player) starved() bool { return p.Stalled(p.began) > p.Lease/3 }
+
+// hit reports whether a fault has hit a client, or it has crashed.
+func (p *player) hit(client int) bool {
+	if client == victim {
+		return p.crashed || p.first.fired()
+	}
+	return p.first.fired() && p.fault.Target == fault.Store
+}
+
+// scope returns how closely the faults so far concern the clients of the acquires.
+func (p *player) scope(set []*harness.Acquisition) history.FaultScope {
+	switch {
+	case slices.ContainsFunc(set, func(a *harness.Acquisition) bool { return p.hit(status(a).Client) }):
+		return history.ThisClient
+	case p.hit(victim):
+		return history.OtherClient
+	}
+	return history.NoFault
+}
+
+// victimTimeout is longer than the victim may need to acquire a free lock, or to learn of a loss.
+func (p *player) victimTimeout() time.Duration { return beyond(p.LivenessTimeout(p.scope(p.of[victim]))) }
+
+// sessionAtRisk returns for how much longer the victim's session may expire because it has missed heartbeats.
+// It would take new leases with it.
+func (p *player) sessionAtRisk() time.Duration {
+	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
+	if !survived || p.fault.Kind == fault.ClockOffset && p.fault.Target != fault.Store {
+		return 0
+	}
+	return p.fault.healedAt + p.Expiry - p.Now()
+}
+
+// requests returns a client's requests since a true time, without those in the background.
+func (p *player) requests(client int, since time.Duration) []wire.Request {
+	return slices.DeleteFunc(p.Log(since), func(q wire.Request) bool { return q.Client != client || q.Background })
+}
+
+// polled reports whether a client has completed a poll since a true time: it has repeated a request.
+func (p *player) polled(client int, since time.Duration) bool {
+	seen := map[string]bool{}
+	return slices.ContainsFunc(p.requests(client, since), func(q wire.Request) bool {
+		again := seen[q.Text]
+		seen[q.Text] = true
+		return again && !q.Opaque
+	})
+}
+
+// gap returns a time in which a client that renews or polls sends a request.
+func (p *player) gap() time.Duration {
+	m := p.probe.Profile
+	if m.RenewEvery > 0 {
+		return max(3*m.RenewEvery.D()/2, p.Period/2)
+	}
+	return min(3*m.PollEvery.D()/2, p.brief())
+}
+
+// silent reports whether the victim has sent no request that names the first lock for a gap.
+func (p *player) silent() bool {
+	recent := p.requests(victim, p.Now()-p.gap()+1)
+	return !slices.ContainsFunc(recent, func(q wire.Request) bool { return strings.Contains(q.Text, p.locks[0]) })
+}
+
+// settled reports whether the victim has acted on the start or the end of the fault, whichever was last: a delayed
+// request has been applied, and its calls have returned or polled again.
+func (p *player) settled() bool {
+	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
+	pending := func(a *harness.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }
+	inFlight := func(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.Answered == 0 }
+	return p.cold || !some(pending, p.of[victim]) && !slices.ContainsFunc(p.requests(victim, p.began), inFlight)
+}
