@@ -99,31 +99,34 @@ type outage struct {
 	name string
 	// targeted begins the outage at a request, and plain begins it at once. If both is set, targeted affects only
 	// that request.
-	targeted fault.Kind
+	targeted fault.Effect
 	plain    func(s *session, client int) (end func() error, err error)
 	both     bool
 }
 
 var (
-	stall     = outage{result.Stall, fault.TargetedDelay, injector(fault.Hold), true}
-	partition = outage{result.Partition, fault.TargetedPartition, injector(fault.Partition), false}
-	reset     = outage{result.Reset, fault.TargetedReset, (*session).Disconnect, true}
-	pause     = outage{result.Pause, fault.TargetedPause, injector(fault.Pause), false}
+	stall     = outage{result.Stall, fault.DelayRequest, injector(fault.Hold), true}
+	partition = outage{result.Partition, fault.Partition, injector(fault.Partition), false}
+	reset     = outage{result.Reset, fault.ResetRequest, injector(fault.Disconnect), true}
+	pause     = outage{result.Pause, fault.Pause, injector(fault.Pause), false}
 )
 
-func injector(k fault.Kind) func(*session, int) (func() error, error) {
+func injector(k fault.Effect) func(*session, int) (func() error, error) {
 	return func(s *session, client int) (func() error, error) {
-		return s.Inject(fault.Fault{Kind: k, Target: client}, nil)
+		return s.Inject(fault.Fault{Effect: k, Target: client}, nil)
 	}
 }
 
 // beginAtRequest begins an outage at one of the holder's next requests, which are renewals. If the holder sends
 // none for a ttl, the outage begins anyway. It returns when the outage has begun.
-func (b *batch) beginAtRequest(o outage, at fault.Selector) (end func() error, began time.Duration, err error) {
+func (b *batch) beginAtRequest(o outage, at fault.Trigger) (end func() error, began time.Duration, err error) {
 	var fired atomic.Bool
 	var plainErr error
+	if fault.Describe(o.targeted).OnMessage() {
+		at.Moment = ""
+	}
 	endPlain := func() error { return nil }
-	endTargeted, err := b.Inject(fault.Fault{Kind: o.targeted, Target: b.holder, Selector: at}, func() {
+	endTargeted, err := b.Inject(fault.Fault{Effect: o.targeted, Target: b.holder, Trigger: at}, func() {
 		if o.both { // at once, or a retry could get through
 			endPlain, plainErr = o.plain(b.session, b.holder)
 		}

@@ -43,9 +43,9 @@ func Failures() []Failure {
 
 func (f Failure) fault() fault.Fault {
 	if f == Restart {
-		return fault.Fault{Kind: fault.StoreRestart, Target: fault.Store}
+		return fault.Fault{Effect: fault.StoreRestart, Target: fault.Store}
 	}
-	return fault.Fault{Kind: fault.Kind(f), Target: holder}
+	return fault.Fault{Effect: fault.Effect(f), Target: holder}
 }
 
 // The clients of Failover.

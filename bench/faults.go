@@ -109,7 +109,7 @@ func (s *session) supported(c conditions) error {
 		}
 		end()
 		if f.Partition > 0 {
-			heal, err := s.Inject(fault.Fault{Kind: fault.Partition}, nil)
+			heal, err := s.Inject(fault.Fault{Effect: fault.Partition}, nil)
 			if err != nil {
 				return fmt.Errorf("cannot inject partitions: %w", err)
 			}
@@ -135,9 +135,9 @@ func (s *session) disturb(f Faults, clients ...int) (end func(), err error) {
 		if client%2 == 0 {
 			offset = -offset
 		}
-		inject := func(k fault.Kind) func(int64) (func() error, error) {
+		inject := func(k fault.Effect) func(int64) (func() error, error) {
 			return func(amount int64) (func() error, error) {
-				return s.Inject(fault.Fault{Kind: k, Target: client, Amount: amount}, nil)
+				return s.Inject(fault.Fault{Effect: k, Target: client, Amount: amount}, nil)
 			}
 		}
 		for _, x := range []struct {
@@ -148,7 +148,7 @@ func (s *session) disturb(f Faults, clients ...int) (end func(), err error) {
 			{"latency", int64(f.Latency), inject(fault.Latency)},
 			{"jitter", int64(f.Jitter), inject(fault.Jitter)},
 			{"clock skew", int64(offset), inject(fault.ClockOffset)},
-			{"packet loss", f.LossPerMille, func(n int64) (func() error, error) { return s.LosePackets(client, n) }},
+			{"packet loss", f.LossPerMille, inject(fault.PacketLoss)},
 			{"partitions", int64(f.Partition), func(n int64) (func() error, error) {
 				// The phase lets a whole partition fall into the first period.
 				length := time.Duration(n)
@@ -180,7 +180,7 @@ func (s *session) flap(client int, length, phase time.Duration) (stop func() err
 			gap, left = 0, length-phase
 		}
 		for ; wait(gap); gap, left = (PartitionPeriod-1)*length, length {
-			heal, err := s.Inject(fault.Fault{Kind: fault.Partition, Target: client}, nil)
+			heal, err := s.Inject(fault.Fault{Effect: fault.Partition, Target: client}, nil)
 			if err != nil {
 				return // ruled out by session.supported
 			}

@@ -256,7 +256,7 @@ func (s *session) survival(client int, o outage, d time.Duration) (b *batch, sur
 	if err != nil {
 		return b, false, err
 	}
-	heal, began, err := b.beginAtRequest(o, fault.Selector{Moment: fault.Sent, Nth: 1})
+	heal, began, err := b.beginAtRequest(o, fault.Trigger{Moment: fault.Before, Nth: 1})
 	if err != nil {
 		return b, false, fmt.Errorf("cannot inject a %s: %w", o.name, err)
 	}
@@ -277,7 +277,7 @@ func (s *session) cutOff() (*batch, error) {
 		return b, err
 	}
 	b.settle()
-	heal, err := s.Inject(fault.Fault{Kind: fault.Partition, Target: cutOffHolder}, nil)
+	heal, err := s.Inject(fault.Fault{Effect: fault.Partition, Target: cutOffHolder}, nil)
 	if err != nil {
 		return b, err
 	}
@@ -305,15 +305,15 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	switch {
 	case s.canInject(Partition) != nil:
 	case renews:
-		heal, began, err = b.beginAtRequest(partition, fault.Selector{Moment: fault.Applied, Nth: nth})
+		heal, began, err = b.beginAtRequest(partition, fault.Trigger{Moment: fault.Applied, Nth: nth})
 	default:
-		heal, err = s.Inject(fault.Fault{Kind: fault.Partition, Target: failoverHolder}, nil)
+		heal, err = s.Inject(fault.Fault{Effect: fault.Partition, Target: failoverHolder}, nil)
 	}
 	if err != nil {
 		return b, err
 	}
 	began = cmp.Or(began, s.Now())
-	restart, err := s.Inject(fault.Fault{Kind: fault.Crash, Target: failoverHolder}, nil)
+	restart, err := s.Inject(fault.Fault{Effect: fault.Crash, Target: failoverHolder}, nil)
 	if err != nil {
 		return b, errors.Join(err, heal())
 	}

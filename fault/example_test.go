@@ -27,19 +27,15 @@ func ExampleParse() {
 	// 0s +1m0s clock-rate c1 +50000ppm
 	// 12.5s +11s pause c0
 	// 31s clock-jump c0 -1h0m0s
-	// fault 1 (0s +1m0s clock-rate c1 +50000ppm): Target: c1 does not exist; the last of 1 clients is c0
-	// line 2: fault "20s +4s latency c1": Amount: missing; latency takes 1ns to 24h0m0s
+	// fault 1 (0s +1m0s clock-rate c1 +50000ppm): Target: c1 does not exist; the number of clients is 1
+	// line 2: fault "20s +4s latency c1": Amount: 0s is invalid; latency takes 1ns to 24h0m0s
 }
 
-func ExampleParseKinds() {
-	kinds, err := fault.ParseKinds("process,clock-jump")
+func ExampleParseEffects() {
+	kinds, err := fault.ParseEffects("process,clock-jump")
 	fmt.Println(kinds, err)
-
-	err = fault.CheckInjectable(kinds, fault.LiveProcesses)
-	fmt.Println(err)
 	// Output:
 	// [clock-jump pause suspend crash] <nil>
-	// fault suspend cannot be injected in world live-processes: a real host cannot be suspended for one client alone; only the simulator can do that
 }
 
 // lcg is a minimal Chooser. Real runs use sim.Random.
@@ -54,7 +50,7 @@ func (m lcg) Choose(stream string, n uint64) uint64 {
 
 func ExampleGenerate() {
 	plan := fault.Generate(lcg{}, fault.GenerateConfig{
-		Kinds:            []fault.Kind{fault.ClockRate, fault.Pause, fault.LoseReply},
+		Effects:          []fault.Effect{fault.ClockRate, fault.Pause, fault.LoseReply},
 		Clients:          3,
 		Until:            time.Minute,
 		TTL:              10 * time.Second,
@@ -64,15 +60,15 @@ func ExampleGenerate() {
 	// Output:
 	// 0s +1m0s clock-rate c0 -662ppm
 	// 0s +1m0s clock-rate c2 +1000ppm
-	// 0s +1m0s lose-reply c1 200permille
-	// 22.91s +1.825s lose-reply c0 750permille writes
+	// 0s +1m0s lose-reply c1 20%
+	// 22.91s +1.825s lose-reply c0 writes 75%
 }
 
 func ExampleShrink() {
 	plan, err := fault.Parse(`
 		3.141s  +27.182s latency c1 1.414s
 		7.123s  +17.312s pause c0
-		9.876s  +11.111s lose-reply c2 317permille
+		9.876s  +11.111s lose-reply c2 31.7%
 		44.444s +5.555s  crash c1
 	`)
 	if err != nil {
@@ -84,13 +80,13 @@ func ExampleShrink() {
 	stillFails := func(p fault.Plan) bool {
 		paused, lost := false, false
 		for _, f := range p {
-			paused = paused || f.Kind == fault.Pause && f.Duration > 10*time.Second
-			lost = lost || f.Kind == fault.LoseReply
+			paused = paused || f.Effect == fault.Pause && f.Duration > 10*time.Second
+			lost = lost || f.Effect == fault.LoseReply
 		}
 		return paused && lost
 	}
 	fmt.Print(fault.Shrink(plan, 1000, stillFails))
 	// Output:
-	// 0s +1ms lose-reply c2 1000permille
+	// 0s +1ms lose-reply c2 100%
 	// 0s +10.5s pause c0
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -17,8 +16,8 @@ type Chooser interface {
 
 // GenerateConfig describes the plan to draw.
 type GenerateConfig struct {
-	// Kinds are the kinds allowed. Order and duplicates are ignored.
-	Kinds []Kind
+	// Effects are the effects allowed. Order and duplicates are ignored.
+	Effects []Effect
 	// Clients is the number of clients.
 	Clients int
 	// Until is the length of the safety phase; every fault ends by then.
@@ -28,12 +27,14 @@ type GenerateConfig struct {
 	// RequestTimeout is how long a client waits for a reply; latencies are scaled to it. The
 	// default is TTL/6.
 	RequestTimeout time.Duration
-	// AllOpsOnly makes every fault apply to all requests, for worlds that cannot tell reads from
+	// NoClasses makes every fault apply to all requests, for worlds that cannot tell reads from
 	// writes.
-	AllOpsOnly bool
-	// EveryKind is for worlds that can afford few runs. No kind is omitted, and on average at least
+	NoClasses bool
+	// AtTimesOnly leaves out the faults at requests, for worlds that do not see them.
+	AtTimesOnly bool
+	// EveryEffect is for worlds that can afford few runs. No effect is omitted, and on average at least
 	// one fault is drawn per two TTLs.
-	EveryKind bool
+	EveryEffect bool
 	// MaxClockDriftPPM is the drift that the lock tolerates, in parts per million. Clock rates are
 	// drawn up to it in both directions.
 	MaxClockDriftPPM int64
@@ -43,7 +44,7 @@ type GenerateConfig struct {
 	ClockRatePPM int64
 }
 
-// Validate returns an error if [Generate] cannot draw every kind in g.Kinds.
+// Validate returns an error if [Generate] cannot draw every effect in g.Effects.
 func (g GenerateConfig) Validate() error {
 	// The upper bounds prevent overflow.
 	if g.Until <= 0 || int64(g.Until) > maxShift {
@@ -61,105 +62,88 @@ func (g GenerateConfig) Validate() error {
 	if r := g.ClockRatePPM; r < minRate || r > maxRate {
 		return fmt.Errorf("ClockRatePPM is %d and must be from %d to %d", r, minRate, maxRate)
 	}
-	for _, k := range g.Kinds {
-		info := Describe(k)
-		if info.Kind == "" {
-			return unknownKind(k)
+	for _, e := range g.Effects {
+		info := Describe(e)
+		if info.Effect == "" {
+			return unknownEffect(e)
 		}
-		if err := g.supports(&info); err != nil {
-			return err
+		if !info.OnStore() && g.Clients <= 0 {
+			return fmt.Errorf("Clients is %d and Effects has %s, which needs a client", g.Clients, e)
+		}
+		if e == ClockRate && g.MaxClockDriftPPM == 0 && g.ClockRatePPM == 0 {
+			return errors.New("MaxClockDriftPPM and ClockRatePPM are 0 and Effects has clock-rate, which needs one of them")
 		}
 	}
 	return nil
 }
 
-// supports returns an error if g lacks something that the kind needs.
-func (g *GenerateConfig) supports(info *Info) error {
-	if !info.OnStore && g.Clients <= 0 {
-		return fmt.Errorf("Clients is %d and Kinds has %s, which needs a client", g.Clients, info.Kind)
-	}
-	if info.Kind == ClockRate && g.MaxClockDriftPPM == 0 && g.ClockRatePPM == 0 {
-		return errors.New("MaxClockDriftPPM and ClockRatePPM are 0 and Kinds has clock-rate, which needs one of them")
-	}
-	return nil
-}
-
-// Choice streams. The plan as a whole has one, and each kind has one ("fault/latency") plus another
-// for its request class ("fault/latency/ops").
-const (
-	planStream   = "fault"
-	streamPrefix = "fault/"
-	streamOps    = "/ops"
-)
-
-// kindStream returns the name of a kind's stream. Targeted kinds use the prefix "aimed-": a stream's
-// name seeds its generator, so renaming it would change the plan of every seed.
-func kindStream(k Kind) string {
-	if rest, ok := strings.CutPrefix(string(k), "targeted-"); ok {
-		return streamPrefix + "aimed-" + rest
-	}
-	return streamPrefix + string(k)
-}
+// planStream is the stream of choices about the plan as a whole, and the prefix of those of its candidates.
+const planStream = "fault"
 
 // Generate draws a plan from c. The plan is sorted, valid for g.Clients and g.Until, and non-empty
-// if g is valid and has a kind. Kinds that g does not support are omitted; see
-// [GenerateConfig.Validate].
+// if g is valid and has an effect. If g is invalid, the plan is empty.
 //
-// Generate uses swarm testing: each plan omits a random subset of the kinds, because faults mask
-// each other. If every kind would be omitted, the one that came closest is kept.
+// Generate uses swarm testing: each plan omits a random subset of the effects, because faults mask
+// each other. If every effect would be omitted, the one that came closest is kept.
 //
 // Times are scaled to the TTL and biased toward boundaries at which locks break: around TTL/3, TTL,
 // 2*TTL and the holder's local expiry. Latencies are scaled to the request timeout, so requests are
 // slow in some plans and time out just before or after their reply in others. Faults are
-// correlated: several kinds may begin together, and one fault may hit several clients.
+// correlated: several effects may begin together, and one fault may hit several clients.
 //
-// Each kind draws from its own stream, so adding a kind to g.Kinds does not change the faults of
-// the others, unless the plan's only kind was kept as described above. With g.EveryKind no kind is
-// omitted, and the kinds share the number of faults.
+// Each effect draws from its own stream, so adding an effect to g.Effects does not change the faults of
+// the others, unless the plan's only effect was kept as described above. With g.EveryEffect no effect is
+// omitted, and the effects share the number of faults.
 func Generate(c Chooser, g GenerateConfig) Plan {
 	candidates := g.candidates(c)
 	if len(candidates) == 0 {
 		return nil
 	}
 	gen := newGenerator(c, g)
-	if g.EveryKind {
+	if g.EveryEffect {
 		gen.keepPercent = 100
-		gen.minCount = min(1+int64(g.Until/g.TTL)/2/int64(len(candidates)), maxPerKind)
+		gen.minCount = min(1+int64(g.Until/g.TTL)/2/int64(len(candidates)), maxPerEffect)
 		gen.maxCount = gen.minCount
 	}
 	var plan Plan
 	for _, cand := range swarm(candidates, gen.keepPercent) {
-		plan = append(plan, gen.kind(cand)...)
+		plan = append(plan, gen.faults(cand)...)
 	}
 	Sort(plan)
 	return plan
 }
 
-// maxPerKind bounds the size of the plan of a very long run.
-const maxPerKind = 1000
+// maxPerEffect bounds the size of the plan of a very long run.
+const maxPerEffect = 1000
 
-// candidate is a kind that may be included in the plan, with its stream. It is included if roll, in
+// candidate is one of the Forms of an effect, with its stream. It is included if roll, in
 // [0, 100), is below generator.keepPercent.
 type candidate struct {
 	info *Info
+	form Fault
 	draw source
 	roll int64
 }
 
-func (g GenerateConfig) candidates(c Chooser) []candidate {
-	all := g
-	all.Kinds = nil
-	if all.Validate() != nil {
+func (g GenerateConfig) candidates(c Chooser) (found []candidate) {
+	if g.Validate() != nil {
 		return nil
 	}
-	found := make([]candidate, 0, len(table))
 	for i := range table {
 		info := &table[i]
-		if !slices.Contains(g.Kinds, info.Kind) || g.supports(info) != nil {
+		if !slices.Contains(g.Effects, info.Effect) {
 			continue
 		}
-		draw := source{c, kindStream(info.Kind)}
-		found = append(found, candidate{info, draw, draw.below(100)})
+		// Forms that differ only in their moment are one candidate.
+		for _, form := range slices.CompactFunc(Forms(info.Effect), func(a, b Fault) bool { return a.Nth == b.Nth }) {
+			draw := source{c, planStream + "/" + string(info.Effect)}
+			if form.Nth > 0 {
+				draw.stream += "/nth"
+			}
+			if !g.AtTimesOnly || !form.AtRequest() {
+				found = append(found, candidate{info, form, draw, draw.below(100)})
+			}
+		}
 	}
 	return found
 }
@@ -179,14 +163,14 @@ func swarm(candidates []candidate, keepPercent int64) []candidate {
 	return kept
 }
 
-// generator holds the state shared by all kinds of one plan.
+// generator holds the state shared by all effects of one plan.
 type generator struct {
 	sizes
-	// keepPercent is the probability that a kind is included.
+	// keepPercent is the probability that an effect is included.
 	keepPercent int64
-	// minCount and maxCount bound how often each kind is drawn.
+	// minCount and maxCount bound how often each effect is drawn.
 	minCount, maxCount int64
-	// hotspots are times near which faults of different kinds tend to begin.
+	// hotspots are times near which faults of different effects tend to begin.
 	hotspots []time.Duration
 }
 
@@ -194,7 +178,7 @@ func newGenerator(c Chooser, g GenerateConfig) *generator {
 	draw := source{c, planStream}
 	gen := &generator{sizes: newSizes(g), minCount: 1}
 	gen.keepPercent = [...]int64{20, 50, 80}[draw.below(3)]
-	// Longer runs get more faults: in the busiest plans, up to one of each kind per two TTLs.
+	// Longer runs get more faults: in the busiest plans, up to one of each effect per two TTLs.
 	leases := int64(g.Until / g.TTL)
 	gen.maxCount = max(1, min(leases/2, [...]int64{1, 3, 8}[draw.below(3)]))
 	for range draw.below(4) {
@@ -203,9 +187,9 @@ func newGenerator(c Chooser, g GenerateConfig) *generator {
 	return gen
 }
 
-// kind draws all faults of one kind.
-func (gen *generator) kind(cand candidate) Plan {
-	if cand.info.Kind == ClockRate && !cand.draw.oneIn(3) {
+// faults draws all faults of one candidate.
+func (gen *generator) faults(cand candidate) Plan {
+	if cand.info.Effect == ClockRate && !cand.draw.oneIn(3) {
 		return gen.wholeRunRates(cand.draw)
 	}
 	var plan Plan
@@ -218,17 +202,16 @@ func (gen *generator) kind(cand candidate) Plan {
 // addFaults adds a fault to the plan, sometimes with similar faults on other clients at about the
 // same time. Overlapping faults are dropped.
 func (gen *generator) addFaults(plan Plan, cand candidate) Plan {
-	draw, info := cand.draw, cand.info
-	first := Fault{Kind: info.Kind, Target: Store}
-	if !info.OnStore {
+	draw, first := cand.draw, cand.form
+	if first.Target != Store {
 		first.Target = int(draw.below(int64(gen.Clients)))
 	}
-	first.Duration = gen.duration(draw, info)
+	first.Duration = gen.duration(draw, first)
 	first.Start = gen.start(draw, first.Duration)
-	first.Amount = gen.amount(draw, info, first.Duration)
-	first.Selector = gen.selector(cand)
+	gen.resize(draw, &first)
+	gen.pickRequests(cand, &first.Trigger)
 	plan = addIfDisjoint(plan, first)
-	if info.OnStore || gen.Clients < 2 || !draw.oneIn(4) {
+	if first.Target == Store || gen.Clients < 2 || !draw.oneIn(4) {
 		return plan
 	}
 	for target := range gen.Clients {
@@ -237,40 +220,36 @@ func (gen *generator) addFaults(plan Plan, cand candidate) Plan {
 		}
 		other := first
 		other.Target = target
-		other.Amount = gen.amount(draw, info, first.Duration)
+		gen.resize(draw, &other)
 		other.Start = gen.near(draw, first.Start, first.Duration)
 		plan = addIfDisjoint(plan, other)
 	}
 	return plan
 }
 
-// addIfDisjoint adds a fault unless it overlaps another of the same kind and target.
+// addIfDisjoint adds a fault unless it overlaps another of the same effect and target.
 func addIfDisjoint(plan Plan, f Fault) Plan {
-	for _, other := range plan {
-		if other.Kind == f.Kind && other.Target == f.Target && overlap(other, f) {
-			return plan
-		}
+	if slices.ContainsFunc(plan, f.overlaps) {
+		return plan
 	}
 	return append(plan, f)
 }
 
-// selector draws a fault's Selector.
-func (gen *generator) selector(cand candidate) Selector {
-	var a Selector
-	if cand.info.ByOps && !gen.AllOpsOnly {
-		ops := source{cand.draw.chooser, cand.draw.stream + streamOps}
-		if len(cand.info.Moments) > 0 {
-			// Most lock bugs are exposed around a write.
-			a.Ops = [...]Ops{Writes, Writes, Writes, Writes, Reads, AllOps, AllOps, Waits}[ops.below(8)]
-		} else {
-			a.Ops = [...]Ops{AllOps, AllOps, AllOps, AllOps, Writes, Writes, Reads, Waits}[ops.below(8)]
-		}
+// pickRequests draws the requests that a fault applies to.
+func (gen *generator) pickRequests(cand candidate, t *Trigger) {
+	draw := cand.draw
+	classes := [...]Class{AllRequests, AllRequests, AllRequests, AllRequests, Writes, Writes, Reads, Waits}
+	if t.Moment != "" {
+		t.Moment = cand.info.Moments[draw.below(int64(len(cand.info.Moments)))]
 	}
-	if n := len(cand.info.Moments); n > 0 {
-		a.Moment = cand.info.Moments[cand.draw.below(int64(n))]
-		a.Nth = 1 + int(cand.draw.below([...]int64{1, 2, 4, 16}[cand.draw.below(4)]))
+	if t.Nth > 0 {
+		t.Nth = 1 + int(draw.below([...]int64{1, 2, 4, 16}[draw.below(4)]))
+		// Most lock bugs show around a write.
+		classes = [...]Class{Writes, Writes, Writes, Writes, Reads, AllRequests, AllRequests, Waits}
 	}
-	return a
+	if !gen.NoClasses && (cand.info.byClass || cand.form.AtRequest()) {
+		t.Class = classes[source{draw.chooser, draw.stream + "/ops"}.below(8)]
+	}
 }
 
 // start draws the start of a fault of duration d: anywhere, or near a hotspot.
@@ -291,7 +270,7 @@ func (gen *generator) near(draw source, moment, d time.Duration) time.Duration {
 // opposite extremes: a holder that is slow to stop and a contender that is quick to take over.
 func (gen *generator) wholeRunRates(draw source) Plan {
 	rate := func(target int64, ppm int64) Fault {
-		return Fault{Kind: ClockRate, Target: int(target), Duration: gen.Until, Amount: ppm}
+		return Fault{Effect: ClockRate, Target: int(target), Duration: gen.Until, Amount: ppm}
 	}
 	clients := int64(gen.Clients)
 	first := draw.below(clients)

@@ -15,11 +15,11 @@ const seeds = 2000
 func TestGenerateValidAndNonEmpty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := GenerateConfig{
-			Kinds:            rapid.SliceOfNDistinct(rapid.SampledFrom(Kinds()), 1, -1, rapid.ID).Draw(t, "kinds"),
+			Effects:          rapid.SliceOfNDistinct(rapid.SampledFrom(Effects()), 1, -1, rapid.ID).Draw(t, "kinds"),
 			Clients:          rapid.IntRange(1, 7).Draw(t, "clients"),
 			Until:            time.Duration(rapid.Int64Range(1, maxShift).Draw(t, "until")),
 			RequestTimeout:   time.Duration(rapid.Int64Range(0, maxShift).Draw(t, "request timeout")),
-			AllOpsOnly:       rapid.Bool().Draw(t, "whole links"),
+			NoClasses:        rapid.Bool().Draw(t, "whole links"),
 			TTL:              time.Duration(rapid.Int64Range(1, maxShift).Draw(t, "ttl")),
 			MaxClockDriftPPM: rapid.Int64Range(1, million-1).Draw(t, "drift"),
 		}
@@ -38,13 +38,13 @@ func TestGenerateValidAndNonEmpty(t *testing.T) {
 			t.Fatalf("%v\n%s", err, plan)
 		}
 		for _, f := range plan {
-			if !slices.Contains(g.Kinds, f.Kind) {
+			if !slices.Contains(g.Effects, f.Effect) {
 				t.Fatalf("%s was not asked for", f)
 			}
-			if g.AllOpsOnly && f.Selector.Ops != AllOps {
+			if g.NoClasses && f.Class != AllRequests {
 				t.Fatalf("%s concerns some requests only", f)
 			}
-			if f.Kind == ClockRate && Describe(ClockRate).Covered && !f.covered(g.MaxClockDriftPPM) {
+			if f.Effect == ClockRate && (Plan{f}).Uncovered(g.MaxClockDriftPPM) != nil {
 				t.Fatalf("%s is beyond %dppm", f, g.MaxClockDriftPPM)
 			}
 		}
@@ -66,17 +66,17 @@ func TestGenerateKindsAreIndependent(t *testing.T) {
 	exceptions, compared := 0, 0
 	for seed := range uint64(seeds) {
 		full := Generate(newSeeded(seed), fullConfig())
-		added := Kinds()[seed%uint64(len(Kinds()))]
+		added := Effects()[seed%uint64(len(Effects()))]
 		g := fullConfig()
-		g.Kinds = without(g.Kinds, added)
+		g.Effects = without(g.Effects, added)
 		fewer := Generate(newSeeded(seed), g)
 		var others Plan
 		for _, f := range full {
-			if f.Kind != added {
+			if f.Effect != added {
 				others = append(others, f)
 			}
 		}
-		if len(others) == 0 && len(fewer.Kinds()) == 1 {
+		if len(others) == 0 && len(fewer.Effects()) == 1 {
 			exceptions++
 			continue
 		}
@@ -90,8 +90,8 @@ func TestGenerateKindsAreIndependent(t *testing.T) {
 	}
 }
 
-func without(kinds []Kind, left Kind) []Kind {
-	var rest []Kind
+func without(kinds []Effect, left Effect) []Effect {
+	var rest []Effect
 	for _, k := range kinds {
 		if k != left {
 			rest = append(rest, k)
@@ -103,9 +103,9 @@ func without(kinds []Kind, left Kind) []Kind {
 func TestGenerateIgnoresKindOrder(t *testing.T) {
 	g := fullConfig()
 	reversed := fullConfig()
-	reversed.Kinds = nil
-	for _, k := range g.Kinds {
-		reversed.Kinds = append([]Kind{k, k}, reversed.Kinds...)
+	reversed.Effects = nil
+	for _, k := range g.Effects {
+		reversed.Effects = append([]Effect{k, k}, reversed.Effects...)
 	}
 	for seed := range uint64(50) {
 		if diff := cmp.Diff(Generate(newSeeded(seed), g), Generate(newSeeded(seed), reversed)); diff != "" {
@@ -115,9 +115,9 @@ func TestGenerateIgnoresKindOrder(t *testing.T) {
 }
 
 func TestGenerateKeepsSingleKind(t *testing.T) {
-	for _, k := range Kinds() {
+	for _, k := range Effects() {
 		g := fullConfig()
-		g.Kinds = []Kind{k}
+		g.Effects = []Effect{k}
 		for seed := range uint64(200) {
 			if len(Generate(newSeeded(seed), g)) == 0 {
 				t.Fatalf("%s, seed %d: no fault", k, seed)
@@ -127,13 +127,13 @@ func TestGenerateKeepsSingleKind(t *testing.T) {
 }
 
 func TestGenerateSwarmVariesKinds(t *testing.T) {
-	on := make(map[Kind]int)
+	on := make(map[Effect]int)
 	for seed := range uint64(seeds) {
-		for _, k := range Generate(newSeeded(seed), fullConfig()).Kinds() {
+		for _, k := range Generate(newSeeded(seed), fullConfig()).Effects() {
 			on[k]++
 		}
 	}
-	for _, k := range Kinds() {
+	for _, k := range Effects() {
 		if on[k] < seeds/4 || on[k] > seeds*3/4 {
 			t.Errorf("%s is in %d of %d plans", k, on[k], seeds)
 		}
@@ -144,7 +144,7 @@ func TestGenerateCapsWholeRunLoss(t *testing.T) {
 	g := fullConfig()
 	for seed := range uint64(seeds) {
 		for _, f := range Generate(newSeeded(seed), g) {
-			if Describe(f.Kind).Unit == PerMille && f.Duration == g.Until && f.Amount > maxWholeRunPerMille {
+			if f.Duration == g.Until && f.Chance > maxWholeRunPerMille {
 				t.Fatalf("seed %d: %s", seed, f)
 			}
 		}
@@ -166,39 +166,39 @@ func TestGenerateCoversBoundaries(t *testing.T) {
 		var fastest, slowest, together, whole bool
 		for i, f := range plan {
 			d := f.Duration
-			fastest = fastest || f.Kind == ClockRate && f.Amount == g.MaxClockDriftPPM && d == g.Until
-			slowest = slowest || f.Kind == ClockRate && f.Amount == -g.MaxClockDriftPPM && d == g.Until
-			whole = whole || f.Kind == Latency && d == g.Until
-			note("pause of exactly a TTL", f.Kind == Pause && d == g.TTL)
-			note("pause just under a TTL", f.Kind == Pause && d < g.TTL && d > g.TTL*9/10)
-			note("pause just over a TTL", f.Kind == Pause && d > g.TTL && d < g.TTL*11/10)
-			note("suspend of about two TTL", f.Kind == Suspend && d > g.TTL*19/10 && d < g.TTL*21/10)
-			note("partition that misses a heartbeat", f.Kind == Partition && d > g.TTL/3 && d < g.TTL*4/10)
-			note("crash that restarts at once", f.Kind == Crash && d == 0)
-			note("crash that restarts late", f.Kind == Crash && d > g.TTL)
-			note("jump back by days", f.Kind == ClockJump && f.Amount < -int64(48*time.Hour))
-			note("jump ahead by milliseconds", f.Kind == ClockJump && f.Amount > 0 && f.Amount < int64(time.Second))
-			note("jump by a multiple of a TTL", f.Kind == ClockJump && f.Amount != 0 && f.Amount%int64(g.TTL) == 0)
-			note("certain loss of replies", f.Kind == LoseReply && f.Amount == 1000)
-			note("latency of a TTL", f.Kind == Latency && f.Amount == int64(g.TTL))
-			note("latency of milliseconds", f.Kind == Latency && f.Amount < int64(20*time.Millisecond))
+			fastest = fastest || f.Effect == ClockRate && f.Amount == g.MaxClockDriftPPM && d == g.Until
+			slowest = slowest || f.Effect == ClockRate && f.Amount == -g.MaxClockDriftPPM && d == g.Until
+			whole = whole || f.Effect == Latency && d == g.Until
+			note("pause of exactly a TTL", f.Effect == Pause && d == g.TTL)
+			note("pause just under a TTL", f.Effect == Pause && d < g.TTL && d > g.TTL*9/10)
+			note("pause just over a TTL", f.Effect == Pause && d > g.TTL && d < g.TTL*11/10)
+			note("suspend of about two TTL", f.Effect == Suspend && d > g.TTL*19/10 && d < g.TTL*21/10)
+			note("partition that misses a heartbeat", f.Effect == Partition && d > g.TTL/3 && d < g.TTL*4/10)
+			note("crash that restarts at once", f.Effect == Crash && d == 0)
+			note("crash that restarts late", f.Effect == Crash && d > g.TTL)
+			note("jump back by days", f.Effect == ClockJump && f.Amount < -int64(48*time.Hour))
+			note("jump ahead by milliseconds", f.Effect == ClockJump && f.Amount > 0 && f.Amount < int64(time.Second))
+			note("jump by a multiple of a TTL", f.Effect == ClockJump && f.Amount != 0 && f.Amount%int64(g.TTL) == 0)
+			note("certain loss of replies", f.Effect == LoseReply && f.Chance == 1000)
+			note("latency of a TTL", f.Effect == Latency && f.Amount == int64(g.TTL))
+			note("latency of milliseconds", f.Effect == Latency && f.Amount < int64(20*time.Millisecond))
 			trip := 2 * time.Duration(f.Amount)
-			note("requests that are slow", f.Kind == Latency && trip > timeout/10 && trip < timeout)
-			note("answers just before the timeout", f.Kind == Latency && trip > timeout*95/100 && trip < timeout)
-			note("answers just after the timeout", f.Kind == Latency && trip > timeout && trip < timeout*105/100)
-			note("writes applied as they are given up", f.Kind == Latency && trip > timeout*19/10 && trip < timeout*21/10)
-			note("slow writes with fast reads", f.Kind == Latency && f.Selector.Ops == Writes)
-			note("slow reads with fast writes", f.Kind == Latency && f.Selector.Ops == Reads)
-			note("lost replies of writes only", f.Kind == LoseReply && f.Selector.Ops == Writes)
-			note("watches that miss what happens", f.Kind == LoseReply && f.Selector.Ops == Waits)
-			note("pause before a write", f.Kind == TargetedPause && f.Selector.Ops == Writes && f.Selector.Moment == Before && f.Amount == 0)
-			note("pause between two requests", f.Kind == TargetedPause && f.Selector.Moment == Answered && f.Amount == 0)
-			note("crash after a write was sent", f.Kind == TargetedCrash && f.Selector.Ops == Writes && f.Selector.Moment == Sent)
-			note("pause just before the lease ends", f.Kind == TargetedPause && f.Amount > int64(g.TTL)*96/100 && f.Amount < int64(g.TTL)*999/1000)
-			note("partition around a renewal", f.Kind == TargetedPartition && f.Amount > int64(g.TTL)*32/100 && f.Amount < int64(g.TTL)*35/100)
-			note("write kept back for a TTL", f.Kind == TargetedDelay && f.Selector.Ops == Writes && f.Selector.Moment == Sent && d > g.TTL*95/100 && d < g.TTL*105/100)
+			note("requests that are slow", f.Effect == Latency && trip > timeout/10 && trip < timeout)
+			note("answers just before the timeout", f.Effect == Latency && trip > timeout*95/100 && trip < timeout)
+			note("answers just after the timeout", f.Effect == Latency && trip > timeout && trip < timeout*105/100)
+			note("writes applied as they are given up", f.Effect == Latency && trip > timeout*19/10 && trip < timeout*21/10)
+			note("slow writes with fast reads", f.Effect == Latency && f.Class == Writes)
+			note("slow reads with fast writes", f.Effect == Latency && f.Class == Reads)
+			note("lost replies of writes only", f.Effect == LoseReply && f.Class == Writes)
+			note("watches that miss what happens", f.Effect == LoseReply && f.Class == Waits)
+			note("pause before a write", f.Effect == Pause && f.Class == Writes && f.Moment == Before && f.Idle == 0)
+			note("pause between two requests", f.Effect == Pause && f.Moment == Answered && f.Idle == 0)
+			note("crash after a write was sent", f.Effect == Crash && f.Class == Writes && f.Moment == Sent)
+			note("pause just before the lease ends", f.Effect == Pause && f.Idle > g.TTL*96/100 && f.Idle < g.TTL*999/1000)
+			note("partition around a renewal", f.Effect == Partition && f.Idle > g.TTL*32/100 && f.Idle < g.TTL*35/100)
+			note("write kept back for a TTL", f.Effect == DelayRequest && f.Class == Writes && d > g.TTL*95/100 && d < g.TTL*105/100)
 			if i > 0 && f.Target >= 0 && plan[i-1].Target >= 0 && plan[i-1].Target != f.Target {
-				together = together || f.Start > 0 && f.Start-plan[i-1].Start < g.TTL/100 && plan[i-1].Kind != f.Kind
+				together = together || f.Start > 0 && f.Start-plan[i-1].Start < g.TTL/100 && plan[i-1].Effect != f.Effect
 			}
 		}
 		note("one clock at each extreme", fastest && slowest)
@@ -229,7 +229,7 @@ func TestGenerateCapsWholeRunLatency(t *testing.T) {
 	g.RequestTimeout = 300 * time.Millisecond
 	for seed := range uint64(seeds) {
 		for _, f := range Generate(newSeeded(seed), g) {
-			if f.Kind == Latency && f.Duration == g.Until && 2*time.Duration(f.Amount) >= g.RequestTimeout {
+			if f.Effect == Latency && f.Duration == g.Until && 2*time.Duration(f.Amount) >= g.RequestTimeout {
 				t.Fatalf("seed %d: %s", seed, f)
 			}
 		}
@@ -239,7 +239,7 @@ func TestGenerateCapsWholeRunLatency(t *testing.T) {
 func TestGenerateFixedClockRate(t *testing.T) {
 	for _, ppm := range []int64{50_000, -200} {
 		g := fullConfig()
-		g.Kinds = []Kind{ClockRate}
+		g.Effects = []Effect{ClockRate}
 		g.MaxClockDriftPPM = 0
 		g.ClockRatePPM = ppm
 		for seed := range uint64(200) {
@@ -268,11 +268,11 @@ func TestGenerateConfigValidate(t *testing.T) {
 		{func(g *GenerateConfig) { g.Until = 0 }, "Until is 0s"},
 		{func(g *GenerateConfig) { g.TTL = -1 }, "TTL is -1ns"},
 		{func(g *GenerateConfig) { g.RequestTimeout = -1 }, "RequestTimeout is -1ns"},
-		{func(g *GenerateConfig) { g.Clients = 0 }, "Clients is 0 and Kinds has clock-offset"},
+		{func(g *GenerateConfig) { g.Clients = 0 }, "Clients is 0 and Effects has clock-offset"},
 		{func(g *GenerateConfig) { g.MaxClockDriftPPM = million }, "MaxClockDriftPPM is 1000000"},
-		{func(g *GenerateConfig) { g.MaxClockDriftPPM = 0 }, "Kinds has clock-rate, which needs one of them"},
+		{func(g *GenerateConfig) { g.MaxClockDriftPPM = 0 }, "Effects has clock-rate, which needs one of them"},
 		{func(g *GenerateConfig) { g.ClockRatePPM = minRate - 1 }, "ClockRatePPM is -990001"},
-		{func(g *GenerateConfig) { g.Kinds = []Kind{"latancy"} }, `did you mean "latency"`},
+		{func(g *GenerateConfig) { g.Effects = []Effect{"latancy"} }, `did you mean "latency"`},
 	} {
 		g := fullConfig()
 		c.change(&g)
@@ -287,16 +287,16 @@ func TestGenerateConfigValidate(t *testing.T) {
 	}
 }
 
-func TestGenerateEveryKind(t *testing.T) {
-	g := GenerateConfig{Kinds: []Kind{Latency, Jitter}, Clients: 5, Until: time.Minute, TTL: time.Second, EveryKind: true}
+func TestGenerateEveryEffect(t *testing.T) {
+	g := GenerateConfig{Effects: []Effect{Latency, Jitter}, Clients: 5, Until: time.Minute, TTL: time.Second, EveryEffect: true}
 	for seed := range uint64(200) {
 		plan := Generate(newSeeded(seed), g)
 		if err := Validate(plan, Limits{Clients: g.Clients, End: g.Until}); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		// More than 30 are drawn, and those that overlap are dropped.
-		if len(plan.Kinds()) != len(g.Kinds) || len(plan) < 20 {
-			t.Fatalf("seed %d: %d faults of kinds %v in 60 leases", seed, len(plan), plan.Kinds())
+		if len(plan.Effects()) != len(g.Effects) || len(plan) < 20 {
+			t.Fatalf("seed %d: %d faults of kinds %v in 60 leases", seed, len(plan), plan.Effects())
 		}
 	}
 }

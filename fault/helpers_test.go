@@ -42,33 +42,36 @@ func (d rapidChooser) Choose(stream string, n uint64) uint64 {
 
 // drawFault draws any fault that is valid on its own.
 func drawFault(t *rapid.T) Fault {
-	info := Describe(rapid.SampledFrom(Kinds()).Draw(t, "kind"))
-	f := Fault{Kind: info.Kind, Target: Store}
-	if !info.OnStore {
+	info := Describe(rapid.SampledFrom(Effects()).Draw(t, "kind"))
+	f := rapid.SampledFrom(Forms(info.Effect)).Draw(t, "form")
+	if f.Target != Store {
 		f.Target = rapid.IntMin(0).Draw(t, "target")
 	}
 	f.Start = time.Duration(rapid.Int64Min(0).Draw(t, "start"))
 	room := int64(1<<63-1) - int64(f.Start)
-	switch info.Duration {
+	switch f.Span() {
 	case Lasting:
 		if room == 0 {
 			f.Start--
 			room++
 		}
 		f.Duration = time.Duration(rapid.Int64Range(1, room).Draw(t, "duration"))
-	case Outage:
+	case Recovering:
 		f.Duration = time.Duration(rapid.Int64Range(0, room).Draw(t, "duration"))
 	}
 	if info.Unit != NoUnit {
 		f.Amount = rapid.Int64Range(info.MinAmount, info.MaxAmount).
 			Filter(func(n int64) bool { return n != 0 || info.MinAmount == 0 }).Draw(t, "amount")
 	}
-	if info.ByOps {
-		f.Selector.Ops = rapid.SampledFrom(append(namedOps(), AllOps)).Draw(t, "ops")
+	if info.byClass || f.AtRequest() {
+		f.Class = rapid.SampledFrom(append(classes(), AllRequests)).Draw(t, "ops")
 	}
-	if len(info.Moments) > 0 {
-		f.Selector.Moment = rapid.SampledFrom(info.Moments).Draw(t, "moment")
-		f.Selector.Nth = rapid.IntRange(1, maxNth).Draw(t, "nth")
+	if f.Chance > 0 {
+		f.Chance = rapid.Int64Range(0, certain).Draw(t, "chance")
+		f.Every = f.Chance == 0
+	}
+	if f.Nth > 0 {
+		f.Nth = rapid.IntRange(1, 1000).Draw(t, "nth")
 	}
 	return f
 }
@@ -76,7 +79,7 @@ func drawFault(t *rapid.T) Fault {
 // fullConfig returns a configuration that supports every kind.
 func fullConfig() GenerateConfig {
 	return GenerateConfig{
-		Kinds:            Kinds(),
+		Effects:          Effects(),
 		Clients:          5,
 		Until:            2 * time.Minute,
 		TTL:              10 * time.Second,

@@ -11,7 +11,7 @@ import (
 // It first removes faults by delta debugging (ddmin). For each remaining fault it then shortens the
 // duration from both ends, reduces the amount, lowers Nth and rounds the start; a probability is
 // first raised to certainty, which removes randomness. It repeats until nothing changes. Round
-// values are tried first, and the search stops within 5% of the minimum. Kinds, targets and signs
+// values are tried first, and the search stops within 5% of the minimum. Effects, targets and signs
 // never change.
 //
 // stillFails must be deterministic. It is called at most budget times, first with the given plan
@@ -106,64 +106,32 @@ func (s *shrinker) alter(i int, change func(*Fault)) bool {
 
 // simplify changes the numbers of one fault.
 func (s *shrinker) simplify(i int) {
-	info := Describe(s.best[i].Kind)
-	s.shorten(i, info)
-	s.weaken(i, info)
-	s.lowerNth(i)
-	s.roundStart(i)
-}
-
-// shorten makes a fault end earlier, then begin later.
-func (s *shrinker) shorten(i int, info Info) {
-	if info.Duration == Instant {
-		return
+	was := s.best[i]
+	reduce := func(current, least int64, steps []int64, set func(*Fault, int64)) {
+		lower(current, least, steps, func(n int64) bool { return s.alter(i, func(f *Fault) { set(f, n) }) })
 	}
-	least := int64(0)
-	if info.Duration == Lasting {
-		least = minDuration(int64(s.best[i].Duration))
-	}
-	lower(int64(s.best[i].Duration), least, timeSteps(), func(d int64) bool {
-		return s.alter(i, func(f *Fault) { f.Duration = time.Duration(d) })
-	})
-	if info.Duration == Outage {
-		return // an outage takes effect at its start, so a later start is no simpler
-	}
-	lower(int64(s.best[i].Duration), least, timeSteps(), func(d int64) bool {
-		return s.alter(i, func(f *Fault) {
-			f.Start = f.End() - time.Duration(d)
-			f.Duration = time.Duration(d)
+	shorten := func(f *Fault, d int64) { f.Duration = time.Duration(d) }
+	if was.Span() == Lasting {
+		least := minDuration(int64(was.Duration))
+		reduce(int64(was.Duration), least, timeSteps(), shorten)
+		reduce(int64(s.best[i].Duration), least, timeSteps(), func(f *Fault, d int64) {
+			f.Start, f.Duration = f.End()-time.Duration(d), time.Duration(d)
 		})
-	})
-}
-
-// weaken makes an amount smaller, and a probability certain if it can.
-func (s *shrinker) weaken(i int, info Info) {
-	amount := s.best[i].Amount
-	set := func(n int64) bool {
-		return s.alter(i, func(f *Fault) { f.Amount = n })
+	} else { // it takes effect at its start, so a later start is no simpler
+		reduce(int64(was.Duration), 0, timeSteps(), shorten)
 	}
-	if info.Unit == PerMille && (amount == certain || set(certain)) {
-		return
+	size, least, steps := max(was.Amount, -was.Amount), int64(1), countSteps()
+	if Describe(was.Effect).Unit == Nanoseconds {
+		least, steps = minDuration(size), timeSteps()
 	}
-	sign := int64(1)
-	if amount < 0 {
-		sign = -1
+	reduce(size, least, steps, func(f *Fault, n int64) { f.Amount = was.Amount / size * n })
+	random := was.Chance != 0 && was.Chance != certain
+	if random && !s.alter(i, func(f *Fault) { f.Chance = certain }) {
+		reduce(was.Chance, 1, countSteps(), func(f *Fault, n int64) { f.Chance = n })
 	}
-	steps, least := countSteps(), int64(1)
-	if info.Unit == Nanoseconds {
-		steps, least = timeSteps(), minDuration(sign*amount)
-	}
-	if info.MinAmount == 0 {
-		least = 0
-	}
-	lower(sign*amount, least, steps, func(n int64) bool { return set(sign * n) })
-}
-
-// lowerNth makes a targeted fault fire on an earlier request.
-func (s *shrinker) lowerNth(i int) {
-	lower(int64(s.best[i].Selector.Nth), 1, countSteps(), func(n int64) bool {
-		return s.alter(i, func(f *Fault) { f.Selector.Nth = int(n) })
-	})
+	reduce(int64(was.Idle), 0, timeSteps(), func(f *Fault, d int64) { f.Idle = time.Duration(d) })
+	reduce(int64(was.Nth), 1, countSteps(), func(f *Fault, n int64) { f.Nth = int(n) })
+	s.roundStart(i)
 }
 
 // roundStart moves a fault to a rounder start, earlier or later.

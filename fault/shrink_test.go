@@ -11,9 +11,9 @@ import (
 const budget = 2000
 
 // has reports whether the plan has a fault of kind k that meets all conditions.
-func has(p Plan, k Kind, conditions ...func(Fault) bool) bool {
+func has(p Plan, k Effect, conditions ...func(Fault) bool) bool {
 	for _, f := range p {
-		holds := f.Kind == k
+		holds := f.Effect == k
 		for _, c := range conditions {
 			holds = holds && c(f)
 		}
@@ -32,6 +32,8 @@ func amountBeyond(n int64) func(Fault) bool {
 	return func(f Fault) bool { return f.Amount >= n && n > 0 || f.Amount <= n && n < 0 }
 }
 
+func chanceOf(n int64) func(Fault) bool { return func(f Fault) bool { return f.Chance >= n } }
+
 func activeAt(at time.Duration) func(Fault) bool {
 	return func(f Fault) bool { return f.Start <= at && at < f.End() }
 }
@@ -39,16 +41,16 @@ func activeAt(at time.Duration) func(Fault) bool {
 // noisyPlan returns a plan with many faults and arbitrary numbers.
 func noisyPlan() Plan {
 	plan := Plan{
-		{Pause, 0, 7_123_456_789, 17_312_345_678, 0, Selector{}},
-		{Pause, 3, 7_123_456_789, 12_345_678_901, 0, Selector{}},
-		{Latency, 1, 3_141_592_653, 27_182_818_284, 1_414_213_562, Selector{}},
-		{LoseReply, 2, 9_876_543_210, 11_111_111_111, 317, Selector{}},
-		{ClockRate, 2, 0, 2 * time.Minute, -87_654, Selector{}},
-		{ClockJump, 4, 33_333_333_333, 0, -3_725_123_456_789, Selector{}},
-		{Crash, 4, 44_444_444_444, 5_555_555_555, 0, Selector{}},
-		{StoreDown, Store, 51_234_567_890, 6_543_210_987, 0, Selector{}},
-		{LostWrite, Store, 66_666_666_666, 0, 987_654_321, Selector{}},
-		{TargetedPause, 2, 12_345_678_901, 13_131_313_131, 9_876_543_210, Selector{Ops: Writes, Moment: Answered, Nth: 14}},
+		{Pause, 0, Trigger{Start: 7_123_456_789}, 17_312_345_678, 0},
+		{Pause, 3, Trigger{Start: 7_123_456_789}, 12_345_678_901, 0},
+		{Latency, 1, Trigger{Start: 3_141_592_653}, 27_182_818_284, 1_414_213_562},
+		{LoseReply, 2, Trigger{Start: 9_876_543_210, Chance: 317}, 11_111_111_111, 0},
+		{ClockRate, 2, Trigger{}, 2 * time.Minute, -87_654},
+		{ClockJump, 4, Trigger{Start: 33_333_333_333}, 0, -3_725_123_456_789},
+		{Crash, 4, Trigger{Start: 44_444_444_444}, 5_555_555_555, 0},
+		{StoreDown, Store, Trigger{Start: 51_234_567_890}, 6_543_210_987, 0},
+		{LostWrite, Store, Trigger{Start: 66_666_666_666}, 0, 987_654_321},
+		{Pause, 2, Trigger{Start: 12_345_678_901, Class: Writes, Moment: Answered, Nth: 14, Idle: 9_876_543_210}, 13_131_313_131, 0},
 	}
 	Sort(plan)
 	return plan
@@ -68,10 +70,12 @@ func TestShrinkFindsMinimalPlan(t *testing.T) {
 		},
 		"two faults together": {
 			func(p Plan) bool { return has(p, StoreDown) && has(p, ClockJump) },
-			"0s clock-jump c4 -1ms\n0s +1ms store-down store\n",
+			"clock-jump c4 -1ms\n0s +1ms store-down store\n",
 		},
 		"a fault and its time": {
-			func(p Plan) bool { return has(p, Pause, lasting(10200*time.Millisecond)) },
+			func(p Plan) bool {
+				return has(p, Pause, lasting(10200*time.Millisecond), func(f Fault) bool { return f.Nth == 0 })
+			},
 			"0s +10.5s pause c3\n",
 		},
 		"an instant inside a long fault": {
@@ -80,35 +84,35 @@ func TestShrinkFindsMinimalPlan(t *testing.T) {
 		},
 		"a size and its sign": {
 			func(p Plan) bool { return has(p, ClockJump, amountBeyond(-int64(31*time.Minute))) },
-			"0s clock-jump c4 -31m0s\n",
+			"clock-jump c4 -31m0s\n",
 		},
 		"a rate": {
 			func(p Plan) bool { return has(p, ClockRate, amountBeyond(-50_000)) },
 			"0s +1ms clock-rate c2 -50000ppm\n",
 		},
 		"a probability becomes certain": {
-			func(p Plan) bool { return has(p, LoseReply, amountBeyond(100), lasting(time.Second)) },
-			"0s +1s lose-reply c2 1000permille\n",
+			func(p Plan) bool { return has(p, LoseReply, chanceOf(100), lasting(time.Second)) },
+			"0s +1s lose-reply c2 100%\n",
 		},
 		"a probability that may not be certain becomes small": {
 			func(p Plan) bool {
-				return has(p, LoseReply, amountBeyond(100)) && !has(p, LoseReply, amountBeyond(400))
+				return has(p, LoseReply, chanceOf(100)) && !has(p, LoseReply, chanceOf(400))
 			},
-			"0s +1ms lose-reply c2 100permille\n",
+			"0s +1ms lose-reply c2 10%\n",
 		},
 		"a crash without its outage": {
 			func(p Plan) bool { return has(p, Crash) },
-			"0s crash c4\n",
+			"crash c4\n",
 		},
-		"a targeted fault, whatever its moment": {
-			func(p Plan) bool { return has(p, TargetedPause) },
-			"0s +1ms targeted-pause c2 writes answered:1\n",
+		"a fault, whatever its moment": {
+			func(p Plan) bool { return has(p, Pause) },
+			"0s +1ms pause c2 writes answered nth=1\n",
 		},
-		"a targeted fault at a late request, long after it": {
+		"a fault at a late request, long after it": {
 			func(p Plan) bool {
-				return has(p, TargetedPause, amountBeyond(int64(2500*time.Millisecond)), func(f Fault) bool { return f.Selector.Nth > 6 })
+				return has(p, Pause, func(f Fault) bool { return f.Idle >= 2500*time.Millisecond && f.Nth > 6 })
 			},
-			"0s +1ms targeted-pause c2 2.5s writes answered:7\n",
+			"0s +1ms pause c2 writes answered nth=7 idle=2.5s\n",
 		},
 		"a start that must be late": {
 			func(p Plan) bool {
@@ -202,7 +206,7 @@ func TestShrinkReturnsPlanUnchanged(t *testing.T) {
 	}{
 		"no budget":       {noisyPlan(), 0, never},
 		"negative budget": {noisyPlan(), -1, never},
-		"invalid plan":    {Plan{{Kind: Pause}, {Kind: Crash}}, budget, never},
+		"invalid plan":    {Plan{{Effect: Pause}, {Effect: Crash}}, budget, never},
 		"does not fail":   {noisyPlan(), budget, func(Plan) bool { return false }},
 		"only as it is":   {noisyPlan(), budget, func(p Plan) bool { return p.String() == noisyPlan().String() }},
 		"budget of one":   {noisyPlan(), 1, func(Plan) bool { return true }},
@@ -215,7 +219,7 @@ func TestShrinkReturnsPlanUnchanged(t *testing.T) {
 }
 
 func TestShrinkSortsPlan(t *testing.T) {
-	plan := Plan{{Crash, 1, 2, 0, 0, Selector{}}, {Crash, 0, 1, 0, 0, Selector{}}}
+	plan := Plan{{Crash, 1, Trigger{Start: 2}, 0, 0}, {Crash, 0, Trigger{Start: 1}, 0, 0}}
 	got := Shrink(plan, 1, func(Plan) bool { return true })
 	if want := (Plan{plan[1], plan[0]}); !cmp.Equal(want, got) {
 		t.Errorf("got\n%s", got)

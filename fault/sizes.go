@@ -98,51 +98,45 @@ func scalePPM(d time.Duration, ppm int64) time.Duration {
 	return d/million*time.Duration(ppm) + d%million*time.Duration(ppm)/million
 }
 
-// duration draws a Duration that is valid for the kind and fits in the run.
-func (z sizes) duration(draw source, info *Info) time.Duration {
+// duration draws a Duration that is valid for f and fits in the run.
+func (z sizes) duration(draw source, f Fault) time.Duration {
 	until := z.Until
-	switch info.Duration {
+	switch f.Span() {
 	case Instant:
 		return 0
-	case Outage:
+	case Recovering:
 		if draw.oneIn(5) {
 			return 0
 		}
 		return min(until, z.between(draw, z.grain, 2*z.TTL))
 	}
-	// A fault that lets the lock make progress may last for the whole run. It displaces all others
-	// of its kind and target, so this is not done if there are few plans.
-	mayLast := info.Unit != NoUnit && !z.EveryKind
-	if mayLast && draw.oneIn(5) {
+	// A fault that lets the lock make progress, or begins at a request, may last until the end. It displaces
+	// all others of its effect and target, so this is not done if there are few plans.
+	mayLast := f.Amount != 0 || f.Chance != 0 || f.Moment != ""
+	if mayLast && !z.EveryEffect && draw.oneIn(5) {
 		return until
 	}
 	return min(until, z.span(draw))
 }
 
-// amount draws a valid Amount for a fault of duration d.
-func (z sizes) amount(draw source, info *Info, d time.Duration) int64 {
-	switch info.Unit {
-	case PartsPerMillion:
-		return z.rate(draw)
-	case PerMille:
-		n := permille(draw)
-		if d == z.Until {
-			return min(n, maxWholeRunPerMille) // a run that loses everything tests nothing
-		}
-		return n
-	case Nanoseconds:
-	default:
-		return 0
+// resize draws the Amount, Chance or Idle of a fault whose Duration is set.
+func (z sizes) resize(draw source, f *Fault) {
+	switch info := Describe(f.Effect); {
+	case f.Chance != 0:
+		f.Chance = z.chance(draw, f.Duration)
+	case info.Unit == PerMille:
+		f.Amount = z.chance(draw, f.Duration)
+	case info.Unit == PartsPerMillion:
+		f.Amount = z.rate(draw)
+	case info.Range == shifts():
+		f.Amount = z.shift(draw)
+	case info.Unit == Nanoseconds && info.Impact == Delays:
+		f.Amount = min(info.MaxAmount, int64(z.latency(draw, f.Duration)))
+	case info.Unit == Nanoseconds:
+		f.Amount = min(info.MaxAmount, int64(z.delay(draw)))
+	case f.Moment != "":
+		f.Idle = min(time.Duration(maxDelay), z.idle(draw))
 	}
-	switch {
-	case info.MinAmount < 0:
-		return z.shift(draw)
-	case len(info.Moments) > 0:
-		return min(info.MaxAmount, int64(z.fireDelay(draw)))
-	case info.Kind == Latency || info.Kind == Jitter:
-		return min(info.MaxAmount, int64(z.latency(draw, d)))
-	}
-	return min(info.MaxAmount, int64(z.delay(draw)))
 }
 
 // latency draws a one-way delay for a fault of duration d. A round trip takes two. Below half the
@@ -176,9 +170,9 @@ func (z sizes) latency(draw source, d time.Duration) time.Duration {
 	return max(1, n)
 }
 
-// fireDelay draws how long after a request a targeted fault fires: usually at once, otherwise
+// idle draws how long after a request a fault fires: usually at once, otherwise
 // around the next renewal or the end of the lease that the request extended.
-func (z sizes) fireDelay(draw source) time.Duration {
+func (z sizes) idle(draw source) time.Duration {
 	ttl := z.TTL
 	switch draw.below(8) {
 	case 0:
@@ -191,17 +185,21 @@ func (z sizes) fireDelay(draw source) time.Duration {
 	return 0
 }
 
-// permille draws a probability, with a bias toward certainty.
-func permille(draw source) int64 {
+// chance draws a probability for a fault of duration d, with a bias toward certainty.
+func (z sizes) chance(draw source, d time.Duration) int64 {
+	n := int64(certain)
 	switch draw.below(4) {
-	case 0:
-		return certain
 	case 1:
-		return 1 + draw.below(20)
+		n = 1 + draw.below(20)
 	case 2:
-		return 10 * (1 + draw.below(30))
+		n = 10 * (1 + draw.below(30))
+	case 3:
+		n = 50 * (1 + draw.below(20))
 	}
-	return 50 * (1 + draw.below(20))
+	if d == z.Until {
+		return min(n, maxWholeRunPerMille) // a run that loses everything tests nothing
+	}
+	return n
 }
 
 // delay draws a delay or an age from 1 ms to the TTL, covering short and long values alike.

@@ -109,9 +109,9 @@ func overstayed(r *Result, holder int, end time.Duration) string {
 	for _, f := range r.Injected() {
 		switch {
 		case f.Target != holder || f.Start > end || f.End() < end:
-		case f.Kind == fault.Suspend:
+		case f.Effect == fault.Suspend:
 			return CauseSuspended
-		case f.Kind == fault.Pause, f.Kind == fault.TargetedPause:
+		case f.Effect == fault.Pause:
 			found = CausePaused
 		}
 	}

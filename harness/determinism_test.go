@@ -156,10 +156,10 @@ func TestPinnedTraceHashes(t *testing.T) {
 		{"network", 3, 0x25aa44270a8421d3, 1335},
 		{"process", 4, 0x1c9611c5866331e8, 1342},
 		{"store", 5, 0xe0bd5e6c00f19e6a, 1079},
-		{"clock,network,process,store,targeted-pause,targeted-crash,targeted-partition,targeted-delay,targeted-lose-request,targeted-lose-reply",
+		{"clock,network,process,store,pause,crash,partition,delay-request,lose-request,lose-reply",
 			6, 0x8e28debe07f1c1df, 1420},
 	} {
-		kinds, err := fault.ParseKinds(c.faults)
+		kinds, err := fault.ParseEffects(c.faults)
 		if err != nil {
 			t.Fatal(err)
 		}

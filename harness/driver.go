@@ -31,8 +31,6 @@ type Driver struct {
 	server string
 	// clients is the number of the script's clients. In the simulator, one more runs the script.
 	clients int
-	// failover ends the loss of writes that the Lab has prepared, or is nil.
-	failover func() error
 
 	mu        sync.Mutex
 	firings   []sim.Firing
@@ -85,52 +83,10 @@ func (d *Driver) Notify() { d.run.changed.notify() }
 // NewLock returns a lock name that the Lab has not used. All have the same length.
 func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.lab.names.Add(1)) }
 
-// LosePackets is like Inject, for packet loss below TCP; see live.Proxy.AddPacketLoss.
-func (d *Driver) LosePackets(client int, perMille int64) (end func() error, err error) {
-	if d.live == nil || !d.live.logsAtProxies {
-		return nil, unsupported("there is no real TCP connection between the client and the store")
-	}
-	add := func(n int64) error {
-		for _, p := range d.live.slots[client].proxies {
-			p.AddPacketLoss(n)
-		}
-		return nil
-	}
-	return func() error { return add(-perMille) }, add(perMille)
-}
-
-// Disconnect is like Inject, for a client whose connections are reset and whose new ones are refused, as during
-// a restart of the server. In the simulator, each of its requests is reset.
-func (d *Driver) Disconnect(client int) (end func() error, err error) {
-	if d.live == nil {
-		next := fault.Fault{Kind: fault.TargetedReset, Target: client}
-		next.Selector = fault.Selector{Moment: fault.Sent, Nth: 1}
-		var disarm func() error
-		var arm func()
-		arm = func() { disarm, err = d.sim.Inject(next, arm) }
-		arm()
-		return func() error { return disarm() }, err
-	}
-	proxies := d.live.slots[client].proxies
-	if len(proxies) == 0 {
-		return nil, unsupported("there is no proxy between the client and the store")
-	}
-	for _, p := range proxies {
-		p.RefuseDials()
-		p.ResetAll()
-	}
-	return func() (err error) {
-		for _, p := range proxies {
-			err = errors.Join(err, p.AllowDials())
-		}
-		return err
-	}, nil
-}
-
 // Restart replaces the process of each given client, and warms the new ones up.
 func (d *Driver) Restart(outage time.Duration, clients ...int) error {
 	for _, client := range clients {
-		end, err := d.Inject(fault.Fault{Kind: fault.Crash, Target: client}, nil)
+		end, err := d.Inject(fault.Fault{Effect: fault.Crash, Target: client}, nil)
 		if err == nil {
 			err = end()
 		}

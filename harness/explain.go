@@ -48,7 +48,7 @@ func requestsLeadingTo(r *Result, log *wire.Log, redact func(string) string) []w
 	return last
 }
 
-func isTargeted(f fault.Fault) bool { return len(fault.Describe(f.Kind).Moments) > 0 }
+func isTargeted(f fault.Fault) bool { return f.AtRequest() }
 
 // Injected is like Faults, but omits targeted faults that never fired.
 func (r *Result) Injected() fault.Plan {

@@ -157,7 +157,8 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 	if s.Fault.Target == fault.Store {
 		lab.server.Lock()
 		defer lab.server.Unlock()
-		if err := serverSupports(lab.instance.Faults(), s.Fault); err != nil {
+		server := live.Targets{Clients: make([]live.Client, 1), Server: lab.instance.Faults().Server()}
+		if err := server.Check(s.Fault); err != nil {
 			return err
 		}
 		defer lab.StopIdle() // their connections are broken
@@ -203,14 +204,6 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 func (d *Driver) playLive(s Script) (err error) {
 	if process := d.live.slots[0].program.ownProcess(); process != nil && d.lab.Memory() == 0 {
 		d.lab.memory.Store(process.Memory())
-	}
-	if s.Fault.Kind == fault.LostWrite {
-		failover, err := d.live.instance.Faults().LoseWrites()
-		if err != nil {
-			return err
-		}
-		d.failover = sync.OnceValue(failover)
-		return errors.Join(s.Play(d), d.failover())
 	}
 	return s.Play(d)
 }

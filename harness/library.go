@@ -2,7 +2,6 @@ package harness
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -73,8 +72,8 @@ func (l *library) close() {
 // bypassed reports whether the subject granted locks without the proxies that were to inject faults of the plan.
 func (l *liveRun) bypassed(grants int) bool {
 	needsProxy := func(f fault.Fault) bool {
-		group := fault.Describe(f.Kind).Group
-		return group == fault.Network || group == fault.StoreSide || group == fault.Targeted
+		group := fault.Describe(f.Effect).Group
+		return group == fault.Network || group == fault.StoreSide || group == fault.Message
 	}
 	if !l.subject.RealServer || len(l.slots[0].proxies) == 0 || grants == 0 || !slices.ContainsFunc(l.scenario.Plan, needsProxy) {
 		return false
@@ -82,30 +81,12 @@ func (l *liveRun) bypassed(grants int) bool {
 	return l.opening.bypass.Load() || !slices.ContainsFunc(l.slots, func(s *slot) bool { return s.bytesSent() > 0 })
 }
 
-// perRequestFaults are the kinds of faults that affect a single request or response.
-var perRequestFaults = []fault.Kind{fault.LoseRequest, fault.LoseReply, fault.DuplicateRequest, fault.Throttle, fault.Refuse}
-
-// proxyProtocol returns the protocol that the proxy must parse to inject per-request faults into a
-// client library, or an error if it cannot. Other subjects get these faults through their Store.
-func proxyProtocol(subject subjects.Subject, s scenario.Scenario, k backend.Kind) (live.Protocol, error) {
-	if !subject.RealServer {
-		return "", nil
+// proxyProtocol returns the protocol that the connections of a client library must follow, if a fault relies on it.
+func proxyProtocol(subject subjects.Subject, s scenario.Scenario, k backend.Kind) live.Protocol {
+	if subject.RealServer && slices.ContainsFunc(s.Plan, fault.Fault.Repeats) {
+		return k.Protocol
 	}
-	var refused []error
-	single := false
-	for _, kind := range fault.Kinds() {
-		if !slices.Contains(s.Kinds, kind) && !slices.Contains(s.Plan.Kinds(), kind) {
-			continue
-		}
-		single = single || slices.Contains(perRequestFaults, kind)
-		if ok, reason := k.Protocol.Injectable(kind); !ok {
-			refused = append(refused, fmt.Errorf("fault %s cannot be injected on backend %s: %s", kind, s.Backend, reason))
-		}
-	}
-	if !single {
-		return "", errors.Join(refused...) // no need to parse
-	}
-	return k.Protocol, errors.Join(refused...)
+	return ""
 }
 
 // protocolError returns an error if a connection did not follow the backend's protocol, because

@@ -171,10 +171,10 @@ func TestLibrarySurvivesCrashesAndOutage(t *testing.T) {
 	s := liveScenario(t, "locks", "latency,partition,partition-replies,hold,crash,store-down", 300*time.Millisecond, 3*time.Second)
 	s.Subject, s.Opening = "library", nil
 	s.Plan = fault.Plan{
-		{Kind: fault.Crash, Target: 0, Start: 500 * time.Millisecond, Duration: 300 * time.Millisecond},
-		{Kind: fault.Crash, Target: 1, Start: 900 * time.Millisecond, Duration: 300 * time.Millisecond},
-		{Kind: fault.Crash, Target: 2, Start: 1300 * time.Millisecond, Duration: 300 * time.Millisecond},
-		{Kind: fault.StoreDown, Target: fault.Store, Start: 2 * time.Second, Duration: 900 * time.Millisecond},
+		{Effect: fault.Crash, Target: 0, Trigger: fault.Trigger{Start: 500 * time.Millisecond}, Duration: 300 * time.Millisecond},
+		{Effect: fault.Crash, Target: 1, Trigger: fault.Trigger{Start: 900 * time.Millisecond}, Duration: 300 * time.Millisecond},
+		{Effect: fault.Crash, Target: 2, Trigger: fault.Trigger{Start: 1300 * time.Millisecond}, Duration: 300 * time.Millisecond},
+		{Effect: fault.StoreDown, Target: fault.Store, Trigger: fault.Trigger{Start: 2 * time.Second}, Duration: 900 * time.Millisecond},
 	}
 	r, err := harness.Run(t.Context(), libraryLock(), s, kind)
 	if err != nil {
@@ -316,7 +316,7 @@ func TestLibraryUnsupportedSetups(t *testing.T) {
 		{libraryLock(), "locks", "lose-reply", "fault lose-reply cannot be injected on backend locks: the server's protocol is not given"},
 		{reference, "locks", "none", "needs a store, and backend locks has none"},
 	} {
-		faultKinds, err := fault.ParseKinds(c.faults)
+		faultKinds, err := fault.ParseEffects(c.faults)
 		if err != nil {
 			t.Fatal(err)
 		}

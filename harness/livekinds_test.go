@@ -15,19 +15,19 @@ func TestAllFaultsAreInjectedOrNamed(t *testing.T) {
 	for name, c := range map[string]struct {
 		backend   backend.Kind
 		subject   subjects.Subject
-		has, omit fault.Kind
+		has, omit fault.Effect
 	}{
-		"a store in memory":        {backend.Memory(), subjects.Subject{}, fault.TargetedReject, fault.TargetedConflict},
-		"a library":                {server, subjects.Subject{RealServer: true}, fault.TargetedConflict, fault.TargetedPause},
-		"a program":                {server, program, fault.TargetedReset, fault.ClockRate},
-		"a program without server": {backend.None(), program, fault.Crash, fault.TargetedReset},
+		"a store in memory":        {backend.Memory(), subjects.Subject{}, fault.ErrorReply, fault.ConflictReply},
+		"a library":                {server, subjects.Subject{RealServer: true}, fault.ConflictReply, fault.Pause},
+		"a program":                {server, program, fault.ResetRequest, fault.ClockRate},
+		"a program without server": {backend.None(), program, fault.Crash, fault.ResetRequest},
 	} {
 		kinds, omitted, err := harness.LiveKinds("all", c.backend, c.subject)
 		if err != nil || !slices.Contains(kinds, c.has) || !slices.Contains(omitted, c.omit) {
 			t.Errorf("%s: injects %v, omits %v: %v", name, kinds, omitted, err)
 		}
-		for _, k := range fault.Kinds() {
-			if listed := slices.Contains(kinds, k) != slices.Contains(omitted, k); listed != fault.Describe(k).Covered {
+		for _, k := range fault.Effects() {
+			if listed := slices.Contains(kinds, k) != slices.Contains(omitted, k); listed != fault.Describe(k).InAll() {
 				t.Errorf("%s: %s is injected or omitted: %t", name, k, listed)
 			}
 		}

@@ -100,11 +100,11 @@ func TestProgramSurvivesProcessFaults(t *testing.T) {
 	subject := testProgram(t, "library")
 	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(3 * time.Second), Processes: true}.WithDefaults()
 	s.Plan = fault.Plan{
-		{Kind: fault.Pause, Target: 0, Start: 300 * time.Millisecond, Duration: 500 * time.Millisecond},
-		{Kind: fault.Crash, Target: 1, Start: 900 * time.Millisecond, Duration: 300 * time.Millisecond},
-		{Kind: fault.Crash, Target: 2, Start: 1300 * time.Millisecond, Duration: 300 * time.Millisecond},
-		{Kind: fault.PartitionReplies, Target: 0, Start: 1500 * time.Millisecond, Duration: 300 * time.Millisecond},
-		{Kind: fault.Pause, Target: 2, Start: 2 * time.Second, Duration: 500 * time.Millisecond},
+		{Effect: fault.Pause, Target: 0, Trigger: fault.Trigger{Start: 300 * time.Millisecond}, Duration: 500 * time.Millisecond},
+		{Effect: fault.Crash, Target: 1, Trigger: fault.Trigger{Start: 900 * time.Millisecond}, Duration: 300 * time.Millisecond},
+		{Effect: fault.Crash, Target: 2, Trigger: fault.Trigger{Start: 1300 * time.Millisecond}, Duration: 300 * time.Millisecond},
+		{Effect: fault.PartitionReplies, Target: 0, Trigger: fault.Trigger{Start: 1500 * time.Millisecond}, Duration: 300 * time.Millisecond},
+		{Effect: fault.Pause, Target: 2, Trigger: fault.Trigger{Start: 2 * time.Second}, Duration: 500 * time.Millisecond},
 	}
 	r, err := harness.Run(t.Context(), subject, s, kind)
 	if err != nil {
@@ -155,9 +155,9 @@ func TestProgramSurvivesTargetedFaults(t *testing.T) {
 	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(4 * time.Second), Processes: true}.WithDefaults()
 	var err error
 	s.Plan, err = fault.Parse(`
-		0s +500ms targeted-pause c0 applied:1
-		0s +300ms targeted-crash c1 sent:1
-		0s +500ms targeted-delay c2 sent:1`)
+		0s +500ms pause c0 applied nth=1
+		0s +300ms crash c1 sent nth=1
+		0s +500ms delay-request c2 nth=1`)
 	if err != nil {
 		t.Fatal(err)
 	}

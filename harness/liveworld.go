@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
@@ -69,10 +70,7 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	if err != nil {
 		return nil, err
 	}
-	protocol, err := proxyProtocol(subject, s, kind)
-	if err != nil {
-		return nil, err
-	}
+	protocol := proxyProtocol(subject, s, kind)
 	srv, namespace, err := openBackend(ctx, subject, s, kind)
 	if err != nil {
 		return nil, err
@@ -82,7 +80,7 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	l.run = newRun(s, subject, l.now)
 	l.control = rn.control
 	l.health.now, l.health.lease = l.now, s.TTL.D()
-	if log == LogRequests || l.external() || slices.ContainsFunc(s.Plan, isTargeted) {
+	if log == LogRequests || l.external() || len(s.Plan) > 0 {
 		l.requests = wire.NewLog(l.requestTime, nil)
 	}
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -195,7 +193,7 @@ func (l *liveRun) connect(ctx context.Context) error {
 		s.clock = live.NewClock(l.now, live.ClockConfig{
 			Now: time.Duration(l.choices.Choose("boot", uint64(time.Hour))), Wall: sim.Epoch,
 		})
-		config := live.ProxyConfig{Name: ownerName(i), Chooser: l.choices, Protocol: l.protocol, Faults: s.faults, Client: i}
+		config := live.ProxyConfig{Name: ownerName(i), Chooser: l.choices, Protocol: l.protocol, Client: i}
 		if l.external() || l.logsAtProxies {
 			config.Log = l.requests
 		} else {
@@ -324,9 +322,7 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 
 // targets returns the components of the run that faults are injected into.
 func (l *liveRun) targets() live.Targets {
-	targets := live.Targets{}
-	can := l.instance.Faults()
-	targets.Server = live.Server{Stop: can.Stop, Start: can.Start, Failover: can.Failover}
+	targets := live.Targets{Server: l.instance.Faults().Server()}
 	for _, s := range l.slots {
 		// Connecting is slow; other faults must not wait for it.
 		crash, restart := func() { s.crash(nil) }, func() { l.background.Go(s.restart) }
@@ -346,21 +342,55 @@ func (l *liveRun) targets() live.Targets {
 
 // inject applies the plan and returns when the safety phase is over.
 func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
-	injector, err := live.NewInjector(timed.Plan, l.targets())
-	if err != nil {
-		return err
+	targets := l.targets()
+	targets.CutConnections = true
+	for _, f := range timed.Plan {
+		if err := targets.Check(f); err != nil {
+			return fmt.Errorf("fault %s cannot be injected: %w", f.Effect, err)
+		}
 	}
 	phase, cancel := context.WithTimeout(ctx, max(0, timed.HealAt()-l.now()))
 	defer cancel()
-	applied, err := injector.Run(phase, l.now)
-	if err != nil && ctx.Err() == nil {
+	var all sync.WaitGroup
+	firings, errs := make([]sim.Firing, len(timed.Plan)), make([]error, len(timed.Plan))
+	for i, f := range timed.Plan {
+		all.Go(func() { firings[i], errs[i] = l.playFault(phase, targets, f) })
+	}
+	all.Wait()
+	if err := errors.Join(errs...); err != nil && ctx.Err() == nil {
 		return err
 	}
-	for _, a := range applied {
-		l.injected = append(l.injected, sim.Firing(a))
-	}
-	sleep(ctx, timed.HealAt()-l.now())
+	l.injected = slices.DeleteFunc(firings, func(x sim.Firing) bool { return x.Fault.Effect == "" })
+	<-phase.Done()
 	return nil
+}
+
+// playFault injects a fault of the plan, until its end or that of ctx. x.Fault is zero if it did not fire.
+func (l *liveRun) playFault(ctx context.Context, targets live.Targets, f fault.Fault) (x sim.Firing, err error) {
+	sleep(ctx, f.Start-l.now())
+	if ctx.Err() != nil {
+		return x, nil
+	}
+	armed, fire := context.WithCancel(ctx)
+	defer fire()
+	end, err := targets.Inject(f, func() {
+		x.Fault, x.At = f, l.now()
+		fire()
+	})
+	switch {
+	case err != nil:
+		return x, err
+	case f.Nth == 0:
+		sleep(ctx, f.End()-l.now())
+	case f.Span() == fault.Instant && !f.Instant() && l.external(): // its connection stays silent
+		<-ctx.Done()
+	default:
+		<-armed.Done()
+		sleep(ctx, f.Duration)
+	}
+	err = end()
+	x.Until = l.now()
+	return x, err
 }
 
 // openBackend opens the scenario's backend with a new namespace, and returns both.

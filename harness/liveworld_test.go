@@ -20,7 +20,7 @@ import (
 // liveScenario is a scenario that takes real time.
 func liveScenario(t testing.TB, backend, faults string, ttl, duration time.Duration) scenario.Scenario {
 	t.Helper()
-	kinds, err := fault.ParseKinds(faults)
+	kinds, err := fault.ParseEffects(faults)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,10 +62,10 @@ func TestLiveTargetedFaults(t *testing.T) {
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, 3*time.Second)
 	var err error
 	s.Plan, err = fault.Parse(`
-		0s +600ms targeted-delay c0 sent:1
-		0s +100ms targeted-crash c1 writes applied:1
-		0s +600ms targeted-partition c2 answered:1
-		0s        targeted-reject c2 op=Remove sent:1`)
+		0s +600ms delay-request c0 nth=1
+		0s +100ms crash c1 writes applied nth=1
+		0s +600ms partition c2 answered nth=1
+		0s        error-reply c2 op=Remove nth=1`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,26 +96,12 @@ func TestLiveInterruptedRunCleansUp(t *testing.T) {
 func TestLiveRejectsUnsupportedFaults(t *testing.T) {
 	harness.TakesRealTime(t)
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
-	for kind, want := range map[fault.Kind]string{
-		fault.Partition: "no proxy", fault.StoreDown: "store", fault.Pause: "cannot be paused individually", fault.LostWrite: "only the simulator",
-		fault.TargetedPause: "a process of its own", fault.ClockStop: "cannot be stopped or set back", fault.RemoveRecord: "no connection of its own",
-		fault.Throttle: "reads from writes",
+	for line, want := range map[string]string{
+		"0s +1ms hold c0": "a proxy", "0s +1ms store-down store": "a proxy", "0s +1ms pause c0": "a process of its own",
+		"lost-write store 1ms": "a replica", "0s +1ms clock-stop c0": "only the simulator", "lose-reply c0 lock nth=1": "cannot be told",
 	} {
-		f := fault.Fault{Kind: kind, Target: 0, Start: time.Millisecond, Duration: 100 * time.Millisecond}
-		if fault.Describe(kind).OnStore {
-			f.Target = fault.Store
-		}
-		if kind == fault.LostWrite {
-			f.Duration, f.Amount = 0, int64(time.Millisecond)
-		}
-		switch kind {
-		case fault.RemoveRecord:
-			f.Duration = 0
-		case fault.TargetedPause:
-			f.Selector = fault.Selector{Moment: fault.Sent, Nth: 1}
-		case fault.Throttle:
-			f.Amount, f.Selector.Ops = 500, fault.Reads
-		}
+		f, _ := fault.ParseFault(line)
+		kind := f.Effect
 		refused := s
 		refused.Plan = fault.Plan{f}
 		_, err := harness.Run(t.Context(), reference.Subject(), refused, backend.Memory())

@@ -42,7 +42,7 @@ func verifyClock(ctx context.Context, command []string, s subjects.Settings) (er
 // skewsWall reports whether the plan offsets the client's wall clock.
 func skewsWall(plan fault.Plan, client int) bool {
 	return slices.ContainsFunc(plan, func(f fault.Fault) bool {
-		return f.Target == client && (f.Kind == fault.ClockOffset || f.Kind == fault.ClockJump)
+		return f.Target == client && (f.Effect == fault.ClockOffset || f.Effect == fault.ClockJump)
 	})
 }
 

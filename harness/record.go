@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -63,9 +64,9 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		case history.OpBreach:
 			p.StoreContractBroken = true
 		}
-	}
-	if d.failover != nil {
-		p.LostWrites = []time.Duration{p.HealAt}
+		if x.Fault.Effect == fault.LostWrite {
+			p.LostWrites = []time.Duration{p.HealAt}
+		}
 	}
 	r.History = append(r.History, requestEvents(r.Requests, locks)...)
 	d.addWorld(r, since)

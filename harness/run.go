@@ -173,8 +173,8 @@ func (r *run) params(end time.Duration) history.Params {
 		LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(), NoticeSlack: time.Millisecond,
 		Contract: r.subject.ContractFor(r.promises), Promises: r.promises, Clients: s.Clients,
 	}
-	for _, f := range s.Plan {
-		switch f.Kind {
+	for _, f := range slices.DeleteFunc(slices.Clone(s.Plan), isTargeted) {
+		switch f.Effect {
 		case fault.Pause:
 			p.Paused = append(p.Paused, history.Interval{Client: f.Target, From: f.Start, To: f.End()})
 		case fault.Suspend:
@@ -224,7 +224,7 @@ func (r *run) dropUncheckable(p *history.Promises) (unchecked [][2]string) {
 
 // outsideRecovery reports whether f is not one of the faults that history.Promises.Recovery covers.
 func outsideRecovery(f fault.Fault) bool {
-	return !slices.Contains([]fault.Kind{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}, f.Kind)
+	return !slices.Contains([]fault.Effect{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}, f.Effect)
 }
 
 // setDisturbed sets p.Disturbed to the intervals in which faults may have kept a client from the
@@ -257,21 +257,21 @@ func (r *run) setDisturbed(p *history.Params, plan fault.Plan, firings []sim.Fir
 func faultIntervals(plan fault.Plan, firings []sim.Firing, driftPPM int64, healAt time.Duration) []history.Interval {
 	var all []history.Interval
 	add := func(f fault.Fault, from, to time.Duration) {
-		tolerated := f.Kind == fault.ClockRate && max(f.Amount, -f.Amount) <= driftPPM
-		if f.Kind == fault.ClockOffset || f.Kind == fault.ClockJump || tolerated {
+		tolerated := f.Effect == fault.ClockRate && max(f.Amount, -f.Amount) <= driftPPM
+		if f.Effect == fault.ClockOffset || f.Effect == fault.ClockJump || tolerated {
 			return
 		}
 		i := history.Interval{Client: f.Target, From: from, To: max(from, min(to, healAt))}
 		if f.Target == fault.Store {
 			i.Client = history.AllClients
 		}
-		if f.Kind == fault.Latency || f.Kind == fault.Jitter {
+		if f.Effect == fault.Latency || f.Effect == fault.Jitter {
 			i.To += time.Duration(f.Amount)
 		}
 		all = append(all, i)
 	}
 	for _, f := range plan {
-		if len(fault.Describe(f.Kind).Moments) == 0 {
+		if !f.AtRequest() {
 			add(f, f.Start, f.End())
 		}
 	}

@@ -42,7 +42,7 @@ func TestRunExtremeScenarios(t *testing.T) {
 			s.Workload = scenario.Workload{}
 			s = s.WithDefaults()
 			change(&s)
-			s.Kinds, _ = fault.ParseKinds("clock-offset,crash")
+			s.Kinds, _ = fault.ParseEffects("clock-offset,crash")
 			s.Duration = max(s.Duration, s.TTL/100)
 			s, err := s.Draw(reference.Subject(), 1, 0)
 			if err != nil {
@@ -76,8 +76,8 @@ func TestRunInterrupted(t *testing.T) {
 func TestTargetedPauseIsExcusedWhenItFires(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "none")
 	s.World = &scenario.Variant{}
-	s.Plan = fault.Plan{{Kind: fault.TargetedPause, Target: 1, Start: 5 * time.Second, Duration: 12 * time.Second,
-		Selector: fault.Selector{Moment: fault.Before, Nth: 3}}}
+	s.Plan = fault.Plan{{Effect: fault.Pause, Target: 1, Duration: 12 * time.Second,
+		Trigger: fault.Trigger{Start: 5 * time.Second, Moment: fault.Before, Nth: 3}}}
 	r := simulated(t, s)
 	if len(r.Params.Paused) != 1 {
 		t.Fatalf("faulty: %v", r.Params.Paused)
@@ -122,7 +122,7 @@ func TestTamperingIsRecorded(t *testing.T) {
 }
 
 func TestLostWritesAreRecorded(t *testing.T) {
-	lost := fault.Fault{Kind: fault.LostWrite, Target: fault.Store, Start: 7 * time.Second, Amount: int64(6 * time.Second)}
+	lost := fault.Fault{Effect: fault.LostWrite, Target: fault.Store, Trigger: fault.Trigger{Start: 7 * time.Second}, Amount: int64(6 * time.Second)}
 	s := fixture.Short(t, reference.Name, "none")
 	s.Seed, s.Plan = 3, fault.Plan{lost}
 	r := simulated(t, s)
@@ -130,7 +130,7 @@ func TestLostWritesAreRecorded(t *testing.T) {
 	if at := r.Params.LostWrites; len(at) == 0 || at[0] != lost.Start {
 		t.Errorf("writes were lost at %v", at)
 	}
-	s.Plan = append(s.Plan, fault.Fault{Kind: fault.StaleRead, Target: fault.Store, Start: 8 * time.Second, Duration: time.Second, Amount: 1})
+	s.Plan = append(s.Plan, fault.Fault{Effect: fault.StaleRead, Target: fault.Store, Trigger: fault.Trigger{Start: 8 * time.Second}, Duration: time.Second, Amount: 1})
 	if p, _ := simulated(t, s).Verdict.Property(verdict.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
 		t.Errorf("with stale reads, recovery is %v: %s", p.Verdict, p.Detail)
 	}

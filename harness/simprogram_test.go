@@ -254,8 +254,8 @@ func TestProgramQueriedAfterSuspend(t *testing.T) {
 	sw.FixedPlan, sw.Base.Clients, sw.Base.Duration = true, 2, 3*sw.Base.TTL
 	sw.Base.Workload.ThinkMax = scenario.Duration(time.Millisecond)
 	sw.Base.Plan = fault.Plan{
-		{Kind: fault.Pause, Target: 1, Duration: 500 * time.Millisecond}, // so that c0 is the holder
-		{Kind: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second},
+		{Effect: fault.Pause, Target: 1, Duration: 500 * time.Millisecond}, // so that c0 is the holder
+		{Effect: fault.Suspend, Trigger: fault.Trigger{Start: 600 * time.Millisecond}, Duration: 2 * time.Second},
 	}
 	s := sweep(t, sw)
 	if s.Failed != s.Seeds || property(t, s, verdict.MutualExclusion).Size < int64(time.Millisecond) {

@@ -138,7 +138,7 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	r.rec.close()
 	rn.history = r.rec.history
 	result := &Result{Scenario: s, Server: simulatedServer, Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
-	result.Firings = w.Firings()
+	result.Firings = slices.DeleteFunc(w.Firings(), func(x sim.Firing) bool { return !isTargeted(x.Fault) })
 	result.Params.LostWrites = append(result.Params.LostWrites, w.AmbiguousWrites()...)
 	allowForVariant(s.World, &result.Params, result.Firings)
 	setOutages(&result.Params, s, result.Firings)
@@ -249,7 +249,7 @@ func setOutages(p *history.Params, s scenario.Scenario, firings []sim.Firing) {
 // allowForPauses adds the targeted pauses that fired to p.
 func allowForPauses(p *history.Params, firings []sim.Firing) {
 	for _, x := range firings {
-		if x.Fault.Kind == fault.TargetedPause {
+		if x.Fault.Effect == fault.Pause {
 			p.Paused = append(p.Paused, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
 		}
 	}

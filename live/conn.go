@@ -30,7 +30,6 @@ const (
 type conn struct {
 	proxy    *Proxy
 	endpoint *Endpoint // that accepted it
-	exchange *exchange
 	client   *net.TCPConn
 	ctx      context.Context // canceled when the connection ends
 	end      context.CancelFunc
@@ -59,10 +58,8 @@ type conn struct {
 type chunk struct {
 	bytes []byte
 	id    wire.ID // the request that the bytes are, or answer
-	// answer is sent to the client on behalf of the server when the chunk arrives.
-	answer []byte
-	due    time.Time
-	end    streamEnd
+	due   time.Time
+	end   streamEnd
 }
 
 type streamEnd int
@@ -189,10 +186,8 @@ func (c *conn) read(dir Direction, from stream) {
 		if dir == Requests {
 			c.proxy.counts.sent.Add(uint64(n))
 			c.clientGone.Store(over)
-			c.queueRequests(b, over, due)
-		} else {
-			c.queueReplies(b, over, due)
 		}
+		c.queue(dir, b, over, due)
 		if !over {
 			continue
 		}
@@ -205,21 +200,16 @@ func (c *conn) read(dir Direction, from stream) {
 	}
 }
 
-// queueRequests queues bytes from the client, and draws the random faults of their requests.
-func (c *conn) queueRequests(b []byte, over bool, due time.Time) {
-	for _, f := range c.frames(Requests, b, over) {
-		passed, answer := c.exchange.request(f)
-		c.enqueue(Requests, &chunk{bytes: passed, id: f.ID, answer: answer, due: due})
+// queue splits bytes into messages, and queues those.
+func (c *conn) queue(dir Direction, b []byte, over bool, due time.Time) {
+	if dir == Replies {
+		c.replying.Lock()
+		defer c.replying.Unlock()
 	}
-}
-
-// queueReplies queues bytes from the server, and draws the random faults of their replies.
-func (c *conn) queueReplies(b []byte, over bool, due time.Time) {
-	c.replying.Lock()
-	defer c.replying.Unlock()
-	for _, f := range c.frames(Replies, b, over) {
-		if !c.exchange.dropsReply(f) {
-			c.enqueue(Replies, &chunk{bytes: f.Bytes, id: f.ID, due: due})
+	for _, f := range c.frames(dir, b, over) {
+		// Except in NATS, the client would take the reply to a duplicate for that to its next request.
+		if !f.Duplicate || c.speaks(NATS) {
+			c.enqueue(dir, &chunk{bytes: f.Bytes, id: f.ID, due: due})
 		}
 	}
 }
@@ -241,7 +231,7 @@ func (p *Proxy) delay(dir Direction) time.Duration {
 		d += time.Duration(p.config.Chooser.Choose(p.jitters[dir], uint64(l.jitter)+1))
 	}
 	timeout := minRetransmissionTimeout + 2*max(0, l.latency)
-	for ; l.loss > 0 && timeout < maxRetransmissionTimeout && int64(p.config.Chooser.Choose("loss/"+p.config.Name, 1000)) < l.loss; timeout *= 2 {
+	for ; l.loss > 0 && timeout < maxRetransmissionTimeout && p.config.Chooser.perMille("loss/"+p.config.Name, l.loss); timeout *= 2 {
 		d += timeout
 	}
 	return d
@@ -303,12 +293,6 @@ func (c *conn) arrive(dir Direction, due time.Time) bool {
 // deliver writes a chunk to its receiver, or closes the receiver's stream. It returns
 // false if the connection must be reset.
 func (c *conn) deliver(dir Direction, to stream, next *chunk) bool {
-	if c.exchange.losesEncrypted(dir, next.bytes) {
-		return false
-	}
-	if len(next.answer) > 0 {
-		c.respond(next.id, next.answer)
-	}
 	passed, cut := next.bytes, false
 	if dir == Replies {
 		passed, cut = c.proxy.truncateReply(passed)

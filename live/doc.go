@@ -5,7 +5,7 @@
 //	         └── Store (wraps a subjects.RawStore)  lost requests and replies
 //	               └── SDK ── Proxy ── server       network faults, on TCP connections
 //
-// An [Injector] applies a fault.Plan to all of these, and [Targets.Inject] a single fault.
+// [Targets.Inject] injects a fault into any of these. The table in effects.go says how, and what each effect needs.
 //
 // # What is real
 //
@@ -21,13 +21,11 @@
 // be suspended, so Monotonic equals Now.
 //
 // Network faults act on bytes in a proxy on the loopback interface. [Proxy] describes partitions
-// and holds, and how they differ from packet loss below TCP. LoseRequest, LoseReply,
-// DuplicateRequest and Throttle act on requests: in the Store, or in a proxy that knows the
-// [Protocol]. Targeted faults fire at whichever of the two logs the client's requests.
+// and holds, and how they differ from packet loss below TCP. Faults at requests fire in the Store or in
+// the proxies, whichever logs the client's requests.
 //
 // # Guarantees
 //
-// Runs are not deterministic, but each injected fault is recorded with its actual times
-// ([Applied]). Whatever starts a goroutine in this package waits for it in its Close, Wait or Drain
-// method.
+// Runs are not deterministic. Whatever starts a goroutine in this package waits for it in its Close, Wait
+// or Drain method.
 package live

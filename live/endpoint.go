@@ -106,7 +106,6 @@ func (d *Endpoint) accept(client *net.TCPConn) {
 	if log := p.config.Log; log != nil {
 		c.decoder = log.NewConn(p.config.Client, p.config.Server)
 	}
-	c.exchange = newExchange(p.config, c.decoder)
 	for dir := range directions {
 		c.queues[dir] = make(chan *chunk, maxChunksInFlight)
 	}

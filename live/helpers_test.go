@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -202,4 +203,30 @@ func eventually(t *testing.T, what string, holds func() bool) {
 			t.Fatalf("not within %s: %s", testTimeout, what)
 		}
 	}
+}
+
+// start injects the fault with a text form, and returns its end.
+func start(t *testing.T, targets Targets, line string) (end func()) {
+	t.Helper()
+	stop, err := targets.Inject(plan(t, line)[0], nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func newLog() *wire.Log { return wire.NewLog(func() time.Duration { return 1 }, nil) }
+
+func behind(p *Proxy) Targets { return Targets{Clients: []Client{{Proxies: []*Proxy{p}}}} }
+
+// calling returns a client whose calls are logged.
+func calling(f *StoreFaults) Targets {
+	if f.log == nil {
+		f.LogTo(newLog(), 0)
+	}
+	return Targets{Clients: []Client{{Store: f}}}
 }

@@ -4,84 +4,131 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/wire"
 )
 
-// Inject starts f now, or arms it if it is targeted. Start and Duration are ignored: the fault lasts
-// until end is called, which disarms it if it has not fired and has no effect the second time. fired,
-// if not nil, is called once, before the client can notice the fault; it must not block or call end.
-// If the targets cannot inject f, the error says why and wraps errors.ErrUnsupported.
-//
-// A targeted fault needs a client whose proxies or store log its requests. It fires there when the
-// Nth matching request since Inject reaches the moment, and acts on that request or its reply:
-//
-//	delay                 it is held until end, with the rest of its stream; a held request is
-//	                      delivered even if its client has gone
-//	pause                 it is held likewise, and the process is stopped
-//	lose-request, -reply  it is dropped, with the rest of its stream; end resets its connection
-//	crash, partition      it never arrives; only the partition at Answered begins after it
-//	reset                 its connection is reset instead
-//	reject                it gets a transient error; if its protocol has none, the fault does not fire
-//	conflict              likewise, with the error for contention; see [wire.Conn.Conflict]
-//
-// Before is the same as Sent, and Answered otherwise the same as Applied. Background requests do not
-// count. A store call whose request or reply is dropped blocks until its context ends.
-func (t Targets) Inject(f fault.Fault, fired func()) (end func() error, err error) {
-	return t.InjectAtEach(f, nil, fired)
+// Check returns why f cannot be injected into a run that lacks these parts, or nil. It serves to select faults
+// before there are Targets. The error wraps errors.ErrUnsupported.
+func (l Lacks) Check(f fault.Fault) error {
+	e, ok := effects[f.Effect]
+	switch {
+	case !ok:
+		return fault.Unsupported("only the simulator can do that")
+	case f.Effect == fault.LostWrite && f.Amount != 0:
+		return fault.Unsupported("only the simulator can take back earlier writes")
+	case f.AtRequest() && l[RequestLog]:
+		return fault.Unsupported("it needs " + RequestLog)
+	case l[e.needs]:
+		return fault.Unsupported("it needs " + e.needs)
+	}
+	return nil
 }
 
-// InjectAtEach is like Inject. If selects is not nil, a targeted fault acts on every request for which that returns
-// true, and fired is called at the first. selects must not block.
-func (t Targets) InjectAtEach(f fault.Fault, selects func(wire.Request) bool, fired func()) (end func() error, err error) {
+// Check returns an error if f is invalid, or one that wraps errors.ErrUnsupported if it cannot be injected.
+// It changes nothing.
+func (t Targets) Check(f fault.Fault) error {
+	if err := f.Validate(); err != nil {
+		return fmt.Errorf("live: %w", err)
+	}
+	if max(0, f.Target) >= len(t.Clients) {
+		return fmt.Errorf("live: fault %q: the number of clients is %d", f, len(t.Clients))
+	}
+	for _, c := range t.involved(f) {
+		if err := t.lacks(c).Check(f); err != nil {
+			return err
+		}
+		known := c.storeLogs()
+		if f.Class == fault.LockRequests || f.Class == fault.WorkRequests {
+			known = t.Classify != nil
+		}
+		if f.Class != fault.AllRequests && (!known || !f.AtRequest()) {
+			return fault.Unsupported(fmt.Sprintf("the class %q cannot be told from other requests here", f.Class))
+		}
+	}
+	if f.Effect == fault.StoreClock { // only an attempt shows whether this host can; it keeps the offset
+		return t.Server.add(f, 0, t.Server.Clock)
+	}
+	return nil
+}
+
+// involved returns the target of f, or all clients if that is the store.
+func (t Targets) involved(f fault.Fault) []Client {
+	if f.Target == fault.Store {
+		return t.Clients
+	}
+	return t.Clients[f.Target : f.Target+1]
+}
+
+// Inject starts f now, or returns the error of Check. Start and Duration are ignored: the fault lasts until end
+// is called, which disarms it if it has not fired and has no effect the second time. fired, if not nil, is
+// called once, before the client can notice the fault; it must not block or call end. Inject is safe for
+// concurrent use, and faults may overlap. For a fault of the server, Inject and end wait for the server.
+//
+// A fault at requests fires where they are logged, and one with a Chance counts as fired at once. Background
+// requests do not count. Before is the same as Sent, and Answered the same as Applied, except that a partition
+// then lets the reply pass.
+func (t Targets) Inject(f fault.Fault, fired func()) (end func() error, err error) {
 	f.Start, f.Duration = 0, 0
-	if fault.Describe(f.Kind).Duration == fault.Lasting {
-		f.Duration = time.Nanosecond // any valid one
-	}
-	if err := fault.Validate(fault.Plan{f}, fault.Limits{Clients: len(t.Clients), End: never}); err != nil {
-		return nil, fmt.Errorf("live: %w", err)
-	}
-	if f.Kind == fault.Partition && t.Clients[f.Target].storeLogs() {
-		f.Kind = fault.TargetedPartition // it begins at once, but at the store, which logs what it drops
-	}
-	if reason := t.whyNotInjectable(f); reason != "" {
-		return nil, unsupportedError(reason)
+	if err := t.Check(f); err != nil {
+		return nil, err
 	}
 	if fired == nil {
 		fired = func() {}
 	}
-	if targeted(f) {
-		armed := t.Clients[f.Target].arm(f, selects, fired)
-		return func() error { armed.end(); return nil }, nil
-	}
-	fired()
-	i := newInjector(fault.Plan{f}, t)
-	i.apply(action{})
-	end = sync.OnceValue(func() error {
-		if hasEnd(f) {
-			i.apply(action{ends: true})
-		}
-		return i.failure()
-	})
-	if i.failure() != nil {
-		return nil, end()
+	in := &injection{Fault: f, effect: effects[f.Effect], targets: t, fired: fired, ended: make(chan struct{})}
+	end = sync.OnceValue(in.end)
+	if err := in.start(); err != nil {
+		return nil, end() // which reports it too
 	}
 	return end, nil
 }
 
-// whyNotInjectable returns why Inject does not support the valid fault f, or "" if it does.
-func (t Targets) whyNotInjectable(f fault.Fault) string {
-	if ok, reason := fault.Injectable(f.Kind, t.world()); !ok {
-		return reason
+// start fires the fault, or makes it wait for its requests.
+func (in *injection) start() error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !in.AtRequest() {
+		in.fire()
+		return in.err
 	}
-	return t.missing(f)
+	if in.fate == cutOff && in.Moment == fault.Answered {
+		in.fate = passed
+	}
+	for _, c := range in.targets.involved(in.Fault) {
+		in.taps = append(in.taps, c.taps()...)
+	}
+	for _, t := range in.taps {
+		t.add(in)
+	}
+	in.counted = in.taps[0].log.Last() // after add, so that no request that counts can pass unseen
+	if in.Chance > 0 {
+		in.fire()
+	}
+	return nil
 }
 
-// unsupportedError is the reason why a fault cannot be injected.
-type unsupportedError string
-
-func (e unsupportedError) Error() string { return string(e) }
-
-func (unsupportedError) Unwrap() error { return errors.ErrUnsupported }
+// end ends the fault, or disarms it. It returns the errors of its beginning and its end.
+func (in *injection) end() error {
+	defer close(in.ended)
+	for _, t := range in.taps {
+		t.remove(in)
+	}
+	in.mu.Lock()
+	in.isOver = true // the guarded fields no longer change
+	in.mu.Unlock()
+	if in.timer != nil {
+		in.timer.Stop()
+	}
+	in.killing.Wait()
+	for _, f := range in.atEnd {
+		f()
+	}
+	if in.hasFired && in.apply != nil && !in.Instant() {
+		in.err = errors.Join(in.err, in.apply(in.targets, in.Fault, -1))
+	}
+	if in.err != nil {
+		return fmt.Errorf("live: fault %q: %w", in.Fault, in.err)
+	}
+	return nil
+}

@@ -2,7 +2,6 @@ package live
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -134,17 +133,20 @@ func (n *network) expectProcess(want string) {
 	(&lineServer{received: n.process}).expect(n.t, want)
 }
 
-// injection is a fault that was injected.
-type injection struct {
+// injected is a fault that was injected.
+type injected struct {
 	t     *testing.T
 	fired chan struct{}
 	end   func()
 }
 
-func inject(t *testing.T, targets Targets, k fault.Kind, s fault.Selector) injection {
+func inject(t *testing.T, targets Targets, k fault.Effect, s fault.Trigger) injected {
 	t.Helper()
-	in := injection{t: t, fired: make(chan struct{})}
-	end, err := targets.Inject(fault.Fault{Kind: k, Selector: s}, func() { close(in.fired) })
+	if fault.Describe(k).OnMessage() {
+		s.Moment = ""
+	}
+	in := injected{t: t, fired: make(chan struct{})}
+	end, err := targets.Inject(fault.Fault{Effect: k, Trigger: s}, func() { close(in.fired) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +159,7 @@ func inject(t *testing.T, targets Targets, k fault.Kind, s fault.Selector) injec
 	return in
 }
 
-func (in injection) await() {
+func (in injected) await() {
 	in.t.Helper()
 	select {
 	case <-in.fired:
@@ -166,7 +168,7 @@ func (in injection) await() {
 	}
 }
 
-func (in injection) expectArmed() {
+func (in injected) expectArmed() {
 	in.t.Helper()
 	select {
 	case <-in.fired:
@@ -175,7 +177,7 @@ func (in injection) expectArmed() {
 	}
 }
 
-func first(m fault.Moment) fault.Selector { return fault.Selector{Moment: m, Nth: 1} }
+func first(m fault.Moment) fault.Trigger { return fault.Trigger{Moment: m, Nth: 1} }
 
 // expectFate checks how far a logged request got, and which fault hit it.
 func expectFate(t *testing.T, r wire.Request, want string) {
@@ -197,7 +199,7 @@ func expectFate(t *testing.T, r wire.Request, want string) {
 func TestInjectCountsOverAllServers(t *testing.T) {
 	n := newNetwork(t)
 	a, b := n.connect(0), n.connect(1)
-	in := inject(t, n.targets, fault.TargetedDelay, fault.Selector{Moment: fault.Sent, Nth: 2})
+	in := inject(t, n.targets, fault.DelayRequest, fault.Trigger{Moment: fault.Sent, Nth: 2})
 	n.works(0, a)
 	in.expectArmed()
 	b.command("DEL held")
@@ -205,13 +207,13 @@ func TestInjectCountsOverAllServers(t *testing.T) {
 	b.command("DEL behind")
 	n.works(0, a)
 	n.connect(1)
-	expectFate(t, n.log.Get(4), "targeted-delay")
+	expectFate(t, n.log.Get(4), "delay-request")
 	in.end()
 	for _, word := range []string{"held", "behind"} {
 		n.servers[1].expect(t, word)
 		b.expectReply(word)
 	}
-	expectFate(t, n.log.Get(4), "targeted-delay delivered replied answered")
+	expectFate(t, n.log.Get(4), "delay-request delivered replied answered")
 	if got := n.log.Get(4).Server; got != 1 {
 		t.Errorf("logged for server %d", got)
 	}
@@ -220,7 +222,7 @@ func TestInjectCountsOverAllServers(t *testing.T) {
 func TestInjectSelectsWithinPipeline(t *testing.T) {
 	n := newNetwork(t)
 	c := n.connect(0)
-	in := inject(t, n.targets, fault.TargetedPartition, fault.Selector{Op: "DEL", Moment: fault.Sent, Nth: 2})
+	in := inject(t, n.targets, fault.Partition, fault.Trigger{Op: "DEL", Moment: fault.Sent, Nth: 2})
 	c.command("DEL a", "GET b", "DEL c", "GET d")
 	n.servers[0].expect(t, "a")
 	n.servers[0].expect(t, "b")
@@ -229,13 +231,13 @@ func TestInjectSelectsWithinPipeline(t *testing.T) {
 	if got := <-n.servers[0].received; !strings.HasPrefix(got, "end: ") {
 		t.Errorf("the server received %q", got)
 	}
-	expectFate(t, n.log.Get(4), "targeted-partition")
+	expectFate(t, n.log.Get(4), "partition")
 }
 
 func TestInjectReject(t *testing.T) {
 	n := newNetwork(t)
 	c := n.connect(0)
-	in := inject(t, n.targets, fault.TargetedReject, first(fault.Sent))
+	in := inject(t, n.targets, fault.ErrorReply, first(fault.Sent))
 	c.command("PING background")
 	n.servers[0].expect(t, "background")
 	c.expectReply("background")
@@ -246,7 +248,7 @@ func TestInjectReject(t *testing.T) {
 	in.await()
 	n.servers[0].expect(t, "next")
 	c.expectReply("next")
-	expectFate(t, n.log.Get(3), "targeted-reject replied answered")
+	expectFate(t, n.log.Get(3), "error-reply replied answered")
 	expectFate(t, n.log.Get(4), "delivered replied answered")
 }
 
@@ -265,7 +267,7 @@ func opaqueProxy(t *testing.T) (*Proxy, *wire.Log) {
 func TestInjectFindsOpaqueWriteByPosition(t *testing.T) {
 	p, log := opaqueProxy(t)
 	targets := Targets{Clients: []Client{{Proxies: []*Proxy{p}}}}
-	in := inject(t, targets, fault.TargetedPartition, fault.Selector{Op: "write", Moment: fault.Sent, Nth: 3})
+	in := inject(t, targets, fault.Partition, fault.Trigger{Op: "write", Moment: fault.Sent, Nth: 3})
 	c := dial(t, p)
 	line := func(size int) string { return strings.Repeat("x", size-len("\n")) }
 	for _, size := range []int{30, 304} {
@@ -274,12 +276,12 @@ func TestInjectFindsOpaqueWriteByPosition(t *testing.T) {
 	}
 	c.send(line(303))
 	in.await()
-	expectFate(t, log.Get(3), "targeted-partition")
+	expectFate(t, log.Get(3), "partition")
 }
 
 func TestInjectCannotRejectUnknownProtocol(t *testing.T) {
 	p, _ := opaqueProxy(t)
-	in := inject(t, Targets{Clients: []Client{{Proxies: []*Proxy{p}}}}, fault.TargetedReject, first(fault.Sent))
+	in := inject(t, Targets{Clients: []Client{{Proxies: []*Proxy{p}}}}, fault.ErrorReply, first(fault.Sent))
 	c := dial(t, p)
 	c.send("hello")
 	c.expect("hello")
@@ -289,7 +291,7 @@ func TestInjectCannotRejectUnknownProtocol(t *testing.T) {
 func TestInjectDelayedRequestOutlivesClient(t *testing.T) {
 	n := newNetwork(t)
 	c := n.connect(0)
-	in := inject(t, n.targets, fault.TargetedDelay, first(fault.Sent))
+	in := inject(t, n.targets, fault.DelayRequest, first(fault.Sent))
 	c.command("DEL late")
 	in.await()
 	abort(c.conn)
@@ -304,7 +306,7 @@ func TestInjectDelayedRequestOutlivesClient(t *testing.T) {
 func TestInjectPause(t *testing.T) {
 	n := newNetwork(t)
 	c := n.connect(0)
-	in := inject(t, n.targets, fault.TargetedPause, first(fault.Applied))
+	in := inject(t, n.targets, fault.Pause, first(fault.Applied))
 	c.command("SET a")
 	n.servers[0].expect(t, "a")
 	n.expectProcess("stop")
@@ -315,16 +317,16 @@ func TestInjectPause(t *testing.T) {
 
 func TestInjectDropsMessage(t *testing.T) {
 	for _, c := range []struct {
-		kind   fault.Kind
+		kind   fault.Effect
 		moment fault.Moment
 		fate   string
 	}{
-		{fault.TargetedLoseRequest, fault.Sent, ""},
-		{fault.TargetedLoseReply, fault.Applied, " delivered replied"},
-		{fault.TargetedPartition, fault.Before, ""},
-		{fault.TargetedPartition, fault.Applied, " delivered replied"},
-		{fault.TargetedReset, fault.Sent, ""},
-		{fault.TargetedReset, fault.Applied, " delivered replied"},
+		{fault.LoseRequest, fault.Sent, ""},
+		{fault.LoseReply, fault.Applied, " delivered replied"},
+		{fault.Partition, fault.Before, ""},
+		{fault.Partition, fault.Applied, " delivered replied"},
+		{fault.ResetRequest, fault.Sent, ""},
+		{fault.ResetReply, fault.Applied, " delivered replied"},
 	} {
 		t.Run(fmt.Sprint(c.kind, "/", c.moment), func(t *testing.T) {
 			t.Parallel()
@@ -336,12 +338,12 @@ func TestInjectDropsMessage(t *testing.T) {
 			if c.moment == fault.Applied {
 				n.servers[0].expect(t, "a")
 			}
-			if c.kind == fault.TargetedPartition {
+			if c.kind == fault.Partition {
 				eventually(t, "the partition", func() bool { return !n.proxies[1].Healthy() })
 			} else {
 				n.works(1, other)
 			}
-			if c.kind != fault.TargetedReset {
+			if c.kind != fault.ResetRequest && c.kind != fault.ResetReply {
 				conn.expectNothing()
 				in.end()
 			}
@@ -356,7 +358,7 @@ func TestInjectDropsMessage(t *testing.T) {
 func TestInjectPartitionAfterReply(t *testing.T) {
 	n := newNetwork(t)
 	c := n.connect(0)
-	in := inject(t, n.targets, fault.TargetedPartition, first(fault.Answered))
+	in := inject(t, n.targets, fault.Partition, first(fault.Answered))
 	n.works(0, c)
 	c.command("SET lost")
 	eventually(t, "the loss", func() bool { return n.proxies[0].Counts().Lost > 0 })
@@ -368,7 +370,7 @@ func TestInjectCrash(t *testing.T) {
 	for _, moment := range []fault.Moment{fault.Sent, fault.Applied} {
 		n := newNetwork(t)
 		c := n.connect(0)
-		in := inject(t, n.targets, fault.TargetedCrash, first(moment))
+		in := inject(t, n.targets, fault.Crash, first(moment))
 		c.command("SET a")
 		n.expectProcess("crash")
 		if moment == fault.Applied {
@@ -388,7 +390,7 @@ func TestInjectCrash(t *testing.T) {
 
 func TestInjectDisarms(t *testing.T) {
 	n := newNetwork(t)
-	in := inject(t, n.targets, fault.TargetedCrash, first(fault.Sent))
+	in := inject(t, n.targets, fault.Crash, first(fault.Sent))
 	in.end()
 	n.connect(0)
 	in.expectArmed()
@@ -397,12 +399,12 @@ func TestInjectDisarms(t *testing.T) {
 	}
 }
 
-func TestInjectUntargeted(t *testing.T) {
+func TestInjectAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
-		crash := inject(t, r.targets, fault.Crash, fault.Selector{})
+		crash := inject(t, r.targets, fault.Crash, fault.Trigger{})
 		crash.await()
-		end, err := r.targets.Inject(fault.Fault{Kind: fault.StoreRestart, Target: fault.Store, Start: time.Hour}, nil)
+		end, err := r.targets.Inject(fault.Fault{Effect: fault.StoreRestart, Target: fault.Store, Trigger: fault.Trigger{Start: time.Hour}}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -416,7 +418,7 @@ func TestInjectUntargeted(t *testing.T) {
 		}
 		broken := errors.New("the server does not stop")
 		r.targets.Server.Stop = func() error { return broken }
-		if _, err := r.targets.Inject(fault.Fault{Kind: fault.StoreRestart, Target: fault.Store}, nil); !errors.Is(err, broken) || len(r.server) != 3 {
+		if _, err := r.targets.Inject(fault.Fault{Effect: fault.StoreRestart, Target: fault.Store}, nil); !errors.Is(err, broken) || len(r.server) != 3 {
 			t.Errorf("got %v after %v, want the error and another start", err, r.server)
 		}
 	})
@@ -424,49 +426,18 @@ func TestInjectUntargeted(t *testing.T) {
 
 func TestInjectUnsupported(t *testing.T) {
 	for line, want := range map[string]string{
-		"0s +1s pause c0":                 "a process of its own",
-		"0s +1s targeted-pause c0 sent:1": "a process of its own",
-		"0s +1s targeted-delay c0 sent:1": "no proxy or store that logs",
-		"0s +1s partition c0":             "no proxy",
-		"0s +1s suspend c0":               "only the simulator",
+		"0s +1s pause c0":               "a process of its own",
+		"0s +1s pause c0 sent nth=1":    "a proxy",
+		"0s +1s delay-request c0 nth=1": "a proxy or store that logs",
+		"0s +1s partition c0":           "a proxy",
+		"0s +1s suspend c0":             "only the simulator",
 	} {
 		_, err := newRig().targets.Inject(plan(t, line)[0], func() { t.Errorf("%s fired", line) })
 		if !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", line, err, want)
 		}
 	}
-	if _, err := newRig().targets.Inject(fault.Fault{Kind: fault.Partition, Target: 7}, nil); err == nil || errors.Is(err, errors.ErrUnsupported) {
+	if _, err := newRig().targets.Inject(fault.Fault{Effect: fault.Partition, Target: 7}, nil); err == nil || errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("a fault of a client that does not exist: got %v", err)
 	}
-}
-
-func TestInjectorTargetedLossLastsUntilHealed(t *testing.T) {
-	n := newNetwork(t)
-	c := n.connect(0)
-	i, err := NewInjector(plan(t, "0s targeted-lose-reply c0 applied:1"), n.targets)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, heal := context.WithCancel(t.Context())
-	var run sync.WaitGroup
-	defer run.Wait()
-	defer heal()
-	run.Go(func() {
-		if applied, err := i.Run(ctx, func() time.Duration { return 0 }); len(applied) != 1 || err != nil {
-			t.Errorf("applied %v, error %v", applied, err)
-		}
-	})
-	eventually(t, "a lost reply", func() bool { // the first requests may come before the fault is armed
-		c.command("SET a")
-		n.servers[0].expect(t, "a")
-		var r wire.Request
-		eventually(t, "its fate", func() bool { r = n.log.Get(n.log.Last()); return r.Fault != "" || r.Answered > 0 })
-		if r.Fault == "" {
-			c.expectReply("a")
-		}
-		return r.Fault != ""
-	})
-	c.expectNothing()
-	heal()
-	c.expect("end: reset")
 }

@@ -1,11 +1,26 @@
 package live
 
 import (
+	"bytes"
+	"fmt"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/wire"
 )
+
+// Protocol is the wire protocol of a server, as far as faults depend on it. The empty Protocol stands for any other.
+type Protocol string
+
+// The protocols.
+const (
+	HTTP1 Protocol = "http/1.1"
+	NATS  Protocol = "nats"
+	TLS   Protocol = "tls" // any encrypted protocol
+)
+
+// Repeats reports whether a proxy can deliver a request of the protocol twice.
+func (p Protocol) Repeats() bool { return p == HTTP1 || p == NATS }
 
 // lingerTime is how long after a delayed request the server learns that its client has gone. A server
 // may abandon the requests of a closed connection.
@@ -30,7 +45,7 @@ func (c *conn) frames(dir Direction, b []byte, over bool) (frames []wire.Frame) 
 	}
 	if len(b) > 0 {
 		frames = decode(b)
-		c.proxy.recordProtocolError(c.exchange.check(dir))
+		c.checkProtocol(dir)
 	}
 	if over {
 		frames = append(frames, decode(nil)...)
@@ -38,53 +53,46 @@ func (c *conn) frames(dir Direction, b []byte, over bool) (frames []wire.Frame) 
 	return frames
 }
 
-// intercept fires the targeted faults that wait for a chunk, and applies them to it. It returns false
+func (c *conn) speaks(p Protocol) bool { return c.decoder.Protocol() == string(p) }
+
+// checkProtocol records an error if the connection has stopped following a protocol that faults rely on.
+func (c *conn) checkProtocol(dir Direction) {
+	if want := c.proxy.config.Protocol; want.Repeats() && !c.speaks("") && !c.speaks(want) {
+		c.proxy.recordProtocolError(fmt.Errorf("live: %s do not follow the protocol %s, which faults rely on: they are %s", dir, want, c.decoder.Protocol()))
+	}
+}
+
+// intercept fires the faults that wait for a chunk, and applies them to it. It returns false
 // if the chunk is lost, and with it the rest of the stream.
 func (c *conn) intercept(dir Direction, next *chunk) bool {
-	p, at := c.proxy, fault.Sent
-	if dir == Replies {
-		at = fault.Applied
-	}
-	var rejection []byte
-	reject := func(k fault.Kind) (ok bool) {
-		switch {
-		case len(next.bytes) == 0: // a random fault has taken the request
-		case k == fault.TargetedConflict:
-			rejection, ok = c.decoder.Conflict(next.id)
-		case k == fault.TargetedRetry:
-			rejection, ok = c.decoder.Retry(next.id)
-		default:
-			rejection, ok = c.decoder.Reject(next.id)
+	var reply []byte
+	can := func(in *injection) (ok bool) {
+		if in.fate == answered {
+			reply, ok = in.reply(c.decoder, next.id)
+			return ok
 		}
-		return ok
+		return in.fate != repeated || c.decoder.Separable(next.id)
 	}
-	for _, t := range p.triggers.reach(next.id, at, reject) {
-		switch t.fault.Kind {
-		case fault.TargetedDelay, fault.TargetedPause:
-			if !c.hold(dir, t) {
-				return false
-			}
-		case fault.TargetedLoseRequest, fault.TargetedLoseReply:
-			t.onEnd(func() {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				c.reset()
-			})
+	for _, in := range c.proxy.tap.reach(next.id, dir, can) {
+		if in.holds && !c.hold(dir, in) {
 			return false
-		case fault.TargetedReset:
-			next.bytes, next.end = nil, aborted
-		case fault.TargetedReject, fault.TargetedConflict, fault.TargetedRetry:
-			if t.fault.Kind == fault.TargetedRetry && !c.hold(dir, t) {
-				return false
-			}
-			c.respond(next.id, rejection)
-			next.bytes, next.id = c.decoder.Withdraw(next.bytes), 0
-		case fault.TargetedCrash:
-			c.muted[dir] = true
 		}
-		if t.cutsOff() {
+		switch in.fate {
+		case repeated:
+			c.decoder.Repeat(next.id)
+			next.bytes = bytes.Repeat(next.bytes, 2)
+		case answered:
+			c.respond(next.id, reply)
+			next.bytes, next.id = c.decoder.Withdraw(next.bytes), 0
+		case reset:
+			next.bytes, next.end = nil, aborted
+		case lost:
+			return c.lose(next, in)
+		case cutOff:
 			c.cut(dir)
 			return false
+		case muted:
+			c.muted[dir] = true
 		}
 	}
 	if c.muted[dir] {
@@ -96,8 +104,24 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 	return true
 }
 
+// lose drops a message, and reports whether its stream goes on. Only NATS, which delivers at most once, can lose
+// messages at random from a connection that works.
+func (c *conn) lose(next *chunk, in *injection) bool {
+	if in.Chance > 0 && c.speaks(NATS) {
+		c.decoder.Drop(next.id)
+		next.bytes = nil
+		return true
+	}
+	in.onEnd(func() {
+		c.proxy.mu.Lock()
+		defer c.proxy.mu.Unlock()
+		c.reset()
+	})
+	return false
+}
+
 // hold waits until the fault t ends, or has paused the receiver. It returns false if the chunk that it held is lost after all.
-func (c *conn) hold(dir Direction, t *trigger) bool {
+func (c *conn) hold(dir Direction, t *injection) bool {
 	if dir == Requests {
 		c.proxy.mu.Lock()
 		c.lingers = true
@@ -105,7 +129,7 @@ func (c *conn) hold(dir Direction, t *trigger) bool {
 		defer func() { c.lingerUntil = time.Now().Add(lingerTime) }()
 	}
 	var stopped <-chan time.Time
-	if dir == Replies && t.fault.Kind == fault.TargetedPause {
+	if dir == Replies && t.Effect == fault.Pause {
 		stopped = time.After(stopTime)
 	}
 	select {

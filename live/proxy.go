@@ -31,15 +31,12 @@ func (d Direction) String() string {
 type ProxyConfig struct {
 	// Name ("c0") is part of the names of the random streams.
 	Name string
-	// Chooser is the source of jitter.
+	// Chooser is the source of jitter and of faults by chance.
 	Chooser *SyncChooser
-	// Protocol, if set, is the wire protocol, and Faults are the per-request faults to inject into
-	// it. When a request or reply is lost, the connection stays open and the client waits until it
-	// times out.
+	// Protocol, if set, is the wire protocol. Some faults need it; see [Proxy.ProtocolError].
 	Protocol Protocol
-	Faults   *StoreFaults
-	// Log, if set, receives the requests, as those of client Client to server Server. Targeted faults
-	// need it.
+	// Log, if set, receives the requests, as those of client Client to server Server. Faults at
+	// requests need it.
 	Log            *wire.Log
 	Client, Server int
 }
@@ -96,16 +93,16 @@ type Proxy struct {
 	closed      bool
 	protocolErr error // the first protocol violation
 
-	triggers triggers
-	counts   proxyCounts
-	wg       sync.WaitGroup // the accept loops and each conn's goroutines
+	tap    tap
+	counts proxyCounts
+	wg     sync.WaitGroup // the accept loops and each conn's goroutines
 }
 
 // lane contains the active faults of one direction.
 type lane struct {
 	latency    time.Duration
 	jitter     time.Duration
-	loss       int64 // per mille
+	loss       int64 // per mille of chunks, which then arrive late by a retransmission timeout
 	partitions int
 }
 
@@ -128,15 +125,10 @@ func NewProxy(upstream string, config ProxyConfig) (*Proxy, error) {
 	if config.Chooser == nil {
 		return nil, fmt.Errorf("live: ProxyConfig.Chooser is nil; the proxy %q draws jitter from it", config.Name)
 	}
-	if config.Protocol != "" && config.Faults == nil {
-		return nil, fmt.Errorf("live: ProxyConfig.Faults is nil; the proxy %q needs it with Protocol %s", config.Name, config.Protocol)
-	}
-	if config.Protocol != "" && config.Log == nil { // the decoder needs one
-		config.Log = wire.NewLog(func() time.Duration { return 0 }, nil)
-	}
 	p := &Proxy{
 		config:   config,
 		upstream: upstream,
+		tap:      tap{name: config.Name, chooser: config.Chooser, log: config.Log, client: config.Client},
 		conns:    make(map[*conn]struct{}),
 		changed:  make(chan struct{}),
 	}
@@ -161,9 +153,6 @@ func (p *Proxy) Healthy() bool {
 }
 
 func (p *Proxy) recordProtocolError(err error) {
-	if err == nil {
-		return
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.protocolErr == nil {
@@ -196,24 +185,6 @@ func (p *Proxy) AddLatency(dir Direction, d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lanes[dir].latency += d
-}
-
-// AddJitter adds up to d, drawn for each chunk, to the delay of one direction. A negative
-// d undoes an earlier call.
-func (p *Proxy) AddJitter(dir Direction, d time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.lanes[dir].jitter += d
-}
-
-// AddPacketLoss increases the probability, per mille, that a chunk is lost below TCP, in each direction.
-// The chunk and those behind it then arrive late by a retransmission timeout, which doubles if it is lost
-// again. A negative value undoes an earlier call.
-func (p *Proxy) AddPacketLoss(perMille int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.lanes[Requests].loss += perMille
-	p.lanes[Replies].loss += perMille
 }
 
 // Partition drops traffic in the given directions, as described at Proxy. Calls nest: each needs a

@@ -255,8 +255,7 @@ func TestLatencyDoesNotLimitThroughput(t *testing.T) {
 
 func TestJitterPreservesOrder(t *testing.T) {
 	_, p, c := setUp(t)
-	p.AddJitter(Requests, 5*time.Millisecond)
-	p.AddJitter(Replies, 5*time.Millisecond)
+	start(t, behind(p), "jitter c0 5ms")
 	for i := range 200 {
 		c.send(fmt.Sprint(i))
 	}

@@ -42,7 +42,7 @@ func TestStoreWithoutFaults(t *testing.T) {
 	if err := s.Remove(ctx, "k"); err != nil {
 		t.Error(err)
 	}
-	if got, want := s.faults.Counts(), (StoreCounts{Operations: 6, Waits: 1}); got != want {
+	if got, want := s.faults.Counts(), (StoreCounts{Operations: 6}); got != want {
 		t.Errorf("counted %+v, want %+v", got, want)
 	}
 	if got, want := s.Capabilities(), server.Capabilities(); got != want {
@@ -71,7 +71,7 @@ func TestStoreLoseReply(t *testing.T) {
 		server := memory.New()
 		faults := NewStoreFaults("c0", seeded())
 		s := NewStore(server, faults)
-		faults.AddLoseReply(1000)
+		end := start(t, calling(faults), "lose-reply c0 100%")
 		took, err := write(t, s)
 		if took != time.Second || lock.Definite(err) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("after %s: %v", took, err)
@@ -83,11 +83,11 @@ func TestStoreLoseReply(t *testing.T) {
 		if _, err := write(t, s); err == nil || lock.Definite(err) {
 			t.Errorf("got %v", err)
 		}
-		want := StoreCounts{Operations: 2, Indefinite: 2, IndefiniteWrites: 2, LostReplies: 2}
+		want := StoreCounts{Operations: 2, Indefinite: 2}
 		if got := faults.Counts(); got != want {
 			t.Errorf("counted %+v, want %+v", got, want)
 		}
-		faults.AddLoseReply(-1000)
+		end()
 		if _, err := write(t, s); !errors.Is(err, lock.ErrConflict) {
 			t.Errorf("after the fault: %v", err)
 		}
@@ -99,7 +99,7 @@ func TestStoreLoseRequest(t *testing.T) {
 		server := memory.New()
 		faults := NewStoreFaults("c0", seeded())
 		s := NewStore(server, faults)
-		faults.AddLoseRequest(1000)
+		start(t, calling(faults), "lose-request c0 every")
 		took, err := write(t, s)
 		if took != time.Second || err == nil || lock.Definite(err) {
 			t.Errorf("after %s: %v", took, err)
@@ -112,7 +112,7 @@ func TestStoreLoseRequest(t *testing.T) {
 		if _, err := s.Wait(ctx, "k", "1"); err == nil || lock.Definite(err) {
 			t.Errorf("a lost Wait: %v", err)
 		}
-		want := StoreCounts{Operations: 1, Waits: 1, Indefinite: 1, IndefiniteWrites: 1, LostRequests: 2}
+		want := StoreCounts{Operations: 1, Indefinite: 1}
 		if got := faults.Counts(); got != want {
 			t.Errorf("counted %+v, want %+v", got, want)
 		}
@@ -123,17 +123,17 @@ func TestStoreRefuse(t *testing.T) {
 	server := memory.New()
 	faults := NewStoreFaults("c0", seeded())
 	s := NewStore(server, faults)
-	faults.addRefuse(1000)
+	end := start(t, calling(faults), "refuse store 100%")
 	if _, err := write(t, s); !errors.Is(err, lock.ErrRefused) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := server.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Errorf("the store has it: %v", err)
 	}
-	if got, want := faults.Counts(), (StoreCounts{Operations: 1, Refused: 1}); got != want {
+	if got, want := faults.Counts(), (StoreCounts{Operations: 1}); got != want {
 		t.Errorf("counted %+v, want %+v", got, want)
 	}
-	faults.addRefuse(-1000)
+	end()
 	if _, err := write(t, s); err != nil {
 		t.Errorf("after the fault: %v", err)
 	}
@@ -143,27 +143,30 @@ func TestStoreThrottle(t *testing.T) {
 	server := memory.New()
 	faults := NewStoreFaults("c0", seeded())
 	s := NewStore(server, faults)
-	faults.addThrottle(1000)
+	start(t, calling(faults), "error-reply store 100%")
 	if _, err := write(t, s); !errors.Is(err, lock.ErrUnavailable) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := server.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Errorf("the store has it: %v", err)
 	}
-	if got, want := faults.Counts(), (StoreCounts{Operations: 1, Throttled: 1}); got != want {
+	if got, want := faults.Counts(), (StoreCounts{Operations: 1}); got != want {
 		t.Errorf("counted %+v, want %+v", got, want)
 	}
 }
 
-func TestStoreProbabilitiesAddUp(t *testing.T) {
+func TestStoreChancesCombine(t *testing.T) {
 	faults := NewStoreFaults("c0", seeded())
 	s := NewStore(memory.New(), faults)
-	faults.addThrottle(200)
-	faults.addThrottle(100)
+	start(t, calling(faults), "error-reply store 20%")
+	start(t, calling(faults), "error-reply c0 12.5%")
+	n := 0
 	for range 10_000 {
-		_, _ = s.Get(t.Context(), "k")
+		if _, err := s.Get(t.Context(), "k"); errors.Is(err, lock.ErrUnavailable) {
+			n++
+		}
 	}
-	if n := faults.Counts().Throttled; n < 2500 || n > 3500 {
+	if n < 2500 || n > 3500 {
 		t.Errorf("%d of 10,000 calls were throttled at 300 per mille", n)
 	}
 }
@@ -188,7 +191,7 @@ func TestStoreDuplicate(t *testing.T) {
 		server := &slow{Store: memory.New()}
 		faults := NewStoreFaults("c0", seeded())
 		s := NewStore(server, faults)
-		faults.AddDuplicate(1000)
+		start(t, calling(faults), "duplicate-request c0 100%")
 		value := []byte("v")
 		if _, err := s.CompareAndSwap(t.Context(), "k", "", value); err != nil {
 			t.Error(err)
@@ -201,11 +204,11 @@ func TestStoreDuplicate(t *testing.T) {
 		if record, err := server.Get(t.Context(), "k"); err != nil || string(record.Value) != "v" || record.Revision != "1" {
 			t.Errorf("the store has %+v, %v", record, err)
 		}
-		want := StoreCounts{Operations: 1, Duplicates: 1}
+		want := StoreCounts{Operations: 1}
 		if got := faults.Counts(); got != want {
 			t.Errorf("counted %+v, want %+v", got, want)
 		}
-		if _, err := write(t, s); !errors.Is(err, lock.ErrConflict) || server.calls.Load() != 3 {
+		if _, err := write(t, s); err == nil || server.calls.Load() != 2 {
 			t.Errorf("after Drain: %v, sent %d times", err, server.calls.Load())
 		}
 	})
@@ -223,16 +226,16 @@ func TestDrainCancelsSlowDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := NewStoreFaults("c0", seeded())
 		s := NewStore(stuck{memory.New()}, faults)
-		faults.AddDuplicate(1000)
+		start(t, calling(faults), "duplicate-request c0 100%")
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		begun := time.Now()
 		if _, err := s.Get(ctx, "k"); !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v", err)
 		}
-		patience, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		limit, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		s.Drain(patience)
+		s.Drain(limit)
 		if took := time.Since(begun); took != 3*time.Second {
 			t.Errorf("took %s", took)
 		}
@@ -252,7 +255,9 @@ func TestKillFailsStoreCalls(t *testing.T) {
 			{"answered by nobody", stuck{server}, 0}, {"lost", server, 1000},
 		} {
 			s := NewStore(c.inner, faults)
-			faults.AddLoseReply(c.lose)
+			if c.lose > 0 {
+				start(t, calling(faults), "lose-reply c0 every")
+			}
 			ended := make(chan error)
 			go func() {
 				_, err := s.Get(context.Background(), "k")

@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
@@ -26,7 +27,7 @@ type call struct {
 }
 
 // classOf returns the class of a store's method.
-func classOf(method string) fault.Ops {
+func classOf(method string) fault.Class {
 	switch method {
 	case methodGet:
 		return fault.Reads
@@ -43,15 +44,6 @@ func (f *StoreFaults) logSent(ctx context.Context, c call) wire.ID {
 		return 0
 	}
 	return f.log.Sent(wire.StoreCall(f.client, c.method, c.key, string(c.old), c.value))
-}
-
-// reject logs that a request is answered with err in place of the store, and returns err.
-func (f *StoreFaults) reject(id wire.ID, err error) error {
-	if id != 0 {
-		f.log.Replied(id, replyText(nil, err))
-		f.log.Answered(id)
-	}
-	return err
 }
 
 // logged returns a function like send that logs the delivery of a request and its reply.
@@ -93,113 +85,156 @@ func replyText(answer any, err error) string {
 	return wire.StoreReply(string(record.Revision), record.Value)
 }
 
-// setPartition starts or ends a partition between the client and the store. Partitions nest.
-func (f *StoreFaults) setPartition(ends bool) {
-	if ends {
-		f.partitions.Add(-1)
-	} else {
-		f.partitions.Add(1)
-	}
-}
-
-// intercept fires the targeted faults that wait for a request (at Sent) or its reply (at Applied). It
-// returns the error with which the call ends, or else the faults that hold the message.
-func (s *Store) intercept(ctx context.Context, id wire.ID, at fault.Moment) (held []*trigger, err error) {
-	f, lost := s.faults, "the request was lost"
-	if at == fault.Applied {
-		lost = "the reply was lost"
-	}
-	if f.partitions.Load() > 0 {
-		return nil, s.unanswered(ctx, lost)
-	}
-	for _, t := range f.triggers.reach(id, at, func(fault.Kind) bool { return true }) {
-		switch t.fault.Kind {
-		case fault.TargetedDelay, fault.TargetedPause:
-			held = append(held, t)
-		case fault.TargetedReject:
-			return nil, f.reject(id, errThrottled)
-		case fault.TargetedReset:
-			return nil, errReset
-		default:
-			if t.fault.Kind != fault.TargetedPartition || t.cutsOff() {
-				return nil, s.unanswered(ctx, lost)
-			}
+// do performs one call with faults and counts its outcome.
+func do[T any](ctx context.Context, s *Store, c call, send func(context.Context) (T, error)) (T, error) {
+	answer, err := withFaults(ctx, s, c, send)
+	if c.method != methodWait {
+		s.faults.operations.Add(1)
+		if err != nil && !lock.Definite(err) {
+			s.faults.indefinite.Add(1)
 		}
 	}
-	return held, nil
+	return answer, err
 }
 
-// passReply lets the reply to a request pass the targeted faults. It returns an error if the caller
-// does not get it.
-func (s *Store) passReply(ctx context.Context, id wire.ID) error {
-	if id == 0 {
-		return nil
+func withFaults[T any](ctx context.Context, s *Store, c call, send func(context.Context) (T, error)) (none T, _ error) {
+	if s.ctx.Err() != nil {
+		return none, s.killedError()
 	}
-	held, err := s.intercept(ctx, id, fault.Applied)
-	if err == nil {
-		err = s.await(ctx, held)
+	alive, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(s.ctx, func() { cancel(context.Cause(s.ctx)) })()
+	answer, err := roundTrip(alive, s, c, send)
+	if s.ctx.Err() != nil {
+		return none, s.killedError()
 	}
-	if err == nil {
-		s.faults.log.Answered(id)
-	}
-	return err
+	return answer, err
 }
 
-// await waits until the faults that hold a message have ended. It returns an error if ctx or the
-// client ends first.
-func (s *Store) await(ctx context.Context, held []*trigger) error {
-	for _, t := range held {
+// killedError returns the error of every call of a killed client.
+func (s *Store) killedError() error {
+	return &noAnswerError{"the client was killed", context.Cause(s.ctx)}
+}
+
+// roundTrip takes a request and its reply through the faults that wait for them.
+func roundTrip[T any](ctx context.Context, s *Store, c call, send func(context.Context) (T, error)) (none T, _ error) {
+	id := s.faults.logSent(ctx, c)
+	send = logged(s.faults, id, send)
+	held, copies, err := s.faults.intercept(ctx, id, Requests)
+	switch {
+	case err != nil:
+	case c.method == methodWait: // it has no effect without its caller
+		err = awaitEnd(ctx, held)
+	case held != nil || copies > 1:
+		send = detached(s, held, copies, send)
+	}
+	if err != nil {
+		return none, err
+	}
+	answer, result := send(ctx)
+	if id == 0 || !isReply(ctx, result) || s.ctx.Err() != nil {
+		return answer, result
+	}
+	held, _, err = s.faults.intercept(ctx, id, Replies)
+	if err == nil {
+		err = awaitEnd(ctx, held)
+	}
+	if err != nil {
+		return none, err
+	}
+	s.faults.log.Answered(id)
+	return answer, result
+}
+
+// intercept fires the faults that wait for a request or its reply. It returns the error with which the call ends,
+// or else the faults that hold the message, and how often it arrives.
+func (f *StoreFaults) intercept(ctx context.Context, id wire.ID, dir Direction) (held []*injection, copies int, err error) {
+	if f.partitions.Load() > 0 {
+		return nil, 0, unanswered(ctx, dir)
+	}
+	copies = 1
+	for _, in := range f.reach(id, dir, func(*injection) bool { return true }) {
+		if in.holds {
+			held = append(held, in)
+		}
+		switch in.fate {
+		case repeated:
+			copies++
+		case answered:
+			f.log.Replied(id, replyText(nil, in.storeErr))
+			f.log.Answered(id)
+			return nil, 0, in.storeErr
+		case reset:
+			return nil, 0, errReset
+		case lost, cutOff, muted:
+			return nil, 0, unanswered(ctx, dir)
+		}
+	}
+	return held, copies, nil
+}
+
+// unanswered blocks until ctx ends, and returns the error of a call that lost a message.
+func unanswered(ctx context.Context, dir Direction) error {
+	<-ctx.Done()
+	return &noAnswerError{[...]string{"the request was lost", "the reply was lost"}[dir], context.Cause(ctx)}
+}
+
+// awaitEnd waits until the faults that hold a message have ended. It returns an error if ctx ends first.
+func awaitEnd(ctx context.Context, held []*injection) error {
+	for _, in := range held {
 		select {
-		case <-t.ended:
+		case <-in.ended:
 		case <-ctx.Done():
 			return &noAnswerError{"the message was delayed", context.Cause(ctx)}
-		case <-s.ctx.Done():
-			return s.killedError()
 		}
 	}
 	return nil
 }
 
-// delayed returns a function that calls send when the faults that hold the request have ended. The
-// request is in flight: neither the end of the call nor a crash of the client cancels it.
-func delayed[T any](s *Store, held []*trigger, send func(context.Context) (T, error)) func(context.Context) (T, error) {
-	return func(ctx context.Context) (T, error) {
-		var none, answer T
-		var err error
-		answered := make(chan struct{})
-		s.sendLater(ctx, held, func(ctx context.Context) {
-			answer, err = send(ctx)
-			close(answered)
-		})
+// detached returns a function that sends copies of a request when the faults that hold it have ended. That returns
+// the first reply, as an SDK that retries does, so a write can conflict with itself.
+func detached[T any](s *Store, held []*injection, copies int, send func(context.Context) (T, error)) func(context.Context) (T, error) {
+	type reply struct {
+		answer T
+		err    error
+	}
+	return func(ctx context.Context) (none T, _ error) {
+		replies := make(chan reply, copies)
+		for range copies {
+			s.sendLater(ctx, held, func(ctx context.Context) {
+				answer, err := send(ctx)
+				replies <- reply{answer, err}
+			})
+		}
 		select {
-		case <-answered:
-			return answer, err
+		case first := <-replies:
+			return first.answer, first.err
 		case <-ctx.Done():
-			return none, &noAnswerError{"the request was delayed", context.Cause(ctx)}
+			return none, &noAnswerError{"the request is still on its way", context.Cause(ctx)}
 		}
 	}
 }
 
-// sendLater starts the goroutine of a delayed request, for which Drain waits.
-func (s *Store) sendLater(ctx context.Context, held []*trigger, send func(context.Context)) {
+// sendLater starts the goroutine of a detached request, for which Drain waits.
+func (s *Store) sendLater(ctx context.Context, held []*injection, send func(context.Context)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.drained {
 		return
 	}
 	s.delayed++
-	s.duplicates.Go(func() {
+	s.detached.Go(func() {
 		defer s.delayedDone()
-		for _, t := range held {
-			select {
-			case <-t.ended:
-			case <-s.duplicatesCtx.Done():
-				return
-			}
+		if awaitEnd(s.detachedCtx, held) != nil {
+			return
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), duplicateTimeout)
+		deadline, ok := ctx.Deadline()
+		if !ok || held != nil {
+			deadline = time.Now().Add(detachedTimeout)
+		}
+		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 		defer cancel()
-		defer context.AfterFunc(s.duplicatesCtx, cancel)()
+		defer context.AfterFunc(s.detachedCtx, cancel)()
 		send(ctx)
 	})
 }

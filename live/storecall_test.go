@@ -41,43 +41,43 @@ func (r loggedRig) written() bool {
 	return err == nil
 }
 
-func TestStoreTargetedFaults(t *testing.T) {
+func TestStoreFaultsAtRequests(t *testing.T) {
 	const applied = " delivered replied"
 	for _, c := range []struct {
-		kind   fault.Kind
+		kind   fault.Effect
 		moment fault.Moment
 		want   error // of the call
 		fate   string
 	}{
-		{fault.TargetedDelay, fault.Applied, context.DeadlineExceeded, applied},
-		{fault.TargetedLoseRequest, fault.Sent, context.DeadlineExceeded, ""},
-		{fault.TargetedLoseReply, fault.Applied, context.DeadlineExceeded, applied},
-		{fault.TargetedPartition, fault.Sent, context.DeadlineExceeded, ""},
-		{fault.TargetedPartition, fault.Applied, context.DeadlineExceeded, applied},
-		{fault.TargetedPartition, fault.Answered, nil, applied + " answered"},
-		{fault.TargetedCrash, fault.Sent, ErrKilled, ""},
-		{fault.TargetedCrash, fault.Applied, ErrKilled, applied},
-		{fault.TargetedReset, fault.Sent, errReset, ""},
-		{fault.TargetedReset, fault.Applied, errReset, applied},
-		{fault.TargetedReject, fault.Sent, lock.ErrUnavailable, " replied answered"},
+		{fault.DelayReply, fault.Applied, context.DeadlineExceeded, applied},
+		{fault.LoseRequest, fault.Sent, context.DeadlineExceeded, ""},
+		{fault.LoseReply, fault.Applied, context.DeadlineExceeded, applied},
+		{fault.Partition, fault.Sent, context.DeadlineExceeded, ""},
+		{fault.Partition, fault.Applied, context.DeadlineExceeded, applied},
+		{fault.Partition, fault.Answered, nil, applied + " answered"},
+		{fault.Crash, fault.Sent, ErrKilled, ""},
+		{fault.Crash, fault.Applied, ErrKilled, applied},
+		{fault.ResetRequest, fault.Sent, errReset, ""},
+		{fault.ResetReply, fault.Applied, errReset, applied},
+		{fault.ErrorReply, fault.Sent, lock.ErrUnavailable, " replied answered"},
 	} {
 		t.Run(fmt.Sprint(c.kind, "/", c.moment), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newLoggedRig()
-				in := inject(t, r.targets, c.kind, fault.Selector{Op: "CompareAndSwap", Moment: c.moment, Nth: 1})
+				in := inject(t, r.targets, c.kind, fault.Trigger{Op: "CompareAndSwap", Moment: c.moment, Nth: 1})
 				if _, err := r.store.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 					t.Fatal(err)
 				}
 				in.expectArmed()
 				_, err := write(t, r.store)
 				in.await()
-				if !errors.Is(err, c.want) || err != nil && lock.Definite(err) != (c.kind == fault.TargetedReject) {
+				if !errors.Is(err, c.want) || err != nil && lock.Definite(err) != (c.kind == fault.ErrorReply) {
 					t.Errorf("got %v, want %v", err, c.want)
 				}
 				in.end()
 				synctest.Wait()
 				expectFate(t, r.requests.Get(2), string(c.kind)+c.fate)
-				if want := observable(c.moment) == fault.Applied; r.written() != want {
+				if want := c.moment != fault.Sent; r.written() != want {
 					t.Errorf("written is %v", !want)
 				}
 			})
@@ -88,7 +88,7 @@ func TestStoreTargetedFaults(t *testing.T) {
 func TestStoreDelayedWriteOutlivesCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLoggedRig()
-		in := inject(t, r.targets, fault.TargetedDelay, first(fault.Sent))
+		in := inject(t, r.targets, fault.DelayRequest, first(fault.Sent))
 		over, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := r.store.Put(over, "k", nil); err == nil {
@@ -110,7 +110,7 @@ func TestStoreDelayedWriteOutlivesCaller(t *testing.T) {
 		if !writtenAtDisconnect {
 			t.Error("not written before the client was disconnected")
 		}
-		expectFate(t, r.requests.Get(1), "targeted-delay delivered replied")
+		expectFate(t, r.requests.Get(1), "delay-request delivered replied")
 	})
 }
 
@@ -119,7 +119,7 @@ func TestStoreCountsOnlyRequestsSinceInject(t *testing.T) {
 		r := newLoggedRig()
 		join := NewRuntime(r.clock).Go(func() { _, _ = r.store.Wait(t.Context(), "k", "") })
 		synctest.Wait()
-		in := inject(t, r.targets, fault.TargetedDelay, first(fault.Applied))
+		in := inject(t, r.targets, fault.DelayReply, first(fault.Applied))
 		revision, _ := r.inner.Put(t.Context(), "k", []byte("v"))
 		join()
 		r.requests.Sent(wire.Request{Client: 1, Op: "Get"})
@@ -136,7 +136,7 @@ func TestStoreCountsOnlyRequestsSinceInject(t *testing.T) {
 		join()
 		want := wire.Request{
 			Op: "Wait", Text: "Wait k", Reply: "revision " + string(revision) + ": v",
-			Sent: 1, Delivered: 1, Answered: 1 + time.Second, Fault: fault.TargetedDelay,
+			Sent: 1, Delivered: 1, Answered: 1 + time.Second, Fault: fault.DelayReply,
 		}
 		if diff := cmp.Diff(want, r.requests.Get(4), cmpopts.IgnoreUnexported(want)); diff != "" {
 			t.Error(diff)
@@ -147,7 +147,7 @@ func TestStoreCountsOnlyRequestsSinceInject(t *testing.T) {
 func TestStorePartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLoggedRig()
-		in := inject(t, r.targets, fault.Partition, fault.Selector{})
+		in := inject(t, r.targets, fault.Partition, fault.Trigger{})
 		if _, err := write(t, r.store); !errors.Is(err, context.DeadlineExceeded) || r.written() {
 			t.Errorf("during the partition: got %v, written %v", err, r.written())
 		}
@@ -158,32 +158,24 @@ func TestStorePartition(t *testing.T) {
 	})
 }
 
-func TestInjectorTargetedFaults(t *testing.T) {
+func TestInjectAfterIdleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLoggedRig()
-		p := plan(t, `
-			0.5s +3s targeted-delay c0 writes sent:2
-			0.5s +2s targeted-partition c0 5s reads answered:1
-			0.5s +1s targeted-crash c0 waits sent:1`)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		var applied []Applied
-		join := NewRuntime(r.clock).Go(func() { applied = r.run(ctx, t, p) })
-		for range 3 { // at 0s, at 1s, and at 2s with the write delayed until 5s
-			_, _ = r.store.Get(ctx, "k")
-			_, _ = r.store.Put(ctx, "k", nil)
+		in := inject(t, r.targets, fault.Partition, fault.Trigger{Class: fault.Reads, Moment: fault.Answered, Nth: 1, Idle: 5 * time.Second})
+		for range 3 {
+			_, _ = r.store.Get(t.Context(), "k")
 			time.Sleep(time.Second)
+			_, _ = r.store.Put(t.Context(), "k", nil)
 		}
-		join()
-		want := []Applied{{p[0], 2 * time.Second, 5 * time.Second}, {p[1], 7 * time.Second, 9 * time.Second}}
-		if diff := cmp.Diff(want, applied); diff != "" {
-			t.Error(diff)
+		in.await()
+		if at := r.clock.True(); at != 7*time.Second {
+			t.Errorf("fired at %s", at)
 		}
 	})
 }
 
 func TestStoreHasNoConflict(t *testing.T) {
-	_, err := newLoggedRig().targets.Inject(fault.Fault{Kind: fault.TargetedConflict, Selector: first(fault.Sent)}, nil)
+	_, err := newLoggedRig().targets.Inject(fault.Fault{Effect: fault.ConflictReply, Trigger: first("")}, nil)
 	if !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("got %v", err)
 	}

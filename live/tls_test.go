@@ -85,15 +85,15 @@ func (w *terminated) client(config *tls.Config, h2 bool) func(method, body strin
 func TestTLSRequestsAreDecodedAndHit(t *testing.T) {
 	for version, h2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		for _, c := range []struct {
-			kind               fault.Kind
+			kind               fault.Effect
 			at                 fault.Moment
 			method, body, want string
 			served             int64
 		}{
-			{fault.TargetedReject, fault.Sent, "PUT", "me", version + " 503 Service Unavailable", 0},
-			{fault.TargetedReject, fault.Sent, "DELETE", "", version + " 503 Service Unavailable", 0},
-			{fault.TargetedReset, fault.Sent, "PUT", "me", "failed", 0},
-			{fault.TargetedReset, fault.Applied, "PUT", "me", "failed", 1},
+			{fault.ErrorReply, fault.Sent, "PUT", "me", version + " 503 Service Unavailable", 0},
+			{fault.ErrorReply, fault.Sent, "DELETE", "", version + " 503 Service Unavailable", 0},
+			{fault.ResetRequest, fault.Sent, "PUT", "me", "failed", 0},
+			{fault.ResetReply, fault.Applied, "PUT", "me", "failed", 1},
 		} {
 			t.Run(version+" "+string(c.kind)+" "+c.method, func(t *testing.T) {
 				w := newTerminated(t, func(_, _ *tls.Config) {})

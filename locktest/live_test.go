@@ -59,7 +59,7 @@ func runLiveChild(t *testing.T, role string) {
 	case "live-program":
 		subject.RealServer, subject.Program = true, &subjects.Program{Command: []string{"./no-such-program"}}
 		locktest.Run(t, subject, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *scenario.Scenario) {
-			s.Plan = fault.Plan{{Kind: fault.Partition, Duration: time.Second}}
+			s.Plan = fault.Plan{{Effect: fault.Partition, Duration: time.Second}}
 		}))
 	case "live-idle":
 		subject.New = func(subjects.Env) (subjects.Locker, error) { return grantNone{}, nil }

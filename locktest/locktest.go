@@ -81,7 +81,7 @@ func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
 func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
 
 // Faults selects the subtests, one per argument. Each is a list in the syntax of
-// [fault.ParseKinds]: "all", "none", groups such as "clock", or kinds such as
+// [fault.ParseEffects]: "all", "none", groups such as "clock", or kinds such as
 // "lose-reply". The argument "probe" selects the probes. The default is probe, none, all,
 // and each group.
 func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
@@ -235,7 +235,7 @@ func (c *config) complete(s scenario.Scenario, subject subjects.Subject) (_ scen
 func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search.Sweep, err error) {
 	sweep = search.Sweep{Subject: subject, Workers: runtime.GOMAXPROCS(0), StopAfter: 1}
 	base := c.base(subject)
-	if base.Kinds, err = fault.ParseKinds(faults); err != nil {
+	if base.Kinds, err = fault.ParseEffects(faults); err != nil {
 		return sweep, err
 	}
 	base, needsLongHolds := c.complete(base, subject)
@@ -243,7 +243,7 @@ func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search
 		base = base.WithLongHolds()
 	}
 	if len(base.Plan) > 0 {
-		base.Kinds, sweep.FixedPlan = base.Plan.Kinds(), true
+		base.Kinds, sweep.FixedPlan = base.Plan.Effects(), true
 	}
 	sweep.Base = base
 	sweep.First, sweep.Seeds, sweep.Budget = c.seedRange(defaultSeeds)

@@ -26,20 +26,20 @@ func coverageFacts(c *linearizability.Coverage) []fact {
 }
 
 // faults returns how many faults of each kind a run had.
-func (v *view) faults() map[fault.Kind]int {
+func (v *view) faults() map[fault.Effect]int {
 	if v.seeds > 0 || v.sample == nil || len(v.sample.Scenario.Plan) == 0 {
 		return nil
 	}
-	n := map[fault.Kind]int{}
+	n := map[fault.Effect]int{}
 	for _, f := range v.sample.Scenario.Plan {
-		n[f.Kind]++
+		n[f.Effect]++
 	}
 	return n
 }
 
-func faultFacts(n map[fault.Kind]int) []fact {
+func faultFacts(n map[fault.Effect]int) []fact {
 	var facts []fact
-	for _, k := range fault.Kinds() {
+	for _, k := range fault.Effects() {
 		if n[k] > 0 {
 			facts = append(facts, fact{string(k), humanize.Count(n[k])})
 		}

@@ -70,7 +70,7 @@ type verdictFile struct {
 
 // firing is a fault of a probe as it fired, with what a story needs.
 type firing struct {
-	Kind   fault.Kind    `json:"kind"`
+	Kind   fault.Effect  `json:"kind"`
 	Target int           `json:"target"`
 	Amount int64         `json:"amount,omitempty"`
 	At     time.Duration `json:"at_ns"`
@@ -326,7 +326,7 @@ func writeVerdict(w io.Writer, r *harness.Result) error {
 		outcome.Reason = secrets.String(outcome.Reason)
 		v.Outcome, v.Symptoms = &outcome, redactSymptoms(secrets, v.Symptoms)
 		for _, f := range r.Firings {
-			v.Firings = append(v.Firings, firing{f.Fault.Kind, f.Fault.Target, f.Fault.Amount, f.At, f.Until})
+			v.Firings = append(v.Firings, firing{f.Fault.Effect, f.Fault.Target, f.Fault.Amount, f.At, f.Until})
 		}
 	}
 	return writeIndented(w, v)

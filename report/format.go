@@ -60,7 +60,7 @@ func plural(n int, one, many string) string {
 	return strconv.Itoa(n) + " " + many
 }
 
-func joinKinds(kinds []fault.Kind) string {
+func joinKinds(kinds []fault.Effect) string {
 	words := make([]string, len(kinds))
 	for i, k := range kinds {
 		words[i] = string(k)

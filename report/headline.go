@@ -107,7 +107,7 @@ func resultWarnings(r *harness.Result) []string {
 		if r.Params.Promises.Recovery > 0 {
 			who = "the lock promises only recovery"
 		}
-		all = append(all, "Beyond the promise: "+who+" under "+joinKinds(beyond.Kinds())+" as strong as this.")
+		all = append(all, "Beyond the promise: "+who+" under "+joinKinds(beyond.Effects())+" as strong as this.")
 	}
 	return append(all, overloadWarning(r.Counters)...)
 }

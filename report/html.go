@@ -269,7 +269,7 @@ func legend(r *harness.Result, timelines []*timeline) []legendItem {
 		}
 	}
 	for _, f := range r.Scenario.Plan {
-		seen["g-"+string(fault.Describe(f.Kind).Group)] = true
+		seen["g-"+string(fault.Describe(f.Effect).Group)] = true
 	}
 	add := func(key string, item legendItem) {
 		if seen[key] {

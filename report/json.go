@@ -73,7 +73,7 @@ type jsonCoverage struct {
 	linearizability.Coverage
 	Unanswered int64 `json:"unanswered_requests"`
 	// Faults counts the faults of a single run by kind.
-	Faults map[fault.Kind]int `json:"faults,omitempty"`
+	Faults map[fault.Effect]int `json:"faults,omitempty"`
 }
 
 type jsonThroughput struct {

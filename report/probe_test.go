@@ -91,7 +91,7 @@ func lateRelease() *harness.Result {
 	p.event(452, script.Victim, history.OpRelease, history.Invoke, 1, 0)
 	p.request(452, script.Victim, "GET KEY", clientToken(script.Victim))
 	q := p.request(453, script.Victim, "DEL KEY", "1")
-	q.Fault, q.Delivered, q.Answered = fault.TargetedDelay, millis(1070), millis(1071)
+	q.Fault, q.Delivered, q.Answered = fault.DelayRequest, millis(1070), millis(1071)
 	p.fire(453, 1070)
 	p.take(460, 1060, script.Contender)
 	p.event(1072, script.Victim, history.OpRelease, history.OK, 1, 0)
@@ -105,7 +105,7 @@ func lostExpiry() *harness.Result {
 	p := newProbeScript(script.StepAcquire, 1, "crash", harness.ProbeViolation)
 	p.acquire(1, script.Victim)
 	q := p.request(1, script.Victim, "SETNX KEY "+clientToken(script.Victim), "1")
-	q.Fault, q.Answered = fault.TargetedCrash, 0
+	q.Fault, q.Answered = fault.Crash, 0
 	p.event(2, script.Victim, history.OpCrash, history.Info, 0, 0)
 	p.fire(2, 50)
 	p.acquire(60, script.Observer)
@@ -148,7 +148,7 @@ func droppedLease() *harness.Result {
 	p.Scenario.Probe.Point.Op = "PEXPIRE"
 	p.take(1, 1, script.Victim)
 	q := p.request(300, script.Victim, "PEXPIRE KEY 1000", "")
-	q.Fault, q.Delivered, q.Answered = fault.TargetedReset, 0, 0
+	q.Fault, q.Delivered, q.Answered = fault.ResetRequest, 0, 0
 	p.event(302, script.Victim, history.OpLost, history.Info, 1, 0)
 	r := p.end(302, script.Victim, "after a brief fault", "the victim lost its lease")
 	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property, r.Verdict.Symptoms[0].Grade = verdict.LeaseDropped, "progress", verdict.GradeWarning

@@ -79,7 +79,7 @@ func ReadProbeRecord(dir string, r *harness.Result) error {
 	}
 	r.Server, r.Interrupted, r.Outcome = v.Server, v.Interrupted, v.Outcome
 	for _, f := range v.Firings {
-		r.AddFiring(fault.Fault{Kind: f.Kind, Target: f.Target, Amount: f.Amount}, f.At, f.Until)
+		r.AddFiring(fault.Fault{Effect: f.Kind, Target: f.Target, Amount: f.Amount}, f.At, f.Until)
 	}
 	r.Requests, err = readRequests(filepath.Join(dir, RequestsFile))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -46,21 +46,21 @@ func ReplayLine(s scenario.Scenario) string {
 
 // faultsFlag returns the shortest value of --faults for the kinds. What a group selects on a real server depends on
 // the subject, so its name is used there only if no member is missing.
-func faultsFlag(kinds []fault.Kind, backend string) string {
+func faultsFlag(kinds []fault.Effect, backend string) string {
 	if len(kinds) == 0 {
 		return "none"
 	}
 	var words []string
 	rest := slices.Compact(slices.Sorted(slices.Values(kinds)))
-	missing := func(k fault.Kind) bool { return !slices.Contains(rest, k) }
+	missing := func(k fault.Effect) bool { return !slices.Contains(rest, k) }
 	for _, group := range append([]fault.Group{"all"}, fault.Groups()...) {
-		members, _ := fault.ParseKinds(string(group))
+		members, _ := fault.ParseEffects(string(group))
 		if backend != scenario.BackendSim {
-			members, _ = fault.ParseKindsAmong(string(group), fault.Kinds())
+			members, _ = fault.ParseEffectsAmong(string(group), fault.Effects())
 		}
 		if len(members) > 0 && !slices.ContainsFunc(members, missing) {
 			words = append(words, string(group))
-			rest = slices.DeleteFunc(rest, func(k fault.Kind) bool { return slices.Contains(members, k) })
+			rest = slices.DeleteFunc(rest, func(k fault.Effect) bool { return slices.Contains(members, k) })
 		}
 	}
 	for _, k := range rest {

@@ -86,7 +86,7 @@ func disturbances(r *harness.Result) (all fault.Plan) {
 		if i, ok := open[e.Op]; ok {
 			all[i].Duration = at - all[i].Start
 		} else if e.Phase == history.Invoke {
-			open[e.Op], all = len(all), append(all, fault.Fault{Target: e.Client, Start: at, Duration: r.Params.End - at})
+			open[e.Op], all = len(all), append(all, fault.Fault{Target: e.Client, Trigger: fault.Trigger{Start: at}, Duration: r.Params.End - at})
 		}
 	}
 	return all

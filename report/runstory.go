@@ -177,10 +177,10 @@ func (b *storyBuilder) leadingFaults(lines []storyLine, end time.Duration) []sto
 	var faults []storyLine
 	for _, f := range b.faults {
 		until := f.End()
-		switch f.Kind {
+		switch f.Effect {
 		case fault.Crash: // the history has it
 			continue
-		case fault.Pause, fault.TargetedPause, fault.Suspend:
+		case fault.Pause, fault.Suspend:
 			until += b.Params.TTL
 		case fault.ClockJump, fault.ClockOffset:
 			until = end

@@ -74,9 +74,9 @@ func TestRunStoryShowsLateReleaseOfThirdClient(t *testing.T) {
 }
 
 func TestRunStoryShowsPauseOfEarlierHolder(t *testing.T) {
-	pause := fault.Fault{Kind: fault.Pause, Target: 4, Duration: 500 * time.Millisecond}
-	bystander := fault.Fault{Kind: fault.Suspend, Target: 3, Duration: time.Minute}
-	missed := fault.Fault{Kind: fault.TargetedCrash, Target: 1, Duration: time.Minute}
+	pause := fault.Fault{Effect: fault.Pause, Target: 4, Duration: 500 * time.Millisecond}
+	bystander := fault.Fault{Effect: fault.Suspend, Target: 3, Duration: time.Minute}
+	missed := fault.Fault{Effect: fault.Crash, Target: 1, Duration: time.Minute}
 	story := Story(overlapping(pause, bystander, missed))
 	if !strings.Contains(story, "c4     fault: pause for 500ms") || strings.Count(story, "fault:") != 1 || !strings.Contains(story, "grant 1") {
 		t.Error(story)
@@ -86,7 +86,7 @@ func TestRunStoryShowsPauseOfEarlierHolder(t *testing.T) {
 func TestRunStoriesOfKnownRaces(t *testing.T) {
 	for name, want := range map[string]string{
 		"nats-get-put":                 `not found.*not found.*Put .*acquired.*Put .*acquired`,
-		"natslock-late-release":        `targeted-delay.*acquired.*Remove lock-0 -> done +sent at .*acquired`,
+		"natslock-late-release":        `delay-request.*acquired.*Remove lock-0 -> done +sent at .*acquired`,
 		"lockgate-reader-joins-writer": `shared:true.*acquired \(.*acquired shared`,
 	} {
 		race, err := search.FindRepro(name)

@@ -433,7 +433,7 @@ type mechanism struct {
 	First uint64 `json:"first_seed"`
 	// Faults lists the fault kinds of the shrunk run. It is nil if no run was shrunk, and
 	// empty if no fault is needed.
-	Faults []fault.Kind `json:"faults"`
+	Faults []fault.Effect `json:"faults"`
 }
 
 // mechanismsOf returns the failure mechanisms of a sweep, most frequent first.
@@ -442,7 +442,7 @@ func mechanismsOf(s *search.Summary) []mechanism {
 	for _, m := range s.Mechanisms {
 		one := mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, First: m.Run.Scenario.Seed}
 		if m.Shrunk != nil {
-			one.Faults = append([]fault.Kind{}, m.Shrunk.Scenario.Plan.Kinds()...)
+			one.Faults = append([]fault.Effect{}, m.Shrunk.Scenario.Plan.Effects()...)
 		}
 		all = append(all, one)
 	}

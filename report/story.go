@@ -103,7 +103,7 @@ func probeStory(r *harness.Result, symptom *verdict.Symptom, limit int) story {
 	requests := probeRequests(r)
 	b := &storyBuilder{Result: r, short: newAbbreviator(r, requests), calls: callsOf(r.History), victim: script.Victim}
 	for _, f := range r.Firings {
-		b.faults = append(b.faults, fault.Fault{Target: f.Fault.Target, Start: f.At, Duration: f.Until - f.At})
+		b.faults = append(b.faults, fault.Fault{Target: f.Fault.Target, Trigger: fault.Trigger{Start: f.At}, Duration: f.Until - f.At})
 	}
 	var lines []storyLine
 	for i := range r.History {

@@ -240,7 +240,7 @@ func faultLines(r *harness.Result) []storyLine {
 		begins, ends := faultTexts(f.Fault)
 		// A script starts and ends a fault in response to what happened at that instant.
 		from, to := f.At+1, f.Until+1
-		if f.Fault.Kind != fault.ClockOffset {
+		if f.Fault.Effect != fault.ClockOffset && f.Fault.Effect != fault.StoreClock {
 			to = faultEnd(r, f.Fault.Target, from, to)
 		}
 		add(from, f.Fault.Target, begins)
@@ -270,24 +270,23 @@ func faultEnd(r *harness.Result, target int, from, noted time.Duration) time.Dur
 }
 
 func faultTexts(f fault.Fault) (begins, ends string) {
+	if f.Moment != "" {
+		return "", f.Ends()
+	}
 	amount := humanize.Duration(time.Duration(f.Amount).Abs())
-	switch f.Kind {
+	switch f.Effect {
 	case fault.Pause:
 		return "is paused", "resumes"
-	case fault.TargetedPause:
-		return "", "resumes"
 	case fault.Partition:
 		return "is cut off from the server", "can reach the server again"
-	case fault.TargetedPartition:
-		return "", "can reach the server again"
-	case fault.Crash, fault.TargetedCrash: // the history has the crash
+	case fault.Crash: // the history has the crash
 		return "", ""
-	case fault.ClockJump, fault.ClockOffset:
+	case fault.ClockJump, fault.ClockOffset, fault.StoreClock:
 		direction := "ahead"
 		if f.Amount < 0 {
 			direction = "back"
 		}
-		if f.Kind == fault.ClockOffset {
+		if f.Effect != fault.ClockJump {
 			return "wall clock is set " + amount + " " + direction, "wall clock is set right"
 		}
 		return "wall clock jumps " + amount + " " + direction, ""
@@ -298,10 +297,10 @@ func faultTexts(f fault.Fault) (begins, ends string) {
 	case fault.StoreFailover:
 		return "fails over to a replica", ""
 	}
-	if fault.Describe(f.Kind).Group == fault.Targeted {
+	if fault.Describe(f.Effect).Group == fault.Message {
 		return "", ""
 	}
-	return string(f.Kind) + " begins", string(f.Kind) + " ends"
+	return string(f.Effect) + " begins", string(f.Effect) + " ends"
 }
 
 // requestLines returns a line for each request, at the time at which the server got it. A request or reply
@@ -366,16 +365,16 @@ func (b *storyBuilder) plain(l storyLine, q *wire.Request) storyLine {
 func (l storyLine) hit(q *wire.Request, s scenario.Scenario) []storyLine {
 	l.faulted = true
 	f, _ := s.Probe.Injected(s.TTL.D())
-	if f.Kind != q.Fault {
+	if f.Effect != q.Fault {
 		f, _ = script.Probe{Point: s.Probe.Second.Point, Fault: s.Probe.Second.Fault}.Injected(s.TTL.D())
 	}
-	before := f.Selector.Moment != fault.Applied
+	before := f.FiresAt() != fault.Applied
 	first, second := l, l
 	first.notes = append(slices.Clip(l.notes), hitNote(q.Fault, before))
 	switch {
-	case q.Fault == fault.TargetedReject || q.Fault == fault.TargetedConflict:
+	case q.Fault == fault.ErrorReply || q.Fault == fault.ConflictReply:
 		return []storyLine{first}
-	case before && q.Fault != fault.TargetedRetry:
+	case before && q.Fault != fault.RetryReply:
 		first.at, first.reply, first.answered, first.undelivered, first.unanswered = q.Sent, "", 0, true, true
 		second.notes = []string{"arrives"}
 		if q.Delivered == 0 {
@@ -393,18 +392,20 @@ func (l storyLine) hit(q *wire.Request, s scenario.Scenario) []storyLine {
 }
 
 // hitNote says what a fault did to a request, before or after the server applied it.
-func hitNote(k fault.Kind, before bool) string {
-	notes, ok := map[fault.Kind][2]string{
-		fault.TargetedDelay:       {"delayed", "reply delayed"},
-		fault.TargetedLoseRequest: {"lost", "lost"},
-		fault.TargetedLoseReply:   {"applied, reply lost", "applied, reply lost"},
-		fault.TargetedReset:       {"not delivered: connection reset", "applied, then connection reset"},
-		fault.TargetedReject:      {"injected error", "injected error"},
-		fault.TargetedConflict:    {"injected error", "injected error"},
-		fault.TargetedRetry:       {"injected error, delayed", "injected error, delayed"},
-		fault.TargetedPartition:   {"not delivered: cut off", "applied, then cut off"},
-		fault.TargetedPause:       {"paused before sending", "applied, then paused"},
-		fault.TargetedCrash:       {"never sent", "applied"},
+func hitNote(k fault.Effect, before bool) string {
+	notes, ok := map[fault.Effect][2]string{
+		fault.DelayRequest:  {"delayed"},
+		fault.DelayReply:    {1: "reply delayed"},
+		fault.LoseRequest:   {"lost", "lost"},
+		fault.LoseReply:     {"applied, reply lost", "applied, reply lost"},
+		fault.ResetRequest:  {"not delivered: connection reset"},
+		fault.ResetReply:    {1: "applied, then connection reset"},
+		fault.ErrorReply:    {"injected error", "injected error"},
+		fault.ConflictReply: {"injected error", "injected error"},
+		fault.RetryReply:    {"injected error, delayed", "injected error, delayed"},
+		fault.Partition:     {"not delivered: cut off", "applied, then cut off"},
+		fault.Pause:         {"paused before sending", "applied, then paused"},
+		fault.Crash:         {"never sent", "applied"},
 	}[k]
 	switch {
 	case !ok:

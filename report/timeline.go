@@ -289,7 +289,7 @@ func (p *timeline) drawFaults(r *harness.Result) {
 			continue
 		}
 		l := &p.Lanes[at]
-		info := fault.Describe(f.Kind)
+		info := fault.Describe(f.Effect)
 		tip := describeFault(f)
 		class := "fault " + string(info.Group)
 		p.Bands = append(p.Bands, p.box(class, from, to, l.Y, l.H, 20, tip))
@@ -312,8 +312,8 @@ func (p *timeline) drawFaults(r *harness.Result) {
 
 // faultLabel formats a fault's kind, amount and trigger.
 func faultLabel(f fault.Fault) string {
-	text := string(f.Kind)
-	switch info := fault.Describe(f.Kind); {
+	text := string(f.Effect)
+	switch info := fault.Describe(f.Effect); {
 	case f.Amount == 0:
 	case info.Unit == fault.Nanoseconds && f.Amount > 0 && info.MinAmount < 0:
 		text += " +" + humanize.Duration(time.Duration(f.Amount))
@@ -324,10 +324,9 @@ func faultLabel(f fault.Fault) string {
 	case info.Unit == fault.PerMille:
 		text += " " + humanize.Decimals(f.Amount, 10) + "%"
 	}
-	if selector := f.Selector.String(); selector != "" {
-		text += " " + selector
-	}
-	return text
+	f.Start, f.Duration, f.Amount = 0, 0, 0
+	trigger := strings.Fields(f.String())[2:]
+	return strings.Join(append([]string{text}, trigger...), " ")
 }
 
 func describeFault(f fault.Fault) string {
@@ -337,7 +336,7 @@ func describeFault(f fault.Fault) string {
 	} else {
 		text += " at " + formatTime(f.Start) + " s"
 	}
-	if summary := fault.Describe(f.Kind).Summary; summary != "" {
+	if summary := fault.Describe(f.Effect).Summary; summary != "" {
 		text += "; " + summary
 	}
 	return text

@@ -13,10 +13,10 @@ func TestDescribeFaultIncludesTrigger(t *testing.T) {
 	for line, want := range map[string]string{
 		"2s +6s latency c1 40ms":                       "c1: latency 40ms from",
 		"2s +6s latency c1 40ms writes":                "c1: latency 40ms writes from",
-		"2s +6s targeted-pause c1 writes before:2":     "c1: targeted-pause writes before:2 from",
-		"2s +6s targeted-partition c1 9.8s answered:1": "c1: targeted-partition 9.8s answered:1 from",
-		"2s targeted-lose-reply c1 reads applied:3":    "c1: targeted-lose-reply reads applied:3 at",
-		"2s +6s refuse store 300permille reads":        "store: refuse 30% reads from",
+		"2s +6s pause c1 writes before nth=2":          "c1: pause writes before:2 from",
+		"2s +6s partition c1 answered nth=1 idle=9.8s": "c1: partition 9.8s answered:1 from",
+		"2s lose-reply c1 reads nth=3":                 "c1: lose-reply reads applied:3 at",
+		"2s +6s refuse store reads 30%":                "store: refuse 30% reads from",
 		"2s +6s clock-stop c1":                         "c1: clock-stop from",
 	} {
 		f, err := fault.ParseFault(line)

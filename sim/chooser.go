@@ -11,12 +11,9 @@ const (
 	streamLatency   = "latency"   // transit time of each message
 	streamDeparture = "departure" // time between call and departure
 	streamJitter    = "jitter"    // what fault.Jitter adds
-	streamLoss      = "loss"      // fault.LoseRequest, fault.LoseReply
-	streamDuplicate = "dup"       // fault.DuplicateRequest
-	streamThrottle  = "throttle"  // fault.Throttle
+	streamChance    = "loss"      // fault.Trigger.Chance
 	streamFailover  = "failover"  // was a request in a failover applied?
 	streamStale     = "stale"     // how old is a stale read?
-	streamRefusal   = "refusal"   // fault.Refuse
 	streamWatch     = "watch"     // StoreConfig.WatchLag
 	streamTamper    = "tamper"    // which record is tampered with?
 	streamPreempt   = "preempt"   // Config.PreemptEvery

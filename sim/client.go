@@ -51,8 +51,8 @@ func (k opKind) class() opClass {
 	return classWrite
 }
 
-// ops returns the fault.Ops of the class. classTrip gets a name that no fault can select.
-func (c opClass) ops() fault.Ops {
+// ops returns the fault.Class of the class. classTrip gets a name that no fault can select.
+func (c opClass) ops() fault.Class {
 	switch c {
 	case classRead:
 		return fault.Reads
@@ -76,14 +76,13 @@ type call struct {
 	refs        int
 	departedAt  time.Duration
 	tries       int           // earlier attempts by the SDK
-	sawBefore   bool          // targeted faults have seen its Before moment
-	lost        bool          // a targeted fault drops its next message
-	extraDelay  time.Duration // a targeted fault delays its next message by this
+	sawBefore   bool          // faults have seen its Before moment
+	duplicated  bool          // its request arrives twice
+	extraDelay  time.Duration // a lagging watch delays its next message by this
 
-	logged   wire.ID    // its request in World.log
-	hit      fault.Kind // what a targeted fault does to its next message, apart from lost and extraDelay
-	hitBy    *injection // that fault, if it was injected
-	wasReset bool       // the client gets an error instead of the reply
+	logged   wire.ID        // its request in World.log
+	hits     []*activeFault // that have yet to act on its next message
+	wasReset bool           // the client gets an error instead of the reply
 
 	key   string
 	old   lock.Revision

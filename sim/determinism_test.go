@@ -12,35 +12,15 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// allFaults returns a plan with one fault of each kind that TestHashIsStable has recorded.
+// allFaults returns a plan with faults of each effect that TestHashIsStable has recorded. A new effect is not among them.
 func allFaults(seed uint64) fault.Plan {
-	r := sim.NewRandom(seed)
-	var p fault.Plan
-	for _, k := range fault.Kinds() {
-		if k == fault.TargetedReset || k == fault.TargetedReject || k.NeedsProtocol() {
-			continue
-		}
-		info := fault.Describe(k)
-		f := fault.Fault{Kind: k, Target: int(r.Choose("target", 3)), Start: time.Duration(r.Choose("start", 1e9))}
-		if info.OnStore {
-			f.Target = fault.Store
-		}
-		if info.Duration != fault.Instant {
-			f.Duration = 1 + time.Duration(r.Choose("duration", 3e8))
-		}
-		if info.Unit != fault.NoUnit {
-			f.Amount = min(info.MaxAmount, 1+int64(r.Choose("amount", 2e8)))
-		}
-		if n := uint64(len(info.Moments)); n > 0 {
-			f.Selector = fault.Selector{Moment: info.Moments[r.Choose("moment", n)], Nth: 1 + int(r.Choose("nth", 3))}
-			f.Amount *= int64(r.Choose("late", 2))
-		}
-		if info.ByOps {
-			f.Selector.Ops = [...]fault.Ops{fault.AllOps, fault.Reads, fault.Writes, fault.Waits}[r.Choose("ops", 4)]
-		}
-		p = append(p, f)
-	}
-	return p
+	effects, _ := fault.ParseEffects(`clock-offset, clock-rate, clock-jump, clock-stop, clock-back, latency, jitter, partition,
+		partition-requests, partition-replies, hold, disconnect, delay-request, delay-reply, lose-request, lose-reply,
+		reset-request, reset-reply, duplicate-request, error-reply, refuse, pause, suspend, crash, store-down, store-restart,
+		store-failover, stale-read, lost-write, foreign-record, remove-record, restore-record`)
+	return fault.Generate(sim.NewRandom(seed), fault.GenerateConfig{
+		Effects: effects, EveryEffect: true, Clients: 3, Until: 1300 * time.Millisecond, TTL: 100 * time.Millisecond, MaxClockDriftPPM: 900_000,
+	})
 }
 
 // storm runs three clients under every kind of fault, doing everything a client
@@ -131,7 +111,7 @@ func TestHashIsDeterministic(t *testing.T) {
 
 // If this hash changes, no recorded seed replays any more.
 func TestHashIsStable(t *testing.T) {
-	const want = 0xb5dc07486201907d
+	const want = 0x597213c5735b42fd
 	if got := storm(t, sim.NewRandom(1), 1).Hash(); got != want {
 		t.Errorf("seed 1 has hash %#x, want %#x", got, uint64(want))
 	}

@@ -38,7 +38,7 @@
 //
 // A pause can begin only where a task blocks, or between call and departure. The code between two
 // blocking calls runs in one instant, unless Config.PreemptEvery causes interruptions when the
-// clock is read. Targeted faults (fault.Selector) fire at one of these moments:
+// clock is read. A fault.Trigger can fire at one of these moments:
 //
 //	task   call ---- before | sent ------> applied ------> answered | continues
 //

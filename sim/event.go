@@ -17,7 +17,7 @@ const (
 	evFaultStart                      //
 	evFaultEnd                        //
 	evExpire                          // a key's bucket TTL
-	evFire                            // a targeted fault that waited for its Amount
+	evFire                            // the end of a fault's idle time
 	evServe                           // a store of finite speed has worked on a request for long enough
 )
 

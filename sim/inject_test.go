@@ -68,23 +68,23 @@ func outcome(err error) string {
 
 func TestInjectAtStoreCall(t *testing.T) {
 	for _, c := range []struct {
-		kind   fault.Kind
+		kind   fault.Effect
 		moment fault.Moment
 		want   string // when the request was delivered and answered, and how and when the call ended
 	}{
-		{fault.TargetedDelay, fault.Sent, "late late, ok late"},
-		{fault.TargetedDelay, fault.Applied, "early late, ok late"},
-		{fault.TargetedPause, fault.Sent, "late late, ok late"},
-		{fault.TargetedPause, fault.Applied, "early late, ok late"},
-		{fault.TargetedLoseRequest, fault.Sent, "never never, in doubt late"},
-		{fault.TargetedLoseReply, fault.Applied, "early never, in doubt late"},
-		{fault.TargetedPartition, fault.Sent, "never never, in doubt late"},
-		{fault.TargetedPartition, fault.Applied, "early never, in doubt late"},
-		{fault.TargetedReset, fault.Sent, "never never, in doubt early"},
-		{fault.TargetedReset, fault.Applied, "early never, in doubt early"},
-		{fault.TargetedReject, fault.Sent, "never early, refused early"},
-		{fault.TargetedCrash, fault.Sent, "never never, restarted late"},
-		{fault.TargetedCrash, fault.Applied, "early never, restarted late"},
+		{fault.DelayRequest, "", "late late, ok late"},
+		{fault.DelayReply, "", "early late, ok late"},
+		{fault.Pause, fault.Sent, "early early, ok late"},
+		{fault.Pause, fault.Applied, "early early, ok late"},
+		{fault.LoseRequest, "", "never never, in doubt late"},
+		{fault.LoseReply, "", "early never, in doubt late"},
+		{fault.Partition, fault.Sent, "never never, in doubt late"},
+		{fault.Partition, fault.Applied, "early never, in doubt late"},
+		{fault.ResetRequest, "", "never never, in doubt early"},
+		{fault.ResetReply, "", "early never, in doubt early"},
+		{fault.ErrorReply, "", "never early, refused early"},
+		{fault.Crash, fault.Sent, "early never, restarted late"},
+		{fault.Crash, fault.Applied, "early never, restarted late"},
 	} {
 		t.Run(fmt.Sprint(c.kind, " ", c.moment), func(t *testing.T) {
 			w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 2})
@@ -104,7 +104,7 @@ func TestInjectAtStoreCall(t *testing.T) {
 					ended = outcome(err) + " " + when(w.Now())
 				})
 			})
-			fired := injectFromTask(t, w, fault.Fault{Kind: c.kind, Selector: fault.Selector{Op: "Put", Moment: c.moment, Nth: 2}})
+			fired := injectFromTask(t, w, fault.Fault{Effect: c.kind, Trigger: fault.Trigger{Op: "Put", Moment: c.moment, Nth: 2}})
 			run(t, w, time.Hour)
 
 			r := log.Get(4)
@@ -131,7 +131,7 @@ func TestInjectCountsOnlyWhileArmed(t *testing.T) {
 		_, _ = n.Store().CompareAndSwap(ctx, "k", "7", []byte("a\nb"))
 	})
 	w.At(2*injectAt, func() { w.Node(1).Go(func() { _, _ = w.Node(1).Store().CompareAndSwap(ctx, "k", "", []byte("v")) }) })
-	fired := injectFromTask(t, w, fault.Fault{Kind: fault.TargetedCrash, Selector: fault.Selector{Moment: fault.Applied, Nth: 1}})
+	fired := injectFromTask(t, w, fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Moment: fault.Applied, Nth: 1}})
 	run(t, w, time.Hour)
 	var got []string
 	for _, r := range log.Since(0) {
@@ -151,9 +151,9 @@ func TestInjectCrashFromTask(t *testing.T) {
 		defer func() { events = append(events, w.Now()) }()
 		_ = w.Node(0).Runtime().Sleep(context.Background(), 2*time.Hour)
 	})
-	fired := injectFromTask(t, w, fault.Fault{Kind: fault.Crash})
+	fired := injectFromTask(t, w, fault.Fault{Effect: fault.Crash})
 	run(t, w, time.Hour)
-	if got := fmt.Sprint(*fired, events, w.Firings()); got != "1 [0s 1s 3s] [{1s +2s crash c0 1s 3s}]" {
+	if got := fmt.Sprint(*fired, events, w.Firings()); got != "1 [0s 1s 3s] [{1s crash c0 1s 3s}]" {
 		t.Error(got)
 	}
 }
@@ -161,10 +161,11 @@ func TestInjectCrashFromTask(t *testing.T) {
 func TestInjectUnsupported(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 	for _, f := range []fault.Fault{
-		{Kind: fault.StaleRead, Target: fault.Store, Amount: 1},
-		{Kind: fault.LostWrite, Target: fault.Store, Amount: 1},
-		{Kind: fault.TargetedPause, Selector: fault.Selector{Moment: fault.Before, Nth: 1}},
-		{Kind: fault.TargetedConflict, Selector: fault.Selector{Moment: fault.Sent, Nth: 1}},
+		{Effect: fault.StaleRead, Target: fault.Store, Amount: 1},
+		{Effect: fault.LostWrite, Target: fault.Store, Amount: 1},
+		{Effect: fault.Terminate},
+		{Effect: fault.LoseReply, Trigger: fault.Trigger{Class: fault.LockRequests, Every: true}},
+		{Effect: fault.ConflictReply, Trigger: fault.Trigger{Nth: 1}},
 	} {
 		if _, err := w.Inject(f, nil); !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("%s: %v", f, err)
@@ -196,7 +197,7 @@ func TestCancelAcrossNodes(t *testing.T) {
 		cancel[0]()
 		_, _ = w.Node(0).Store().Get(context.Background(), "k")
 	})
-	if _, err := w.Inject(fault.Fault{Kind: fault.TargetedDelay, Selector: fault.Selector{Moment: fault.Applied, Nth: 1}}, cancel[2]); err != nil {
+	if _, err := w.Inject(fault.Fault{Effect: fault.DelayReply, Trigger: fault.Trigger{Nth: 1}}, cancel[2]); err != nil {
 		t.Fatal(err)
 	}
 	run(t, w, time.Hour)
@@ -206,7 +207,7 @@ func TestCancelAcrossNodes(t *testing.T) {
 }
 
 func TestPlanSelectsOperation(t *testing.T) {
-	plan, err := fault.Parse("0s targeted-reject c0 op=Put sent:1\n0s targeted-reset c0 op=Put applied:1")
+	plan, err := fault.Parse("0s error-reply c0 op=Put nth=1\n0s reset-reply c0 op=Put nth=2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -223,5 +224,33 @@ func TestPlanSelectsOperation(t *testing.T) {
 	run(t, w, time.Hour)
 	if r, _ := w.Peek("k"); strings.Join(got, ", ") != "ok, refused, in doubt, ok" || r.Revision != "2" {
 		t.Errorf("%q, revision %s", got, r.Revision)
+	}
+}
+
+func TestInjectAtEveryRequest(t *testing.T) {
+	for line, want := range map[string]string{
+		"error-reply c0 every":        "ok, refused, refused, ok",
+		"refuse store writes 100%":    "ok, refused, refused, ok",
+		"reset-reply c0 op=Put every": "ok, in doubt, in doubt, ok",
+		"disconnect c0":               "ok, in doubt, in doubt, ok",
+	} {
+		f, err := fault.ParseFault(line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 2})
+		var got []string
+		w.Node(0).Go(func() {
+			for range 4 {
+				_, err := w.Node(0).Store().Put(context.Background(), "k", nil)
+				got = append(got, outcome(err))
+				_ = w.Node(0).Runtime().Sleep(context.Background(), time.Second)
+			}
+		})
+		fired := injectFromTask(t, w, f)
+		run(t, w, time.Hour)
+		if strings.Join(got, ", ") != want || *fired != 1 {
+			t.Errorf("%s: fired %d times: %q", line, *fired, got)
+		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // link is the connection between one node and the store, with its active faults.
-// Simultaneous faults of one kind add up.
+// Simultaneous faults of one effect add up.
 //
 // A message is lost if its direction is partitioned when it is sent or when it would arrive. A
 // message that arrives during a hold is buffered and delivered at the instant the last hold ends,
@@ -23,17 +23,24 @@ type link struct {
 	w           *World
 	distance    time.Duration // added to each round trip to the store
 	broken      bool          // the connection has to be opened again
-	byClass     [classes]classFaults
+	latency     byClass
+	jitter      byClass
+	disconnects int
 	cutRequests int
 	cutReplies  int
 	holds       int
 	held        []*event
 }
 
-// classFaults are the link faults that can be restricted to one class of requests.
-type classFaults struct {
-	extra, jitter                     int64
-	loseRequest, loseReply, duplicate int64
+// byClass is a sum of the amounts of faults, for each class of requests.
+type byClass [classes]int64
+
+func (b *byClass) add(p *activeFault, sign int) {
+	for class := range classes {
+		if p.Class.Has(class.ops()) {
+			b[class] += int64(sign) * p.Amount
+		}
+	}
 }
 
 func (w *World) oneWay() time.Duration {
@@ -47,8 +54,8 @@ func (l *link) transit(c *call) time.Duration {
 	if c.kind != opTrip {
 		d += l.distance / 2
 	}
-	t := &l.byClass[c.kind.class()]
-	d += time.Duration(t.extra) + time.Duration(l.w.choose(l.w.jitter, uint64(t.jitter)+1))
+	class := c.kind.class()
+	d += time.Duration(l.latency[class]) + time.Duration(l.w.choose(l.w.jitter, uint64(l.jitter[class])+1))
 	d += c.extraDelay
 	c.extraDelay = 0
 	return d
@@ -62,27 +69,22 @@ func (w *World) perMille(s *stream, p int64) bool {
 // request sends the departing request of ev, which becomes its arrival.
 func (l *link) request(ev *event) {
 	w, c := l.w, ev.call
-	if c.hit != "" && l.interceptRequest(ev) {
+	switch {
+	case c.kind == opTrip:
+	case w.intercept(ev):
 		return
-	}
-	if c.lost {
-		c.lost = false
+	case l.cutRequests > 0:
 		w.lose(ev, &w.counters.LostRequests)
 		return
-	}
-	if c.kind != opTrip {
-		t := &l.byClass[c.kind.class()]
-		if l.cutRequests > 0 || w.perMille(w.loss, t.loseRequest) {
-			w.lose(ev, &w.counters.LostRequests)
-			return
-		}
-		if w.perMille(w.duplicate, t.duplicate) {
-			w.counters.Duplicates++
-			dup := w.newEvent(evArrive, ev.node)
-			dup.call = c
-			c.refs++
-			w.queue.push(w.now+l.transit(c), dup)
-		}
+	case l.disconnects > 0:
+		w.reset(ev)
+		return
+	case c.duplicated:
+		w.counters.Duplicates++
+		dup := w.newEvent(evArrive, ev.node)
+		dup.call = c
+		c.refs++
+		w.queue.push(w.now+l.transit(c), dup)
 	}
 	ev.kind = evArrive
 	w.queue.push(w.now+l.transit(c), ev)
@@ -113,11 +115,10 @@ func (w *World) arrive(ev *event) {
 // reply sends the reply to ev's call.
 func (l *link) reply(ev *event) {
 	w, c := l.w, ev.call
-	if c.hit != "" && l.interceptReply(ev) {
+	if w.intercept(ev) {
 		return
 	}
-	if c.lost || c.kind != opTrip && (l.cutReplies > 0 || w.perMille(w.loss, l.byClass[c.kind.class()].loseReply)) {
-		c.lost = false
+	if c.kind != opTrip && l.cutReplies > 0 {
 		w.lose(ev, &w.counters.LostReplies)
 		return
 	}
@@ -139,7 +140,7 @@ func (l *link) deliver(ev *event) {
 	}
 	w.freeEvent(ev)
 	if c.task != nil {
-		c.node.reach(c, fault.Answered) // may crash the node
+		w.reach(c.node.armed, c, fault.Answered) // may crash the node
 	}
 	if c.task == nil {
 		w.counters.LateReplies++
@@ -177,6 +178,14 @@ func (w *World) lose(ev *event, count *uint64) {
 	w.freeEvent(ev)
 	w.retry(c)
 	w.release(c)
+}
+
+// reset makes the call of ev fail with an indefinite error.
+func (w *World) reset(ev *event) {
+	c := ev.call
+	w.counters.BrokenConns++
+	c.answered, c.wasReset, c.record, c.err = true, true, lock.Record{}, errReset
+	ev.node.link.reply(ev)
 }
 
 // maxTries is the number of attempts that an SDK makes for a request.
@@ -249,7 +258,7 @@ func (n *Node) depart(ev *event) {
 	w, c := n.w, ev.call
 	if len(n.armed) > 0 && n.stopped == 0 && !c.sawBefore {
 		c.sawBefore = true
-		n.reach(c, fault.Before)
+		w.reach(n.armed, c, fault.Before)
 	}
 	switch {
 	case c.incarnation != n.incarnation:
@@ -262,7 +271,7 @@ func (n *Node) depart(ev *event) {
 		if w.log != nil && c.kind != opTrip {
 			c.logged = w.log.Sent(c.request())
 		}
-		n.reach(c, fault.Sent)
+		w.reach(n.armed, c, fault.Sent)
 		n.link.request(ev)
 	}
 }

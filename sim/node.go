@@ -25,13 +25,13 @@ type Node struct {
 	starts      []func()
 	crashes     []func()
 
-	deferred   []*task  // ready, but the node is stopped
-	undeparted []*event // requests that wait for the node to run
-	armed      []int    // armed targeted faults, as indexes into the plan
-	late       []func() // timeouts that were due while the node was stopped
-	tasks      []*task  // live, in the order of their start
-	cancelable []*task  // blocked with a context that can end the wait, in the order of blocking
-	timers     []*event // on the node's clock, in the order in which they were set
+	deferred   []*task        // ready, but the node is stopped
+	undeparted []*event       // requests that wait for the node to run
+	armed      []*activeFault // that wait for its requests
+	late       []func()       // timeouts that were due while the node was stopped
+	tasks      []*task        // live, in the order of their start
+	cancelable []*task        // blocked with a context that can end the wait, in the order of blocking
+	timers     []*event       // on the node's clock, in the order in which they were set
 }
 
 // maxUptime bounds how long before the run a host was booted.

@@ -11,20 +11,17 @@ import (
 // log's callback is called as an observer. Logging does not change the run or its Hash.
 func (w *World) LogRequests(log *wire.Log) { w.log, w.scripted = log, true }
 
-// targetRequests prepares for faults that count logged requests.
-func (w *World) targetRequests() {
-	if w.log == nil {
-		w.log = wire.NewLog(w.Now, nil)
-	}
-}
-
 // request describes a store call for the log.
 func (c *call) request() wire.Request {
+	return wire.StoreCall(c.node.index, c.method(), c.key, string(c.old), c.value)
+}
+
+func (c *call) method() string {
 	methods := [...]string{
 		opGet: "Get", opCAS: "CompareAndSwap", opDelete: "Delete", opPut: "Put", opRemove: "Remove", opWait: "Wait",
 		opPutIf: "PutIf",
 	}
-	return wire.StoreCall(c.node.index, methods[c.kind], c.key, string(c.old), c.value)
+	return methods[c.kind]
 }
 
 // replyText describes the reply to a store call for the log.

@@ -24,9 +24,8 @@ type server struct {
 
 	down       int
 	restarting int
-	failing    int // in failover
-	throttle   [classes]int64
-	refuse     [classes]int64
+	failing    int            // in failover
+	armed      []*activeFault // that act on arriving requests
 	stale      []time.Duration
 	brokenAt   time.Duration // requests that departed before are lost; -1: none
 	retention  time.Duration // how long old versions are kept
@@ -63,7 +62,9 @@ type version struct {
 func newServer(w *World) *server {
 	s := &server{w: w, keys: make(map[string]*entry), brokenAt: -1, retention: w.config.Store.WatchLag}
 	for _, f := range w.config.Plan {
-		s.retainFor(f)
+		if effects[f.Effect].needsVersions {
+			s.retention = max(s.retention, time.Duration(f.Amount))
+		}
 	}
 	return s
 }
@@ -118,7 +119,7 @@ func (s *server) execute(ev *event) {
 	record, err := s.apply(c, e)
 	s.w.mix(e.hash + s.counter)
 	if !c.answered {
-		c.node.reach(c, fault.Applied)
+		s.w.reach(c.node.armed, c, fault.Applied)
 	}
 	s.answer(ev, record, err)
 }
@@ -281,7 +282,7 @@ func (s *server) notify(e *entry) {
 	if s.down > 0 || s.restarting > 0 {
 		return
 	}
-	// A targeted fault on a reply may crash a node, whose other Waits are then removed from the
+	// A fault on a reply may crash a node, whose other Waits are then removed from the
 	// entry.
 	s.notifying, e.waiters = append(s.notifying[:0], e.waiters...), e.waiters[:0]
 	for _, c := range s.notifying {
@@ -306,7 +307,9 @@ func (s *server) answerWait(c *call, record lock.Record, err error) {
 	if lag := s.w.config.Store.WatchLag; lag > 0 {
 		c.extraDelay += time.Duration(s.w.choose(s.w.watching, uint64(lag)+1))
 	}
-	c.node.reach(c, fault.Applied)
+	if !c.answered {
+		s.w.reach(c.node.armed, c, fault.Applied)
+	}
 	s.answer(ev, record, err)
 }
 

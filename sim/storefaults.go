@@ -35,20 +35,37 @@ func (s *server) admit(ev *event) bool {
 	case s.failing > 0:
 		s.inFailover(ev)
 		return false
-	case w.perMille(w.throttle, s.throttle[c.kind.class()]):
-		w.counters.Throttled++
-		s.answer(ev, lock.Record{}, errThrottled)
-		return false
 	case c.answered && errors.Is(c.err, errDenied):
 		// If permission was denied, it is denied for duplicates of the request too.
 		w.lose(ev, &w.counters.LostRequests)
 		return false
-	case w.perMille(w.refusal, s.refuse[c.kind.class()]):
-		w.counters.Denied++
-		s.answer(ev, lock.Record{}, errDenied)
-		return false
 	}
-	return true
+	// The reply to another copy of the request may be held, with faults that have yet to act on it.
+	ofReply := c.hits
+	c.hits = nil
+	c.refs++
+	w.reach(s.armed, c, fault.Sent)
+	taken := w.intercept(ev)
+	c.hits = ofReply
+	w.release(c)
+	return !taken
+}
+
+// outage adds sign to one of the counts of faults during which the store does not serve.
+func (s *server) outage(count *int, sign int) {
+	*count += sign
+	if sign < 0 && s.down == 0 && s.restarting == 0 {
+		s.notifyAll()
+	}
+}
+
+// stop is like outage, for a fault that begins by breaking all connections.
+func (s *server) stop(count *int, sign int) {
+	s.outage(count, sign)
+	if sign > 0 {
+		s.brokenAt = s.w.now
+		s.breakConnections()
+	}
 }
 
 // inFailover may or may not apply a request, and never answers: the old leader may have replicated
@@ -74,7 +91,7 @@ func (s *server) breakConnections() {
 		e.waiters = nil
 		for _, c := range waiters {
 			if c.wait != e {
-				continue // dropped by a targeted fault on an earlier reply
+				continue // dropped by a fault on an earlier reply
 			}
 			s.answerWait(c, lock.Record{}, errReset)
 		}
@@ -85,14 +102,6 @@ func (s *server) breakConnections() {
 func (s *server) notifyAll() {
 	for _, e := range s.entries {
 		s.notify(e)
-	}
-}
-
-// retainFor makes the store retain versions for as long as f may need them.
-func (s *server) retainFor(f fault.Fault) {
-	switch f.Kind {
-	case fault.StaleRead, fault.LostWrite, fault.RestoreRecord:
-		s.retention = max(s.retention, time.Duration(f.Amount))
 	}
 }
 
@@ -228,7 +237,7 @@ func (s *server) edit(f fault.Fault) {
 	if e == nil {
 		return
 	}
-	if f.Kind == fault.RemoveRecord {
+	if f.Effect == fault.RemoveRecord {
 		s.remove(e)
 		s.tampered(e)
 		return
@@ -241,7 +250,7 @@ func (s *server) edit(f fault.Fault) {
 
 // foreign replaces a lock's record by a foreign one (sign +1), and restores it (-1)
 // unless the key has been written since.
-func (s *server) foreign(p *activeFault, sign int64) {
+func (s *server) foreign(p *activeFault, sign int) {
 	if sign > 0 {
 		p.key = s.victim()
 		if p.key == nil {

@@ -30,13 +30,13 @@ type Counters struct {
 	Retries      uint64 // requests that an SDK sent again
 	StaleWaits   uint64 // waits answered with a version that was not the current one
 	Tampered     uint64 // records changed by something other than a client
-	Firings      uint64 // targeted faults that fired
+	Firings      uint64 // faults that fired at their Nth request
 	Preemptions  uint64 // tasks preempted because of Config.PreemptEvery
 	LateTimeouts uint64 // timeouts that expired during a pause
 	StaleReads   uint64 // reads answered with a version that was not the current one
 	LostWrites   uint64 // keys rolled back by fault.LostWrite
 	Expired      uint64 // keys removed by the bucket TTL
-	BrokenConns  uint64 // store calls that a targeted fault reset
+	BrokenConns  uint64 // store calls that a fault reset
 	Crashes      uint64
 	Restarts     uint64
 	Pauses       uint64

@@ -109,8 +109,8 @@ func TestConfigValidation(t *testing.T) {
 		"Clients 0":   {Chooser: r},
 		"Latency.Max": {Chooser: r, Clients: 1, Latency: sim.LatencyConfig{Min: 2, Max: 1}},
 		"BucketTTL":   {Chooser: r, Clients: 1, Store: sim.StoreConfig{BucketTTL: -1}},
-		"Target 1":    {Chooser: r, Clients: 1, Plan: fault.Plan{{Kind: fault.Pause, Target: 1, Duration: 1}}},
-		"Plan[0]":     {Chooser: r, Clients: 1, Plan: fault.Plan{{Kind: "flood"}}},
+		"Target 1":    {Chooser: r, Clients: 1, Plan: fault.Plan{{Effect: fault.Pause, Target: 1, Duration: 1}}},
+		"Plan[0]":     {Chooser: r, Clients: 1, Plan: fault.Plan{{Effect: "flood"}}},
 	} {
 		if _, err := sim.New(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want one with %q", err, want)

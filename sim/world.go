@@ -136,7 +136,7 @@ type World struct {
 	current *task
 	nodes   []*Node
 	store   *server
-	plan    []activeFault // Config.Plan, then the injected faults
+	plan    []*activeFault // Config.Plan, then the injected faults
 
 	log *wire.Log // nil unless requests are logged
 	// scripted reports that any step or event may end a context of any node. Checking that costs
@@ -144,8 +144,8 @@ type World struct {
 	scripted bool
 
 	schedule, latency, departure, jitter     *stream
-	loss, duplicate, throttle, failover      *stream
-	stale, waking, refusal, watching         *stream
+	chance, failover                         *stream
+	stale, waking, watching                  *stream
 	tampering, preempting, timingOut         *stream
 	hash                                     uint64
 	counters                                 Counters
@@ -183,9 +183,9 @@ func New(c Config) (*World, error) {
 		name string
 	}{
 		{&w.schedule, streamSchedule}, {&w.latency, streamLatency}, {&w.departure, streamDeparture},
-		{&w.jitter, streamJitter}, {&w.loss, streamLoss}, {&w.duplicate, streamDuplicate},
-		{&w.throttle, streamThrottle}, {&w.failover, streamFailover}, {&w.stale, streamStale}, {&w.waking, streamWake},
-		{&w.refusal, streamRefusal}, {&w.watching, streamWatch}, {&w.tampering, streamTamper},
+		{&w.jitter, streamJitter}, {&w.chance, streamChance},
+		{&w.failover, streamFailover}, {&w.stale, streamStale}, {&w.waking, streamWake},
+		{&w.watching, streamWatch}, {&w.tampering, streamTamper},
 		{&w.preempting, streamPreempt}, {&w.timingOut, streamTimeout},
 	} {
 		*s.at = c.Chooser.stream(s.name)
@@ -198,7 +198,7 @@ func New(c Config) (*World, error) {
 	for i := range c.Clients {
 		w.nodes = append(w.nodes, newNode(w, i))
 	}
-	w.armPlan(c.Plan)
+	w.schedulePlan(c.Plan)
 	return w, nil
 }
 
@@ -308,12 +308,8 @@ func (w *World) deliver(ev *event) {
 		f := ev.f
 		w.freeEvent(ev)
 		w.observe(f)
-	case evFaultStart:
-		w.startFault(ev.fault)
-	case evFaultEnd:
-		w.endFault(ev.fault)
-	case evFire:
-		w.fireDelayed(ev.fault)
+	case evFaultStart, evFaultEnd, evFire:
+		w.faultDue(ev)
 	case evExpire:
 		w.store.expire(ev.entry)
 	}

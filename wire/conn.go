@@ -211,6 +211,17 @@ func (c *Conn) Retry(id ID) (reply []byte, ok bool) {
 	return c.Conflict(id)
 }
 
+// Deny is like Reject, with a permanent error. Only HTTP/1.1 has one.
+func (c *Conn) Deny(id ID) (reply []byte, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, http := c.decoder.(*http1); !http || c.index(id) != 0 || c.pending[0].committed {
+		return nil, false
+	}
+	c.answer(0, "403 Forbidden")
+	return []byte("HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n"), true
+}
+
 // forgetScript logs NOSCRIPT as the reply to request id, and reports whether that can have it.
 func (c *Conn) forgetScript(id ID) bool {
 	c.mu.Lock()

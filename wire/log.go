@@ -40,15 +40,15 @@ type Request struct {
 	// Conflicts reports that the request can get its protocol's error for contention; see [Conn.Conflict].
 	Conflicts bool `json:"-"`
 	// Background reports that the request only sets up or maintains its connection: a handshake, a
-	// login or a ping. A targeted fault never counts it.
+	// login or a ping. A fault never counts it.
 	Background bool `json:"background,omitempty"`
 	// Sent is when the request left the client, Delivered when it was passed to the server, and
 	// Answered when its reply was passed to the client.
 	Sent      time.Duration `json:"sent_ns"`
 	Delivered time.Duration `json:"delivered_ns,omitempty"`
 	Answered  time.Duration `json:"answered_ns,omitempty"`
-	// Fault is the targeted fault that fired at this request, if any.
-	Fault fault.Kind `json:"fault,omitempty"`
+	// Fault is the fault that fired at this request, if any.
+	Fault fault.Effect `json:"fault,omitempty"`
 
 	// refusal, if set, matches the replies other than errors by which the server turns the request down. If ambiguous
 	// is set, a request that was applied can get them too.
@@ -108,8 +108,8 @@ func (l *Log) Replied(id ID, reply string) { l.update(id, func(r *Request) { r.R
 // Answered records that the reply is passed to the client now.
 func (l *Log) Answered(id ID) { l.update(id, func(r *Request) { r.Answered = l.now() }) }
 
-// Hit records that a targeted fault fired at a request.
-func (l *Log) Hit(id ID, k fault.Kind) { l.update(id, func(r *Request) { r.Fault = k }) }
+// Hit records that a fault fired at a request.
+func (l *Log) Hit(id ID, k fault.Effect) { l.update(id, func(r *Request) { r.Fault = k }) }
 
 func (l *Log) update(id ID, f func(*Request)) {
 	if id <= 0 {

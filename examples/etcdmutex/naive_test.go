@@ -34,7 +34,7 @@ func partitionInTurn(s *scenario.Scenario) {
 	for i := range turns {
 		start := time.Duration(i) * turn
 		s.Plan = append(s.Plan,
-			fault.Fault{Kind: fault.Latency, Target: i % 2, Start: start, Duration: turn, Amount: int64(700 * time.Millisecond)},
-			fault.Fault{Kind: fault.PartitionRequests, Target: i % 2, Start: start + turn/3, Duration: 2 * turn / 3})
+			fault.Fault{Effect: fault.Latency, Target: i % 2, Trigger: fault.Trigger{Start: start}, Duration: turn, Amount: int64(700 * time.Millisecond)},
+			fault.Fault{Effect: fault.PartitionRequests, Target: i % 2, Trigger: fault.Trigger{Start: start + turn/3}, Duration: 2 * turn / 3})
 	}
 }

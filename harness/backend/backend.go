@@ -58,7 +58,7 @@ const (
 
 // InProcessFaults are the faults of a store without a network, where faults can be injected only
 // into calls.
-const InProcessFaults = "clock-offset,clock-rate,clock-jump,lose-request,lose-reply,duplicate-request,throttle,crash"
+const InProcessFaults = "clock-offset,clock-rate,clock-jump,lose-request,lose-reply,duplicate-request,error-reply,crash"
 
 // Options configure an Instance.
 type Options struct {
@@ -145,6 +145,11 @@ type Faults struct {
 	// time to confirm it. The error wraps errors.ErrUnsupported, and names the remedy, if the clock
 	// cannot be set on this host. Clock needs Options.ClockFaults, and a server that Open started.
 	Clock func(offset time.Duration) error
+}
+
+// Server returns the target of these faults.
+func (f Faults) Server() *live.Server {
+	return &live.Server{Stop: f.Stop, Start: f.Start, Failover: f.Failover, LoseWrites: f.LoseWrites, Clock: f.Clock, Lag: f.Lag}
 }
 
 // Find returns the kind with the given name: one of kinds, or a [Server] if the name has [TCPPrefix].

@@ -18,7 +18,7 @@ func (p *player) faultStep(name string, body func()) {
 }
 
 func (p *player) arm(f *injection) {
-	if f.Kind == "" {
+	if f.Effect == "" {
 		return
 	}
 	end, err := p.Inject(f.Fault, func() {
@@ -51,7 +51,7 @@ func (p *player) endFault(f *injection) {
 	if !f.fired() {
 		return
 	}
-	if f.Kind == fault.Crash || f.Kind == fault.TargetedCrash {
+	if f.Effect == fault.Crash {
 		p.crashed, p.cold = true, true
 	}
 	p.nextQuery = 0 // a stale holder is asked at once, before its library has caught up
@@ -74,7 +74,7 @@ func (p *player) crash(role int) {
 		p.fail(p.Restart(0, role))
 		return
 	}
-	end, err := p.Inject(fault.Fault{Kind: fault.Crash, Target: victim}, nil)
+	end, err := p.Inject(fault.Fault{Effect: fault.Crash, Target: victim}, nil)
 	if err == nil {
 		err = end()
 	}

@@ -63,7 +63,7 @@ func (p *player) play() {
 		p.noteSituation()
 		p.recoverWith(p.probe.Continuation())
 	}
-	if p.first.Kind != fault.ClockOffset { // a clock stays wrong during the second fault
+	if p.first.Effect != fault.ClockOffset && p.first.Effect != fault.StoreClock { // a clock stays wrong during the second fault
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {

@@ -65,7 +65,7 @@ type injection struct {
 
 func (f *injection) armed() bool  { return f.end != nil }
 func (f *injection) fired() bool  { return f.firedAt.Load() != 0 }
-func (f *injection) missed() bool { return f.Kind != "" && !f.fired() }
+func (f *injection) missed() bool { return f.Effect != "" && !f.fired() }
 
 // stage is how far a probe has got.
 type stage int

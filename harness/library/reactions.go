@@ -60,7 +60,7 @@ func (p *player) contend() {
 	rival := p.startAs(script.B, blocking)
 	p.awaitTakeover(rival)
 	// A delayed request is to meet the next holder, even if the victim has got around it.
-	if waiting(rival) && p.fault.Kind == fault.TargetedDelay && p.fault.Selector.Moment == fault.Sent {
+	if waiting(rival) && p.fault.Effect == fault.DelayRequest {
 		held := filter(holding, p.of[victim])
 		p.wait(p.brief(), none(busy, held...))
 		if some(holding, held) && !some(busy, held) {

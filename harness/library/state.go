@@ -107,13 +107,15 @@ func (p *player) scope(set []*harness.Acquisition) history.FaultScope {
 }
 
 // victimTimeout is longer than the victim may need to acquire a free lock, or to learn of a loss.
-func (p *player) victimTimeout() time.Duration { return beyond(p.LivenessTimeout(p.scope(p.of[victim]))) }
+func (p *player) victimTimeout() time.Duration {
+	return beyond(p.LivenessTimeout(p.scope(p.of[victim])))
+}
 
 // sessionAtRisk returns for how much longer the victim's session may expire because it has missed heartbeats.
 // It would take new leases with it.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
-	if !survived || p.fault.Kind == fault.ClockOffset && p.fault.Target != fault.Store {
+	if !survived || p.fault.Effect == fault.ClockOffset && p.fault.Target != fault.Store {
 		return 0
 	}
 	return p.fault.healedAt + p.Expiry - p.Now()

@@ -186,12 +186,12 @@ func (e *engine) planApplication(calm *harness.Result) {
 	starting, leading, waiting := splitRequests(calm)
 	hasServer, work := len(calm.Requests) > 0, e.Profile.Work
 	possible := func(f replica.Fault) bool {
-		return hasServer || f.Inject.Kind != "" || f.Terminates || f.Trigger == replica.Orphaned
+		return hasServer || f.Inject.Effect != "" || f.Terminates || f.Trigger == replica.Orphaned
 	}
 	plan(script.Point{Step: replica.Leader}, possible)
 	answerable := slices.ContainsFunc(leading, func(q wire.Request) bool { return q.Conflicts })
 	answers := func(f replica.Fault) bool {
-		return f.Inject.Kind == fault.TargetedReject || f.Inject.Kind == fault.TargetedConflict
+		return f.Inject.Effect == fault.ErrorReply || f.Inject.Effect == fault.ConflictReply
 	}
 	if len(leading) > 0 {
 		plan(script.Point{Step: replica.Leader, Index: replica.LockRequests, Op: "the lock's requests"}, func(f replica.Fault) bool { return answerable || !answers(f) })
@@ -210,7 +210,7 @@ func (e *engine) planApplication(calm *harness.Result) {
 	}
 	if answerable && work.LockRequests != "" {
 		plan(script.Point{Step: replica.Leader, Index: replica.AllRequests, Op: "all requests"}, func(f replica.Fault) bool {
-			return f.Inject.Kind == fault.TargetedReject // the faults between requests lose or delay all
+			return f.Inject.Effect == fault.ErrorReply // the faults between requests lose or delay all
 		})
 	}
 	if !work.Job {

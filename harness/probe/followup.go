@@ -22,7 +22,7 @@ func (x *entry) followsUp() bool {
 // needsOwn reports whether the fault of p needs a process or the server to itself.
 func needsOwn(p script.Probe) bool {
 	f, _ := p.Injected(0)
-	return f.Target == fault.Store || f.Kind == fault.ClockOffset || f.Kind == fault.Pause || f.Kind == fault.TargetedPause ||
+	return f.Target == fault.Store || f.Effect == fault.ClockOffset || f.Effect == fault.Pause ||
 		p.Fault == script.LongPartition
 }
 

@@ -253,7 +253,7 @@ func (e *engine) faultsAt(step script.Step, at script.Point, q wire.Request) ite
 	return func(yield func(script.Fault, script.Site) bool) {
 		for _, f := range script.Faults() {
 			for _, site := range f.Sites {
-				unanswered := site.Inject.Selector.Moment == fault.Applied && q.Answered == 0
+				unanswered := site.Inject.FiresAt() == fault.Applied && q.Answered == 0
 				if site.AtRequest() != (at.Index > 0) || !site.Selects(step) || site.NeedsConflict() && !q.Conflicts || unanswered {
 					continue
 				}

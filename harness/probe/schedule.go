@@ -76,7 +76,7 @@ func (e *engine) roundOf(p script.Probe) round {
 	case f.Target == fault.Store:
 		return serverRound
 	case e.placement != harness.Shared:
-	case f.Kind == fault.ClockOffset:
+	case f.Effect == fault.ClockOffset:
 		return clockRound
 	case needsOwn(p):
 		return pauseRound

@@ -48,7 +48,7 @@ type Fault struct {
 }
 
 // AtRequests reports whether f is aimed at requests.
-func (f Fault) AtRequests() bool { return f.Inject.Selector.Moment != "" }
+func (f Fault) AtRequests() bool { return f.Inject.AtRequest() }
 
 // paused is the trigger of a pause. A replica that is slow to stop afterwards may well stop in time while it runs.
 const paused script.Trigger = "paused"
@@ -62,48 +62,47 @@ const Crash = script.VictimCrash
 
 // Faults lists the faults of replicas. Of two that show a bug alike, a report shows the earlier.
 func Faults() []Fault {
-	sent, applied := fault.Selector{Moment: fault.Sent, Nth: 1}, fault.Selector{Moment: fault.Applied, Nth: 1}
 	leader, either, starting := []string{Leader}, []string{Leader, Standby}, []string{Starting}
 	const hundredLeases = 100 * 100
 	return []Fault{
-		{Name: "partition", Trigger: script.Interrupted, Steps: []string{Leader, Standby, Starting}, Inject: fault.Fault{Kind: fault.Partition},
+		{Name: "partition", Trigger: script.Interrupted, Steps: []string{Leader, Standby, Starting}, Inject: fault.Fault{Effect: fault.Partition},
 			Cause: "A partition", Begins: "is cut off from the server", Ends: "can reach the server again"},
-		{Name: Crash, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.Crash}, Cause: "A crash"},
+		{Name: Crash, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.Crash}, Cause: "A crash"},
 		{Name: "terminate", Trigger: script.Canceled, Steps: leader, Terminates: true, Cause: "SIGTERM"},
-		{Name: "pause", Trigger: paused, Steps: either, Inject: fault.Fault{Kind: fault.Pause},
+		{Name: "pause", Trigger: paused, Steps: either, Inject: fault.Fault{Effect: fault.Pause},
 			Cause: "A pause", Begins: "is paused", Ends: "resumes"},
-		{Name: "pause-terminate", Trigger: paused, Steps: leader, Inject: fault.Fault{Kind: fault.Pause}, Terminates: true,
+		{Name: "pause-terminate", Trigger: paused, Steps: leader, Inject: fault.Fault{Effect: fault.Pause}, Terminates: true,
 			Cause: "SIGTERM during a pause", Begins: "is paused", Ends: "resumes"},
 		{Name: "reset", Trigger: script.Interrupted, Steps: leader, Brief: true, Cause: "A lost connection", Begins: "loses its connections"},
-		{Name: "slow", Trigger: script.Late, Steps: leader, Inject: fault.Fault{Kind: fault.Latency, Amount: 25},
+		{Name: "slow", Trigger: script.Late, Steps: leader, Inject: fault.Fault{Effect: fault.Latency, Amount: 25},
 			Cause: "A slow server", Begins: "gets a round trip of half a lease", Ends: "has a fast network again"},
-		{Name: "lose-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedLoseRequest, Selector: sent},
+		{Name: "lose-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.LoseRequest},
 			Cause: "A lost renewal", Begins: "its lock's requests are lost", Ends: "its requests pass again"},
-		{Name: "lose-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedLoseReply, Selector: applied},
+		{Name: "lose-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.LoseReply},
 			Cause: "A lost reply", Begins: "its lock's replies are lost", Ends: "its replies pass again"},
-		{Name: script.DelayRequest, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedDelay, Selector: sent},
+		{Name: script.DelayRequest, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Effect: fault.DelayRequest},
 			Cause: "A late renewal", Begins: "its lock's requests are delayed", Ends: "its requests arrive"},
-		{Name: script.DelayReply, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedDelay, Selector: applied},
+		{Name: script.DelayReply, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Effect: fault.DelayReply},
 			Cause: "A late reply", Begins: "its lock's replies are delayed", Ends: "its replies arrive"},
-		{Name: "reset-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedReset, Selector: sent},
+		{Name: "reset-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.ResetRequest},
 			Cause: "A failing renewal", Begins: "its lock's requests are reset", Ends: "its requests pass again"},
-		{Name: "error-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedReject, Selector: sent},
+		{Name: "error-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.ErrorReply},
 			Cause: "An error from the server", Begins: "gets errors from the server", Ends: "is served again"},
-		{Name: script.ConflictReply, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Kind: fault.TargetedConflict, Selector: sent},
+		{Name: script.ConflictReply, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.ConflictReply},
 			Cause: "A busy server", Begins: "is asked to retry its requests", Ends: "is served again"},
-		{Name: script.CutIn, Trigger: script.Late, Steps: starting, Inject: fault.Fault{Kind: fault.TargetedDelay, Selector: sent},
+		{Name: script.CutIn, Trigger: script.Late, Steps: starting, Inject: fault.Fault{Effect: fault.DelayRequest},
 			Brief: true, Cause: "A race", Begins: "a request is held back", Ends: "the request arrives"},
-		{Name: "crash-after", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Kind: fault.TargetedCrash, Selector: applied},
+		{Name: "crash-after", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Moment: fault.Applied}},
 			Cause: "A crash after a request"},
-		{Name: "reset-reply", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Kind: fault.TargetedReset, Selector: applied},
+		{Name: "reset-reply", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Effect: fault.ResetReply},
 			Brief: true, Cause: "A lost reply", Begins: "loses a reply, with its connection"},
-		{Name: "clock-ahead", Trigger: script.ClockSkew, Steps: []string{Standby}, Inject: fault.Fault{Kind: fault.ClockOffset, Amount: hundredLeases},
+		{Name: "clock-ahead", Trigger: script.ClockSkew, Steps: []string{Standby}, Inject: fault.Fault{Effect: fault.ClockOffset, Amount: hundredLeases},
 			Lasts: true, Cause: "A clock jump", Begins: "its wall clock jumps 100 leases ahead"},
-		{Name: "clock-behind", Trigger: script.ClockSkew, Steps: leader, Inject: fault.Fault{Kind: fault.ClockOffset, Amount: -hundredLeases},
+		{Name: "clock-behind", Trigger: script.ClockSkew, Steps: leader, Inject: fault.Fault{Effect: fault.ClockOffset, Amount: -hundredLeases},
 			Cause: "A clock jump", Begins: "its wall clock jumps 100 leases back", Ends: "its wall clock is set right"},
-		{Name: "server-restart", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Kind: fault.StoreRestart, Target: fault.Store},
+		{Name: "server-restart", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Effect: fault.StoreRestart, Target: fault.Store},
 			Brief: true, Cause: "A restart of the server", Begins: "stops", Ends: "starts again"},
-		{Name: "server-outage", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Kind: fault.StoreRestart, Target: fault.Store},
+		{Name: "server-outage", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Effect: fault.StoreRestart, Target: fault.Store},
 			Cause: "An outage of the server", Begins: "stops", Ends: "starts again"},
 		// This is last so that its advice, to accept the finding, is not given for other faults too.
 		{Name: "orphan", Trigger: Orphaned, Steps: leader, Lasts: true, Cause: "A crash of the main process", Begins: "is killed, but its children are not"},

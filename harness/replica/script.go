@@ -201,7 +201,7 @@ func (p *player) play() {
 		contender.kill()
 		p.awaitWork(victim)
 		contender.wanted.Store(true)
-	case p.fault.Terminates && p.fault.Inject.Kind != "": // a third replica shows if the victim frees its successor's lock
+	case p.fault.Terminates && p.fault.Inject.Effect != "": // a third replica shows if the victim frees its successor's lock
 		p.lead(victim)
 		p.standBy(all[1:]...)
 		p.disturb(all[1:]...)
@@ -361,7 +361,7 @@ func (p *player) disturb(successors ...*replica) {
 	switch {
 	case p.fault.Brief:
 		p.wait(p.lease / 8)
-	case p.fault.Inject.Kind == fault.Crash:
+	case p.fault.Inject.Effect == fault.Crash:
 		p.awaitWork(successors...)
 	case p.until(p.expiry(), p.progressed(successors...)):
 		p.wait(p.lease / 3)
@@ -456,7 +456,7 @@ func (p *player) begin(victim *replica, terminate, fired func()) (end func() err
 	f.Amount *= int64(p.lease) / 100
 	end = func() error { return nil }
 	switch {
-	case f.Kind == "" && p.fault.Terminates:
+	case f.Effect == "" && p.fault.Terminates:
 		fired()
 		terminate()
 	case p.fault.Trigger == Orphaned: // the fault is over at once: what the children do is the program's matter
@@ -465,12 +465,12 @@ func (p *player) begin(victim *replica, terminate, fired func()) (end func() err
 		victim.wanted.Store(false)
 		err = process.Orphan()
 		p.note(history.Event{Op: history.OpTerminate, Phase: history.OK})
-	case f.Kind == "":
+	case f.Effect == "":
 		fired()
 		for _, proxy := range victim.proxies {
 			proxy.ResetAll()
 		}
-	case f.Kind == fault.ClockOffset:
+	case f.Effect == fault.ClockOffset:
 		fired()
 		end = func() error { return victim.clock.Set(0) }
 		err = cmp.Or(victim.clock.Reaches(process.PID()), victim.clock.Set(time.Duration(f.Amount)))
@@ -479,23 +479,24 @@ func (p *player) begin(victim *replica, terminate, fired func()) (end func() err
 		if live.CanStop {
 			client.Stop, client.Continue = process.Stop, process.Continue
 		}
-		targets := live.Targets{Clients: []live.Client{client}, Server: live.Server{Stop: can.Stop, Start: can.Start}}
-		return targets.InjectAtEach(f, p.selector(), fired)
+		targets := live.Targets{Clients: []live.Client{client}, Server: can.Server(), Classify: p.classify}
+		if at := p.probe.Point; f.AtRequest() {
+			f.Every = at.Step != Starting
+			if !f.Every {
+				f.Op, f.Nth = at.Op, at.Nth
+			}
+			if !f.Every || at.Index != AllRequests {
+				f.Class = fault.LockRequests
+			}
+		}
+		return targets.Inject(f, fired)
 	}
 	return end, err
 }
 
-// selector returns the test for the requests at which the fault is aimed.
-func (p *player) selector() func(wire.Request) bool {
-	at, seen := p.probe.Point, 0
-	return func(q wire.Request) bool {
-		if at.Step != Starting {
-			return at.Index == AllRequests || p.isLockRequest(q)
-		}
-		if q.Op != at.Op || !p.isLockRequest(q) {
-			return false
-		}
-		seen++
-		return seen == at.Nth
+func (p *player) classify(q wire.Request) fault.Class {
+	if p.isLockRequest(q) {
+		return fault.LockRequests
 	}
+	return fault.WorkRequests
 }

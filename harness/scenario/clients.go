@@ -159,10 +159,10 @@ func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 		return nil
 	}
 	kinds := slices.DeleteFunc([]fault.Fault{
-		{Kind: fault.Throttle, Target: fault.Store, Amount: 1000}, // requests fail at once
-		{Kind: fault.StoreDown, Target: fault.Store},
-		{Kind: fault.Hold},
-	}, func(f fault.Fault) bool { return !slices.Contains(s.Kinds, f.Kind) })
+		{Effect: fault.ErrorReply, Target: fault.Store, Trigger: fault.Trigger{Chance: 1000}}, // requests fail at once
+		{Effect: fault.StoreDown, Target: fault.Store},
+		{Effect: fault.Hold},
+	}, func(f fault.Fault) bool { return !slices.Contains(s.Kinds, f.Effect) })
 	gap := s.TTL.D() * 3 / 2
 	for at := nearly(r, "outages", gap); len(kinds) > 0 && at+p.MaxOutage <= s.Duration.D(); at += nearly(r, "outages", gap) {
 		f := kinds[r.Choose("outages", uint64(len(kinds)))]

@@ -111,7 +111,7 @@ func (s Scenario) drawStalls(p history.Promises) (plan fault.Plan) {
 	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
 		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
 		for client := range s.Clients {
-			plan = append(plan, fault.Fault{Kind: fault.Hold, Target: client, Start: at, Duration: length})
+			plan = append(plan, fault.Fault{Effect: fault.Hold, Target: client, Trigger: fault.Trigger{Start: at}, Duration: length})
 		}
 	}
 	return plan

@@ -14,7 +14,7 @@ import (
 // drawDefaultSeeds returns the scenarios of a default run, after change has been applied to its settings.
 func drawDefaultSeeds(t *testing.T, subject subjects.Subject, change func(*scenario.Scenario)) (all []scenario.Scenario) {
 	t.Helper()
-	kinds, _ := fault.ParseKinds("all")
+	kinds, _ := fault.ParseEffects("all")
 	base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}.WithDefaults()
 	change(&base)
 	for seed := range uint64(300) {

@@ -86,14 +86,14 @@ func (s Scenario) withOpening() Scenario {
 
 // cutOffFault returns a fault, of one of the given kinds, that stops c0 from renewing. Its times are
 // not set.
-func cutOffFault(kinds []fault.Kind) (fault.Fault, bool) {
-	const always = 1000 // per mille
+func cutOffFault(kinds []fault.Effect) (fault.Fault, bool) {
+	always := fault.Trigger{Chance: 1000}
 	for _, f := range []fault.Fault{
-		{Kind: fault.Partition}, {Kind: fault.PartitionRequests}, {Kind: fault.Hold}, {Kind: fault.LoseRequest, Amount: always},
-		{Kind: fault.Pause}, {Kind: fault.PartitionReplies}, {Kind: fault.LoseReply, Amount: always},
-		{Kind: fault.Crash},
+		{Effect: fault.Partition}, {Effect: fault.PartitionRequests}, {Effect: fault.Hold}, {Effect: fault.LoseRequest, Trigger: always},
+		{Effect: fault.Pause}, {Effect: fault.PartitionReplies}, {Effect: fault.LoseReply, Trigger: always},
+		{Effect: fault.Crash},
 	} {
-		if slices.Contains(kinds, f.Kind) {
+		if slices.Contains(kinds, f.Effect) {
 			return f, true
 		}
 	}

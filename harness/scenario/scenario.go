@@ -24,7 +24,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -86,7 +85,7 @@ type Scenario struct {
 	Application *subjects.Application `json:"application,omitempty"`
 
 	// Kinds are the kinds of faults from which Plan was drawn. Only Plan has an effect.
-	Kinds []fault.Kind `json:"kinds"`
+	Kinds []fault.Effect `json:"kinds"`
 	// ClockRatePPM is the fixed rate of all clock-rate faults, or 0 if the rates were drawn.
 	ClockRatePPM int64      `json:"clock_rate_ppm,omitempty"`
 	Plan         fault.Plan `json:"plan"`
@@ -203,18 +202,11 @@ func (s Scenario) Validate() error {
 		return err
 	}
 	for _, k := range s.Kinds {
-		if fault.Describe(k).Kind == "" {
-			return fmt.Errorf("kinds: unknown fault %q; available: %v", k, fault.Kinds())
+		if fault.Describe(k).Effect == "" {
+			return fmt.Errorf("kinds: unknown fault %q; available: %v", k, fault.Effects())
 		}
 	}
-	// The plan may not contain all requested kinds, but they must all be injectable.
-	if err := fault.CheckInjectable(s.Kinds, s.faultWorld()); err != nil {
-		return err
-	}
-	if err := fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.HealAt()}); err != nil {
-		return err
-	}
-	return fault.CheckInjectable(s.Plan.Kinds(), s.faultWorld())
+	return fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.HealAt()})
 }
 
 func (s Scenario) validateTimes() error {
@@ -238,16 +230,6 @@ func (s Scenario) validateTimes() error {
 		return fmt.Errorf("liveness ttls %d must be between 3 and 1000", s.LivenessTTLs)
 	}
 	return nil
-}
-
-func (s Scenario) faultWorld() fault.World {
-	switch {
-	case s.Backend == BackendSim:
-		return fault.Sim
-	case s.Processes:
-		return fault.LiveProcesses
-	}
-	return fault.LiveOneProcess
 }
 
 // HealAt returns the end of the safety phase, when all faults are healed.
@@ -276,6 +258,9 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 		return fmt.Errorf("subject %s: %w", subject.Name, err)
 	}
 	if err := s.validateSettings(subject); err != nil {
+		return err
+	}
+	if err := s.validateFaults(subject); err != nil {
 		return err
 	}
 	switch {
@@ -327,10 +312,12 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	s.World, s.ShrunkFrom = nil, nil
 	s = s.WithVariant(subject)
 	g := fault.GenerateConfig{
-		Kinds: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
-		RequestTimeout: s.RequestTimeout.D(), AllOpsOnly: !Simulated(s.Backend), EveryKind: !Simulated(s.Backend),
+		Effects: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
+		RequestTimeout: s.RequestTimeout.D(), NoClasses: !Simulated(s.Backend), EveryEffect: !Simulated(s.Backend),
 		MaxClockDriftPPM: s.MaxClockDriftPPM, ClockRatePPM: ratePPM,
 	}
+	// On a real backend, requests may be out of sight. They are not if a fault on messages was selected.
+	g.AtTimesOnly = !Simulated(s.Backend) && !slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return fault.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
 		s.Plan = nil
 		return s.withOpening(), nil
@@ -419,26 +406,7 @@ func (s Scenario) validateProgram(subject subjects.Subject) error {
 	if !s.Processes {
 		return fmt.Errorf("subject %s is a program, but the scenario does not set processes", s.Subject)
 	}
-	for _, k := range append(s.Plan.Kinds(), s.Kinds...) {
-		if err := ProgramFaultError(k, subject.Program); err != nil {
-			return fmt.Errorf("fault %s cannot be injected: %w", k, err)
-		}
-	}
 	return nil
-}
-
-// ProgramFaultError returns why faults of kind k cannot affect p, or nil if they can. The wall clock of
-// most programs can be offset, from outside or by themselves; other clock faults need protocol.CanSetClock.
-func ProgramFaultError(k fault.Kind, p *subjects.Program) error {
-	switch wall := k == fault.ClockOffset || k == fault.ClockJump; {
-	case fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock):
-		return nil
-	case wall && p.SetsWallClock():
-		return nil
-	case wall && p.WallClockErr != nil:
-		return p.WallClockErr()
-	}
-	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)
 }
 
 // validateLibrary returns an error if the scenario cannot be run with an unmodified client library.
@@ -446,7 +414,7 @@ func (s Scenario) validateLibrary() error {
 	if s.Backend == BackendSim {
 		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
 	}
-	return errors.Join(fault.CheckInjectable(s.Kinds, fault.LiveLibrary), fault.CheckInjectable(s.Plan.Kinds(), fault.LiveLibrary))
+	return nil
 }
 
 func (s Scenario) validateProbe() error {

@@ -38,7 +38,7 @@ func anyScenario(t *rapid.T) scenario.Scenario {
 			HoldMax: between("hold", 1, scenario.MaxDuration), ThinkMax: between("think", 1, scenario.MaxDuration), EffectEvery: between("effect", 1, scenario.MaxDuration),
 			Try: permille("try"), GiveUp: permille("give up"), Abandon: permille("abandon"), Die: permille("die"),
 		},
-		Kinds: rapid.SliceOfNDistinct(rapid.SampledFrom(fault.Kinds()).Filter(func(k fault.Kind) bool { return !k.NeedsProtocol() }), 0, 5, rapid.ID[fault.Kind]).Draw(t, "kinds"),
+		Kinds: rapid.SliceOfNDistinct(rapid.SampledFrom(fault.Effects()).Filter(func(k fault.Effect) bool { return !k.NeedsProtocol() }), 0, 5, rapid.ID[fault.Effect]).Draw(t, "kinds"),
 	}
 	s, err := s.Draw(subject, s.Seed, 0)
 	if err != nil {
@@ -136,18 +136,18 @@ func TestValidateErrors(t *testing.T) {
 		"no effects":       {func(s *scenario.Scenario) { s.Workload.EffectEvery = -1 }, []string{"effect_every -1ns", "more than 0"}},
 		"try above 100%":   {func(s *scenario.Scenario) { s.Workload.Try = 1001 }, []string{"try_permille 1001", "0 and 1000"}},
 		"die above 100%":   {func(s *scenario.Scenario) { s.Workload.Die = math.MaxUint64 }, []string{"die_permille 18446744073709551615", "0 and 1000"}},
-		"unknown kind":     {func(s *scenario.Scenario) { s.Kinds = []fault.Kind{"fire"} }, []string{`"fire"`, "partition"}},
+		"unknown kind":     {func(s *scenario.Scenario) { s.Kinds = []fault.Effect{"fire"} }, []string{`"fire"`, "partition"}},
 		"fault on unknown client": {func(s *scenario.Scenario) {
-			s.Plan = fault.Plan{{Kind: fault.Pause, Target: 5, Duration: time.Second}}
+			s.Plan = fault.Plan{{Effect: fault.Pause, Target: 5, Duration: time.Second}}
 		}, []string{"c5", "Target"}},
 		"plan too long": {func(s *scenario.Scenario) {
-			s.Plan = fault.Plan{{Kind: fault.Pause, Start: time.Minute, Duration: time.Hour}}
+			s.Plan = fault.Plan{{Effect: fault.Pause, Trigger: fault.Trigger{Start: time.Minute}, Duration: time.Hour}}
 		}, []string{"1h", "2m0s"}},
 		"kind of another world": {func(s *scenario.Scenario) {
-			s.Backend, s.Kinds = "memory", []fault.Kind{fault.Pause}
+			s.Backend, s.Kinds = "memory", []fault.Effect{fault.Pause}
 		}, []string{"pause", "cannot be injected", "individually"}},
 		"plan of another world": {func(s *scenario.Scenario) {
-			s.Backend, s.Plan = "memory", fault.Plan{{Kind: fault.Suspend, Duration: time.Second}}
+			s.Backend, s.Plan = "memory", fault.Plan{{Effect: fault.Suspend, Duration: time.Second}}
 		}, []string{"suspend", "cannot be injected", "suspended"}},
 	} {
 		s := scenario.Scenario{}.WithDefaults()

@@ -30,13 +30,13 @@ type Site struct {
 }
 
 // AtRequest reports whether the fault is aimed at a request.
-func (s Site) AtRequest() bool { return s.Inject.Selector.Moment != "" }
+func (s Site) AtRequest() bool { return s.Inject.AtRequest() }
 
 // Answers reports whether the world replies in place of the server, for which it must know the protocol.
-func (s Site) Answers() bool { return s.Inject.Kind == fault.TargetedReject }
+func (s Site) Answers() bool { return s.Inject.Effect == fault.ErrorReply }
 
 // NeedsConflict reports whether the fault fires only at requests that have an error for contention.
-func (s Site) NeedsConflict() bool { return s.Inject.Kind.NeedsProtocol() }
+func (s Site) NeedsConflict() bool { return s.Inject.Effect.NeedsProtocol() }
 
 // Selects reports whether the site is in a step.
 func (s Site) Selects(step Step) bool {
@@ -103,61 +103,61 @@ const clockShift = 60
 // shortest story come first.
 func faults() []Fault {
 	// A targeted kind begins when a request is sent, or has been applied; fault.Describe has its moments.
-	sent := func(k fault.Kind) Site {
-		return Site{Inject: fault.Fault{Kind: k, Selector: fault.Selector{Moment: fault.Sent}}}
+	sent := func(k fault.Effect) Site {
+		return atRequest(k, fault.Sent)
 	}
-	applied := func(k fault.Kind) Site {
-		return Site{Inject: fault.Fault{Kind: k, Selector: fault.Selector{Moment: fault.Applied}}}
+	applied := func(k fault.Effect) Site {
+		return atRequest(k, fault.Applied)
 	}
-	client := func(k fault.Kind, amount int64, steps ...string) Site {
-		return Site{Inject: fault.Fault{Kind: k, Amount: amount}, Steps: steps}
+	client := func(k fault.Effect, amount int64, steps ...string) Site {
+		return Site{Inject: fault.Fault{Effect: k, Amount: amount}, Steps: steps}
 	}
-	server := func(k fault.Kind, amount int64, steps ...string) Site {
-		return Site{Inject: fault.Fault{Kind: k, Target: fault.Store, Amount: amount}, Steps: steps}
+	server := func(k fault.Effect, amount int64, steps ...string) Site {
+		return Site{Inject: fault.Fault{Effect: k, Target: fault.Store, Amount: amount}, Steps: steps}
 	}
-	holding := func(k fault.Kind) Site {
+	holding := func(k fault.Effect) Site {
 		return client(k, 0, StepHold, holdShared).with(Stays, Leaves)
 	}
 	// A holder whose renewal has failed may acquire again before it releases.
 	orLeaving := func(s Site) []Site { return []Site{s, s.in(Renewing).with(Leaves)} }
 	calls := []CallKind{Acquiring, Releasing, Reentering, Downgrading}
 	return []Fault{
-		{DelayRequest, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves, Overlaps)}},
+		{DelayRequest, Late, []Site{sent(fault.DelayRequest).with(Stays, Leaves, Overlaps)}},
 		{VictimCrash, Interrupted, []Site{
-			applied(fault.TargetedCrash), client(fault.Crash, 0, StepHold, holdShared, StepWaiting),
+			applied(fault.Crash), client(fault.Crash, 0, StepHold, holdShared, StepWaiting),
 		}},
-		{"cancel-early", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}},
-		{"cancel-reply", Canceled, []Site{applied(fault.TargetedDelay).in(calls...)}},
-		{"cancel-request", Canceled, []Site{sent(fault.TargetedDelay).in(calls...)}},
-		{"cancel-unsent", Canceled, []Site{sent(fault.TargetedLoseRequest).in(calls...)}},
-		{CutIn, Late, []Site{sent(fault.TargetedDelay).with(Stays, Leaves)}},
+		{"cancel-early", Canceled, []Site{applied(fault.DelayReply).in(calls...)}},
+		{"cancel-reply", Canceled, []Site{applied(fault.DelayReply).in(calls...)}},
+		{"cancel-request", Canceled, []Site{sent(fault.DelayRequest).in(calls...)}},
+		{"cancel-unsent", Canceled, []Site{sent(fault.LoseRequest).in(calls...)}},
+		{CutIn, Late, []Site{sent(fault.DelayRequest).with(Stays, Leaves)}},
 		{DelayReply, Late, []Site{
-			applied(fault.TargetedDelay).with(Stays, Leaves), applied(fault.TargetedDelay).in(Renewing).with(Overlaps),
+			applied(fault.DelayReply).with(Stays, Leaves), applied(fault.DelayReply).in(Renewing).with(Overlaps),
 		}},
-		{"lose-request", Interrupted, orLeaving(sent(fault.TargetedLoseRequest))},
-		{"lose-reply", Interrupted, []Site{applied(fault.TargetedLoseReply)}},
-		{"reset-request", Interrupted, orLeaving(sent(fault.TargetedReset).inEveryHold())},
-		{"reset-reply", Interrupted, []Site{applied(fault.TargetedReset)}},
-		{"error-reply", Interrupted, orLeaving(sent(fault.TargetedReject))},
-		{ConflictReply, Interrupted, []Site{sent(fault.TargetedConflict)}},
+		{"lose-request", Interrupted, orLeaving(sent(fault.LoseRequest))},
+		{"lose-reply", Interrupted, []Site{applied(fault.LoseReply)}},
+		{"reset-request", Interrupted, orLeaving(sent(fault.ResetRequest).inEveryHold())},
+		{"reset-reply", Interrupted, []Site{applied(fault.ResetReply)}},
+		{"error-reply", Interrupted, orLeaving(sent(fault.ErrorReply))},
+		{ConflictReply, Interrupted, []Site{sent(fault.ConflictReply)}},
 		// Even on one connection, the repeated renewal arrives after the release.
-		{"retry-reply", Late, []Site{sent(fault.TargetedRetry).in(Renewing).with(Overlaps)}},
+		{"retry-reply", Late, []Site{sent(fault.RetryReply).in(Renewing).with(Overlaps)}},
 		{"partition", Interrupted, []Site{
-			applied(fault.TargetedPartition), holding(fault.Partition).inEveryHold(), client(fault.Partition, 0, StepWaiting),
+			applied(fault.Partition), holding(fault.Partition).inEveryHold(), client(fault.Partition, 0, StepWaiting),
 		}},
-		{CutRequest, Interrupted, []Site{sent(fault.TargetedPartition).in(Renewing)}},
-		{SlowReply, Late, []Site{applied(fault.TargetedDelay).in(Renewing)}},
+		{CutRequest, Interrupted, []Site{sent(fault.Partition).in(Renewing)}},
+		{SlowReply, Late, []Site{applied(fault.DelayReply).in(Renewing)}},
 		{"lose-push", Interrupted, []Site{client(fault.Partition, 0, StepWaiting)}},
 		{LongPartition, Interrupted, []Site{client(fault.Partition, 0, StepHold)}},
 		{"pause", Late, []Site{
-			applied(fault.TargetedPause), holding(fault.Pause), client(fault.Pause, 0, StepWaiting, "downgrade"),
+			applied(fault.Pause), holding(fault.Pause), client(fault.Pause, 0, StepWaiting, "downgrade"),
 		}},
 		{"clock-ahead", ClockSkew, []Site{client(fault.ClockOffset, clockShift, StepAcquire, StepHold, StepWaiting)}},
 		{ClockBehind, ClockSkew, []Site{client(fault.ClockOffset, -clockShift, StepAcquire, StepHold, StepWaiting)}},
 		{"server-restart", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold)}},
 		{"server-outage", ServerDown, []Site{server(fault.StoreRestart, 0, StepHold, StepWaiting)}},
 		{"server-failover", ServerDown, []Site{server(fault.StoreFailover, 0, StepHold)}},
-		{ServerClockAhead, Breach, []Site{server(fault.ClockOffset, 2, StepHold)}},
+		{ServerClockAhead, Breach, []Site{server(fault.StoreClock, 2, StepHold)}},
 		{ServerLosesWrites, Breach, []Site{server(fault.LostWrite, 0, StepAcquire)}},
 	}
 }
@@ -175,4 +175,11 @@ func (s Site) inEveryHold() Site {
 func (s Site) in(calls ...CallKind) Site {
 	s.Calls = calls
 	return s
+}
+
+func atRequest(e fault.Effect, m fault.Moment) Site {
+	if fault.Describe(e).OnMessage() {
+		m = ""
+	}
+	return Site{Inject: fault.Fault{Effect: e, Trigger: fault.Trigger{Moment: m}}}
 }

@@ -120,8 +120,8 @@ func (p Probe) Injected(ttl time.Duration) (f fault.Fault, ok bool) {
 	for _, site := range p.FindFault().Sites {
 		if site.AtRequest() == (p.Point.Index > 0) {
 			f = site.Inject
-			f.Selector.Op, f.Selector.Nth = p.Point.Op, p.Point.Nth
-			if f.Kind == fault.ClockOffset {
+			f.Op, f.Nth = p.Point.Op, p.Point.Nth
+			if f.Effect == fault.ClockOffset || f.Effect == fault.StoreClock {
 				f.Amount *= int64(p.Profile.Timing(ttl).Period)
 			}
 			return f, true

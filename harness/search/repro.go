@@ -68,7 +68,7 @@ func natsGetPut() Repro {
 		},
 	}.WithDefaults()
 	for i := range live.Clients {
-		live.Plan = append(live.Plan, fault.Fault{Kind: fault.Latency, Target: i, Duration: live.Duration.D(), Amount: int64(5 * time.Millisecond)})
+		live.Plan = append(live.Plan, fault.Fault{Effect: fault.Latency, Target: i, Duration: live.Duration.D(), Amount: int64(5 * time.Millisecond)})
 	}
 	return Repro{
 		Name:    "nats-get-put",
@@ -141,10 +141,10 @@ func modelRaces() []Repro {
 			"The bucket's ttl expired the record while its holder was paused. When the holder resumed, it still believed that it held the lock.", fault.Pause),
 		newRace("natslock-late-release", models.NATSLock(), harness.CauseLateRemoval,
 			"natslock v0.1.1: a delayed release removes the record of a later holder",
-			"The delete is unconditional. Its sender had timed out long before it arrived.", fault.TargetedDelay).withFirstSeed(43),
+			"The delete is unconditional. Its sender had timed out long before it arrived.", fault.DelayRequest).withFirstSeed(43),
 		newRace("doclock-old-release", models.DocLock(), harness.CauseOldRelease,
 			"doclock e207442: a holder that was replaced removes the document of the next one",
-			"Unlock deletes the document without checking its owner, however long ago the caller's lease expired.", fault.TargetedPause),
+			"Unlock deletes the document without checking its owner, however long ago the caller's lease expired.", fault.Pause),
 		newRace("doclock-blind-write", models.DocLock(), harness.CauseOverwritten,
 			"doclock e207442: two clients find no document, and each writes one",
 			"The write is unconditional, so the second document replaced the first, and both clients held the lock."),
@@ -169,7 +169,7 @@ func modelRaces() []Repro {
 }
 
 // newRace returns a race that the simulator finds with the default settings and the given faults.
-func newRace(name string, subject subjects.Subject, cause, summary, explain string, kinds ...fault.Kind) Repro {
+func newRace(name string, subject subjects.Subject, cause, summary, explain string, kinds ...fault.Effect) Repro {
 	return Repro{
 		Name: name, Subject: subject, Cause: cause, Summary: summary, Explain: explain,
 		Sim: scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Kinds: kinds}.WithDefaults(),

@@ -54,7 +54,7 @@ func TestReferencePassesAllFaults(t *testing.T) {
 // Only an access that the network delays arrives with a stale token. Among all faults that is too rare to count on.
 func TestReferenceTokensFenceDelayedAccesses(t *testing.T) {
 	slow.Simulation(t)
-	base := fixture.Default(t, reference.Name, "network")
+	base := fixture.Default(t, reference.Name, "network,message")
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: 200, Workers: 2})
 	if s.Verdict != verdict.OK || s.Coverage.Rejected < s.Seeds/25 {
 		t.Errorf("the verdict is %s, with %d rejected accesses in %d seeds", s.Verdict, s.Coverage.Rejected, s.Seeds)
@@ -176,7 +176,7 @@ func TestTargetedPauseFindsNarrowRace(t *testing.T) {
 		}
 		return s.Failed
 	}
-	random, targeted := found("pause"), found("targeted-pause")
+	random, targeted := found("pause"), found("pause")
 	t.Logf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, targeted)
 	if targeted == 0 || targeted < 4*random {
 		t.Errorf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, targeted)

@@ -20,7 +20,7 @@ type Summary struct {
 	// Requested is the number of runs requested; 0 for a sweep with a time budget.
 	Requested int
 	// Groups lists the fault kinds of each scenario in Sweep.Rotation.
-	Groups [][]fault.Kind
+	Groups [][]fault.Effect
 	// Verdict is the worst of all runs, and Properties the worst result for each property, with
 	// the sum of its evidence.
 	Verdict    verdict.Status
@@ -140,22 +140,20 @@ func vacuous(s *Summary) string {
 }
 
 // stopsRenewals reports whether a kind of fault is meant to keep a holder from renewing its lease.
-func stopsRenewals(k fault.Kind) bool {
+func stopsRenewals(k fault.Effect) bool {
 	switch k {
-	case fault.Partition, fault.PartitionRequests, fault.Hold, fault.Pause, fault.Suspend, fault.Crash,
-		fault.StoreDown, fault.TargetedPause, fault.TargetedCrash, fault.TargetedPartition:
+	case fault.Partition, fault.PartitionRequests, fault.Hold, fault.Pause, fault.Suspend, fault.Crash, fault.StoreDown:
 		return true
 	}
 	return false
 }
 
 // losesReplies reports whether one of kinds can cause unanswered requests.
-func losesReplies(kinds []fault.Kind) bool {
+func losesReplies(kinds []fault.Effect) bool {
 	for _, k := range kinds {
 		switch k {
 		case fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Hold,
-			fault.LoseRequest, fault.LoseReply, fault.StoreDown, fault.StoreRestart, fault.StoreFailover,
-			fault.TargetedPartition, fault.TargetedLoseRequest, fault.TargetedLoseReply:
+			fault.LoseRequest, fault.LoseReply, fault.StoreDown, fault.StoreRestart, fault.StoreFailover:
 			return true
 		}
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 func TestSummaryVacuous(t *testing.T) {
-	kinds := func(faults string) []fault.Kind {
-		k, err := fault.ParseKinds(faults)
+	kinds := func(faults string) []fault.Effect {
+		k, err := fault.ParseEffects(faults)
 		if err != nil {
 			t.Fatal(err)
 		}

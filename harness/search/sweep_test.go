@@ -137,7 +137,7 @@ func TestSweepRejectsInvalidScenario(t *testing.T) {
 		"clients": {Base: b, Seeds: 10, Workers: 2},
 		"fixed plan": {Base: func() scenario.Scenario {
 			s := fixture.Short(t, "natslock", "all")
-			s.Plan = fault.Plan{{Kind: "flood"}}
+			s.Plan = fault.Plan{{Effect: "flood"}}
 			return s
 		}(), Seeds: 2, FixedPlan: true},
 		"no subject":  {Base: fixture.Short(t, "nobody", "all"), Seeds: 1},
@@ -220,7 +220,7 @@ func TestSweepBudgetEndsBetweenRounds(t *testing.T) {
 	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
 	for n, faults := range []string{"all", "clock", "none", "all"} {
 		s, err := sw.draw(n)
-		want, _ := fault.ParseKinds(faults)
+		want, _ := fault.ParseEffects(faults)
 		if err != nil || !cmp.Equal(s.Kinds, want) && len(want) > 0 || s.Seed != uint64(10+n) {
 			t.Errorf("turn %d: seed %d with %v, %v", n, s.Seed, s.Kinds, err)
 		}

@@ -216,7 +216,7 @@ func (c *simulation) check(t *testing.T, seed uint64) {
 // simulate runs one seed.
 func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 	t.Helper()
-	kinds, err := fault.ParseKinds("all")
+	kinds, err := fault.ParseEffects("all")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 		kinds = nil
 	}
 	r := sim.NewRandom(seed)
-	plan := fault.Generate(r, fault.GenerateConfig{Kinds: kinds, Clients: nodes, Until: faultsEnd, TTL: ttl, MaxClockDriftPPM: 10_000})
+	plan := fault.Generate(r, fault.GenerateConfig{Effects: kinds, Clients: nodes, Until: faultsEnd, TTL: ttl, MaxClockDriftPPM: 10_000})
 	cfg := sim.Config{Chooser: r, Plan: plan, Clients: nodes, Store: sim.StoreConfig{
 		Watch: r.Choose("watch", 2) == 0, ConflictReturnsCurrent: r.Choose("current", 2) == 0,
 	}}
@@ -238,8 +238,8 @@ func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 	defer w.Close()
 	c := &simulation{w: w, behavior: p, stops: make([]bool, nodes), working: make([]*work, nodes), leaders: map[uint64]string{}, successor: map[uint64]string{}}
 	for _, f := range plan {
-		switch f.Kind {
-		case fault.Pause, fault.Suspend, fault.TargetedPause:
+		switch f.Effect {
+		case fault.Pause, fault.Suspend:
 			c.stops[f.Target] = true
 		}
 	}

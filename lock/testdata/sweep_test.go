@@ -24,7 +24,7 @@ const sweepSeeds = 50
 // TestSweep judges the lock by the simulator's properties alone. It is the only test that make mutants
 // runs against a mutant of the safety layer. Its seeds are fixed, so that all mutants get the same runs.
 func TestSweep(t *testing.T) {
-	kinds, err := fault.ParseKinds("all")
+	kinds, err := fault.ParseEffects("all")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func (o *notingOracle) Check(ok bool, format string, args ...any) {
 func TestCombinedCloseMustTryUntilLeaseEnds(t *testing.T) {
 	const ttl, short = 80 * time.Second, 2 * time.Second
 	for _, tries := range []bool{true, false} {
-		outage := fault.Fault{Kind: fault.PartitionRequests, Start: short / 4, Duration: ttl}
+		outage := fault.Fault{Effect: fault.PartitionRequests, Trigger: fault.Trigger{Start: short / 4}, Duration: ttl}
 		w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Plan: fault.Plan{outage}})
 		if err != nil {
 			t.Fatal(err)

@@ -58,7 +58,7 @@ func shortSweep(t *testing.T, subject string, seeds int) search.Sweep {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds := slices.DeleteFunc(fault.Kinds(), fault.Kind.NeedsProtocol)
+	kinds := slices.DeleteFunc(fault.Effects(), fault.Effect.NeedsProtocol)
 	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: kinds, Duration: scenario.Duration(10 * time.Second)}
 	return search.Sweep{Subject: lock, Base: base.WithDefaults(), First: 1, Seeds: seeds}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/live"
@@ -21,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/sdk"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // recoveryTimeout is how long a server may take to recover on a busy host.
@@ -207,8 +209,8 @@ func TestProxyFaultsSingleRequests(t *testing.T) {
 			}
 			opened := open(t, k)
 			choices := live.NewSyncChooser(sim.NewRandom(1))
-			calls := live.NewStoreFaults("c0", choices)
-			p, err := live.NewProxy(opened.Address(0), live.ProxyConfig{Name: "c0", Chooser: choices, Protocol: k.Protocol, Faults: calls})
+			log := wire.NewLog(func() time.Duration { return 1 }, nil)
+			p, err := live.NewProxy(opened.Address(0), live.ProxyConfig{Name: "c0", Chooser: choices, Protocol: k.Protocol, Log: log})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -218,7 +220,7 @@ func TestProxyFaultsSingleRequests(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(c.Close)
-			loseAndRepeat(t, connect(t, p.Addr(), c.Access), calls)
+			loseAndRepeat(t, connect(t, p.Addr(), c.Access), live.Targets{Clients: []live.Client{{Proxies: []*live.Proxy{p}}}})
 			if err := p.ProtocolError(); err != nil {
 				t.Error(err)
 			}
@@ -226,29 +228,35 @@ func TestProxyFaultsSingleRequests(t *testing.T) {
 	}
 }
 
-func loseAndRepeat(t *testing.T, c counter, calls *live.StoreFaults) {
+func loseAndRepeat(t *testing.T, c counter, targets live.Targets) {
 	t.Helper()
 	want := 0
 	for _, f := range []struct {
 		name     string
-		add      func(int64)
+		effect   fault.Effect
 		answered bool
 		applied  int
 	}{
-		{"no fault", func(int64) {}, true, 1},
-		{"a lost request", calls.AddLoseRequest, false, 0},
-		{"a lost reply", calls.AddLoseReply, false, 1},
-		{"a request twice", calls.AddDuplicate, true, 2},
-		{"no fault any more", func(int64) {}, true, 1},
+		{"no fault", "", true, 1},
+		{"a lost request", fault.LoseRequest, false, 0},
+		{"a lost reply", fault.LoseReply, false, 1},
+		{"a request twice", fault.DuplicateRequest, true, 2},
+		{"no fault any more", "", true, 1},
 	} {
 		timeout := 10 * time.Second
 		if !f.answered {
 			timeout = time.Second
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		f.add(1000)
+		end := func() error { return nil }
+		if f.effect != "" {
+			var err error
+			if end, err = targets.Inject(fault.Forms(f.effect)[0], nil); err != nil {
+				t.Fatal(err)
+			}
+		}
 		err := c.add(ctx)
-		f.add(-1000)
+		_ = end()
 		cancel()
 		if (err == nil) != f.answered {
 			t.Errorf("%s: answered with %v", f.name, err)

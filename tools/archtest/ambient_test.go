@@ -89,6 +89,7 @@ var packageVariables = map[string]string{
 	"sim.ended":         "a cancelled context never changes",
 	"fault.table":       "what each kind of fault is; never written",
 	"lock.processStart": "anchors the monotonic clock, once",
+	"sim.effects":       "a table that is never written",
 	"sim.eventNames":    "a table that is never written",
 	"sim.opNames":       "a table that is never written",
 }

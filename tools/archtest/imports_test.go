@@ -36,7 +36,7 @@ var layers = []layer{
 	{dir: "live", only: []string{"internal", "lock", "fault", "wire", "history", "subjects"}},
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
 	{dir: "harness/script", only: []string{"fault", "history"}},
-	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "harness/script"}},
+	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "live", "harness/script"}},
 	{dir: "harness"},
 	{dir: "harness/library", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
 	{dir: "harness/replica", only: []string{"internal", "fault", "wire", "history", "subjects", "sim", "live", "harness"}},

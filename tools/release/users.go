@@ -110,7 +110,7 @@ import (
 func TestOwnLock(t *testing.T) {
 	mine := reference.Subject()
 	mine.Name = "mine"
-	kinds, err := fault.ParseKinds("all")
+	kinds, err := fault.ParseEffects("all")
 	if err != nil {
 		t.Fatal(err)
 	}

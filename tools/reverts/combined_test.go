@@ -92,7 +92,7 @@ func TestCombinedFindsBreakages(t *testing.T) {
 
 // firstViolation sweeps reference/combined until a run violates the property, and describes that.
 func firstViolation(t *testing.T, faults, property string) string {
-	kinds, err := fault.ParseKinds(faults)
+	kinds, err := fault.ParseEffects(faults)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func completeFaults(_ *cobra.Command, _ []string, typed string) ([]cobra.Complet
 	for _, g := range fault.Groups() {
 		words = append(words, before+string(g))
 	}
-	for _, k := range fault.Kinds() {
+	for _, k := range fault.Effects() {
 		words = append(words, before+string(k))
 	}
 	return words, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace

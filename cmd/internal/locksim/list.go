@@ -13,6 +13,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -108,10 +110,11 @@ func listBackends() *table.Table {
 
 func listFaults() *table.Table {
 	t := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
-	for _, k := range fault.Kinds() {
-		d := fault.Describe(k)
-		t.Add(string(k), d.Summary, yesOrDash(d.Covered),
-			injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
+	inProcess := live.Lacks{live.OwnProcess: true, live.Signals: true}
+	for _, k := range fault.Effects() {
+		d, f := fault.Describe(k), fault.Forms(k)[0]
+		t.Add(string(k), d.Summary, yesOrDash(d.InAll()),
+			yesOrDash(sim.Check(f) == nil), yesOrDash(inProcess.Check(f) == nil), yesOrDash(live.Lacks{}.Check(f) == nil))
 	}
 	return t
 }
@@ -130,11 +133,6 @@ func listRaces() *table.Table {
 		t.Add(r.Name, r.Summary)
 	}
 	return t
-}
-
-func injectable(k fault.Kind, w fault.World) string {
-	ok, _ := fault.Injectable(k, w)
-	return yesOrDash(ok)
 }
 
 func yesOrDash(b bool) string {

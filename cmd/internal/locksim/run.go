@@ -272,7 +272,7 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 
 // base returns the scenario that the flags describe, without a fault plan, and the --clock-rate in ppm.
 func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error) {
-	kinds, err := fault.ParseKinds(faults)
+	kinds, err := fault.ParseEffects(faults)
 	if err != nil {
 		return scenario.Scenario{}, 0, err
 	}
@@ -369,9 +369,9 @@ func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.S
 	if rate != 0 {
 		return scenarios
 	}
-	groups := [][]fault.Kind{}
+	groups := [][]fault.Effect{}
 	for _, g := range fault.Groups() {
-		var members []fault.Kind
+		var members []fault.Effect
 		for _, k := range s.Kinds {
 			if fault.Describe(k).Group == g {
 				members = append(members, k)
@@ -384,7 +384,7 @@ func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.S
 	if len(groups) == 1 && len(s.Kinds) > 1 {
 		groups = nil
 		for _, k := range s.Kinds {
-			groups = append(groups, []fault.Kind{k})
+			groups = append(groups, []fault.Effect{k})
 		}
 	}
 	if len(groups) > 1 {
@@ -410,7 +410,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if err != nil {
 		return section, err
 	}
-	var omitted []fault.Kind
+	var omitted []fault.Effect
 	s.Kinds, omitted, err = liveKinds(faults, backend, subject)
 	if err != nil {
 		return section, err
@@ -427,7 +427,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 
 // untestedKinds names the faults that were selected but cannot be injected. It gives the reason if the user can
 // change that.
-func untestedKinds(omitted []fault.Kind, subject subjects.Subject) (lines []string) {
+func untestedKinds(omitted []fault.Effect, subject subjects.Subject) (lines []string) {
 	var names []string
 	for _, k := range omitted {
 		names = append(names, string(k))
@@ -469,7 +469,7 @@ func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subject
 }
 
 // liveKinds is harness.LiveKinds for the backend with a name.
-func liveKinds(faults, name string, subject subjects.Subject) (kinds, omitted []fault.Kind, err error) {
+func liveKinds(faults, name string, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
 	k, err := backend.Find(lookup.Live(), name)
 	if err != nil {
 		return nil, nil, err

@@ -21,7 +21,7 @@ func TestBudgetIsDividedAmongFaultGroups(t *testing.T) {
 		t.Errorf("%d seeds for all faults and five groups", j.Seeds)
 	}
 	flat := strings.Join(strings.Fields(stdout), " ")
-	if !strings.Contains(flat, "with each of these faults: all; clock; network; process; store; targeted") || !strings.Contains(flat, fmt.Sprintf("seeds 1-%d", j.Seeds)) {
+	if !strings.Contains(flat, "with each of these faults: all; clock; network; message; process; store") || !strings.Contains(flat, fmt.Sprintf("seeds 1-%d", j.Seeds)) {
 		t.Error(stdout)
 	}
 	// A replay line reproduces a failure with the faults of its group.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -179,23 +180,19 @@ func TestNATSTruncatedReply(t *testing.T) {
 // healed.
 func TestNATSFaultPlan(t *testing.T) {
 	r := newNATSRig(t)
-	start := time.Now()
-	i, err := live.NewInjector(parse(t, `
+	plan := parse(t, `
 		0ms   +400ms latency c0 2ms
 		20ms  +60ms  jitter c0 2ms
 		50ms  +50ms  partition c0
 		120ms +50ms  hold c0
 		180ms +50ms  store-restart store
-		300ms +50ms  store-down store`),
-		live.Targets{
-			Clients: []live.Client{{Proxies: []*live.Proxy{r.proxy}}},
-			Server: live.Server{
-				Stop:  func() error { r.server.Shutdown(); return nil },
-				Start: func() error { return r.server.Start(context.Background()) },
-			},
-		})
-	if err != nil {
-		t.Fatal(err)
+		300ms +50ms  store-down store`)
+	targets := live.Targets{
+		Clients: []live.Client{{Proxies: []*live.Proxy{r.proxy}}},
+		Server: &live.Server{
+			Stop:  func() error { r.server.Shutdown(); return nil },
+			Start: func() error { return r.server.Start(context.Background()) },
+		},
 	}
 	writing, stop := context.WithCancel(t.Context())
 	failed := make(chan int)
@@ -208,16 +205,22 @@ func TestNATSFaultPlan(t *testing.T) {
 		}
 		failed <- failures
 	}()
-	applied, err := i.Run(t.Context(), func() time.Duration { return time.Since(start) })
+	var faults sync.WaitGroup
+	for _, f := range plan {
+		faults.Go(func() {
+			time.Sleep(f.Start)
+			end, err := targets.Inject(f, nil)
+			if err == nil {
+				time.Sleep(f.Duration)
+				err = end()
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	faults.Wait()
 	stop()
-	if err != nil || len(applied) != 6 {
-		t.Errorf("applied %+v, error %v", applied, err)
-	}
-	for _, a := range applied {
-		if a.At < a.Fault.Start || a.Until < a.Fault.End() {
-			t.Errorf("too early: %+v", a)
-		}
-	}
 	if failures := <-failed; failures == 0 {
 		t.Error("no write failed")
 	}

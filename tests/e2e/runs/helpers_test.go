@@ -26,7 +26,7 @@ const seedVariable = "LOCKPROOF_SEED"
 // liveScenario is a scenario that takes real time.
 func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) scenario.Scenario {
 	t.Helper()
-	kinds, err := fault.ParseKinds(words)
+	kinds, err := fault.ParseEffects(words)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func replayCommand(s scenario.Scenario) string {
 		s.Subject, s.Backend, s.Seed, s.TTL, s.Duration, s.Clients, kindsText(s.Kinds))
 }
 
-func kindsText(kinds []fault.Kind) string {
+func kindsText(kinds []fault.Effect) string {
 	text := ""
 	for i, k := range kinds {
 		if i > 0 {

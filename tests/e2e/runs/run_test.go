@@ -18,7 +18,7 @@ import (
 func TestNATSReference(t *testing.T) {
 	liveTest(t)
 	t.Setenv("NATS_URL", "")
-	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second), sdk.All()...)
+	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,lose-request,lose-reply,duplicate-request,crash", 500*time.Millisecond, 3*time.Second), sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestNATSReference(t *testing.T) {
 func TestNATSElection(t *testing.T) {
 	liveTest(t)
 	t.Setenv("NATS_URL", "")
-	s := liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second)
+	s := liveScenario(t, "nats", "clock,network,lose-request,lose-reply,duplicate-request,crash", 500*time.Millisecond, 3*time.Second)
 	s.Subject = reference.Election().Name
 	r, err := harness.Run(t.Context(), reference.Election(), s, sdk.All()...)
 	if err != nil {

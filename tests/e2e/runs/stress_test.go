@@ -182,7 +182,7 @@ func runWithStops(t *testing.T, s scenario.Scenario, st stops) outcome {
 // stressScenario returns a scenario for an overloaded host.
 func stressScenario(t *testing.T, backend, subject, words string, ttl, duration time.Duration, seed uint64) scenario.Scenario {
 	t.Helper()
-	kinds, err := fault.ParseKinds(words)
+	kinds, err := fault.ParseEffects(words)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func TestStressReference(t *testing.T) {
 	keepBusy(t, 2*runtime.NumCPU())
 	first := firstSeed(t)
 	for _, world := range []struct{ backend, faults string }{
-		{"memory", "none"}, {"memory", "clock,crash"}, {"file", "none"}, {"nats", "none"}, {"nats", "clock,network,crash"},
+		{"memory", "none"}, {"memory", "clock,crash"}, {"file", "none"}, {"nats", "none"}, {"nats", "clock,network,lose-request,lose-reply,duplicate-request,crash"},
 	} {
 		t.Run(world.backend+"/"+world.faults, func(t *testing.T) {
 			for seed := first; seed < first+uint64(seeds); seed++ {
@@ -241,7 +241,7 @@ func addLatency(s *scenario.Scenario) {
 	}
 	s.Clients, s.RequestTimeout, s.Opening, s.Workload.Abandon = 3, s.TTL, nil, 900
 	for i := range 2 {
-		s.Plan = append(s.Plan, fault.Fault{Kind: fault.Latency, Target: i, Duration: s.Duration.D(), Amount: int64(s.TTL.D() / 7)})
+		s.Plan = append(s.Plan, fault.Fault{Effect: fault.Latency, Target: i, Duration: s.Duration.D(), Amount: int64(s.TTL.D() / 7)})
 	}
 }
 
