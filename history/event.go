@@ -57,6 +57,12 @@ type Event struct {
 	Detail string `json:"detail,omitzero"`
 }
 
+// Time returns At as a duration.
+func (e *Event) Time() time.Duration { return time.Duration(e.At) }
+
+// Earliest returns NotBefore, or At if that is not set.
+func (e *Event) Earliest() time.Duration { return time.Duration(cmp.Or(e.NotBefore, e.At)) }
+
 // Options say how an operation was made.
 type Options struct {
 	// Try, on the invoke of an acquire, means that it does not wait if the lock is held.

@@ -231,8 +231,8 @@ func TestUnfencedEffectIsInformational(t *testing.T) {
 func TestMalformedHistories(t *testing.T) {
 	reasons := map[string]string{
 		"malformed-time-runs-backwards":            "event 1 (line 3 of its file: 4s c0 acquire ok): time goes backwards: the previous event is at 5s",
-		"malformed-ok-without-invoke":              "process 0 has no open acquire of lock a",
-		"malformed-two-open-acquires":              "process 0 already has an open acquire of lock a",
+		"malformed-ok-without-invoke":              "process 0 has no open acquire",
+		"malformed-two-open-acquires":              "process 0 already has an open acquire",
 		"malformed-grant-made-twice":               "grant 1 already exists",
 		"malformed-unknown-grant":                  "grant 2 is unknown",
 		"malformed-grant-of-another-client":        "grant 1 belongs to c0",
@@ -241,10 +241,10 @@ func TestMalformedHistories(t *testing.T) {
 		"malformed-after-crash-of-another-process": "process 1 has crashed",
 		"malformed-after-indefinite-acquire":       "process 0 ended with an info",
 		"malformed-process-of-two-clients":         "process 0 belongs to c0",
-		"malformed-release-while-acquiring":        "process 0 already has an open acquire of lock a",
+		"malformed-release-while-acquiring":        "process 0 already has an open acquire",
 		"malformed-released-twice":                 "grant 1 was already released",
 		"malformed-too-many-clients":               "there are only 4 clients",
-		"malformed-renew-without-invoke":           "no renew of grant 1 is open",
+		"malformed-renew-without-invoke":           "has no open renew",
 		"malformed-resume-without-an-end":          "grant 1 did not end by an expiry or a loss",
 		"malformed-inspect-without-invoke":         "process 0 has no open inspect",
 		"malformed-two-open-closes":                "process 0 already has an open close",

@@ -7,7 +7,6 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
 // Coverage counts what a history exercised, so that an uneventful run is not mistaken for a
@@ -55,125 +54,82 @@ type Coverage struct {
 // CoverageOf returns the coverage of h. Of a malformed history it has only the counts that need no order.
 func CoverageOf(p history.Params, h history.Events) Coverage {
 	x, _ := index.New(&p, h) // Check reports the error. The events before it still count.
-	var v Coverage
+	var n [history.OpSkip + 1][history.Info + 1]int
 	for i := range h {
-		v.count(&h[i])
-	}
-	// The intervals are of event indexes, which order simultaneous events too.
-	held, waiting := make([]index.IntervalSet, len(x.Locks)), make([]index.IntervalSet, len(x.Locks))
-	add := func(to *index.IntervalSet, first, last int) {
-		if last < 0 {
-			last = len(h)
+		if e := &h[i]; int(e.Op) < len(n) && e.Phase <= history.Info {
+			n[e.Op][e.Phase]++
 		}
-		to.Add(int64(first)+1, int64(last))
 	}
-	for hold := range timeline.New(x, history.Params{}).AllHolds {
-		add(&held[x.ByName[hold.Lock]], hold.Began, hold.Ended)
+	acquire, renew, release := n[history.OpAcquire], n[history.OpRenew], n[history.OpRelease]
+	v := Coverage{
+		Acquires: acquire[history.Invoke], Grants: acquire[history.OK], Failed: acquire[history.Fail],
+		Renews: renew[history.Invoke], Releases: release[history.Invoke],
+		Expired: n[history.OpExpire][history.Info], Lost: n[history.OpLost][history.Info], Crashes: n[history.OpCrash][history.Info],
+		Indefinite: acquire[history.Info] + renew[history.Info] + release[history.Info],
+		Rejected:   n[history.OpRead][history.Fail] + n[history.OpWrite][history.Fail],
 	}
-	acquires := slices.DeleteFunc(slices.Collect(x.AllCalls), func(k *index.Call) bool { return h[k.At].Op != history.OpAcquire })
-	for _, k := range acquires {
-		add(&waiting[x.ByName[h[k.At].Lock]], int(k.At), int(k.Ret))
-	}
-	contended := map[int32]bool{} // by invoke
-	for _, k := range acquires {
-		lock, at := x.ByName[h[k.At].Lock], int64(k.At)
-		holders := held[lock].Overlapping(at, at)
-		if holders >= max(1, p.Promises.Holders) {
-			v.Contended++
+	v.Accesses = v.Rejected + n[history.OpRead][history.OK] + n[history.OpWrite][history.OK]
+	for _, l := range x.Locks {
+		v.addWaits(l, &p)
+		if p.Promises.Holders > 1 {
+			v.Takeovers += permitTakeovers(l, p.Promises.Holders)
+		} else {
+			v.addTransitions(l, &p.Promises)
 		}
-		contended[k.At] = holders+waiting[lock].Overlapping(at, at) > 0
 	}
-	v.addLatencies(x, contended, &p)
 	return v
 }
 
-// count counts a single event.
-func (v *Coverage) count(e *history.Event) {
-	if e.Phase == history.Info && (e.Op == history.OpAcquire || e.Op == history.OpRenew || e.Op == history.OpRelease) {
-		v.Indefinite++
+// addWaits measures the acquires of a lock.
+func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
+	contended := map[*index.Call]bool{}
+	var holds, acquires []int // the events that end those in progress
+	later := l.Holds
+	for _, k := range l.Acquires {
+		for ; len(later) > 0 && later[0].Began < k.Began; later = later[1:] {
+			holds = append(holds, later[0].Ended)
+		}
+		over := func(ended int) bool { return ended >= 0 && ended < k.Began }
+		holds, acquires = slices.DeleteFunc(holds, over), slices.DeleteFunc(acquires, over)
+		if len(holds) >= max(1, p.Promises.Holders) {
+			v.Contended++
+		}
+		contended[k], acquires = len(holds)+len(acquires) > 0, append(acquires, k.Ended)
 	}
-	switch e.Op {
-	case history.OpAcquire:
-		switch e.Phase {
-		case history.Invoke:
-			v.Acquires++
-		case history.OK:
-			v.Grants++
-		case history.Fail:
-			v.Failed++
+	for _, g := range l.Grants {
+		wait := g.Acquire.To - g.Acquire.From
+		if contended[g.Acquire] {
+			v.ContendedWait = append(v.ContendedWait, wait)
+			continue
 		}
-	case history.OpRenew:
-		if e.Phase == history.Invoke {
-			v.Renews++
-		}
-	case history.OpRelease:
-		if e.Phase == history.Invoke {
-			v.Releases++
-		}
-	case history.OpExpire:
-		v.Expired++
-	case history.OpLost:
-		v.Lost++
-	case history.OpCrash:
-		v.Crashes++
-	case history.OpRead, history.OpWrite:
-		v.Accesses++
-		if e.Phase == history.Fail {
-			v.Rejected++
+		v.Uncontended = append(v.Uncontended, wait)
+		if g.Acquire.From >= p.HealAt {
+			v.Calm = append(v.Calm, wait)
 		}
 	}
 }
 
-// addLatencies measures the grants of each lock in order.
-func (v *Coverage) addLatencies(x *index.Index, contended map[int32]bool, p *history.Params) {
-	for i := range x.Locks {
-		if p.Promises.Holders > 1 {
-			v.Takeovers += permitTakeovers(x, &x.Locks[i], p.Promises.Holders)
-		}
-		var last, lastExclusive *index.Grant
-		for _, at := range x.Locks[i].Grants {
-			g := &x.Grants[at]
-			wait := time.Duration(g.OK - g.Invoke)
-			if contended[g.InvokeEvent] {
-				v.ContendedWait = append(v.ContendedWait, wait)
-			} else {
-				v.Uncontended = append(v.Uncontended, wait)
-				if g.Invoke >= int64(p.HealAt) {
-					v.Calm = append(v.Calm, wait)
-				}
-			}
-			before := last
-			if g.Mode == history.Shared {
-				before = lastExclusive
-			}
-			if before != nil && p.Promises.Holders <= 1 { // else it may have held another permit
-				v.addTransition(before, g, &p.Promises)
-			}
-			last = g
-			if g.Mode == history.Exclusive {
-				lastExclusive = g
-			}
-			if g.Mode == history.Shared && before == lastExclusive {
-				// Only the first reader after a writer is measured from the writer.
-				lastExclusive = nil
-			}
+// addTransitions measures how a lock passed from each grant to the next, unless both are readers.
+func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
+	for i, g := range l.Grants {
+		if i > 0 && l.Grants[i-1].Mode.Excludes(g.Mode) {
+			v.addTransition(l.Grants[i-1], g, p)
 		}
 	}
 }
 
 // permitTakeovers counts the grants of a semaphore made while none of its permits had been
 // released. Each replaces the holder whose hold ended first.
-func permitTakeovers(x *index.Index, l *index.Lock, permits int) int {
+func permitTakeovers(l *index.Lock, permits int) int {
 	var held []*index.Grant
 	n := 0
-	for _, at := range l.Grants {
-		g := &x.Grants[at]
+	for _, g := range l.Grants {
 		if g.Mode == history.Shared {
 			continue
 		}
-		held = slices.DeleteFunc(held, func(h *index.Grant) bool { return index.OrNever(h.Release) <= g.OK })
+		held = slices.DeleteFunc(held, func(h *index.Grant) bool { return h.Release.From <= g.Acquire.To })
 		if len(held) == permits {
-			slices.SortFunc(held, func(a, b *index.Grant) int { return cmp.Compare(a.HoldEnd, b.HoldEnd) })
+			slices.SortFunc(held, func(a, b *index.Grant) int { return cmp.Compare(a.LastHold().To, b.LastHold().To) })
 			held = held[1:]
 			n++
 		}
@@ -185,21 +141,24 @@ func permitTakeovers(x *index.Index, l *index.Lock, permits int) int {
 // addTransition measures the transition from one grant to the next.
 func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises) {
 	// Some locks report every release as a success, even that of a lease that was lost.
-	lost := before.Lost != index.Unset && before.Lost <= before.Release && p.Release == history.ReleaseProvesNothing
-	if before.ReleasePhase == history.OK && before.Release <= next.OK && !lost {
-		if next.Invoke <= before.Release {
+	lost := before.Lost <= before.Release.From && p.Release == history.ReleaseProvesNothing
+	if before.Release.Succeeded() && before.Release.From <= next.Acquire.To && !lost {
+		if next.Acquire.From <= before.Release.From {
 			v.Handoffs++
-			v.Handoff = append(v.Handoff, time.Duration(next.OK-before.Release))
+			v.Handoff = append(v.Handoff, next.Acquire.To-before.Release.From)
 		}
 		return
 	}
 	v.Takeovers++
-	served := max(before.OK, before.RenewSent) // not its invoke, which may be much earlier
-	if before.Crash != index.Unset {
+	served := before.Acquire.To // not its invoke, which may be much earlier
+	for _, k := range before.CallsOf(history.OpRenew) {
+		served = k.From
+	}
+	if before.Crash != index.Never {
 		served = before.Crash
 	}
-	if next.Client != before.Client && before.ReleasePhase == history.PhaseInvalid && next.OK >= served {
-		v.Failover = append(v.Failover, time.Duration(next.OK-served))
+	if next.Client != before.Client && before.Release.Phase() == history.PhaseInvalid && next.Acquire.To >= served {
+		v.Failover = append(v.Failover, next.Acquire.To-served)
 	}
 }
 

@@ -175,7 +175,7 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 		return s
 	}
 	s = remaining[i]
-	unnoticed := apply(rule, t.Tolerantly(ctx, timeline.Span{From: s.At - t.Period, To: s.At}))
+	unnoticed := apply(rule, t.Tolerantly(ctx, index.Span{From: s.At - t.Period, To: s.At}))
 	s.Timing = s.Timing || !slices.ContainsFunc(unnoticed, func(o verdict.Symptom) bool { return alike(o, s) && o.At == s.At })
 	return s
 }

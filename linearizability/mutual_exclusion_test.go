@@ -22,7 +22,7 @@ type oracleHold struct {
 	grant    int64
 }
 
-const never = index.Never
+const never = int64(index.Never)
 
 // oracleHolds lists the holds of a history.
 func oracleHolds(h history.Events) []oracleHold {

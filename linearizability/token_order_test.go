@@ -23,15 +23,15 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 		}
 		known, bad := false, false
 		for i := range x.Grants {
-			a := &x.Grants[i]
+			a := x.Grants[i]
 			known = known || a.Token != 0
 			for j := range x.Grants {
-				b := &x.Grants[j]
+				b := x.Grants[j]
 				if i == j || a.Token == 0 || b.Token == 0 {
 					continue
 				}
 				readers := a.Mode == history.Shared && b.Mode == history.Shared
-				repeated, falls := a.Token == b.Token && !readers, a.OK < b.Sent && b.Token < a.Token
+				repeated, falls := a.Token == b.Token && !readers, a.Acquire.To < b.Sent && b.Token < a.Token
 				bad = bad || repeated || falls
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
@@ -22,15 +23,15 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if err != nil {
 		return fmt.Errorf("malformed history: %w", err)
 	}
-	at, known := t.Index.ByName[lock]
+	at := slices.Index(t.Index.Locks, t.Index.ByName[lock])
 	switch {
 	case t.IsApplication():
 		at = 0
-	case !known:
+	case at < 0:
 		return fmt.Errorf("the history has no lock %q", lock)
 	}
 	pass := t.Strictly(context.Background())
-	holds := safety.Holds(pass, int(at))
+	holds := safety.Holds(pass, at)
 	if len(holds) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
@@ -41,7 +42,7 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	plain := question{model.Lock{Permits: t.Permits()}, timeline.ForModel(holds, safety.RecordedEnd(pass))}
 	questions := []question{{safety.ExcusingModel(pass), timeline.ForModel(holds, safety.ExcusedEnd(pass))}, plain}
 	if t.Permits() == 1 && !t.IsApplication() {
-		m, holds := promises.LeaseHolds(pass, &t.Index.Locks[at])
+		m, holds := promises.LeaseHolds(pass, t.Index.Locks[at])
 		questions = append(questions, question{m, holds})
 	}
 	for _, q := range questions {

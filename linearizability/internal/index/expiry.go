@@ -13,22 +13,19 @@ import (
 // released: after the shortest promised lease, on an external modification of the record, or
 // through another call of the same client.
 func (x *Index) deriveExpiries(p *history.Params) {
-	slices.SortFunc(x.Resumed, func(a, b Resumption) int { return cmp.Compare(a.EndEvent, b.EndEvent) })
 	lease := OrForever(p.Promises.ShortestLease)
 	disturbances := slices.Concat(x.Pauses, p.Disturbed)
 	slices.SortFunc(disturbances, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
-	for i := range x.Locks {
-		l := &x.Locks[i]
+	for _, l := range x.Locks {
 		x.findDamage(l)
 		x.settle(l, p, disturbances)
-		for _, at := range l.Grants {
-			g := &x.Grants[at]
+		for _, g := range l.Grants {
 			g.Expiry = min(Never, g.Extended+lease)
 			if p.Promises.Tokens && l.InEpoch(g, 0) {
 				g.Rank = g.Token
 			}
 			g.Tampered = l.NextTamper(g.Extended)
-			if g.Tampered != Unset && g.Tampered <= x.lastResponse(g) {
+			if g.Tampered != Never && g.Tampered <= x.lastResponse(g) {
 				g.mayEnd(g.Tampered, ExemptTampered)
 			}
 		}
@@ -43,61 +40,55 @@ func (x *Index) deriveExpiries(p *history.Params) {
 // client counts as disturbed until its next grant or HealAt, whichever is first. Without a TTL,
 // the bound is its next grant.
 func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interval) {
-	settled := func(client int32, from int64) int64 {
+	settled := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
 			from = x.reconnectedAt(l, client, from, x.End)
 		case len(p.Disturbed) == 0:
-			from = x.reconnectedAt(l, client, from, int64(p.HealAt))
+			from = x.reconnectedAt(l, client, from, p.HealAt)
 		}
-		return AfterRunning(disturbances, int(client), from, int64(p.TTL)+x.TimerSlack)
+		return AfterRunning(disturbances, client, from, p.TTL+x.TimerSlack)
 	}
-	for i := range l.Attempts {
-		if t := &l.Attempts[i]; !t.Failed {
-			from := max(t.Finished, t.Until)
-			if t.RetEvent < 0 {
-				from = x.abandonedAt(l, t.CallEvent, t.gaveUp)
-			}
-			t.settled = settled(t.Client, from)
+	for _, k := range l.Attempts {
+		if k.InDoubt() {
+			k.settled = settled(k.Client, max(x.abandonedAt(l, k), k.NotAfter()))
 		}
 	}
-	for _, at := range l.Grants {
-		switch g := &x.Grants[at]; {
-		case g.ReleasePhase == history.Invoke:
-			g.releaseSettled = settled(g.Client, x.abandonedAt(l, g.ReleaseEvent, -1))
-		case g.ReleasePhase != history.Info:
-			g.releaseSettled = g.Released
-		case g.ReleaseUntil == 0:
-			g.releaseSettled = settled(g.Client, g.Released)
+	for _, g := range l.Grants {
+		switch k := g.Release; {
+		case k == &noCall:
+		case k.Result.NotApplied:
+			k.settled = noCall.settled
+		case k.InDoubt():
+			k.settled = cmp.Or(k.NotAfter(), settled(k.Client, x.abandonedAt(l, k)))
 		default:
-			g.releaseSettled = g.ReleaseUntil
+			k.settled = k.To
 		}
 	}
 }
 
-// abandonedAt returns when the caller stopped waiting for a call that never returned. For a call
-// still open at the end of the history, that is its give-up, or else its client's next grant.
-// Otherwise one stuck call would excuse all later grants of that client.
-func (x *Index) abandonedAt(l *Lock, invoke, gaveUp int32) int64 {
-	if crash := x.CrashAfter(invoke); crash >= 0 {
-		return x.Events[crash].At
+// abandonedAt returns when the caller stopped waiting for a call. For one that is still open at
+// the end of the history, that is its give-up, or else its client's next grant. Otherwise one
+// stuck call would excuse all later grants of that client.
+func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
+	switch {
+	case k.Ended >= 0:
+		return k.To
+	case k.GiveUpEvent >= 0:
+		return x.WaitEnd(k)
 	}
-	if gaveUp >= 0 {
-		return x.Events[gaveUp].At
-	}
-	return x.reconnectedAt(l, int32(x.Events[invoke].Client), x.Events[invoke].At, x.End)
+	return x.reconnectedAt(l, k.Client, k.From, x.End)
 }
 
 // reconnectedAt returns when a client was first granted an acquire that it sent at or after from.
 // The result is at most limit, unless that is before from.
-func (x *Index) reconnectedAt(l *Lock, client int32, from, limit int64) int64 {
-	for _, at := range l.Grants[x.GrantsBefore(l, from):] {
-		g := &x.Grants[at]
-		if g.OK >= limit {
+func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
+	for _, g := range l.Grants[l.GrantsBefore(from):] {
+		if g.Acquire.To >= limit {
 			break
 		}
 		if g.Client == client && g.Sent >= from {
-			return g.OK
+			return g.Acquire.To
 		}
 	}
 	return max(from, limit)
@@ -105,31 +96,33 @@ func (x *Index) reconnectedAt(l *Lock, client int32, from, limit int64) int64 {
 
 // lastResponse returns the time of the last response about a released grant; nothing later can
 // excuse it. For other grants it returns Never.
-func (x *Index) lastResponse(g *Grant) int64 {
-	if g.ReleasePhase != history.OK {
+func (x *Index) lastResponse(g *Grant) time.Duration {
+	if !g.Release.Succeeded() {
 		return Never
 	}
-	return max(g.Released, x.confirmedAt(g))
+	return max(g.Release.ReturnedAt(), x.confirmedAt(g))
 }
 
 // confirmedAt returns the response time of the request sent at g.Extended.
-func (x *Index) confirmedAt(g *Grant) int64 { return x.Events[max(g.OKEvent, g.RenewedEvent)].At }
+func (x *Index) confirmedAt(g *Grant) time.Duration {
+	return x.Events[max(g.Acquire.Ended, g.Renewal.Ended)].Time()
+}
 
 // mayEnd records that something other than its release may have ended g at or after from.
-func (g *Grant) mayEnd(from int64, why Exemption) {
+func (g *Grant) mayEnd(from time.Duration, why Exemption) {
 	g.setDoubt(from, why)
 	g.Expiry, g.MayEndEarly = min(g.Expiry, from), true
 }
 
 // mayBeRetaken records that g's client may have reacquired the same lease at or after from.
-func (g *Grant) mayBeRetaken(from int64, why Exemption) {
+func (g *Grant) mayBeRetaken(from time.Duration, why Exemption) {
 	g.setDoubt(from, why)
-	g.Retaken = min(OrNever(g.Retaken), from)
+	g.Retaken = min(g.Retaken, from)
 }
 
 // setDoubt records why g is in doubt, if the doubt begins while g would otherwise exclude others.
-func (g *Grant) setDoubt(from int64, why Exemption) {
-	if from < min(g.Expiry, OrNever(g.Retaken), OrNever(g.Release)) {
+func (g *Grant) setDoubt(from time.Duration, why Exemption) {
+	if from < min(g.Expiry, g.Retaken, g.Release.From) {
 		g.Doubt = why
 	}
 }
@@ -140,45 +133,44 @@ func (g *Grant) setDoubt(from int64, why Exemption) {
 //	grant 1  |======= paused ... - - - - release|
 //	grant 2                |=====================?
 func (x *Index) findRetakes(l *Lock, p *history.Promises) {
-	grants, unknown := map[int32][]*Grant{}, map[int32][]*Attempt{}
-	for _, at := range l.Grants {
-		g := &x.Grants[at]
+	grants, unknown := map[int][]*Grant{}, map[int][]*Call{}
+	for _, g := range l.Grants {
 		grants[g.Client] = append(grants[g.Client], g)
 	}
-	for i := range l.Attempts {
-		if t := &l.Attempts[i]; !t.Failed {
+	for _, t := range l.Attempts {
+		if t.InDoubt() {
 			unknown[t.Client] = append(unknown[t.Client], t)
 		}
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
 		var older []*Grant // may be the same lease as g, and have a release that may affect it
-		firstSent := earliestSends(own)
+		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
 			g.Kept = Never
-			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.releaseSettled < firstSent[k] })
+			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.Release.settled < firstSent[k] })
 			next := successor(own[k+1:], firstSent[k+1:])
-			gone := g.ReleasePhase == history.OK && p.Release >= history.ReleaseProvesGone
+			gone := g.Release.Succeeded() && p.Release >= history.ReleaseProvesGone
 			over := next == nil || gone && x.releasedBefore(g, next)
 			if !over {
 				g.mayBeRetaken(next.Sent, ExemptOwnLease)
 				own[k+1].Reacquired = true
 				// orderGrants may only have guessed that the writer came first.
-				guessed := next.Mode == history.Shared && next.Sent <= g.OK && !tokensDiffer(g, next)
+				guessed := next.Mode == history.Shared && next.Sent <= g.Acquire.To && !tokensDiffer(g, next)
 				g.Reacquired = g.Reacquired || guessed
 			}
 			// A successful renewal clears earlier doubts, unless it may have renewed a lease that
 			// the client reacquired.
 			x.applyOwnCalls(g, g.Extended, older, unknown[client])
-			if OrNever(g.Retaken) <= x.confirmedAt(g) {
+			if g.Retaken <= x.confirmedAt(g) {
 				x.applyOwnCalls(g, g.Sent, older, unknown[client])
-				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), OrNever(l.NextTamper(g.Sent)))
+				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), l.NextTamper(g.Sent))
 			}
 			g.Kept = min(g.Kept, g.Expiry)
 			// A retake after the last response about g may end it, but casts no doubt on the responses.
-			g.Merged = OrNever(g.Retaken) <= max(x.confirmedAt(g), g.RenewFail, g.Released)
+			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
-				g.Expiry = min(g.Expiry, OrNever(g.Retaken))
+				g.Expiry = min(g.Expiry, g.Retaken)
 			}
 			older = append(older, g)
 			if over {
@@ -193,7 +185,7 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 func limitKept(own []*Grant) {
 	released, shared := Never, Never
 	for _, g := range slices.Backward(own) {
-		released = min(released, OrNever(g.Release))
+		released = min(released, g.Release.From)
 		g.Kept = min(g.Kept, released)
 		g.KeptMode = min(g.Kept, shared)
 		if g.Mode == history.Shared {
@@ -208,12 +200,11 @@ func limitKept(own []*Grant) {
 // ends with a reader excludes less.
 func orderGrants(own []*Grant, p *history.Promises) {
 	lostEarly := func(g *Grant) bool {
-		return OrNever(g.RenewFail) < g.Expiry ||
-			g.ReleasePhase == history.Fail && g.ReleaseFailedInStore(p) && g.Released < g.Expiry
+		return g.Refusal.To < g.Expiry || g.ReleaseFailedInStore(p) && g.Release.ReturnedAt() < g.Expiry
 	}
 	precedes := func(a, b *Grant) bool {
 		switch {
-		case a.Sent > b.OK:
+		case a.Sent > b.Acquire.To:
 			return false
 		case tokensDiffer(a, b):
 			return a.Rank < b.Rank
@@ -233,8 +224,8 @@ func orderGrants(own []*Grant, p *history.Promises) {
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
 // successor returns the earliest requested of the grants that may have been made first, or nil if
-// there are none. firstSent is earliestSends(grants).
-func successor(grants []*Grant, firstSent []int64) *Grant {
+// there are none. firstSent has the earliest Sent of each suffix of grants.
+func successor(grants []*Grant, firstSent []time.Duration) *Grant {
 	var first *Grant
 	for k, g := range grants {
 		switch {
@@ -249,41 +240,31 @@ func successor(grants []*Grant, firstSent []int64) *Grant {
 	return first
 }
 
-// earliestSends returns, for each k, the earliest send time in grants[k:].
-func earliestSends(grants []*Grant) []int64 {
-	first, at := make([]int64, len(grants)), Never
-	for k, g := range slices.Backward(grants) {
-		at = min(at, g.Sent)
-		first[k] = at
-	}
-	return first
-}
-
 // releasedBefore reports whether the release of older returned before g was requested. The calls
 // of one process are ordered even if they have the same timestamp.
 func (x *Index) releasedBefore(older, g *Grant) bool {
-	if older.ReleasePhase != history.OK && older.ReleasePhase != history.Fail {
+	if !older.Release.Succeeded() && older.Release.Phase() != history.Fail {
 		return false
 	}
-	sequential := older.ReleaseEvent < g.InvokeEvent && x.Events[older.ReleaseEvent].Process == x.Events[g.InvokeEvent].Process
-	return older.Released < g.Sent || older.Released == g.Sent && sequential
+	sequential := older.Release.Began < g.Acquire.Began && older.Release.process == g.Acquire.process
+	return older.Release.ReturnedAt() < g.Sent || older.Release.ReturnedAt() == g.Sent && sequential
 }
 
 // applyOwnCalls lets g end early because of calls by its client that may take effect at or after
 // since: the release of an older grant, or an indeterminate acquire, which may take the same
 // lease and release it in the background.
-func (x *Index) applyOwnCalls(g *Grant, since int64, older []*Grant, unknown []*Attempt) {
+func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unknown []*Call) {
 	last := x.lastResponse(g)
 	for _, o := range older {
-		if o.releaseSettled >= since && o.Release <= last && !x.releasedBefore(o, g) {
-			g.mayEnd(max(o.Release, g.Sent), ExemptOwnLease)
+		if o.Release.settled >= since && o.Release.From <= last && !x.releasedBefore(o, g) {
+			g.mayEnd(max(o.Release.From, g.Sent), ExemptOwnLease)
 		}
 	}
 	for _, t := range unknown {
-		if t.settled >= since && t.Call <= last {
-			g.mayBeRetaken(max(t.Call, g.Sent), ExemptUnknownOutcome)
-			g.Kept = min(g.Kept, t.Call)
-			g.Reacquired, g.MayEndEarly = g.Reacquired || t.Call <= g.OK, true
+		if t.settled >= since && t.From <= last {
+			g.mayBeRetaken(max(t.From, g.Sent), ExemptUnknownOutcome)
+			g.Kept = min(g.Kept, t.From)
+			g.Reacquired, g.MayEndEarly = g.Reacquired || t.From <= g.Acquire.To, true
 		}
 	}
 }
@@ -296,67 +277,44 @@ func (g *Grant) Proof(p *history.Promises) history.ReleaseProof {
 	return p.Release
 }
 
-// OrNever returns t, or Never if it is Unset.
-func OrNever(t int64) int64 {
-	if t == Unset {
-		return Never
-	}
-	return t
-}
-
 // OrForever returns d in a form that can be added to a time: Forever becomes Never.
-func OrForever(d time.Duration) int64 {
+func OrForever(d time.Duration) time.Duration {
 	if d >= history.Forever {
 		return Never
 	}
-	return int64(d)
+	return d
 }
-
-// Earliest returns the earliest of the times that are set, or Unset.
-func Earliest(times ...int64) int64 {
-	first := Unset
-	for _, t := range times {
-		if t != Unset && (first == Unset || t < first) {
-			first = t
-		}
-	}
-	return first
-}
-
-// Period is a closed interval of true time.
-type Period struct{ From, To int64 }
 
 // addServerFaults treats the start and the end of a fault that breaks the server's contract as
 // external modifications of every record.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
 		if e := &x.Events[i]; e.Op == history.OpBreach {
-			for k := range x.Locks {
-				l := &x.Locks[k]
-				l.Tampered = slices.Insert(l.Tampered, l.Epoch(e.At), e.At)
+			for _, l := range x.Locks {
+				l.Tampered = slices.Insert(l.Tampered, l.Epoch(e.Time()), e.Time())
 			}
 		}
 	}
 }
 
-// NextTamper returns the first external modification of the record at or after the given time, or Unset.
-func (l *Lock) NextTamper(at int64) int64 {
+// NextTamper returns the first external modification of the record at or after the given time, or Never.
+func (l *Lock) NextTamper(at time.Duration) time.Duration {
 	if k := l.Epoch(at); k < len(l.Tampered) {
 		return l.Tampered[k]
 	}
-	return Unset
+	return Never
 }
 
 // Epoch returns the number of external modifications of the record before the given time. Tokens
 // and data are comparable only within one epoch.
-func (l *Lock) Epoch(at int64) int {
+func (l *Lock) Epoch(at time.Duration) int {
 	k, _ := slices.BinarySearch(l.Tampered, at)
 	return k
 }
 
 // InEpoch reports whether g was definitely granted in the given epoch.
 func (l *Lock) InEpoch(g *Grant, epoch int) bool {
-	return l.Epoch(g.Sent) == epoch && l.Epoch(g.OK+1) == epoch
+	return l.Epoch(g.Sent) == epoch && l.Epoch(g.Acquire.To+1) == epoch
 }
 
 // findDamage computes the periods in which the lock's record may not have been written by its
@@ -367,12 +325,11 @@ func (x *Index) findDamage(l *Lock) {
 		return
 	}
 	for _, at := range l.Tampered {
-		l.Damaged = append(l.Damaged, Period{at, at})
+		l.Damaged = append(l.Damaged, Span{at, at})
 	}
-	for _, at := range l.Grants {
-		g := &x.Grants[at]
-		for k := l.Epoch(g.Sent); k < l.Epoch(g.OK+1); k++ {
-			l.Damaged[k] = Period{min(l.Damaged[k].From, g.Sent), g.OK}
+	for _, g := range l.Grants {
+		for k := l.Epoch(g.Sent); k < l.Epoch(g.Acquire.To+1); k++ {
+			l.Damaged[k] = Span{min(l.Damaged[k].From, g.Sent), g.Acquire.To}
 		}
 	}
 	repaired := x.WritersAfter(l, false)
@@ -382,16 +339,16 @@ func (x *Index) findDamage(l *Lock) {
 }
 
 // DamagedDuring reports whether an external modification may have affected a lock in [from, to].
-func (x *Index) DamagedDuring(lock string, from, to int64) bool {
-	all := x.Locks[x.ByName[lock]].Damaged
+func (x *Index) DamagedDuring(lock string, from, to time.Duration) bool {
+	all := x.ByName[lock].Damaged
 	k := sort.Search(len(all), func(k int) bool { return all[k].To >= from })
 	return k < len(all) && all[k].From <= to
 }
 
-// ReleaseFailedInStore reports whether the failure of a release must have come from the store,
-// because the lease had not yet expired locally.
+// ReleaseFailedInStore reports whether the release of g failed, and that must have come from the
+// store, because the lease had not yet expired locally.
 func (g *Grant) ReleaseFailedInStore(p *history.Promises) bool {
-	return g.Released < g.Extended+OrForever(p.ShortestHold) && (g.Expire == Unset || g.Expire > g.Released)
+	return g.Release.Phase() == history.Fail && g.Release.To < min(g.Extended+OrForever(p.ShortestHold), g.Expire)
 }
 
 // timerChain is the number of consecutive timers that a deadline may depend on. Each may fire
@@ -405,7 +362,7 @@ func (x *Index) collectPauses(p *history.Params) {
 		x.Pauses = append(x.Pauses, history.Interval{Client: history.AllClients, From: s.From, To: s.To})
 	}
 	slices.SortFunc(x.Pauses, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
-	x.TimerSlack = min(timerChain*int64(p.Lateness), int64(history.Forever))
+	x.TimerSlack = min(timerChain*p.Lateness, history.Forever)
 }
 
 // Deadline returns the time at which a client has run for d since from, plus the timer slack.
@@ -414,23 +371,23 @@ func (x *Index) collectPauses(p *history.Params) {
 //	from
 //	  |-----d-----|                         running
 //	  |--[ paused ]--[ host stalled ]---|   both in between
-func (x *Index) Deadline(client int32, from, d int64) int64 {
-	return AfterRunning(x.Pauses, int(client), from, min(d, int64(history.Forever))+x.TimerSlack)
+func (x *Index) Deadline(client int, from, d time.Duration) time.Duration {
+	return AfterRunning(x.Pauses, client, from, min(d, history.Forever)+x.TimerSlack)
 }
 
 // AfterRunning returns the time at which the client has run for d since from. pauses must be
 // sorted by start.
-func AfterRunning(pauses []history.Interval, client int, from, d int64) int64 {
+func AfterRunning(pauses []history.Interval, client int, from, d time.Duration) time.Duration {
 	end := from + d
 	for _, f := range pauses {
-		if f.Client != client && f.Client != history.AllClients || int64(f.To) <= from {
+		if f.Client != client && f.Client != history.AllClients || f.To <= from {
 			continue
 		}
-		if int64(f.From) > end {
+		if f.From > end {
 			break
 		}
-		end += int64(f.To) - max(int64(f.From), from)
-		from = int64(f.To)
+		end += f.To - max(f.From, from)
+		from = f.To
 	}
 	return end
 }

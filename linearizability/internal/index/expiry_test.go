@@ -2,17 +2,17 @@ package index
 
 import (
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 func TestDeadlineSkipsPauses(t *testing.T) {
-	s := int64(1e9)
+	s := time.Second
 	for _, test := range []struct {
 		name     string
-		faulty   []history.Interval
-		from, to int64
+		paused   []history.Interval
+		from, to time.Duration
 	}{
 		{"never paused", nil, 10, 15},
 		{"paused before", []history.Interval{{Client: 0, From: 1e9, To: 9e9}}, 10, 15},
@@ -23,8 +23,8 @@ func TestDeadlineSkipsPauses(t *testing.T) {
 		{"another client", []history.Interval{{Client: 1, From: 11e9, To: 13e9}}, 10, 15},
 		{"paused after", []history.Interval{{Client: 0, From: 16e9, To: 17e9}}, 10, 15},
 	} {
-		if got := AfterRunning(test.faulty, 0, test.from*s, 5*s); got != test.to*s {
-			t.Errorf("%s: %s, want %ds", test.name, humanize.Time(got), test.to)
+		if got := AfterRunning(test.paused, 0, test.from*s, 5*s); got != test.to*s {
+			t.Errorf("%s: %s, want %ds", test.name, Text(got), test.to)
 		}
 	}
 }

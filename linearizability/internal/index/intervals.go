@@ -3,21 +3,36 @@ package index
 import (
 	"slices"
 	"sort"
+	"time"
+
+	"github.com/lockproof/lockproof/linearizability/model"
 )
+
+// Never is the time of what does not happen, and is later than every event.
+const Never = model.Never
+
+// A Span is an interval of true time.
+type Span struct{ From, To time.Duration }
+
+// Overlaps reports whether s has an instant in common with [from, to].
+func (s Span) Overlaps(from, to time.Duration) bool { return s.From <= to && from <= s.To }
+
+// Text returns the length of s for a message.
+func (s Span) Text() string { return Text(s.To - s.From) }
 
 // An IntervalSet counts the closed intervals that overlap a given one. The zero value is empty.
 type IntervalSet struct {
-	from, to []int64
+	from, to []time.Duration
 	sorted   bool
 }
 
 // Add adds the interval [from, to].
-func (w *IntervalSet) Add(from, to int64) {
+func (w *IntervalSet) Add(from, to time.Duration) {
 	w.from, w.to, w.sorted = append(w.from, from), append(w.to, to), false
 }
 
 // Overlapping counts the intervals that overlap [from, to].
-func (w *IntervalSet) Overlapping(from, to int64) int {
+func (w *IntervalSet) Overlapping(from, to time.Duration) int {
 	if !w.sorted {
 		slices.Sort(w.from)
 		slices.Sort(w.to)
@@ -29,12 +44,12 @@ func (w *IntervalSet) Overlapping(from, to int64) int {
 }
 
 // ClientIntervals has an IntervalSet for each client. The zero value is empty.
-type ClientIntervals struct{ sets map[int32]*IntervalSet }
+type ClientIntervals struct{ sets map[int]*IntervalSet }
 
 // Add adds an interval of a client.
-func (c *ClientIntervals) Add(client int32, from, to int64) {
+func (c *ClientIntervals) Add(client int, from, to time.Duration) {
 	if c.sets == nil {
-		c.sets = map[int32]*IntervalSet{}
+		c.sets = map[int]*IntervalSet{}
 	}
 	if c.sets[client] == nil {
 		c.sets[client] = new(IntervalSet)
@@ -43,7 +58,7 @@ func (c *ClientIntervals) Add(client int32, from, to int64) {
 }
 
 // Overlapping counts the intervals of a client that overlap [from, to].
-func (c *ClientIntervals) Overlapping(client int32, from, to int64) int {
+func (c *ClientIntervals) Overlapping(client int, from, to time.Duration) int {
 	if c.sets[client] == nil {
 		return 0
 	}

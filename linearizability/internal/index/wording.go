@@ -3,14 +3,19 @@ package index
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// SortedUnique sorts event indexes and removes duplicates.
+// Text formats a time or a duration for a message.
+func Text(d time.Duration) string { return humanize.Time(int64(d)) }
+
+// SortedUnique sorts events, and removes duplicates and those that are -1.
 func SortedUnique(events []int) []int {
 	slices.Sort(events)
-	return slices.Compact(events)
+	return slices.DeleteFunc(slices.Compact(events), func(i int) bool { return i < 0 })
 }
 
 // ModeNote returns what a description adds for a mode: nothing for an exclusive one.

@@ -29,11 +29,10 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 // entitledUntil returns until when h may keep others waiting, as far as that is known at a time. A holder that
 // was replaced may not, even if it does not know. Many libraries reenter by acquiring, so a reentry may take a lock that
 // was lost and is free again.
-func entitledUntil(p *timeline.Pass, h *timeline.Hold, at time.Duration) time.Duration {
+func entitledUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
 	from, end := h.From, h.Known
-	if k := p.LastSuccess(h, history.OpReenter, at); k != nil {
-		g := p.GrantOf(h)
-		from, end = k.From, time.Duration(index.OrNever(index.Earliest(g.Release, g.Crash)))
+	if k := h.Grant.LastSuccess(history.OpReenter, at); k != nil {
+		from, end = k.From, h.Grant.GivenUp()
 		if !p.Profile.Renewed {
 			end = min(end, k.To+p.Expiry)
 		}
@@ -68,17 +67,17 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		if end := entitledUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
 			continue
 		}
-		first, last := releaseCalls(p, h, at)
+		first, last := releaseCalls(h, at)
 		if last == nil {
 			return notAtAll, 0
 		}
-		if first != last && first.GaveUp != timeline.Never {
+		if first != last && first.Canceled != index.Never {
 			madeUp[h.Client] = last.From
 		}
 		since = max(since, last.To)
 	}
-	inDoubt := slices.ContainsFunc(p.Calls, func(k *timeline.Call) bool {
-		unknown := k.Failed() && k.To <= at || k.GaveUp < at
+	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
+		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, madeUp[k.Client])
 		return unknown && recent && k.Op != history.OpRepeat
 	})
@@ -102,8 +101,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 
 // releaseCalls returns the release of h, and the call that completed it by a time: the same if it succeeded, or
 // else its repetition. last is nil if there is none.
-func releaseCalls(p *timeline.Pass, h *timeline.Hold, by time.Duration) (first, last *timeline.Call) {
-	for _, k := range slices.Concat(p.CallsOn(h, history.OpRelease), p.CallsOn(h, history.OpRepeat)) {
+func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
+	for _, k := range slices.Concat(h.Grant.CallsOf(history.OpRelease), h.Grant.CallsOf(history.OpRepeat)) {
 		if first == nil {
 			first = k
 		}

@@ -14,8 +14,8 @@ import (
 // A demand is the time in which a client keeps asking for a lock: one blocking acquire, or a run of
 // acquires of which each repeats one that has just failed.
 type demand struct {
-	timeline.Span
-	last      *timeline.Call
+	index.Span
+	last      *index.Call
 	lastError string
 }
 
@@ -35,22 +35,22 @@ func demands(p *timeline.Pass) (all []*demand) {
 			d = &demand{Span: k.Span}
 			all, latest[key{k.Client, k.Lock}] = append(all, d), d
 		}
-		d.last, d.To = k, min(k.To, k.GaveUp, p.End)
+		d.last, d.To = k, min(k.To, k.Canceled, p.End)
 		switch {
 		case k.Try && !k.Returned(): // whether it returns is a matter of termination
 			d.To = k.From
 		case k.Waits() && mayRetry(k) && p.End-k.To < soon:
 			d.To = p.End
 		}
-		if k.Failed() && k.GaveUp == timeline.Never {
+		if k.Failed() && k.Canceled == index.Never {
 			d.lastError = k.Result.Detail
 		}
 	}
 	return slices.DeleteFunc(all, func(d *demand) bool { return d.last.Try && d.From == d.last.From })
 }
 
-func mayRetry(k *timeline.Call) bool {
-	return k.Returned() && !k.Succeeded() && k.GaveUp == timeline.Never
+func mayRetry(k *index.Call) bool {
+	return k.Returned() && !k.Succeeded() && k.Canceled == index.Never
 }
 
 // waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once the faults
@@ -71,7 +71,7 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
 			continue
 		}
-		if late, ok := p.Overdue(k.Client, timeline.Span{From: max(d.From, free), To: at}, p.LivenessTimeout); ok {
+		if late, ok := p.Overdue(k.Client, index.Span{From: max(d.From, free), To: at}, p.LivenessTimeout); ok {
 			s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody holds it: stuck", Lock: k.Lock, Client: k.Client, At: late.To}
 			if p.Contract.Lease == history.Permanent && leftBehind(p, k.Lock, late.To) {
 				s.Grade, s.Lacks = verdict.GradeLimitation, "an expiry"
@@ -88,18 +88,18 @@ func checkBlocked(p *timeline.Pass, d *demand) {
 	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.WakeUp+p.Release) {
 		s := verdict.Symptom{Kind: verdict.Blocked, Note: "had to wait, though nobody held it", Lock: d.last.Lock, Client: d.last.Client, At: d.To}
 		s.Grade = verdict.GradeWarning
-		p.Report(s, "waited for %s after a brief fault, though nobody held the lock", timeline.Text(d.To-from))
+		p.Report(s, "waited for %s after a brief fault, though nobody held the lock", index.Text(d.To-from))
 	}
 }
 
 // leftBehind reports whether a fault before a time has kept a client from releasing a lock, or from learning that it had it.
 func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		unreleased := func(h *timeline.Hold) bool {
-			released := p.GrantOf(h).ReleasePhase == history.OK || p.LastSuccess(h, history.OpRepeat, at) != nil
+		unreleased := func(h *index.Hold) bool {
+			released := h.Grant.Release.Succeeded() || h.Grant.LastSuccess(history.OpRepeat, at) != nil
 			return f.Hits(h.Client) && h.Acquire.From <= p.Reach(f).To && !released
 		}
-		inDoubt := func(k *timeline.Call) bool {
+		inDoubt := func(k *index.Call) bool {
 			hit := f.Hits(k.Client) && f.Overlaps(k.From, k.To)
 			return hit && k.Op == history.OpAcquire && k.Lock == lock
 		}
@@ -114,7 +114,7 @@ func workResumes(p *timeline.Pass) {
 	}
 	var last time.Duration
 	check := func(next time.Duration) {
-		for _, at := range p.Checkpoints(timeline.Span{From: last, To: next}) {
+		for _, at := range p.Checkpoints(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
 				if f.From <= at {
 					last = max(last, min(f.To, at))
@@ -131,7 +131,7 @@ func workResumes(p *timeline.Pass) {
 	advances := p.Profile.Work.Progress()
 	for _, e := range p.Index.Events {
 		if advances(e) {
-			check(time.Duration(e.At))
+			check(e.Time())
 		}
 	}
 	check(p.End)
@@ -152,14 +152,14 @@ func releaseFrees(p *timeline.Pass) {
 		}
 		if p.Exceeds(since, k.From, p.Release) {
 			s := verdict.Symptom{Kind: verdict.NotFreed, Note: "refused: still held", Lock: k.Lock, Client: k.Client, At: k.To}
-			p.Report(s, "was refused %s after the last holder had released the lock", timeline.Text(k.From-since))
+			p.Report(s, "was refused %s after the last holder had released the lock", index.Text(k.From-since))
 		}
 	}
 }
 
 // contested reports whether another client has asked for the lock between a time and the end of a try.
-func contested(p *timeline.Pass, try *timeline.Call, from time.Duration) bool {
-	return slices.ContainsFunc(p.Calls, func(k *timeline.Call) bool {
+func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
+	return slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		ofRival := k.Op == history.OpAcquire && k.Lock == try.Lock && k.Client != try.Client
 		over := k.Try && k.Refused() && k.To <= try.From
 		return ofRival && !over && k.Overlaps(from, try.To)
@@ -173,8 +173,8 @@ func waiterWakes(p *timeline.Pass) {
 		if !try.Try || !try.Succeeded() {
 			continue
 		}
-		i := slices.IndexFunc(p.Calls, func(k *timeline.Call) bool {
-			throughout := k.From < try.From && min(k.To, k.GaveUp) >= try.To
+		i := slices.IndexFunc(p.Calls, func(k *index.Call) bool {
+			throughout := k.From < try.From && min(k.To, k.Canceled) >= try.To
 			return throughout && k.Waits() && k.Lock == try.Lock
 		})
 		if i < 0 || p.Calls[i].Client == try.Client {
@@ -186,7 +186,7 @@ func waiterWakes(p *timeline.Pass) {
 		if released == cleanly && p.Exceeds(since, try.From, p.WakeUp) {
 			s := verdict.Symptom{Kind: verdict.MissedRelease, Note: "the lock was free: still waiting", Lock: try.Lock, Client: waiter.Client, At: try.To}
 			p.Report(s, "still waited %s after the lock was released; the usual hand-off takes %s",
-				timeline.Text(try.From-since), timeline.Text(p.Profile.HandOff.D()))
+				index.Text(try.From-since), index.Text(p.Profile.HandOff.D()))
 		}
 	}
 }

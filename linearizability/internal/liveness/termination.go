@@ -13,11 +13,11 @@ import (
 // callReturns checks that a call returns once the faults have healed, unless it waits for the lock.
 func callReturns(p *timeline.Pass) {
 	for _, k := range p.Calls {
-		open := timeline.Span{From: k.From, To: min(k.To, p.End)}
+		open := index.Span{From: k.From, To: min(k.To, p.End)}
 		if k.Waits() {
-			open.From = k.GaveUp
+			open.From = k.Canceled
 		}
-		if open.From == timeline.Never {
+		if open.From == index.Never {
 			continue
 		}
 		if late, ok := p.Overdue(k.Client, open, p.CallLimit); ok {
@@ -31,14 +31,14 @@ func callReturns(p *timeline.Pass) {
 // it is held, but a limit is of no use unless it lets the lock ask again.
 func callSucceeds(p *timeline.Pass) {
 	for _, k := range p.Calls {
-		if !k.Returned() || k.GaveUp != timeline.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
+		if !k.Returned() || k.Canceled != index.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
 			continue
 		}
 		s := verdict.Symptom{Lock: k.Lock, Client: k.Client, At: k.To}
 		switch {
 		case k.Waits() && k.Refused() && k.To-k.From < p.PollEvery/2:
 			s.Kind, s.Note = verdict.NoWait, "gives up at once"
-			p.Report(s, "was refused by a blocking acquire after only %s", timeline.Text(k.To-k.From))
+			p.Report(s, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(outlived(p, k), index.ExemptMayHaveExpired):
@@ -52,24 +52,24 @@ func callSucceeds(p *timeline.Pass) {
 
 // disturbed reports whether a fault may explain an error of k. After any fault a client may need time to reconnect. A
 // later grant shows that it has, so a call on that lease has an excuse only if a fault reaches into its hold.
-func disturbed(p *timeline.Pass, k *timeline.Call) bool {
+func disturbed(p *timeline.Pass, k *index.Call) bool {
 	since := time.Duration(0)
-	if at, known := p.Index.ByGrant[k.Grant]; known {
-		since = time.Duration(p.Index.Grants[at].Invoke)
+	if g := p.Index.ByGrant[k.Grant]; g != nil {
+		since = g.Acquire.From
 	}
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Reach(f).Overlaps(since, k.To) })
 }
 
 // afterLongStall reports whether the host has stalled before a time, for long enough to end a session.
 func afterLongStall(p *timeline.Pass, at time.Duration) bool {
-	return slices.ContainsFunc(p.LongStalls(), func(s timeline.Span) bool { return s.From <= at })
+	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.From <= at })
 }
 
 // outlived reports whether k is a call on a lease that may have ended, and so may say that it has. If the
 // lease should not have ended, the rules of package safety say so.
-func outlived(p *timeline.Pass, k *timeline.Call) bool {
-	return slices.ContainsFunc(p.HoldsOf(k.Lock), func(h *timeline.Hold) bool {
-		if h.Grant != k.Grant {
+func outlived(p *timeline.Pass, k *index.Call) bool {
+	return slices.ContainsFunc(p.HoldsOf(k.Lock), func(h *index.Hold) bool {
+		if h.Grant.ID != k.Grant {
 			return false
 		}
 		_, lost := p.LostAt(h)
@@ -83,7 +83,7 @@ func outlived(p *timeline.Pass, k *timeline.Call) bool {
 func replicaSucceeds(p *timeline.Pass) {
 	worked := map[int]bool{} // since its start, by client
 	for _, e := range p.Index.Events {
-		at := time.Duration(e.At)
+		at := e.Time()
 		switch {
 		case e.Op == history.OpStart, e.Op == history.OpWork:
 			worked[e.Client] = e.Op == history.OpWork
@@ -107,14 +107,14 @@ func requestsEnd(p *timeline.Pass) {
 		if q.Op != history.OpRequest || q.Lock == "" {
 			continue
 		}
-		at := time.Duration(q.At)
+		at := q.Time()
 		idle, isIdle := idleSince(p, q.Client, q.Lock, at)
 		if !isIdle {
 			continue
 		}
 		if _, healed := p.FaultScope(q.Client, at); p.Exceeds(max(idle, healed), at, p.Silence) {
 			s := verdict.Symptom{Kind: verdict.RequestsContinue, Note: "still sending", Lock: q.Lock, Client: q.Client, At: at}
-			p.Report(s, "still sends requests for the lock %s after its last call returned", timeline.Text(at-idle))
+			p.Report(s, "still sends requests for the lock %s after its last call returned", index.Text(at-idle))
 		}
 	}
 }
@@ -127,12 +127,6 @@ func idleSince(p *timeline.Pass, client int, lock string, at time.Duration) (sin
 			since, ok = max(since, k.To), true
 		}
 	}
-	holds := func(h *timeline.Hold) bool {
-		if h.Client != client || h.From > at {
-			return false
-		}
-		g := p.GrantOf(h)
-		return int64(at) <= index.OrNever(index.Earliest(g.Release, g.Crash))
-	}
+	holds := func(h *index.Hold) bool { return h.Client == client && h.From <= at && at <= h.Grant.GivenUp() }
 	return since, ok && since < at && !slices.ContainsFunc(p.HoldsOf(lock), holds)
 }

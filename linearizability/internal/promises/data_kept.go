@@ -19,7 +19,6 @@ type stored struct {
 
 // dataUse is what a grant did with the data of its lock.
 type dataUse struct {
-	grant   int32
 	found   int64
 	foundAt int // event, -1 if it did not read
 	// changes are the values that it may have stored. If sure is set, the first was definitely
@@ -35,18 +34,22 @@ type dataUse struct {
 //
 // Grants are ordered by token or, without tokens, by return.
 func (x *checker) dataKept(_ *history.Params) verdict.Property {
-	reads := 0
-	for lock, uses := range x.dataUses() {
+	reads, uses := 0, x.dataUses()
+	for _, l := range x.Locks {
+		grants := slices.DeleteFunc(slices.Clone(l.Grants), func(g *index.Grant) bool { return uses[g.ID] == nil })
+		slices.SortStableFunc(grants, func(a, b *index.Grant) int {
+			return cmp.Or(l.Epoch(a.Acquire.To)-l.Epoch(b.Acquire.To), cmp.Compare(a.Token, b.Token))
+		})
 		var possible []stored // the value is unknown before the first read
-		l, epoch := &x.Locks[lock], 0
-		for _, use := range uses {
-			g := &x.Grants[use.grant]
-			if x.DamagedDuring(l.Name, g.Sent, g.OK) {
+		epoch := 0
+		for _, g := range grants {
+			use := uses[g.ID]
+			if x.DamagedDuring(l.Name, g.Sent, g.Acquire.To) {
 				x.tally.Count(index.ExemptTampered)
 				possible = possible[:0]
 				continue
 			}
-			if now := l.Epoch(g.OK); now != epoch {
+			if now := l.Epoch(g.Acquire.To); now != epoch {
 				possible, epoch = possible[:0], now
 			}
 			if use.foundAt >= 0 {
@@ -55,7 +58,7 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 					x.tally.Count(index.NotExempt)
 				}
 				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s stored) bool { return s.value == use.found }) {
-					return x.dataViolation(lock, &use, possible[0])
+					return x.dataViolation(use, possible[0])
 				}
 				possible = append(possible[:0], stored{use.found, use.foundAt})
 			}
@@ -73,33 +76,16 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 	return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder"))}
 }
 
-// dataUses returns the grants of each lock that used its data, in their order.
-func (x *checker) dataUses() [][]dataUse {
-	var uses [][]dataUse
-	position := map[int32]int{} // of a grant among those of its lock
+// dataUses returns what each grant did with the data of its lock.
+func (x *checker) dataUses() map[int64]*dataUse {
+	uses := map[int64]*dataUse{}
 	for i := range x.Events {
 		e := &x.Events[i]
-		if e.Op != history.OpLoad && e.Op != history.OpStore && (e.Op != history.OpRelease || e.Phase != history.OK) {
-			continue
+		released := e.Op == history.OpRelease && e.Phase == history.OK
+		if e.Op == history.OpLoad || e.Op == history.OpStore || released {
+			uses[e.Grant] = cmp.Or(uses[e.Grant], &dataUse{foundAt: -1})
+			uses[e.Grant].add(i, e)
 		}
-		at := x.ByGrant[e.Grant]
-		lock := x.Grants[at].Lock
-		if uses == nil {
-			uses = make([][]dataUse, len(x.Locks))
-		}
-		n, known := position[at]
-		if !known {
-			n = len(uses[lock])
-			position[at], uses[lock] = n, append(uses[lock], dataUse{grant: at, foundAt: -1})
-		}
-		uses[lock][n].add(i, e)
-	}
-	for lock, lockUses := range uses {
-		l := &x.Locks[lock]
-		slices.SortStableFunc(lockUses, func(a, b dataUse) int {
-			g, h := &x.Grants[a.grant], &x.Grants[b.grant]
-			return cmp.Or(cmp.Compare(l.Epoch(g.OK), l.Epoch(h.OK)), cmp.Compare(g.Token, h.Token), cmp.Compare(g.OK, h.OK))
-		})
 	}
 	return uses
 }
@@ -121,11 +107,11 @@ func (u *dataUse) add(i int, e *history.Event) {
 	}
 }
 
-func (x *checker) dataViolation(lock int, use *dataUse, last stored) verdict.Property {
+func (x *checker) dataViolation(use *dataUse, last stored) verdict.Property {
 	e, before := &x.Events[use.foundAt], &x.Events[last.at]
 	return verdict.Property{
-		Verdict: verdict.Violation, Lock: x.Locks[lock].Name, At: e.At, Events: index.SortedUnique([]int{last.at, use.foundAt}),
+		Verdict: verdict.Violation, Lock: e.Lock, At: e.At, Events: index.SortedUnique([]int{last.at, use.foundAt}),
 		Detail: fmt.Sprintf("c%d found %d in the data of %s at %s (grant %d), but it was %d since c%d had the lock (grant %d)",
-			e.Client, e.Value, e.Lock, humanize.Time(e.At), e.Grant, last.value, before.Client, before.Grant),
+			e.Client, e.Value, e.Lock, index.Text(e.Time()), e.Grant, last.value, before.Client, before.Grant),
 	}
 }

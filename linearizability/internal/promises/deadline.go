@@ -3,6 +3,7 @@ package promises
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
@@ -11,7 +12,7 @@ import (
 // checkDeadline tallies one case that a client had to finish within d, and that lasted from one
 // time to another. It returns the deadline and whether it was missed. A case that took at most d
 // is tallied under early.
-func (x *checker) checkDeadline(client int32, from, to, d int64, early index.Exemption) (due int64, missed bool) {
+func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
 	if to-from <= d {
 		x.tally.Count(early)
 		return from + d, false
@@ -37,18 +38,18 @@ func (x *checker) disturbances(p *history.Params) []history.Interval {
 }
 
 // undisturbed reports whether none of the intervals affects the client in [from, to].
-func undisturbed(intervals []history.Interval, client int32, from, to int64) bool {
+func undisturbed(intervals []history.Interval, client int, from, to time.Duration) bool {
 	return !slices.ContainsFunc(intervals, func(l history.Interval) bool {
-		affects := l.Client == history.AllClients || l.Client == int(client)
-		return affects && int64(l.From) <= to && int64(l.To) >= from
+		affects := l.Client == history.AllClients || l.Client == client
+		return affects && l.From <= to && l.To >= from
 	})
 }
 
 // countDisturbed returns the number of clients disturbed in [from, to].
-func countDisturbed(intervals []history.Interval, from, to int64) int {
+func countDisturbed(intervals []history.Interval, from, to time.Duration) int {
 	clients := map[int]bool{}
 	for _, l := range intervals {
-		if int64(l.From) <= to && int64(l.To) >= from {
+		if l.From <= to && l.To >= from {
 			clients[l.Client] = true
 		}
 	}
@@ -58,7 +59,7 @@ func countDisturbed(intervals []history.Interval, from, to int64) int {
 // unmeasured returns ExemptNotMeasured if the duration of a wait proves nothing. A call has no
 // request count if the server was slow although no fault was injected.
 func (x *checker) unmeasured(k *index.Call) index.Exemption {
-	if x.cutShort(k.Ret) == index.NotExempt && !x.measured(k.Ret) {
+	if k.Returned() && !x.measured(k.Ended) {
 		return index.ExemptNotMeasured
 	}
 	return index.NotExempt
@@ -67,12 +68,11 @@ func (x *checker) unmeasured(k *index.Call) index.Exemption {
 // measured reports whether the store can be assumed to have responded promptly to the call that
 // returned with event ret. If the history has no request counts at all, as for an external
 // program, only Params.Disturbed can say otherwise.
-func (x *checker) measured(ret int32) bool { return !x.HasRequestCounts || x.Events[ret].Requests > 0 }
+func (x *checker) measured(ret int) bool { return !x.HasRequestCounts || x.Events[ret].Requests > 0 }
 
-// cutShort returns the exemption for an operation that was ended by the given event: a crash, or
-// -1 for the end of the history.
-func (x *checker) cutShort(event int32) index.Exemption {
-	if event < 0 || x.Events[event].Op == history.OpCrash {
+// cutShort returns ExemptCutShort if a crash or the end of the history came before the result of k.
+func cutShort(k *index.Call) index.Exemption {
+	if !k.Returned() {
 		return index.ExemptCutShort
 	}
 	return index.NotExempt

@@ -21,68 +21,68 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 	if p.Promises.WaitRoundTrips > 0 && len(p.RoundTrips) == 0 {
 		return notApplicable("round_trips not given")
 	}
-	var local map[int32]localWait
+	var local map[int]localWait
 	if p.Promises.FairPerClient {
-		local = x.localWaits(int64(p.TTL))
+		local = x.localWaits(p.TTL)
 	}
 	joining := timeToJoin(p)
 	checked := 0
-	for k, e := range x.Waits {
-		from, to := max(e.At, int64(p.HealAt)), x.WaitEnd(k)
-		if from > e.At {
+	for k := range x.Waits {
+		from, to := max(k.From, p.HealAt), x.WaitEnd(k)
+		if from > k.From {
 			x.tally.Count(index.ExemptDisturbed)
 		}
-		from = max(from, local[k.At].first) + joining
+		from = max(from, local[k.Began].first) + joining
 		if to <= from {
 			continue
 		}
-		if tooFar(p, e.Client) {
+		if tooFar(p, k.Client) {
 			x.tally.Count(index.ExemptDisturbed)
 			continue
 		}
 		checked++
-		n := x.grantsToOthers(e, from, x.WaitsBefore(k), limit)
+		n := x.grantsToOthers(k, from, x.WaitsBefore(k), limit)
 		if n > 0 {
 			x.tally.Count(index.NotExempt)
 		}
 		if n > limit {
-			x.violate(e.Lock, from, x.TimeOrEnd(k.Ret)-from, []int{int(k.At), int(k.Ret)},
+			x.violate(k.Lock, from, k.Finished-from, []int{k.Began, k.Ended},
 				"c%d waited for %s from %s to %s while %s went to others, limit %d",
-				e.Client, e.Lock, humanize.Time(from), x.describeEnd(k.Ret), humanize.Counted(n, "grant"), limit)
+				k.Client, k.Lock, index.Text(from), x.describeEnd(k.Ended), humanize.Counted(n, "grant"), limit)
 		}
 	}
 	if checked == 0 {
-		return notApplicable("nobody waited after " + humanize.Time(int64(p.HealAt)))
+		return notApplicable("nobody waited after " + index.Text(p.HealAt))
 	}
 	return x.result(worst, "nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))
 }
 
-func (x *checker) describeEnd(event int32) string {
+func (x *checker) describeEnd(event int) string {
 	if event < 0 {
 		return "the end of the run"
 	}
-	return humanize.Time(x.Events[event].At)
+	return index.Text(x.Events[event].Time())
 }
 
 // timeToJoin returns how long an undisturbed acquire may need to take its place among the waiters.
-func timeToJoin(p *history.Params) int64 {
+func timeToJoin(p *history.Params) time.Duration {
 	var all time.Duration
 	for _, roundTrip := range p.RoundTrips {
 		all = min(all+roundTrip, history.Forever)
 	}
-	return int64(min(float64(p.Promises.WaitRoundTrips)*float64(all), float64(history.Forever)))
+	return time.Duration(min(float64(p.Promises.WaitRoundTrips)*float64(all), float64(history.Forever)))
 }
 
-// grantsToOthers counts the grants of e's lock to other clients between two times. The count is
+// grantsToOthers counts the grants of k's lock to other clients between two times. The count is
 // exact only if there are more than limit grants in total.
-func (x *checker) grantsToOthers(e *history.Event, from, to int64, limit int) int {
-	lo, hi := x.GrantsIn(e.Lock, from, to)
+func (x *checker) grantsToOthers(k *index.Call, from, to time.Duration, limit int) int {
+	lo, hi := x.ByName[k.Lock].GrantsIn(from, to)
 	if hi-lo <= limit {
 		return hi - lo
 	}
 	n := 0
-	for _, at := range x.Locks[x.ByName[e.Lock]].Grants[lo:hi] {
-		if int(x.Grants[at].Client) != e.Client {
+	for _, g := range x.ByName[k.Lock].Grants[lo:hi] {
+		if g.Client != k.Client {
 			n++
 		}
 	}
@@ -103,12 +103,12 @@ func (x *checker) grantsToOthers(e *history.Event, from, to int64, limit int) in
 // With FairPerClient, other clients may overtake a wait until it is first in its client's local
 // queue, but later acquires of the same client never may.
 func (x *checker) fairness(p *history.Params) verdict.Property {
-	after := int64(p.Promises.FairAfter)
+	after := p.Promises.FairAfter
 	if after == 0 {
 		return notApplicable("not promised: waiters may be granted a lock in any order")
 	}
 	disturbances := x.disturbances(p)
-	var local map[int32]localWait
+	var local map[int]localWait
 	if p.Promises.FairPerClient {
 		local = x.localWaits(after)
 	}
@@ -118,23 +118,23 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 	}
 	after += timeToJoin(p)
 	checked := 0
-	for k, e := range x.Waits {
-		w, queued := local[k.At]
+	for k := range x.Waits {
+		w, queued := local[k.Began]
 		if !queued {
-			w.first = e.At
+			w.first = k.From
 		}
 		until := x.WaitEnd(k)
 		long := until > w.first+after
-		if long && tooFar(p, e.Client) {
+		if long && tooFar(p, k.Client) {
 			x.tally.Count(index.ExemptDisturbed)
 			long = false
 		}
-		followed := len(w.behind) > 0 && x.Events[w.behind[0].At].At < until
+		followed := len(w.behind) > 0 && w.behind[0].From < until
 		if !long && !followed {
 			continue
 		}
 		// Other clients are checked from w.first on, and the client's own acquires from the invoke on.
-		from := e.At
+		from := k.From
 		if long {
 			from = w.first
 		}
@@ -144,49 +144,50 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 		checked++
 		var g *index.Grant
 		if long {
-			g = x.overtakenBy(e, w.first+after, x.WaitsBefore(k), blind)
+			g = x.overtakenBy(k, w.first+after, x.WaitsBefore(k), blind)
 		}
-		if g == nil && followed && x.orderExemption(disturbances, k, e.At) == index.NotExempt {
-			g = x.overtakenLocally(e, w.behind, x.WaitsBefore(k))
+		if g == nil && followed && x.orderExemption(disturbances, k, k.From) == index.NotExempt {
+			g = x.overtakenLocally(k, w.behind, x.WaitsBefore(k))
 		}
 		if g != nil {
-			x.violate(e.Lock, g.OK, until-e.At, []int{int(k.At), int(g.InvokeEvent), int(g.OKEvent), int(k.Ret)},
+			x.violate(k.Lock, g.Acquire.To, until-k.From, []int{k.Began, g.Acquire.Began, g.Acquire.Ended, k.Ended},
 				"c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
-				e.Client, e.Lock, humanize.Time(e.At), humanize.Time(until), g.Client, humanize.Time(g.Invoke), humanize.Time(g.OK), g.ID)
+				k.Client, k.Lock, index.Text(k.From), index.Text(until), g.Client, index.Text(g.Acquire.From), index.Text(g.Acquire.To), g.ID)
 		}
 	}
 	if checked == 0 {
-		return notApplicable("no undisturbed client waited for longer than " + humanize.Time(after))
+		return notApplicable("no undisturbed client waited for longer than " + index.Text(after))
 	}
 	return x.result(worst, "%s, no waiter was overtaken", humanize.Counted(checked, "long wait"))
 }
 
 // orderExemption returns why a wait may have lost its place in the order at or after from.
-func (x *checker) orderExemption(disturbances []history.Interval, k *index.Call, from int64) index.Exemption {
-	e, until := &x.Events[k.At], x.WaitEnd(k)
+func (x *checker) orderExemption(disturbances []history.Interval, k *index.Call, from time.Duration) index.Exemption {
+	until := x.WaitEnd(k)
 	switch {
-	case x.DamagedDuring(e.Lock, from, until):
+	case x.DamagedDuring(k.Lock, from, until):
 		return index.ExemptTampered
-	case !undisturbed(disturbances, int32(e.Client), from, until) || countDisturbed(disturbances, from, until) > 1:
+	case !undisturbed(disturbances, k.Client, from, until) || countDisturbed(disturbances, from, until) > 1:
 		return index.ExemptDisturbed
 	}
 	return x.unmeasured(k)
 }
 
-// overtakenBy returns a grant of e's lock whose blocking acquire was invoked at or after from and
+// overtakenBy returns a grant of k's lock whose blocking acquire was invoked at or after from and
 // returned before until, or nil. An acquire during one of its client's blind intervals does not count.
-func (x *checker) overtakenBy(e *history.Event, from, until int64, blind []history.Interval) *index.Grant {
-	lo, hi := x.GrantsIn(e.Lock, from, until)
-	all := x.Locks[x.ByName[e.Lock]].Grants
+func (x *checker) overtakenBy(k *index.Call, from, until time.Duration, blind []history.Interval) *index.Grant {
+	lo, hi := x.ByName[k.Lock].GrantsIn(from, until)
+	all := x.ByName[k.Lock].Grants
 	for i := max(lo, 1); i < hi; i++ {
-		g, before := &x.Grants[all[i]], &x.Grants[all[i-1]]
-		conflicts := g.Mode.Excludes(e.Mode)
-		if g.Invoke < from || !conflicts || !undisturbed(blind, g.Client, g.Invoke, g.OK) {
+		g, before := all[i], all[i-1]
+		conflicts := g.Mode.Excludes(k.Mode)
+		if g.Acquire.From < from || !conflicts || !undisturbed(blind, g.Client, g.Acquire.From, g.Acquire.To) {
 			continue
 		}
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
-		joined := readers && (before.Token == g.Token || before.HoldEnd > g.OK)
-		if (joined || x.releasedBy(all[:i], g.OK)) && !x.wasTry(g) {
+		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
+		tried := g.Acquire.Try || x.ReachedLimit(g.Acquire)
+		if (joined || releasedBy(all[:i], g.Acquire.To)) && !tried {
 			return g
 		}
 	}
@@ -195,29 +196,15 @@ func (x *checker) overtakenBy(e *history.Event, from, until int64, blind []histo
 
 // releasedBy reports whether the last of the grants, and the readers that shared it, were released by
 // the given time. Otherwise the next grant may be a takeover.
-func (x *checker) releasedBy(grants []int32, at int64) bool {
-	last := &x.Grants[grants[len(grants)-1]]
-	for _, i := range slices.Backward(grants) {
-		g := &x.Grants[i]
+func releasedBy(grants []*index.Grant, at time.Duration) bool {
+	last := grants[len(grants)-1]
+	for _, g := range slices.Backward(grants) {
 		if g != last && (g.Mode == history.Exclusive || g.Token != last.Token) {
 			break
 		}
-		if g.ReleasePhase != history.OK || g.Released > at {
+		if !g.Release.Succeeded() || g.Release.ReturnedAt() > at {
 			return false
 		}
 	}
 	return true
-}
-
-// wasTry reports whether g went to an acquire that did not wait, or that had reached its wait limit.
-func (x *checker) wasTry(g *index.Grant) bool {
-	if x.Events[g.InvokeEvent].Try {
-		return true
-	}
-	for k := range x.AllCalls {
-		if k.At == g.InvokeEvent {
-			return k.GaveUp >= 0 && x.Events[k.GaveUp].TimedOut
-		}
-	}
-	return false
 }

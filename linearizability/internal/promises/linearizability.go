@@ -20,8 +20,7 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 		return notApplicable(why)
 	}
 	result, answers := verdict.Property{Verdict: verdict.OK}, 0
-	for i := range x.Locks {
-		l := &x.Locks[i]
+	for _, l := range x.Locks {
 		answers += len(l.Grants) + len(l.Attempts)
 		result = worse(result, x.checkOverlap(l, x.unexpiredLeases(l, &p.Promises), !p.Promises.NoRetake))
 		if p.Promises.Holders > 1 {
@@ -60,20 +59,17 @@ func whyUncheckable(p *history.Params) string {
 
 // unexpiredLeases returns the intervals in which the grants of a lock certainly had it. The lease model lets
 // a lease end when its client asks for it again. That does not free the lock, which these intervals show.
-func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*timeline.Hold) {
-	for _, h := range x.pass.HoldsOf(l.Name) {
-		g := x.pass.GrantOf(h)
-		if h.Began != int(g.OKEvent) {
-			continue
-		}
+func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*index.Hold) {
+	for _, g := range l.Grants {
+		h := g.Holds[0]
 		end, _ := possibleEnds(g, p)
 		if p.Holders > 1 {
-			end.From = min(end.From, time.Duration(g.Expiry))
+			end.From = min(end.From, g.Expiry)
 		}
 		x.countDoubt(g, end.From, p)
 		lease, asReader := *h, *h
-		lease.To = max(time.Duration(g.KeptMode), end.From)
-		asReader.To, asReader.Mode = time.Duration(g.Kept), history.Shared
+		lease.To = max(g.KeptMode, end.From)
+		asReader.To, asReader.Mode = g.Kept, history.Shared
 		if lease.To >= lease.From {
 			leases = append(leases, &lease)
 		}
@@ -86,11 +82,11 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 
 // countDoubt tallies why g may have ended at a time before its release.
 func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
-	released := g.ReleasePhase == history.OK || g.ReleasePhase == history.PhaseInvalid
+	released := g.Release.Succeeded() || g.Release.Phase() == history.PhaseInvalid
 	switch {
 	case g.Doubt != index.NotExempt:
 		x.tally.Count(g.Doubt)
-	case g.ReleasePhase == history.Fail && !g.ReleaseFailedInStore(p), max(int64(end), g.Expiry) <= g.OK:
+	case g.Release.Phase() == history.Fail && !g.ReleaseFailedInStore(p), max(end, g.Expiry) <= g.Acquire.To:
 		x.tally.Count(index.ExemptMayHaveExpired)
 	case !released: // even a release that failed may have ended the grant with an earlier attempt
 		x.tally.Count(index.ExemptUnknownOutcome)
@@ -101,30 +97,30 @@ func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promi
 // end, if it proves that the lock was held. Otherwise the lease may expire, or end by a release whose outcome is unknown.
 // A lost grant never comes back, so it was held up to its last successful renewal.
 func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval) {
-	release := index.OrNever(g.Release)
+	release := g.Release.From
 	from, to := max(g.Extended, min(release, g.Expiry)), index.Never
 	switch {
 	case g.Merged: // its client may hold the lock through another grant, and a response about one may apply to both
 		return interval(max(g.Sent, min(g.Expiry, g.Retaken, release)), to), gap
-	case g.ReleasePhase == history.OK && g.Proof(p) == history.ReleaseProvesHeld:
-		from, to = max(g.Release, g.Extended), g.Released
-	case g.ReleasePhase == history.OK && g.Proof(p) == history.ReleaseProvesGone:
-		to = g.Released
-	case g.ReleasePhase == history.Fail && g.ReleaseFailedInStore(p) && g.Release > g.OK:
-		to = g.Released
-	case g.ReleaseUntil < 0, g.ReleaseUntil > 0 && g.ReleaseUntil < from: // the release did not take effect
+	case g.Release.Succeeded() && g.Proof(p) == history.ReleaseProvesHeld:
+		from, to = max(g.Release.From, g.Extended), g.Release.ReturnedAt()
+	case g.Release.Succeeded() && g.Proof(p) == history.ReleaseProvesGone:
+		to = g.Release.ReturnedAt()
+	case g.ReleaseFailedInStore(p) && g.Release.From > g.Acquire.To:
+		to = g.Release.ReturnedAt()
+	case g.Release.Result.NotApplied, g.Release.NotAfter() > 0 && g.Release.NotAfter() < from: // the release did not take effect
 		from = max(g.Extended, g.Expiry)
-	case g.ReleaseUntil > 0:
-		gap = interval(g.ReleaseUntil, g.Expiry)
+	case g.Release.NotAfter() > 0:
+		gap = interval(g.Release.NotAfter(), g.Expiry)
 	}
-	if g.RenewFail != index.Unset && g.RenewFailCall > g.OK { // a call at the instant of the grant may precede it
-		to = min(to, g.RenewFail)
+	if g.Refusal.From > g.Acquire.To { // a call at the instant of the grant may precede it
+		to = min(to, g.Refusal.To)
 	}
 	return interval(from, to), gap
 }
 
-func interval(from, to int64) model.Interval {
-	return model.Interval{From: time.Duration(from), To: time.Duration(to)}
+func interval(from, to time.Duration) model.Interval {
+	return model.Interval{From: from, To: to}
 }
 
 // LeaseHolds returns the model and the holds by which lock-linearizability checks a lock with one permit. The
@@ -132,21 +128,20 @@ func interval(from, to int64) model.Interval {
 func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	var holds []*model.Hold
 	var asking, certain index.ClientIntervals
-	for i, at := range l.Grants {
-		g := &p.Index.Grants[at]
-		h := &model.Hold{ID: i, Client: int(g.Client), Shared: g.Mode == history.Shared, Token: g.Rank, Reacquired: g.Reacquired}
-		h.Acquire = interval(g.Sent, g.OK)
+	for i, g := range l.Grants {
+		h := &model.Hold{ID: i, Client: g.Client, Shared: g.Mode == history.Shared, Token: g.Rank, Reacquired: g.Reacquired}
+		h.Acquire = interval(g.Sent, g.Acquire.To)
 		h.End, h.Gap = possibleEnds(g, &p.Promises)
 		if h.End.From > h.Acquire.To { // it has the lock then, so an earlier start cannot help
 			h.Acquire.From = h.Acquire.To
-			certain.Add(g.Client, g.OK, int64(h.End.From))
+			certain.Add(g.Client, g.Acquire.To, h.End.From)
 		}
-		asking.Add(g.Client, g.Invoke, g.OK)
+		asking.Add(g.Client, g.Acquire.From, g.Acquire.To)
 		holds = append(holds, h)
 	}
 	for _, t := range l.Attempts {
-		if !t.Inspect {
-			asking.Add(t.Client, t.Call, t.Finished)
+		if t.Op == history.OpAcquire {
+			asking.Add(t.Client, t.From, t.Finished)
 		}
 	}
 	holds = append(holds, reports(p, l, asking, certain)...)
@@ -156,22 +151,22 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 // reports returns the responses that name a holder and could be wrong, and the indeterminate acquires that may
 // explain them. A client that is asking may have taken the lock without knowing, and may have lost it again.
 func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
-	last := map[int32]int64{} // when each client was last reported
+	last := map[int]time.Duration{} // when each client was last reported
 	for i, t := range l.Attempts {
 		switch {
-		case !t.Failed || t.Holder < 0 || certain.Overlapping(t.Holder, t.Call, t.Ret) > 0:
-		case asking.Overlapping(t.Holder, t.Call, t.Ret) > 0:
+		case t.InDoubt() || t.Holder() < 0 || certain.Overlapping(t.Holder(), t.From, t.To) > 0:
+		case asking.Overlapping(t.Holder(), t.From, t.To) > 0:
 			p.Tally.Count(index.ExemptMayBeHeld)
 		default:
-			last[t.Holder] = max(last[t.Holder], t.Ret)
-			holds = append(holds, &model.Hold{ID: len(l.Grants) + i, Kind: model.Reported, Client: int(t.Holder), Acquire: interval(t.Call, t.Ret)})
+			last[t.Holder()] = max(last[t.Holder()], t.To)
+			holds = append(holds, &model.Hold{ID: len(l.Grants) + i, Kind: model.Reported, Client: t.Holder(), Acquire: interval(t.From, t.To)})
 		}
 	}
 	for i, t := range l.Attempts {
-		if reported, ok := last[t.Client]; ok && !t.Failed && t.Call <= reported {
+		if reported, ok := last[t.Client]; ok && t.InDoubt() && t.From <= reported {
 			holds = append(holds, &model.Hold{
-				ID: len(l.Grants) + i, Kind: model.Indeterminate, Client: int(t.Client), Shared: t.Mode == history.Shared,
-				Acquire: interval(t.Call, min(cmp.Or(t.Until, reported), reported)), End: interval(t.Call, index.Never),
+				ID: len(l.Grants) + i, Kind: model.Indeterminate, Client: t.Client, Shared: t.Mode == history.Shared,
+				Acquire: interval(t.From, min(cmp.Or(t.NotAfter(), reported), reported)), End: interval(t.From, index.Never),
 			})
 		}
 	}

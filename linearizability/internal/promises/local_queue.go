@@ -1,8 +1,7 @@
 package promises
 
 import (
-	"cmp"
-	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
@@ -12,39 +11,36 @@ import (
 // history.Promises.FairPerClient.
 type localWait struct {
 	// first is the time from which it was definitely first in the queue, or Never.
-	first int64
+	first time.Duration
 	// behind are the acquires that were invoked at least FairAfter later, in that order.
 	behind []*index.Call
 }
 
 // localWaits returns the place of each blocking acquire in the queue of its client and lock, by
 // invoke event. A crash empties the client's queues.
-func (x *checker) localWaits(fairAfter int64) map[int32]localWait {
+func (x *checker) localWaits(fairAfter time.Duration) map[int]localWait {
 	type queueID struct {
 		client int
 		lock   string
-		crash  int32
+		crash  int
 	}
 	queues := map[queueID][]*index.Call{}
-	for k := range x.AllCalls {
-		if e := &x.Events[k.At]; e.Op == history.OpAcquire && !e.Try {
-			id := queueID{e.Client, e.Lock, x.CrashAfter(k.At)}
-			queues[id] = append(queues[id], k)
-		}
+	for k := range x.Waits {
+		id := queueID{k.Client, k.Lock, x.CrashAfter(k.Began)}
+		queues[id] = append(queues[id], k)
 	}
-	waits := map[int32]localWait{}
+	waits := map[int]localWait{}
 	for _, queue := range queues {
-		slices.SortFunc(queue, func(a, b *index.Call) int { return cmp.Compare(a.At, b.At) })
-		vacated := int64(0) // by all earlier acquires
+		vacated := time.Duration(0) // by all earlier acquires
 		for i, k := range queue {
-			invoke := x.Events[k.At].At
+			invoke := k.From
 			w := localWait{first: max(invoke, vacated), behind: queue[i+1:]}
-			for ; len(w.behind) > 0 && x.Events[w.behind[0].At].At < invoke+fairAfter; w.behind = w.behind[1:] {
+			for ; len(w.behind) > 0 && w.behind[0].From < invoke+fairAfter; w.behind = w.behind[1:] {
 				if x.enteredBefore(w.behind[0], k) {
 					w.first = max(w.first, x.leftQueue(w.behind[0]))
 				}
 			}
-			waits[k.At] = w
+			waits[k.Began] = w
 			vacated = max(vacated, x.leftQueue(k))
 		}
 	}
@@ -54,51 +50,35 @@ func (x *checker) localWaits(fairAfter int64) map[int32]localWait {
 // enteredBefore reports whether an acquire that was invoked shortly after k may have won the race
 // into the local queue: it returned first, and either was granted or began at the same time.
 func (x *checker) enteredBefore(later, k *index.Call) bool {
-	if later.Ret < 0 || x.Events[later.Ret].At >= x.WaitsBefore(k) {
+	if later.To >= x.WaitsBefore(k) {
 		return false
 	}
-	return x.grantOf(later) != nil || x.Events[later.At].At <= x.Events[k.At].At+x.TimerSlack
+	return later.Succeeded() || later.From <= k.From+x.TimerSlack
 }
 
 // leftQueue returns when a blocking acquire made way for the next one of its client: when it
 // returned or, if it was granted in exclusive mode, when that lease ended.
-func (x *checker) leftQueue(k *index.Call) int64 {
-	if k.Ret < 0 {
-		return index.Never
-	}
-	g := x.grantOf(k)
+func (x *checker) leftQueue(k *index.Call) time.Duration {
+	g := x.ByGrant[k.Result.Grant]
 	switch {
 	case g == nil || g.Mode == history.Shared:
-		return x.Events[k.Ret].At
-	case g.EndOp == history.OpRelease:
-		return index.OrNever(index.Earliest(g.Released, g.Expire, g.Lost))
-	case g.EndEvent >= 0:
-		return x.Events[g.EndEvent].At
+		return k.To
+	case g.LastHold().EndOp == history.OpRelease:
+		return min(g.Release.ReturnedAt(), g.Expire, g.Lost)
 	}
-	return index.Never
+	return g.LastHold().Known
 }
 
-// grantOf returns the grant that an acquire returned, or nil.
-func (x *checker) grantOf(k *index.Call) *index.Grant {
-	if k.Ret < 0 || x.Events[k.Ret].Op != history.OpAcquire || x.Events[k.Ret].Phase != history.OK {
-		return nil
-	}
-	at := x.ByGrant[x.Events[k.Ret].Grant]
-	return &x.Grants[at]
-}
-
-// overtakenLocally returns a grant to one of the acquires behind e that conflicts with e and
+// overtakenLocally returns a grant to one of the acquires behind waiter that conflicts with it and
 // returned before until, or nil. The last try of one that has reached its wait limit may overtake.
-func (x *checker) overtakenLocally(e *history.Event, behind []*index.Call, until int64) *index.Grant {
+func (x *checker) overtakenLocally(waiter *index.Call, behind []*index.Call, until time.Duration) *index.Grant {
 	for _, k := range behind {
-		if x.Events[k.At].At >= until {
+		if k.From >= until {
 			break
 		}
-		if k.GaveUp >= 0 && x.Events[k.GaveUp].TimedOut {
-			continue
-		}
-		if g := x.grantOf(k); g != nil && g.OK < until && g.Mode.Excludes(e.Mode) {
-			return g
+		overtakes := k.Succeeded() && k.To < until && k.Mode.Excludes(waiter.Mode)
+		if overtakes && !x.ReachedLimit(k) {
+			return x.ByGrant[k.Result.Grant]
 		}
 	}
 	return nil

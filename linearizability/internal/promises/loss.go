@@ -7,7 +7,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -25,30 +24,28 @@ func (x *checker) lossNotice(p *history.Params) verdict.Property {
 	if p.NoticeSlack == 0 {
 		return notApplicable("notice_slack not given")
 	}
-	for h := range x.pass.AllHolds {
-		if g := x.pass.GrantOf(h); h.Began == int(g.OKEvent) {
-			x.checkNotice(h, g, int64(p.NoticeSlack))
-		}
+	for _, g := range x.Grants {
+		x.checkNotice(g.Holds[0], g, p.NoticeSlack)
 	}
 	return x.result(worst, "losses reported in time: %d", x.tally[index.NotExempt]+x.tally[index.ExemptStalled])
 }
 
 // checkNotice checks one grant, whose first hold is h. It was lost at its local expiry or, without one, when
 // another client took over.
-func (x *checker) checkNotice(h *timeline.Hold, g *index.Grant, slack int64) {
-	loss, gaveUp := index.OrNever(g.Expire), index.OrNever(index.Earliest(g.Release, g.Crash))
+func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration) {
+	loss, gaveUp := g.Expire, g.GivenUp()
 	var taker *index.Grant
-	if next := x.pass.Takeover(h, h.From, time.Duration(gaveUp)); next != nil && g.Expire == index.Unset {
-		loss, taker = int64(next.From), x.pass.GrantOf(next)
+	if next := x.pass.Takeover(h, h.From, gaveUp); next != nil && g.Expire == index.Never {
+		loss, taker = next.From, next.Grant
 	}
 	if gaveUp <= loss {
 		return
 	}
-	if taker != nil && index.OrNever(g.Tampered) <= loss {
+	if taker != nil && g.Tampered <= loss {
 		x.tally.Count(index.ExemptTampered) // the holder learns of that when it renews
 		return
 	}
-	notified := min(index.OrNever(index.Earliest(g.Lost, g.Release, g.Crash, g.Closed)), x.End)
+	notified := min(g.Lost, g.GivenUp(), g.Closed, x.End)
 	early := index.ExemptCutShort
 	if notified == g.Lost {
 		early = index.NotExempt
@@ -57,15 +54,15 @@ func (x *checker) checkNotice(h *timeline.Hold, g *index.Grant, slack int64) {
 	if !missed {
 		return
 	}
-	why, told, lock := "its lease ended at "+humanize.Time(g.Expire)+" by its own clock", "was never told of its loss", x.Locks[g.Lock].Name
+	why, told, lock := "its lease ended at "+index.Text(g.Expire)+" by its own clock", "was never told of its loss", g.Lock.Name
 	if taker != nil {
-		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", taker.Client, humanize.Time(loss), taker.ID)
+		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", taker.Client, index.Text(loss), taker.ID)
 	}
-	if g.Lost != index.Unset {
-		told = fmt.Sprintf("was told of its loss at %s, %s late", humanize.Time(g.Lost), humanize.Time(g.Lost-due))
+	if g.Lost != index.Never {
+		told = fmt.Sprintf("was told of its loss at %s, %s late", index.Text(g.Lost), index.Text(g.Lost-due))
 	}
-	x.violate(lock, due, notified-due, []int{int(g.OKEvent), int(g.EndEvent)},
-		"c%d held %s (grant %d) and %s: %s, notice was due by %s", g.Client, lock, g.ID, told, why, humanize.Time(due))
+	x.violate(lock, due, notified-due, []int{g.Acquire.Ended, g.LastHold().Ended},
+		"c%d held %s (grant %d) and %s: %s, notice was due by %s", g.Client, lock, g.ID, told, why, index.Text(due))
 }
 
 // leaseKept checks that no lease is reported lost within its promised duration since the last
@@ -75,59 +72,65 @@ func (x *checker) checkNotice(h *timeline.Hold, g *index.Grant, slack int64) {
 //	   |======================================|
 //	                 lost?
 func (x *checker) leaseKept(p *history.Params) verdict.Property {
+	valid := index.OrForever(min(p.Promises.ShortestHold, p.Promises.ShortestLease))
 	switch {
-	case x.MinValidity == 0 && p.TTL == 0:
+	case valid == 0 && p.TTL == 0:
 		return notApplicable("ttl not given")
-	case x.MinValidity == 0 && p.Promises.ShortestHold > 0:
+	case valid == 0 && p.Promises.ShortestHold > 0:
 		return notApplicable("cannot be checked without a shortest_lease")
-	case x.MinValidity == 0:
+	case valid == 0:
 		return notApplicable("not promised: a lease may be lost at any time")
 	}
-	excused := map[int32]index.Exemption{}
-	for _, l := range x.EarlyLosses {
-		if why := x.lossExemption(l, &p.Promises); why != index.NotExempt {
-			excused[l.Grant] = why
+	for _, g := range x.Grants {
+		x.tally.Count(x.checkLosses(g, valid, &p.Promises))
+	}
+	return x.result(first, "no valid lease was reported lost in %s", humanize.Counted(len(x.Grants), "grant"))
+}
+
+// checkLosses checks that g was not reported lost less than valid after an extension, or returns why it may have been.
+func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Promises) (excuse index.Exemption) {
+	for _, l := range g.Losses {
+		e, end := &x.Events[l.Event], l.Extended+valid
+		if e.Time() >= end {
 			continue
 		}
-		g, e, end := &x.Grants[l.Grant], &x.Events[l.At], l.Extended+x.MinValidity
-		events, what := []int{int(g.OKEvent), int(l.At)}, "reported lost"
+		if why := lossExemption(g, l, e.Time(), p); why != index.NotExempt {
+			excuse = why
+			continue
+		}
+		events, what := []int{g.Acquire.Ended, l.Event}, "reported lost"
 		if e.Op == history.OpRenew {
 			what = "refused a renewal"
 		}
-		if g.RenewedEvent < l.At {
-			events = append(events, int(g.RenewedEvent))
+		if g.Renewal.Ended < l.Event {
+			events = append(events, g.Renewal.Ended)
 		}
-		x.violate(e.Lock, e.At, end-e.At, events,
+		x.violate(e.Lock, e.Time(), end-e.Time(), events,
 			"c%d's lease of %s (grant %d) was %s at %s although nobody else had acquired the lock: extended at %s, it was valid until at least %s",
-			g.Client, e.Lock, g.ID, what, humanize.Time(e.At), humanize.Time(l.Extended), humanize.Time(end))
+			g.Client, e.Lock, g.ID, what, index.Text(e.Time()), index.Text(l.Extended), index.Text(end))
 	}
-	for i := range x.Grants {
-		x.tally.Count(excused[int32(i)])
-	}
-	return x.result(first, "no valid lease was reported lost in %s", humanize.Counted(len(x.Grants), "grant"))
+	return excuse
 }
 
 // lossExemption returns what else may have ended the lease: another grant, an indeterminate
 // acquire, or an external modification of the record. Other properties check whether that was
 // legal.
-func (x *checker) lossExemption(loss index.EarlyLoss, p *history.Promises) index.Exemption {
-	g, at := &x.Grants[loss.Grant], x.Events[loss.At].At
-	l := &x.Locks[g.Lock]
+func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history.Promises) index.Exemption {
+	l := g.Lock
 	switch {
-	case index.OrNever(l.NextTamper(g.Sent)) <= at:
+	case l.NextTamper(g.Sent) <= at:
 		return index.ExemptTampered
-	case min(g.Expiry, index.OrNever(g.Retaken)) <= at:
+	case min(g.Expiry, g.Retaken) <= at:
 		return index.ExemptOwnLease
 	}
-	for _, k := range l.Grants[x.GrantsBefore(l, loss.Extended):x.GrantsBefore(l, at+1)] {
-		other := &x.Grants[k]
+	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
 		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
-		if earlier := lower && other.OK < g.OK; k != loss.Grant && !earlier && g.Mode.Excludes(other.Mode) {
+		if earlier := lower && other.Acquire.To < g.Acquire.To; other != g && !earlier && g.Mode.Excludes(other.Mode) {
 			return index.ExemptMayBeHeld
 		}
 	}
-	for i := range l.Attempts {
-		if t := &l.Attempts[i]; !t.Failed && t.Call <= at && t.AppliedBy() >= loss.Extended {
+	for _, t := range l.Attempts {
+		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {
 			return index.ExemptUnknownOutcome
 		}
 	}
@@ -139,16 +142,16 @@ func (x *checker) endIsFinal(p *history.Params) verdict.Property {
 	if !p.Promises.EndIsFinal {
 		return notApplicable("not promised: a lease may become valid again after its end")
 	}
-	for i := range x.Grants {
-		if g := &x.Grants[i]; g.Expire != index.Unset || g.Lost != index.Unset {
+	for _, g := range x.Grants {
+		if min(g.Expire, g.Lost) != index.Never {
 			x.tally.Count(index.NotExempt)
 		}
-	}
-	for _, h := range x.Resumed {
-		e := &x.Events[h.ResumeEvent]
-		x.violate(e.Lock, e.At, e.At-h.To, []int{int(x.Grants[h.Grant].OKEvent), int(h.EndEvent), int(h.ResumeEvent)},
-			"c%d's lease of %s (grant %d) ended at %s by its own clock, but became valid again at %s",
-			e.Client, e.Lock, e.Grant, humanize.Time(h.To), humanize.Time(e.At))
+		for i, h := range g.Holds[1:] {
+			ended := g.Holds[i]
+			x.violate(h.Lock, h.From, h.From-ended.To, []int{g.Acquire.Ended, ended.Ended, h.Began},
+				"c%d's lease of %s (grant %d) ended at %s by its own clock, but became valid again at %s",
+				h.Client, h.Lock, g.ID, index.Text(ended.To), index.Text(h.From))
+		}
 	}
 	return x.result(first, "no lease became valid again after its end")
 }

@@ -15,11 +15,11 @@ import (
 
 // A moment is the time of an event, or the end of the history if that is -1.
 type moment struct {
-	at    int64
+	at    time.Duration
 	event int
 }
 
-func (x *checker) momentOf(event int32) moment { return moment{x.TimeOrEnd(event), int(event)} }
+func (x *checker) momentOf(event int) moment { return moment{x.TimeOrEnd(event), event} }
 
 func byTime(a, b moment) int { return cmp.Compare(a.at, b.at) }
 
@@ -33,98 +33,86 @@ type idleTime struct{ from, to moment }
 //	c1    |------------------ok   waits
 //	        |<---- idle ----->|
 func (x *checker) progress(p *history.Params) verdict.Property {
-	bound, heal := progressBound(p), int64(p.HealAt)
+	bound, heal := progressBound(p), p.HealAt
 	if bound == 0 {
 		return notApplicable("ttl or liveness bound not given")
 	}
-	acquires, granted, requested := x.acquiresByLock(), 0, (*index.Lock)(nil)
-	for i := range x.Locks {
-		l := &x.Locks[i]
-		idle := slices.Concat(x.idleLock(l, acquires[l.Name], bound), x.idlePermit(l, acquires[l.Name], p))
+	granted, requested := 0, (*index.Lock)(nil)
+	for _, l := range x.Locks {
+		idle := slices.Concat(x.idleLock(l, bound), x.idlePermit(l, p))
 		if i := slices.IndexFunc(idle, func(t idleTime) bool { return x.tooLong(t, p) }); i >= 0 {
 			x.stuck(l, idle[i], p)
 		}
-		early := x.GrantsBefore(l, heal)
+		early := l.GrantsBefore(heal)
 		x.tally[index.ExemptDisturbed] += early
 		x.tally[index.NotExempt] += len(l.Grants) - early
 		granted += min(1, len(l.Grants)-early)
-		for _, k := range acquires[l.Name] {
-			if k.Ret < 0 {
+		for _, k := range l.Acquires {
+			if k.Ended < 0 {
 				x.tally.Count(index.ExemptCutShort)
 			}
-			if x.cutShort(k.Ret) == index.NotExempt && x.Events[k.Ret].At >= heal || k.Ret < 0 {
+			if k.Returned() && k.To >= heal || k.Ended < 0 {
 				requested = cmp.Or(requested, l)
 			}
 		}
 	}
-	after := humanize.Time(heal)
+	after := index.Text(heal)
 	switch {
 	case len(x.violations) > 0 || granted > 0:
-		return x.result(first, "%s granted after %s, none stalled for more than %s", humanize.Counted(granted, "lock"), after, humanize.Time(bound))
+		return x.result(first, "%s granted after %s, none stalled for more than %s", humanize.Counted(granted, "lock"), after, index.Text(bound))
 	case requested == nil:
 		return verdict.Property{Verdict: verdict.Unknown, Detail: "no lock was requested after " + after}
 	}
 	return verdict.Property{Verdict: verdict.Unknown, Lock: requested.Name, Detail: fmt.Sprintf(
 		"%s was requested after %s and not granted, but the run ended at %s, before the limit of %s%s",
-		requested.Name, after, humanize.Time(x.End), humanize.Time(bound), x.errorNote(requested))}
+		requested.Name, after, index.Text(x.End), index.Text(bound), x.errorNote(requested))}
 }
 
 // progressBound returns LivenessTTLs x ttl or, if only the round trip is known, the failover
 // bound: ttl x (1 + 2 drift) + two round trips + one poll. 0 means that there is no bound.
-func progressBound(p *history.Params) int64 {
-	ttl := int64(p.TTL)
+func progressBound(p *history.Params) time.Duration {
+	ttl := p.TTL
 	switch {
 	case ttl == 0:
 		return 0
 	case p.LivenessTTLs > 0:
-		return ttl * int64(p.LivenessTTLs)
+		return ttl * time.Duration(p.LivenessTTLs)
 	case p.RoundTrip > 0:
-		return ttl + 2*int64(p.MaxDrift()) + 2*int64(p.RoundTrip) + int64(p.PollEvery)
+		return ttl + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
 	}
 	return 0
 }
 
-// acquiresByLock returns the acquires of each lock, in the order of their invokes.
-func (x *checker) acquiresByLock() map[string][]*index.Call {
-	all := map[string][]*index.Call{}
-	for _, k := range slices.SortedFunc(x.AllCalls, func(a, b *index.Call) int { return int(a.At - b.At) }) {
-		if e := &x.Events[k.At]; e.Op == history.OpAcquire {
-			all[e.Lock] = append(all[e.Lock], k)
-		}
-	}
-	return all
-}
-
 func (x *checker) tooLong(idle idleTime, p *history.Params) bool {
-	from, bound := max(idle.from.at, int64(p.HealAt)), progressBound(p)
+	from, bound := max(idle.from.at, p.HealAt), progressBound(p)
 	return idle.to.at-from > bound && idle.to.at > x.Deadline(history.AllClients, from, bound)
 }
 
 func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
-	from, to, bound := max(idle.from.at, int64(p.HealAt)), idle.to.at, progressBound(p)
+	from, to, bound := max(idle.from.at, p.HealAt), idle.to.at, progressBound(p)
 	free := "free"
 	if p.Promises.Holders > 1 {
 		free = fmt.Sprintf("held by fewer than %d", p.Promises.Holders)
 	}
 	x.violate(l.Name, from, to-from, []int{idle.from.event, idle.to.event},
-		"%s was %s and requested for %s (%s-%s) without being granted, limit %s%s", l.Name, free, humanize.Time(to-from),
-		humanize.Time(from), humanize.Time(to), humanize.Time(bound), x.errorNote(l))
+		"%s was %s and requested for %s (%s-%s) without being granted, limit %s%s", l.Name, free, index.Text(to-from),
+		index.Text(from), index.Text(to), index.Text(bound), x.errorNote(l))
 }
 
 // idleLock returns the times in which a client asked for a lock that nobody held. Each client counts separately,
 // because only one that keeps watching can detect a dead holder. One that retries counts as watching, unless
 // it has crashed or was closed, or its attempts are more than half the bound apart.
-func (x *checker) idleLock(l *index.Lock, acquires []*index.Call, bound int64) (all []idleTime) {
+func (x *checker) idleLock(l *index.Lock, bound time.Duration) (all []idleTime) {
 	free, since := []idleTime(nil), moment{0, -1}
-	for _, h := range x.pass.HoldsOf(l.Name) {
-		free = append(free, idleTime{since, moment{int64(h.From), h.Began}})
-		since = slices.MaxFunc([]moment{{min(int64(h.Known), index.Never), h.Ended}, since}, byTime)
+	for _, h := range l.Holds {
+		free = append(free, idleTime{since, moment{h.From, h.Began}})
+		since = slices.MaxFunc([]moment{{h.Known, h.Ended}, since}, byTime)
 	}
 	free = append(free, idleTime{since, x.momentOf(-1)})
 	free = slices.DeleteFunc(free, func(f idleTime) bool { return f.to.at-f.from.at <= bound })
 	demands := map[int]idleTime{} // by client
-	for _, k := range acquires {
-		client, began, ended := x.Events[k.At].Client, x.momentOf(k.At), x.momentOf(k.Ret)
+	for _, k := range l.Acquires {
+		client, began, ended := k.Client, x.momentOf(k.Began), x.momentOf(k.Ended)
 		d, known := demands[client]
 		if !known || began.at-d.to.at > bound/2 || x.RestartedBetween(client, d.from.event, began.event) {
 			d = idleTime{began, ended}
@@ -156,16 +144,16 @@ const (
 //	permit 1  |== c1 ==|== c2 ==|== c3 ==|== c1 ==|
 //	permit 2  - - - - - - - - - - - - - - - - - - -   leaked: its holder does not know
 //	requests  c2, c3   c3, c1   c1, c2   c2, c3
-func (x *checker) idlePermit(l *index.Lock, acquires []*index.Call, p *history.Params) (all []idleTime) {
+func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) {
 	if p.Promises.Holders <= 1 {
 		return nil
 	}
 	waiters, holders := map[int]int{}, map[int]int{} // their changes, by event
-	for _, k := range acquires {
-		waiters[int(k.At)]++
-		waiters[int(k.Ret)]--
+	for _, k := range l.Acquires {
+		waiters[k.Began]++
+		waiters[k.Ended]--
 	}
-	for _, h := range x.pass.HoldsOf(l.Name) {
+	for _, h := range l.Holds {
 		holders[h.Began]++
 		holders[h.Ended]--
 	}
@@ -175,10 +163,10 @@ func (x *checker) idlePermit(l *index.Lock, acquires []*index.Call, p *history.P
 		if e.Lock != l.Name && e.Op != history.OpCrash {
 			continue
 		}
-		now := moment{e.At, i}
+		now := moment{e.Time(), i}
 		if idle {
 			all = append(all, idleTime{since, now})
-			since.at = min(e.At, max(since.at, int64(p.HealAt))+int64(withoutHolder(e, waiters[i] < 0, p)))
+			since.at = min(e.Time(), max(since.at, p.HealAt)+withoutHolder(e, waiters[i] < 0, p))
 		} else {
 			since = now
 		}
@@ -212,11 +200,11 @@ func (x *checker) errorNote(l *index.Lock) string {
 	}
 	all, seen, text := 0, map[string]int{}, ""
 	for _, t := range l.Attempts {
-		if t.RetEvent < 0 || t.Inspect {
+		if !t.Returned() || t.Op == history.OpInspect {
 			continue
 		}
 		all++
-		if detail := x.Events[t.RetEvent].Detail; detail != "" {
+		if detail := t.Result.Detail; detail != "" {
 			seen[detail]++
 			if seen[detail] > seen[text] {
 				text = detail

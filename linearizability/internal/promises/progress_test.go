@@ -21,7 +21,7 @@ func TestProgressBound(t *testing.T) {
 			history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, RoundTrip: 30 * time.Millisecond, PollEvery: time.Second},
 			10*time.Second + 200*time.Millisecond + 60*time.Millisecond + time.Second},
 	} {
-		if got := time.Duration(progressBound(&test.p)); got != test.want {
+		if got := progressBound(&test.p); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}
 	}

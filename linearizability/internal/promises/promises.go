@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
@@ -26,10 +27,10 @@ type checker struct {
 }
 
 // violate records a violation at a time, with its size and the events that show it. Events that are -1 are left out.
-func (x *checker) violate(lock string, at, size int64, events []int, format string, args ...any) {
+func (x *checker) violate(lock string, at, size time.Duration, events []int, format string, args ...any) {
 	x.violations = append(x.violations, verdict.Property{
-		Verdict: verdict.Violation, Lock: lock, At: at, Size: size, Detail: fmt.Sprintf(format, args...),
-		Events: index.SortedUnique(slices.DeleteFunc(events, func(i int) bool { return i < 0 })),
+		Verdict: verdict.Violation, Lock: lock, At: int64(at), Size: int64(size), Detail: fmt.Sprintf(format, args...),
+		Events: index.SortedUnique(events),
 	})
 }
 

@@ -1,6 +1,7 @@
 package promises
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/lockproof/lockproof/history"
@@ -40,7 +41,7 @@ func (x *checker) unfencedEffect(p *history.Params) verdict.Property {
 //   - A write of v means that its writer had read v-1. If the last value written is a
 //     different one, the writes in between are lost.
 func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
-	resources := make([]resource, len(x.Locks))
+	resources := map[string]*resource{}
 	accesses, rejected, lost, stale := 0, 0, 0, map[history.Op]int{}
 	for i := range x.Events {
 		e := &x.Events[i]
@@ -52,8 +53,9 @@ func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
 			rejected++
 			continue
 		}
-		g := &x.Grants[x.ByGrant[e.Grant]]
-		r := &resources[g.Lock]
+		g := x.ByGrant[e.Grant]
+		r := cmp.Or(resources[e.Lock], new(resource))
+		resources[e.Lock] = r
 		if x.checkOrder(r, g, i, tokens) {
 			stale[e.Op]++
 		}
@@ -61,11 +63,11 @@ func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
 		case e.Op == history.OpRead && r.touched && e.Value != r.value:
 			return verdict.Property{Verdict: verdict.Unknown, At: e.At, Events: []int{i}, Detail: fmt.Sprintf(
 				"the resource is inconsistent: c%d read %d from the resource of %s at %s, but the last value written was %d",
-				g.Client, e.Value, e.Lock, humanize.Time(e.At), r.value)}
+				g.Client, e.Value, e.Lock, index.Text(e.Time()), r.value)}
 		case e.Op == history.OpWrite && r.touched && e.Value-1 != r.value:
 			lost++
-			x.violate(e.Lock, e.At, 0, []int{r.valueAt, i}, "c%d wrote %d to the resource of %s at %s, replacing %d: the updates in between are lost",
-				g.Client, e.Value, e.Lock, humanize.Time(e.At), r.value)
+			x.violate(e.Lock, e.Time(), 0, []int{r.valueAt, i}, "c%d wrote %d to the resource of %s at %s, replacing %d: the updates in between are lost",
+				g.Client, e.Value, e.Lock, index.Text(e.Time()), r.value)
 		}
 		if e.Op == history.OpWrite || !r.touched {
 			r.touched, r.value, r.valueAt = true, e.Value, i
@@ -95,8 +97,8 @@ func (x *checker) checkOrder(r *resource, g *index.Grant, i int, tokens bool) (s
 		stale = newerThan(rival, g, tokens)
 	}
 	if stale {
-		x.violate(e.Lock, e.At, 0, []int{rivalAt, i}, "c%d's %v with grant %d of %s was accepted at %s, after c%d's access with grant %d at %s",
-			g.Client, e.Op, g.ID, e.Lock, humanize.Time(e.At), rival.Client, rival.ID, humanize.Time(x.Events[rivalAt].At))
+		x.violate(e.Lock, e.Time(), 0, []int{rivalAt, i}, "c%d's %v with grant %d of %s was accepted at %s, after c%d's access with grant %d at %s",
+			g.Client, e.Op, g.ID, e.Lock, index.Text(e.Time()), rival.Client, rival.ID, index.Text(x.Events[rivalAt].Time()))
 	}
 	if r.newest == nil || !newerThan(r.newest, g, tokens) {
 		r.newest, r.newestAt = g, i

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/model"
@@ -23,7 +22,7 @@ import (
 //	c1                |===================== - -
 //	                   allowed      wrong
 func (x *checker) recovery(p *history.Params) verdict.Property {
-	limit := int64(p.Promises.Recovery)
+	limit := p.Promises.Recovery
 	switch {
 	case limit == 0:
 		return notApplicable("not promised: after a lost write, two holders may remain")
@@ -31,24 +30,23 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 		return notApplicable("cannot be checked: holders of this lock may overlap at any time")
 	}
 	result := notApplicable("no write was lost and no record was changed from outside")
-	for i := range x.Locks {
-		l := &x.Locks[i]
+	for _, l := range x.Locks {
 		incidents := x.incidents(l, p)
 		if len(incidents) == 0 {
 			continue
 		}
-		found := x.checkOverlap(l, x.recovered(x.pass.HoldsOf(l.Name), incidents, limit), p.Contract.SharedByThreads)
+		found := x.checkOverlap(l, x.recovered(l.Holds, incidents, limit), p.Contract.SharedByThreads)
 		if found.Verdict != verdict.Violation {
-			found.Detail = cmp.Or(found.Detail, "no overlap later than "+humanize.Time(limit)+" after a lost write or a change from outside")
+			found.Detail = cmp.Or(found.Detail, "no overlap later than "+index.Text(limit)+" after a lost write or a change from outside")
 			result = worse(result, found)
 			continue
 		}
-		next, _ := slices.BinarySearch(incidents, found.At+1)
+		next, _ := slices.BinarySearch(incidents, time.Duration(found.At)+1)
 		at, what := incidents[next-1], "the store lost writes"
 		if slices.Contains(l.Tampered, at) && !x.pass.IsProbe() {
 			what = "the record was changed from outside"
 		}
-		found.Detail = fmt.Sprintf("%s at %s, and after the limit of %s, %s", what, humanize.Time(at), humanize.Time(limit), found.Detail)
+		found.Detail = fmt.Sprintf("%s at %s, and after the limit of %s, %s", what, index.Text(at), index.Text(limit), found.Detail)
 		result = worse(result, found)
 	}
 	return result
@@ -63,8 +61,8 @@ func worse(a, b verdict.Property) verdict.Property {
 }
 
 // checkOverlap asks porcupine whether some intervals of a lock fit its permits. An OK has no detail.
-func (x *checker) checkOverlap(l *index.Lock, holds []*timeline.Hold, threadsShare bool) verdict.Property {
-	slices.SortStableFunc(holds, func(a, b *timeline.Hold) int { return cmp.Compare(a.From, b.From) })
+func (x *checker) checkOverlap(l *index.Lock, holds []*index.Hold, threadsShare bool) verdict.Property {
+	slices.SortStableFunc(holds, func(a, b *index.Hold) int { return cmp.Compare(a.From, b.From) })
 	m := model.Lock{Permits: x.pass.Permits(), ThreadsShare: threadsShare}
 	cases, _ := x.pass.Contention(m, l, holds)
 	x.tally[index.NotExempt] += cases
@@ -84,11 +82,11 @@ func undecided(l *index.Lock, err error) verdict.Property {
 
 // incidents returns, in order, the times at which a lock's record may have changed without a
 // write by its clients.
-func (x *checker) incidents(l *index.Lock, p *history.Params) []int64 {
+func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 	times := slices.Clone(l.Tampered)
 	for _, at := range p.LostWrites {
-		if int64(at) <= x.End {
-			times = append(times, int64(at))
+		if at <= x.End {
+			times = append(times, at)
 		}
 	}
 	slices.Sort(times)
@@ -96,18 +94,18 @@ func (x *checker) incidents(l *index.Lock, p *history.Params) []int64 {
 }
 
 // recovered returns the parts of holds that lie between their client's deadline after an incident and the next incident.
-func (x *checker) recovered(holds []*timeline.Hold, incidents []int64, limit int64) (parts []*timeline.Hold) {
+func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limit time.Duration) (parts []*index.Hold) {
 	for _, h := range holds {
-		from, why := int64(h.From), index.NotExempt
+		from, why := h.From, index.NotExempt
 		for i, incident := range incidents {
-			to := int64(h.To)
+			to := h.To
 			if i+1 < len(incidents) {
 				to = min(to, incidents[i+1])
 			}
 			if h.OverOnArrival() || max(from, incident+1) > to {
 				continue
 			}
-			due := x.Deadline(int32(h.Client), incident, limit)
+			due := x.Deadline(h.Client, incident, limit)
 			switch {
 			case from < incident+limit:
 				why = index.ExemptTampered
@@ -115,7 +113,7 @@ func (x *checker) recovered(holds []*timeline.Hold, incidents []int64, limit int
 				why = index.ExemptStalled
 			}
 			if part := *h; due < min(to, x.End) {
-				part.From, part.To = time.Duration(max(from, due)), time.Duration(to)
+				part.From, part.To = max(from, due), to
 				parts = append(parts, &part)
 			}
 		}

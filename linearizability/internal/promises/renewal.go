@@ -1,12 +1,11 @@
 package promises
 
 import (
-	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -17,8 +16,8 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 		return notApplicable("not promised: renewal cannot be disabled")
 	}
 	checked := 0
-	for i := range x.Grants {
-		if !x.Grants[i].Renews {
+	for _, g := range x.Grants {
+		if !g.AutoRenew {
 			checked++
 		}
 	}
@@ -33,9 +32,9 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 		if e.Op != history.OpRenew || !e.Background {
 			continue
 		}
-		if g := &x.Grants[x.ByGrant[e.Grant]]; !g.Renews {
-			x.violate(e.Lock, e.At, 0, []int{int(g.OKEvent), i},
-				"c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.Client, e.Lock, g.ID, humanize.Time(e.At))
+		if g := x.ByGrant[e.Grant]; !g.AutoRenew {
+			x.violate(e.Lock, e.Time(), 0, []int{g.Acquire.Ended, i},
+				"c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.Client, e.Lock, g.ID, index.Text(e.Time()))
 		}
 	}
 	return x.result(first, "%s without renewal, none renewed by the lock", humanize.Counted(checked, "lease"))
@@ -52,47 +51,39 @@ func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 	if p.Promises.RenewEvery == 0 {
 		return notApplicable("not promised: a lease may be renewed at any interval")
 	}
-	renewals := map[int64][]int32{} // the events of each grant's renewals
-	for i := range x.Events {
-		if e := &x.Events[i]; e.Op == history.OpRenew {
-			renewals[e.Grant] = append(renewals[e.Grant], int32(i))
-		}
-	}
 	held := false
 	for h := range x.pass.AllHolds {
-		if !x.pass.GrantOf(h).Renews || int64(h.From) >= min(int64(h.To), x.End) {
+		if !h.Grant.AutoRenew || h.From >= min(h.To, x.End) {
 			continue
 		}
 		held = true
-		idle := int64(h.From) // since when no renewal has been in flight, or Never while one is
-		for _, i := range append(slices.Clip(renewals[h.Grant]), -1) {
-			x.checkGap(h, idle, i, int64(p.Promises.RenewEvery))
-			idle = max(int64(h.From), x.TimeOrEnd(i))
-			if i >= 0 && x.Events[i].Phase == history.Invoke {
-				idle = index.Never
-			}
+		idle := h.From // since when no renewal has been in flight
+		for _, k := range h.Grant.CallsOf(history.OpRenew) {
+			x.checkGap(h, idle, k.Began, p.Promises.RenewEvery)
+			idle = max(h.From, k.To)
 		}
+		x.checkGap(h, idle, -1, p.Promises.RenewEvery)
 	}
 	if !held {
 		return notApplicable("no self-renewing lease was held")
 	}
-	return x.result(worst, "no lease went without a renewal for more than %s", humanize.Time(int64(p.Promises.RenewEvery)))
+	return x.result(worst, "no lease went without a renewal for more than %s", index.Text(p.Promises.RenewEvery))
 }
 
 // checkGap checks the time from one renewal of h until the next, which event next invokes, or until h ends.
-func (x *checker) checkGap(h *timeline.Hold, from int64, next int32, every int64) {
-	to, end, cause := x.TimeOrEnd(next), "next renewed at", int(next)
-	over := next < 0 || int64(h.To) < to
+func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every time.Duration) {
+	to, end, cause := x.TimeOrEnd(next), "next renewed at", next
+	over := next < 0 || h.To < to
 	if over {
-		to, end, cause = min(to, int64(h.To)), "held until", h.Ended
+		to, end, cause = min(to, h.To), "held until", h.Ended
 	}
 	if to <= from || over && to-from <= every {
 		return // the hold ended before a renewal was due
 	}
-	if due, missed := x.checkDeadline(int32(h.Client), from, to, every, index.NotExempt); missed {
-		x.violate(h.Lock, due, to-due, []int{int(x.pass.GrantOf(h).OKEvent), cause},
+	if due, missed := x.checkDeadline(h.Client, from, to, every, index.NotExempt); missed {
+		x.violate(h.Lock, due, to-due, []int{h.Grant.Acquire.Ended, cause},
 			"c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s %s",
-			h.Client, h.Lock, h.Grant, humanize.Time(to-from), humanize.Time(every), humanize.Time(from), end, humanize.Time(to))
+			h.Client, h.Lock, h.Grant.ID, index.Text(to-from), index.Text(every), index.Text(from), end, index.Text(to))
 	}
 }
 
@@ -111,24 +102,22 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 	case len(p.RoundTrips) == 0 || p.TTL == 0:
 		return notApplicable("ttl or round_trips not given")
 	}
-	for lock := range x.Locks {
-		l := &x.Locks[lock]
+	for _, l := range x.Locks {
 		busy, readers := x.busyTimes(l, &p.Promises), x.readerTimes(l)
-		for _, at := range l.Grants {
-			g := &x.Grants[at]
-			to := min(g.HoldEnd, x.End)
-			lost := g.EndOp == history.OpExpire || g.EndOp == history.OpLost
-			if !g.Renews || !lost && to-g.OK <= int64(p.TTL) {
+		for _, g := range l.Grants {
+			to := min(g.LastHold().To, x.End)
+			lost := g.LastHold().EndOp == history.OpExpire || g.LastHold().EndOp == history.OpLost
+			if !g.AutoRenew || !lost && to-g.Acquire.To <= p.TTL {
 				continue // it may never have needed a renewal
 			}
-			from := to - int64(p.TTL+p.MaxDrift())
+			from := to - (p.TTL + p.MaxDrift())
 			sharers := 1
 			if g.Mode == history.Shared {
 				sharers = readers.Overlapping(from, to)
 			}
-			why := x.renewalExemption(p, g, index.Period{From: from, To: to}, sharers, busy.Overlapping(from, to) > 1)
+			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, sharers, busy.Overlapping(from, to) > 1)
 			if x.tally.Count(why) && lost {
-				x.unrenewed(p, g, index.Period{From: from, To: to})
+				x.unrenewed(p, g, index.Span{From: from, To: to})
 			}
 		}
 	}
@@ -138,9 +127,9 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 // readerTimes returns the intervals in which a lock's shared grants may have written.
 func (x *checker) readerTimes(l *index.Lock) *index.IntervalSet {
 	w := new(index.IntervalSet)
-	for _, at := range l.Grants {
-		if g := &x.Grants[at]; g.Mode == history.Shared {
-			w.Add(g.Invoke, max(g.HoldEnd, g.Released))
+	for _, g := range l.Grants {
+		if g.Mode == history.Shared {
+			w.Add(g.Acquire.From, max(g.LastHold().To, g.Release.Result.Time()))
 		}
 	}
 	return w
@@ -152,11 +141,11 @@ const tripsToNotice = 2
 
 // renewalExemption returns why the holder of g may have been unable to renew it during last.
 // sharers is the number of holders in that time.
-func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Period, sharers int, contended bool) index.Exemption {
+func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Span, sharers int, contended bool) index.Exemption {
 	switch {
-	case int(g.Client) >= len(p.RoundTrips):
+	case g.Client >= len(p.RoundTrips):
 		return index.ExemptNotMeasured
-	case p.StoreContractBroken || x.DamagedDuring(x.Locks[g.Lock].Name, last.From, last.To):
+	case p.StoreContractBroken || x.DamagedDuring(g.Lock.Name, last.From, last.To):
 		return index.ExemptTampered
 	case !undisturbed(x.Pauses, g.Client, last.From, last.To):
 		return index.ExemptStalled
@@ -170,7 +159,7 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	switch {
 	case used > 1:
 		return index.ExemptDisturbed
-	case cut && float64(span+tripsToNotice*int64(p.RoundTrips[g.Client])) >= (1-used)*float64(p.Promises.MaxOutage):
+	case cut && float64(span+tripsToNotice*p.RoundTrips[g.Client]) >= (1-used)*float64(p.Promises.MaxOutage):
 		return index.ExemptDisturbed
 	}
 	return index.NotExempt
@@ -178,24 +167,24 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 
 // outageSpan returns the time from the start of a client's first outage within a period to the end
 // of its last, and whether there was any.
-func outageSpan(outages []history.Interval, client int32, within index.Period) (span int64, cut bool) {
+func outageSpan(outages []history.Interval, client int, within index.Span) (span time.Duration, cut bool) {
 	first, last := within.To, within.From
 	for i, o := range outages {
 		if !undisturbed(outages[i:i+1], client, within.From, within.To) {
-			first, last, cut = min(first, int64(o.From)), max(last, int64(o.To)), true
+			first, last, cut = min(first, o.From), max(last, o.To), true
 		}
 	}
 	return min(last, within.To) - max(first, within.From), cut
 }
 
 // unrenewed records the loss of g at the end of last.
-func (x *checker) unrenewed(p *history.Params, g *index.Grant, last index.Period) {
+func (x *checker) unrenewed(p *history.Params, g *index.Grant, last index.Span) {
 	outage := "no outage"
 	if span, cut := outageSpan(p.Outages, g.Client, last); cut {
-		outage = "an outage of only " + humanize.Time(span)
+		outage = "an outage of only " + index.Text(span)
 	}
-	name := x.Locks[g.Lock].Name
-	x.violate(name, last.To, 0, []int{int(g.OKEvent), int(g.RenewedEvent), int(g.EndEvent)},
+	name := g.Lock.Name
+	x.violate(name, last.To, 0, []int{g.Acquire.Ended, g.Renewal.Ended, g.LastHold().Ended},
 		"c%d lost %s (grant %d) at %s although it was running, with a round trip of %s and %s",
-		g.Client, name, g.ID, humanize.Time(last.To), humanize.Time(int64(p.RoundTrips[g.Client])), outage)
+		g.Client, name, g.ID, index.Text(last.To), index.Text(p.RoundTrips[g.Client]), outage)
 }

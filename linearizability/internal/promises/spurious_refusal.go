@@ -3,6 +3,7 @@ package promises
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -24,17 +25,16 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 		return notApplicable("cannot be checked: a release proves nothing, so a lock is never known to be free")
 	}
 	refused := 0
-	for lock := range x.Locks {
-		l := &x.Locks[lock]
+	for _, l := range x.Locks {
 		busy := x.busyTimes(l, &p.Promises)
-		for _, at := range l.Grants {
-			if g := &x.Grants[at]; busy.Overlapping(g.Invoke, g.OK) == 1 {
+		for _, g := range l.Grants {
+			if busy.Overlapping(g.Acquire.From, g.Acquire.To) == 1 {
 				x.tally.Count(index.NotExempt) // it was free, and was granted
 			}
 		}
-		for i := range l.Attempts {
-			t := &l.Attempts[i]
-			if !t.Held {
+		for _, t := range l.Attempts {
+			held := t.Result.Held || t.Holder() >= 0
+			if t.Phase() != history.Fail || !held {
 				continue
 			}
 			refused++
@@ -47,13 +47,13 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 }
 
 // refusalExemption returns why a lock may not have been free when it refused an acquire.
-func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index.Attempt, p *history.Params) index.Exemption {
+func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index.Call, p *history.Params) index.Exemption {
 	switch {
-	case w.Overlapping(t.Call, t.Ret) > 1: // the refused acquire counts too
+	case w.Overlapping(t.From, t.To) > 1: // the refused acquire counts too
 		return index.ExemptMayBeHeld
-	case x.DamagedDuring(l.Name, t.Call, t.Ret):
+	case x.DamagedDuring(l.Name, t.From, t.To):
 		return index.ExemptTampered
-	case t.Holder < 0 && x.mayBeReserved(l, t.CallEvent, t.Ret, p):
+	case t.Holder() < 0 && x.mayBeReserved(l, t.Began, t.To, p):
 		return index.ExemptMayBeHeld
 	}
 	return index.NotExempt
@@ -64,29 +64,28 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 //
 // A call needs as long to leave the queue as to join it. One that was disturbed, or that can lose every race
 // to a nearer client, may fail to. Its place then lasts until a later call has waited its turn.
-func (x *checker) mayBeReserved(l *index.Lock, call int32, ret int64, p *history.Params) bool {
+func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
 	if !p.Promises.Reserves {
 		return false
 	}
-	from, gone, disturbances := x.Events[call].At, x.WritersAfter(l, true), x.disturbances(p)
-	queued := func(client int32, began, ended int64, unknown bool) bool {
-		outrun := int(client) < len(p.RoundTrips) && p.RoundTrips[client] > slices.Min(p.RoundTrips)
+	from, gone, disturbances := x.Events[call].Time(), x.WritersAfter(l, true), x.disturbances(p)
+	queued := func(client int, began, ended time.Duration, unknown bool) bool {
+		outrun := client < len(p.RoundTrips) && p.RoundTrips[client] > slices.Min(p.RoundTrips)
 		left := ended + timeToJoin(p)
 		if unknown || outrun || !undisturbed(disturbances, client, began, left) {
 			left = gone(ended)
 		}
 		return began <= ret && from <= left
 	}
-	return slices.ContainsFunc(l.Grants, func(at int32) bool {
-		g := &x.Grants[at]
+	return slices.ContainsFunc(l.Grants, func(g *index.Grant) bool {
 		if g.Mode == history.Shared { // a reader may queue to renew or release
-			return queued(g.Client, g.Invoke, min(x.End, max(g.HoldEnd, g.Released)), false)
+			return queued(g.Client, g.Acquire.From, min(x.End, max(g.LastHold().To, g.Release.Result.Time())), false)
 		}
-		return queued(g.Client, g.Invoke, g.OK, false)
-	}) || slices.ContainsFunc(l.Attempts, func(t index.Attempt) bool {
-		waits := t.Mode == history.Shared || !x.Events[t.CallEvent].Try
-		other := t.CallEvent != call && !t.Inspect
-		return other && waits && queued(t.Client, t.Call, min(x.End, max(t.AppliedBy(), t.Finished)), !t.Failed)
+		return queued(g.Client, g.Acquire.From, g.Acquire.To, false)
+	}) || slices.ContainsFunc(l.Attempts, func(t *index.Call) bool {
+		waits := t.Mode == history.Shared || !t.Try
+		other := t.Began != call && t.Op == history.OpAcquire
+		return other && waits && queued(t.Client, t.From, min(x.End, max(t.AppliedBy(), t.Finished)), t.InDoubt())
 	})
 }
 
@@ -94,37 +93,35 @@ func (x *checker) mayBeReserved(l *index.Lock, call int32, ret int64, p *history
 func (x *checker) busyTimes(l *index.Lock, p *history.Promises) *index.IntervalSet {
 	w := new(index.IntervalSet)
 	gone := x.WritersAfter(l, false)
-	for _, at := range l.Grants {
-		g := &x.Grants[at]
-		to := gone(g.OK)
-		if g.ReleasePhase == history.OK && g.Retaken == index.Unset && g.Proof(p) >= history.ReleaseProvesGone {
-			to = min(to, g.Released)
+	for _, g := range l.Grants {
+		to := gone(g.Acquire.To)
+		if g.Release.Succeeded() && g.Retaken == index.Never && g.Proof(p) >= history.ReleaseProvesGone {
+			to = min(to, g.Release.ReturnedAt())
 		}
-		w.Add(g.Invoke, max(to, g.OK))
+		w.Add(g.Acquire.From, max(to, g.Acquire.To))
 	}
-	for i := range l.Attempts {
-		t := &l.Attempts[i]
+	for _, t := range l.Attempts {
 		switch {
-		case t.Inspect:
-		case t.Failed:
-			w.Add(t.Call, t.Ret)
+		case t.Op == history.OpInspect:
+		case !t.InDoubt():
+			w.Add(t.From, t.To)
 		default:
-			w.Add(t.Call, max(gone(t.AppliedBy()), t.Finished))
+			w.Add(t.From, max(gone(t.AppliedBy()), t.Finished))
 		}
 	}
 	return w
 }
 
-func (x *checker) wronglyRefused(l *index.Lock, t *index.Attempt) {
-	events, by, why := []int{int(t.CallEvent), int(t.RetEvent)}, "", "nobody had acquired it yet"
-	if t.Holder >= 0 {
-		by = fmt.Sprintf(" by c%d", t.Holder)
+func (x *checker) wronglyRefused(l *index.Lock, t *index.Call) {
+	events, by, why := []int{t.Began, t.Ended}, "", "nobody had acquired it yet"
+	if t.Holder() >= 0 {
+		by = fmt.Sprintf(" by c%d", t.Holder())
 	}
-	if n := x.GrantsBefore(l, t.Call+1); n > 0 {
-		last := &x.Grants[l.Grants[n-1]]
-		why = fmt.Sprintf("no client can have held it: c%d released it at %s (grant %d)", last.Client, humanize.Time(last.Released), last.ID)
-		events = append(events, int(last.OKEvent), int(last.ReleaseEvent))
+	if n := l.GrantsBefore(t.From + 1); n > 0 {
+		last := l.Grants[n-1]
+		why = fmt.Sprintf("no client can have held it: c%d released it at %s (grant %d)", last.Client, index.Text(last.Release.ReturnedAt()), last.ID)
+		events = append(events, last.Acquire.Ended, last.Release.Began)
 	}
-	x.violate(l.Name, t.Ret, t.Ret-t.Call, events,
-		"c%d was refused %s between %s and %s as held%s, but %s", t.Client, l.Name, humanize.Time(t.Call), humanize.Time(t.Ret), by, why)
+	x.violate(l.Name, t.To, t.To-t.From, events,
+		"c%d was refused %s between %s and %s as held%s, but %s", t.Client, l.Name, index.Text(t.From), index.Text(t.To), by, why)
 }

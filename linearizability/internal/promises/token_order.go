@@ -18,9 +18,9 @@ func (x *checker) tokenOrder(p *history.Params) verdict.Property {
 	if !p.Promises.Tokens {
 		return notApplicable("not promised: grants carry no tokens")
 	}
-	for i := range x.Locks {
-		for _, grants := range x.comparableTokens(&x.Locks[i]) {
-			x.checkTokens(x.Locks[i].Name, grants)
+	for _, l := range x.Locks {
+		for _, grants := range x.comparableTokens(l) {
+			x.checkTokens(l.Name, grants)
 		}
 	}
 	unknown, note := x.tally[index.ExemptNotMeasured], ""
@@ -37,9 +37,8 @@ func (x *checker) tokenOrder(p *history.Params) verdict.Property {
 // because deleting a record resets its tokens.
 func (x *checker) comparableTokens(l *index.Lock) [][]*index.Grant {
 	epochs := make([][]*index.Grant, len(l.Tampered)+1)
-	for _, at := range l.Grants {
-		g := &x.Grants[at]
-		epoch := l.Epoch(g.OK)
+	for _, g := range l.Grants {
+		epoch := l.Epoch(g.Acquire.To)
 		switch before := epochs[epoch]; {
 		case g.Token == 0:
 			x.tally.Count(index.ExemptNotMeasured)
@@ -72,21 +71,21 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 		twin := slices.IndexFunc(grants[equal:i], func(o *index.Grant) bool {
 			return o.Mode.Excludes(g.Mode) && !mayBeOneLease(o, g)
 		})
-		downgraded := x.Events[g.OKEvent].OldToken
+		downgraded := g.Acquire.Result.OldToken
 		switch {
-		case latest != nil && g.OK < latest.Sent:
-			x.violate(lock, latest.OK, 0, []int{int(g.OKEvent), int(latest.InvokeEvent), int(latest.OKEvent)},
+		case latest != nil && g.Acquire.To < latest.Sent:
+			x.violate(lock, latest.Acquire.To, 0, []int{g.Acquire.Ended, latest.Acquire.Began, latest.Acquire.Ended},
 				"c%d acquired %s with token %d at %s (grant %d); c%d requested it at %s and got token %d (grant %d), which is not greater",
-				g.Client, lock, g.Token, humanize.Time(g.OK), g.ID, latest.Client, humanize.Time(latest.Sent), latest.Token, latest.ID)
+				g.Client, lock, g.Token, index.Text(g.Acquire.To), g.ID, latest.Client, index.Text(latest.Sent), latest.Token, latest.ID)
 		case twin >= 0:
 			o := grants[equal+twin]
-			x.violate(lock, g.OK, 0, []int{int(o.OKEvent), int(g.InvokeEvent), int(g.OKEvent)},
+			x.violate(lock, g.Acquire.To, 0, []int{o.Acquire.Ended, g.Acquire.Began, g.Acquire.Ended},
 				"c%d acquired %s at %s (grant %d) and c%d at %s (grant %d) with the same token %d",
-				o.Client, lock, humanize.Time(o.OK), o.ID, g.Client, humanize.Time(g.OK), g.ID, g.Token)
+				o.Client, lock, index.Text(o.Acquire.To), o.ID, g.Client, index.Text(g.Acquire.To), g.ID, g.Token)
 		case downgraded != 0 && writer != nil && writer.Token > downgraded:
-			x.violate(lock, max(g.OK, writer.OK), 0, []int{int(g.InvokeEvent), int(writer.OKEvent), int(g.OKEvent)},
+			x.violate(lock, max(g.Acquire.To, writer.Acquire.To), 0, []int{g.Acquire.Began, writer.Acquire.Ended, g.Acquire.Ended},
 				"c%d downgraded %s from token %d to %d at %s (grant %d), but c%d held it in between, with token %d (grant %d)",
-				g.Client, lock, downgraded, g.Token, humanize.Time(g.OK), g.ID, writer.Client, writer.Token, writer.ID)
+				g.Client, lock, downgraded, g.Token, index.Text(g.Acquire.To), g.ID, writer.Client, writer.Token, writer.ID)
 		}
 		if g.Mode == history.Exclusive {
 			writer = g

@@ -21,7 +21,7 @@ func MutualExclusion(p *timeline.Pass) {
 		holds := Holds(p, lock)
 		cases, excess := len(holds), 0
 		if !p.IsApplication() {
-			cases, excess = p.Contention(ExcusingModel(p), &p.Index.Locks[lock], holds)
+			cases, excess = p.Contention(ExcusingModel(p), p.Index.Locks[lock], holds)
 		}
 		p.Tally[index.NotExempt] += cases
 		overlap := conflict(p, model.Lock{Permits: p.Permits()}, holds, RecordedEnd(p))
@@ -40,7 +40,7 @@ func MutualExclusion(p *timeline.Pass) {
 }
 
 // conflict returns holds that are not linearizable, or nil. If porcupine cannot tell, it reports that.
-func conflict(p *timeline.Pass, m model.Lock, holds []*timeline.Hold, end func(*timeline.Hold) time.Duration) []*timeline.Hold {
+func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration) []*index.Hold {
 	found, err := p.Conflict(m, holds, end)
 	if err != nil {
 		p.Symptoms = append(p.Symptoms, verdict.Symptom{
@@ -52,39 +52,39 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*timeline.Hold, end func(*
 
 // Holds returns the holds of the lock with an index. Two calls imply further ones: a downgrade keeps writers
 // out while it lasts, and a reentry of a lease that has ended has the lock at some instant.
-func Holds(p *timeline.Pass, lock int) (holds []*timeline.Hold) {
+func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	for _, h := range p.Holds[lock] {
 		if !p.Exempts(h.OverOnArrival(), index.ExemptMayHaveExpired) {
 			holds = append(holds, h)
 		}
 		implied := *h
 		implied.Token = 0
-		if k := p.LastSuccess(h, history.OpDowngrade, timeline.Never); k != nil && h.EndOp == history.OpRelease {
+		if k := h.Grant.LastSuccess(history.OpDowngrade, index.Never); k != nil && h.EndOp == history.OpRelease {
 			implied.Mode, implied.From = history.Shared, h.To
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
 			holds = append(holds, &implied)
-		} else if k := p.LastSuccess(h, history.OpReenter, timeline.Never); k != nil && endedBefore(p, h, k) {
+		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
 			implied.Acquire, implied.From, implied.To, implied.Confirmed = k.Span, k.To, k.From, k.From
-			implied.Began = slices.Index(p.Index.Events, k.Result)
+			implied.Began = k.Ended
 			holds = append(holds, &implied)
 		}
 	}
-	slices.SortStableFunc(holds, func(a, b *timeline.Hold) int { return cmp.Compare(a.From, b.From) })
+	slices.SortStableFunc(holds, func(a, b *index.Hold) int { return cmp.Compare(a.From, b.From) })
 	return holds
 }
 
 // endedBefore reports whether h is the last hold of its grant, and was known to be over when k began.
-func endedBefore(p *timeline.Pass, h *timeline.Hold, k *timeline.Call) bool {
-	return h.Known <= k.From && h.Ended == int(p.GrantOf(h).EndEvent)
+func endedBefore(h *index.Hold, k *index.Call) bool {
+	return h.Known <= k.From && h == h.Grant.LastHold()
 }
 
 // RecordedEnd returns the function that gives the earliest time at which a hold has ended. A unit of work
 // is recorded a little after it began.
-func RecordedEnd(p *timeline.Pass) func(*timeline.Hold) time.Duration {
+func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	if !p.IsApplication() {
 		return timeline.OwnEnd
 	}
-	return func(h *timeline.Hold) time.Duration {
+	return func(h *index.Hold) time.Duration {
 		end := h.To - history.WorkSlack
 		for _, s := range slices.Backward(p.Stalls) {
 			if s.From < h.To && s.To > end {
@@ -101,14 +101,14 @@ func ExcusingModel(p *timeline.Pass) model.Lock {
 }
 
 // ExcusedEnd is like RecordedEnd, but lets a hold end with its excuse.
-func ExcusedEnd(p *timeline.Pass) func(*timeline.Hold) time.Duration {
+func ExcusedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	recorded := RecordedEnd(p)
-	return func(h *timeline.Hold) time.Duration { return min(recorded(h), excuse(p, h)) }
+	return func(h *index.Hold) time.Duration { return min(recorded(h), excuse(p, h)) }
 }
 
 // excuse returns from when h may overlap other holds without a bug in the lock, or Never. A holder with
 // a deadline knows when its lease may expire, and an answer "valid" vouches for the lease up to then.
-func excuse(p *timeline.Pass, h *timeline.Hold) time.Duration {
+func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
 	case p.IsApplication():
 		return min(p.ServerFault(h), workUnderWay(p, h))
@@ -125,8 +125,8 @@ const underWay = "a way to call back work that is under way"
 // paused replica must stop once it could know of its loss: a renewal interval after its next request, and a
 // lease after the pause in any case. A replica that waits for a message runs, so a delay excuses one unit.
 // A long stall is like a pause of unknown end, and explains at most the last lease of the work.
-func workUnderWay(p *timeline.Pass, h *timeline.Hold) time.Duration {
-	first := timeline.Never
+func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
+	first := index.Never
 	for _, pause := range p.Pauses(h.Client) {
 		asked := p.NextRequest(h.Client, pause.To)
 		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= p.TTL/3
@@ -149,11 +149,11 @@ func workUnderWay(p *timeline.Pass, h *timeline.Hold) time.Duration {
 }
 
 // limitation describes an overlap that has an excuse, and counts that.
-func limitation(p *timeline.Pass, overlap []*timeline.Hold) verdict.Symptom {
+func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s, why := describeOverlap(p, overlap), index.ExemptMayHaveExpired
 	s.Grade, s.Lacks = verdict.GradeLimitation, "a deadline"
-	hitByServer := func(h *timeline.Hold) bool { return p.ServerFault(h) <= s.At }
-	stale := slices.MinFunc(overlap, func(a, b *timeline.Hold) int { return cmp.Compare(excuse(p, a), excuse(p, b)) })
+	hitByServer := func(h *index.Hold) bool { return p.ServerFault(h) <= s.At }
+	stale := slices.MinFunc(overlap, func(a, b *index.Hold) int { return cmp.Compare(excuse(p, a), excuse(p, b)) })
 	switch {
 	case slices.ContainsFunc(overlap, hitByServer):
 		s.Lacks, why = "a defense against a server that breaks its contract", index.ExemptTampered
@@ -169,7 +169,7 @@ func limitation(p *timeline.Pass, overlap []*timeline.Hold) verdict.Symptom {
 }
 
 // describeOverlap returns the symptom of holds that are not linearizable.
-func describeOverlap(p *timeline.Pass, overlap []*timeline.Hold) verdict.Symptom {
+func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := p.Overlap(overlap)
 	if !p.IsApplication() {
 		return s
@@ -196,10 +196,10 @@ func tokensRise(p *timeline.Pass) {
 		return
 	}
 	for lock, holds := range p.Holds {
-		l, before := &p.Index.Locks[lock], len(p.Symptoms)
-		holds = slices.DeleteFunc(slices.Clone(holds), func(h *timeline.Hold) bool { return h.Token == 0 || h.OverOnArrival() })
+		l, before := p.Index.Locks[lock], len(p.Symptoms)
+		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.OverOnArrival() })
 		for epoch := range len(l.Tampered) + 1 {
-			checkTokens(p, slices.DeleteFunc(slices.Clone(holds), func(h *timeline.Hold) bool { return !l.InEpoch(p.GrantOf(h), epoch) }), "")
+			checkTokens(p, slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return !l.InEpoch(h.Grant, epoch) }), "")
 		}
 		if resets := len(l.Tampered) > 0 && p.IsProbe(); resets && len(p.Symptoms) == before {
 			checkTokens(p, holds, "tokens that survive a server fault")
@@ -208,7 +208,7 @@ func tokensRise(p *timeline.Pass) {
 }
 
 // checkTokens reports holds whose tokens do not rise, as a limitation if lacks says what would prevent that.
-func checkTokens(p *timeline.Pass, holds []*timeline.Hold, lacks string) {
+func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 	m, end := ExcusingModel(p), ExcusedEnd(p)
 	m.Tokens = true
 	found := conflict(p, m, holds, end)
@@ -230,43 +230,35 @@ func checkTokens(p *timeline.Pass, holds []*timeline.Hold, lacks string) {
 		return
 	}
 	p.Report(s, "was granted %s with token %d at %s (grant %d), after c%d had held it with token %d (grant %d)",
-		second.Lock, second.Token, timeline.Text(second.From), second.Grant, first.Client, first.Token, first.Grant)
+		second.Lock, second.Token, index.Text(second.From), second.Grant.ID, first.Client, first.Token, first.Grant.ID)
 }
 
 // noStaleRenewal checks that no renewal succeeds which was sent after another client had held the lock.
 func noStaleRenewal(p *timeline.Pass) {
-	first := map[int64]*timeline.Hold{} // of each grant
-	for h := range p.AllHolds {
-		first[h.Grant] = cmp.Or(first[h.Grant], h)
-	}
-	sent := map[int64]time.Duration{} // the last renewal of each grant
-	for i := range p.Index.Events {
-		e := &p.Index.Events[i]
-		h, at := first[e.Grant], time.Duration(e.At)
-		switch {
-		case h == nil || e.Op != history.OpRenew && e.Op != history.OpExtend:
-		case e.Phase == history.Invoke:
-			sent[e.Grant] = at
-		case e.Phase == history.OK:
-			if rival := p.Takeover(h, h.From, sent[e.Grant]); rival != nil && !mayHaveRegained(p, h, at) {
-				s := verdict.Symptom{
-					Kind: verdict.StaleRenewal, Note: "renews a lease that has ended", Lock: h.Lock, Client: h.Client, At: at,
-					Events: []int{h.Began, rival.Began, i},
-				}
-				p.Report(s, "renewed its lease of %s at %s (grant %d), though c%d had been granted the lock at %s (grant %d)",
-					h.Lock, timeline.Text(at), h.Grant, rival.Client, timeline.Text(rival.From), rival.Grant)
-				delete(first, e.Grant)
+	for _, g := range p.Index.Grants {
+		h := g.Holds[0]
+		for _, k := range g.CallsOf(history.OpRenew, history.OpExtend) {
+			rival := p.Takeover(h, h.From, k.From)
+			if !k.Succeeded() || rival == nil || mayHaveRegained(p, h, k.To) {
+				continue
 			}
+			s := verdict.Symptom{
+				Kind: verdict.StaleRenewal, Note: "renews a lease that has ended", Lock: h.Lock, Client: h.Client, At: k.To,
+				Events: []int{h.Began, rival.Began, k.Ended},
+			}
+			p.Report(s, "renewed its lease of %s at %s (grant %d), though c%d had been granted the lock at %s (grant %d)",
+				h.Lock, index.Text(k.To), g.ID, rival.Client, index.Text(rival.From), rival.Grant.ID)
+			break
 		}
 	}
 }
 
 // mayHaveRegained reports whether the record may be that of h again by a time: its client has acquired or
 // reentered the lock since, or the server has gone back to an earlier state.
-func mayHaveRegained(p *timeline.Pass, h *timeline.Hold, at time.Duration) bool {
-	g := p.GrantOf(h)
-	retaken := index.OrNever(g.Retaken) <= int64(at) || p.LastSuccess(h, history.OpReenter, at) != nil
-	restored := index.OrNever(p.Index.Locks[g.Lock].NextTamper(int64(h.From))) <= int64(at) && !p.IsProbe()
+func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
+	g := h.Grant
+	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
+	restored := g.Lock.NextTamper(h.From) <= at && !p.IsProbe()
 	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
 }
 
@@ -279,13 +271,13 @@ func noOverwrite(p *timeline.Pass) {
 		}
 		held := last[e.Lock]
 		last[e.Lock] = e
-		left := time.Duration(held.At + int64(held.TTL) - e.At)
+		left := held.Time() + held.TTL - e.Time()
 		if p.Exempts(held.Phase == history.Info && left > 0 || e.Phase == history.Info, index.ExemptUnknownOutcome) {
 			continue
 		}
 		p.Tally.Count(index.NotExempt)
 		if held.Client != e.Client && left > history.WorkSlack {
-			s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: time.Duration(e.At), Timing: true}
+			s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: e.Time(), Timing: true}
 			p.Report(s, "overwrote the lease of c%d, which had %s left", held.Client, workTime(left))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
 func leaseRetained(p *timeline.Pass) {
 	for h := range p.AllHolds {
-		if h.Grant == 0 {
+		if h.Grant.ID == 0 {
 			continue
 		}
 		switch at, lost := p.LostAt(h); {
@@ -27,20 +27,20 @@ func leaseRetained(p *timeline.Pass) {
 	}
 }
 
-func checkExpiredGrant(p *timeline.Pass, h *timeline.Hold) {
-	asked := max(h.Acquire.From, time.Duration(p.LastRequest(h.Client, h.From).At))
+func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
+	asked := max(h.Acquire.From, p.LastRequest(h.Client, h.From).Time())
 	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
 	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, p.Lease/3)
 	if p.Exempts(heldUp, index.ExemptDisturbed) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
-	p.Report(s, "waited for %s, and was granted a lease that had already expired", timeline.Text(h.From-h.Acquire.From))
+	p.Report(s, "waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
 }
 
 // checkLoss checks a lease whose holder learned at a time that it was lost. After brief faults or a jump of its
 // clock that is a warning. If those began only with the release, its first request may have freed the lock.
-func checkLoss(p *timeline.Pass, h *timeline.Hold, at time.Duration) {
+func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	faults := faultsOf(p, h, at+p.RequestTimeout) // a query that fails is dated at its start
 	explains := func(f timeline.Fault) bool {
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
@@ -56,12 +56,12 @@ func checkLoss(p *timeline.Pass, h *timeline.Hold, at time.Duration) {
 		p.Report(s, "lost the lock to a fault that left time to renew it")
 	default:
 		s.Kind, s.Note = verdict.LeaseLost, "lost, though undisturbed"
-		p.Report(s, "lost the lock %s after its grant, though no fault had hit it since", timeline.Text(at-h.Acquire.To))
+		p.Report(s, "lost the lock %s after its grant, though no fault had hit it since", index.Text(at-h.Acquire.To))
 	}
 }
 
 // faultsOf returns the faults that hit the holder of h between its acquire and a time.
-func faultsOf(p *timeline.Pass, h *timeline.Hold, until time.Duration) []timeline.Fault {
+func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.Fault {
 	return slices.DeleteFunc(slices.Clone(p.Faults), func(f timeline.Fault) bool {
 		return !f.Hits(h.Client) || !p.Reach(f).Overlaps(h.Acquire.From, until)
 	})
@@ -86,7 +86,7 @@ func leaseAsDeclared(p *timeline.Pass) {
 		if !p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, p.TTL/3), index.ExemptDisturbed) {
 			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Lock: h.Lock, Client: next.Client, At: next.From}
 			p.Report(s, "was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
-				timeline.Text(next.From-h.Acquire.To), h.Client, timeline.Text(p.TTL))
+				index.Text(next.From-h.Acquire.To), h.Client, index.Text(p.TTL))
 		}
 	}
 }

@@ -18,9 +18,9 @@ func (p *Pass) LeaseKind() history.LeaseKind {
 }
 
 // UnavoidableExpiry returns from when the lease of h may have ended although the lock did all it could, or Never.
-func (p *Pass) UnavoidableExpiry(h *Hold) time.Duration {
+func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	if !p.IsProbe() {
-		return Never
+		return index.Never
 	}
 	switch p.LeaseKind() {
 	case history.Fixed:
@@ -30,16 +30,16 @@ func (p *Pass) UnavoidableExpiry(h *Hold) time.Duration {
 	case history.Connection:
 		return p.lostConnection(h)
 	}
-	return Never
+	return index.Never
 }
 
 // LeaseStart returns the earliest time from which the server may count the lease of h: shortly before the
 // last request of its acquire, or before a fault that held the acquire up, or at the last manual renewal.
-func (t *Timeline) LeaseStart(h *Hold) time.Duration {
-	if k := t.LastSuccess(h, history.OpExtend, Never); k != nil {
+func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
+	if k := h.Grant.LastSuccess(history.OpExtend, index.Never); k != nil {
 		return k.From
 	}
-	lastRequest := func(at time.Duration) time.Duration { return time.Duration(t.LastRequest(h.Client, at).At) }
+	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
 	if len(t.requests) > 0 { // the reply may be to an old request, such as a watch
 		start = max(start-t.Lease/2, lastRequest(start))
@@ -56,8 +56,8 @@ func (t *Timeline) LeaseStart(h *Hold) time.Duration {
 
 // missedRenewal returns when an interruption had kept the holder of h from renewing for too long, or Never.
 // It explains only a takeover that follows soon. A lease that outlives that has been renewed again.
-func (p *Pass) missedRenewal(h *Hold) time.Duration {
-	first := Never
+func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
+	first := index.Never
 	for _, i := range p.interruptionsOf(h.Client) {
 		reach, expiry := i.Span, i.tooLong
 		if p.Profile.Session { // its lease is older than the hold
@@ -65,7 +65,7 @@ func (p *Pass) missedRenewal(h *Hold) time.Duration {
 		} else {
 			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
 		}
-		takesOver := func(o *Hold) bool { return o != h && o.From > i.From && p.Running(i.To, o.From) <= 2*p.Expiry }
+		takesOver := func(o *index.Hold) bool { return o != h && o.From > i.From && p.Running(i.To, o.From) <= 2*p.Expiry }
 		if h.Acquire.From < reach.To && reach.From <= h.Known && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
 			first = min(first, expiry)
 		}
@@ -75,8 +75,8 @@ func (p *Pass) missedRenewal(h *Hold) time.Duration {
 
 // lostConnection returns the start of the first fault that may have closed the connection of h, or Never. A
 // delay can do that only by making a request time out.
-func (p *Pass) lostConnection(h *Hold) time.Duration {
-	first := Never
+func (p *Pass) lostConnection(h *index.Hold) time.Duration {
+	first := index.Never
 	for _, f := range p.Faults {
 		switch {
 		case !f.Hits(h.Client) || !f.Overlaps(h.Acquire.From, h.Known):
@@ -91,10 +91,10 @@ func (p *Pass) lostConnection(h *Hold) time.Duration {
 
 // ServerFault returns from when the server may have dropped the lease of h by breaking its own contract, or by
 // letting the record be changed from outside. It is Never if neither happened during h.
-func (t *Timeline) ServerFault(h *Hold) time.Duration {
-	first := Never
-	if h.Grant != 0 {
-		first = time.Duration(index.OrNever(t.GrantOf(h).Tampered))
+func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
+	first := index.Never
+	if h.Grant.ID != 0 {
+		first = h.Grant.Tampered
 	}
 	for _, f := range t.Faults {
 		if f.Op == history.OpBreach && f.Overlaps(h.Acquire.From, h.Acquire.To) {
@@ -105,15 +105,15 @@ func (t *Timeline) ServerFault(h *Hold) time.Duration {
 }
 
 // MayPrecede reports whether a hold that began after h may have had the lock before it, and only learned that late.
-func (p *Pass) MayPrecede(later, h *Hold) bool {
+func (p *Pass) MayPrecede(later, h *index.Hold) bool {
 	stale := p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
 	return stale && later.Acquire.From <= h.From
 }
 
 // Takeover returns the first hold that began between two times, and shows that h no longer had the lock
 // then. It returns nil if there is none, and for a semaphore, where a later hold may have another permit.
-func (p *Pass) Takeover(h *Hold, from, to time.Duration) *Hold {
-	for _, next := range p.Later(h) {
+func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
+	for _, next := range h.Later() {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
@@ -127,21 +127,21 @@ func (p *Pass) Takeover(h *Hold, from, to time.Duration) *Hold {
 
 // LostAt returns when the holder of h learned that it had lost the lock. The expiry of a lease that is
 // declared fixed is no loss.
-func (p *Pass) LostAt(h *Hold) (at time.Duration, lost bool) {
-	g := p.GrantOf(h)
+func (p *Pass) LostAt(h *index.Hold) (at time.Duration, lost bool) {
+	g := h.Grant
 	switch {
 	case h.EndOp == history.OpLost, h.EndOp == history.OpExpire && p.LeaseKind() != history.Fixed:
 		return h.Known, true
-	case h.EndOp == history.OpRelease && g.ReleasePhase == history.Fail:
-		return time.Duration(g.Released), true
+	case h.EndOp == history.OpRelease && g.Release.Phase() == history.Fail:
+		return g.Release.ReturnedAt(), true
 	}
 	return 0, false
 }
 
 // SharedWithThread reports whether another thread of its client had the lock during h. If threads are declared
 // to share the lock, the release of either may end both holds.
-func (p *Pass) SharedWithThread(h *Hold) bool {
-	return p.Contract.SharedByThreads && slices.ContainsFunc(p.HoldsOf(h.Lock), func(o *Hold) bool {
+func (p *Pass) SharedWithThread(h *index.Hold) bool {
+	return p.Contract.SharedByThreads && slices.ContainsFunc(p.HoldsOf(h.Lock), func(o *index.Hold) bool {
 		return o.Client == h.Client && o.Grant != h.Grant && o.Overlaps(h.From, h.Known)
 	})
 }

@@ -7,26 +7,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/model"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
-
-// Never is the end of what outlasts the history.
-const Never = model.Never
-
-// A Span is an interval of true time.
-type Span struct{ From, To time.Duration }
-
-// Overlaps reports whether s has an instant in common with [from, to].
-func (s Span) Overlaps(from, to time.Duration) bool { return s.From <= to && from <= s.To }
-
-// Text returns the length of s for a symptom.
-func (s Span) Text() string { return Text(s.To - s.From) }
 
 // A Timeline is a valid history with its parameters. All its lists are in the order of their start.
 type Timeline struct {
@@ -34,33 +21,91 @@ type Timeline struct {
 	history.Timing
 	Index *index.Index
 	// Holds has the holds of each lock, in the order of Index.Locks. An application has one lock.
-	Holds [][]*Hold
+	Holds [][]*index.Hold
 	// Calls and Faults are empty unless the history is that of a probe.
-	Calls  []*Call
+	Calls  []*index.Call
 	Faults []Fault
 
-	requests     map[int][]history.Event // by client
-	byGrant      map[int64][]*Call
-	serverStalls []Span
+	requests     map[int][]*history.Event // by client
+	serverStalls []index.Span
 }
 
-// New returns the timeline of an index, which was built without the stalls of p. Its Profile is never nil, and its End is set.
+// New returns the timeline of an index. Its Profile is never nil, and its End is set.
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Index: x}
-	t.End, t.Profile = time.Duration(x.End), cmp.Or(p.Profile, new(history.Profile))
+	t.End, t.Profile = x.End, cmp.Or(p.Profile, new(history.Profile))
 	t.Timing = t.Profile.Timing(p.TTL)
+	for _, l := range x.Locks {
+		t.Holds = append(t.Holds, l.Holds)
+	}
 	if p.Profile != nil {
 		t.readProbe()
 	}
-	t.readHolds()
+	if t.IsApplication() {
+		t.readWork()
+	}
 	return t
+}
+
+// readProbe reads the calls of the script, the faults and the requests.
+func (t *Timeline) readProbe() {
+	t.Calls = slices.DeleteFunc(slices.Clone(t.Index.Calls), func(k *index.Call) bool { return k.Name() == "" })
+	t.requests = map[int][]*history.Event{}
+	for i := range t.Index.Events {
+		e := &t.Index.Events[i]
+		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
+		if e.Op == history.OpRequest || releases {
+			t.requests[e.Client] = append(t.requests[e.Client], e)
+		}
+		t.readFault(e)
+	}
+}
+
+// readWork makes each work interval of a replica a hold.
+func (t *Timeline) readWork() {
+	t.Holds = make([][]*index.Hold, 1)
+	for _, w := range history.WorkIntervals(&t.Params, t.Index.Events) {
+		t.Holds[0] = append(t.Holds[0], &index.Hold{
+			Span: index.Span{From: w.From, To: w.To}, Acquire: index.Span{From: w.After, To: w.From},
+			Client: w.Client, Grant: new(index.Grant), Known: w.To, Units: w.Units,
+			Began: t.LastEvent(w.Client, w.From, history.OpWork), Ended: t.LastEvent(w.Client, w.To, history.OpWork),
+		})
+	}
 }
 
 // WithStalls returns a timeline in whose index the stalls extend every deadline.
 func (t *Timeline) WithStalls() *Timeline {
-	with := *t
-	with.Index, _ = index.New(&t.Params, t.Index.Events) // the events were valid before
-	return &with
+	p := t.Params
+	if !t.IsProbe() {
+		p.Profile = nil
+	}
+	x, _ := index.New(&p, t.Index.Events) // the events were valid before
+	return New(x, p)
+}
+
+// HoldsOf returns the holds of a lock.
+func (t *Timeline) HoldsOf(lock string) []*index.Hold {
+	return cmp.Or(t.Index.ByName[lock], new(index.Lock)).Holds
+}
+
+// AllHolds yields the holds of all locks.
+func (t *Timeline) AllHolds(yield func(*index.Hold) bool) {
+	for _, h := range slices.Concat(t.Holds...) {
+		if !yield(h) {
+			return
+		}
+	}
+}
+
+// LastEvent returns the last event of a client up to a time that has one of the given operations, or -1.
+func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) int {
+	h := t.Index.Events
+	for i := sort.Search(len(h), func(i int) bool { return h[i].Time() > at }) - 1; i >= 0; i-- {
+		if h[i].Client == client && slices.Contains(ops, h[i].Op) {
+			return i
+		}
+	}
+	return -1
 }
 
 // IsProbe reports whether the history is that of a probe, and so has events for its faults.
@@ -74,24 +119,23 @@ func (t *Timeline) Permits() int { return max(1, t.Promises.Holders) }
 
 // LastRequest returns a client's last request up to a time, or the zero Event. If a replica released its
 // lock with that, it is an OpClaim.
-func (t *Timeline) LastRequest(client int, at time.Duration) history.Event {
+func (t *Timeline) LastRequest(client int, at time.Duration) *history.Event {
 	if i := t.requestsUntil(client, at); i > 0 {
 		return t.requests[client][i-1]
 	}
-	return history.Event{}
+	return new(history.Event)
 }
 
 // NextRequest returns the time of a client's first request after a time, or Never.
 func (t *Timeline) NextRequest(client int, at time.Duration) time.Duration {
 	if i := t.requestsUntil(client, at); i < len(t.requests[client]) {
-		return time.Duration(t.requests[client][i].At)
+		return t.requests[client][i].Time()
 	}
-	return Never
+	return index.Never
 }
 
 func (t *Timeline) requestsUntil(client int, at time.Duration) int {
-	i, _ := slices.BinarySearchFunc(t.requests[client], int64(at)+1, func(q history.Event, at int64) int { return cmp.Compare(q.At, at) })
-	return i
+	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })
 }
 
 // A Rule is one of the default invariants, which apply whatever a lock promises.
@@ -110,7 +154,7 @@ type Pass struct {
 	Context  context.Context
 	Contract history.Contract
 	// Stalls are the times in which no client ran, and ServerStalls those in which the server answered nobody.
-	Stalls, ServerStalls []Span
+	Stalls, ServerStalls []index.Span
 
 	Tally    index.Tally
 	Symptoms []verdict.Symptom
@@ -124,18 +168,18 @@ func (t *Timeline) Strictly(ctx context.Context) *Pass {
 }
 
 // Tolerantly is like Strictly, but assumes the stalls that were recorded, and any further ones.
-func (t *Timeline) Tolerantly(ctx context.Context, further ...Span) *Pass {
+func (t *Timeline) Tolerantly(ctx context.Context, further ...index.Span) *Pass {
 	p := t.Strictly(ctx)
 	for _, s := range t.Stalls {
-		further = append(further, Span(s))
+		further = append(further, index.Span(s))
 	}
 	p.Stalls, p.ServerStalls = Union(further), t.serverStalls
 	return p
 }
 
 // Union returns the instants of some spans as disjoint spans, in order.
-func Union(spans []Span) (union []Span) {
-	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b Span) int { return cmp.Compare(a.From, b.From) }) {
+func Union(spans []index.Span) (union []index.Span) {
+	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b index.Span) int { return cmp.Compare(a.From, b.From) }) {
 		if last := len(union) - 1; last >= 0 && s.From <= union[last].To {
 			union[last].To = max(union[last].To, s.To)
 		} else {
@@ -147,7 +191,7 @@ func Union(spans []Span) (union []Span) {
 
 // Running returns how much of the time between from and to is outside the stalls and some further gaps.
 // It is negative if to is before from.
-func (p *Pass) Running(from, to time.Duration, gaps ...Span) time.Duration {
+func (p *Pass) Running(from, to time.Duration, gaps ...index.Span) time.Duration {
 	left, all := to-from, p.Stalls
 	if len(gaps) > 0 {
 		all = Union(slices.Concat(all, gaps))
@@ -160,12 +204,12 @@ func (p *Pass) Running(from, to time.Duration, gaps ...Span) time.Duration {
 
 // Stalled reports whether the host stalled for longer than limit between two times, or the server at all.
 func (p *Pass) Stalled(from, to, limit time.Duration) bool {
-	atServer := slices.ContainsFunc(p.ServerStalls, func(s Span) bool { return s.Overlaps(from, to) })
+	atServer := slices.ContainsFunc(p.ServerStalls, func(s index.Span) bool { return s.Overlaps(from, to) })
 	return atServer || to-from-p.Running(from, to) > limit
 }
 
 // Exceeds counts one case of a bound, and reports whether the running time between from and to is longer.
-func (p *Pass) Exceeds(from, to, bound time.Duration, gaps ...Span) bool {
+func (p *Pass) Exceeds(from, to, bound time.Duration, gaps ...index.Span) bool {
 	p.Tally.Count(index.NotExempt)
 	return p.Running(from, to, gaps...) > bound
 }
@@ -183,6 +227,3 @@ func (p *Pass) Report(s verdict.Symptom, format string, args ...any) {
 	s.Detail = fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
 	p.Symptoms = append(p.Symptoms, s)
 }
-
-// Text formats a time or a duration for a symptom.
-func Text(d time.Duration) string { return humanize.Time(int64(d)) }
