@@ -61,7 +61,6 @@ package docstore
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"maps"
 
@@ -179,10 +178,7 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	record, err := s.get(ctx, key)
-	if err != nil {
-		return lock.Record{}, opError("get", key, err)
-	}
-	return record, nil
+	return place.Read("get", key, record, err)
 }
 
 func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
@@ -205,7 +201,7 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	defer cancel()
 	name, err := documentName(key)
 	if err != nil {
-		return "", opError("write", key, err)
+		return "", place.Wrap("write", key, err)
 	}
 	var revision lock.Revision
 	if old == "" {
@@ -213,10 +209,7 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	} else {
 		revision, err = s.replace(ctx, name, old, s.document(name, value))
 	}
-	if err != nil {
-		return "", opError("write", key, err)
-	}
-	return revision, nil
+	return place.Written("write", key, revision, err)
 }
 
 // create writes a document that is missing or is a tombstone.
@@ -271,10 +264,7 @@ func (s *Store) replace(ctx context.Context, name string, old lock.Revision, doc
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	if err := s.delete(ctx, key, old); err != nil {
-		return opError("delete", key, err)
-	}
-	return nil
+	return place.Deleted(key, s.delete(ctx, key, old))
 }
 
 func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error {
@@ -287,10 +277,6 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	}
 	tombstone := s.tombstone(name)
 	revision, err := s.replace(ctx, name, old, tombstone)
-	var conflict *lock.ConflictError
-	if errors.As(err, &conflict) && conflict.Known && conflict.Current.Revision == "" {
-		return lock.ErrNotFound
-	}
 	if err != nil {
 		return err
 	}
@@ -338,17 +324,7 @@ func (s *Store) read(ctx context.Context, name string) (storedDoc, error) {
 	return s.decode(doc)
 }
 
-// opError adds the operation and key to err.
-func opError(what, key string, err error) error {
-	return fmt.Errorf("docstore: %s of key %q: %w", what, truncate(key), err)
-}
-
-// truncate shortens a long key for an error message.
-func truncate(key string) string {
-	if len(key) <= 256 {
-		return key
-	}
-	return key[:256] + "..."
-}
+// place begins the errors of a Store.
+const place outcome.Place = "docstore"
 
 func newVersion() string { return rand.Text() } // 26 characters, over 128 bits

@@ -125,6 +125,7 @@ func checkNames(what, table, partitionKey, sortKey string) error {
 // Store keeps lock records in a table, one item each. It is safe for concurrent
 // use.
 type Store struct {
+	place  outcome.Place
 	client *dynamodb.Client
 	config Config
 	// absent and unchanged are the condition expressions of writes.
@@ -146,6 +147,7 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 		return nil, fmt.Errorf("dynamodb: %w: %w", lock.ErrRefused, err)
 	}
 	s := &Store{
+		place:     outcome.Place(fmt.Sprintf("dynamodb: table %q", config.Table)),
 		client:    dynamodb.New(client.Options(), SendOnce),
 		config:    config,
 		absent:    aws.String("attribute_not_exists(#k)"),
@@ -189,10 +191,7 @@ func (s *Store) Capabilities() lock.Capabilities {
 // strongly consistent.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.get(ctx, key)
-	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
-	}
-	return record, nil
+	return s.place.Read("get", key, record, err)
 }
 
 func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
@@ -201,11 +200,8 @@ func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
 	}
 	input := &dynamodb.GetItemInput{TableName: &s.config.Table, Key: s.key(key), ConsistentRead: aws.Bool(true)}
 	output, err := call(ctx, s.client.GetItem, input)
-	switch {
-	case err != nil:
+	if err != nil || len(output.Item) == 0 {
 		return lock.Record{}, err
-	case len(output.Item) == 0:
-		return lock.Record{}, lock.ErrNotFound
 	}
 	return decode(output.Item)
 }
@@ -223,19 +219,13 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		input.ConditionExpression, input.ExpressionAttributeNames = s.unchanged, s.revNames
 		input.ExpressionAttributeValues = conditionValues(old)
 	})
-	if err != nil {
-		return "", s.opError("write", key, asConflict(err, old))
-	}
-	return revision, nil
+	return s.place.Written("write", key, revision, asConflict(err, old))
 }
 
 // Delete removes key's item if its current revision is old. A conflict is a
 // *lock.ConflictError that carries the current record.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
-	if err := s.delete(ctx, key, old); err != nil {
-		return s.opError("delete", key, err)
-	}
-	return nil
+	return s.place.Deleted(key, s.delete(ctx, key, old))
 }
 
 func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error {
@@ -253,20 +243,14 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 		ExpressionAttributeValues:           conditionValues(old),
 		ReturnValuesOnConditionCheckFailure: types.ReturnValuesOnConditionCheckFailureAllOld,
 	})
-	if err = asConflict(err, old); isAbsent(err) {
-		return lock.ErrNotFound
-	}
-	return err
+	return asConflict(err, old)
 }
 
 // Put writes value unconditionally. Models of published locks use it; the reference
 // lock does not.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	revision, err := s.put(ctx, key, value, func(*dynamodb.PutItemInput) {})
-	if err != nil {
-		return "", s.opError("put", key, err)
-	}
-	return revision, nil
+	return s.place.Written("put", key, revision, err)
 }
 
 // Remove deletes key's item unconditionally. A missing item is not an error. Models
@@ -276,10 +260,7 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 	if err == nil {
 		_, err = call(ctx, s.client.DeleteItem, &dynamodb.DeleteItemInput{TableName: &s.config.Table, Key: s.key(key)})
 	}
-	if err != nil {
-		return s.opError("remove", key, err)
-	}
-	return nil
+	return s.place.Wrap("remove", key, err)
 }
 
 // put writes an item with a new revision. condition may add a condition to the
@@ -294,23 +275,8 @@ func (s *Store) put(ctx context.Context, key string, value []byte, condition fun
 	}
 	input := &dynamodb.PutItemInput{TableName: &s.config.Table, Item: attributes}
 	condition(input)
-	if _, err := call(ctx, s.client.PutItem, input); err != nil {
-		return "", err
-	}
-	return revision, nil
-}
-
-// opError adds the table, operation and key to err.
-func (s *Store) opError(what, key string, err error) error {
-	return fmt.Errorf("dynamodb: table %q: %s of key %q: %w", s.config.Table, what, truncate(key), err)
-}
-
-// truncate shortens a long key for an error message.
-func truncate(key string) string {
-	if len(key) <= 256 {
-		return key
-	}
-	return key[:256] + "..."
+	_, err := call(ctx, s.client.PutItem, input)
+	return revision, err
 }
 
 // List returns the keys that begin with prefix. It scans the whole table, 1 MB at a
@@ -342,7 +308,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	for {
 		page, err := call(ctx, s.client.Scan, input)
 		if err != nil {
-			return nil, fmt.Errorf("dynamodb: table %q: list: %w", s.config.Table, err)
+			return nil, fmt.Errorf("%s: list: %w", s.place, err)
 		}
 		for _, found := range page.Items {
 			if key, ok := found[s.config.PartitionKey].(*types.AttributeValueMemberS); ok {

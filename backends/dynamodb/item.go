@@ -8,6 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -29,15 +30,10 @@ type item = map[string]types.AttributeValue
 // checkKey rejects an invalid partition key. Invalid UTF-8 would be sent with
 // replacement characters, so two such keys could collide.
 func checkKey(key string) error {
-	switch {
-	case key == "":
-		return fmt.Errorf("%w: the key is empty", lock.ErrRefused)
-	case len(key) > maxKey:
-		return fmt.Errorf("%w: the key has %d bytes, more than %d", lock.ErrRefused, len(key), maxKey)
-	case !utf8.ValidString(key):
+	if !utf8.ValidString(key) {
 		return fmt.Errorf("%w: the key is not valid UTF-8", lock.ErrRefused)
 	}
-	return nil
+	return outcome.CheckKey(key, maxKey)
 }
 
 // checkSize rejects an item that exceeds DynamoDB's size limit.
@@ -45,10 +41,7 @@ func (s *Store) checkSize(key string, revision lock.Revision, value []byte) erro
 	c := s.config
 	size := len(c.PartitionKey) + len(key) + len(c.SortKey) + len(c.SortValue) +
 		len(attributeRevision) + len(revision) + len(attributeValue) + len(value)
-	if size > maxItem {
-		return fmt.Errorf("%w: the item would have %d bytes, more than %d", lock.ErrRefused, size, maxItem)
-	}
-	return nil
+	return outcome.CheckSize("the item", size, maxItem)
 }
 
 func (s *Store) key(key string) item {
@@ -116,10 +109,4 @@ func asConflict(err error, old lock.Revision) error {
 		return err
 	}
 	return &lock.ConflictError{Current: record, Known: true}
-}
-
-// isAbsent reports whether err is a conflict with an item that does not exist.
-func isAbsent(err error) bool {
-	var conflict *lock.ConflictError
-	return errors.As(err, &conflict) && conflict.Known && conflict.Current.Revision == ""
 }

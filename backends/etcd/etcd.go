@@ -42,8 +42,8 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strconv"
@@ -88,6 +88,7 @@ type Config struct {
 // Store keeps lock records in etcd, one key each. It is safe for concurrent use. It
 // does not close the client.
 type Store struct {
+	place  outcome.Place
 	client *clientv3.Client
 	prefix string
 	watch  *watch.Hub[entry]
@@ -100,10 +101,8 @@ func Open(ctx context.Context, client *clientv3.Client, config Config) (*Store, 
 	if client == nil {
 		return nil, fmt.Errorf("etcd: %w: the client is nil", lock.ErrRefused)
 	}
-	s := &Store{client: client, prefix: config.Prefix}
-	if s.prefix == "" {
-		s.prefix = defaultPrefix
-	}
+	s := &Store{client: client, prefix: cmp.Or(config.Prefix, defaultPrefix)}
+	s.place = outcome.Place(fmt.Sprintf("etcd: prefix %q", s.prefix))
 	s.watch = watch.NewHub(watch.Config[entry]{Run: s.runWatch, MaxKeySessions: maxKeyWatches})
 	warn.Check(ctx, config.Logger, "etcd", s.warnings)
 	return s, nil
@@ -123,18 +122,12 @@ func (s *Store) Capabilities() lock.Capabilities {
 // linearizable.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	e, err := s.read(ctx, key)
-	if err == nil && !e.exists {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
-	}
-	return e.record(), nil
+	return s.place.Read("get", key, e.record(), err)
 }
 
 // read returns the entry of key. A missing key is not an error.
 func (s *Store) read(ctx context.Context, key string) (entry, error) {
-	if err := checkKey(key); err != nil {
+	if err := outcome.CheckKey(key, maxKey); err != nil {
 		return entry{}, err
 	}
 	if err := s.checkConnected(ctx); err != nil {
@@ -153,15 +146,12 @@ func (s *Store) read(ctx context.Context, key string) (entry, error) {
 // must not exist. A conflict is a *lock.ConflictError with the current record.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	written, err := s.swap(ctx, key, old, value)
-	if err != nil {
-		return "", s.opError("write", key, err)
-	}
-	return formatRevision(written), nil
+	return s.place.Written("write", key, formatRevision(written), err)
 }
 
 func (s *Store) swap(ctx context.Context, key string, old lock.Revision, value []byte) (int64, error) {
-	if len(value) > maxValue {
-		return 0, fmt.Errorf("%w: the value has %d bytes, more than %d", lock.ErrRefused, len(value), maxValue)
+	if err := outcome.CheckSize("the value", len(value), maxValue); err != nil {
+		return 0, err
 	}
 	var revision int64 // 0 matches a key that does not exist
 	if old != "" {
@@ -179,20 +169,13 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	if err == nil {
 		_, err = s.transact(ctx, key, revision, clientv3.OpDelete(s.prefix+key))
 	}
-	var conflict *lock.ConflictError
-	if errors.As(err, &conflict) && conflict.Current.Revision == "" {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return s.opError("delete", key, err)
-	}
-	return nil
+	return s.place.Deleted(key, err)
 }
 
 // transact applies op if key's ModRevision is old, and returns the new revision.
 // Otherwise it returns a conflict with the current record.
 func (s *Store) transact(ctx context.Context, key string, old int64, op clientv3.Op) (int64, error) {
-	if err := checkKey(key); err != nil {
+	if err := outcome.CheckKey(key, maxKey); err != nil {
 		return 0, err
 	}
 	if err := s.checkConnected(ctx); err != nil {
@@ -260,13 +243,6 @@ func (e entry) name() lock.Revision {
 
 func (e entry) record() lock.Record { return lock.Record{Value: e.value, Revision: e.name()} }
 
-func checkKey(key string) error {
-	if key == "" || len(key) > maxKey {
-		return fmt.Errorf("%w: a key must have 1 to %d bytes, not %d", lock.ErrRefused, maxKey, len(key))
-	}
-	return nil
-}
-
 // parseRevision is the inverse of formatRevision. It rejects 0, which means "no
 // such key" to the server.
 func parseRevision(revision lock.Revision) (int64, error) {
@@ -278,8 +254,3 @@ func parseRevision(revision lock.Revision) (int64, error) {
 }
 
 func formatRevision(n int64) lock.Revision { return lock.Revision(strconv.FormatInt(n, 10)) }
-
-// opError adds the operation and key to err.
-func (s *Store) opError(op, key string, err error) error {
-	return fmt.Errorf("etcd: %s of key %.256q: %w", op, s.prefix+key, err)
-}

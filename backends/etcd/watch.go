@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -49,18 +48,12 @@ var (
 // an event. After Close, waits fail with [lock.ErrRefused].
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	e, err := s.wait(ctx, key, after)
-	if err == nil && !e.exists {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, s.opError("wait", key, err)
-	}
 	e.value = bytes.Clone(e.value) // other waits return the same entry
-	return e.record(), nil
+	return s.place.Read("wait", key, e.record(), err)
 }
 
 func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entry, error) {
-	if err := checkKey(key); err != nil {
+	if err := outcome.CheckKey(key, maxKey); err != nil {
 		return entry{}, err
 	}
 	var known *entry
@@ -85,10 +78,7 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entr
 // later read is never behind the watch, whichever members serve them, because a
 // linearizable read waits for everything that any member knew to be committed.
 func (s *Store) runWatch(session *watch.Session[entry]) {
-	fail := func(cause error) {
-		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
-	}
-	idle := time.AfterFunc(idleTimeout+outcome.Timeout, func() { fail(errUnresponsive) })
+	idle := time.AfterFunc(idleTimeout+outcome.Timeout, func() { session.Fail(errUnresponsive) })
 	defer idle.Stop()
 	progress := time.NewTimer(progressInterval)
 	defer progress.Stop()
@@ -103,10 +93,10 @@ func (s *Store) runWatch(session *watch.Session[entry]) {
 		case resp, open := <-changes:
 			switch err := resp.Err(); {
 			case !open:
-				fail(errClientClosed)
+				session.Fail(errClientClosed)
 				return
 			case err != nil:
-				fail(err)
+				session.Fail(err)
 				return
 			}
 			idle.Reset(idleTimeout)

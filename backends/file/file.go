@@ -65,6 +65,7 @@ package file
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,6 +75,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -124,6 +126,7 @@ func (c Config) validate() error {
 // Store keeps one file per key in a directory. It is safe for concurrent use.
 // Create one with [Open], and close it when done.
 type Store struct {
+	place  outcome.Place
 	path   string
 	config Config
 	root   *os.Root
@@ -186,10 +189,7 @@ func (s *Store) closeFiles() error {
 // and takes no lock; ctx is checked only before the read.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.get(ctx, key)
-	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
-	}
-	return record, nil
+	return s.place.Read("get", key, record, err)
 }
 
 func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
@@ -200,11 +200,7 @@ func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
 		return lock.Record{}, err
 	}
 	defer s.running.Done()
-	record, err := s.read(key)
-	if err == nil && record.Revision == "" {
-		err = lock.ErrNotFound
-	}
-	return record, err
+	return s.read(key)
 }
 
 // CompareAndSwap writes value if key's current revision is old; "" means that
@@ -217,26 +213,20 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		}
 		return nil
 	})
-	if err != nil {
-		return "", s.opError("write", key, err)
-	}
-	return revision, nil
+	return s.place.Written("write", key, revision, err)
 }
 
 // Put writes value unconditionally, unless the existing file is not a valid record.
 // Models of published locks use it; the reference lock does not.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	revision, err := s.write(ctx, key, value, func(lock.Record) error { return nil })
-	if err != nil {
-		return "", s.opError("put", key, err)
-	}
-	return revision, nil
+	return s.place.Written("put", key, revision, err)
 }
 
 // Delete removes key if its current revision is old, which must not be empty.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	if old == "" {
-		return s.opError("delete", key, fmt.Errorf("%w: delete needs a revision", lock.ErrRefused))
+		return s.place.Wrap("delete", key, fmt.Errorf("%w: delete needs a revision", lock.ErrRefused))
 	}
 	err := s.remove(ctx, key, func(current lock.Record) error {
 		if current.Revision != "" && current.Revision != old {
@@ -244,10 +234,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 		}
 		return nil
 	})
-	if err != nil {
-		return s.opError("delete", key, err)
-	}
-	return nil
+	return s.place.Deleted(key, err)
 }
 
 // Remove deletes key unconditionally, unless its file is not a valid record. A
@@ -256,7 +243,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 func (s *Store) Remove(ctx context.Context, key string) error {
 	err := s.remove(ctx, key, func(lock.Record) error { return nil })
 	if err != nil && !errors.Is(err, lock.ErrNotFound) {
-		return s.opError("remove", key, err)
+		return s.place.Wrap("remove", key, err)
 	}
 	return nil
 }
@@ -324,31 +311,7 @@ var errClosed = fmt.Errorf("%w: the store was closed", lock.ErrRefused)
 
 // check rejects invalid arguments or a done context with a definite error.
 func check(ctx context.Context, key string, value []byte) error {
-	switch {
-	case key == "":
-		return fmt.Errorf("%w: the key is empty", lock.ErrRefused)
-	case len(key) > maxKey:
-		return fmt.Errorf("%w: the key has %d bytes, more than %d", lock.ErrRefused, len(key), maxKey)
-	case len(value) > maxValue:
-		return fmt.Errorf("%w: the value has %d bytes, more than %d", lock.ErrRefused, len(value), maxValue)
-	case ctx.Err() != nil:
-		return canceled(ctx)
-	}
-	return nil
-}
-
-// canceled returns the definite error for a call whose context was done before
-// anything changed.
-func canceled(ctx context.Context) error {
-	return fmt.Errorf("%w: %w", lock.ErrUnavailable, lock.CauseOf(ctx))
-}
-
-// opError adds the directory, operation and key to err.
-func (s *Store) opError(what, key string, err error) error {
-	if len(key) > 200 {
-		key = key[:200] + "..."
-	}
-	return fmt.Errorf("file: %s: %s of key %q: %w", s.path, what, key, err)
+	return cmp.Or(outcome.CheckKey(key, maxKey), outcome.CheckSize("the value", len(value), maxValue), outcome.CheckContext(ctx))
 }
 
 // List returns the keys that begin with prefix. It reads every record in the
@@ -379,7 +342,7 @@ func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
 			continue
 		}
 		if ctx.Err() != nil {
-			return nil, canceled(ctx)
+			return nil, outcome.CheckContext(ctx)
 		}
 		data, err := s.readFile(file.Name())
 		if errors.Is(err, fs.ErrNotExist) {

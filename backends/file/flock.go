@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -28,7 +29,7 @@ func (s *Store) acquire(ctx context.Context) error {
 	case <-s.closing:
 		return errClosed
 	case <-ctx.Done():
-		return canceled(ctx)
+		return outcome.CheckContext(ctx)
 	}
 	err := s.flock(ctx)
 	if err == nil {
@@ -63,7 +64,7 @@ func (s *Store) flock(ctx context.Context) error {
 		case <-s.closing:
 			return errClosed
 		case <-ctx.Done():
-			return fmt.Errorf("waiting for the flock of %s: %w", s.join(lockName), canceled(ctx))
+			return fmt.Errorf("waiting for the flock of %s: %w", s.join(lockName), outcome.CheckContext(ctx))
 		}
 	}
 }

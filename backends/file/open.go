@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -45,7 +46,7 @@ func open(dir string, config Config) (*Store, error) {
 	if err != nil {
 		return nil, notApplied(err)
 	}
-	s := &Store{path: path, config: config, sem: make(chan struct{}, 1), closing: make(chan struct{})}
+	s := &Store{place: outcome.Place("file: " + path), path: path, config: config, sem: make(chan struct{}, 1), closing: make(chan struct{})}
 	if err := s.openDir(); err != nil {
 		return nil, err
 	}

@@ -21,10 +21,7 @@ import (
 // Config.PollEvery.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	record, err := s.wait(ctx, key, after)
-	if err != nil {
-		return lock.Record{}, s.opError("wait", key, err)
-	}
-	return record, nil
+	return s.place.Read("wait", key, record, err)
 }
 
 // wait registers before it reads, so that no change is missed in between.
@@ -40,14 +37,8 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 	defer s.watch.leave(w)
 	for {
 		record, err := s.read(key)
-		switch {
-		case err != nil:
-			return lock.Record{}, err
-		case record.Revision == after:
-		case record.Revision == "":
-			return lock.Record{}, lock.ErrNotFound
-		default:
-			return record, nil
+		if err != nil || record.Revision != after {
+			return record, err
 		}
 		var poll <-chan time.Time // nil while the watcher works
 		if !s.watch.watching() {

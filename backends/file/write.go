@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -59,12 +60,12 @@ func (s *Store) transact(ctx context.Context, change func(commit func() error) (
 		s.running.Done()
 		return "", err
 	}
-	type outcome struct {
+	type result struct {
 		revision lock.Revision
 		err      error
 	}
 	var phase atomic.Int32
-	done := make(chan outcome, 1)
+	done := make(chan result, 1)
 	go func() {
 		defer s.running.Done()
 		revision, err := change(func() error {
@@ -76,7 +77,7 @@ func (s *Store) transact(ctx context.Context, change func(commit func() error) (
 		if released := s.release(); released != nil && err == nil {
 			err = released
 		}
-		done <- outcome{revision, err}
+		done <- result{revision, err}
 	}()
 	select {
 	case o := <-done:
@@ -84,7 +85,7 @@ func (s *Store) transact(ctx context.Context, change func(commit func() error) (
 	case <-ctx.Done():
 	}
 	if phase.CompareAndSwap(undecided, abandoned) {
-		return "", canceled(ctx)
+		return "", outcome.CheckContext(ctx)
 	}
 	select {
 	case o := <-done:

@@ -250,10 +250,6 @@ func (l *annotations) remove(ctx context.Context, key string, old lock.Revision)
 			operation{Op: "remove", Path: pointer(prefixRecord + name)},
 			operation{Op: "remove", Path: pointer(prefixRevision + name)})
 	})
-	var conflict *lock.ConflictError
-	if errors.As(err, &conflict) && conflict.Current.Revision == "" {
-		return lock.ErrNotFound
-	}
 	return err
 }
 

@@ -66,6 +66,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -74,6 +75,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -87,6 +89,7 @@ var (
 
 // Store keeps lock records in a cluster. It is safe for concurrent use.
 type Store struct {
+	place  outcome.Place
 	api    *api
 	layout layout
 	watch  *watch.Hub[*object]
@@ -118,7 +121,7 @@ type layout interface {
 }
 
 func newStore(a *api, l layout) *Store {
-	s := &Store{api: a, layout: l}
+	s := &Store{place: outcome.Place("kubernetes: " + l.String()), api: a, layout: l}
 	s.watch = watch.NewHub(watch.Config[*object]{Run: s.runWatch, MaxKeySessions: maxObjectWatches})
 	return s
 }
@@ -138,15 +141,12 @@ func (s *Store) Close() {
 // Get returns the current version of key, or [lock.ErrNotFound]. It is a quorum
 // read.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
-	err := checkKey(key)
+	err := outcome.CheckKey(key, maxKey)
 	var record lock.Record
 	if err == nil {
 		record, err = get(ctx, s.layout, key)
 	}
-	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
-	}
-	return record, nil
+	return s.place.Read("get", key, record, err)
 }
 
 func get(ctx context.Context, l layout, key string) (lock.Record, error) {
@@ -163,7 +163,7 @@ func get(ctx context.Context, l layout, key string) (lock.Record, error) {
 // if this Store has not seen revision old, or has seen 10,000 other keys since. In
 // the annotation layout a conflict takes a second one, to read the current record.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	err := checkKey(key)
+	err := outcome.CheckKey(key, maxKey)
 	if err == nil && old != "" {
 		err = s.layout.checkRevision(old)
 	}
@@ -171,33 +171,16 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	if err == nil {
 		revision, err = s.layout.swap(ctx, key, old, value)
 	}
-	if err != nil {
-		return "", s.opError("write", key, err)
-	}
-	return revision, nil
+	return s.place.Written("write", key, revision, err)
 }
 
 // Delete removes key's record if its current revision is old.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
-	err := checkKey(key)
-	if err == nil {
-		err = s.layout.checkRevision(old)
-	}
+	err := cmp.Or(outcome.CheckKey(key, maxKey), s.layout.checkRevision(old))
 	if err == nil {
 		err = s.layout.remove(ctx, key, old)
 	}
-	if err != nil {
-		return s.opError("delete", key, err)
-	}
-	return nil
-}
-
-// opError adds the layout, operation and key to err.
-func (s *Store) opError(what, key string, err error) error {
-	if len(key) > maxKey {
-		key = key[:maxKey] + "..."
-	}
-	return fmt.Errorf("kubernetes: %v: %s of key %q: %w", s.layout, what, key, err)
+	return s.place.Deleted(key, err)
 }
 
 // connect returns the API client of a Store. It copies config.
@@ -229,7 +212,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 		}
 		r := request{verb: http.MethodGet, path: path, params: params, accept: acceptList}
 		if err := s.api.do(ctx, r, &list); err != nil {
-			return nil, fmt.Errorf("kubernetes: %v: list: %w", s.layout, err)
+			return nil, fmt.Errorf("%s: list: %w", s.place, err)
 		}
 		for _, o := range list.Items {
 			for _, quoted := range s.layout.keys(o) {

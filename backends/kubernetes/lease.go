@@ -310,12 +310,7 @@ func (l *leases) remove(ctx context.Context, key string, old lock.Revision) erro
 	body := map[string]any{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": map[string]any{"resourceVersion": string(old)}}
 	err := l.api.do(ctx, request{verb: http.MethodDelete, path: l.object(key), contentType: typeJSON, body: body}, nil)
 	if err != nil {
-		err = l.explain(err, key, old)
-		var conflict *lock.ConflictError
-		if errors.As(err, &conflict) && conflict.Known {
-			err = lock.ErrNotFound
-		}
-		return err
+		return l.explain(err, key, old)
 	}
 	l.cache.Remove(key)
 	return nil

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -51,11 +52,7 @@ func mirror(before map[string]json.RawMessage, value []byte) map[string]any {
 
 // holder returns the first holder's name and the number of other holders.
 func (s *recordSummary) holder() string {
-	first := s.Holders[0]
-	name := first.Owner
-	if name == "" {
-		name = first.ID
-	}
+	name := cmp.Or(s.Holders[0].Owner, s.Holders[0].ID)
 	if more := len(s.Holders) - 1; more > 0 {
 		return fmt.Sprintf("%s and %d more", name, more)
 	}

@@ -3,11 +3,10 @@ package kubernetes
 import (
 	"crypto/sha256"
 	"encoding/base32"
-	"fmt"
 	"strconv"
 	"strings"
 
-	"github.com/lockproof/lockproof/lock"
+	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 const (
@@ -28,16 +27,6 @@ const (
 // upper-case letters.
 const hashDigits = "0123456789abcdefghijklmnopqrstuv"
 
-func checkKey(key string) error {
-	switch {
-	case key == "":
-		return fmt.Errorf("%w: the key is empty", lock.ErrRefused)
-	case len(key) > maxKey:
-		return fmt.Errorf("%w: the key has %d bytes, more than %d", lock.ErrRefused, len(key), maxKey)
-	}
-	return nil
-}
-
 // quoteKey quotes an arbitrary key as printable ASCII, for the annotation next to
 // the record.
 func quoteKey(key string) string { return strconv.QuoteToASCII(key) }
@@ -47,7 +36,7 @@ func quoteKey(key string) string { return strconv.QuoteToASCII(key) }
 // and a hash of the key. The key is stored next to the record, so a hash collision
 // is detected.
 func objectName(key string) string {
-	if len(key) <= maxObjectName && isSubdomain(key) && !looksHashed(key) {
+	if isSubdomain(key) && !looksHashed(key) {
 		return key
 	}
 	return hashedName(key, maxObjectName, lower)
@@ -56,7 +45,7 @@ func objectName(key string) string {
 // annotationName is like objectName, for the part of an annotation key after the
 // slash, where upper-case letters and "_" are allowed.
 func annotationName(key string) string {
-	if len(key) <= maxAnnotationName && isQualifiedName(key) && !looksHashed(key) {
+	if isQualifiedName(key) && !looksHashed(key) {
 		return key
 	}
 	return hashedName(key, maxAnnotationName, alphanumeric)
@@ -96,35 +85,11 @@ func looksHashed(name string) bool {
 	return strings.Trim(name[at+len(marker):], hashDigits) == ""
 }
 
-// isSubdomain reports whether s is an RFC 1123 subdomain, ignoring length:
-// dot-separated labels of lower-case letters, digits and interior hyphens.
-func isSubdomain(s string) bool {
-	for label := range strings.SplitSeq(s, ".") {
-		if label == "" || !lower(label[0]) || !lower(label[len(label)-1]) {
-			return false
-		}
-		for i := range len(label) {
-			if !lower(label[i]) && label[i] != '-' {
-				return false
-			}
-		}
-	}
-	return true
-}
+// isSubdomain reports whether s is a valid object name.
+func isSubdomain(s string) bool { return len(validation.IsDNS1123Subdomain(s)) == 0 }
 
-// isQualifiedName reports whether s is valid as the name part of a Kubernetes
-// qualified name, ignoring length.
-func isQualifiedName(s string) bool {
-	if s == "" || !alphanumeric(s[0]) || !alphanumeric(s[len(s)-1]) {
-		return false
-	}
-	for i := range len(s) {
-		if !alphanumeric(s[i]) && s[i] != '-' && s[i] != '_' && s[i] != '.' {
-			return false
-		}
-	}
-	return true
-}
+// isQualifiedName reports whether s is valid as the part of an annotation key after the slash.
+func isQualifiedName(s string) bool { return len(validation.IsQualifiedName(prefixRecord+s)) == 0 }
 
 func lower(c byte) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' }
 

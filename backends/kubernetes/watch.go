@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -26,7 +27,7 @@ import (
 // changed in between. An unresponsive watch is detected within 8 seconds. Wait fails
 // with [lock.ErrRefused] if list or watch is forbidden, and after Close.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	err := checkKey(key)
+	err := outcome.CheckKey(key, maxKey)
 	if err == nil && after != "" {
 		err = s.layout.checkRevision(after)
 	}
@@ -34,10 +35,7 @@ func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock
 	if err == nil {
 		record, err = s.wait(ctx, key, after)
 	}
-	if err != nil {
-		return lock.Record{}, s.opError("wait", key, err)
-	}
-	return record, nil
+	return s.place.Read("wait", key, record, err)
 }
 
 func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {

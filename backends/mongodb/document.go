@@ -7,6 +7,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -29,15 +30,10 @@ const (
 
 // checkKey rejects an invalid _id. BSON strings must be valid UTF-8.
 func checkKey(key string) error {
-	switch {
-	case key == "":
-		return fmt.Errorf("%w: the key is empty", lock.ErrRefused)
-	case len(key) > maxKey:
-		return fmt.Errorf("%w: the key has %d bytes, more than %d", lock.ErrRefused, len(key), maxKey)
-	case !utf8.ValidString(key):
+	if !utf8.ValidString(key) {
 		return fmt.Errorf("%w: the key is not valid UTF-8", lock.ErrRefused)
 	}
-	return nil
+	return outcome.CheckKey(key, maxKey)
 }
 
 func encode(key string, r version.Revision, value []byte) bson.D {
@@ -54,10 +50,7 @@ func checkSize(document bson.D) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", lock.ErrRefused, err)
 	}
-	if len(encoded) > maxDocument {
-		return fmt.Errorf("%w: the document would have %d bytes, more than %d", lock.ErrRefused, len(encoded), maxDocument)
-	}
-	return nil
+	return outcome.CheckSize("the document", len(encoded), maxDocument)
 }
 
 // revisionFilter returns the filter for one version of one document.

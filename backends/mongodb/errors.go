@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -158,16 +159,8 @@ func writeErrorClass(failed mongo.WriteError) error {
 
 // hasCode reports whether err is a server error with one of the codes.
 func hasCode(err error, codes ...int) bool {
-	var resp mongo.ServerError
-	if !errors.As(err, &resp) {
-		return false
-	}
-	for _, code := range codes {
-		if resp.HasErrorCode(code) {
-			return true
-		}
-	}
-	return false
+	resp, ok := errors.AsType[mongo.ServerError](err)
+	return ok && slices.ContainsFunc(codes, resp.HasErrorCode)
 }
 
 // isServerError reports whether err is an error response from a server.

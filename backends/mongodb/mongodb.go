@@ -57,6 +57,7 @@
 package mongodb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,6 +102,7 @@ type Config struct {
 // Store keeps lock records in a collection, one document each. It is safe for
 // concurrent use. It does not disconnect the client.
 type Store struct {
+	place      outcome.Place
 	collection *mongo.Collection
 	readLevel  string                      // read concern
 	watch      *watch.Hub[version.Version] // nil without change streams
@@ -117,10 +119,11 @@ func Open(ctx context.Context, collection *mongo.Collection, config Config) (*St
 		return nil, fmt.Errorf("mongodb: %w: the collection is nil", lock.ErrRefused)
 	}
 	s := &Store{collection: collection}
+	s.place = outcome.Place(fmt.Sprintf("mongodb: collection %q", s.name()))
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	if err := s.open(ctx, config); err != nil {
-		return nil, fmt.Errorf("mongodb: collection %q: %w", s.name(), err)
+		return nil, fmt.Errorf("%s: %w", s.place, err)
 	}
 	return s, nil
 }
@@ -173,13 +176,10 @@ func (s *Store) Capabilities() lock.Capabilities {
 // linearizable.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	v, err := s.read(ctx, key)
-	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
-	}
-	return v.Record(), nil
+	return s.place.Read("get", key, v.Record(), err)
 }
 
-// read reads one document.
+// read reads one document. It returns the zero Version if there is none.
 func (s *Store) read(ctx context.Context, key string) (version.Version, error) {
 	if err := checkKey(key); err != nil {
 		return version.Version{}, err
@@ -195,11 +195,8 @@ func (s *Store) read(ctx context.Context, key string) (version.Version, error) {
 		return version.Version{}, err
 	}
 	found, err := documents(resp)
-	switch {
-	case err != nil:
+	if err != nil || len(found) == 0 {
 		return version.Version{}, err
-	case len(found) == 0:
-		return version.Version{}, lock.ErrNotFound
 	}
 	return decode(found[0])
 }
@@ -209,26 +206,19 @@ func (s *Store) read(ctx context.Context, key string) (version.Version, error) {
 // current record.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	next, err := version.After(old)
-	if err == nil {
-		err = checkKey(key)
-	}
+	document := encode(key, next, value)
+	err = cmp.Or(err, checkKey(key), checkSize(document))
 	switch {
 	case err != nil:
 	case old == "":
-		err = s.create(ctx, encode(key, next, value))
+		err = s.create(ctx, document)
 	default:
-		err = s.replace(ctx, key, old, encode(key, next, value))
+		err = s.replace(ctx, key, old, document)
 	}
-	if err != nil {
-		return "", s.opError("write", key, err)
-	}
-	return lock.Revision(next.String()), nil
+	return s.place.Written("write", key, lock.Revision(next.String()), err)
 }
 
 func (s *Store) create(ctx context.Context, document bson.D) error {
-	if err := checkSize(document); err != nil {
-		return err
-	}
 	n, err := s.write(ctx, bson.D{
 		{Key: "insert", Value: s.collection.Name()},
 		{Key: "documents", Value: bson.A{document}},
@@ -240,9 +230,6 @@ func (s *Store) create(ctx context.Context, document bson.D) error {
 }
 
 func (s *Store) replace(ctx context.Context, key string, old lock.Revision, document bson.D) error {
-	if err := checkSize(document); err != nil {
-		return err
-	}
 	n, err := s.write(ctx, bson.D{
 		{Key: "update", Value: s.collection.Name()},
 		{Key: "updates", Value: bson.A{bson.D{{Key: "q", Value: revisionFilter(key, old)}, {Key: "u", Value: document}}}},
@@ -256,10 +243,7 @@ func (s *Store) replace(ctx context.Context, key string, old lock.Revision, docu
 // Delete removes key's document if its current revision is old. A failed delete
 // takes a second round trip to distinguish a missing document from a conflict.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
-	if err := s.delete(ctx, key, old); err != nil {
-		return s.opError("delete", key, err)
-	}
-	return nil
+	return s.place.Deleted(key, s.delete(ctx, key, old))
 }
 
 func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error {
@@ -276,30 +260,20 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	if err != nil || n > 0 {
 		return err
 	}
-	if _, err := s.read(ctx, key); errors.Is(err, lock.ErrNotFound) || errors.Is(err, errForeign) {
+	switch v, err := s.read(ctx, key); {
+	case errors.Is(err, errForeign):
 		return err
+	case err == nil && !v.Exists():
+		return lock.ErrNotFound
 	}
 	return &lock.ConflictError{}
-}
-
-// opError adds the collection, operation and key to err.
-func (s *Store) opError(what, key string, err error) error {
-	return fmt.Errorf("mongodb: collection %q: %s of key %q: %w", s.name(), what, truncate(key), err)
-}
-
-// truncate shortens a long key for an error message.
-func truncate(key string) string {
-	if len(key) <= 256 {
-		return key
-	}
-	return key[:256] + "..."
 }
 
 // List returns the keys that begin with prefix. It reads from the primary.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	keys, err := s.list(ctx, prefix)
 	if err != nil {
-		return nil, fmt.Errorf("mongodb: collection %q: list: %w", s.name(), err)
+		return nil, fmt.Errorf("%s: list: %w", s.place, err)
 	}
 	return keys, nil
 }

@@ -31,29 +31,14 @@ import (
 // declare Watch.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	v, err := s.wait(ctx, key, after)
-	if err == nil && !v.Exists() {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, s.opError("wait", key, err)
-	}
-	return v.Record(), nil
+	return s.place.Read("wait", key, v.Record(), err)
 }
 
 func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (version.Version, error) {
 	if err := checkKey(key); err != nil {
 		return version.Version{}, err
 	}
-	return version.Wait(ctx, s.watch, key, after, func(ctx context.Context) (version.Version, error) { return s.current(ctx, key) })
-}
-
-// current reads the document. It returns the zero Version if there is none.
-func (s *Store) current(ctx context.Context, key string) (version.Version, error) {
-	v, err := s.read(ctx, key)
-	if errors.Is(err, lock.ErrNotFound) {
-		return version.Version{}, nil
-	}
-	return v, err
+	return version.Wait(ctx, s.watch, key, after, func(ctx context.Context) (version.Version, error) { return s.read(ctx, key) })
 }
 
 const (
@@ -82,21 +67,18 @@ func (s *Store) openStream(ctx context.Context) (*mongo.ChangeStream, error) {
 // runWatch feeds session from a change stream. Any error that the driver cannot
 // resume from ends the session and its waits.
 func (s *Store) runWatch(session *watch.Session[version.Version]) {
-	fail := func(cause error) {
-		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
-	}
 	opening, cancel := outcome.WithDefaultTimeout(session.Context())
 	defer cancel()
 	stream, err := s.openStream(opening)
 	if err != nil {
-		fail(withCause(opening, err))
+		session.Fail(withCause(opening, err))
 		return
 	}
 	defer closeStream(stream)
 	session.Ready()
 	for session.Context().Err() == nil {
 		if err := receive(session, stream); err != nil {
-			fail(err)
+			session.Fail(err)
 		}
 	}
 }

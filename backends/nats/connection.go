@@ -7,13 +7,14 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
 // connection tracks whether messages would be sent immediately. While the client
 // library reconnects, all of its methods, including Status, block on the DNS
 // lookup, the dial and the server's greeting. Status is therefore called in a
-// goroutine, and only after a change.
+// goroutine, and only after a change. Requests use outcome.UntilDone for the same reason.
 type connection struct {
 	conn    *natsgo.Conn
 	changes chan natsgo.Status // closed by Store.Close; any receive invalidates connected
@@ -54,12 +55,8 @@ func (c *connection) check(ctx context.Context) error {
 	if connected {
 		return nil
 	}
-	resp := make(chan natsgo.Status, 1)
-	go func() { resp <- c.conn.Status() }() // exits when the connection attempt ends
-	var status natsgo.Status
-	select {
-	case status = <-resp:
-	case <-ctx.Done():
+	status, err := outcome.UntilDone(ctx, func() (natsgo.Status, error) { return c.conn.Status(), nil })
+	if err != nil {
 		return fmt.Errorf("%w: still connecting: %w", lock.ErrUnavailable, lock.CauseOf(ctx))
 	}
 	switch status {
@@ -74,26 +71,5 @@ func (c *connection) check(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", lock.ErrRefused, natsgo.ErrConnectionClosed)
 	default:
 		return fmt.Errorf("%w: the connection is %s", lock.ErrUnavailable, status)
-	}
-}
-
-// untilDone returns the result of request, or ctx.Err() as soon as ctx is done. If
-// the connection breaks during a request, the client library blocks it until the
-// attempt to reconnect ends, whatever its context.
-func untilDone[T any](ctx context.Context, request func() (*T, error)) (*T, error) {
-	type result struct {
-		resp *T
-		err  error
-	}
-	done := make(chan result, 1)
-	go func() { // exits when ctx is done and the connection attempt has ended
-		resp, err := request()
-		done <- result{resp, err}
-	}()
-	select {
-	case r := <-done:
-		return r.resp, r.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
 	}
 }

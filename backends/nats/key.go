@@ -2,6 +2,7 @@ package nats
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/lockproof/lockproof/lock"
@@ -10,8 +11,6 @@ import (
 // maxEncodedKey limits an encoded key, in bytes. By default a server accepts 4096
 // bytes for a protocol line, which holds two subjects.
 const maxEncodedKey = 1024
-
-const hexDigits = "0123456789ABCDEF"
 
 // encodeKey maps a key to a unique, valid NATS key. Letters, digits, "-", "_", "/"
 // and interior dots are unchanged; every other byte becomes "=" and two hexadecimal
@@ -31,9 +30,7 @@ func encodeKey(key string) (string, error) {
 			b.WriteByte(c)
 			continue
 		}
-		b.WriteByte('=')
-		b.WriteByte(hexDigits[c>>4])
-		b.WriteByte(hexDigits[c&0xF])
+		fmt.Fprintf(&b, "=%02X", c)
 	}
 	if b.Len() > maxEncodedKey {
 		return "", fmt.Errorf("%w: the key takes %d bytes once encoded, more than %d", lock.ErrRefused, b.Len(), maxEncodedKey)
@@ -44,24 +41,12 @@ func encodeKey(key string) (string, error) {
 // decodeKey is the inverse of encodeKey. It reports false for a name that encodeKey
 // cannot produce, which another application must have written.
 func decodeKey(name string) (key string, ok bool) {
-	var b strings.Builder
-	for i := 0; i < len(name); i++ {
-		if name[i] != '=' {
-			b.WriteByte(name[i])
-			continue
-		}
-		if i+2 >= len(name) {
-			return "", false
-		}
-		high, low := strings.IndexByte(hexDigits, name[i+1]), strings.IndexByte(hexDigits, name[i+2])
-		if high < 0 || low < 0 {
-			return "", false
-		}
-		b.WriteByte(byte(high<<4 | low))
-		i += 2
+	key, err := url.PathUnescape(strings.ReplaceAll(name, "=", "%"))
+	if err != nil {
+		return "", false
 	}
-	again, err := encodeKey(b.String())
-	return b.String(), err == nil && again == name
+	again, err := encodeKey(key)
+	return key, err == nil && again == name
 }
 
 // unreserved reports whether c never needs escaping.

@@ -95,6 +95,7 @@ type Config struct {
 // kv get` shows them under their encoded names. It is safe for concurrent use. It
 // does not close the connection.
 type Store struct {
+	place   outcome.Place
 	js      jetstream.JetStream
 	conn    *natsgo.Conn
 	status  *connection
@@ -134,6 +135,7 @@ func Open(ctx context.Context, js jetstream.JetStream, config Config) (*Store, e
 func newStore(js jetstream.JetStream, bucket string) *Store {
 	api, custom := apiPrefix(js.Options())
 	s := &Store{
+		place:   outcome.Place(fmt.Sprintf("nats: bucket %q", bucket)),
 		js:      js,
 		conn:    js.Conn(),
 		status:  newConnection(js.Conn()),
@@ -182,16 +184,10 @@ func (s *Store) Close() {
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
+		return lock.Record{}, s.place.Wrap("get", key, err)
 	}
 	e, err := s.last(ctx, name)
-	if err == nil && e.deleted {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
-	}
-	return e.record(), nil
+	return s.place.Read("get", key, e.record(), err)
 }
 
 // CompareAndSwap writes value if key's current revision is old; "" means that the
@@ -203,7 +199,7 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return "", s.opError("write", key, err)
+		return "", s.place.Wrap("write", key, err)
 	}
 	var sequence uint64
 	if old == "" {
@@ -211,31 +207,25 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	} else if sequence, err = parseRevision(old); err == nil {
 		sequence, err = s.swap(ctx, name, natsgo.Header{}, value, sequence)
 	}
-	if err != nil {
-		return "", s.opError("write", key, err)
-	}
-	return formatRevision(sequence), nil
+	return s.place.Written("write", key, formatRevision(sequence), err)
 }
 
 // Delete writes a delete marker for key if its current revision is old.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return s.opError("delete", key, err)
+		return s.place.Wrap("delete", key, err)
 	}
 	sequence, err := parseRevision(old)
 	if err != nil {
-		return s.opError("delete", key, err)
+		return s.place.Wrap("delete", key, err)
 	}
 	header := natsgo.Header{headerOperation: []string{operationDelete}}
 	_, err = s.swap(ctx, name, header, nil, sequence)
 	if errors.Is(err, lock.ErrConflict) {
 		err = s.deleteError(ctx, name, err)
 	}
-	if err != nil {
-		return s.opError("delete", key, err)
-	}
-	return nil
+	return s.place.Deleted(key, err)
 }
 
 // Put writes value unconditionally. Models of published locks use it; the reference
@@ -243,13 +233,10 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return "", s.opError("put", key, err)
+		return "", s.place.Wrap("put", key, err)
 	}
 	sequence, err := s.write(ctx, name, natsgo.Header{}, value)
-	if err != nil {
-		return "", s.opError("put", key, err)
-	}
-	return formatRevision(sequence), nil
+	return s.place.Written("put", key, formatRevision(sequence), err)
 }
 
 // Remove deletes key unconditionally. A missing key is not an error. Models of
@@ -257,21 +244,14 @@ func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revisio
 func (s *Store) Remove(ctx context.Context, key string) error {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return s.opError("remove", key, err)
+		return s.place.Wrap("remove", key, err)
 	}
 	header := natsgo.Header{
 		headerOperation:     []string{operationPurge},
 		jetstream.MsgRollup: []string{jetstream.MsgRollupSubject},
 	}
-	if _, err := s.write(ctx, name, header, nil); err != nil {
-		return s.opError("remove", key, err)
-	}
-	return nil
-}
-
-// opError adds the bucket, operation and key to err.
-func (s *Store) opError(op, key string, err error) error {
-	return fmt.Errorf("nats: bucket %q: %s of key %q: %w", s.bucket, op, key, err)
+	_, err = s.write(ctx, name, header, nil)
+	return s.place.Wrap("remove", key, err)
 }
 
 // parseRevision is the inverse of formatRevision. It rejects 0, which the server's
@@ -293,7 +273,7 @@ func formatRevision(sequence uint64) lock.Revision {
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	names, err := s.names(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("nats: bucket %q: list: %w", s.bucket, err)
+		return nil, fmt.Errorf("%s: list: %w", s.place, err)
 	}
 	var keys []string
 	for name := range names {

@@ -56,7 +56,7 @@ func (s *Store) write(ctx context.Context, name string, header natsgo.Header, va
 	// No responders means that nothing was written. The library would retry, and
 	// report a timeout if ctx expired in between.
 	options = append(options, jetstream.WithRetryAttempts(0), jetstream.WithExpectStream(s.stream))
-	ack, err := untilDone(ctx, func() (*jetstream.PubAck, error) { return s.js.PublishMsg(ctx, message, options...) })
+	ack, err := outcome.UntilDone(ctx, func() (*jetstream.PubAck, error) { return s.js.PublishMsg(ctx, message, options...) })
 	if err != nil {
 		return 0, writeError(ctx, err)
 	}
@@ -171,7 +171,7 @@ func (s *Store) last(ctx context.Context, name string) (entry, error) {
 	if err != nil {
 		return entry{}, err
 	}
-	resp, err := untilDone(ctx, func() (*natsgo.Msg, error) { return s.conn.RequestWithContext(ctx, s.get, request) })
+	resp, err := outcome.UntilDone(ctx, func() (*natsgo.Msg, error) { return s.conn.RequestWithContext(ctx, s.get, request) })
 	if err != nil {
 		return entry{}, readError(ctx, err)
 	}

@@ -36,15 +36,9 @@ const maxKeyConsumers = 64
 // [lock.ErrRefused].
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	e, err := s.wait(ctx, key, after)
-	if err == nil && e.deleted {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, s.opError("wait", key, err)
-	}
 	record := e.record()
 	record.Value = bytes.Clone(record.Value) // other waits return the same entry
-	return record, nil
+	return s.place.Read("wait", key, record, err)
 }
 
 func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entry, error) {
@@ -103,17 +97,17 @@ type consumer struct {
 // runWatch feeds session from a consumer.
 func (s *Store) runWatch(session *watch.Session[entry]) {
 	c := &consumer{store: s, session: session}
-	c.idle = time.AfterFunc(idleTimeout+outcome.Timeout, func() { c.fail(errUnresponsive) })
+	c.idle = time.AfterFunc(idleTimeout+outcome.Timeout, func() { c.session.Fail(errUnresponsive) })
 	defer c.idle.Stop()
 	status := s.conn.StatusChanged(natsgo.RECONNECTING, natsgo.DISCONNECTED, natsgo.DRAINING_SUBS, natsgo.CLOSED)
 	defer s.conn.RemoveStatusListener(status)
 	if err := s.status.check(context.Background()); err != nil { // it may have broken before the listener was added
-		c.fail(err)
+		c.session.Fail(err)
 		return
 	}
 	cleanup, err := c.start()
 	if err != nil {
-		c.fail(err)
+		c.session.Fail(err)
 		return
 	}
 	defer cleanup()
@@ -121,14 +115,9 @@ func (s *Store) runWatch(session *watch.Session[entry]) {
 	session.Ready()
 	select {
 	case now := <-status:
-		c.fail(fmt.Errorf("the connection is %s", now))
+		c.session.Fail(fmt.Errorf("the connection is %s", now))
 	case <-session.Context().Done():
 	}
-}
-
-// fail ends the session with a transient error.
-func (c *consumer) fail(cause error) {
-	c.session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
 }
 
 // start subscribes and creates the consumer, starting after the last message known
@@ -219,18 +208,18 @@ func (c *consumer) receive(m *natsgo.Msg) {
 	}
 	meta, err := m.Metadata()
 	if err != nil {
-		c.fail(fmt.Errorf("malformed message: %w", err))
+		c.session.Fail(fmt.Errorf("malformed message: %w", err))
 		return
 	}
 	// Only the server can set the metadata, but any consumer can be pointed at our
 	// subject: one of another stream, or one that omits the values.
 	if meta.Stream != c.store.stream || m.Header.Get(natsgo.MsgSize) != "" {
-		c.fail(errForeign)
+		c.session.Fail(errForeign)
 		return
 	}
 	c.received++
 	if meta.Sequence.Consumer != c.received {
-		c.fail(errSkipped)
+		c.session.Fail(errSkipped)
 		return
 	}
 	if meta.Sequence.Stream <= c.sequence {
@@ -246,11 +235,11 @@ func (c *consumer) receive(m *natsgo.Msg) {
 
 func (c *consumer) heartbeat(m *natsgo.Msg) {
 	if status := m.Header.Get("Status"); status != "100" {
-		c.fail(fmt.Errorf("status %s %s", status, m.Header.Get("Description")))
+		c.session.Fail(fmt.Errorf("status %s %s", status, m.Header.Get("Description")))
 		return
 	}
 	last := m.Header.Get(headerLastConsumer)
 	if sent, err := strconv.ParseUint(last, 10, 64); err == nil && sent != c.received {
-		c.fail(errSkipped)
+		c.session.Fail(errSkipped)
 	}
 }

@@ -62,6 +62,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
@@ -97,11 +98,11 @@ type Config struct {
 // Store keeps lock records in a table, one row each. It is safe for concurrent use.
 // It does not close the pool.
 type Store struct {
+	place   outcome.Place
 	pool    *pgxpool.Pool                // the caller's
 	own     atomic.Pointer[pgxpool.Pool] // nil in CreateTable and after Close
 	mode    pgx.QueryExecMode
-	table   string // as configured
-	name    string // table, quoted
+	name    string // of the table, quoted
 	sql     statements
 	channel string                      // for change notifications
 	watch   *watch.Hub[version.Version] // nil if locks poll
@@ -131,7 +132,7 @@ func Open(ctx context.Context, pool *pgxpool.Pool, config Config) (*Store, error
 	info, err := s.check(ctx, config.AllowUnsafe)
 	if err != nil {
 		s.Close()
-		return nil, fmt.Errorf("postgres: table %q: %w", s.table, err)
+		return nil, fmt.Errorf("%s: %w", s.place, err)
 	}
 	if !info.pooler {
 		s.mode = pool.Config().ConnConfig.DefaultQueryExecMode
@@ -152,7 +153,8 @@ func newStore(pool *pgxpool.Pool, table string) (*Store, error) {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
 	mode := poolerSafe(pool.Config().ConnConfig.DefaultQueryExecMode)
-	return &Store{pool: pool, mode: mode, table: table, name: name, sql: statementsFor(name)}, nil
+	place := outcome.Place(fmt.Sprintf("postgres: table %q", table))
+	return &Store{place: place, pool: pool, mode: mode, name: name, sql: statementsFor(name)}, nil
 }
 
 // Close ends all waits and closes the Store's connections. Reads and writes keep
@@ -173,13 +175,7 @@ func (s *Store) Capabilities() lock.Capabilities {
 // Get returns the primary's current version of key, or [lock.ErrNotFound].
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	v, err := s.current(ctx, key)
-	if err == nil && !v.Exists() {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, s.opError("get", key, err)
-	}
-	return v.Record(), nil
+	return s.place.Read("get", key, v.Record(), err)
 }
 
 // CompareAndSwap writes value if key's current revision is old; "" means that the
@@ -188,7 +184,7 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	next, err := version.After(old)
 	if err != nil {
-		return "", s.opError("write", key, err)
+		return "", s.place.Wrap("write", key, err)
 	}
 	value = append([]byte{}, value...) // nil would be NULL
 	if old == "" {
@@ -196,10 +192,7 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	} else {
 		err = s.write(ctx, key, old, s.sql.replace, next.String(), value, string(old))
 	}
-	if err != nil {
-		return "", s.opError("write", key, err)
-	}
-	return lock.Revision(next.String()), nil
+	return s.place.Written("write", key, lock.Revision(next.String()), err)
 }
 
 // Delete removes key's row if its current revision is old.
@@ -208,13 +201,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	if err == nil {
 		err = s.write(ctx, key, old, s.sql.remove, string(old))
 	}
-	if conflict := (*lock.ConflictError)(nil); errors.As(err, &conflict) && conflict.Known && conflict.Current.Revision == "" {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return s.opError("delete", key, err)
-	}
-	return nil
+	return s.place.Deleted(key, err)
 }
 
 // write runs a write statement. If the statement writes nothing, the row that it
@@ -225,7 +212,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 //
 // If that row does not explain the conflict, write reads it again.
 func (s *Store) write(ctx context.Context, key string, old lock.Revision, sql string, args ...any) error {
-	if err := checkKey(key); err != nil {
+	if err := outcome.CheckKey(key, maxKey); err != nil {
 		return err
 	}
 	var written int
@@ -251,7 +238,7 @@ func (s *Store) write(ctx context.Context, key string, old lock.Revision, sql st
 
 // current reads a row. It returns the zero Version if there is none.
 func (s *Store) current(ctx context.Context, key string) (version.Version, error) {
-	if err := checkKey(key); err != nil {
+	if err := outcome.CheckKey(key, maxKey); err != nil {
 		return version.Version{}, err
 	}
 	var standby bool
@@ -265,26 +252,11 @@ func (s *Store) current(ctx context.Context, key string) (version.Version, error
 	return r.version()
 }
 
-// opError adds the table, operation and key to err.
-func (s *Store) opError(op, key string, err error) error {
-	return fmt.Errorf("postgres: table %q: %s of key %.100q: %w", s.table, op, key, err)
-}
-
-func checkKey(key string) error {
-	switch {
-	case key == "":
-		return fmt.Errorf("%w: the key is empty", lock.ErrRefused)
-	case len(key) > maxKey:
-		return fmt.Errorf("%w: the key has %d bytes, more than %d", lock.ErrRefused, len(key), maxKey)
-	}
-	return nil
-}
-
 // List returns the keys that begin with prefix. The server reads the whole table.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	var found [][]byte
 	if err := s.query(ctx, s.sql.list, []any{[]byte(prefix)}, &found); err != nil {
-		return nil, fmt.Errorf("postgres: table %q: list: %w", s.table, err)
+		return nil, fmt.Errorf("%s: list: %w", s.place, err)
 	}
 	keys := make([]string, len(found))
 	for i, key := range found {

@@ -35,38 +35,29 @@ const (
 // fail with [lock.ErrRefused]. Without the capability Watch, Wait polls ten times a
 // second.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	err := checkKey(key)
+	err := outcome.CheckKey(key, maxKey)
 	var v version.Version
 	if err == nil {
 		v, err = version.Wait(ctx, s.watch, key, after, func(ctx context.Context) (version.Version, error) { return s.current(ctx, key) })
 	}
-	if err == nil && !v.Exists() {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, s.opError("wait", key, err)
-	}
-	return v.Record(), nil
+	return s.place.Read("wait", key, v.Record(), err)
 }
 
 // runWatch feeds session from a dedicated connection. Any error ends the session
 // and its waits.
 func (s *Store) runWatch(session *watch.Session[version.Version]) {
-	fail := func(cause error) {
-		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
-	}
 	opening, cancel := outcome.WithDefaultTimeout(session.Context())
 	defer cancel()
 	conn, err := s.listen(opening)
 	if err != nil {
-		fail(outcome.WithCause(opening, err))
+		session.Fail(outcome.WithCause(opening, err))
 		return
 	}
 	defer closeConn(conn)
 	session.Ready()
 	for session.Context().Err() == nil {
 		if err := receive(session, conn); err != nil {
-			fail(err)
+			session.Fail(err)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package redis
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -45,18 +46,11 @@ func errorClass(err error) error {
 	if !errors.As(err, &resp) {
 		return nil
 	}
-	hasPrefix := func(prefixes []string) bool {
-		for _, prefix := range prefixes {
-			if strings.HasPrefix(resp.Error(), prefix) {
-				return true
-			}
-		}
-		return false
-	}
+	begins := func(prefix string) bool { return strings.HasPrefix(resp.Error(), prefix) }
 	switch {
-	case hasPrefix(unavailableReplies):
+	case slices.ContainsFunc(unavailableReplies, begins):
 		return lock.ErrUnavailable
-	case hasPrefix(refusedReplies):
+	case slices.ContainsFunc(refusedReplies, begins):
 		return lock.ErrRefused
 	}
 	return nil

@@ -53,8 +53,8 @@
 package redis
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -115,10 +115,7 @@ type Store struct {
 // to fix it. Other errors come from the request, which ctx limits. Close the Store
 // when done.
 func Open(ctx context.Context, client redis.UniversalClient, config Config) (*Store, error) {
-	s := &Store{client: client, prefix: config.Prefix}
-	if s.prefix == "" {
-		s.prefix = DefaultPrefix
-	}
+	s := &Store{client: client, prefix: cmp.Or(config.Prefix, DefaultPrefix)}
 	database, err := databaseOf(client)
 	if err == nil && !config.Unchecked {
 		err = s.check(ctx, config.Logger)
@@ -163,13 +160,7 @@ func (s *Store) Capabilities() lock.Capabilities {
 // Get returns the master's current version of key, or [lock.ErrNotFound].
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	v, err := s.current(ctx, key)
-	if err == nil && !v.Exists() {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, opError("get", key, err)
-	}
-	return v.Record(), nil
+	return place.Read("get", key, v.Record(), err)
 }
 
 // CompareAndSwap writes value if key's current revision is old; "" means that there must
@@ -177,17 +168,12 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 // round trip.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	next, err := version.After(old)
-	if err == nil && len(value) > maxValue {
-		err = fmt.Errorf("%w: the value has %d bytes, more than %d", lock.ErrRefused, len(value), maxValue)
-	}
+	err = cmp.Or(err, outcome.CheckSize("the value", len(value), maxValue))
 	if err == nil {
 		// Copy the value, because a canceled call may still send it.
 		err = s.write(ctx, swap, key, string(old), s.channel, version.Notice(key), next.String(), string(value))
 	}
-	if err != nil {
-		return "", opError("write", key, err)
-	}
-	return lock.Revision(next.String()), nil
+	return place.Written("write", key, lock.Revision(next.String()), err)
 }
 
 // Delete removes key if its current revision is old.
@@ -196,13 +182,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	if err == nil {
 		err = s.write(ctx, remove, key, string(old), s.channel, version.Notice(key))
 	}
-	if conflict := (*lock.ConflictError)(nil); errors.As(err, &conflict) && conflict.Current.Revision == "" {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return opError("delete", key, err)
-	}
-	return nil
+	return place.Deleted(key, err)
 }
 
 // Wait blocks until key's revision differs from after and returns a record that was
@@ -215,34 +195,16 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 // and wait again. A change not made through a Store is noticed within 7 seconds.
 // After Close, waits fail with [lock.ErrRefused].
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	err := checkKey(key)
+	err := outcome.CheckKey(key, maxKey)
 	var v version.Version
 	if err == nil {
 		v, err = version.Wait(ctx, s.watch, key, after, func(ctx context.Context) (version.Version, error) { return s.current(ctx, key) })
 	}
-	if err == nil && !v.Exists() {
-		err = lock.ErrNotFound
-	}
-	if err != nil {
-		return lock.Record{}, opError("wait", key, err)
-	}
-	return v.Record(), nil
+	return place.Read("wait", key, v.Record(), err)
 }
 
-// opError adds the operation and key to err.
-func opError(op, key string, err error) error {
-	return fmt.Errorf("redis: %s of key %.100q: %w", op, key, err)
-}
-
-func checkKey(key string) error {
-	switch {
-	case key == "":
-		return fmt.Errorf("%w: the key is empty", lock.ErrRefused)
-	case len(key) > maxKey:
-		return fmt.Errorf("%w: the key has %d bytes, more than %d", lock.ErrRefused, len(key), maxKey)
-	}
-	return nil
-}
+// place begins the errors of a Store.
+const place outcome.Place = "redis"
 
 // scanCount is the COUNT argument of SCAN.
 const scanCount = 1000
@@ -253,24 +215,11 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, fmt.Errorf("redis: list: %w", err)
 	}
-	type reply struct {
-		keys []string
-		err  error
+	keys, err := outcome.UntilDone(ctx, func() ([]string, error) { return s.scan(ctx, prefix) })
+	if err != nil {
+		return nil, fmt.Errorf("redis: list: %w", cmp.Or(outcome.CheckContext(ctx), classify(ctx, err)))
 	}
-	done := make(chan reply, 1)
-	go func() { // exits when the client returns, which may be after ctx is done
-		keys, err := s.scan(ctx, prefix)
-		done <- reply{keys, err}
-	}()
-	select {
-	case r := <-done:
-		if r.err != nil {
-			return nil, fmt.Errorf("redis: list: %w", classify(ctx, r.err))
-		}
-		return r.keys, nil
-	case <-ctx.Done():
-		return nil, fmt.Errorf("redis: list: %w", outcome.CheckContext(ctx))
-	}
+	return keys, nil
 }
 
 func (s *Store) scan(ctx context.Context, prefix string) ([]string, error) {

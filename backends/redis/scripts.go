@@ -96,7 +96,7 @@ func decode(resp any) (version.Version, error) {
 // run runs a script by its hash, or by its text if the server has not cached it.
 // The reply is nil if the script returns nothing.
 func (s *Store) run(ctx context.Context, sc script, key string, args ...any) (any, error) {
-	if err := checkKey(key); err != nil {
+	if err := outcome.CheckKey(key, maxKey); err != nil {
 		return nil, err
 	}
 	if err := outcome.CheckContext(ctx); err != nil {
@@ -125,23 +125,11 @@ type noRetryCmd struct{ *redis.Cmd }
 func (noRetryCmd) NoRetry() bool { return true }
 
 // sendOnce sends a command without retries. It returns as soon as ctx is done,
-// which the client ignores while it waits for a reply. The goroutine exits when the
-// client returns.
+// which the client ignores while it waits for a reply.
 func (s *Store) sendOnce(ctx context.Context, args []any) (any, error) {
-	type reply struct {
-		answer any
-		err    error
-	}
-	done := make(chan reply, 1)
-	go func() {
+	return outcome.UntilDone(ctx, func() (any, error) {
 		cmd := noRetryCmd{redis.NewCmd(ctx, args...)}
 		err := s.client.Process(ctx, cmd)
-		done <- reply{cmd.Val(), err}
-	}()
-	select {
-	case r := <-done:
-		return r.answer, r.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+		return cmd.Val(), err
+	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/backends/internal/watch"
-	"github.com/lockproof/lockproof/lock"
 )
 
 const (
@@ -45,7 +44,7 @@ func (s *Store) runWatch(session *watch.Session[version.Version]) {
 		err = receive(session, subscription)
 	}
 	if err != nil {
-		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, err))
+		session.Fail(err)
 	}
 }
 

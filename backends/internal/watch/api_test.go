@@ -27,6 +27,7 @@ var (
 	_ func(*watch.Session[int]) string                                     = (*watch.Session[int]).Key
 	_ func(*watch.Session[int]) context.Context                            = (*watch.Session[int]).Context
 	_ func(*watch.Session[int])                                            = (*watch.Session[int]).Ready
+	_ func(*watch.Session[int], error)                                     = (*watch.Session[int]).Fail
 	_ func(*watch.Session[int], string, int)                               = (*watch.Session[int]).Deliver
 	_ func(*watch.Session[int], func(string) int)                          = (*watch.Session[int]).DeliverAll
 	_ func(*watch.Session[int], string)                                    = (*watch.Session[int]).Wake

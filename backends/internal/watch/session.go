@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"fmt"
+
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -119,6 +121,9 @@ func (s *Session[V]) End(cause error) {
 	defer s.hub.mu.Unlock()
 	s.hub.end(s, cause)
 }
+
+// Fail is End for a transient error, after which the lock reads the record and waits again.
+func (s *Session[V]) Fail(cause error) { s.End(fmt.Errorf("%w: %w", errEnded, cause)) }
 
 // awaitReady blocks until Ready is called.
 func (s *Session[V]) awaitReady(ctx context.Context) error {
