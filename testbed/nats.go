@@ -31,54 +31,74 @@ func dialNATS(ctx context.Context, s subjects.Server, o backend.Options) (*backe
 	if s.User != "" {
 		u.User = url.UserPassword(s.User, s.Password)
 	}
-	return (&natsBucket{o: o}).connect(ctx, 0, u.String())
+	return (&natsInstance{o: o}).connect(ctx, 0, u.String())
 }
 
 // natsInstance is the server at NATS_URL, or one or more embedded servers. It spreads its clients
 // over them. Each client knows only one server, so it is cut off while that one is down.
 type natsInstance struct {
-	natsBucket
+	o           backend.Options
 	description string
 	urls        []string
-	faults      backend.Faults
-	stop        func() error // nil for an external server
+	embedded    *local.NATS         // nil for an external server
+	admin       jetstream.JetStream // nil until connected
+	credentials []natsgo.Option     // from the environment
+
+	mu          sync.Mutex
+	hasBaseline bool // the baseline bucket exists
 }
 
 func openNATS(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	if external := local.NATSURL(); external != "" {
-		return openExternalNATS(ctx, o, external)
+	if local.NATSURL() == "" {
+		return embedNATS(ctx, o, local.NATSConfig{})
 	}
-	server, err := local.StartNATS(ctx, local.NATSConfig{})
-	if err != nil {
-		return nil, err
-	}
-	t := &natsInstance{urls: []string{server.URL()}, stop: server.Stop}
-	if err := t.create(ctx, t.urls, o); err != nil {
-		return nil, errors.Join(err, t.Close())
-	}
-	t.description = "embedded nats-server " + t.version
-	t.faults = backend.Faults{
-		Stop:  func() error { server.Shutdown(); return nil },
-		Start: func() error { return server.Start(context.Background()) },
-	}
-	return t, nil
-}
-
-func openExternalNATS(ctx context.Context, o backend.Options, url string) (backend.Instance, error) {
 	credentials, err := nats.EnvCredentials()
 	if err != nil {
 		return nil, err
 	}
-	t := &natsInstance{natsBucket: natsBucket{credentials: credentials}, urls: []string{url}}
-	if err := t.create(ctx, t.urls, o); err != nil {
+	return (&natsInstance{o: o, urls: []string{local.NATSURL()}, credentials: credentials}).open(ctx)
+}
+
+func openNATSCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	return embedNATS(ctx, o, local.NATSConfig{Servers: setup.ClusterSize})
+}
+
+func embedNATS(ctx context.Context, o backend.Options, config local.NATSConfig) (backend.Instance, error) {
+	server, err := local.StartNATS(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	return (&natsInstance{o: o, urls: server.URLs(), embedded: server}).open(ctx)
+}
+
+// open creates the bucket, and returns t. If that fails, it closes t.
+func (t *natsInstance) open(ctx context.Context) (backend.Instance, error) {
+	if err := t.create(ctx); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
-	t.description = "nats-server " + t.version + " at " + url
+	switch version := t.admin.Conn().ConnectedServerVersion(); {
+	case t.embedded == nil:
+		t.description = "nats-server " + version + " at " + t.urls[0]
+	case len(t.urls) == 1:
+		t.description = "embedded nats-server " + version
+	default:
+		t.description = fmt.Sprintf("%d embedded nats-servers %s, a bucket with %[1]d replicas", len(t.urls), version)
+	}
 	return t, nil
 }
 
-func (t *natsInstance) Describe() string       { return t.description }
-func (t *natsInstance) Faults() backend.Faults { return t.faults }
+func (t *natsInstance) Describe() string { return t.description }
+
+func (t *natsInstance) Faults() (f backend.Faults) {
+	if t.embedded != nil {
+		f.Stop = func() error { t.embedded.Shutdown(); return nil }
+		f.Start = func() error { return t.embedded.Start(context.Background()) }
+	}
+	if len(t.urls) > 1 {
+		f.Failover = t.failover
+	}
+	return f
+}
 
 func (t *natsInstance) url(client int) string { return t.urls[client%len(t.urls)] }
 
@@ -106,29 +126,18 @@ func (t *natsInstance) Connect(ctx context.Context, client int, via string) (*ba
 
 // Close stops embedded servers, or deletes the buckets from an external one.
 func (t *natsInstance) Close() error {
-	if t.stop == nil {
-		defer t.disconnect()
-		return setup.WithAdminTimeout(t.drop)
+	if t.admin != nil {
+		defer t.admin.Conn().Close()
 	}
-	t.disconnect()
-	return t.stop()
-}
-
-// natsBucket is a run's bucket on a single server or a cluster.
-type natsBucket struct {
-	o           backend.Options
-	admin       jetstream.JetStream // nil until connected
-	credentials []natsgo.Option     // from the environment
-	version     string
-	replicas    int
-
-	mu          sync.Mutex
-	hasBaseline bool // the baseline bucket exists
+	if t.embedded != nil {
+		return t.embedded.Stop()
+	}
+	return setup.WithAdminTimeout(t.drop)
 }
 
 // dial opens a connection, which the caller must close.
-func (b *natsBucket) dial(url string, options ...natsgo.Option) (jetstream.JetStream, error) {
-	conn, err := natsgo.Connect(url, slices.Concat(b.credentials, options)...)
+func (t *natsInstance) dial(url string, options ...natsgo.Option) (jetstream.JetStream, error) {
+	conn, err := natsgo.Connect(url, slices.Concat(t.credentials, options)...)
 	if err != nil {
 		return nil, err
 	}
@@ -140,40 +149,39 @@ func (b *natsBucket) dial(url string, options ...natsgo.Option) (jetstream.JetSt
 }
 
 // create creates the bucket, with a replica on each server.
-func (b *natsBucket) create(ctx context.Context, urls []string, o backend.Options) error {
-	url := strings.Join(urls, ",")
-	js, err := b.dial(url, natsgo.Name("lockproof"), natsgo.MaxReconnects(-1))
+func (t *natsInstance) create(ctx context.Context) error {
+	o, url := t.o, strings.Join(t.urls, ",")
+	js, err := t.dial(url, natsgo.Name("lockproof"), natsgo.MaxReconnects(-1))
 	if err != nil {
 		return fmt.Errorf("nats at %s: %w", url, err)
 	}
-	b.o, b.replicas = o, len(urls)
-	b.admin, b.version = js, js.Conn().ConnectedServerVersion()
+	t.admin = js
 	if o.Expiry > 0 {
-		_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: o.Namespace, TTL: o.Expiry, Replicas: b.replicas})
+		_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: o.Namespace, TTL: o.Expiry, Replicas: len(t.urls)})
 		return err
 	}
-	return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.Namespace, Replicas: b.replicas})
+	return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.Namespace, Replicas: len(t.urls)})
 }
 
-func (b *natsBucket) connect(ctx context.Context, client int, url string) (*backend.Connection, error) {
-	ping := setup.PingEvery(b.o)
-	js, err := b.dial(url, append(nats.ConnOptions(ping),
+func (t *natsInstance) connect(ctx context.Context, client int, url string) (*backend.Connection, error) {
+	ping := setup.PingEvery(t.o)
+	js, err := t.dial(url, append(nats.ConnOptions(ping),
 		natsgo.Name(fmt.Sprintf("c%d", client)), natsgo.RetryOnFailedConnect(true), natsgo.IgnoreDiscoveredServers())...)
 	if err != nil {
 		return nil, err
 	}
 	store, err := setup.Retry(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
-		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0, Logger: setup.NoWarnings})
+		return nats.Open(ctx, js, nats.Config{Bucket: t.o.Namespace, AllowUnsafe: t.o.Expiry > 0, Logger: setup.NoWarnings})
 	})
 	if err != nil {
 		js.Conn().Close()
 		return nil, err
 	}
 	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
-		if err := b.createBaselineBucket(ctx, js); err != nil {
+		if err := t.createBaselineBucket(ctx, js); err != nil {
 			return nil, err
 		}
-		return natsBaseline(ctx, js, setup.BaselineNamespace(b.o), key)
+		return natsBaseline(ctx, js, setup.BaselineNamespace(t.o), key)
 	}
 	return &backend.Connection{Store: store, Baseline: baseline, Close: func() {
 		js.Conn().Close()
@@ -182,14 +190,14 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 }
 
 // createBaselineBucket creates a bucket like that of the locks, once.
-func (b *natsBucket) createBaselineBucket(ctx context.Context, js jetstream.JetStream) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.hasBaseline {
+func (t *natsInstance) createBaselineBucket(ctx context.Context, js jetstream.JetStream) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.hasBaseline {
 		return nil
 	}
-	err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: setup.BaselineNamespace(b.o), Replicas: b.replicas})
-	b.hasBaseline = err == nil
+	err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: setup.BaselineNamespace(t.o), Replicas: len(t.urls)})
+	t.hasBaseline = err == nil
 	return err
 }
 
@@ -210,27 +218,20 @@ func natsBaseline(ctx context.Context, js jetstream.JetStream, bucket, key strin
 }
 
 // drop deletes the buckets.
-func (b *natsBucket) drop(ctx context.Context) error {
-	if b.admin == nil {
+func (t *natsInstance) drop(ctx context.Context) error {
+	if t.admin == nil {
 		return nil
 	}
-	buckets := []string{b.o.Namespace}
-	if b.hasBaseline {
-		buckets = append(buckets, setup.BaselineNamespace(b.o))
+	buckets := []string{t.o.Namespace}
+	if t.hasBaseline {
+		buckets = append(buckets, setup.BaselineNamespace(t.o))
 	}
 	for _, bucket := range buckets {
-		if err := b.admin.DeleteKeyValue(ctx, bucket); err != nil {
+		if err := t.admin.DeleteKeyValue(ctx, bucket); err != nil {
 			return fmt.Errorf("delete bucket %s: %w", bucket, err)
 		}
 	}
 	return nil
-}
-
-// disconnect closes the admin connection.
-func (b *natsBucket) disconnect() {
-	if b.admin != nil {
-		b.admin.Conn().Close()
-	}
 }
 
 var natsClusterKind = backend.Kind{
@@ -239,37 +240,19 @@ var natsClusterKind = backend.Kind{
 	Attach: setup.AttachWith(dialNATS), Restarts: func() bool { return true },
 }
 
-func openNATSCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	cluster, err := local.StartNATSCluster(ctx, setup.ClusterSize)
-	if err != nil {
-		return nil, err
-	}
-	t := &natsInstance{urls: cluster.URLs(), stop: cluster.Stop}
-	if err := t.create(ctx, t.urls, o); err != nil {
-		return nil, errors.Join(err, t.Close())
-	}
-	t.description = fmt.Sprintf("%d embedded nats-servers %s, a bucket with %[1]d replicas", setup.ClusterSize, t.version)
-	t.faults = backend.Faults{
-		Stop:     func() error { cluster.Shutdown(); return nil },
-		Start:    func() error { return cluster.Start(context.Background()) },
-		Failover: func() (func() error, error) { return t.failover(cluster) },
-	}
-	return t, nil
-}
-
 // failover stops the server that leads the bucket's stream.
-func (b *natsBucket) failover(cluster *local.NATSCluster) (restore func() error, err error) {
+func (t *natsInstance) failover() (restore func() error, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), setup.AdminTimeout)
 	defer cancel()
-	stream, err := setup.Retry(ctx, setup.PingEvery(b.o), func(ctx context.Context) (jetstream.Stream, error) {
-		return b.admin.Stream(ctx, "KV_"+b.o.Namespace)
+	stream, err := setup.Retry(ctx, setup.PingEvery(t.o), func(ctx context.Context) (jetstream.Stream, error) {
+		return t.admin.Stream(ctx, "KV_"+t.o.Namespace)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("find the stream leader: %w", err)
 	}
 	leader := stream.CachedInfo().Cluster.Leader
-	if err := cluster.ShutdownServer(leader); err != nil {
+	if err := t.embedded.ShutdownServer(leader); err != nil {
 		return nil, err
 	}
-	return func() error { return cluster.StartServer(context.Background(), leader) }, nil
+	return func() error { return t.embedded.StartServer(context.Background(), leader) }, nil
 }

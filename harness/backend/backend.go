@@ -102,11 +102,10 @@ func Addresses(i Instance, client int) []string {
 	return nil
 }
 
-// Directory returns the directory that the clients share in place of a server, or "". An instance offers
-// one by a method Directory() string.
+// Directory returns the directory that the clients share in place of a server, or "".
 func Directory(i Instance) string {
-	if local, ok := i.(interface{ Directory() string }); ok {
-		return local.Directory()
+	if local, ok := i.(*Servers); ok {
+		return local.Directory
 	}
 	return ""
 }

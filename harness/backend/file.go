@@ -18,13 +18,6 @@ func File() Kind {
 	}
 }
 
-// fileInstance is a directory, without a server or network.
-type fileInstance struct {
-	dir      string
-	baseline string       // a separate directory that no client watches
-	temp     *tempdir.Dir // the parent of both
-}
-
 func openFile(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("file"); err != nil {
 		return nil, err
@@ -33,28 +26,25 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := fileInstance{filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "baseline"), temp}
-	for _, dir := range []string{f.dir, f.baseline} {
+	// The baseline has a directory of its own, which no client watches.
+	locks, baseline := filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "baseline")
+	for _, dir := range []string{locks, baseline} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return nil, errors.Join(fmt.Errorf("create a directory for the locks: %w", err), temp.Remove())
 		}
 	}
-	return f, nil
+	dial := func(context.Context, string) (*Connection, error) { return connectFile(locks, baseline) }
+	return &Servers{Description: "files in a temporary directory", Dial: dial, Stop: temp.Remove}, nil
 }
 
-func (f fileInstance) Describe() string   { return "files in a temporary directory" }
-func (f fileInstance) Address(int) string { return "" }
-func (f fileInstance) Faults() Faults     { return Faults{} }
-func (f fileInstance) Close() error       { return f.temp.Remove() }
-
-// Connect opens the directory as another process would. A memory file system is fine for temporary
+// connectFile opens the directories as another process would. A memory file system is fine for temporary
 // data.
-func (f fileInstance) Connect(context.Context, int, string) (*Connection, error) {
-	store, err := file.Open(f.dir, file.Config{AllowVolatile: true})
+func connectFile(dir, baselineDir string) (*Connection, error) {
+	store, err := file.Open(dir, file.Config{AllowVolatile: true})
 	if err != nil {
 		return nil, err
 	}
-	baseline, err := file.Open(f.baseline, file.Config{AllowVolatile: true})
+	baseline, err := file.Open(baselineDir, file.Config{AllowVolatile: true})
 	if err != nil {
 		_ = store.Close()
 		return nil, err

@@ -23,17 +23,5 @@ func openNone(_ context.Context, o Options) (Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	return noneInstance{dir}, nil
-}
-
-type noneInstance struct{ dir *tempdir.Dir }
-
-func (n noneInstance) Describe() string   { return "no server, a temporary directory" }
-func (n noneInstance) Address(int) string { return "" }
-func (n noneInstance) Directory() string  { return n.dir.Path() }
-func (n noneInstance) Faults() Faults     { return Faults{} }
-func (n noneInstance) Close() error       { return n.dir.Remove() }
-
-func (n noneInstance) Connect(context.Context, int, string) (*Connection, error) {
-	return &Connection{Close: func() {}}, nil
+	return &Servers{Description: "no server, a temporary directory", Directory: dir.Path(), Stop: dir.Remove}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,20 +15,19 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// natsStartTimeout bounds a start whose context has no deadline.
-const natsStartTimeout = 15 * time.Second
+// natsName is the name of a single server or of a cluster.
+const natsName = "lockproof"
 
 // natsReadyPoll is how often a starting server is polled.
 const natsReadyPoll = 25 * time.Millisecond
-
-// errNATSStopped is returned after Stop.
-var errNATSStopped = errors.New("servers: the NATS server was stopped")
 
 // NATSURL returns the external server in NATS_URL, or "". StartNATS ignores it.
 func NATSURL() string { return os.Getenv(NATSVariable) }
 
 // NATSConfig configures an embedded NATS server. The zero value works.
 type NATSConfig struct {
+	// Servers is the size of a cluster, at least 3, or 0 for a single server. Only that can have a Port.
+	Servers int
 	// Port on 127.0.0.1; 0 chooses a free one. The port stays the same across
 	// Shutdown, Start and Restart.
 	Port int
@@ -41,60 +41,83 @@ type NATSConfig struct {
 	Token string
 }
 
-// NATS is an embedded NATS server with JetStream. It is safe for concurrent use.
+// NATS is an embedded NATS server with JetStream, or a cluster of them. It is safe for concurrent use.
 type NATS struct {
 	temp *tempdir.Dir // nil if the caller named a directory
 
 	mu      sync.Mutex
-	node    natsNode
+	nodes   []*natsNode
 	ports   reservation
 	stopped bool
 }
 
-// StartNATS starts an embedded server and waits up to 15 seconds until it is ready. It fails
+// StartNATS starts the servers and waits up to two minutes until they are ready. It fails
 // immediately if the port is in use.
 func StartNATS(ctx context.Context, config NATSConfig) (*NATS, error) {
-	if config.Port < 0 || config.Port > 65535 {
-		return nil, fmt.Errorf("servers: NATSConfig.Port %d is not between 0 and 65535", config.Port)
+	if config.Servers != 0 && config.Servers < 3 {
+		return nil, fmt.Errorf("servers: a NATS cluster of %d servers cannot survive a failure; it needs at least 3", config.Servers)
 	}
-	n, o := new(NATS), natsOptions("lockproof", config.Port, config.StoreDir)
-	o.Authorization, o.SyncAlways = config.Token, config.SyncAlways
-	n.node.options = o
-	if o.Port == 0 {
-		port, err := n.ports.reserve()
-		if err != nil {
-			return nil, err
-		}
-		o.Port = port
+	c := new(NATS)
+	err := c.configure(config)
+	if err == nil {
+		err = c.Start(ctx)
 	}
-	if o.StoreDir == "" {
-		dir, err := tempdir.New("nats")
-		if err != nil {
-			return nil, errors.Join(err, n.Stop())
-		}
-		o.StoreDir, n.temp = dir.Path(), dir
+	if err != nil {
+		return nil, errors.Join(err, c.Stop())
 	}
-	if err := n.Start(ctx); err != nil {
-		return nil, errors.Join(err, n.Stop())
-	}
-	return n, nil
+	return c, nil
 }
 
-// URL returns the client URL, nats://127.0.0.1:port.
-func (n *NATS) URL() string { return n.node.url() }
+// configure chooses the directories and ports of the servers.
+func (c *NATS) configure(config NATSConfig) (err error) {
+	if config.StoreDir == "" {
+		if c.temp, err = tempdir.New("nats"); err != nil {
+			return err
+		}
+		config.StoreDir = c.temp.Path()
+	}
+	for range max(1, config.Servers) {
+		port := config.Port
+		if port == 0 {
+			if port, err = c.ports.reserve(); err != nil {
+				return err
+			}
+		}
+		c.nodes = append(c.nodes, &natsNode{options: &server.Options{
+			ServerName: natsName, Host: loopbackHost, Port: port, Authorization: config.Token,
+			JetStream: true, StoreDir: config.StoreDir, SyncAlways: config.SyncAlways,
+			NoSigs: true, DisableShortFirstPing: true,
+		}})
+	}
+	if config.Servers > 0 {
+		return c.formCluster()
+	}
+	return nil
+}
+
+// URLs returns the client URL of each server, nats://127.0.0.1:port.
+func (c *NATS) URLs() (urls []string) {
+	for _, n := range c.nodes {
+		urls = append(urls, "nats://"+loopback(n.options.Port))
+	}
+	return urls
+}
+
+// URL returns the URLs, separated by commas.
+func (c *NATS) URL() string { return strings.Join(c.URLs(), ",") }
 
 // Connect opens a named connection, which the caller must close. It reconnects forever, every
 // 50ms, and does not print asynchronous errors. opts override these defaults.
-func (n *NATS) Connect(name string, opts ...nats.Option) (*nats.Conn, error) {
+func (c *NATS) Connect(name string, opts ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{
 		nats.Name(name),
-		nats.Token(n.node.options.Authorization),
+		nats.Token(c.nodes[0].options.Authorization),
 		nats.MaxReconnects(-1),
 		nats.ReconnectWait(50 * time.Millisecond),
 		nats.ReconnectJitter(10*time.Millisecond, 10*time.Millisecond),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
 	}
-	url := n.URL()
+	url := c.URL()
 	conn, err := nats.Connect(url, append(defaults, opts...)...)
 	if err != nil {
 		return nil, fmt.Errorf("servers: connect %q to NATS at %s: %w", name, url, err)
@@ -102,75 +125,82 @@ func (n *NATS) Connect(name string, opts ...nats.Option) (*nats.Conn, error) {
 	return conn, nil
 }
 
-// Start restarts a server that was shut down, with the same port and data. It does nothing to
-// a running server, and fails after Stop.
-func (n *NATS) Start(ctx context.Context) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.stopped {
-		return errNATSStopped
-	}
-	if n.node.server != nil {
-		return nil
-	}
-	if err := n.node.start(); err != nil {
-		return err
-	}
-	err := n.node.waitReady(ctx)
-	if err != nil {
-		n.node.shutdown()
-	}
-	return err
+// Start starts the servers that are not running, with the same ports and data. It fails after Stop.
+func (c *NATS) Start(ctx context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.start(ctx, c.nodes...)
 }
 
-// Shutdown stops the server and keeps its port and data for Start. Clients see
+// start starts nodes, and waits until every running server is ready. c.mu must be held.
+func (c *NATS) start(ctx context.Context, nodes ...*natsNode) error {
+	if c.stopped {
+		return errors.New("servers: the NATS server was stopped")
+	}
+	for _, n := range nodes {
+		if err := n.start(); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
+	defer cancel()
+	for _, n := range c.nodes {
+		for n.server != nil && !c.ready(n) {
+			select {
+			case line := <-n.log:
+				n.shutdown()
+				return fmt.Errorf("servers: NATS did not start: %s", line)
+			case <-ctx.Done():
+				return fmt.Errorf("servers: NATS server %s was not ready in time: %w", n.options.ServerName, context.Cause(ctx))
+			case <-time.After(natsReadyPoll):
+			}
+		}
+	}
+	return nil
+}
+
+// ready reports whether a running server accepts connections and has joined its cluster, if it has one.
+func (c *NATS) ready(n *natsNode) bool {
+	return n.server.ReadyForConnections(natsReadyPoll) && (len(c.nodes) == 1 || c.joined(n))
+}
+
+// Shutdown stops the servers and keeps their ports and data for Start. Clients see
 // their connections close. It does nothing to a server that is not running.
-func (n *NATS) Shutdown() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.node.shutdown()
+func (c *NATS) Shutdown() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.nodes {
+		n.shutdown()
+	}
 }
 
 // Restart is Shutdown followed by Start.
-func (n *NATS) Restart(ctx context.Context) error {
-	n.Shutdown()
-	return n.Start(ctx)
+func (c *NATS) Restart(ctx context.Context) error {
+	c.Shutdown()
+	return c.Start(ctx)
 }
 
-// Stop stops the server permanently and removes its temporary directory. It is idempotent.
-func (n *NATS) Stop() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.node.shutdown()
-	n.stopped = true
-	n.ports.release()
-	if n.temp == nil {
+// Stop stops the servers permanently and removes the temporary directory. It is idempotent.
+func (c *NATS) Stop() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.nodes {
+		n.shutdown()
+	}
+	c.stopped = true
+	c.ports.release()
+	if c.temp == nil {
 		return nil
 	}
-	return n.temp.Remove()
+	return c.temp.Remove()
 }
 
 // natsNode is one embedded server, alone or in a cluster. It keeps its ports while shut down.
 type natsNode struct {
 	options *server.Options // fixed before the first start
 	server  *server.Server  // nil while shut down
-	log     *natsLog        // of server
+	log     natsLog         // of server
 }
-
-// natsOptions returns the options of a server with JetStream, whose data is in dir.
-func natsOptions(name string, port int, dir string) *server.Options {
-	return &server.Options{
-		ServerName:            name,
-		Host:                  loopbackHost,
-		Port:                  port,
-		JetStream:             true,
-		StoreDir:              dir,
-		NoSigs:                true,
-		DisableShortFirstPing: true,
-	}
-}
-
-func (n *natsNode) url() string { return "nats://" + loopback(n.options.Port) }
 
 // ports returns the port for clients and, in a cluster, that for routes.
 func (n *natsNode) ports() []int {
@@ -194,7 +224,7 @@ func (n *natsNode) start() error {
 	if err != nil {
 		return fmt.Errorf("servers: NATS: %w", err)
 	}
-	n.server, n.log = srv, &natsLog{}
+	n.server, n.log = srv, make(natsLog, 1)
 	srv.SetLoggerV2(n.log, false, false, false)
 	srv.Start()
 	return nil
@@ -212,44 +242,19 @@ func (n *natsNode) shutdown() {
 	n.server = nil
 }
 
-// waitReady waits until the server accepts connections.
-func (n *natsNode) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, natsStartTimeout)
-	defer cancel()
-	for !n.server.ReadyForConnections(natsReadyPoll) {
-		if line := n.log.fatal(); line != "" {
-			return fmt.Errorf("servers: NATS did not start: %s", line)
-		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("servers: NATS did not start in time: %w", context.Cause(ctx))
-		}
-	}
-	return nil
-}
-
 // natsLog discards the server's log, except for the first fatal line, which explains a failed
 // start.
-type natsLog struct {
-	mu    sync.Mutex
-	first string
-}
+type natsLog chan string
 
-func (l *natsLog) Fatalf(format string, v ...any) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.first == "" {
-		l.first = fmt.Sprintf(format, v...)
+func (l natsLog) Fatalf(format string, v ...any) {
+	select {
+	case l <- fmt.Sprintf(format, v...):
+	default:
 	}
 }
 
-func (l *natsLog) fatal() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.first
-}
-
-func (l *natsLog) Noticef(string, ...any) {}
-func (l *natsLog) Warnf(string, ...any)   {}
-func (l *natsLog) Errorf(string, ...any)  {}
-func (l *natsLog) Debugf(string, ...any)  {}
-func (l *natsLog) Tracef(string, ...any)  {}
+func (l natsLog) Noticef(string, ...any) {}
+func (l natsLog) Warnf(string, ...any)   {}
+func (l natsLog) Errorf(string, ...any)  {}
+func (l natsLog) Debugf(string, ...any)  {}
+func (l natsLog) Tracef(string, ...any)  {}

@@ -13,10 +13,10 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-func startCluster(t *testing.T) *NATSCluster {
+func startCluster(t *testing.T) *NATS {
 	t.Helper()
 	t.Setenv("TMPDIR", t.TempDir())
-	c, err := StartNATSCluster(t.Context(), 3)
+	c, err := StartNATS(t.Context(), NATSConfig{Servers: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func startCluster(t *testing.T) *NATSCluster {
 	return c
 }
 
-func connectCluster(t *testing.T, c *NATSCluster) jetstream.JetStream {
+func connectCluster(t *testing.T, c *NATS) jetstream.JetStream {
 	t.Helper()
 	conn, err := nats.Connect(strings.Join(c.URLs(), ","), nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond))
 	if err != nil {
@@ -143,7 +143,7 @@ func streamLeader(t *testing.T, js jetstream.JetStream) string {
 }
 
 func TestNATSClusterErrors(t *testing.T) {
-	if _, err := StartNATSCluster(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "at least 3") {
+	if _, err := StartNATS(t.Context(), NATSConfig{Servers: 2}); err == nil || !strings.Contains(err.Error(), "at least 3") {
 		t.Errorf("2 servers: %v", err)
 	}
 	c := startCluster(t)

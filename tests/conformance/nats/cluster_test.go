@@ -19,9 +19,9 @@ import (
 
 // cluster starts three servers with a replicated bucket, and one client pinned to
 // each server.
-func cluster(t *testing.T) (*local.NATSCluster, []lock.Store) {
+func cluster(t *testing.T) (*local.NATS, []lock.Store) {
 	t.Helper()
-	c, err := local.StartNATSCluster(t.Context(), 3)
+	c, err := local.StartNATS(t.Context(), local.NATSConfig{Servers: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
