@@ -58,8 +58,6 @@ type Options struct {
 	PingEvery time.Duration
 	// TTL is as in [Endpoint].
 	TTL time.Duration
-	// Via is as in [Endpoint]. Only etcd, mongodb, postgres and redis use it.
-	Via string
 	// Logger receives the backend's warnings about dangerous settings, during Open.
 	// The default is [slog.Default].
 	Logger *slog.Logger
@@ -128,7 +126,7 @@ func (o Options) pingEvery() time.Duration {
 // endpoint returns the endpoint of o. The server defaults to the environment variable.
 func (o Options) endpoint(variable string) Endpoint {
 	server := cmp.Or(o.Server, os.Getenv(variable))
-	return Endpoint{Server: server, Via: o.Via, DialTimeout: 2 * o.pingEvery(), TTL: o.TTL}
+	return Endpoint{Server: server, DialTimeout: 2 * o.pingEvery(), TTL: o.TTL}
 }
 
 func errNoServer(title, variable string) error {

@@ -17,7 +17,7 @@ func startDynamoDB(t *testing.T) testServer {
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": "lockproof", "AWS_SECRET_ACCESS_KEY": "lockproof", "AWS_REGION": "us-east-1"} {
 		t.Setenv(name, value)
 	}
-	server, err := servers.StartDynamoDB(t.Context())
+	server, err := servers.Start(t.Context(), "dynamodb")
 	require.Server(t, "dynamodb", err)
 	t.Cleanup(func() { _ = server.Stop() })
 	process := server.Local()

@@ -3,6 +3,7 @@ package sdk
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	vkit "cloud.google.com/go/firestore/apiv1"
@@ -19,129 +20,68 @@ import (
 	"github.com/lockproof/lockproof/backends/docstore/consistent"
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/testbed/internal/setup"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-func completeDocstoreMem(k *backend.Kind) {
-	k.Open = func(_ context.Context, o backend.Options) (backend.Instance, error) {
-		collection, err := memdocstore.OpenCollection(docstore.DefaultKeyField, nil)
-		if err != nil {
-			return nil, err
-		}
-		d := docstoreInstance{o: o, open: func(string) (*gocloud.Collection, func(), error) { return collection, func() {}, nil }}
-		return &backend.Servers{Description: "gocloud.dev memdocstore", Dial: d.connect, Stop: collection.Close}, nil
+func openDocstoreMem(_ context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("docstore-mem"); err != nil {
+		return nil, err
 	}
-}
-
-func completeDocstoreDynamoDB(k *backend.Kind) {
-	k.Open = openDocstoreDynamoDB
-	k.Attach = setup.AttachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
-		return onDynamoDB(dynamodbInstance{access: s.Credentials, o: o}).connect(ctx, s.Address)
-	})
-}
-
-func completeDocstoreFirestore(k *backend.Kind) {
-	k.Attach = setup.AttachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
-		return onFirestore(s.Address, o).connect(ctx, "")
-	})
-	k.Open = func(ctx context.Context, o backend.Options) (backend.Instance, error) {
-		server, err := servers.StartFirestore(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return &backend.Servers{
-			Description: "gocloud.dev gcpfirestore on " + server.Describe(), HostPorts: []string{server.Address()},
-			Dial: onFirestore(server.Address(), o).connect, Stop: server.Stop,
-		}, nil
-	}
-}
-
-// docstoreInstance is a collection that is opened separately for each client.
-type docstoreInstance struct {
-	o      backend.Options
-	config docstore.Config
-	access subjects.Credentials // for subjects that bring their own SDK
-	open   func(via string) (collection *gocloud.Collection, closeClient func(), err error)
-}
-
-func openDocstoreDynamoDB(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	server, err := servers.StartDynamoDB(ctx)
+	collection, err := memdocstore.OpenCollection(docstore.DefaultKeyField, nil)
 	if err != nil {
 		return nil, err
 	}
-	table := dynamodbInstance{server.Endpoint(), server.Credentials(), o, docstore.DefaultKeyField}
-	instance, err := namespace{table.create, onDynamoDB(table).connect, table.drop}.on(ctx, &server.Server, o)
-	if s, ok := instance.(*backend.Servers); ok {
-		s.Description, s.Inject = "gocloud.dev awsdynamodb on "+s.Description, backend.Faults{}
-	}
-	return instance, err
+	c := docstoreClient(collection, docstore.Config{}, nil)
+	c.close = func() {} // all clients share the collection
+	dial := func(ctx context.Context, _ string) (*backend.Connection, error) { return c.connection(ctx) }
+	return &backend.Servers{Description: "gocloud.dev memdocstore", Dial: dial, Stop: collection.Close}, nil
 }
 
-// onDynamoDB returns the collection in a table, with consistent reads.
-func onDynamoDB(table dynamodbInstance) docstoreInstance {
-	open := func(via string) (*gocloud.Collection, func(), error) {
-		client, closeClient := table.dial(via)
-		// The lock does its own retries, because it must know which writes are in doubt.
-		client = awssdk.New(client.Options(), dynamodb.SendOnce)
-		c, err := awsdynamodb.OpenCollection(client, table.o.Namespace, docstore.DefaultKeyField, "", nil)
-		return withCollection(c, closeClient, err)
-	}
-	return docstoreInstance{table.o, docstore.Config{BeforeRead: consistent.DynamoDB}, table.access, open}
-}
-
-func onFirestore(address string, o backend.Options) docstoreInstance {
-	return docstoreInstance{o: o, open: func(via string) (*gocloud.Collection, func(), error) {
-		return firestoreCollection(cmp.Or(via, address), o.Namespace)
-	}}
-}
-
-func firestoreCollection(address, name string) (*gocloud.Collection, func(), error) {
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+func dialDocstoreDynamoDB(_ context.Context, s *servers.Server, via string, o backend.Options) (*client, error) {
+	db, closeIdle := s.DynamoDB(via)
+	// The lock does its own retries, because it must know which writes are in doubt.
+	collection, err := awsdynamodb.OpenCollection(awssdk.New(db.Options(), dynamodb.SendOnce), o.Namespace, docstore.DefaultKeyField, "", nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	closeClient := func() { _ = conn.Close() }
-	client, err := vkit.NewClient(context.Background(), option.WithGRPCConn(conn))
-	if err != nil {
-		closeClient()
-		return nil, nil, err
+	c := docstoreClient(collection, docstore.Config{BeforeRead: consistent.DynamoDB}, closeIdle)
+	c.access = s.AWSCredentials()
+	c.create = func(ctx context.Context) error {
+		return dynamodb.CreateTable(ctx, db, dynamodb.TableConfig{Table: o.Namespace, PartitionKey: docstore.DefaultKeyField})
 	}
-	c, err := gcpfirestore.OpenCollection(client, gcpfirestore.CollectionResourceID("lockproof", name), docstore.DefaultKeyField, nil)
-	return withCollection(c, closeClient, err)
+	c.drop = func(ctx context.Context) error { return dropTable(ctx, db, o) }
+	return c, nil
 }
 
-// withCollection extends closeClient to close the collection too. If err is not nil, it closes
-// the client.
-func withCollection(c *gocloud.Collection, closeClient func(), err error) (*gocloud.Collection, func(), error) {
+func dialFirestore(_ context.Context, s *servers.Server, via string, o backend.Options) (*client, error) {
+	conn, err := grpc.NewClient("passthrough:///"+cmp.Or(via, s.Address()), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
-		closeClient()
-		return nil, nil, err
+		return nil, err
 	}
-	return c, func() {
-		_ = c.Close() // makes its requests fail
-		closeClient()
-	}, nil
+	db, err := vkit.NewClient(context.Background(), option.WithGRPCConn(conn))
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	collection, err := gcpfirestore.OpenCollection(db, gcpfirestore.CollectionResourceID("lockproof", o.Namespace), docstore.DefaultKeyField, nil)
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return docstoreClient(collection, docstore.Config{}, func() { _ = conn.Close() }), nil
 }
 
-func (d docstoreInstance) connect(ctx context.Context, via string) (*backend.Connection, error) {
-	// Opening probes the collection with about 15 requests.
-	return setup.Retry(ctx, slowOpenTimeout(d.o), func(ctx context.Context) (*backend.Connection, error) {
-		collection, closeClient, err := d.open(via)
-		if err != nil {
-			return nil, err
-		}
-		store, err := docstore.Open(ctx, collection, d.config)
-		if err != nil {
-			closeClient()
-			return nil, err
-		}
-		baseline := func(ctx context.Context, key string) (backend.Swap, error) {
+// docstoreClient returns the client of a collection. closeSDK closes the client that the collection uses.
+func docstoreClient(collection *gocloud.Collection, config docstore.Config, closeSDK func()) *client {
+	return &client{
+		open: func(ctx context.Context) (lock.Store, error) { return docstore.Open(ctx, collection, config) },
+		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
 			return docstoreBaseline(ctx, collection, key)
-		}
-		return &backend.Connection{Store: store, Access: d.access, Baseline: baseline, Close: closeClient}, nil
-	})
+		},
+		close: func() {
+			_ = collection.Close() // makes its requests fail
+			closeSDK()
+		},
+	}
 }
 
 // docstoreBaseline returns a Replace that is conditional on the document's last revision.

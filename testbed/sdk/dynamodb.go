@@ -11,59 +11,27 @@ import (
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/testbed/internal/setup"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-func completeDynamoDB(k *backend.Kind) {
-	k.Attach = setup.AttachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
-		return dynamodbInstance{access: s.Credentials, o: o}.connect(ctx, s.Address)
-	})
-	k.Open = func(ctx context.Context, o backend.Options) (backend.Instance, error) {
-		server, err := servers.StartDynamoDB(ctx)
-		if err != nil {
-			return nil, err
-		}
-		d := dynamodbInstance{endpoint: server.Endpoint(), access: server.Credentials(), o: o}
-		return namespace{d.create, d.connect, d.drop}.on(ctx, &server.Server, o)
-	}
-}
-
-type dynamodbInstance struct {
-	endpoint string // empty in a child process, which knows only its proxy
-	access   subjects.Credentials
-	o        backend.Options
-	key      string // the table's partition key, or "" for the default
-}
-
-// dial returns a client that connects through via, if that is not empty.
-func (d dynamodbInstance) dial(via string) (client *awssdk.Client, closeIdle func()) {
-	if via != "" {
-		return servers.ConnectDynamoDB("http://"+via, d.access)
-	}
-	return servers.ConnectDynamoDB(d.endpoint, d.access)
-}
-
-func (d dynamodbInstance) create(ctx context.Context) error {
-	client, closeClient := d.dial("")
-	defer closeClient()
-	return dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: d.o.Namespace, PartitionKey: d.key})
-}
-
-func (d dynamodbInstance) connect(ctx context.Context, via string) (*backend.Connection, error) {
-	client, closeClient := d.dial(via)
-	store, err := setup.Retry(ctx, 2*setup.PingEvery(d.o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, client, dynamodb.Config{Table: d.o.Namespace, Logger: setup.NoWarnings})
-	})
-	if err != nil {
-		closeClient()
-		return nil, err
-	}
-	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
-		return dynamodbBaseline(ctx, client, d.o.Namespace, key)
-	}
-	return &backend.Connection{Store: store, Access: d.access, Baseline: baseline, Close: closeClient}, nil
+func dialDynamoDB(_ context.Context, s *servers.Server, via string, o backend.Options) (*client, error) {
+	c, closeIdle := s.DynamoDB(via)
+	return &client{
+		access: s.AWSCredentials(),
+		create: func(ctx context.Context) error {
+			return dynamodb.CreateTable(ctx, c, dynamodb.TableConfig{Table: o.Namespace})
+		},
+		drop: func(ctx context.Context) error { return dropTable(ctx, c, o) },
+		open: func(ctx context.Context) (lock.Store, error) {
+			return dynamodb.Open(ctx, c, dynamodb.Config{Table: o.Namespace, Logger: setup.NoWarnings})
+		},
+		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
+			return dynamodbBaseline(ctx, c, o.Namespace, key)
+		},
+		close: closeIdle,
+	}, nil
 }
 
 // dynamodbBaseline returns a PutItem that is conditional on a random revision attribute.
@@ -92,11 +60,9 @@ func dynamodbBaseline(ctx context.Context, client *awssdk.Client, table, key str
 	return swap, swap(ctx, []byte("{}"))
 }
 
-func (d dynamodbInstance) drop(ctx context.Context) error {
-	client, closeClient := d.dial("")
-	defer closeClient()
-	if _, err := client.DeleteTable(ctx, &awssdk.DeleteTableInput{TableName: &d.o.Namespace}); err != nil {
-		return fmt.Errorf("delete table %s: %w", d.o.Namespace, err)
+func dropTable(ctx context.Context, client *awssdk.Client, o backend.Options) error {
+	if _, err := client.DeleteTable(ctx, &awssdk.DeleteTableInput{TableName: &o.Namespace}); err != nil {
+		return fmt.Errorf("delete table %s: %w", o.Namespace, err)
 	}
 	return nil
 }

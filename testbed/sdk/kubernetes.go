@@ -15,35 +15,15 @@ import (
 
 	"github.com/lockproof/lockproof/backends/kubernetes"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/testbed/internal/setup"
-	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-func completeLeases(k *backend.Kind) { completeKubernetes(k, openLeases) }
-
-func completeAnnotations(k *backend.Kind) {
-	server, _ := local.FindKind(local.Kinds(), k.Server)
-	k.OneRecord, k.Restarts = true, server.IsChild
-	completeKubernetes(k, openAnnotations)
-}
-
-func completeKubernetes(k *backend.Kind, open openLayout) {
-	k.Attach = setup.AttachWith(open.attach)
-	k.Open = func(ctx context.Context, o backend.Options) (backend.Instance, error) {
-		server, err := servers.StartKubernetes(ctx)
-		if err != nil {
-			return nil, err
-		}
-		i := &kubernetesInstance{server, open, o}
-		return namespace{i.create, i.connect, i.drop}.on(ctx, &server.Server, o)
-	}
-}
-
-// openLayout opens a store on a namespace.
-type openLayout func(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error)
+// layout opens a store on a namespace.
+type layout func(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error)
 
 func openLeases(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error) {
 	return kubernetes.Open(ctx, config, kubernetes.Config{Namespace: namespace})
@@ -55,21 +35,30 @@ func openAnnotations(ctx context.Context, config *rest.Config, namespace string)
 	})
 }
 
-// attach connects a client in a child process.
-func (open openLayout) attach(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
-	config := &rest.Config{Host: "https://" + s.Address, Username: s.User, Password: s.Password, BearerToken: s.Token}
-	if t := s.PEM; t != nil {
-		config.TLSClientConfig = rest.TLSClientConfig{
-			ServerName: t.ServerName, CAData: []byte(t.Roots), CertData: []byte(t.Certificate), KeyData: []byte(t.Key),
-		}
+func (open layout) dial(_ context.Context, s *servers.Server, via string, o backend.Options) (*client, error) {
+	config := s.RESTConfig(via)
+	access, err := kubernetesAccess(config)
+	if err != nil {
+		return nil, err
 	}
-	return open.connect(ctx, config, o)
-}
-
-func (open openLayout) connect(ctx context.Context, config *rest.Config, o backend.Options) (*backend.Connection, error) {
-	return openStore(ctx, 4*setup.PingEvery(o), func() {}, func(ctx context.Context) (*kubernetes.Store, error) {
-		return open(ctx, config, o.Namespace)
-	})
+	c, closeIdle, err := dynamicClient(config)
+	if err != nil {
+		return nil, err
+	}
+	return &client{
+		access: access,
+		create: func(ctx context.Context) error {
+			return createNamespaces(ctx, c, o)
+		},
+		drop: func(ctx context.Context) error { return dropNamespaces(ctx, c, o) },
+		open: func(ctx context.Context) (lock.Store, error) {
+			return open(ctx, config, o.Namespace)
+		},
+		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
+			return kubernetesBaseline(ctx, c, setup.BaselineNamespace(o), key)
+		},
+		close: closeIdle,
+	}, nil
 }
 
 // annotatedConfigMap is the ConfigMap whose annotations hold locks.
@@ -81,80 +70,39 @@ var (
 	leaseResource     = schema.GroupVersionResource{Group: "coordination.k8s.io", Version: "v1", Resource: "leases"}
 )
 
-type kubernetesInstance struct {
-	server *servers.Kubernetes
-	open   openLayout
-	o      backend.Options
-}
-
-// create creates the namespaces of the locks and the baselines, and the annotated ConfigMap.
-func (k *kubernetesInstance) create(ctx context.Context) error {
-	client, closeIdle, err := dynamicClient(k.server.RESTConfig(""))
-	if err != nil {
-		return err
-	}
-	defer closeIdle()
-	for _, name := range k.namespaces() {
+// createNamespaces creates the namespaces of the locks and the baselines, and the annotated ConfigMap.
+func createNamespaces(ctx context.Context, client dynamic.Interface, o backend.Options) error {
+	for _, name := range []string{o.Namespace, setup.BaselineNamespace(o)} {
 		if _, err := createObject(ctx, client.Resource(namespaceResource), "v1", "Namespace", name); err != nil {
 			return fmt.Errorf("create namespace %s: %w", name, err)
 		}
 	}
-	configMaps := client.Resource(configMapResource).Namespace(k.o.Namespace)
+	configMaps := client.Resource(configMapResource).Namespace(o.Namespace)
 	if _, err := createObject(ctx, configMaps, "v1", "ConfigMap", annotatedConfigMap); err != nil {
-		return fmt.Errorf("create config map %s in %s: %w", annotatedConfigMap, k.o.Namespace, err)
+		return fmt.Errorf("create config map %s in %s: %w", annotatedConfigMap, o.Namespace, err)
 	}
 	return nil
 }
 
-func (k *kubernetesInstance) namespaces() []string {
-	return []string{k.o.Namespace, setup.BaselineNamespace(k.o)}
-}
-
-func (k *kubernetesInstance) connect(ctx context.Context, via string) (*backend.Connection, error) {
-	config := k.server.RESTConfig(via)
-	tlsConfig, err := rest.TLSConfigFor(config)
-	if err != nil {
-		return nil, err
-	}
-	pem, err := kubernetesPEM(config)
-	if err != nil {
-		return nil, err
-	}
-	c, err := k.open.connect(ctx, config, k.o)
-	if err != nil {
-		return nil, err
-	}
-	c.Access = subjects.Credentials{
-		User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: tlsConfig, PEM: pem,
-	}
-	c.Baseline = func(ctx context.Context, key string) (backend.Swap, error) {
-		return kubernetesBaseline(ctx, config, setup.BaselineNamespace(k.o), key)
-	}
-	return c, nil
-}
-
-// kubernetesPEM returns the certificates of config for a child process that connects through a
-// proxy.
-func kubernetesPEM(config *rest.Config) (*protocol.TLS, error) {
+// kubernetesAccess returns the credentials of config, for a client that connects through a proxy.
+func kubernetesAccess(config *rest.Config) (subjects.Credentials, error) {
 	config = rest.CopyConfig(config)
 	if err := rest.LoadTLSFiles(config); err != nil {
-		return nil, err
+		return subjects.Credentials{}, err
 	}
 	t := config.TLSClientConfig
 	if base, _, err := rest.DefaultServerUrlFor(config); err == nil && t.ServerName == "" {
 		t.ServerName = base.Hostname()
 	}
-	return &protocol.TLS{ServerName: t.ServerName, Roots: string(t.CAData), Certificate: string(t.CertData), Key: string(t.KeyData)}, nil
+	pem := &protocol.TLS{ServerName: t.ServerName, Roots: string(t.CAData), Certificate: string(t.CertData), Key: string(t.KeyData)}
+	tlsConfig, err := rest.TLSConfigFor(config)
+	return subjects.Credentials{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: tlsConfig, PEM: pem}, err
 }
 
 // kubernetesBaseline returns a Lease update through client-go, without rate limiting. The
 // server skips an update that changes nothing, and benchmarks write the same value repeatedly,
 // so a second annotation makes every write unique.
-func kubernetesBaseline(ctx context.Context, config *rest.Config, namespace, key string) (backend.Swap, error) {
-	client, _, err := dynamicClient(config)
-	if err != nil {
-		return nil, err
-	}
+func kubernetesBaseline(ctx context.Context, client dynamic.Interface, namespace, key string) (backend.Swap, error) {
 	leases := client.Resource(leaseResource).Namespace(namespace)
 	lease, err := createObject(ctx, leases, "coordination.k8s.io/v1", "Lease", "baseline-"+key)
 	return func(ctx context.Context, value []byte) error {
@@ -171,13 +119,8 @@ func kubernetesBaseline(ctx context.Context, config *rest.Config, namespace, key
 	}, err
 }
 
-func (k *kubernetesInstance) drop(ctx context.Context) error {
-	client, closeIdle, err := dynamicClient(k.server.RESTConfig(""))
-	if err != nil {
-		return err
-	}
-	defer closeIdle()
-	for _, name := range k.namespaces() {
+func dropNamespaces(ctx context.Context, client dynamic.Interface, o backend.Options) (err error) {
+	for _, name := range []string{o.Namespace, setup.BaselineNamespace(o)} {
 		err = errors.Join(err, client.Resource(namespaceResource).Delete(ctx, name, meta.DeleteOptions{}))
 	}
 	return err

@@ -20,6 +20,7 @@ import (
 	tclog "github.com/testcontainers/testcontainers-go/log"
 
 	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/local"
 )
 
@@ -60,12 +61,13 @@ type runningContainer struct {
 }
 
 // start starts a Server in a container.
-func (i image) start(ctx context.Context) (Server, error) {
+func (i image) start(ctx context.Context) (*Server, error) {
 	c, err := i.startContainer(ctx)
 	if err != nil {
-		return Server{}, err
+		return nil, err
 	}
-	s := Server{address: c.address, description: i.reference + " in Docker", stop: c.stop}
+	s := At(i.server, c.address, subjects.Credentials{})
+	s.description, s.stop = i.reference+" in Docker", c.stop
 	ctx, cancel := context.WithTimeout(ctx, containerStartTimeout)
 	defer cancel()
 	for i.prepare != nil {
@@ -75,7 +77,7 @@ func (i image) start(ctx context.Context) (Server, error) {
 			break
 		}
 		if ctx.Err() != nil {
-			return Server{}, errors.Join(i.wrapError(err), c.stop())
+			return nil, errors.Join(i.wrapError(err), c.stop())
 		}
 		time.Sleep(containerPoll)
 	}

@@ -82,7 +82,7 @@ func TestDockerEngineMissing(t *testing.T) {
 
 func TestDockerVariableIsValidated(t *testing.T) {
 	t.Setenv("LOCKPROOF_DOCKER", "perhaps")
-	if _, err := orDocker(t.Context(), asChild(local.StartDynamoDB), dynamoDBImage.start); err == nil || local.IsMissing(err) || !strings.Contains(err.Error(), "perhaps") {
+	if _, err := orDocker(t.Context(), dynamoDBImage.start, dynamoDBImage.start); err == nil || local.IsMissing(err) || !strings.Contains(err.Error(), "perhaps") {
 		t.Errorf("want an error that names the value, got %v", err)
 	}
 }

@@ -48,12 +48,12 @@ func TestDynamoDBInDockerStartAndStop(t *testing.T) {
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_DYNAMODB_ENDPOINT", "")
 	t.Setenv("LOCKPROOF_DOCKER", "require")
-	srv, err := StartDynamoDB(t.Context())
+	srv, err := Start(t.Context(), "dynamodb")
 	require.Server(t, "docker", err)
 	if srv.External() || srv.Describe() != dynamoDBImage.reference+" in Docker" {
 		t.Errorf("Describe() = %q", srv.Describe())
 	}
-	client, closeIdle := srv.Connect("")
+	client, closeIdle := srv.DynamoDB("")
 	defer closeIdle()
 	if _, err := client.ListTables(t.Context(), &dynamodb.ListTablesInput{}); err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestDynamoDBInDockerStartAndStop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitRefused(t, srv.Endpoint())
+	waitRefused(t, srv.URL())
 }
 
 func TestDynamoDBExternalServer(t *testing.T) {
@@ -75,12 +75,12 @@ func TestDynamoDBExternalServer(t *testing.T) {
 	}))
 	defer own.Close()
 	t.Setenv("LOCKPROOF_DYNAMODB_ENDPOINT", own.URL)
-	srv, err := StartDynamoDB(t.Context())
+	srv, err := Start(t.Context(), "dynamodb")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if srv.Endpoint() != own.URL || !srv.External() || !strings.HasSuffix(target, ".ListTables") {
-		t.Errorf("endpoint %s, external %v, asked for %q", srv.Endpoint(), srv.External(), target)
+	if srv.URL() != own.URL || !srv.External() || !strings.HasSuffix(target, ".ListTables") {
+		t.Errorf("endpoint %s, external %v, asked for %q", srv.URL(), srv.External(), target)
 	}
 	if err := srv.Stop(); err != nil {
 		t.Error(err)
@@ -103,7 +103,7 @@ func TestDynamoDBExternalServerUnreachable(t *testing.T) {
 	t.Setenv("LOCKPROOF_DYNAMODB_ENDPOINT", "http://"+listener.Addr().String())
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	_, err = StartDynamoDB(ctx)
+	_, err = Start(ctx, "dynamodb")
 	if err == nil || !strings.Contains(err.Error(), listener.Addr().String()) || !strings.Contains(err.Error(), "LOCKPROOF_DYNAMODB_ENDPOINT") {
 		t.Fatalf("want an error that names the address and the variable, got %v", err)
 	}

@@ -19,7 +19,7 @@ func startEmulator(t *testing.T) *Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("FIRESTORE_EMULATOR_HOST", "")
-	srv, err := StartFirestore(t.Context())
+	srv, err := Start(t.Context(), "firestore")
 	require.Server(t, "firestore", err)
 	t.Cleanup(func() {
 		if err := srv.Stop(); err != nil {
@@ -72,7 +72,7 @@ func TestFirestoreExternalServer(t *testing.T) {
 	defer own.Close()
 	host := strings.TrimPrefix(own.URL, "http://")
 	t.Setenv("FIRESTORE_EMULATOR_HOST", host)
-	srv, err := StartFirestore(t.Context())
+	srv, err := Start(t.Context(), "firestore")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestFirestoreExternalServerUnreachable(t *testing.T) {
 		t.Setenv("FIRESTORE_EMULATOR_HOST", host)
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		_, err = StartFirestore(ctx)
+		_, err = Start(ctx, "firestore")
 		if err == nil || !strings.Contains(err.Error(), host) || !strings.Contains(err.Error(), "FIRESTORE_EMULATOR_HOST") {
 			t.Errorf("want an error that names the address and the variable, got %v", err)
 		}

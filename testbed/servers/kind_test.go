@@ -62,7 +62,7 @@ func TestKindIsRequiredWithDocker(t *testing.T) {
 	t.Setenv("KUBECONFIG", "")
 	t.Setenv(local.DockerVariable, "require")
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
-	_, start := StartKubernetes(t.Context())
+	_, start := Start(t.Context(), "kubernetes")
 	k, _ := local.FindKind(Kinds(), "kubernetes")
 	_, source := k.Source(t.Context())
 	get := k.Install(t.Context(), func(string) {})

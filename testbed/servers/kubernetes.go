@@ -6,102 +6,62 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
-	"os"
+	"path/filepath"
 
 	utilnet "k8s.io/apimachinery/pkg/util/net"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
-
-	"github.com/lockproof/lockproof/backends/connect"
-	"github.com/lockproof/lockproof/testbed/local"
+	"k8s.io/client-go/tools/clientcmd"
 )
 
-// Kubernetes is a Kubernetes API server.
-type Kubernetes struct {
-	Server
-	admin *rest.Config
-}
-
-// StartKubernetes returns the server of the current context of KUBECONFIG, or calls
-// local.StartKubernetes. In Docker it creates a cluster with kind, which takes a minute and survives
-// if this process is killed.
-func StartKubernetes(ctx context.Context) (*Kubernetes, error) {
-	if os.Getenv(local.KubernetesVariable) != "" {
-		return existingKubernetes(ctx, "")
-	}
-	return orDocker(ctx, childKubernetes, kindKubernetes)
-}
-
-func childKubernetes(ctx context.Context) (*Kubernetes, error) {
-	s, err := asChild(local.StartKubernetes)(ctx)
-	if err != nil {
-		return nil, err
-	}
-	config := &rest.Config{Host: "https://" + s.address, BearerToken: s.process.Access.Token}
-	config.CAData = []byte(s.process.Access.PEM.Roots)
-	return &Kubernetes{s, config}, nil
-}
-
-// kindKubernetes creates a cluster with kind.
-func kindKubernetes(ctx context.Context) (*Kubernetes, error) {
+// kindKubernetes creates a cluster with kind, which takes a minute.
+func kindKubernetes(ctx context.Context) (*Server, error) {
 	cluster, err := startKindCluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	k, err := existingKubernetes(ctx, cluster.Kubeconfig())
-	if err != nil {
+	s := &Server{url: cluster.Kubeconfig(), stop: cluster.Stop}
+	if err := s.identify(ctx, kindImage.server, s.url); err != nil {
 		return nil, errors.Join(err, cluster.Stop())
 	}
-	k.description, k.stop = cluster.Describe(), cluster.Stop
-	return k, nil
+	s.description = cluster.Describe()
+	return s, nil
 }
 
-// existingKubernetes uses the current context of file, or of KUBECONFIG if file is empty.
-func existingKubernetes(ctx context.Context, file string) (*Kubernetes, error) {
-	k := new(Kubernetes)
-	source := cmp.Or(file, local.KubernetesVariable+"="+os.Getenv(local.KubernetesVariable))
-	return k, k.identify(ctx, source, func(ctx context.Context) (address, description string, err error) {
-		if k.admin, err = connect.Kubeconfig(file).ClientConfig(); err != nil {
-			return "", "", err
-		}
-		base, _, err := rest.DefaultServerUrlFor(k.admin)
-		if err != nil {
-			return "", "", err
-		}
-		var version struct{ GitVersion string }
-		err = getJSON(ctx, k.admin, base.JoinPath("version").String(), &version)
-		return hostPort(base), "Kubernetes " + version.GitVersion, err
-	})
+// askKubernetes uses the current context of the kubeconfig files that s.url lists.
+func (s *Server) askKubernetes(ctx context.Context) (address, description string, err error) {
+	files := &clientcmd.ClientConfigLoadingRules{Precedence: filepath.SplitList(s.url)}
+	s.kubeconfig, err = clientcmd.NewNonInteractiveDeferredLoadingClientConfig(files, nil).ClientConfig()
+	if err != nil {
+		return "", "", fmt.Errorf("%s: %w", s.url, err)
+	}
+	client, err := rest.UnversionedRESTClientFor(dynamic.ConfigFor(s.kubeconfig))
+	if err != nil {
+		return "", "", err
+	}
+	defer utilnet.CloseIdleConnectionsFor(client.Client.Transport)
+	request := client.Get().AbsPath("/version").MaxRetries(0)
+	body, err := request.DoRaw(ctx)
+	if err != nil {
+		return "", "", fmt.Errorf("%s: %w", s.url, err)
+	}
+	var version struct{ GitVersion string }
+	err = json.Unmarshal(body, &version)
+	return hostPort(request.URL()), "Kubernetes " + version.GitVersion, err
 }
 
-// getJSON decodes the response to a GET request into v. Any status but 200 is an error.
-func getJSON(ctx context.Context, config *rest.Config, url string, v any) error {
-	client, err := rest.HTTPClientFor(config)
-	if err != nil {
-		return err
-	}
-	defer utilnet.CloseIdleConnectionsFor(client.Transport)
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	response, err := client.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("GET %s: %s", url, response.Status)
-	}
-	return json.NewDecoder(response.Body).Decode(v)
-}
-
-// RESTConfig returns a new copy of an administrator's client configuration. If via is not
+// RESTConfig returns a new copy of an administrator's configuration for Kubernetes. If via is not
 // empty, it is the host:port of a proxy to dial instead of the server. The certificate is
 // still verified against the server's name.
-func (k *Kubernetes) RESTConfig(via string) *rest.Config {
-	config := rest.CopyConfig(k.admin)
+func (s *Server) RESTConfig(via string) *rest.Config {
+	config := &rest.Config{Host: "https://" + s.address, Username: s.access.User, Password: s.access.Password, BearerToken: s.access.Token}
+	if t := s.access.PEM; t != nil {
+		config.TLSClientConfig = rest.TLSClientConfig{
+			ServerName: t.ServerName, CAData: []byte(t.Roots), CertData: []byte(t.Certificate), KeyData: []byte(t.Key),
+		}
+	}
+	config = rest.CopyConfig(cmp.Or(s.kubeconfig, config))
 	base, _, err := rest.DefaultServerUrlFor(config)
 	if via == "" || err != nil {
 		return config

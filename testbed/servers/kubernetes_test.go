@@ -22,11 +22,11 @@ import (
 )
 
 // startKubernetes starts a local server, regardless of KUBECONFIG.
-func startKubernetes(t *testing.T) *Kubernetes {
+func startKubernetes(t *testing.T) *Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("KUBECONFIG", "")
-	srv, err := StartKubernetes(t.Context())
+	srv, err := Start(t.Context(), "kubernetes")
 	require.Server(t, "kubernetes", err)
 	t.Cleanup(func() {
 		if err := srv.Stop(); err != nil {
@@ -156,7 +156,7 @@ func TestKubernetesExternalCluster(t *testing.T) {
 	}))
 	defer own.Close()
 	t.Setenv("KUBECONFIG", kubeconfig(t, own.URL+"/k8s"))
-	srv, err := StartKubernetes(t.Context())
+	srv, err := Start(t.Context(), "kubernetes")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +187,7 @@ func TestKubernetesExternalClusterUnreachable(t *testing.T) {
 	defer cancel()
 	for _, file := range []string{kubeconfig(t, "http://"+listener.Addr().String()), filepath.Join(t.TempDir(), "missing")} {
 		t.Setenv("KUBECONFIG", file)
-		_, err = StartKubernetes(ctx)
+		_, err = Start(ctx, "kubernetes")
 		if err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "KUBECONFIG") {
 			t.Errorf("want an error that names the file and the variable, got %v", err)
 		}

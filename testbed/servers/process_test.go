@@ -19,26 +19,16 @@ import (
 	"github.com/lockproof/lockproof/testbed/require"
 )
 
-// processServer is what the tests need of a server that runs as a child process.
-type processServer interface {
-	Address() string
-	Describe() string
-	Local() *local.Process
-	Stop() error
-}
-
 // processServers are the servers that run as a Process.
 var processServers = map[string]struct {
 	variable, scheme, description string
-	start                         func(context.Context) (processServer, error)
-	write                         func(context.Context, processServer) error
-	read                          func(context.Context, processServer) (string, error)
+	write                         func(context.Context, *Server) error
+	read                          func(context.Context, *Server) (string, error)
 }{
 	"postgres": {
 		"LOCKPROOF_POSTGRES_URL", "postgres://lockproof@%s/postgres", "PostgreSQL ",
-		func(ctx context.Context) (processServer, error) { return StartPostgres(ctx) },
-		func(ctx context.Context, o processServer) error {
-			pool, closeAll, err := o.(*Postgres).Connect(ctx, "", 0)
+		func(ctx context.Context, o *Server) error {
+			pool, closeAll, err := connect.Postgres(ctx, o.Endpoint("", 0))
 			if err != nil {
 				return err
 			}
@@ -46,8 +36,8 @@ var processServers = map[string]struct {
 			_, err = pool.Exec(ctx, "CREATE TABLE t AS SELECT 'kept' AS v")
 			return err
 		},
-		func(ctx context.Context, o processServer) (v string, err error) {
-			pool, closeAll, err := o.(*Postgres).Connect(ctx, o.Address(), 0)
+		func(ctx context.Context, o *Server) (v string, err error) {
+			pool, closeAll, err := connect.Postgres(ctx, o.Endpoint(o.Address(), 0))
 			if err != nil {
 				return "", err
 			}
@@ -57,9 +47,8 @@ var processServers = map[string]struct {
 	},
 	"mongodb": {
 		"MONGODB_URI", "mongodb://%s/?directConnection=true&serverSelectionTimeoutMS=1000", "MongoDB ",
-		func(ctx context.Context) (processServer, error) { return StartMongoDB(ctx) },
-		func(ctx context.Context, o processServer) error {
-			client, closeAll, err := o.(*MongoDB).Connect("")
+		func(ctx context.Context, o *Server) error {
+			client, closeAll, err := connect.MongoDB(o.Endpoint("", 0))
 			if err != nil {
 				return err
 			}
@@ -67,8 +56,8 @@ var processServers = map[string]struct {
 			_, err = client.Database("d").Collection("c").InsertOne(ctx, bson.D{{Key: "v", Value: "kept"}})
 			return err
 		},
-		func(ctx context.Context, o processServer) (string, error) {
-			client, closeAll, err := o.(*MongoDB).Connect(o.Address())
+		func(ctx context.Context, o *Server) (string, error) {
+			client, closeAll, err := connect.MongoDB(o.Endpoint(o.Address(), 0))
 			if err != nil {
 				return "", err
 			}
@@ -80,14 +69,13 @@ var processServers = map[string]struct {
 	},
 	"dynamodb": {
 		"LOCKPROOF_DYNAMODB_ENDPOINT", "http://%s", "DynamoDB Local ",
-		func(ctx context.Context) (processServer, error) { return StartDynamoDB(ctx) },
-		func(ctx context.Context, o processServer) error {
-			client, closeIdle := o.(*DynamoDB).Connect("")
+		func(ctx context.Context, o *Server) error {
+			client, closeIdle := o.DynamoDB("")
 			defer closeIdle()
 			return dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: "kept"})
 		},
-		func(ctx context.Context, o processServer) (string, error) {
-			client, closeIdle := o.(*DynamoDB).Connect("")
+		func(ctx context.Context, o *Server) (string, error) {
+			client, closeIdle := o.DynamoDB("")
 			defer closeIdle()
 			list, err := client.ListTables(ctx, nil)
 			if err != nil {
@@ -98,9 +86,8 @@ var processServers = map[string]struct {
 	},
 	"etcd": {
 		"ETCDCTL_ENDPOINTS", "%s", "etcd ",
-		func(ctx context.Context) (processServer, error) { return StartEtcd(ctx) },
-		func(ctx context.Context, o processServer) error {
-			client, err := o.(*Etcd).Connect("", 0)
+		func(ctx context.Context, o *Server) error {
+			client, err := connect.Etcd(o.Endpoint("", 0))
 			if err != nil {
 				return err
 			}
@@ -108,8 +95,8 @@ var processServers = map[string]struct {
 			_, err = client.Put(ctx, "k", "kept")
 			return err
 		},
-		func(ctx context.Context, o processServer) (string, error) {
-			client, err := o.(*Etcd).Connect(o.Address(), 0)
+		func(ctx context.Context, o *Server) (string, error) {
+			client, err := connect.Etcd(o.Endpoint(o.Address(), 0))
 			if err != nil {
 				return "", err
 			}
@@ -123,17 +110,16 @@ var processServers = map[string]struct {
 	},
 	"redis": {
 		"LOCKPROOF_REDIS_URL", "redis://%s", "Redis ",
-		func(ctx context.Context) (processServer, error) { return StartRedis(ctx) },
-		func(ctx context.Context, o processServer) error {
-			client, err := o.(*Redis).Connect("", 0)
+		func(ctx context.Context, o *Server) error {
+			client, err := connect.Redis(o.Endpoint("", 0))
 			if err != nil {
 				return err
 			}
 			defer client.Close()
 			return client.Set(ctx, "k", "kept", 0).Err()
 		},
-		func(ctx context.Context, o processServer) (string, error) {
-			client, err := o.(*Redis).Connect(o.Address(), 0)
+		func(ctx context.Context, o *Server) (string, error) {
+			client, err := connect.Redis(o.Endpoint(o.Address(), 0))
 			if err != nil {
 				return "", err
 			}
@@ -160,9 +146,9 @@ func eachInstalled(t *testing.T, test func(t *testing.T, name string)) {
 	}
 }
 
-func startInstalled(t *testing.T, name string) processServer {
+func startInstalled(t *testing.T, name string) *Server {
 	t.Helper()
-	srv, err := processServers[name].start(t.Context())
+	srv, err := Start(t.Context(), name)
 	require.Server(t, name, err)
 	t.Cleanup(func() {
 		if err := srv.Stop(); err != nil {
@@ -215,7 +201,7 @@ func TestExternalServerIsNotStopped(t *testing.T) {
 	eachInstalled(t, func(t *testing.T, name string) {
 		own, kind := startInstalled(t, name), processServers[name]
 		t.Setenv(kind.variable, fmt.Sprintf(kind.scheme, own.Address()))
-		srv, err := kind.start(t.Context())
+		srv, err := Start(t.Context(), name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -228,7 +214,7 @@ func TestExternalServerIsNotStopped(t *testing.T) {
 		if err := own.Stop(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := kind.start(t.Context()); err == nil || !strings.Contains(err.Error(), kind.variable) {
+		if _, err := Start(t.Context(), name); err == nil || !strings.Contains(err.Error(), kind.variable) {
 			t.Errorf("want an error that names the variable, got %v", err)
 		}
 	})

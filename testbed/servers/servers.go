@@ -1,7 +1,7 @@
-// Package servers finds or starts real database servers for tests and live runs, and connects to
-// them with their SDKs.
+// Package servers finds or starts real database servers for tests and live runs, and says how
+// to connect to them.
 //
-// Each Start function uses an external server if the store's usual environment variable names
+// [Start] uses an external server if the store's usual environment variable names
 // one. Otherwise it starts a child process with package local or, if the server is not installed,
 // a container. The context bounds only the start; the caller must call Stop, and close any clients
 // that it opened. If there is no way to start the server, the error is a *local.MissingError.
@@ -10,11 +10,17 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
+	"k8s.io/client-go/rest"
+
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/local"
 )
 
@@ -75,38 +81,108 @@ func orDocker[T any](ctx context.Context, child, docker func(context.Context) (T
 // Server is an external server, a child process or a container. It is safe for concurrent use.
 type Server struct {
 	address, description string
+	url                  string // in the form of the server's environment variable
+	access               subjects.Credentials
+	kubeconfig           *rest.Config   // set if a Kubernetes cluster is known by its kubeconfig file
 	process              *local.Process // nil unless it is a child process
 	stop                 func() error   // nil for an external server
 }
 
-// asChild returns a function that starts a Server with start.
-func asChild(start func(context.Context) (*local.Process, error)) func(context.Context) (Server, error) {
-	return func(ctx context.Context) (Server, error) {
-		p, err := start(ctx)
-		if err != nil {
-			return Server{}, err
-		}
-		return Server{address: p.Address(), description: p.Describe(), process: p, stop: p.Stop}, nil
-	}
+// driver is what package local does not know about a kind of server.
+type driver struct {
+	// url is the format of the URL of a server that this process has started, given its address.
+	url string
+	// ask returns the address and a description of an external server, of which only the URL is known.
+	ask func(*Server, context.Context) (address, description string, err error)
 }
 
-// identify sets the address and description of an external server, which the variable names, to the
-// results of ask.
-func (s *Server) identify(ctx context.Context, variable string, ask func(context.Context) (address, description string, err error)) error {
+var drivers = map[string]driver{
+	"dynamodb":   {"http://%s", (*Server).askDynamoDB},
+	"etcd":       {"%s", (*Server).askEtcd},
+	"firestore":  {"%s", (*Server).askFirestore},
+	"kubernetes": {"https://%s", (*Server).askKubernetes},
+	"mongodb":    {"mongodb://%s/?directConnection=true", (*Server).askMongoDB},
+	"postgres":   {local.PostgresURL("%s"), (*Server).askPostgres},
+	"redis":      {"redis://%s", (*Server).askRedis},
+}
+
+// Start finds or starts the server that has the given name in [Kinds], and for which there is a store.
+func Start(ctx context.Context, name string) (*Server, error) {
+	k, _ := local.FindKind(local.Kinds(), name)
+	if drivers[name].ask == nil {
+		return nil, fmt.Errorf("servers: there is no SDK for %q; use package local", name)
+	}
+	if url := os.Getenv(k.Variable); url != "" {
+		s := &Server{url: url}
+		return s, s.identify(ctx, name, k.Variable)
+	}
+	child := func(ctx context.Context) (*Server, error) {
+		p, err := k.Start(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return Child(name, p), nil
+	}
+	if name == kindImage.server {
+		return orDocker(ctx, child, kindKubernetes)
+	}
+	for _, i := range images() {
+		if i.server == name {
+			return orDocker(ctx, child, i.start)
+		}
+	}
+	return child(ctx)
+}
+
+// At returns the server of the named kind that is running at address.
+func At(name, address string, access subjects.Credentials) *Server {
+	return &Server{address: address, url: fmt.Sprintf(drivers[name].url, address), access: access}
+}
+
+// Child returns the server of the named kind that package local has started as p.
+func Child(name string, p *local.Process) *Server {
+	s := At(name, p.Address(), p.Access)
+	s.description, s.process, s.stop = p.Describe(), p, p.Stop
+	return s
+}
+
+// OfParent is like [At] for the server that Start returned to the parent of this process. The URL of an
+// external one is in the inherited environment.
+func OfParent(name, address string, access subjects.Credentials) *Server {
+	k, _ := local.FindKind(local.Kinds(), name)
+	s := At(name, address, access)
+	s.url = cmp.Or(os.Getenv(k.Variable), s.url)
+	return s
+}
+
+// identify sets the address and the description of an external server. source says who named it.
+func (s *Server) identify(ctx context.Context, name, source string) error {
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
-	address, description, err := ask(ctx)
+	address, description, err := drivers[name].ask(s, ctx)
 	if err != nil {
-		return fmt.Errorf("servers: the server in %s: %w", variable, err)
+		return fmt.Errorf("servers: the server in %s: %w", source, err)
 	}
 	s.address, s.description = address, description+" at "+address
+	if name == "dynamodb" && !strings.HasPrefix(s.url, "http://") {
+		s.address = "" // its certificate is not valid for a proxy
+	}
 	return nil
+}
+
+// URL returns the server's URL, connection string or list of endpoints.
+func (s *Server) URL() string { return s.url }
+
+// Endpoint returns what the functions of package connect take. via and dialTimeout may be zero.
+func (s *Server) Endpoint(via string, dialTimeout time.Duration) connect.Endpoint {
+	return connect.Endpoint{Server: s.url, Via: via, DialTimeout: dialTimeout}
 }
 
 // Describe returns a short description of the server, such as its name and version.
 func (s *Server) Describe() string { return s.description }
 
-// Address returns the host:port of the server, or of a cluster's first member or primary.
+// Address returns the host:port of the server, or of a cluster's first member or primary. It is
+// empty if no proxy can stand in for the server.
 func (s *Server) Address() string { return s.address }
 
 // Local returns the child process, for shutting it down and restarting it, or nil if the
@@ -123,16 +199,4 @@ func (s *Server) Stop() error {
 		return nil
 	}
 	return s.stop()
-}
-
-// StartFirestore returns the emulator at FIRESTORE_EMULATOR_HOST, or starts one. It does not use TLS.
-func StartFirestore(ctx context.Context) (*Server, error) {
-	var s Server
-	if host := os.Getenv(local.FirestoreVariable); host != "" {
-		return &s, s.identify(ctx, local.FirestoreVariable, func(ctx context.Context) (string, string, error) {
-			return host, "Firestore emulator", local.PingFirestore(ctx, host)
-		})
-	}
-	s, err := orDocker(ctx, asChild(local.StartFirestore), firestoreImage.start)
-	return &s, err
 }

@@ -66,29 +66,11 @@ func serve(t *testing.T, name string) string {
 		t.Setenv("AWS_ACCESS_KEY_ID", "lockproof")
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "lockproof")
 		t.Setenv("AWS_REGION", "us-east-1")
-		var s *servers.DynamoDB
-		if s, err = servers.StartDynamoDB(t.Context()); err == nil {
-			address, stop = s.Endpoint(), s.Stop
-		}
-	case "etcd":
-		var s *servers.Etcd
-		if s, err = servers.StartEtcd(t.Context()); err == nil {
-			address, stop = s.Address(), s.Stop
-		}
-	case "mongodb":
-		var s *servers.MongoDB
-		if s, err = servers.StartMongoDB(t.Context()); err == nil {
-			address, stop = s.URI(), s.Stop
-		}
-	case "postgres":
-		var s *servers.Postgres
-		if s, err = servers.StartPostgres(t.Context()); err == nil {
+		fallthrough
+	default:
+		var s *servers.Server
+		if s, err = servers.Start(t.Context(), name); err == nil {
 			address, stop = s.URL(), s.Stop
-		}
-	case "redis":
-		var s *servers.Redis
-		if s, err = servers.StartRedis(t.Context()); err == nil {
-			address, stop = "redis://"+s.Address(), s.Stop
 		}
 	}
 	require.Server(t, name, err)

@@ -28,7 +28,7 @@ import (
 
 // The servers that all tests share, or the errors from starting them.
 var (
-	dynamo       *servers.DynamoDB
+	dynamo       *servers.Server
 	errDynamo    error
 	firestore    *servers.Server
 	errFirestore error
@@ -36,8 +36,8 @@ var (
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		dynamo, errDynamo = servers.StartDynamoDB(context.Background())
-		firestore, errFirestore = servers.StartFirestore(context.Background())
+		dynamo, errDynamo = servers.Start(context.Background(), "dynamodb")
+		firestore, errFirestore = servers.Start(context.Background(), "firestore")
 	}
 	storetest.Main(m, func() (err error) {
 		if dynamo != nil {
@@ -77,7 +77,7 @@ func onDynamoDB() driver {
 		name:    "awsdynamodb",
 		config:  docstore.Config{BeforeRead: consistent.DynamoDB},
 		fresh:   freshTable,
-		address: func() string { return dynamo.Endpoint()[len("http://"):] },
+		address: func() string { return dynamo.URL()[len("http://"):] },
 	}
 }
 
@@ -125,7 +125,7 @@ func freshTable(t testing.TB) func(testing.TB, string) *gocloud.Collection {
 func makeTable(t testing.TB, sortKey string) string {
 	t.Helper()
 	require.Server(t, "dynamodb", errDynamo)
-	client, closeIdle := dynamo.Connect("")
+	client, closeIdle := dynamo.DynamoDB("")
 	table := "lockproof-" + rand.Text()[:10]
 	input := &sdk.CreateTableInput{TableName: &table, BillingMode: types.BillingModePayPerRequest}
 	for i, name := range []string{"ID", sortKey} {
@@ -158,10 +158,7 @@ func makeTable(t testing.TB, sortKey string) string {
 
 func dynamoCollection(t testing.TB, via, table, sortKey string) *gocloud.Collection {
 	t.Helper()
-	if via != "" {
-		via = "http://" + via
-	}
-	client, closeIdle := dynamo.Connect(via)
+	client, closeIdle := dynamo.DynamoDB(via)
 	t.Cleanup(closeIdle)
 	coll, err := awsdynamodb.OpenCollection(client, table, "ID", sortKey, nil)
 	return closing(t, coll, err)

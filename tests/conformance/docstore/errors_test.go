@@ -55,7 +55,7 @@ func (p *errorProxy) failWith(status int64, code string, reads bool) {
 
 func startErrorProxy(t *testing.T) *errorProxy {
 	t.Helper()
-	target, err := neturl.Parse(dynamo.Endpoint())
+	target, err := neturl.Parse(dynamo.URL())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func startErrorProxy(t *testing.T) *errorProxy {
 func TestDynamoDBErrorsAreClassified(t *testing.T) {
 	table := makeTable(t, "")
 	p := startErrorProxy(t)
-	client, closeIdle := dynamo.Connect("http://" + p.url)
+	client, closeIdle := dynamo.DynamoDB(p.url)
 	t.Cleanup(closeIdle)
 	client = sdk.New(client.Options(), func(o *sdk.Options) { // two attempts, with a short backoff
 		o.Retryer = retry.NewStandard(func(o *retry.StandardOptions) { o.MaxAttempts, o.MaxBackoff = 2, time.Millisecond })
@@ -166,7 +166,7 @@ func TestConflictSurvivesFailedRead(t *testing.T) {
 // The first step of a delete commits it. The leftover tombstone is harmless.
 func TestDeleteSucceedsIfTombstoneStays(t *testing.T) {
 	table := makeTable(t, "")
-	client, closeIdle := dynamo.Connect("")
+	client, closeIdle := dynamo.DynamoDB("")
 	t.Cleanup(closeIdle)
 	var broken atomic.Bool
 	client = sdk.New(client.Options(), func(o *sdk.Options) {
@@ -298,7 +298,7 @@ func TestLostReplyWithoutRetriesIsIndefinite(t *testing.T) {
 	t.Run("awsdynamodb", func(t *testing.T) {
 		d, table := onDynamoDB(), makeTable(t, "")
 		proxy := storetest.Proxy(t, d.address())
-		client, closeIdle := dynamo.Connect("http://" + proxy.Addr())
+		client, closeIdle := dynamo.DynamoDB(proxy.Addr())
 		t.Cleanup(closeIdle)
 		client = sdk.New(client.Options(), dynamodb.SendOnce)
 		coll, err := awsdynamodb.OpenCollection(client, table, "ID", "", nil)

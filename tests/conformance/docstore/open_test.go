@@ -82,7 +82,7 @@ func TestOpenRefusesStaleReads(t *testing.T) {
 // Check the requests as they are sent.
 func TestDynamoDBReadsAreConsistent(t *testing.T) {
 	table := makeTable(t, "")
-	client, closeIdle := dynamo.Connect("")
+	client, closeIdle := dynamo.DynamoDB("")
 	t.Cleanup(closeIdle)
 	var reads, strong atomic.Int64
 	client = sdk.New(client.Options(), func(o *sdk.Options) {
@@ -172,7 +172,7 @@ func TestDeletedTableIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client, closeIdle := dynamo.Connect("")
+	client, closeIdle := dynamo.DynamoDB("")
 	t.Cleanup(closeIdle)
 	if _, err := client.DeleteTable(t.Context(), &sdk.DeleteTableInput{TableName: &table}); err != nil {
 		t.Fatal(err)

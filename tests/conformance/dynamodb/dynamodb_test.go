@@ -23,13 +23,13 @@ import (
 
 // The server that all tests share, or the error from starting it.
 var (
-	shared    *servers.DynamoDB
+	shared    *servers.Server
 	errShared error
 )
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		shared, errShared = servers.StartDynamoDB(context.Background())
+		shared, errShared = servers.Start(context.Background(), "dynamodb")
 	}
 	storetest.Main(m, func() error {
 		if shared == nil {
@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 func connect(t testing.TB, via string) *sdk.Client {
 	t.Helper()
 	require.Server(t, "dynamodb", errShared)
-	client, closeIdle := shared.Connect(via)
+	client, closeIdle := shared.DynamoDB(via)
 	t.Cleanup(closeIdle)
 	return client
 }

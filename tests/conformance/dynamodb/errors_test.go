@@ -22,14 +22,14 @@ import (
 // established.
 func behindProxy(t *testing.T, table string) (*dynamodb.Store, *live.Proxy) {
 	t.Helper()
-	p := storetest.Proxy(t, strings.TrimPrefix(shared.Endpoint(), "http://"))
-	return open(t, connect(t, "http://"+p.Addr()), dynamodb.Config{Table: table}), p
+	p := storetest.Proxy(t, strings.TrimPrefix(shared.URL(), "http://"))
+	return open(t, connect(t, p.Addr()), dynamodb.Config{Table: table}), p
 }
 
 // needLocal skips tests that need the server on plain TCP.
 func needLocal(t *testing.T) {
-	if shared != nil && !strings.HasPrefix(shared.Endpoint(), "http://") {
-		t.Skip("cannot proxy " + shared.Endpoint())
+	if shared != nil && !strings.HasPrefix(shared.URL(), "http://") {
+		t.Skip("cannot proxy " + shared.URL())
 	}
 }
 
@@ -66,9 +66,9 @@ func TestLostReplyIsIndefinite(t *testing.T) {
 
 // throttling starts a proxy that rejects the first requests, as DynamoDB does when
 // a table's capacity is exhausted.
-func throttling(t *testing.T, first int64) (url string) {
+func throttling(t *testing.T, first int64) (address string) {
 	t.Helper()
-	target, err := neturl.Parse(shared.Endpoint())
+	target, err := neturl.Parse(shared.URL())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func throttling(t *testing.T, first int64) (url string) {
 		server.Close()
 		transport.CloseIdleConnections()
 	})
-	return server.URL
+	return server.Listener.Addr().String()
 }
 
 func TestThrottlingIsDefiniteAndNotRetried(t *testing.T) {

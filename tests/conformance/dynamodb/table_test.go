@@ -25,7 +25,7 @@ func TestOpenRefusesMissingTable(t *testing.T) {
 func TestWrongEndpointIsUnavailable(t *testing.T) {
 	connect(t, "") // or skip
 	address := storetest.ClosedAddress(t)
-	client := connect(t, "http://"+address)
+	client := connect(t, address)
 	_, err := dynamodb.Open(t.Context(), client, dynamodb.Config{Table: "locks"})
 	if err == nil || !strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), `"locks"`) {
 		t.Errorf("want an error that names address and table, got %v", err)

@@ -10,9 +10,11 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	clients "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/etcd"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
@@ -20,13 +22,13 @@ import (
 
 // The server that all tests share, or the error from starting it.
 var (
-	shared    *servers.Etcd
+	shared    *servers.Server
 	errShared error
 )
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		shared, errShared = servers.StartEtcd(context.Background())
+		shared, errShared = servers.Start(context.Background(), "etcd")
 	}
 	storetest.Main(m, func() error {
 		if shared == nil {
@@ -37,20 +39,21 @@ func TestMain(m *testing.M) {
 }
 
 // start starts a private server, ignoring any that the environment names.
-func start(t *testing.T, options ...string) *servers.Etcd {
+func start(t *testing.T, options ...string) *servers.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("ETCDCTL_ENDPOINTS", "")
-	srv, err := servers.StartEtcd(t.Context(), options...)
+	process, err := local.StartEtcd(t.Context(), options...)
 	require.Server(t, "etcd", err)
+	srv := servers.Child("etcd", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return srv
 }
 
 // connect returns a new client, which uses the address via if it is not empty.
-func connect(t testing.TB, srv *servers.Etcd, via string) *clientv3.Client {
+func connect(t testing.TB, srv *servers.Server, via string) *clientv3.Client {
 	t.Helper()
-	client, err := srv.Connect(via, time.Second)
+	client, err := clients.Etcd(srv.Endpoint(via, time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}

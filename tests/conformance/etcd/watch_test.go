@@ -19,7 +19,7 @@ import (
 )
 
 // watchers returns the number of watches on a server.
-func watchers(t *testing.T, srv *servers.Etcd) int {
+func watchers(t *testing.T, srv *servers.Server) int {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+srv.Address()+"/metrics", nil)
 	if err != nil {

@@ -69,10 +69,10 @@ func number(v types.AttributeValue) int64 {
 
 func TestDynamoDB(t *testing.T) {
 	slow.Test(t)
-	server, err := servers.StartDynamoDB(t.Context())
+	server, err := servers.Start(t.Context(), "dynamodb")
 	require.Server(t, "dynamodb", err)
 	t.Cleanup(func() { _ = server.Stop() })
-	client, closeIdle := server.Connect("")
+	client, closeIdle := server.DynamoDB("")
 	t.Cleanup(closeIdle)
 	table := "lockproof-fence-" + rand.Text()[:10]
 	if _, err := client.CreateTable(t.Context(), &dynamodb.CreateTableInput{

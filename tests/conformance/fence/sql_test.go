@@ -24,7 +24,7 @@ import (
 func openPostgres(t *testing.T) *sql.DB {
 	t.Helper()
 	slow.Test(t)
-	srv, err := servers.StartPostgres(t.Context())
+	srv, err := servers.Start(t.Context(), "postgres")
 	require.Server(t, "postgres", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return openSQL(t, "pgx", srv.URL())

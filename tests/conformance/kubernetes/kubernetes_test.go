@@ -25,11 +25,11 @@ import (
 )
 
 // shared is the server of most tests, once started.
-var shared *servers.Kubernetes
+var shared *servers.Server
 
 // start starts it on first use, so that fuzzing workers do not.
 var start = sync.OnceValue(func() (err error) {
-	shared, err = servers.StartKubernetes(context.Background())
+	shared, err = servers.Start(context.Background(), "kubernetes")
 	return err
 })
 
@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 // server returns the shared server, or skips or fails the test.
-func server(t testing.TB) *servers.Kubernetes {
+func server(t testing.TB) *servers.Server {
 	t.Helper()
 	slow.Test(t)
 	require.Server(t, "kubernetes", start())
@@ -99,7 +99,7 @@ const (
 
 // freshNamespace creates a namespace and deletes it after the test. Without
 // controllers it stays in Terminating, which is good enough.
-func freshNamespace(t testing.TB, srv *servers.Kubernetes) string {
+func freshNamespace(t testing.TB, srv *servers.Server) string {
 	t.Helper()
 	name := "lockproof-" + strings.ToLower(rand.Text()[:10])
 	client := rawClient(t, srv.RESTConfig(""))

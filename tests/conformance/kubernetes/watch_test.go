@@ -104,7 +104,7 @@ func TestWaitSurvivesRestart(t *testing.T) {
 	if shared.Local() == nil {
 		t.Skip("cannot restart an external server")
 	}
-	srv, err := servers.StartKubernetes(t.Context())
+	srv, err := servers.Start(t.Context(), "kubernetes")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestWaitSurvivesRestart(t *testing.T) {
 
 // After a restart the server has no history, so a watch from an old version gets
 // status 410.
-func checkExpiredWatch(t *testing.T, srv *servers.Kubernetes, namespace string) {
+func checkExpiredWatch(t *testing.T, srv *servers.Server, namespace string) {
 	config, count := counted(srv.RESTConfig(""))
 	var modified atomic.Int64
 	count.modify = func(r *http.Request) {

@@ -79,7 +79,7 @@ func TestLostDeleteReplyIsIndefinite(t *testing.T) {
 func TestWritesAreSentOnceWithTheirConcerns(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
 	var sent []bson.Raw
-	client, err := mongo.Connect(options.Client().ApplyURI(shared.URI()).SetRetryWrites(true).SetMonitor(&event.CommandMonitor{
+	client, err := mongo.Connect(options.Client().ApplyURI(shared.URL()).SetRetryWrites(true).SetMonitor(&event.CommandMonitor{
 		Started: func(_ context.Context, e *event.CommandStartedEvent) {
 			switch e.CommandName {
 			case "insert", "update", "delete", "find":
@@ -207,7 +207,7 @@ func TestAuthenticationFailureIsReported(t *testing.T) {
 	if shared.Local() == nil {
 		t.Skip("the server of MONGODB_URI may know the user")
 	}
-	client, err := mongo.Connect(options.Client().ApplyURI(shared.URI()).SetAuth(options.Credential{Username: "u", Password: "p"}))
+	client, err := mongo.Connect(options.Client().ApplyURI(shared.URL()).SetAuth(options.Credential{Username: "u", Password: "p"}))
 	if err != nil {
 		t.Fatal(err)
 	}

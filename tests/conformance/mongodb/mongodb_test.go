@@ -13,10 +13,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	clients "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
@@ -24,13 +26,13 @@ import (
 
 // The server that all tests share, or the error from starting it.
 var (
-	shared    *servers.MongoDB
+	shared    *servers.Server
 	errShared error
 )
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		shared, errShared = servers.StartMongoDB(context.Background())
+		shared, errShared = servers.Start(context.Background(), "mongodb")
 	}
 	storetest.Main(m, func() error {
 		if shared == nil {
@@ -47,9 +49,9 @@ func connect(t testing.TB, via string) *mongo.Client {
 	return connectTo(t, shared, via)
 }
 
-func connectTo(t testing.TB, srv *servers.MongoDB, via string) *mongo.Client {
+func connectTo(t testing.TB, srv *servers.Server, via string) *mongo.Client {
 	t.Helper()
-	client, closeAll, err := srv.Connect(via)
+	client, closeAll, err := clients.MongoDB(srv.Endpoint(via, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,8 +126,9 @@ func findDocument(t *testing.T, collection *mongo.Collection, key string) bson.R
 // only copy, so local reads suffice.
 func TestContractOnStandaloneServer(t *testing.T) {
 	slow.Test(t)
-	srv, err := servers.StartStandaloneMongoDB(t.Context())
+	process, err := local.StartMongod(t.Context())
 	require.Server(t, "mongodb", err)
+	srv := servers.Child("mongodb", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	collection := freshCollection(t, connectTo(t, srv, ""))
 	store := open(t, collection, mongodb.Config{})

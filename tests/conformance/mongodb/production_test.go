@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
@@ -17,7 +18,7 @@ func TestOpenWarnsOfUnjournaledMajority(t *testing.T) {
 	slow.Test(t)
 	t.Setenv("MONGODB_URI", "")
 	t.Setenv("LOCKPROOF_DOCKER", "off")
-	srv, err := servers.StartMongoDB(t.Context())
+	srv, err := servers.Start(t.Context(), "mongodb")
 	require.Server(t, "mongodb", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	client := connectTo(t, srv, "")
@@ -35,8 +36,9 @@ func TestOpenWarnsOfUnjournaledMajority(t *testing.T) {
 
 func TestOpenWarnsOfMissingPermission(t *testing.T) {
 	slow.Test(t)
-	srv, err := servers.StartStandaloneMongoDB(t.Context(), "--setParameter", "enableTestCommands=1")
+	process, err := local.StartMongod(t.Context(), "--setParameter", "enableTestCommands=1")
 	require.Server(t, "mongodb", err)
+	srv := servers.Child("mongodb", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	client := connectTo(t, srv, "")
 	collection := freshCollection(t, client)

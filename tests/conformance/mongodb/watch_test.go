@@ -33,10 +33,10 @@ func watching(t testing.TB, collection *mongo.Collection) *mongodb.Store {
 }
 
 // counting returns a client and a count of its commands with the given name.
-func counting(t testing.TB, srv *servers.MongoDB, name string) (*mongo.Client, *atomic.Int64) {
+func counting(t testing.TB, srv *servers.Server, name string) (*mongo.Client, *atomic.Int64) {
 	t.Helper()
 	var n atomic.Int64
-	client, err := mongo.Connect(options.Client().ApplyURI(srv.URI()).SetMonitor(&event.CommandMonitor{
+	client, err := mongo.Connect(options.Client().ApplyURI(srv.URL()).SetMonitor(&event.CommandMonitor{
 		Started: func(_ context.Context, e *event.CommandStartedEvent) {
 			if e.CommandName == name {
 				n.Add(1)
@@ -115,7 +115,7 @@ func TestWaitSeesForeignWrites(t *testing.T) {
 // A wait either survives a restart or fails. It never misses a later change.
 func TestWaitMissesNothingAfterRestart(t *testing.T) {
 	slow.Test(t)
-	srv, err := servers.StartMongoDB(t.Context())
+	srv, err := servers.Start(t.Context(), "mongodb")
 	require.Server(t, "mongodb", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	if srv.Local() == nil {

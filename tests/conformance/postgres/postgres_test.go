@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	clients "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/postgres"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
@@ -21,13 +22,13 @@ import (
 
 // The server that all tests share, or the error from starting it.
 var (
-	shared    *servers.Postgres
+	shared    *servers.Server
 	errShared error
 )
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		shared, errShared = servers.StartPostgres(context.Background())
+		shared, errShared = servers.Start(context.Background(), "postgres")
 	}
 	storetest.Main(m, func() error {
 		if shared == nil {
@@ -38,9 +39,9 @@ func TestMain(m *testing.M) {
 }
 
 // connect returns a new pool, which uses the address via if it is not empty.
-func connect(t testing.TB, srv *servers.Postgres, via string) *pgxpool.Pool {
+func connect(t testing.TB, srv *servers.Server, via string) *pgxpool.Pool {
 	t.Helper()
-	pool, closeAll, err := srv.Connect(t.Context(), via, 0)
+	pool, closeAll, err := clients.Postgres(t.Context(), srv.Endpoint(via, 0))
 	if err != nil {
 		t.Fatal(err)
 	}

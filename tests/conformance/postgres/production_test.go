@@ -17,11 +17,11 @@ import (
 )
 
 // start starts a private server, ignoring any that the environment names.
-func start(t *testing.T) *servers.Postgres {
+func start(t *testing.T) *servers.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
-	srv, err := servers.StartPostgres(t.Context())
+	srv, err := servers.Start(t.Context(), "postgres")
 	require.Server(t, "postgres", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return srv

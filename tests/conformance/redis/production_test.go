@@ -21,7 +21,7 @@ func opening(t *testing.T, client *goredis.Client) func(*slog.Logger) {
 }
 
 // connectWith returns a client whose options were changed by edit.
-func connectWith(t *testing.T, srv *servers.Redis, edit func(*goredis.Options)) *goredis.Client {
+func connectWith(t *testing.T, srv *servers.Server, edit func(*goredis.Options)) *goredis.Client {
 	t.Helper()
 	options, err := goredis.ParseURL(srv.URL())
 	storetest.Must(t, err)

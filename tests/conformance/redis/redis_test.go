@@ -11,9 +11,11 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	clients "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/redis"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
@@ -21,13 +23,13 @@ import (
 
 // The server that all tests share, or the error from starting it.
 var (
-	shared    *servers.Redis
+	shared    *servers.Server
 	errShared error
 )
 
 func TestMain(m *testing.M) {
 	if slow.Enabled() {
-		shared, errShared = servers.StartRedis(context.Background())
+		shared, errShared = servers.Start(context.Background(), "redis")
 	}
 	storetest.Main(m, func() error {
 		if shared == nil {
@@ -45,9 +47,9 @@ func connect(t testing.TB, via string) *goredis.Client {
 	return connectTo(t, shared, via)
 }
 
-func connectTo(t testing.TB, srv *servers.Redis, via string) *goredis.Client {
+func connectTo(t testing.TB, srv *servers.Server, via string) *goredis.Client {
 	t.Helper()
-	client, err := srv.Connect(via, 0)
+	client, err := clients.Redis(srv.Endpoint(via, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,12 +58,13 @@ func connectTo(t testing.TB, srv *servers.Redis, via string) *goredis.Client {
 }
 
 // start starts a private server, ignoring any that the environment names.
-func start(t *testing.T, options ...string) *servers.Redis {
+func start(t *testing.T, options ...string) *servers.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_REDIS_URL", "")
-	srv, err := servers.StartRedis(t.Context(), options...)
+	process, err := local.StartRedis(t.Context(), options...)
 	require.Server(t, "redis", err)
+	srv := servers.Child("redis", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return srv
 }

@@ -66,30 +66,30 @@ func started[S interface{ Stop() error }](t *testing.T, name, users string, star
 }
 
 func TestExamplesDynamoDB(t *testing.T) {
-	server := started(t, "dynamodb", os.Getenv(local.DynamoDBVariable), func() (*servers.DynamoDB, error) {
-		return servers.StartDynamoDB(t.Context())
+	server := started(t, "dynamodb", os.Getenv(local.DynamoDBVariable), func() (*servers.Server, error) {
+		return servers.Start(t.Context(), "dynamodb")
 	})
-	runExamples(t, "dynamodb", "AWS_ENDPOINT_URL="+server.Endpoint())
+	runExamples(t, "dynamodb", "AWS_ENDPOINT_URL="+server.URL())
 }
 
 func TestExamplesPostgres(t *testing.T) {
-	server := started(t, "postgres", os.Getenv(local.PostgresVariable), func() (*servers.Postgres, error) { return servers.StartPostgres(t.Context()) })
+	server := started(t, "postgres", os.Getenv(local.PostgresVariable), func() (*servers.Server, error) { return servers.Start(t.Context(), "postgres") })
 	runExamples(t, "postgres", "DATABASE_URL="+server.URL())
 }
 
 func TestExamplesRedis(t *testing.T) {
-	server := started(t, "redis", os.Getenv(local.RedisVariable), func() (*servers.Redis, error) { return servers.StartRedis(t.Context()) })
+	server := started(t, "redis", os.Getenv(local.RedisVariable), func() (*servers.Server, error) { return servers.Start(t.Context(), "redis") })
 	runExamples(t, "redis", "REDIS_ADDR="+server.Address())
 }
 
 func TestExamplesEtcd(t *testing.T) {
-	server := started(t, "etcd", os.Getenv(local.EtcdVariable), func() (*servers.Etcd, error) { return servers.StartEtcd(t.Context()) })
+	server := started(t, "etcd", os.Getenv(local.EtcdVariable), func() (*servers.Server, error) { return servers.Start(t.Context(), "etcd") })
 	runExamples(t, "etcd", "ETCD_ENDPOINT="+server.Address())
 }
 
 func TestExamplesKubernetes(t *testing.T) {
-	config := started(t, "kubernetes", os.Getenv(local.KubernetesVariable), func() (*servers.Kubernetes, error) {
-		return servers.StartKubernetes(t.Context())
+	config := started(t, "kubernetes", os.Getenv(local.KubernetesVariable), func() (*servers.Server, error) {
+		return servers.Start(t.Context(), "kubernetes")
 	}).RESTConfig("")
 	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "jobs"}}`)
 	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`)

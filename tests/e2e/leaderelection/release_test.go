@@ -68,7 +68,7 @@ func (g *gate) hold() (open func()) {
 //	b  waits ─────────────────── leads ────────────────────────────────────────────
 func TestLeaderElectionGivesUpTheLeaseOfTheNextLeader(t *testing.T) {
 	require.Enabled(t, "kubernetes")
-	server, err := servers.StartKubernetes(t.Context())
+	server, err := servers.Start(t.Context(), "kubernetes")
 	require.Available(t, "kubernetes", err)
 	t.Cleanup(func() {
 		if err := server.Stop(); err != nil {
