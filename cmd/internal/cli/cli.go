@@ -91,7 +91,7 @@ func Dumb() bool { return os.Getenv("TERM") == "dumb" }
 
 // Prepare adds --version and the help and completion commands to root, and makes it reject
 // unknown commands, unknown flags and empty flag values. A root without RunE prints its
-// help. Its annotations map each removed command to what to use instead. Call Prepare after adding
+// help. Call Prepare after adding
 // all subcommands and after SetOut, because cobra's completion command captures the output.
 func Prepare(root *cobra.Command) {
 	root.Version = Version()
@@ -99,10 +99,6 @@ func Prepare(root *cobra.Command) {
 	root.SilenceUsage, root.SilenceErrors = true, true
 	if root.RunE == nil {
 		root.Args, root.RunE = knownCommand, showHelp
-	}
-	for name, successor := range root.Annotations {
-		removed := func(*cobra.Command, []string) error { return fmt.Errorf("%s was removed; %s", name, successor) }
-		root.AddCommand(&cobra.Command{Use: name, Hidden: true, DisableFlagParsing: true, RunE: removed})
 	}
 	root.SetFlagErrorFunc(flagError)
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), "FlagUsages |", "FlagUsagesWrapped 80 |"))
@@ -134,9 +130,6 @@ func helpCommand() *cobra.Command {
 		Short: "Show the help of a command",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			topic, rest, err := cmd.Root().Find(args)
-			if _, removed := cmd.Root().Annotations[topic.Name()]; removed && topic.Hidden {
-				return topic.RunE(topic, rest)
-			}
 			if err == nil && len(rest) > 0 {
 				err = knownCommand(topic, rest)
 			}
@@ -203,4 +196,19 @@ func Positive(cmd *cobra.Command, names ...string) error {
 		}
 	}
 	return nil
+}
+
+// Args requires exactly the named arguments.
+func Args(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) == len(names):
+			return nil
+		case len(args) < len(names):
+			return fmt.Errorf("%s needs %s", cmd.CommandPath(), names[len(args)])
+		case len(names) == 0:
+			return fmt.Errorf("%s takes no argument, but got %q", cmd.CommandPath(), args[0])
+		}
+		return fmt.Errorf("%s takes only %s, but also got %q", cmd.CommandPath(), strings.Join(names, " "), args[len(names)])
+	}
 }

@@ -2,7 +2,6 @@
 package lockbench
 
 import (
-	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -24,8 +23,6 @@ func Main(args []string) int {
 	return cli.Run(rootCommand(), args, os.Stdout, os.Stderr)
 }
 
-const distantServer = "use acquire or failover, with --latency or --backend tcp://HOST:PORT"
-
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockbench",
@@ -41,29 +38,10 @@ Exit codes:
 		Example: `  lockbench acquire --latency 0,10ms,50ms
   lockbench failover --backend redis --subject 'exec:python3 adapter.py'
   lockbench tune --max-failover 15s --survive 5s`,
-		Annotations: map[string]string{
-			"agent": distantServer, "machines": distantServer, "diff": "use benchstat on the two result.bench files",
-		},
 	}
 	cli.AddGroup(root, "Measure a lock:", acquireCommand(), failoverCommand(), peersCommand())
 	cli.AddGroup(root, "Choose lease settings:", tuneCommand())
 	cli.AddGroup(root, "Work with results:", showCommand())
 	root.AddCommand(clientcmd.New(lookup.Live()))
 	return root
-}
-
-// noArgs rejects positional arguments.
-func noArgs(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s takes no argument, but %q was given", cmd.CommandPath(), args[0])
-}
-
-// oneFile requires exactly one argument.
-func oneFile(cmd *cobra.Command, args []string) error {
-	if len(args) != 1 {
-		return fmt.Errorf("%s takes 1 file, but got %d", cmd.CommandPath(), len(args))
-	}
-	return nil
 }

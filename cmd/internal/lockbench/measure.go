@@ -33,7 +33,7 @@ func acquireCommand() *cobra.Command {
 		Example: `  lockbench acquire
   lockbench acquire --cases uncontended --latency 0,10ms,50ms
   lockbench acquire --backend redis --subject 'exec:python3 adapter.py'`,
-		Args: noArgs,
+		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.Positive(cmd, "ttl", "renew", "samples", "duration"); err != nil {
 				return err
@@ -139,7 +139,7 @@ too. A setting takes about eight times its ttl, and the final trial three.`,
 		Example: `  lockbench tune --max-failover 15s --survive 5s
   lockbench tune --backend kubernetes --subject lib:client-go --ttl 15s
   lockbench tune --backend sim --survive 1m --latency 30ms`,
-		Args: noArgs,
+		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			c.Network, err = faults.one(cmd)
 			if err := cmp.Or(err, cli.Positive(cmd, "max-failover", "survive")); err != nil {
@@ -178,7 +178,7 @@ same settings, in turns. If the backend has no store for the reference, the
 first subject takes its place.`,
 		Example: `  lockbench peers --backend etcd
   lockbench peers --backend redis --subject 'exec:python3 adapter.py'`,
-		Args: noArgs,
+		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			c.Faults, err = faults.one(cmd)
 			if err := cmp.Or(err, cli.Positive(cmd, "ttl", "renew", "clients", "rounds"), lookup.CheckBackend(f.backend)); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench/report"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
@@ -19,7 +20,7 @@ func showCommand() *cobra.Command {
 		Short: "Print a result file, or render it as HTML and SVG",
 		Example: `  lockbench show result.json
   lockbench show result.json --out report`,
-		Args: oneFile,
+		Args: cli.Args("RESULT.json"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := readResult(args[0])
 			if err != nil {

@@ -41,7 +41,7 @@ For the folder of a probe's finding, check prints the findings of that probe,
 with their stories. It uses no baseline. A history alone lacks the requests.`,
 		Example: `  locksim check history.jsonl --html report.html
   zcat history.jsonl.gz | locksim check - --set ttl=10s`,
-		Args: namedArgs("HISTORY|DIR"),
+		Args: cli.Args("HISTORY|DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error { return runCheck(cmd, args[0], set, o) },
 	}
 	fl := cmd.Flags()

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/adapters"
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness/scenario"
 )
 
@@ -43,9 +44,9 @@ offset.`,
 			case cmd.Flags().NFlag() > 0:
 				return errors.New("--out needs --build")
 			case len(args) < 2:
-				return namedArgs(choice)(cmd, args)
+				return cli.Args(choice)(cmd, args)
 			}
-			return namedArgs(choice, "DIR")(cmd, args)
+			return cli.Args(choice, "DIR")(cmd, args)
 		},
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) == 0 {

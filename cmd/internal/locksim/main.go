@@ -2,10 +2,8 @@
 package locksim
 
 import (
-	"fmt"
 	"os"
 	"runtime"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -51,14 +49,6 @@ For shell completion, see locksim completion --help.`,
   locksim probe --backend redis --subject 'exec:python3 mylock/adapter.py'
   locksim run                                # test our lock under random faults
   locksim replay nats-get-put                # see a known race, step by step`,
-		Annotations: map[string]string{
-			"explore": "use locksim probe, or locksim run --seeds N",
-			"gate":    "use locksim run --seed random",
-			"matrix":  "use locksim probe --subject NAME; results/scorecard.md has the models",
-			"repro":   "use locksim replay RACE",
-			"servers": "use locksim doctor --install BACKEND",
-			"shrink":  "use locksim replay --shrink DIR",
-		},
 	}
 	cli.AddGroup(root, "Test a lock:", probeCommand(), runCommand(), replayCommand(), checkCommand())
 	cli.AddGroup(root, "Set up:", initCommand(), listCommand(), doctorCommand())
@@ -66,21 +56,6 @@ For shell completion, see locksim completion --help.`,
 	root.AddCommand(clientcmd.New(lookup.Live()))
 	root.CompletionOptions.HiddenDefaultCmd = true
 	return root
-}
-
-// namedArgs requires exactly the named arguments.
-func namedArgs(names ...string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		switch {
-		case len(args) == len(names):
-			return nil
-		case len(args) < len(names):
-			return fmt.Errorf("%s needs %s", cmd.CommandPath(), names[len(args)])
-		case len(names) == 0:
-			return fmt.Errorf("%s takes no argument, but got %q", cmd.CommandPath(), args[0])
-		}
-		return fmt.Errorf("%s takes only %s, but also got %q", cmd.CommandPath(), strings.Join(names, " "), args[len(names)])
-	}
 }
 
 // exitWith converts an exit code to the error that a command returns.

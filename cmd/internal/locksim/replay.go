@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
@@ -46,7 +47,7 @@ run, and then the same race on a real server if it needs no faults.`,
 		Example: `  locksim replay runs/natslock-sim-2
   locksim replay runs/natslock-sim-6 --shrink --out small
   locksim replay nats-get-put`,
-		Args: namedArgs("DIR|FILE|RACE"),
+		Args: cli.Args("DIR|FILE|RACE"),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return raceNames(), cobra.ShellCompDirectiveDefault

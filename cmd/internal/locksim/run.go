@@ -89,7 +89,7 @@ draws the first seed, and prints it with the command that repeats the run.`,
   locksim run --seed random --budget 5m --faults clock --junit results.xml
   locksim run --seeds 1000 --workload hold=30s,die=10%
   locksim run --backend nats --subject 'exec:python3 mylock.py'`,
-		Args: namedArgs(),
+		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()

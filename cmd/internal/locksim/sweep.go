@@ -36,7 +36,7 @@ environment as by the nats command. Without a server, start embeds one.`,
 		Example: `  locksim sweep start --local 4
   locksim sweep start --server nats://host --name nightly --seeds 1000000
   locksim sweep worker --server nats://host --name nightly`,
-		Args: namedArgs(),
+		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(sweepStartCommand(), sweepWorkerCommand(), sweepStatusCommand(), sweepStopCommand())
@@ -73,7 +73,7 @@ A finished sweep is reported again until locksim sweep stop removes it.
 With --seed random, each start draws a new sweep, and prints the command that
 resumes it.`,
 		Example: "  locksim sweep start --local 4 --seeds 100000",
-		Args:    namedArgs(),
+		Args:    cli.Args(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
 	}
 	fl := cmd.Flags()
@@ -232,7 +232,7 @@ func sweepWorkerCommand() *cobra.Command {
 		Long: `Worker joins a sweep created by locksim sweep start. It must be the same build
 of locksim. It may be killed at any time; its seeds then go to another worker.`,
 		Example: "  locksim sweep worker --server nats://host --name nightly",
-		Args:    namedArgs(),
+		Args:    cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !f.child {
 				return f.work(cmd.Context(), cmd)
@@ -299,7 +299,7 @@ func sweepStatusCommand() *cobra.Command {
 		Use:     "status",
 		Short:   "Show the progress of the sweeps on a server",
 		Example: "  locksim sweep status --name nightly",
-		Args:    namedArgs(),
+		Args:    cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			server, err := at.connect(cmd.Context(), openServer)
 			if err != nil {
@@ -335,7 +335,7 @@ func sweepStopCommand() *cobra.Command {
 		Use:     "stop",
 		Short:   "Stop a sweep and delete its results",
 		Example: "  locksim sweep stop --name nightly",
-		Args:    namedArgs(),
+		Args:    cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if name == "" {
 				return errors.New("--name is required, because stop deletes the sweep's results")

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	pretty "github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/lockproof/lockproof/internal/humanize"
 )
@@ -20,7 +19,6 @@ const (
 type Table struct {
 	rows    [][]string // the first is the header
 	wrapped int        // -1 for none
-	configs []pretty.ColumnConfig
 }
 
 // New returns a table with the given column headings.
@@ -29,14 +27,6 @@ func New(header ...string) *Table { return &Table{rows: [][]string{header}, wrap
 // Wrap wraps a column, counted from 0, so that the table fits in 80 columns. It returns t.
 func (t *Table) Wrap(column int) *Table {
 	t.wrapped = column
-	return t
-}
-
-// AlignRight right-aligns the given columns, counted from 0. It returns t.
-func (t *Table) AlignRight(columns ...int) *Table {
-	for _, i := range columns {
-		t.configs = append(t.configs, pretty.ColumnConfig{Number: i + 1, Align: text.AlignRight})
-	}
 	return t
 }
 
@@ -55,7 +45,6 @@ func (t *Table) Print(w io.Writer) error {
 	out := pretty.NewWriter()
 	out.Style().Options = pretty.OptionsNoBordersAndSeparators
 	out.Style().Box.PaddingLeft, out.Style().Box.PaddingRight = "", strings.Repeat(" ", gap)
-	out.SetColumnConfigs(t.configs)
 	room := t.wrapWidth()
 	for _, cells := range t.rows {
 		row := make(pretty.Row, len(cells))

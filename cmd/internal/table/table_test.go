@@ -6,17 +6,17 @@ import (
 )
 
 func TestPrint(t *testing.T) {
-	tab := New("name", "description", "n").Wrap(1).AlignRight(2)
+	tab := New("name", "description", "n").Wrap(1)
 	tab.Add("a", strings.Repeat("word ", 14)+"end", "100")
 	tab.Add("b", "short", "7")
 	var b strings.Builder
 	if err := tab.Print(&b); err != nil {
 		t.Fatal(err)
 	}
-	const want = `name  description                                                              n
+	const want = `name  description                                                            n
 a     word word word word word word word word word word word word word word  100
       end
-b     short                                                                    7
+b     short                                                                  7
 `
 	if b.String() != want {
 		t.Errorf("got\n%swant\n%s", &b, want)
