@@ -3,7 +3,6 @@ package fleet
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -97,12 +96,12 @@ func (c *Collector) pollAndRefill(ctx context.Context) error {
 		return err
 	}
 	// Purge first: a message that the consumer considers acknowledged would block its subject.
-	if err := retry(ctx, nil, func(ctx context.Context) error {
+	if _, err := retry(ctx, func(ctx context.Context) (jetstream.Stream, error) {
 		queue, err := c.Sweep.js.Stream(ctx, queuePrefix+c.Sweep.Name)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		return queue.Purge(ctx)
+		return queue, queue.Purge(ctx)
 	}); err != nil {
 		return wrapError(c.Sweep.Name, err)
 	}
@@ -111,9 +110,8 @@ func (c *Collector) pollAndRefill(ctx context.Context) error {
 
 // consumer returns the consumer that all workers share, with its current state as CachedInfo.
 func (s *Sweep) consumer(ctx context.Context) (queue jetstream.Consumer, err error) {
-	err = retry(ctx, nil, func(ctx context.Context) (err error) {
-		queue, err = s.js.Consumer(ctx, queuePrefix+s.Name, consumerName)
-		return err
+	queue, err = retry(ctx, func(ctx context.Context) (jetstream.Consumer, error) {
+		return s.js.Consumer(ctx, queuePrefix+s.Name, consumerName)
 	})
 	return queue, wrapError(s.Name, err)
 }
@@ -126,10 +124,8 @@ func (c *Collector) enqueue(ctx context.Context) error {
 		if c.done[n] {
 			continue
 		}
-		var f jetstream.PubAckFuture
-		err := retry(ctx, nil, func(context.Context) (err error) {
-			f, err = s.js.PublishMsgAsync(&natsgo.Msg{Subject: queueSubject(s.Name, strconv.Itoa(n))}, jetstream.WithExpectLastSequencePerSubject(0))
-			return err
+		f, err := retry(ctx, func(context.Context) (jetstream.PubAckFuture, error) {
+			return s.js.PublishMsgAsync(&natsgo.Msg{Subject: queueSubject(s.Name, strconv.Itoa(n))}, jetstream.WithExpectLastSequencePerSubject(0))
 		})
 		if err != nil {
 			return wrapError(s.Name, err)
@@ -150,34 +146,25 @@ func (c *Collector) enqueue(ctx context.Context) error {
 	return nil
 }
 
-// state returns the state of the result stream.
-func (s *Sweep) state(ctx context.Context) (state jetstream.StreamState, err error) {
-	err = retry(ctx, nil, func(ctx context.Context) error {
-		info, err := s.results.Info(ctx)
-		if err == nil {
-			state = info.State
-		}
-		return err
-	})
-	return state, err
+// info returns the current state of the result stream.
+func (s *Sweep) info(ctx context.Context) (*jetstream.StreamInfo, error) {
+	return retry(ctx, func(ctx context.Context) (*jetstream.StreamInfo, error) { return s.results.Info(ctx) })
 }
 
 // poll reads new results. It fetches them by sequence number, which keeps working across a
 // server restart.
 func (c *Collector) poll(ctx context.Context) error {
 	s := c.Sweep
-	state, err := s.state(ctx)
+	info, err := s.info(ctx)
 	if err != nil {
 		return wrapError(s.Name, err)
 	}
-	if state.LastSeq < c.lastSeq {
+	if info.State.LastSeq < c.lastSeq {
 		c.lastSeq = 0
 	}
-	for seq := c.lastSeq + 1; seq <= state.LastSeq; seq++ {
-		var m *jetstream.RawStreamMsg
-		err := retry(ctx, nil, func(ctx context.Context) (err error) {
-			m, err = s.results.GetMsg(ctx, seq)
-			return err
+	for seq := c.lastSeq + 1; seq <= info.State.LastSeq; seq++ {
+		m, err := retry(ctx, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+			return s.results.GetMsg(ctx, seq)
 		})
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			continue // deleted
@@ -201,9 +188,9 @@ func (c *Collector) add(m *jetstream.RawStreamMsg) error {
 	if strings.HasSuffix(m.Subject, ".end") {
 		return decodeAbort(m)
 	}
-	n, err := lastToken(m.Subject)
-	if err != nil || n < 0 || n >= c.Sweep.Spec.numRanges() {
-		return fmt.Errorf("sweep %s: result message %s does not name a valid range", c.Sweep.Name, m.Subject)
+	n, err := c.Sweep.rangeOf(m.Subject)
+	if err != nil {
+		return err
 	}
 	r, err := decodeResult(m)
 	if err != nil || c.done[n] {

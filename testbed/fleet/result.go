@@ -31,13 +31,6 @@ type result struct {
 	Dropped int `json:"not_kept,omitempty"`
 }
 
-// abortMessage ends a sweep before it is complete.
-type abortMessage struct {
-	Worker string `json:"worker"`
-	// Reason is the error message, or "" if the sweep ended because too many runs were stuck.
-	Reason string `json:"why"`
-}
-
 // compress returns v as compressed JSON.
 func compress(v any) ([]byte, error) {
 	var b bytes.Buffer
@@ -69,6 +62,7 @@ func decodeResult(m *jetstream.RawStreamMsg) (*result, error) {
 }
 
 // publishOnce publishes v unless the subject already has a message, and reports whether it did.
+// onError, if set, is called with the first transient error.
 func (s *Sweep) publishOnce(ctx context.Context, onError func(error), subject string, v any) (stored bool, err error) {
 	data, err := compress(v)
 	if err != nil {
@@ -77,14 +71,18 @@ func (s *Sweep) publishOnce(ctx context.Context, onError func(error), subject st
 	if limit := s.js.Conn().MaxPayload(); int64(len(data)) > limit {
 		return false, fmt.Errorf("result of %d bytes exceeds the server's limit of %d; start the sweep with a smaller --range", len(data), limit)
 	}
-	err = retry(ctx, onError, func(ctx context.Context) error {
-		_, err := s.js.PublishMsg(ctx, &natsgo.Msg{Subject: subject, Data: data}, jetstream.WithExpectLastSequencePerSubject(0))
+	_, err = retry(ctx, func(ctx context.Context) (*jetstream.PubAck, error) {
+		ack, err := s.js.PublishMsg(ctx, &natsgo.Msg{Subject: subject, Data: data}, jetstream.WithExpectLastSequencePerSubject(0))
 		if errors.Is(err, jetstream.ErrNoStreamResponse) { // the server is starting, or the sweep was removed
 			if _, gone := s.results.Info(ctx); errors.Is(gone, jetstream.ErrStreamNotFound) {
-				return gone
+				return nil, gone
 			}
 		}
-		return err
+		if err != nil && isTransient(err) && onError != nil {
+			onError(err)
+			onError = nil
+		}
+		return ack, err
 	})
 	if isDuplicate(err) {
 		return false, nil // possibly our own message, if the response was lost
@@ -103,9 +101,8 @@ func (s *Sweep) resultOf(ctx context.Context, n int) (*result, error) {
 
 // lastMessage returns the message for a subject in the result stream, or nil.
 func (s *Sweep) lastMessage(ctx context.Context, subject string) (m *jetstream.RawStreamMsg, err error) {
-	err = retry(ctx, nil, func(ctx context.Context) error {
-		m, err = s.results.GetLastMsgForSubject(ctx, subject)
-		return err
+	m, err = retry(ctx, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+		return s.results.GetLastMsgForSubject(ctx, subject)
 	})
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
@@ -115,11 +112,12 @@ func (s *Sweep) lastMessage(ctx context.Context, subject string) (m *jetstream.R
 
 // abort ends the sweep for all workers and coordinators.
 func (s *Sweep) abort(ctx context.Context, worker, reason string) error {
-	_, err := s.publishOnce(ctx, nil, abortSubject(s.Name), abortMessage{worker, redact.String(reason)})
+	_, err := s.publishOnce(ctx, nil, abortSubject(s.Name), AbortError{worker, redact.String(reason)})
 	return err
 }
 
-// AbortError reports that a worker ended the sweep before it was complete.
+// AbortError reports that a worker ended the sweep before it was complete. It is also the message that
+// ends the sweep; that has no Reason if too many runs were stuck.
 type AbortError struct{ Worker, Reason string }
 
 func (e *AbortError) Error() string {
@@ -127,75 +125,39 @@ func (e *AbortError) Error() string {
 }
 
 func decodeAbort(m *jetstream.RawStreamMsg) error {
-	var e abortMessage
+	var e AbortError
 	if err := decompress(m.Data, &e); err != nil {
 		return fmt.Errorf("decode abort message: %w", err)
 	}
 	if e.Reason == "" {
 		return nil
 	}
-	return &AbortError{e.Worker, e.Reason}
+	return &e
 }
 
-// storeRuns stores the run folders of failed seeds as seed-N.tar.gz, and returns how many
-// it dropped, usually for lack of space. A dropped folder can be recreated by running its
-// seed.
-func (s *Sweep) storeRuns(ctx context.Context, runs []*harness.Result) (dropped int, err error) {
-	if len(runs) == 0 {
-		return 0, nil
-	}
+// storeRun stores the run folder of a failed seed as seed-N.tar.gz.
+func (s *Sweep) storeRun(ctx context.Context, r *harness.Result) (err error) {
 	dir, err := tempdir.New("sweep")
 	if err != nil {
-		return len(runs), err
+		return err
 	}
 	defer func() { err = errors.Join(err, dir.Remove()) }()
-	for i, r := range runs {
-		name := fmt.Sprintf("seed-%d", r.Scenario.Seed)
-		folder, err := report.WriteFolder(filepath.Join(dir.Path(), name), r)
-		if err != nil {
-			return len(runs) - i, err
-		}
-		packed, err := pack(folder.Dir, name)
-		if err != nil {
-			return len(runs) - i, err
-		}
-		if err := withTimeout(ctx, func(ctx context.Context) error { return s.put(ctx, name+".tar.gz", packed) }); err != nil {
-			return len(runs) - i, err
-		}
+	name := fmt.Sprintf("seed-%d", r.Scenario.Seed)
+	if _, err := report.WriteFolder(filepath.Join(dir.Path(), name), r); err != nil {
+		return err
 	}
-	return 0, nil
-}
-
-func (s *Sweep) put(ctx context.Context, name string, data []byte) error {
+	var packed bytes.Buffer
+	z := gzip.NewWriter(&packed)
+	archive := tar.NewWriter(z)
+	if err := errors.Join(archive.AddFS(os.DirFS(dir.Path())), archive.Close(), z.Close()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	store, err := s.js.ObjectStore(ctx, runsPrefix+s.Name)
 	if err != nil {
 		return err
 	}
-	_, err = store.Put(ctx, jetstream.ObjectMeta{Name: name}, bytes.NewReader(data))
+	_, err = store.Put(ctx, jetstream.ObjectMeta{Name: name + ".tar.gz"}, &packed)
 	return err
-}
-
-// pack returns the files in dir as a tar.gz archive with the top-level directory name.
-func pack(dir, name string) ([]byte, error) {
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	var b bytes.Buffer
-	z := gzip.NewWriter(&b)
-	archive := tar.NewWriter(z)
-	for _, f := range files {
-		data, err := os.ReadFile(filepath.Join(dir, f.Name()))
-		if err != nil {
-			return nil, err
-		}
-		if err := archive.WriteHeader(&tar.Header{Name: name + "/" + f.Name(), Mode: 0o644, Size: int64(len(data))}); err != nil {
-			return nil, err
-		}
-		if _, err := archive.Write(data); err != nil {
-			return nil, err
-		}
-	}
-	err = errors.Join(archive.Close(), z.Close())
-	return b.Bytes(), err
 }

@@ -10,38 +10,25 @@ import (
 )
 
 const (
-	// requestTimeout bounds one request.
+	// requestTimeout bounds one request. It is also the client library's default, for a context without a deadline.
 	requestTimeout = 5 * time.Second
 	// retryInterval is the delay between attempts.
 	retryInterval = 200 * time.Millisecond
 )
 
-// retry repeats a request until it succeeds, fails permanently, or ctx is done. onError,
-// if set, is called with the first transient error.
-func retry(ctx context.Context, onError func(error), request func(context.Context) error) error {
+// retry repeats a request until it succeeds, fails permanently, or ctx is done.
+func retry[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
 	for {
-		err := withTimeout(ctx, request)
+		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
+		result, err := request(attempt)
+		cancel()
 		if err == nil || !isTransient(err) {
-			return err
-		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if onError != nil {
-			onError(err)
-			onError = nil
+			return result, err
 		}
 		if err := sleep(ctx, retryInterval); err != nil {
-			return err
+			return result, err
 		}
 	}
-}
-
-// withTimeout makes one request, bounded by requestTimeout.
-func withTimeout(ctx context.Context, request func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	return request(ctx)
 }
 
 // sleep waits for d, or returns the cause of ctx if it is done first.

@@ -52,18 +52,12 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg C
 	}
 	s, err := open(ctx, js, name)
 	if errors.Is(err, ErrNoSweep) {
-		err = withTimeout(ctx, func(ctx context.Context) error {
-			_, err := js.CreateStream(ctx, jetstream.StreamConfig{
-				Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), abortSubject(name)},
-				Metadata:    map[string]string{specKey: string(spec.encode())},
-				Description: "results of locksim sweep",
-			})
-			if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-				return nil // another coordinator just created it
-			}
-			return err
+		_, err = js.CreateStream(ctx, jetstream.StreamConfig{
+			Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), abortSubject(name)},
+			Metadata:    map[string]string{specKey: string(spec.encode())},
+			Description: "results of locksim sweep",
 		})
-		if err != nil {
+		if err != nil && !errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) { // another coordinator may have just created it
 			return nil, wrapError(name, err)
 		}
 		s, err = open(ctx, js, name)
@@ -80,7 +74,7 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg C
 	if !s.Spec.equal(spec) {
 		return nil, fmt.Errorf("sweep %s %w: it has other settings", name, ErrIncompatible)
 	}
-	return s, wrapError(name, withTimeout(ctx, func(ctx context.Context) error { return s.createQueue(ctx, cfg) }))
+	return s, wrapError(name, s.createQueue(ctx, cfg))
 }
 
 // createQueue creates the work queue, its consumer and the object store.
@@ -131,32 +125,28 @@ func List(ctx context.Context, conn *natsgo.Conn) ([]string, error) {
 		return nil, err
 	}
 	var names []string
-	err = withTimeout(ctx, func(ctx context.Context) error {
-		streams := js.StreamNames(ctx)
-		for stream := range streams.Name() {
-			if name, ours := strings.CutPrefix(stream, sweepPrefix); ours {
-				names = append(names, name)
-			}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	streams := js.StreamNames(ctx)
+	for stream := range streams.Name() {
+		if name, ours := strings.CutPrefix(stream, sweepPrefix); ours {
+			names = append(names, name)
 		}
-		return streams.Err()
-	})
+	}
 	slices.Sort(names)
-	return names, wrapError("", err)
+	return names, wrapError("", streams.Err())
 }
 
 func open(ctx context.Context, js jetstream.JetStream, name string) (*Sweep, error) {
 	if err := ValidateName(name); err != nil {
 		return nil, err
 	}
-	s := &Sweep{Name: name, js: js}
-	err := withTimeout(ctx, func(ctx context.Context) (err error) {
-		s.results, err = js.Stream(ctx, sweepPrefix+name)
-		return err
-	})
+	results, err := js.Stream(ctx, sweepPrefix+name)
 	if err != nil {
 		return nil, wrapError(name, err)
 	}
-	info := s.results.CachedInfo()
+	info := results.CachedInfo()
+	s := &Sweep{Name: name, Created: info.Created, js: js, results: results}
 	text, ours := info.Config.Metadata[specKey]
 	if !ours {
 		return nil, fmt.Errorf("sweep %s %w: stream %s has no sweep metadata", name, ErrIncompatible, sweepPrefix+name)
@@ -164,7 +154,6 @@ func open(ctx context.Context, js jetstream.JetStream, name string) (*Sweep, err
 	if s.Spec, err = decodeSpec(text); err != nil {
 		return nil, fmt.Errorf("sweep %s %w: %w", name, ErrIncompatible, err)
 	}
-	s.Created = info.Created
 	return s, nil
 }
 
@@ -179,16 +168,12 @@ func Remove(ctx context.Context, conn *natsgo.Conn, name string) error {
 		return err
 	}
 	// Delete the results last: the sweep exists as long as they do, so a failed Remove can be retried.
-	return wrapError(name, withTimeout(ctx, func(ctx context.Context) error {
-		if err := js.DeleteStream(ctx, queuePrefix+name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
-			return err
+	for _, err := range []error{js.DeleteStream(ctx, queuePrefix+name), js.DeleteObjectStore(ctx, runsPrefix+name)} {
+		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) && !errors.Is(err, jetstream.ErrBucketNotFound) {
+			return wrapError(name, err)
 		}
-		if err := js.DeleteObjectStore(ctx, runsPrefix+name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) &&
-			!errors.Is(err, jetstream.ErrBucketNotFound) {
-			return err
-		}
-		return js.DeleteStream(ctx, sweepPrefix+name)
-	}))
+	}
+	return wrapError(name, js.DeleteStream(ctx, sweepPrefix+name))
 }
 
 // wrapError adds to a NATS error what it means for the sweep.
@@ -212,10 +197,14 @@ func wrapError(name string, err error) error {
 func queueSubject(name, n string) string  { return "lockproof.queue." + name + "." + n }
 func resultSubject(name, n string) string { return "lockproof.sweep." + name + ".result." + n }
 
-// abortSubject returns the subject of the abortMessage.
+// abortSubject returns the subject of the AbortError.
 func abortSubject(name string) string { return "lockproof.sweep." + name + ".end" }
 
-// lastToken returns the number at the end of a subject.
-func lastToken(subject string) (int, error) {
-	return strconv.Atoi(subject[strings.LastIndexByte(subject, '.')+1:])
+// rangeOf returns the range whose number ends a subject.
+func (s *Sweep) rangeOf(subject string) (int, error) {
+	n, err := strconv.Atoi(subject[strings.LastIndexByte(subject, '.')+1:])
+	if err != nil || n < 0 || n >= s.Spec.numRanges() {
+		return 0, fmt.Errorf("sweep %s: message %s does not name a valid range", s.Name, subject)
+	}
+	return n, nil
 }

@@ -79,12 +79,12 @@ func fetch(ctx context.Context, queue jetstream.Consumer) (jetstream.Msg, error)
 // finished reports whether the sweep is complete, aborted or removed.
 func (w *Worker) finished(ctx context.Context) (bool, error) {
 	s := w.Sweep
-	state, err := s.state(ctx)
+	info, err := s.info(ctx)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		w.Log("the sweep was removed")
 		return true, nil
 	}
-	if err != nil || state.Msgs >= uint64(s.Spec.numRanges()) {
+	if err != nil || info.State.Msgs >= uint64(s.Spec.numRanges()) {
 		return err == nil, wrapError(s.Name, err)
 	}
 	m, err := s.lastMessage(ctx, abortSubject(s.Name))
@@ -93,9 +93,9 @@ func (w *Worker) finished(ctx context.Context) (bool, error) {
 
 // process runs the range in m, stores its result, and then acknowledges m.
 func (w *Worker) process(ctx context.Context, m jetstream.Msg) error {
-	n, err := lastToken(m.Subject())
-	if err != nil || n < 0 || n >= w.Sweep.Spec.numRanges() {
-		return fmt.Errorf("sweep %s: queue message %s does not name a valid range", w.Sweep.Name, m.Subject())
+	n, err := w.Sweep.rangeOf(m.Subject())
+	if err != nil {
+		return err
 	}
 	done, err := w.Sweep.resultOf(ctx, n)
 	switch {
@@ -161,8 +161,11 @@ func (w *Worker) run(ctx context.Context, n int) (*result, error) {
 		return nil, err
 	}
 	r := &result{Worker: w.Name, Shard: p}
-	if r.Dropped, err = w.Sweep.storeRuns(ctx, p.Failures()); err != nil {
-		w.Log(fmt.Sprintf("%d run folders of %s were not stored: %v", r.Dropped, w.describe(n), err))
+	for _, run := range p.Failures() {
+		if err := w.Sweep.storeRun(ctx, run); err != nil { // usually for lack of space; its seed recreates it
+			r.Dropped++
+			w.Log(fmt.Sprintf("the run folder of seed %d was not stored: %v", run.Scenario.Seed, err))
+		}
 	}
 	return r, nil
 }
