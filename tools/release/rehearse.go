@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -91,8 +92,10 @@ func withoutReplacements(dir string) (restore func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := dropReplacements(mod); err != nil {
-		return nil, err
+	for _, r := range slices.Clone(mod.Replace) {
+		if err := mod.DropReplace(r.Old.Path, r.Old.Version); err != nil {
+			return nil, err
+		}
 	}
 	name := mod.Syntax.Name
 	return func() error { return os.WriteFile(name, before, 0o644) }, writeMod(mod)

@@ -139,7 +139,7 @@ func TestCheckSumFindsUnwantedSDK(t *testing.T) {
 		"clean": "github.com/nats-io/nats.go v1.0.0 h1:x\ngithub.com/nats-io/nkeys v0.1.0/go.mod h1:x\n",
 		"dirty": "github.com/nats-io/nats.go v1.0.0 h1:x\ngithub.com/aws/smithy-go v1.0.0/go.mod h1:x\n",
 	})
-	u := backend("nats", "nats", "nats keys")
+	u := user{allowedSDKs: []string{"nats", "nats keys"}}
 	if lines, err := u.checkSum(filepath.Join(root, "clean")); err != nil || lines != 2 {
 		t.Errorf("%d lines, %v", lines, err)
 	}

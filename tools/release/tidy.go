@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/mod/modfile"
 )
@@ -48,62 +47,26 @@ func tidy(ctx context.Context, root string, m module, all []module, diff bool) (
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	replacesRoot := slices.ContainsFunc(m.mod.Replace, func(r *modfile.Replace) bool { return r.Old.Path == rootModule })
-	if err := replaceOurs(m.mod, root, all); err != nil {
-		return nil, err
-	}
-	m.mod.Syntax.Name = filepath.Join(temp, "go.mod")
-	if err := writeMod(m.mod); err != nil {
-		return nil, err
-	}
-	if sum, err := os.ReadFile(filepath.Join(dir, "go.sum")); err == nil {
-		if err := os.WriteFile(filepath.Join(temp, "go.sum"), sum, 0o644); err != nil {
+	for _, name := range []string{"go.mod", "go.sum"} {
+		text, _ := os.ReadFile(filepath.Join(dir, name)) // go.mod has been read, and go.sum may be missing
+		if err := os.WriteFile(filepath.Join(temp, name), text, 0o644); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := runGo(ctx, dir, []string{"GOWORK=off", "GOFLAGS=-mod=mod"}, "mod", "tidy", "-modfile="+m.mod.Syntax.Name); err != nil {
-		return nil, err
-	}
-	mod, err := readMod(temp)
-	if err != nil {
-		return nil, err
-	}
-	if err := dropReplacements(mod); err != nil {
-		return nil, err
-	}
-	if replacesRoot { // a module keeps its own directive for the root
-		up := strings.Repeat("../", strings.Count(m.dir, "/")) + ".."
-		if err := mod.AddReplace(rootModule, "", up, ""); err != nil {
-			return nil, err
+	add, drop := []string{"mod", "edit"}, []string{"mod", "edit"}
+	for _, other := range all {
+		replaced := slices.ContainsFunc(m.mod.Replace, func(r *modfile.Replace) bool { return r.Old.Path == other.path })
+		if other.path != m.path && !replaced {
+			add = append(add, "-replace="+other.path+"="+filepath.Join(root, other.dir))
+			drop = append(drop, "-dropreplace="+other.path)
 		}
 	}
-	if err := writeMod(mod); err != nil {
-		return nil, err
+	for _, args := range [][]string{add, {"mod", "tidy"}, drop} {
+		if _, err := runGo(ctx, dir, []string{"GOWORK=off", "GOFLAGS=-mod=mod"}, append(args, "-modfile="+filepath.Join(temp, "go.mod"))...); err != nil {
+			return nil, err
+		}
 	}
 	return copyChanged(temp, dir, diff)
-}
-
-// replaceOurs adds replace directives that point into the checkout at root.
-func replaceOurs(mod *modfile.File, root string, all []module) error {
-	for _, other := range all {
-		if other.path == mod.Module.Mod.Path {
-			continue
-		}
-		if err := mod.AddReplace(other.path, "", filepath.Join(root, other.dir), ""); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// dropReplacements removes all replace directives.
-func dropReplacements(mod *modfile.File) error {
-	for _, r := range slices.Clone(mod.Replace) {
-		if err := mod.DropReplace(r.Old.Path, r.Old.Version); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // copyChanged copies go.mod and go.sum from temp to dir if they differ.

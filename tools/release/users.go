@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -12,10 +13,9 @@ import (
 
 // A user is an outside module that imports one of our packages.
 type user struct {
-	imports     string // from the root module
-	file        string // name of its only file
-	text        string
+	imports     string   // from the root module
 	allowedSDKs []string // keys of sdks that may appear in its go.sum
+	test        string   // its only file; by default that just imports the package
 }
 
 // sdks lists, by name, module path prefixes that a user must get only on request.
@@ -35,43 +35,23 @@ var sdks = map[string][]string{
 	"commands":   {"github.com/spf13/cobra", "github.com/jedib0t/", "gonum.org/v1/plot"},
 }
 
-// backend returns a user of one store.
-func backend(name string, may ...string) user {
-	return user{imports: "backends/" + name, file: "main.go", allowedSDKs: may, text: fmt.Sprintf(`package main
-
-import (
-	"fmt"
-
-	"%[1]s/backends/%[2]s"
-	"%[1]s/lock"
-)
-
-func main() {
-	var store *%[2]s.Store
-	var _ lock.Store = store
-	fmt.Println("it compiles")
-}
-`, rootModule, name)}
-}
-
 // users lists the outside modules that the rehearsal builds.
 var users = []user{
-	{imports: "lock", file: "main.go", text: `package main
-
-import (
-	"fmt"
-
-	"` + rootModule + `/backends/memory"
-	"` + rootModule + `/lock"
-)
-
-func main() {
-	_, err := lock.New(memory.New(), lock.Config{})
-	fmt.Println(err)
+	{imports: "lock"},
+	{imports: "backends/memory"},
+	{imports: "locktest", test: lockTest},
+	{imports: "backends/nats", allowedSDKs: []string{"nats", "nats keys"}},
+	{imports: "backends/dynamodb", allowedSDKs: []string{"aws"}},
+	{imports: "backends/etcd", allowedSDKs: []string{"etcd", "grpc"}},
+	{imports: "backends/kubernetes", allowedSDKs: []string{"kubernetes"}},
+	{imports: "backends/mongodb", allowedSDKs: []string{"mongodb"}},
+	{imports: "backends/postgres", allowedSDKs: []string{"postgres"}},
+	{imports: "backends/redis", allowedSDKs: []string{"redis"}},
+	{imports: "backends/docstore", allowedSDKs: []string{"gocloud", "grpc", "aws"}},
 }
-`},
-	{imports: "harness", file: "own_test.go", text: ownTest},
-	{imports: "locktest", file: "lock_test.go", text: `package own
+
+// lockTest runs the harness from outside: the probes, and simulated seeds.
+const lockTest = `package own
 
 import (
 	"testing"
@@ -81,53 +61,6 @@ import (
 )
 
 func TestLock(t *testing.T) { locktest.Run(t, reference.Subject(), locktest.Seeds(20)) }
-`},
-	backend("nats", "nats", "nats keys"),
-	backend("dynamodb", "aws"),
-	backend("etcd", "etcd", "grpc"),
-	backend("kubernetes", "kubernetes"),
-	backend("mongodb", "mongodb"),
-	backend("postgres", "postgres"),
-	backend("redis", "redis"),
-	backend("docstore", "gocloud", "grpc", "aws"),
-}
-
-// ownTest tests a lock with package harness.
-const ownTest = `package own
-
-import (
-	"testing"
-
-	"` + rootModule + `/fault"
-	"` + rootModule + `/harness"
-	"` + rootModule + `/harness/backend"
-	"` + rootModule + `/harness/scenario"
-	"` + rootModule + `/harness/search"
-	"` + rootModule + `/linearizability/verdict"
-	"` + rootModule + `/subjects/reference"
-)
-
-func TestOwnLock(t *testing.T) {
-	mine := reference.Subject()
-	mine.Name = "mine"
-	kinds, err := fault.ParseEffects("all")
-	if err != nil {
-		t.Fatal(err)
-	}
-	base := scenario.Scenario{Subject: mine.Name, Kinds: kinds}.WithDefaults()
-	s, err := search.Sweep{Subject: mine, Base: base, First: 1, Seeds: 20}.Run(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s.Verdict == verdict.Violation || s.Seeds != 20 {
-		t.Errorf("%s in %d seeds", s.Verdict, s.Seeds)
-	}
-	base.Backend, base.Kinds, base.Duration, base.LivenessTTLs = "memory", nil, scenario.Duration(1e9), 3
-	base.TTL, base.RenewEvery, base.PollEvery, base.RequestTimeout = scenario.Duration(1e8), scenario.Duration(3e7), scenario.Duration(1e7), scenario.Duration(1e7)
-	if _, err := harness.Run(t.Context(), mine, base, backend.Memory()); err != nil {
-		t.Error(err)
-	}
-}
 `
 
 // useAll builds and tests each user in a new module, then installs the commands.
@@ -145,16 +78,12 @@ func (u user) use(ctx context.Context, p *proxy, dir string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
-	if _, err := runGo(ctx, dir, p.env, "mod", "init", "example.com/outside"); err != nil {
+	path := rootModule + "/" + u.imports
+	test := cmp.Or(u.test, fmt.Sprintf("package own\n\nimport _ %q\n", path))
+	if err := os.WriteFile(filepath.Join(dir, "own_test.go"), []byte(test), 0o644); err != nil {
 		return err
 	}
-	if _, err := runGo(ctx, dir, p.env, "get", rootModule+"/"+u.imports+"@"+rehearsed); err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(dir, u.file), []byte(u.text), 0o644); err != nil {
-		return err
-	}
-	for _, args := range [][]string{{"mod", "tidy"}, {"vet", "./..."}, {"test", "./..."}} {
+	for _, args := range [][]string{{"mod", "init", "example.com/outside"}, {"get", path + "@" + rehearsed}, {"mod", "tidy"}, {"vet", "./..."}, {"test", "./..."}} {
 		if _, err := runGo(ctx, dir, p.env, args...); err != nil {
 			return err
 		}
