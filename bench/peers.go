@@ -184,8 +184,8 @@ func compare(cells []result.Cell, names []string) string {
 
 // compareCell adds the ratio of the two medians to c, and returns how c compares, or "" if a median is missing.
 func compareCell(c *result.Cell, reference result.Cell) string {
-	q, ok := quantile(*c, 0.5)
-	r, refOK := quantile(reference, 0.5)
+	q, ok := c.Distribution().Quantile(0.5)
+	r, refOK := reference.Distribution().Quantile(0.5)
 	if !ok || !refOK || r.Value == 0 {
 		return ""
 	}

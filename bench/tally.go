@@ -115,7 +115,7 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 	if t.stuck == 0 {
 		c.AddDistribution(result.NewDistribution(name, t.samples))
 	}
-	if p50, ok := quantile(c, 0.5); ok {
+	if p50, ok := c.Distribution().Quantile(0.5); ok {
 		c.Metrics = append(c.Metrics, result.Metric{
 			Name: result.MedianName, Unit: "ns", Value: float64(p50.Value), Low: float64(p50.Low), High: float64(p50.High),
 			Better: result.LowerIsBetter, Samples: roundMedians(t.samples),
@@ -147,20 +147,12 @@ func cellName(labels []result.Label) string {
 	return strings.Join(parts, "/")
 }
 
-// quantile returns a quantile of the cell's distribution, if it has enough samples.
-func quantile(c result.Cell, fraction float64) (q result.Quantile, ok bool) {
-	if len(c.Distributions) == 0 {
-		return q, false
-	}
-	return c.Distributions[0].Quantile(fraction)
-}
-
 func duration[N ~int64 | float64](ns N) string { return humanize.Duration(time.Duration(ns)) }
 
 // summary returns the figures of a cell as words: "p50 1.2s, p99 2s".
 func summary(c result.Cell) string {
-	p50, ok := quantile(c, 0.5)
-	switch p99, enough := quantile(c, 0.99); {
+	p50, ok := c.Distribution().Quantile(0.5)
+	switch p99, enough := c.Distribution().Quantile(0.99); {
 	case c.Overloaded:
 		return "unknown (overloaded host)"
 	case enough:

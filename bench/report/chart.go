@@ -71,13 +71,10 @@ func timeAxis(a *axis, low, high float64) (logarithmic bool) {
 
 // spread returns the p50 of a cell, and its p99 or else its slowest sample.
 func spread(c result.Cell) (p50, tail float64, isP99, ok bool) {
-	if len(c.Distributions) == 0 {
-		return 0, 0, false, false
-	}
-	median, ok := c.Distributions[0].Quantile(0.5)
-	p99, isP99 := c.Distributions[0].Quantile(0.99)
+	median, ok := c.Distribution().Quantile(0.5)
+	p99, isP99 := c.Distribution().Quantile(0.99)
 	if !isP99 {
-		p99.Value = c.Distributions[0].Max
+		p99.Value = c.Distribution().Max
 	}
 	return max(1, float64(median.Value)), max(1, float64(p99.Value)), isP99, ok
 }
@@ -144,7 +141,7 @@ func (d *drawing) curve(key string, cells []result.Cell) {
 	highest := slices.MaxFunc(tails, func(a, b point) int { return cmp.Compare(a.y, b.y) })
 	linearAxis(&d.x, tails[0].x, tails[len(tails)-1].x, format)
 	linearAxis(&d.y, 0, highest.y, duration)
-	name, which := cells[0].Distributions[0].Name, cells[0].Labels[0]
+	name, which := cells[0].Distribution().Name, cells[0].Labels[0]
 	d.x.label, d.y.label = key, name
 	d.caption = fmt.Sprintf("Time of the %s against %s (%s: %s).", name, key, which.Key, which.Value)
 	if slices.ContainsFunc(cells, func(c result.Cell) bool { return c.Overloaded }) {

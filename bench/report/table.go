@@ -17,7 +17,7 @@ type table struct {
 	Rows    []row
 	// Legend explains the columns that are not obvious.
 	Legend []string
-	cells  []result.Cell // one for each row, which shows its first distribution
+	cells  []result.Cell // one for each row
 }
 
 type column struct {
@@ -41,14 +41,9 @@ const twoHolders = "two holders"
 
 // newTable returns the table of r.
 func newTable(r *result.Result) table {
-	var t table
+	t := table{cells: r.Cells}
 	for _, c := range r.Cells {
-		for i := range max(1, len(c.Distributions)) {
-			one := c
-			one.Distributions = c.Distributions[min(i, len(c.Distributions)):]
-			t.cells = append(t.cells, one)
-			t.Rows = append(t.Rows, row{Advised: c.Remark == result.Advised, Broken: c.Overlaps > 0})
-		}
+		t.Rows = append(t.Rows, row{Advised: c.Remark == result.Advised, Broken: c.Overlaps > 0})
 	}
 	for _, key := range labelKeys(r.Cells) {
 		if varies(r.Cells, key) || leads(r.Kind, key) {
@@ -94,9 +89,6 @@ func (t *table) addTimeColumns(r *result.Result) {
 			}
 			return text(c.Distributions[0])
 		}
-	}
-	if len(t.cells) > len(r.Cells) {
-		t.add(column{Name: "time"}, distribution(func(d result.Distribution) string { return d.Name }))
 	}
 	t.add(column{Name: "samples", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return humanize.Count(d.Count) }))
 	missing := false

@@ -1,5 +1,4 @@
-// Package result defines the file format of lockbench, the statistics that fill it, and
-// the comparison of two results.
+// Package result defines the file format of lockbench, and the statistics that fill it.
 package result
 
 import (
@@ -79,7 +78,7 @@ type Cell struct {
 	// Labels are the parameters, in display order.
 	Labels        []Label        `json:"labels,omitempty"`
 	Metrics       []Metric       `json:"metrics,omitempty"`
-	Distributions []Distribution `json:"distributions,omitempty"`
+	Distributions []Distribution `json:"distributions,omitempty"` // at most one
 	// Overlaps is the number of times that two clients held a lock at once during the measurement.
 	Overlaps int `json:"overlaps,omitempty"`
 	// Overloaded is set if the host stalled so much that the figures describe it rather than the lock.
@@ -174,14 +173,12 @@ func (c Cell) Metric(name string) (m Metric, ok bool) {
 	return Metric{}, false
 }
 
-// Distribution returns the named distribution and whether c has it.
-func (c Cell) Distribution(name string) (d Distribution, ok bool) {
-	for _, d := range c.Distributions {
-		if d.Name == name {
-			return d, true
-		}
+// Distribution returns the times of c, or the zero Distribution if it has none.
+func (c Cell) Distribution() Distribution {
+	if len(c.Distributions) == 0 {
+		return Distribution{}
 	}
-	return Distribution{}, false
+	return c.Distributions[0]
 }
 
 // Overloaded reports whether any cell was measured on an overloaded host.

@@ -112,10 +112,8 @@ const tooFew = "-"
 
 // quantile formats a quantile of a cell.
 func quantile(c result.Cell, fraction float64) string {
-	if len(c.Distributions) > 0 {
-		if q, ok := c.Distributions[0].Quantile(fraction); ok {
-			return humanize.Duration(time.Duration(q.Value))
-		}
+	if q, ok := c.Distribution().Quantile(fraction); ok {
+		return humanize.Duration(time.Duration(q.Value))
 	}
 	return tooFew
 }

@@ -131,19 +131,19 @@ func (w *workspace) bench(ctx context.Context, l lock, r *row) error {
 		return nil
 	}
 	var err1, err2 error
-	r.Acquire, err1 = w.benchmark(ctx, l, acquireArguments, result.AcquireName)
-	r.Failover, err2 = w.benchmark(ctx, l, failoverArguments, result.FailoverName)
+	r.Acquire, err1 = w.benchmark(ctx, l, acquireArguments)
+	r.Failover, err2 = w.benchmark(ctx, l, failoverArguments)
 	return errors.Join(err1, err2)
 }
 
-func (w *workspace) benchmark(ctx context.Context, l lock, arguments []string, distribution string) (*timing, error) {
+func (w *workspace) benchmark(ctx context.Context, l lock, arguments []string) (*timing, error) {
 	text, failure := w.command(ctx, l, "lockbench", arguments...)
 	res, err := result.Read(text)
 	if err != nil || len(res.Cells) != 1 {
 		return nil, errors.Join(errors.New(arguments[0]+" has no result"), failure)
 	}
 	cell := res.Cells[0]
-	d, _ := cell.Distribution(distribution)
+	d := cell.Distribution()
 	median, ok := d.Quantile(0.5)
 	if !ok {
 		return nil, fmt.Errorf("%s has no median: %s", arguments[0], res.Answer)

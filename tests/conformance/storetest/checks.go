@@ -29,15 +29,11 @@ func PutAndRemove(t *testing.T, store interface {
 		t.Fatal("create after remove:", err)
 	}
 	revision, err := store.Put(ctx, "k", []byte("two"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	if record, err := store.Get(ctx, "k"); err != nil || string(record.Value) != "two" || record.Revision != revision {
 		t.Fatalf("got %+v, %v", record, err)
 	}
-	if err := store.Remove(ctx, "k"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, store.Remove(ctx, "k"))
 	if _, err := store.Get(ctx, "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Fatal("after remove:", err)
 	}

@@ -21,9 +21,7 @@ func Survives(t *testing.T, a, b lock.Store, event func()) {
 	config := lock.Config{TTL: 10 * Timeout, PollEvery: 100 * time.Millisecond} // nothing expires
 	name := t.Name()
 	first, err := Client(t, a, "holder", config).Acquire(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	waiting := make(chan error, 1)
 	config.Hooks.Waiting = func(held *lock.HeldError) { waiting <- held }
 	waiter := Client(t, b, "waiter", config)
@@ -48,12 +46,8 @@ func Survives(t *testing.T, a, b lock.Store, event func()) {
 	if len(granted) > 0 {
 		t.Fatal("the wait ended before the release:", <-granted)
 	}
-	if err := first.Release(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := Await(t, granted); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, first.Release(t.Context()))
+	Must(t, Await(t, granted))
 	if second.Token() <= first.Token() {
 		t.Errorf("token %d after %d", second.Token(), first.Token())
 	}

@@ -70,9 +70,7 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 func Create(t testing.TB, store lock.Store, key string) lock.Revision {
 	t.Helper()
 	revision, err := store.CompareAndSwap(t.Context(), key, "", []byte("v"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return revision
 }
 
@@ -125,9 +123,7 @@ func CloseEndsWaits(t *testing.T, store interface {
 func Proxy(t testing.TB, address string) *live.Proxy {
 	t.Helper()
 	p, err := live.NewProxy(address, live.ProxyConfig{Chooser: live.NewSyncChooser(noJitter{})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
 }
@@ -142,9 +138,7 @@ func Client(t testing.TB, store lock.Store, owner string, config lock.Config) *l
 	t.Helper()
 	config.Owner = owner
 	c, err := lock.New(store, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	t.Cleanup(func() { _ = c.Close(context.WithoutCancel(t.Context())) })
 	return c
 }
@@ -193,9 +187,7 @@ func StopOnCleanup(t testing.TB, stop func() error) {
 func ClosedAddress(t testing.TB) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	listener.Close()
 	return listener.Addr().String()
 }
