@@ -32,20 +32,20 @@ func openDocstoreMem(_ context.Context, o backend.Options) (backend.Instance, er
 	if err != nil {
 		return nil, err
 	}
-	c := docstoreClient(collection, docstore.Config{}, nil)
-	c.close = func() {} // all clients share the collection
-	dial := func(ctx context.Context, _ string) (*backend.Connection, error) { return c.connection(ctx) }
+	dial := func(ctx context.Context, _ string) (*backend.Connection, error) {
+		c := docstoreClient(docstore.Config{}, nil, func() (*gocloud.Collection, error) { return collection, nil })
+		c.close = func() {} // all clients share the collection
+		return c.connection(ctx)
+	}
 	return &backend.Servers{Description: "gocloud.dev memdocstore", Dial: dial, Stop: collection.Close}, nil
 }
 
 func dialDocstoreDynamoDB(_ context.Context, s *servers.Server, via string, o backend.Options) (*client, error) {
 	db, closeIdle := s.DynamoDB(via)
-	// The lock does its own retries, because it must know which writes are in doubt.
-	collection, err := awsdynamodb.OpenCollection(awssdk.New(db.Options(), dynamodb.SendOnce), o.Namespace, docstore.DefaultKeyField, "", nil)
-	if err != nil {
-		return nil, err
-	}
-	c := docstoreClient(collection, docstore.Config{BeforeRead: consistent.DynamoDB}, closeIdle)
+	c := docstoreClient(docstore.Config{BeforeRead: consistent.DynamoDB}, closeIdle, func() (*gocloud.Collection, error) {
+		// The lock does its own retries, because it must know which writes are in doubt.
+		return awsdynamodb.OpenCollection(awssdk.New(db.Options(), dynamodb.SendOnce), o.Namespace, docstore.DefaultKeyField, "", nil)
+	})
 	c.access = s.AWSCredentials()
 	c.create = func(ctx context.Context) error {
 		return dynamodb.CreateTable(ctx, db, dynamodb.TableConfig{Table: o.Namespace, PartitionKey: docstore.DefaultKeyField})
@@ -63,22 +63,29 @@ func dialFirestore(_ context.Context, s *servers.Server, via string, o backend.O
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	collection, err := gcpfirestore.OpenCollection(db, gcpfirestore.CollectionResourceID("lockproof", o.Namespace), docstore.DefaultKeyField, nil)
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return docstoreClient(collection, docstore.Config{}, func() { _ = conn.Close() }), nil
+	return docstoreClient(docstore.Config{}, func() { _ = conn.Close() }, func() (*gocloud.Collection, error) {
+		return gcpfirestore.OpenCollection(db, gcpfirestore.CollectionResourceID("lockproof", o.Namespace), docstore.DefaultKeyField, nil)
+	}), nil
 }
 
 // docstoreClient returns the client of a collection. closeSDK closes the client that the collection uses.
-func docstoreClient(collection *gocloud.Collection, config docstore.Config, closeSDK func()) *client {
+// The collection is opened with the store, because its table may not exist before.
+func docstoreClient(config docstore.Config, closeSDK func(), open func() (*gocloud.Collection, error)) *client {
+	var collection *gocloud.Collection
 	return &client{
-		open: func(ctx context.Context) (lock.Store, error) { return docstore.Open(ctx, collection, config) },
+		open: func(ctx context.Context) (_ lock.Store, err error) {
+			if collection, err = open(); err != nil {
+				return nil, err
+			}
+			return docstore.Open(ctx, collection, config)
+		},
 		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
 			return docstoreBaseline(ctx, collection, key)
 		},
 		close: func() {
-			_ = collection.Close() // makes its requests fail
+			if collection != nil {
+				_ = collection.Close() // makes its requests fail
+			}
 			closeSDK()
 		},
 	}
