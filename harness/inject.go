@@ -15,12 +15,12 @@ type unsupported = fault.Unsupported
 // and wraps errors.ErrUnsupported.
 func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
 	firing := -1 // guarded by d.mu
-	event := history.Event{Op: FaultOp(f), Phase: history.Invoke, Client: max(0, f.Target)}
+	event := history.Event{Op: history.OpFault, Fault: &f, Phase: history.Invoke, Client: max(0, f.Target)}
 	ended := sync.OnceFunc(func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.firings[firing].Until = d.Now()
-		d.Note(history.Event{Op: event.Op, Phase: history.OK, Client: event.Client})
+		d.Note(history.Event{Op: event.Op, Fault: &f, Phase: history.OK, Client: event.Client})
 	})
 	stop, err := d.inject(f, func() {
 		d.mu.Lock()
@@ -50,19 +50,11 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	}), nil
 }
 
-// FaultOp returns the operation that records f in a history. A crash has none: the client records it.
-func FaultOp(f fault.Fault) history.Op {
-	return map[fault.Impact]history.Op{
-		fault.BreaksContract: history.OpBreach, fault.Outage: history.OpOutage, fault.Pauses: history.OpPause,
-		fault.Skews: history.OpSkew, fault.Delays: history.OpDelay, fault.Cuts: history.OpCut,
-	}[f.Impact()]
-}
-
 func (d *Driver) inject(f fault.Fault, fired func()) (end func() error, err error) {
-	switch op := FaultOp(f); {
+	switch op := f.Impact(); {
 	case d.live == nil:
 		return d.sim.Inject(f, fired)
-	case op == history.OpSkew && d.run.subject.Program != nil:
+	case op == fault.Skews && d.run.subject.Program != nil:
 		if err := d.live.slots[f.Target].program.clockError(); err != nil {
 			return nil, err
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/sim"
@@ -277,10 +276,10 @@ func (r *run) forScripts(now func() time.Duration, sendsRequests bool) {
 // placeFor decides in what process the client's next incarnation runs. It fails if no such process can be
 // given the script's fault.
 func (s *slot) placeFor(script Script) error {
-	p, op := &s.program, FaultOp(script.Fault)
+	p, op := &s.program, script.Fault.Impact()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.described, p.fakeClock = script.Subject.Program, op == history.OpSkew
+	p.described, p.fakeClock = script.Subject.Program, op == fault.Skews
 	var err error
 	if p.fakeClock && p.described != nil {
 		err = p.clockError()
@@ -288,7 +287,7 @@ func (s *slot) placeFor(script Script) error {
 		err = unsupported("a library in this process reads the host's clock; run it as a program")
 	}
 	p.fakeClock = p.fakeClock && err == nil
-	p.lane = lane{alone: p.fakeClock || op == history.OpPause, fakeClock: p.fakeClock}
+	p.lane = lane{alone: p.fakeClock || op == fault.Pauses, fakeClock: p.fakeClock}
 	if script.Scenario.Probe != nil {
 		p.lane.probe = script.Scenario.Probe.Name()
 	}

@@ -58,10 +58,10 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		shift(&x.At, &x.Until)
 		x.Until = cmp.Or(x.Until, end)
 		p.HealAt = max(p.HealAt, x.Until)
-		switch FaultOp(x.Fault) {
-		case history.OpPause:
+		switch x.Fault.Impact() {
+		case fault.Pauses:
 			p.Paused = append(p.Paused, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
-		case history.OpBreach:
+		case fault.BreaksContract:
 			p.StoreContractBroken = true
 		}
 		if x.Fault.Effect == fault.LostWrite {

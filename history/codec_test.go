@@ -73,6 +73,7 @@ func TestReadErrors(t *testing.T) {
 func TestReadLimits(t *testing.T) {
 	header := func(fields string) string { return `{"schema":"lockproof.history/v2",` + fields + "}\n" }
 	const tamper = `{"at":2,"op":"tamper","phase":"info","lock":"a"}` + "\n"
+	const pause = `{"at":2,"client":0,"process":0,"op":"fault","phase":"ok","fault":"pause c0"}` + "\n"
 	with := func(fields string) string { return minimalHeader + strings.Replace(tamper, `"a"`, fields, 1) }
 	for text, want := range map[string]string{
 		header(`"end":"2ns","events":1`) + tamper:                          "",
@@ -90,11 +91,15 @@ func TestReadLimits(t *testing.T) {
 		with(`"a","process":0`):                                            "client is missing",
 		with(`"a","mode":"any"`):                                           "unknown mode",
 		with(`"a","mode":"exclusive"`):                                     "",
-		with(`7`):                                                          "lock has the wrong type",
-		with(`"\\ud800\n\ud83d\ude00\td800"`):                              "",
-		with(`"\ud83d\ude00\ud800"`):                                       "not UTF-8",
-		with(`"\ud83dxude00"`):                                             "not UTF-8",
-		strings.Replace(with(`"a"`), "tamper", "crash", 1):                 "client is missing",
+		with(`"a","fault":"pause c0"`):                                     "fault must not be set",
+		minimalHeader + pause:                                              "",
+		minimalHeader + strings.Replace(pause, "c0", "c1", 1):              "not the target",
+		minimalHeader + strings.Replace(pause, "pause c0", "", 1):          "fault is missing",
+		with(`7`):                                          "lock has the wrong type",
+		with(`"\\ud800\n\ud83d\ude00\td800"`):              "",
+		with(`"\ud83d\ude00\ud800"`):                       "not UTF-8",
+		with(`"\ud83dxude00"`):                             "not UTF-8",
+		strings.Replace(with(`"a"`), "tamper", "crash", 1): "client is missing",
 	} {
 		_, h, err := history.Read(strings.NewReader(text))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) || len(h) > 0 && h[0].Client != 0 {

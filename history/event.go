@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/lockproof/lockproof/fault"
 )
 
 // Events is the history of one run, ordered by true time (as opposed to any client's clock).
@@ -53,6 +55,8 @@ type Event struct {
 	// Requests is the number of requests that a returning call sent to the store. It is 0 if that
 	// is unknown, or if the server was too slow to time the call.
 	Requests int32 `json:"requests,omitzero"`
+	// Fault is the fault that an OpFault records.
+	Fault *fault.Fault `json:"fault,omitzero"`
 	// Detail is free text. Checkers may quote it, but no verdict depends on it.
 	Detail string `json:"detail,omitzero"`
 }
@@ -113,6 +117,10 @@ func (e *Event) Validate() error {
 		return fmt.Errorf("%v without a grant", e.Op)
 	case e.Grant != 0 && !needsGrant && e.Op != OpCrash:
 		return fmt.Errorf("%v %v with grant %d: grant must not be set", e.Op, e.Phase, e.Grant)
+	case e.Op == OpFault && (e.Fault == nil || e.Fault.Impact() == 0):
+		return errors.New("fault is missing")
+	case e.Op == OpFault && e.Client != max(0, e.Fault.Target):
+		return fmt.Errorf("client %d is not the target of the fault %q", e.Client, e.Fault)
 	case misplaced != "":
 		return fmt.Errorf("%v %v: %s must not be set", e.Op, e.Phase, misplaced)
 	case e.Holder != nil && uint(*e.Holder) >= MaxClients:
@@ -156,6 +164,7 @@ func (e *Event) misplacedField() string {
 	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)
 	check("not_after", e.NotAfter != 0, e.is(infoOnly, OpAcquire, OpRenew, OpRelease) && !e.NotApplied)
 	check("requests", e.Requests != 0, e.is(anyResult, calls...))
+	check("fault", e.Fault != nil, e.Op == OpFault)
 	check("try", e.Try, e.is(invokeOnly, OpAcquire))
 	check("has_limit", e.HasLimit, e.is(invokeOnly, OpAcquire))
 	check("auto_renew", e.AutoRenew, e.is(okOnly, OpAcquire))

@@ -14,13 +14,13 @@ import (
 func validEvents() map[string]history.Event {
 	all := map[string]history.Event{}
 	for ops, phases := range map[string][]history.Phase{
-		"acquire renew release inspect close":                {history.Invoke, history.OK, history.Fail, history.Info},
-		"expire lost resume crash give-up tamper":            {history.Info},
-		"delay cut pause skew outage breach stall terminate": {history.Invoke, history.OK},
-		"extend reenter leave downgrade repeat":              {history.Invoke, history.OK, history.Fail, history.Info},
-		"claim exit":                                         {history.OK, history.Fail, history.Info},
-		"start request cancel work output skip":              {history.Info},
-		"ask load":                                           {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
+		"acquire renew release inspect close":     {history.Invoke, history.OK, history.Fail, history.Info},
+		"expire lost resume crash give-up tamper": {history.Info},
+		"fault stall":                           {history.Invoke, history.OK},
+		"extend reenter leave downgrade repeat": {history.Invoke, history.OK, history.Fail, history.Info},
+		"claim exit":                            {history.OK, history.Fail, history.Info},
+		"start request cancel work output skip": {history.Info},
+		"ask load":                              {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
 	} {
 		for _, name := range strings.Fields(ops) {
 			for _, phase := range phases {
@@ -28,6 +28,9 @@ func validEvents() map[string]history.Event {
 				e.Op, _ = historytest.Named(name, history.OpSkip)
 				if !slices.Contains(strings.Fields("acquire inspect close crash give-up tamper "+ofWorld), name) || e.Op == history.OpAcquire && phase == history.OK {
 					e.Grant = 1
+				}
+				if e.Op == history.OpFault {
+					e.Fault = historytest.Fault("cut!", 0)
 				}
 				all[name+" "+phase.String()] = e
 			}
@@ -43,6 +46,7 @@ func TestValidatePhasesAndGrants(t *testing.T) {
 			for grant := range int64(2) {
 				e := history.Event{At: 5, Lock: "a", Op: op, Phase: phase, Grant: grant}
 				known, ok := valid[fmt.Sprint(op, " ", phase)]
+				e.Fault = known.Fault
 				if err := e.Validate(); (err == nil) != (ok && (known == e || op == history.OpCrash)) {
 					t.Errorf("%v %v with grant %d: error %v", op, phase, grant, err)
 				}
@@ -140,7 +144,7 @@ func TestEventString(t *testing.T) {
 
 func TestConstantStrings(t *testing.T) {
 	got := fmt.Sprint(history.OpSkip, history.OpSkip+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
-	if want := "skip op(38) info phase(5) exclusive shared held proof(3)"; got != want {
+	if want := "skip op(32) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -182,4 +186,4 @@ func TestEventTextCoversEveryOp(t *testing.T) {
 }
 
 // ofWorld lists the operations of probes that are no calls.
-const ofWorld = "delay cut pause skew outage breach stall start request skip work output claim terminate exit"
+const ofWorld = "fault stall start request skip work output claim exit"

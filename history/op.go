@@ -54,19 +54,12 @@ const (
 	// persists it with a later write, and ok when the lock confirms that it is stored.
 	OpStore
 
-	// The remaining operations occur only in probes; see [Op.OfProbe]. They belong to no process.
+	// OpFault records an injected Fault: invoke when it fires, and ok when it ends. Client is its
+	// target, or 0 for the server. It belongs to no process, and is an excuse only in a probe.
+	OpFault
 
-	// OpDelay, OpCut, OpPause and OpSkew are faults of a client: invoke when one fires, and ok when it
-	// ends. A delay holds messages back, and loses none. A cut loses or rejects messages, or breaks a
-	// connection. A pause stops the process, and a skew offsets its wall clock.
-	OpDelay
-	OpCut
-	OpPause
-	OpSkew
-	// OpOutage and OpBreach are likewise faults of the server, and have no client. In a breach the server
-	// breaks its contract: its clock jumps, or it loses writes.
-	OpOutage
-	OpBreach
+	// The remaining operations occur only in probes, and belong to no process.
+
 	// OpStall (invoke, then ok) is a time in which the server answered nobody, with no fault active.
 	OpStall
 	// OpStart (info) records that the client's new process has reached the server, or that a replica's has started.
@@ -92,16 +85,14 @@ const (
 	// OpClaim records that a replica wrote the record of Lock: ok, or info if the outcome is unknown. TTL is the
 	// lease that it took, or 0 if it left the lock free.
 	OpClaim
-	// OpTerminate is a fault like OpPause: the replica's main process gets a signal at the invoke, and is killed by the ok.
-	OpTerminate
 	// OpExit records the end of a replica's process: ok for status 0, fail for any other, and info if it was killed.
 	OpExit
 	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
 	OpSkip
 )
 
-// OfProbe reports whether o occurs only in probes. The checks of a lock's promises ignore such events.
-func (o Op) OfProbe() bool { return OpDelay <= o && o <= OpSkip }
+// OfProbe reports whether o matters only to the verdict of a probe.
+func (o Op) OfProbe() bool { return OpFault <= o && o <= OpSkip }
 
 // ops has the name of each operation, the phases that it may have, and what its events must refer to.
 var ops = [...]struct {
@@ -126,12 +117,7 @@ var ops = [...]struct {
 	OpClose:     {"close", anyPhase, nothing},
 	OpLoad:      {"load", okOnly, aGrant},
 	OpStore:     {"store", invokeOrOK, aGrant},
-	OpDelay:     {"delay", invokeOrOK, nothing},
-	OpCut:       {"cut", invokeOrOK, nothing},
-	OpPause:     {"pause", invokeOrOK, nothing},
-	OpSkew:      {"skew", invokeOrOK, nothing},
-	OpOutage:    {"outage", invokeOrOK, nothing},
-	OpBreach:    {"breach", invokeOrOK, nothing},
+	OpFault:     {"fault", invokeOrOK, nothing},
 	OpStall:     {"stall", invokeOrOK, nothing},
 	OpStart:     {"start", infoOnly, nothing},
 	OpRequest:   {"request", infoOnly, nothing},
@@ -144,7 +130,6 @@ var ops = [...]struct {
 	OpWork:      {"work", infoOnly, nothing},
 	OpOutput:    {"output", infoOnly, nothing},
 	OpClaim:     {"claim", anyResult, nothing},
-	OpTerminate: {"terminate", invokeOrOK, nothing},
 	OpExit:      {"exit", anyResult, nothing},
 	OpSkip:      {"skip", infoOnly, nothing},
 }

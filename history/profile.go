@@ -182,7 +182,7 @@ func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {
 }
 
 // Progress returns a function that must be called with each event in turn, and reports whether that shows the
-// application getting on. A unit of work does. So does the successful exit of a job that has nothing left to do: one
+// application making progress. A unit of work does. So does the successful exit of a job that has nothing left to do: one
 // of its processes has worked for at least half of its usual length, and so may have finished.
 func (w Work) Progress() func(Event) bool {
 	began, done := map[int]int64{}, false // by client, the first unit of its process
@@ -195,6 +195,7 @@ func (w Work) Progress() func(Event) bool {
 		case e.Op == OpExit && works:
 			done = done || e.Phase == OK || e.At-first >= int64(w.Once)/2
 		}
-		return e.Op == OpWork || w.Once > 0 && done && e.Op == OpExit && e.Phase == OK
+		finished := w.Once > 0 && done && e.is(okOnly, OpExit)
+		return e.Op == OpWork || finished
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -55,9 +56,9 @@ func readCases(t *testing.T, name string) []tableCase {
 
 // eachCase runs check on the cases of every property.
 func eachCase(t *testing.T, check func(t *testing.T, property int, c tableCase)) {
-	for i, of := range properties {
-		t.Run(of.name, func(t *testing.T) {
-			for _, c := range readCases(t, of.name) {
+	for i, of := range promises.Properties {
+		t.Run(of.Name, func(t *testing.T) {
+			for _, c := range readCases(t, of.Name) {
 				check(t, i, c)
 			}
 		})
@@ -148,6 +149,21 @@ func TestLocksAreIndependent(t *testing.T) {
 			if !ok {
 				t.Errorf("%s: together %+v\napart %+v\n  and %+v", c.where, got, a, b)
 			}
+		}
+	})
+}
+
+func TestFaultEventsExcuseNothingOutsideProbes(t *testing.T) {
+	const faults = "; cut! c0 0-; pause! c1 0-; delay! c2 0-; outage! c0 0-; lost-write! c0 0-3"
+	eachCase(t, func(t *testing.T, property int, c tableCase) {
+		p, h := historytest.Parse(c.script)
+		if len(h) == 0 || h[len(h)-1].At < 3 {
+			return // the faults would lengthen the history
+		}
+		_, withFaults := historytest.Parse(c.script + faults)
+		want, got := Check(t.Context(), p, h).Properties[property], Check(t.Context(), p, withFaults).Properties[property]
+		if got.Verdict != want.Verdict || got.Counts() != want.Counts() {
+			t.Errorf("%s: with faults %+v\nwithout %+v", c.where, got, want)
 		}
 	})
 }

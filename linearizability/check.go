@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/liveness"
+	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -20,19 +21,19 @@ import (
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken}
 	t, err := load(p, h)
-	for _, def := range properties {
+	for _, def := range promises.Properties {
 		property := verdict.Property{Detail: "not checked: the checker was stopped"}
 		switch {
 		case err != nil:
 			v.Malformed, property.Detail = err.Error(), "malformed history: "+err.Error()
 		case ctx.Err() != nil:
-		case def.name == verdict.MutualExclusion, def.name == verdict.Progress && t.IsProbe():
+		case def.Name == verdict.MutualExclusion, def.Name == verdict.Progress && t.IsProbe():
 			property = verdict.Property{Verdict: verdict.NotApplicable} // a default invariant decides it
 		default:
-			property = checkPromise(ctx, t, def.name)
+			property = checkPromise(ctx, t, def.Name)
 		}
-		property.Name, property.Class = def.name, def.class
-		property.Informational = def.name == verdict.ProtectedEffectUnfenced || def.name == verdict.MutualExclusion && p.Promises.FencedOnly
+		property.Name, property.Class = def.Name, def.Class
+		property.Informational = def.Name == verdict.ProtectedEffectUnfenced || def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
 		v.Properties = append(v.Properties, property)
 	}
 	if err == nil {
@@ -51,7 +52,7 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 		return v.Properties[0]
 	}
 	v.Properties[0].Verdict = verdict.OK
-	applyRules(context.Background(), &v, t, []timeline.Rule{{Property: verdict.MutualExclusion, Check: safety.MutualExclusion}})
+	applyRules(context.Background(), &v, t, []timeline.Rule{{Property: verdict.MutualExclusion, Check: safety.MutualExclusion, AnyRun: true}})
 	return v.Properties[0]
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -255,7 +256,7 @@ func TestMalformedHistories(t *testing.T) {
 		if reasons[name] == "" || !strings.Contains(v.Malformed, reasons[name]) {
 			t.Errorf("%s: %q, want %q", name, v.Malformed, reasons[name])
 		}
-		if v.Verdict != verdict.Unknown || len(v.Properties) != len(properties) {
+		if v.Verdict != verdict.Unknown || len(v.Properties) != len(promises.Properties) {
 			t.Errorf("%s: verdict %v on %d properties", name, v.Verdict, len(v.Properties))
 		}
 		if err := Validate(h); err == nil && name != "malformed-too-many-clients" {
@@ -268,7 +269,7 @@ func TestCheckCancelledIsUnknown(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-token-order-decreases.jsonl")
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	if v := Check(ended, p, h); v.Verdict != verdict.Unknown || len(v.Properties) != len(properties) {
+	if v := Check(ended, p, h); v.Verdict != verdict.Unknown || len(v.Properties) != len(promises.Properties) {
 		t.Errorf("%+v", v)
 	}
 }

@@ -25,7 +25,7 @@ func genProbe(t *rapid.T) string {
 	for range rapid.IntRange(1, 4).Draw(t, "acquires") {
 		client, took := oneOf(t, " c0", " c1", " c2"), step()
 		if rapid.Bool().Draw(t, "fault") {
-			script += "; " + oneOf(t, "cut!", "delay!", "pause!", "skew!", "outage!", "breach!") + oneOf(t, " c0", " c1") + span()
+			script += "; " + oneOf(t, "cut!", "delay!", "pause!", "skew!", "outage!", "store-clock!") + oneOf(t, " c0", " c1") + span()
 		}
 		outcome := oneOf(t, "", "", "", " shared", " fail Held Try", " info")
 		script += fmt.Sprintf("; acquire%s %d-%d%s", client, now, now+took, outcome)
@@ -107,7 +107,7 @@ func TestLaterFaultKeepsViolation(t *testing.T) {
 				continue
 			}
 			from := (s.At+p.RequestTimeout)/time.Millisecond + time.Duration(rapid.SampledFrom([]int{1, 500, 20_000}).Draw(t, "after"))
-			fault := fmt.Sprintf("; %s %s %d-%s", oneOf(t, "cut!", "delay!", "pause!", "skew!", "outage!", "breach!"),
+			fault := fmt.Sprintf("; %s %s %d-%s", oneOf(t, "cut!", "delay!", "pause!", "skew!", "outage!", "store-clock!"),
 				oneOf(t, "c0", "c1", "c2", "c3"), from, oneOf(t, "", fmt.Sprint(int(from)+1), fmt.Sprint(int(from)+5000)))
 			q, longer := probeHistory(script + fault)
 			q.End = max(q.End, time.Duration(longer[len(longer)-1].At))

@@ -86,7 +86,7 @@ func asSymptom(p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 // applyRules adds the symptoms of the default invariants to v, and makes its properties agree with them.
 func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
 	for _, rule := range rules {
-		if rule.NeedsFaults && !t.IsProbe() {
+		if !rule.AnyRun && !t.IsProbe() {
 			continue
 		}
 		strict, property := t.Strictly(ctx), find(v, rule.Property)
@@ -104,13 +104,16 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		switch {
 		case rule.Property == verdict.MutualExclusion && !t.IsApplication():
 			property.Verdict, property.Detail = verdict.OK, withinPermits(t.Permits())+" in "+humanize.Counted(len(t.Index.Grants), "grant")
-		case property.Verdict == verdict.NotApplicable && rule.NeedsFaults && property.Checked > 0:
+		case property.Verdict == verdict.NotApplicable && !rule.AnyRun && property.Checked > 0:
 			property.Verdict, property.Detail = verdict.OK, "the default invariants hold"
 		}
 	}
 	slices.SortStableFunc(v.Symptoms, func(a, b verdict.Symptom) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At)) })
 	v.Symptoms = firstOfEachKind(v.Symptoms)
-	for _, s := range slices.Backward(v.Symptoms) {
+	for i, s := range slices.Backward(v.Symptoms) {
+		if t.IsProbe() {
+			v.Symptoms[i].Events = t.Cite(s)
+		}
 		show(find(v, s.Property), s, t)
 	}
 }
@@ -238,13 +241,8 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 // the gravest, and requests that continue tend to accompany another symptom.
 func rank(s verdict.Symptom) int {
 	rank := map[verdict.SymptomKind]int{verdict.TwoHolders: -1, verdict.LateWork: -1, verdict.RequestsContinue: 1, verdict.ToldLate: 1}[s.Kind]
-	switch {
-	case s.Undecided:
+	if s.Undecided {
 		return rank + 3
-	case s.Grade == verdict.GradeWarning:
-		return rank + 6
-	case s.Grade == verdict.GradeLimitation:
-		return rank + 9
 	}
-	return rank
+	return rank + 6*int(s.Grade)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -34,9 +35,9 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 				add(history.OpWork, history.Info, at, 0)
 			}
 		case "cut", "pause", "delay":
-			op := map[string]history.Op{"cut": history.OpCut, "delay": history.OpDelay, "pause": history.OpPause}[op]
-			add(op, history.Invoke, from, 0)
-			add(op, history.OK, to, 0)
+			e.Fault = historytest.Fault(op+"!", e.Client)
+			add(history.OpFault, history.Invoke, from, 0)
+			add(history.OpFault, history.OK, to, 0)
 		case "start":
 			add(history.OpStart, history.Info, from, 0)
 		case "exit", "fails", "killed":

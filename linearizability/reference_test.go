@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/docpage"
+	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -17,20 +18,20 @@ func TestReferencePage(t *testing.T) {
 	var oneHolder []string
 	unpromised := Check(t.Context(), history.Params{TTL: time.Second}, nil)
 	semaphore := Check(t.Context(), history.Params{Promises: history.Promises{Holders: 2}}, nil)
-	for i, p := range properties {
-		if p.class != class {
-			class = p.class
+	for i, p := range promises.Properties {
+		if p.Class != class {
+			class = p.Class
 			fmt.Fprintf(&page, "\n## Class `%s`\n\n| property | meaning | enabled by |\n| --- | --- | --- |\n", class)
 		}
-		if always := unpromised.Properties[i].Promised(); always != (p.promise == "") {
-			t.Errorf("%s: applies without promises is %t, but its promise is %q", p.name, always, p.promise)
+		if always := unpromised.Properties[i].Promised(); always != (p.Promise == "") {
+			t.Errorf("%s: applies without promises is %t, but its promise is %q", p.Name, always, p.Promise)
 		} else if always {
-			p.promise = "always"
+			p.Promise = "always"
 		}
 		if strings.Contains(semaphore.Properties[i].Detail, "2 clients can hold") {
-			oneHolder = append(oneHolder, "- `"+p.name+"`\n")
+			oneHolder = append(oneHolder, "- `"+p.Name+"`\n")
 		}
-		fmt.Fprintf(&page, "| `%s` | %s | %s |\n", p.name, p.summary, p.promise)
+		fmt.Fprintf(&page, "| `%s` | %s | %s |\n", p.Name, p.Summary, p.Promise)
 	}
 	page.WriteString("\n## Semaphores\n\nThese assume a single holder, and are `n/a` for a semaphore:\n\n" + strings.Join(oneHolder, ""))
 	docpage.Check(t, "../docs/reference/properties.md", "properties", page.String())

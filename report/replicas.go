@@ -47,7 +47,7 @@ func replicaStory(r *harness.Result, symptom *verdict.Symptom, limit int) story 
 			l.transition = false
 		case e.Op == history.OpExit && e.Phase != history.Info: // a replica may exit again and again
 			l.transition = e == r.History[slices.IndexFunc(r.History, func(o history.Event) bool { return o.Op == e.Op && o.Client == e.Client })]
-		case e.Op == history.OpOutage:
+		case e.Fault != nil && e.Fault.Target == fault.Store:
 			l.client, l.faulted = fault.Store, true
 		default:
 			l.faulted = true

@@ -126,7 +126,7 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 		b.describeResult(&l, e)
 	case e.Op == history.OpCancel:
 		l.text = "cancels its call"
-	case faultEvents[e.Op] != "" && b.Scenario.Probe != nil && isBare(b.Result):
+	case e.Fault != nil && b.Scenario.Probe != nil && isBare(b.Result):
 		l.describeFault(e)
 	case e.Op.OfProbe():
 		return storyLine{} // the lines of faults and requests show it
@@ -159,19 +159,13 @@ func (b *storyBuilder) eventLine(i int, symptom bool) storyLine {
 	return l
 }
 
-// faultEvents names the faults that a history records.
-var faultEvents = map[history.Op]string{
-	history.OpDelay: "delay", history.OpCut: "network fault", history.OpPause: "pause", history.OpSkew: "clock fault",
-	history.OpOutage: "outage", history.OpBreach: "server fault",
-}
-
 // describeFault describes the start or the end of a fault, for a bare history, which has no other record of it.
 func (l *storyLine) describeFault(e *history.Event) {
-	l.text, l.faulted = faultEvents[e.Op]+" ends", true
+	l.text, l.faulted = string(e.Fault.Effect)+" ends", true
 	if e.Phase == history.Invoke {
-		l.text = faultEvents[e.Op] + " begins"
+		l.text = string(e.Fault.Effect) + " begins"
 	}
-	if e.Op == history.OpOutage || e.Op == history.OpBreach {
+	if e.Fault.Target == fault.Store {
 		l.client = fault.Store
 	}
 }

@@ -487,7 +487,7 @@ func TestDelayedRequestMeetsTheNextHolder(t *testing.T) {
 	granted := slices.IndexFunc(h, func(e history.Event) bool {
 		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client == script.Contender
 	})
-	arrived := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpDelay && e.Phase == history.OK })
+	arrived := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault && e.Phase == history.OK })
 	if granted < 0 || granted > arrived {
 		t.Errorf("the contender's grant is event %d, and the end of the delay %d", granted, arrived)
 	}

@@ -409,14 +409,16 @@ func (p *player) inject() (heal func()) {
 	if p.probe.Point.Step != Starting && !runs() && (p.probe.Profile.Work.Job || !p.until(2*restartDelay, runs)) {
 		return func() {}
 	}
-	op := harness.FaultOp(f.Inject)
+	injected := f.Inject
+	injected.Effect = cmp.Or(injected.Effect, fault.Disconnect)
+	op := injected.Impact()
 	note := func(phase history.Phase, text string) {
-		if p.fired.Load() && op != history.OpInvalid && f.Begins != "" {
-			p.note(history.Event{Op: op, Phase: phase, Detail: text})
+		if p.fired.Load() && op != fault.Kills && f.Begins != "" {
+			p.note(history.Event{Op: history.OpFault, Fault: &injected, Phase: phase, Detail: text})
 		}
 	}
 	terminate := sync.OnceFunc(func() {
-		p.note(history.Event{Op: history.OpTerminate, Phase: history.Invoke, Detail: "gets SIGTERM"})
+		p.note(history.Event{Op: history.OpFault, Fault: &fault.Fault{Effect: fault.Terminate}, Phase: history.Invoke, Detail: "gets SIGTERM"})
 		victim.wanted.Store(false)
 		if process := victim.process.Load(); process != nil {
 			process.Terminate()
@@ -434,17 +436,17 @@ func (p *player) inject() (heal func()) {
 		if f.Terminates {
 			terminate()
 		}
-		if op != history.OpOutage {
+		if op != fault.Outage {
 			note(history.OK, f.Ends) // before the victim can act on it
 		}
 		p.fail(end())
-		if op == history.OpOutage {
+		if op == fault.Outage {
 			note(history.OK, f.Ends) // once the server answers
 		}
 		if f.Terminates {
 			p.until(p.lease, func() bool { return !runs() }) // a supervisor's grace period
 			victim.kill()
-			p.note(history.Event{Op: history.OpTerminate, Phase: history.OK})
+			p.note(history.Event{Op: history.OpFault, Fault: &fault.Fault{Effect: fault.Terminate}, Phase: history.OK})
 		}
 		victim.wanted.Store(true)
 	}
@@ -461,10 +463,10 @@ func (p *player) begin(victim *replica, terminate, fired func()) (end func() err
 		terminate()
 	case p.fault.Trigger == Orphaned: // the fault is over at once: what the children do is the program's matter
 		p.fired.Store(true)
-		p.note(history.Event{Op: history.OpTerminate, Phase: history.Invoke, Detail: p.fault.Begins})
+		p.note(history.Event{Op: history.OpFault, Fault: &fault.Fault{Effect: fault.Terminate}, Phase: history.Invoke, Detail: p.fault.Begins})
 		victim.wanted.Store(false)
 		err = process.Orphan()
-		p.note(history.Event{Op: history.OpTerminate, Phase: history.OK})
+		p.note(history.Event{Op: history.OpFault, Fault: &fault.Fault{Effect: fault.Terminate}, Phase: history.OK})
 	case f.Effect == "":
 		fired()
 		for _, proxy := range victim.proxies {

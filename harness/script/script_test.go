@@ -309,7 +309,7 @@ func TestProbeNamesAndErrors(t *testing.T) {
 		{Script: s, Point: at, Fault: CutIn, Then: "A.lock"}:                 `unknown script "A.lock"`,
 		{Script: s, Point: at, Fault: CutIn, Second: Second{at, "none"}}:     `there is no second fault "none" at request 1`,
 		{Script: s, Point: at, Fault: CutIn, Second: Second{start, "crash"}}: `there is no second fault "crash" at request 0`,
-		{Script: s, Profile: history.Profile{Lease: -1}}:                     "the durations of the profile must be between 0 and 720h",
+		{Script: s, Profile: history.Profile{Lease: -1}}:                     "profile: lease -1ns is out of range",
 	} {
 		got := p.Name()
 		if err := p.Validate(); err != nil {

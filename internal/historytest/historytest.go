@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -23,7 +24,7 @@ import (
 //	expire c0 9                   a single event
 //	paused c0 5-7                 also "disturbed c0 5-7", "outage c0 5-7" and "stall c-1 5-7"
 //	round-trip c0 5               the next element of Params.RoundTrips
-//	cut! c0 5-7                   an event that occurs only in probes
+//	cut! c0 5-7                   a fault (see [Fault]), or an event that occurs only in probes
 //	lost-writes c-1 5-5           an element of Params.LostWrites
 //
 // By default the lock is "a", each item has its own process, grants and their tokens count from
@@ -41,6 +42,19 @@ func Parse(text string) (history.Params, history.Events) {
 		}
 	}
 	return s.p, Sort(s.h)
+}
+
+// Fault returns a fault of a client or the server for a name such as "cut!", or nil if the name is unknown.
+func Fault(name string, client int) *fault.Fault {
+	return map[string]*fault.Fault{
+		"delay!":       {Effect: fault.Latency, Target: client, Amount: 1},
+		"cut!":         {Effect: fault.Partition, Target: client},
+		"pause!":       {Effect: fault.Pause, Target: client},
+		"skew!":        {Effect: fault.ClockOffset, Target: client, Amount: 1},
+		"outage!":      {Effect: fault.StoreDown, Target: fault.Store},
+		"store-clock!": {Effect: fault.StoreClock, Target: fault.Store, Amount: 1},
+		"lost-write!":  {Effect: fault.LostWrite, Target: fault.Store, Amount: 1},
+	}[name]
 }
 
 // Sort sorts h by time, keeping the order of simultaneous events, and returns it.
@@ -63,12 +77,16 @@ func (s *scriptState) item(process int, words []string) {
 	if name, ofProbe := strings.CutSuffix(words[0], "!"); ofProbe {
 		op, isOp = Named(name, history.OpSkip)
 	}
+	injected := Fault(words[0], client)
+	if injected != nil {
+		op, isOp, client = history.OpFault, true, max(0, injected.Target)
+	}
 	if !isOp {
 		to = cmp.Or(to, from)
 		s.interval(words[0], history.Interval{Client: client, From: time.Duration(number(from)), To: time.Duration(number(to))})
 		return
 	}
-	e := s.defaults(history.Event{At: number(from), Client: client, Process: process, Op: op, Phase: history.OK, Lock: "a"})
+	e := s.defaults(history.Event{At: number(from), Client: client, Process: process, Op: op, Phase: history.OK, Lock: "a", Fault: injected})
 	for _, w := range words[3:] {
 		if phase, ok := Named(w, history.Info); ok {
 			e.Phase = phase
@@ -83,7 +101,7 @@ func (s *scriptState) item(process int, words []string) {
 		return
 	}
 	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke,
-		Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background}}
+		Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Fault: e.Fault, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background}}
 	switch op {
 	case history.OpStore:
 		invoke.Value = e.Value
@@ -116,8 +134,7 @@ func (s *scriptState) defaults(e history.Event) history.Event {
 	}
 	switch e.Op {
 	case history.OpAcquire, history.OpInspect, history.OpTamper, history.OpRequest:
-	case history.OpCrash, history.OpClose, history.OpDelay, history.OpCut, history.OpPause, history.OpSkew,
-		history.OpOutage, history.OpBreach, history.OpStall, history.OpStart, history.OpSkip:
+	case history.OpCrash, history.OpClose, history.OpFault, history.OpStall, history.OpStart, history.OpSkip:
 		e.Lock = ""
 	case history.OpGiveUp:
 		e.Process, e.Lock = s.acquire[e.Client].Process, s.acquire[e.Client].Lock

@@ -29,11 +29,11 @@ type Symptom struct {
 	// the client's events.
 	Client int           `json:"client"`
 	At     time.Duration `json:"at_ns"`
-	// Size is the length of an overlap, and Count how many there are. Events are the indexes of the events that
-	// show it, in ascending order. All three are optional.
-	Size   time.Duration `json:"size_ns,omitempty"`
-	Count  int           `json:"count,omitempty"`
-	Events []int         `json:"events,omitempty"`
+	// Size is the length of an overlap, and Count how many there are. Both are optional.
+	Size  time.Duration `json:"size_ns,omitempty"`
+	Count int           `json:"count,omitempty"`
+	// Events are the indexes of the events that show it, in ascending order.
+	Events []int `json:"events,omitempty"`
 }
 
 // Violates reports whether the symptom makes the verdict a violation.

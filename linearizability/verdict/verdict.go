@@ -178,7 +178,9 @@ func Conclude(properties []Property) (verdict Status, vacuous string) {
 func Decisive(properties []Property, verdict Status) (Property, bool) {
 	first := -1
 	for i := range properties {
-		if p := &properties[i]; p.Verdict == verdict && !p.Informational && (first < 0 || verdict == Violation && p.Name == Recovery) {
+		p := &properties[i]
+		preferred := first < 0 || verdict == Violation && p.Name == Recovery
+		if p.Verdict == verdict && !p.Informational && preferred {
 			first = i
 		}
 	}

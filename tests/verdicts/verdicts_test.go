@@ -2,11 +2,14 @@
 package verdicts_test
 
 import (
+	"cmp"
 	"compress/gzip"
 	"encoding/csv"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -36,10 +39,56 @@ func TestVerdicts(t *testing.T) {
 			if v.Malformed != "" {
 				t.Fatalf("malformed history: %s", v.Malformed)
 			}
+			checkCitations(t, v, events)
 			if grade, rules := gradeOf(v), failedRules(v); grade != e.grade || rules != e.rules {
 				t.Errorf("got %s [%s], want %s [%s]", grade, rules, e.grade, e.rules)
 			}
 		})
+	}
+}
+
+// mustCite has, for some kinds of symptoms, a pattern for the operations and phases that they cite.
+var mustCite = map[verdict.SymptomKind]string{
+	verdict.TwoHolders:       "acquire ok.*acquire ok",
+	verdict.StaleHolder:      "acquire ok.*acquire ok|work",
+	verdict.NeverTold:        "acquire ok.*acquire ok",
+	verdict.ToldLate:         "acquire ok.*acquire ok",
+	verdict.LeaseLost:        "acquire ok.*(lost|expire|release fail)",
+	verdict.LeaseDropped:     "acquire ok.*(lost|expire|release fail)",
+	verdict.NotFreed:         "release.*acquire fail",
+	verdict.MissedRelease:    "acquire invoke.*release ok.*acquire ok",
+	verdict.CallFails:        "invoke.* (fail|info)",
+	verdict.ShortLease:       "acquire ok.*crash.*acquire ok",
+	verdict.StaleRenewal:     "acquire ok.*acquire ok.*(renew|extend) ok",
+	verdict.LostAfterRelease: "release ok.*lost",
+	verdict.RequestsContinue: "request",
+	verdict.LateWork:         "work",
+	verdict.Overwrite:        "claim.*claim",
+}
+
+// checkCitations checks that every symptom and violation cites events, among them one of each client that it names.
+func checkCitations(t *testing.T, v verdict.Verdict, h history.Events) {
+	t.Helper()
+	symptoms := v.Symptoms
+	for _, p := range v.Properties {
+		if p.Verdict == verdict.Violation && len(v.Symptoms) == 0 {
+			symptoms = append(symptoms, verdict.Symptom{Detail: p.Detail, Events: p.Events})
+		}
+	}
+	for _, s := range symptoms {
+		cited := ""
+		for _, i := range s.Events {
+			cited += fmt.Sprintf("c%d %v %v; ", h[i].Client, h[i].Op, h[i].Phase)
+			if h[i].Holder != nil {
+				cited += fmt.Sprintf("c%d holds it; ", *h[i].Holder)
+			}
+		}
+		clients := regexp.MustCompile(`\bc\d+ `).FindAllString(s.Detail, -1)
+		for _, want := range append(clients, cmp.Or(mustCite[s.Kind], ".")) {
+			if !regexp.MustCompile(want).MatchString(cited) {
+				t.Errorf("%s\ncites %q, want %q", s.Detail, cited, want)
+			}
+		}
 	}
 }
 
@@ -79,15 +128,10 @@ func gradeOf(v verdict.Verdict) string {
 }
 
 func symptomGrade(s verdict.Symptom) string {
-	switch {
-	case s.Undecided:
+	if s.Undecided {
 		return "unknown"
-	case s.Grade == verdict.GradeLimitation:
-		return "limitation"
-	case s.Grade == verdict.GradeWarning:
-		return "warning"
 	}
-	return "violation"
+	return s.Grade.String()
 }
 
 // failedRules returns the symptoms of a probe or the failed properties of a random run, as in entry.rules.

@@ -46,7 +46,9 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 		}
 	}
 	x.collectPauses(p)
-	x.addServerFaults()
+	if p.Profile != nil {
+		x.addServerFaults()
+	}
 	x.deriveExpiries(p)
 	return x, nil
 }
@@ -259,7 +261,7 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 		g = &Grant{
 			ID: e.Grant, Token: e.Token, Client: e.Client, Lock: b.lock(e.Lock), Mode: e.Mode, AutoRenew: e.AutoRenew,
 			Acquire: k, Release: &noCall, Renewal: &noCall, Refusal: &noCall, Sent: sent, Extended: sent,
-			Ending: Ending{Never, Never, Never, Never}, Bounds: Bounds{Retaken: Never},
+			Ending: Ending{Expire: Never, Lost: Never, Crash: Never, Closed: Never}, Bounds: Bounds{Retaken: Never},
 		}
 		b.ByGrant[g.ID], b.Grants, g.Lock.Grants = g, append(b.Grants, g), append(g.Lock.Grants, g)
 		b.beginHold(i, e, g).Token = g.Token
@@ -289,7 +291,7 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 	case history.OpLost:
 		g.addLoss(i)
 		if g.Lost == Never {
-			g.Lost = e.Earliest()
+			g.Lost, g.LostEvent = e.Earliest(), i
 		}
 		b.endHold(i, e, g)
 		h.To = min(h.To, max(h.From, e.Earliest()))
@@ -301,7 +303,7 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 		b.beginHold(i, e, g) // it may be a new lease, whose token is unknown
 	case history.OpAsk:
 		if e.TTL > 0 {
-			h.Confirmed = e.Earliest()
+			h.Confirmed, h.Confirmation = e.Earliest(), i
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -289,7 +290,7 @@ func OrForever(d time.Duration) time.Duration {
 // external modifications of every record.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
-		if e := &x.Events[i]; e.Op == history.OpBreach {
+		if e := &x.Events[i]; e.Op == history.OpFault && e.Fault.Impact() == fault.BreaksContract {
 			for _, l := range x.Locks {
 				l.Tampered = slices.Insert(l.Tampered, l.Epoch(e.Time()), e.Time())
 			}

@@ -45,6 +45,8 @@ type Loss struct {
 type Ending struct {
 	// Expire is its expiry by the holder's clock, and Lost the earliest time of its loss signal.
 	Expire, Lost time.Duration
+	// LostEvent is that signal, if there was one.
+	LostEvent int
 	// Crash is when its client crashed, unless that had released it or had been told of its loss.
 	Crash time.Duration
 	// Closed is when its client was closed after Expire.
@@ -109,8 +111,9 @@ type Hold struct {
 	// EndOp is what ended it, and Known when its holder certainly knew that, or Never.
 	EndOp history.Op
 	Known time.Duration
-	// Confirmed is when its holder last asked whether it is valid and was told so, or 0.
-	Confirmed time.Duration
+	// Confirmed is when its holder last asked whether it is valid and was told so, or 0. Confirmation is that event.
+	Confirmed    time.Duration
+	Confirmation int
 	// Units has the time of each unit of work of a replica.
 	Units []time.Duration
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -87,11 +88,11 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	}
 	for _, f := range p.Faults {
 		switch {
-		case f.From > at || p.Reach(f).To <= max(expired, madeUp[f.Client]):
+		case f.From > at || p.Reach(f).To <= max(expired, madeUp[max(0, f.Target)]):
 			continue
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
-		case inDoubt || f.Op != history.OpDelay || f.To-f.From >= p.RequestTimeout:
+		case inDoubt || f.Impact() != fault.Delays || f.To-f.From >= p.RequestTimeout:
 			how = despiteBriefFaults
 		}
 		since = max(since, f.To)

@@ -11,12 +11,19 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
+var progressRules = []timeline.Rule{
+	{Property: verdict.Progress, Check: waiterGranted},
+	{Property: verdict.Progress, Check: workResumes},
+	{Property: verdict.NoSpuriousRefusal, Check: releaseFrees},
+	{Property: verdict.HandOff, Check: waiterWakes},
+}
+
 // A demand is the time in which a client keeps asking for a lock: one blocking acquire, or a run of
 // acquires of which each repeats one that has just failed.
 type demand struct {
 	index.Span
-	last      *index.Call
-	lastError string
+	first, last *index.Call
+	lastError   string
 }
 
 func demands(p *timeline.Pass) (all []*demand) {
@@ -32,7 +39,7 @@ func demands(p *timeline.Pass) (all []*demand) {
 		d := latest[key{k.Client, k.Lock}]
 		retries := d != nil && mayRetry(d.last) && k.From >= d.last.To
 		if !retries || k.From-d.last.To-p.Params.Stalled(d.last.To, k.From) >= soon {
-			d = &demand{Span: k.Span}
+			d = &demand{Span: k.Span, first: k}
 			all, latest[key{k.Client, k.Lock}] = append(all, d), d
 		}
 		d.last, d.To = k, min(k.To, k.Canceled, p.End)
@@ -76,7 +83,8 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 			if p.Contract.Lease == history.Permanent && leftBehind(p, k.Lock, late.To) {
 				s.Grade, s.Lacks = verdict.GradeLimitation, "an expiry"
 			}
-			p.Report(s, "was not granted the lock within %s, though nobody held it%s", late.Text(), index.DetailSuffix(d.lastError))
+			p.Report(s, []int{d.first.Began, k.Began, p.LastGrant(k.Lock, late.To)},
+				"was not granted the lock within %s, though nobody held it%s", late.Text(), index.DetailSuffix(d.lastError))
 			return true
 		}
 	}
@@ -88,7 +96,8 @@ func checkBlocked(p *timeline.Pass, d *demand) {
 	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.WakeUp+p.Release) {
 		s := verdict.Symptom{Kind: verdict.Blocked, Note: "had to wait, though nobody held it", Lock: d.last.Lock, Client: d.last.Client, At: d.To}
 		s.Grade = verdict.GradeWarning
-		p.Report(s, "waited for %s after a brief fault, though nobody held the lock", index.Text(d.To-from))
+		p.Report(s, []int{d.first.Began, d.last.Began, p.LastGrant(d.last.Lock, d.To)},
+			"waited for %s after a brief fault, though nobody held the lock", index.Text(d.To-from))
 	}
 }
 
@@ -112,7 +121,7 @@ func workResumes(p *timeline.Pass) {
 	if !p.IsApplication() {
 		return
 	}
-	var last time.Duration
+	last, lastWork := time.Duration(0), min(0, len(p.Index.Events)-1) // at first, the start of the history
 	check := func(next time.Duration) {
 		for _, at := range p.Checkpoints(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
@@ -123,15 +132,17 @@ func workResumes(p *timeline.Pass) {
 			if p.Exceeds(last, at, p.Profile.WorkLimit(p.TTL)) {
 				idle := humanize.Duration(at - last)
 				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: 1, At: at}
-				p.Report(s, "did not work for %s without a fault, nor did any other replica", idle)
+				p.Report(s, []int{lastWork, p.LastEvent(0, at, history.OpStart, history.OpExit), p.LastEvent(1, at, history.OpStart, history.OpExit)},
+					"did not work for %s without a fault, nor did any other replica", idle)
 			}
 		}
 		last = next
 	}
 	advances := p.Profile.Work.Progress()
-	for _, e := range p.Index.Events {
+	for i, e := range p.Index.Events {
 		if advances(e) {
 			check(e.Time())
+			lastWork = i
 		}
 	}
 	check(p.End)
@@ -152,7 +163,8 @@ func releaseFrees(p *timeline.Pass) {
 		}
 		if p.Exceeds(since, k.From, p.Release) {
 			s := verdict.Symptom{Kind: verdict.NotFreed, Note: "refused: still held", Lock: k.Lock, Client: k.Client, At: k.To}
-			p.Report(s, "was refused %s after the last holder had released the lock", index.Text(k.From-since))
+			p.Report(s, []int{k.Ended, p.LastGrant(k.Lock, k.From)},
+				"was refused %s after the last holder had released the lock", index.Text(k.From-since))
 		}
 	}
 }
@@ -185,7 +197,8 @@ func waiterWakes(p *timeline.Pass) {
 		since = max(since, waiter.From)
 		if released == cleanly && p.Exceeds(since, try.From, p.WakeUp) {
 			s := verdict.Symptom{Kind: verdict.MissedRelease, Note: "the lock was free: still waiting", Lock: try.Lock, Client: waiter.Client, At: try.To}
-			p.Report(s, "still waited %s after the lock was released; the usual hand-off takes %s",
+			p.Report(s, []int{waiter.Began, try.Ended, p.LastGrant(try.Lock, try.From)},
+				"still waited %s after the lock was released; the usual hand-off takes %s",
 				index.Text(try.From-since), index.Text(p.Profile.HandOff.D()))
 		}
 	}

@@ -10,6 +10,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
+var terminationRules = []timeline.Rule{
+	{Property: verdict.CallReturns, Check: callReturns},
+	{Property: verdict.CallReturns, Check: callSucceeds},
+	{Property: verdict.CallReturns, Check: replicaSucceeds},
+	{Property: verdict.CallReturns, Check: requestsEnd},
+}
+
 // callReturns checks that a call returns once the faults have healed, unless it waits for the lock.
 func callReturns(p *timeline.Pass) {
 	for _, k := range p.Calls {
@@ -22,7 +29,7 @@ func callReturns(p *timeline.Pass) {
 		}
 		if late, ok := p.Overdue(k.Client, open, p.CallLimit); ok {
 			s := verdict.Symptom{Kind: verdict.CallHangs, Note: k.Name() + " never returns", Lock: k.Lock, Client: k.Client, At: late.To}
-			p.Report(s, "has been in its %s for %s, with no fault active", k.Name(), late.Text())
+			p.Report(s, []int{k.Began}, "has been in its %s for %s, with no fault active", k.Name(), late.Text())
 		}
 	}
 }
@@ -38,14 +45,14 @@ func callSucceeds(p *timeline.Pass) {
 		switch {
 		case k.Waits() && k.Refused() && k.To-k.From < p.PollEvery/2:
 			s.Kind, s.Note = verdict.NoWait, "gives up at once"
-			p.Report(s, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
+			p.Report(s, []int{k.Ended}, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(outlived(p, k), index.ExemptMayHaveExpired):
 		case p.Exempts(afterLongStall(p, k.To) || p.Stalled(max(k.From, k.To-p.Period), k.To, p.RequestTimeout/2), index.ExemptStalled):
 		default:
 			s.Kind, s.Note = verdict.CallFails, k.Name()+" fails"
-			p.Report(s, "got an error from its %s, which no fault explains%s", k.Name(), index.DetailSuffix(k.Result.Detail))
+			p.Report(s, []int{k.Ended}, "got an error from its %s, which no fault explains%s", k.Name(), index.DetailSuffix(k.Result.Detail))
 		}
 	}
 }
@@ -82,7 +89,7 @@ func outlived(p *timeline.Pass, k *index.Call) bool {
 // whenever the lock is held may, unless it has worked.
 func replicaSucceeds(p *timeline.Pass) {
 	worked := map[int]bool{} // since its start, by client
-	for _, e := range p.Index.Events {
+	for i, e := range p.Index.Events {
 		at := e.Time()
 		switch {
 		case e.Op == history.OpStart, e.Op == history.OpWork:
@@ -96,14 +103,15 @@ func replicaSucceeds(p *timeline.Pass) {
 		case p.Exempts(afterLongStall(p, at) || p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
 		default:
 			s := verdict.Symptom{Kind: verdict.ReplicaFails, Note: "fails without a fault", Client: e.Client, At: at}
-			p.Report(s, "failed, though nothing was disturbed%s", index.DetailSuffix(e.Detail))
+			p.Report(s, []int{p.LastEvent(e.Client, at, history.OpStart), p.LastEvent(e.Client, at, history.OpOutput), i},
+				"failed, though nothing was disturbed%s", index.DetailSuffix(e.Detail))
 		}
 	}
 }
 
 // requestsEnd checks that a client stops sending requests for a lock that it has given up.
 func requestsEnd(p *timeline.Pass) {
-	for _, q := range p.Index.Events {
+	for i, q := range p.Index.Events {
 		if q.Op != history.OpRequest || q.Lock == "" {
 			continue
 		}
@@ -114,7 +122,8 @@ func requestsEnd(p *timeline.Pass) {
 		}
 		if _, healed := p.FaultScope(q.Client, at); p.Exceeds(max(idle, healed), at, p.Silence) {
 			s := verdict.Symptom{Kind: verdict.RequestsContinue, Note: "still sending", Lock: q.Lock, Client: q.Client, At: at}
-			p.Report(s, "still sends requests for the lock %s after its last call returned", index.Text(at-idle))
+			p.Report(s, []int{p.LastEvent(q.Client, idle, history.OpAcquire, history.OpRelease), i},
+				"still sends requests for the lock %s after its last call returned", index.Text(at-idle))
 		}
 	}
 }

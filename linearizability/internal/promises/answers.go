@@ -122,9 +122,9 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 			continue
 		}
 		checked++
-		wrong := x.checkWaitLimit(k, disturbances, p)
+		wrong, proof := x.checkWaitLimit(k, disturbances, p)
 		if wrong == "" && (k.Op == history.OpInspect || ret.Phase == history.Fail) {
-			wrong = x.checkHolder(k, disturbances, p)
+			wrong, proof = x.checkHolder(k, disturbances, p)
 		}
 		switch {
 		case wrong != "" || ret.Phase == history.OK || ret.Held:
@@ -135,7 +135,7 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 			x.tally.Count(index.ExemptNotMeasured)
 		}
 		if wrong != "" {
-			x.violate(k.Lock, k.To, k.To-k.From, []int{k.Began, k.Ended},
+			x.violate(k.Lock, k.To, k.To-k.From, []int{k.Began, k.Ended, proof},
 				"c%d's %v of %s (%s-%s) %s", k.Client, k.Op, k.Lock, index.Text(k.From), index.Text(k.To), wrong)
 		}
 	}
@@ -146,28 +146,29 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 }
 
 // checkWaitLimit describes what is wrong with the reason that an acquire gave for failing, or
-// returns "". It may report a wait limit that it did not reach, or reach its limit without
+// returns "". proof is the event of a grant that shows it, or -1.
+// It may report a wait limit that it did not reach, or reach its limit without
 // reporting that another client held the lock throughout.
-func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) string {
+func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
 	sawHolder := ret.Requests > 0 && k.To-k.From >= p.TTL/4 && undisturbed(disturbances, k.Client, k.From, k.To)
 	switch {
 	case ret.TimedOut && !limited:
-		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail)
+		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail), -1
 	case !limited || reported || !sawHolder:
-		return ""
+		return "", -1
 	case tooFar(p, k.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
-		return "" // it may have had no time to withdraw, and so cannot report a definite failure
+		return "", -1 // it may have had no time to withdraw, and so cannot report a definite failure
 	}
 	l := x.ByName[k.Lock]
 	g := x.heldThroughout(l, l.GrantsBefore(k.From), k.From-p.TTL/2, k.To)
 	if g != nil && g.Mode.Excludes(k.Mode) {
 		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s",
-			g.Client, g.ID, index.DetailSuffix(ret.Detail))
+			g.Client, g.ID, index.DetailSuffix(ret.Detail)), g.Acquire.Ended
 	}
-	return ""
+	return "", -1
 }
 
 // heldThroughout returns the grant, among the first known ones, that definitely held a lock
@@ -181,8 +182,8 @@ func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duratio
 	return nil
 }
 
-// checkHolder describes what is wrong with the reported holder, or returns "".
-func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p *history.Params) string {
+// checkHolder describes what is wrong with the reported holder, or returns "". proof is the event of a grant that shows it, or -1.
+func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	refused := k.Op == history.OpAcquire
 	l := x.ByName[k.Lock]
@@ -190,54 +191,55 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 	longest := p.TTL + 2*p.MaxDrift() + p.NoticeSlack
 	switch {
 	case refused && ret.Unsure:
-		return "reported a definite failure although one of its writes may still be applied" + index.DetailSuffix(ret.Detail)
+		return "reported a definite failure although one of its writes may still be applied" + index.DetailSuffix(ret.Detail), -1
 	case refused && !ret.Held:
-		return ""
+		return "", -1
 	case refused && ret.TTL > longest:
 		return fmt.Sprintf("was told that the lock may be free in %s, but no lease is longer than %s",
-			index.Text(ret.TTL), index.Text(p.TTL))
+			index.Text(ret.TTL), index.Text(p.TTL)), -1
 	case ret.Phase == history.Fail && !refused:
 		if ret.Requests > 0 && undisturbed(disturbances, k.Client, k.From, k.To) {
-			return "failed although it was undisturbed" + index.DetailSuffix(ret.Detail)
+			return "failed although it was undisturbed" + index.DetailSuffix(ret.Detail), -1
 		}
-		return ""
+		return "", -1
 	case ret.Phase != history.OK && !refused:
-		return ""
+		return "", -1
 	case refused && ret.Holder == nil && x.mayBeReserved(l, k.Began, k.To, p):
 		if g := x.heldThroughout(l, known, k.From, k.To); g != nil {
-			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID)
+			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
 		}
-		return ""
+		return "", -1
 	case !refused && ret.Holder == nil:
 		if g := x.heldThroughout(l, known, k.From, k.To); g != nil {
-			return fmt.Sprintf("reported it free, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID)
+			return fmt.Sprintf("reported it free, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
 		}
 	}
 	if p.Promises.Tokens {
 		return x.checkHolderToken(l, known, ret)
 	}
-	return ""
+	return "", -1
 }
 
 // checkHolderToken compares a reported token with those of the neighboring grants.
-func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event) string {
+func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event) (wrong string, proof int) {
 	if known > 0 {
 		if g := l.Grants[known-1]; ret.Token < g.Token {
 			return fmt.Sprintf("reported token %d, but c%d had acquired it with token %d at %s (grant %d)",
-				ret.Token, g.Client, g.Token, index.Text(g.Acquire.To), g.ID)
+				ret.Token, g.Client, g.Token, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
 		}
 	}
 	if ret.Holder == nil {
-		return ""
+		return "", -1
 	}
 	if ret.Token == 0 {
-		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder)
+		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder), -1
 	}
 	// A holder that never learned of its grant has a token that is not in the history.
 	for _, g := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
-		if owns := g.Token == ret.Token && g.Mode == history.Exclusive; owns && g.Client != *ret.Holder && l.InEpoch(g, l.Epoch(ret.Time())) {
-			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", *ret.Holder, ret.Token, g.Client, g.ID)
+		owns := g.Token == ret.Token && g.Mode == history.Exclusive
+		if owns && g.Client != *ret.Holder && l.InEpoch(g, l.Epoch(ret.Time())) {
+			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", *ret.Holder, ret.Token, g.Client, g.ID), g.Acquire.Ended
 		}
 	}
-	return ""
+	return "", -1
 }

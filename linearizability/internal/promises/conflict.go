@@ -104,7 +104,8 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 		break
 	}
 	for _, a := range slices.Backward(l.Attempts) {
-		if between := a.Returned() && a.Ended > last && a.Ended < t.Ended; between && a.Client == t.Holder() && a.Op == history.OpAcquire {
+		between := a.Returned() && a.Ended > last && a.Ended < t.Ended
+		if between && a.Client == t.Holder() && a.Op == history.OpAcquire {
 			events = append(events, a.Began, a.Ended)
 			break
 		}

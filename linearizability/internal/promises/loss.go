@@ -55,13 +55,15 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 		return
 	}
 	why, told, lock := "its lease ended at "+index.Text(g.Expire)+" by its own clock", "was never told of its loss", g.Lock.Name
+	events := []int{g.Acquire.Ended, g.LastHold().Ended}
 	if taker != nil {
+		events = append(events, taker.Acquire.Ended)
 		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", taker.Client, index.Text(loss), taker.ID)
 	}
 	if g.Lost != index.Never {
 		told = fmt.Sprintf("was told of its loss at %s, %s late", index.Text(g.Lost), index.Text(g.Lost-due))
 	}
-	x.violate(lock, due, notified-due, []int{g.Acquire.Ended, g.LastHold().Ended},
+	x.violate(lock, due, notified-due, events,
 		"c%d held %s (grant %d) and %s: %s, notice was due by %s", g.Client, lock, g.ID, told, why, index.Text(due))
 }
 
@@ -125,7 +127,8 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	}
 	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
 		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
-		if earlier := lower && other.Acquire.To < g.Acquire.To; other != g && !earlier && g.Mode.Excludes(other.Mode) {
+		earlier := lower && other.Acquire.To < g.Acquire.To
+		if other != g && !earlier && g.Mode.Excludes(other.Mode) {
 			return index.ExemptMayBeHeld
 		}
 	}

@@ -55,31 +55,6 @@ func notApplicable(why string) verdict.Property {
 	return verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
 }
 
-// checks has the check of each property.
-var checks = map[string]func(*checker, *history.Params) verdict.Property{
-	verdict.LockLinearizability:     (*checker).lockLinearizability,
-	verdict.ProtectedEffectFenced:   (*checker).fencedEffect,
-	verdict.ProtectedEffectUnfenced: (*checker).unfencedEffect,
-	verdict.TokenOrder:              (*checker).tokenOrder,
-	verdict.DataKept:                (*checker).dataKept,
-	verdict.Recovery:                (*checker).recovery,
-	verdict.LossNotice:              (*checker).lossNotice,
-	verdict.LeaseKept:               (*checker).leaseKept,
-	verdict.EndIsFinal:              (*checker).endIsFinal,
-	verdict.ValidAnswers:            (*checker).validAnswers,
-	verdict.HolderAnswers:           (*checker).holderAnswers,
-	verdict.RenewalOff:              (*checker).renewalOff,
-	verdict.Progress:                (*checker).progress,
-	verdict.CallReturns:             (*checker).callReturns,
-	verdict.AcquirePersists:         (*checker).acquirePersists,
-	verdict.NoSpuriousRefusal:       (*checker).noSpuriousRefusal,
-	verdict.HandOff:                 (*checker).handOff,
-	verdict.Starvation:              (*checker).starvation,
-	verdict.Fairness:                (*checker).fairness,
-	verdict.RenewalInterval:         (*checker).renewalInterval,
-	verdict.LeaseRenewed:            (*checker).leaseRenewed,
-}
-
 // ofOneHolder has the properties that assume a single holder, and whether each has a promise of its own in p.
 func ofOneHolder(p *history.Promises) map[string]bool {
 	return map[string]bool{
@@ -99,7 +74,8 @@ func Check(pass *timeline.Pass, property string) verdict.Property {
 		return notApplicable(fmt.Sprintf("%s: %d clients can hold the lock at once", why, pass.Permits()))
 	}
 	x := &checker{Index: pass.Index, pass: pass, tally: &pass.Tally}
-	result := checks[property](x, p)
+	i := slices.IndexFunc(Properties, func(d Definition) bool { return d.Name == property })
+	result := Properties[i].check(x, p)
 	result.Evidence = x.tally.Evidence()
 	return result
 }

@@ -6,12 +6,20 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/model"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
+
+var exclusionRules = []timeline.Rule{
+	{Property: verdict.MutualExclusion, Check: MutualExclusion, AnyRun: true},
+	{Property: verdict.TokenOrder, Check: tokensRise, AnyRun: true},
+	{Property: verdict.ValidAnswers, Check: noStaleRenewal, AnyRun: true},
+	{Property: verdict.MutualExclusion, Check: noOverwrite},
+}
 
 // MutualExclusion asks porcupine whether the holds of each lock are linearizable. If they are not, it
 // asks again with their excuses. The overlap is then a limitation, or else a violation.
@@ -44,7 +52,8 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*ind
 	found, err := p.Conflict(m, holds, end)
 	if err != nil {
 		p.Symptoms = append(p.Symptoms, verdict.Symptom{
-			Kind: verdict.TwoHolders, Undecided: true, Note: "undecided", Lock: holds[0].Lock, Detail: "undecided: " + err.Error(),
+			Kind: verdict.TwoHolders, Undecided: true, Note: "undecided", Lock: holds[0].Lock,
+			Events: []int{holds[0].Began}, Detail: "undecided: " + err.Error(),
 		})
 	}
 	return found
@@ -65,7 +74,7 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 			holds = append(holds, &implied)
 		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
 			implied.Acquire, implied.From, implied.To, implied.Confirmed = k.Span, k.To, k.From, k.From
-			implied.Began = k.Ended
+			implied.Began, implied.Confirmation = k.Ended, k.Ended
 			holds = append(holds, &implied)
 		}
 	}
@@ -95,7 +104,7 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	}
 }
 
-// ExcusingModel returns the model for the second question. Only a declaration lets threads share a permit.
+// ExcusingModel returns the model for holds with their excuses. Only a declaration lets threads share a permit.
 func ExcusingModel(p *timeline.Pass) model.Lock {
 	return model.Lock{Permits: p.Permits(), ThreadsShare: p.Contract.SharedByThreads}
 }
@@ -140,7 +149,7 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 		}
 	}
 	for _, f := range p.Faults {
-		delays := f.Op == history.OpDelay && f.Client == h.Client
+		delays := f.Impact() == fault.Delays && f.Target == h.Client
 		if delays && len(h.Units) == 1 && f.Overlaps(h.Acquire.From, h.From) {
 			first = min(first, f.From)
 		}
@@ -162,7 +171,7 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	case p.IsApplication():
 		s.Kind, s.Lacks = verdict.StaleHolder, underWay
 	default:
-		s.Kind, s.Note = verdict.StaleHolder, fmt.Sprintf("c%d still believes that it holds it", stale.Client)
+		s.Kind, s.Note = verdict.StaleHolder, fmt.Sprintf("c%d is a stale holder", stale.Client)
 	}
 	p.Tally.Count(why)
 	return s
@@ -171,17 +180,22 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 // describeOverlap returns the symptom of holds that are not linearizable.
 func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := p.Overlap(overlap)
+	for _, h := range overlap {
+		if p.IsProbe() && h.Confirmed >= s.At && h.From < s.At { // this answer is why it has no excuse
+			s.Events = append(s.Events, h.Confirmation)
+		}
+	}
 	if !p.IsApplication() {
 		return s
 	}
 	// A replica that was held up may come back in the middle of its successor's work.
 	stale, successor := overlap[0], overlap[1]
 	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.Client == successor.Client && !f.OfServer() && f.Overlaps(successor.Acquire.From, successor.From)
+		return f.Target == successor.Client && f.Overlaps(successor.Acquire.From, successor.From)
 	}) {
 		stale, successor = successor, stale
 	}
-	s.Events = nil
+	s.Events = append(s.Events, p.LastEvent(stale.Client, successor.From, history.OpRequest, history.OpClaim))
 	s.Kind, s.Client, s.At, s.Note = verdict.LateWork, stale.Client, stale.To, "both work for "+workTime(s.Size)
 	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over", stale.Client, workTime(stale.To-successor.From), successor.Client)
 	return s
@@ -201,7 +215,8 @@ func tokensRise(p *timeline.Pass) {
 		for epoch := range len(l.Tampered) + 1 {
 			checkTokens(p, slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return !l.InEpoch(h.Grant, epoch) }), "")
 		}
-		if resets := len(l.Tampered) > 0 && p.IsProbe(); resets && len(p.Symptoms) == before {
+		resets := len(l.Tampered) > 0 && p.IsProbe()
+		if resets && len(p.Symptoms) == before {
 			checkTokens(p, holds, "tokens that survive a server fault")
 		}
 	}
@@ -216,20 +231,19 @@ func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 		return // holds that are not linearizable even without their tokens are a matter of MutualExclusion
 	}
 	first, second := found[0], found[len(found)-1]
-	s := verdict.Symptom{
-		Kind: verdict.TokenOrder, Note: "its token is not greater", Lock: second.Lock, Client: second.Client, At: second.From,
-		Events: []int{first.Began, second.Began},
-	}
+	s := verdict.Symptom{Kind: verdict.TokenOrder, Note: "its token is not greater", Lock: second.Lock, Client: second.Client, At: second.From}
 	if lacks != "" {
 		s.Grade, s.Lacks = verdict.GradeLimitation, lacks
 	}
 	if first.To > second.From {
 		s.Kind, s.Note = verdict.StaleToken, "the stale holder's token is not lower"
-		p.Report(s, "was granted token %d while c%d had token %d, so the holder whose lease has ended is not fenced off",
+		p.Report(s, []int{first.Began, second.Began},
+			"was granted token %d while c%d had token %d, so the holder whose lease has ended is not fenced off",
 			second.Token, first.Client, first.Token)
 		return
 	}
-	p.Report(s, "was granted %s with token %d at %s (grant %d), after c%d had held it with token %d (grant %d)",
+	p.Report(s, []int{first.Began, second.Began},
+		"was granted %s with token %d at %s (grant %d), after c%d had held it with token %d (grant %d)",
 		second.Lock, second.Token, index.Text(second.From), second.Grant.ID, first.Client, first.Token, first.Grant.ID)
 }
 
@@ -242,11 +256,9 @@ func noStaleRenewal(p *timeline.Pass) {
 			if !k.Succeeded() || rival == nil || mayHaveRegained(p, h, k.To) {
 				continue
 			}
-			s := verdict.Symptom{
-				Kind: verdict.StaleRenewal, Note: "renews a lease that has ended", Lock: h.Lock, Client: h.Client, At: k.To,
-				Events: []int{h.Began, rival.Began, k.Ended},
-			}
-			p.Report(s, "renewed its lease of %s at %s (grant %d), though c%d had been granted the lock at %s (grant %d)",
+			s := verdict.Symptom{Kind: verdict.StaleRenewal, Note: "renews a lease that has ended", Lock: h.Lock, Client: h.Client, At: k.To}
+			p.Report(s, []int{h.Began, rival.Began, k.Ended},
+				"renewed its lease of %s at %s (grant %d), though c%d had been granted the lock at %s (grant %d)",
 				h.Lock, index.Text(k.To), g.ID, rival.Client, index.Text(rival.From), rival.Grant.ID)
 			break
 		}
@@ -265,7 +277,7 @@ func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 // noOverwrite checks that no replica writes the record of a lock during the lease of another.
 func noOverwrite(p *timeline.Pass) {
 	last := map[string]history.Event{} // by lock
-	for _, e := range p.Index.Events {
+	for i, e := range p.Index.Events {
 		if e.Op != history.OpClaim {
 			continue
 		}
@@ -278,7 +290,8 @@ func noOverwrite(p *timeline.Pass) {
 		p.Tally.Count(index.NotExempt)
 		if held.Client != e.Client && left > history.WorkSlack {
 			s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: e.Time(), Timing: true}
-			p.Report(s, "overwrote the lease of c%d, which had %s left", held.Client, workTime(left))
+			p.Report(s, []int{p.LastEvent(held.Client, held.Time(), history.OpClaim), i},
+				"overwrote the lease of c%d, which had %s left", held.Client, workTime(left))
 		}
 	}
 }

@@ -11,6 +11,12 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
+var notificationRules = []timeline.Rule{
+	{Property: verdict.LossNotice, Check: lossSignaled},
+	{Property: verdict.MutualExclusion, Check: workEndsWithLease},
+	{Property: verdict.LeaseKept, Check: noLossAfterRelease, AnyRun: true},
+}
+
 // lossSignaled checks that the holder of a lock with a loss signal learns that another client has taken over.
 func lossSignaled(p *timeline.Pass) {
 	if !p.Profile.LossSignal || p.IsApplication() {
@@ -23,7 +29,7 @@ func lossSignaled(p *timeline.Pass) {
 				break
 			}
 			if replaces(p, rival, h) {
-				checkSilence(p, h, rival.From, min(silent, showsLossUntil(p, rival, h)))
+				checkSilence(p, h, rival, min(silent, showsLossUntil(p, rival, h)))
 			}
 		}
 	}
@@ -70,9 +76,9 @@ func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
 // checkSilence checks the time in which h had lost the lock and had no signal. The hold must end within a
 // lease, which needs a clock and no server. Only a pause keeps the holder from that, or a reentry for which it
 // already waits. The signal itself is due once the faults have healed.
-func checkSilence(p *timeline.Pass, h *index.Hold, from, to time.Duration) {
+func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	s := verdict.Symptom{Note: "has had no loss signal", Lock: h.Lock, Client: h.Client}
-	gaps := p.Pauses(h.Client)
+	from, gaps := rival.From, p.Pauses(h.Client)
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {
 			gaps = append(gaps, k.Span)
@@ -80,11 +86,13 @@ func checkSilence(p *timeline.Pass, h *index.Hold, from, to time.Duration) {
 	}
 	if end := min(h.To, to); p.Exceeds(from, end, p.Period, gaps...) {
 		s.Kind, s.At = verdict.ToldLate, end
-		p.Report(s, "had no loss signal %s after another client was granted the lock", index.Text(end-from))
+		p.Report(s, []int{h.Began, h.Ended, rival.Began},
+			"had no loss signal %s after another client was granted the lock", index.Text(end-from))
 	}
 	if late, ok := p.Overdue(h.Client, index.Span{From: from, To: to}, p.LivenessTimeout); ok {
 		s.Kind, s.At = verdict.NeverTold, late.To
-		p.Report(s, "got no loss signal within %s, though another client had been granted the lock", late.Text())
+		p.Report(s, []int{h.Began, h.Ended, rival.Began},
+			"got no loss signal within %s, though another client had been granted the lock", late.Text())
 	}
 }
 
@@ -106,7 +114,8 @@ func workEndsWithLease(p *timeline.Pass) {
 		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
 			s.Kind, s.Grade, s.Lacks = verdict.StaleHolder, verdict.GradeLimitation, underWay
 		}
-		p.Report(s, "still worked %s after %s", workTime(last-ended), reason)
+		p.Report(s, []int{h.Began, p.LastEvent(h.Client, last, history.OpRequest, history.OpClaim), p.LastEvent(h.Client, last, history.OpWork)},
+			"still worked %s after %s", workTime(last-ended), reason)
 	}
 }
 
@@ -141,11 +150,9 @@ func noLossAfterRelease(p *timeline.Pass) {
 		if p.Exempts(mayHaveEnded(p, h, g.Release.ReturnedAt()), index.ExemptMayHaveExpired) {
 			continue
 		}
-		s := verdict.Symptom{
-			Kind: verdict.LostAfterRelease, Note: "after its release", Lock: h.Lock, Client: h.Client, At: g.Lost,
-			Events: []int{h.Began, h.Ended},
-		}
-		p.Report(s, "got the loss signal %s after its release had succeeded (grant %d)", index.Text(g.Lost-g.Release.ReturnedAt()), h.Grant.ID)
+		s := verdict.Symptom{Kind: verdict.LostAfterRelease, Note: "after its release", Lock: h.Lock, Client: h.Client, At: g.Lost}
+		p.Report(s, []int{h.Began, h.Ended, g.LostEvent},
+			"got the loss signal %s after its release had succeeded (grant %d)", index.Text(g.Lost-g.Release.ReturnedAt()), h.Grant.ID)
 	}
 }
 

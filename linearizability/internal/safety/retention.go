@@ -4,11 +4,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
+
+var retentionRules = []timeline.Rule{
+	{Property: verdict.LeaseKept, Check: leaseRetained},
+	{Property: verdict.LeaseKept, Check: leaseAsDeclared},
+	{Property: verdict.Recovery, Check: grantReplicated},
+}
 
 // leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
 func leaseRetained(p *timeline.Pass) {
@@ -35,7 +42,8 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
-	p.Report(s, "waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
+	p.Report(s, []int{h.Began, h.Ended},
+		"waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
 }
 
 // checkLoss checks a lease whose holder learned at a time that it was lost. After brief faults or a jump of its
@@ -44,7 +52,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	faults := faultsOf(p, h, at+p.RequestTimeout) // a query that fails is dated at its start
 	explains := func(f timeline.Fault) bool {
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
-		return !p.IsBrief(f) && f.Op != history.OpSkew || duringRelease
+		return !p.IsBrief(f) && f.Impact() != fault.Skews || duringRelease
 	}
 	s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: at}
 	switch {
@@ -53,10 +61,11 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	case p.Exempts(p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
 	case len(faults) > 0:
 		s.Kind, s.Note, s.Grade = verdict.LeaseDropped, "lost after a brief fault", verdict.GradeWarning
-		p.Report(s, "lost the lock to a fault that left time to renew it")
+		p.Report(s, []int{h.Began, h.Ended}, "lost the lock to a fault that left time to renew it")
 	default:
 		s.Kind, s.Note = verdict.LeaseLost, "lost, though undisturbed"
-		p.Report(s, "lost the lock %s after its grant, though no fault had hit it since", index.Text(at-h.Acquire.To))
+		p.Report(s, []int{h.Began, h.Ended},
+			"lost the lock %s after its grant, though no fault had hit it since", index.Text(at-h.Acquire.To))
 	}
 }
 
@@ -82,29 +91,30 @@ func leaseAsDeclared(p *timeline.Pass) {
 			p.Tally.Count(index.NotExempt)
 			continue
 		}
-		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Op != history.OpCrash && f.From <= next.From })
+		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Effect != fault.Crash && f.From <= next.From })
 		if !p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, p.TTL/3), index.ExemptDisturbed) {
 			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Lock: h.Lock, Client: next.Client, At: next.From}
-			p.Report(s, "was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
+			p.Report(s, []int{h.Began, h.Ended, next.Began},
+				"was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
 				index.Text(next.From-h.Acquire.To), h.Client, index.Text(p.TTL))
 		}
 	}
 }
 
-// grantReplicated checks the promise Replicated. A server fault that ends with lost writes is a replica that lags.
+// grantReplicated checks the promise Replicated. While writes are being lost, the replica receives none.
 func grantReplicated(p *timeline.Pass) {
-	if !p.Promises.Replicated || len(p.LostWrites) == 0 {
+	if !p.Promises.Replicated {
 		return
 	}
 	for _, f := range p.Faults {
-		if f.Op != history.OpBreach {
+		if f.Effect != fault.LostWrite {
 			continue
 		}
 		p.Tally.Count(index.NotExempt)
 		for h := range p.AllHolds {
 			if f.From <= h.Acquire.From && h.Acquire.To < f.To {
 				s := verdict.Symptom{Kind: verdict.Unreplicated, Note: "no replica has it", Lock: h.Lock, Client: h.Client, At: h.From, Timing: true}
-				p.Report(s, "was granted the lock while the replica received no writes")
+				p.Report(s, []int{h.Began}, "was granted the lock while the replica received no writes")
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
@@ -80,9 +81,9 @@ func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	for _, f := range p.Faults {
 		switch {
 		case !f.Hits(h.Client) || !f.Overlaps(h.Acquire.From, h.Known):
-		case f.Op == history.OpCut, f.Op == history.OpOutage:
+		case f.Impact() == fault.Cuts, f.Impact() == fault.Outage:
 			first = min(first, f.From)
-		case f.Op == history.OpDelay && f.To-f.From > p.RequestTimeout:
+		case f.Impact() == fault.Delays && f.To-f.From > p.RequestTimeout:
 			first = min(first, f.From+p.RequestTimeout)
 		}
 	}
@@ -97,7 +98,7 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 		first = h.Grant.Tampered
 	}
 	for _, f := range t.Faults {
-		if f.Op == history.OpBreach && f.Overlaps(h.Acquire.From, h.Acquire.To) {
+		if f.Impact() == fault.BreaksContract && f.Overlaps(h.Acquire.From, h.Acquire.To) {
 			first = min(first, f.From)
 		}
 	}
@@ -118,7 +119,8 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 			break
 		}
 		byToken, byTime := next.Token > h.Token && h.Token != 0, !next.OverOnArrival() && !p.MayPrecede(next, h)
-		if isLater := byToken || byTime; next.From >= from && next.Excludes(h) && isLater {
+		isLater := byToken || byTime
+		if next.From >= from && next.Excludes(h) && isLater {
 			return next
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
@@ -11,38 +12,44 @@ import (
 // A Fault is a fault of one client or of the server. A crash lasts until the new process has started.
 type Fault struct {
 	index.Span
-	Op     history.Op
-	Client int
+	fault.Fault
+	// Began and Ended are its events. Ended is -1 if it outlasted the history.
+	Began, Ended int
 }
 
 // OfServer reports whether f is a fault of the server, which hits every client.
-func (f Fault) OfServer() bool { return f.Op == history.OpOutage || f.Op == history.OpBreach }
+func (f Fault) OfServer() bool { return f.Target == fault.Store }
 
 // Hits reports whether f disturbs a client.
-func (f Fault) Hits(client int) bool { return f.Client == client || f.OfServer() }
+func (f Fault) Hits(client int) bool { return f.Target == client || f.OfServer() }
 
 // OfNetwork reports whether f loses or delays messages.
-func (f Fault) OfNetwork() bool { return f.Op == history.OpCut || f.Op == history.OpDelay }
+func (f Fault) OfNetwork() bool { return f.Impact() == fault.Cuts || f.Impact() == fault.Delays }
 
 // IsBrief reports whether f is a network fault that left time to renew.
 func (t *Timeline) IsBrief(f Fault) bool { return f.OfNetwork() && f.To-f.From < t.Brief }
 
-func (t *Timeline) readFault(e *history.Event) {
-	at, op := e.Time(), e.Op
-	if op == history.OpStart {
-		op = history.OpCrash
+func (t *Timeline) readFault(event int, e *history.Event) {
+	open := index.Span{From: e.Time(), To: index.Never}
+	injected, begins := e.Fault, e.Phase == history.Invoke
+	switch {
+	case e.Op == history.OpStall && begins:
+		t.serverStalls = append(t.serverStalls, open)
+	case e.Op == history.OpStall && len(t.serverStalls) > 0:
+		t.serverStalls[len(t.serverStalls)-1].To = e.Time()
+	case e.Op == history.OpCrash, e.Op == history.OpStart:
+		injected, begins = &fault.Fault{Effect: fault.Crash, Target: e.Client}, e.Op == history.OpCrash
+	case injected != nil && injected.Effect == fault.Crash:
+		return // the client's own events say when it was down
 	}
 	switch {
-	case op == history.OpStall && e.Phase == history.Invoke:
-		t.serverStalls = append(t.serverStalls, index.Span{From: at, To: index.Never})
-	case op == history.OpStall && len(t.serverStalls) > 0:
-		t.serverStalls[len(t.serverStalls)-1].To = at
-	case e.Op == history.OpCrash, op.OfProbe() && e.Grant == 0 && e.Phase == history.Invoke:
-		t.Faults = append(t.Faults, Fault{index.Span{From: at, To: index.Never}, op, e.Client})
+	case injected == nil:
+	case begins:
+		t.Faults = append(t.Faults, Fault{open, *injected, event, -1})
 	default:
 		for i, f := range t.Faults {
-			if f.To == index.Never && f.Op == op && f.Client == e.Client {
-				t.Faults[i].To = at
+			if f.Ended < 0 && f.Fault == *injected {
+				t.Faults[i].To, t.Faults[i].Ended = e.Time(), event
 			}
 		}
 	}
@@ -56,7 +63,7 @@ func (t *Timeline) FaultScope(client int, at time.Duration) (e history.FaultScop
 		case f.From > at:
 		case f.Hits(client):
 			e, healed = history.ThisClient, max(healed, f.To)
-		case f.Op == history.OpCrash:
+		case f.Effect == fault.Crash:
 			e, healed = max(e, history.OtherClient), max(healed, f.From)
 		default:
 			e, healed = max(e, history.OtherClient), max(healed, f.To)
@@ -95,7 +102,7 @@ func (t *Timeline) Reach(f Fault) index.Span {
 	switch {
 	case f.OfServer():
 		f.To += history.StartupTime
-	case t.Profile.Session && (f.OfNetwork() || f.Op == history.OpPause):
+	case t.Profile.Session && (f.OfNetwork() || f.Impact() == fault.Pauses):
 		f.To += t.Expiry
 	}
 	return f.Span
@@ -104,7 +111,7 @@ func (t *Timeline) Reach(f Fault) index.Span {
 // Pauses returns the times in which a client was paused.
 func (t *Timeline) Pauses(client int) (pauses []index.Span) {
 	for _, f := range t.Faults {
-		if f.Op == history.OpPause && f.Client == client {
+		if f.Impact() == fault.Pauses && f.Target == client {
 			pauses = append(pauses, f.Span)
 		}
 	}
@@ -133,9 +140,9 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	}
 	gaps, outages := p.Pauses(client), slices.Concat(p.LongStalls(), p.ServerStalls)
 	for _, f := range p.Faults {
-		if f.OfNetwork() && f.Client == client {
+		if f.OfNetwork() && f.Hits(client) {
 			gaps = append(gaps, f.Span)
-		} else if f.Op == history.OpOutage {
+		} else if f.Impact() == fault.Outage {
 			outages = append(outages, f.Span)
 		}
 	}

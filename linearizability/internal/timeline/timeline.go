@@ -57,7 +57,7 @@ func (t *Timeline) readProbe() {
 		if e.Op == history.OpRequest || releases {
 			t.requests[e.Client] = append(t.requests[e.Client], e)
 		}
-		t.readFault(e)
+		t.readFault(i, e)
 	}
 }
 
@@ -108,7 +108,7 @@ func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) in
 	return -1
 }
 
-// IsProbe reports whether the history is that of a probe, and so has events for its faults.
+// IsProbe reports whether the history is that of a probe.
 func (t *Timeline) IsProbe() bool { return t.requests != nil }
 
 // IsApplication reports whether the clients are replicas of an unmodified program.
@@ -143,8 +143,8 @@ type Rule struct {
 	// Property is the property that its symptoms belong to.
 	Property string
 	Check    func(*Pass)
-	// NeedsFaults means that it applies only to probes, since other histories have no events for faults.
-	NeedsFaults bool
+	// AnyRun means that it applies to random runs too, and not only to probes. There, no fault excuses anything.
+	AnyRun bool
 }
 
 // A Pass is one application of rules to a timeline. The passes over one history differ in the
@@ -222,8 +222,8 @@ func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	return exempt
 }
 
-// Report records a symptom. Its Detail is the name of its client, followed by the formatted text.
-func (p *Pass) Report(s verdict.Symptom, format string, args ...any) {
-	s.Detail = fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
+// Report records a symptom with the events that show it. Its Detail is the name of its client, followed by the formatted text.
+func (p *Pass) Report(s verdict.Symptom, events []int, format string, args ...any) {
+	s.Events, s.Detail = index.SortedUnique(events), fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
 	p.Symptoms = append(p.Symptoms, s)
 }

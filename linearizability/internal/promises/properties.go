@@ -1,0 +1,64 @@
+package promises
+
+import (
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A Definition defines a property.
+type Definition struct {
+	Name  string
+	Class verdict.Class
+	check func(*checker, *history.Params) verdict.Property
+	// Promise enables the property; without one it always applies. It and Summary are Markdown.
+	Promise, Summary string
+}
+
+// Properties lists the properties in the order of Verdict.Properties. It is the source of
+// docs/reference/properties.md.
+var Properties = []Definition{
+	{verdict.MutualExclusion, verdict.Safety, nil, "",
+		"No two clients hold the lock at the same time, except readers, or as many as a semaphore has permits."},
+	{verdict.LockLinearizability, verdict.Safety, (*checker).lockLinearizability, "`shortest_lease`, `tokens` or `release: held`",
+		"A single, sequential lease lock could have given the same responses. For a semaphore, which needs `shortest_lease`, unexpired leases never outnumber permits."},
+	{verdict.ProtectedEffectFenced, verdict.Safety, (*checker).fencedEffect, "`tokens`",
+		"A resource that compares fencing tokens accepts no stale access and loses no update."},
+	{verdict.ProtectedEffectUnfenced, verdict.Safety, (*checker).unfencedEffect, "",
+		"A resource that ignores tokens accepts no stale access and loses no update."},
+	{verdict.TokenOrder, verdict.Safety, (*checker).tokenOrder, "`tokens`",
+		"A later hold has a greater token."},
+	{verdict.DataKept, verdict.Safety, (*checker).dataKept, "",
+		"A holder reads the data that earlier holders stored with the lock."},
+	{verdict.Recovery, verdict.Safety, (*checker).recovery, "`recovery`",
+		"After the store loses a write or the record is changed from outside, mutual exclusion holds again in time."},
+	{verdict.LossNotice, verdict.Notice, (*checker).lossNotice, "`loss_notice`",
+		"A holder whose lease expired or was taken over is told in time."},
+	{verdict.LeaseKept, verdict.Notice, (*checker).leaseKept, "`shortest_lease` and `shortest_hold`",
+		"A lease that is valid, or was released, is not reported lost."},
+	{verdict.EndIsFinal, verdict.Notice, (*checker).endIsFinal, "`end_is_final`",
+		"A lease that has ended for its holder never becomes valid again."},
+	{verdict.ValidAnswers, verdict.Notice, (*checker).validAnswers, "",
+		"A lease's reported validity agrees with its hold and its last renewal, and no renewal succeeds after another client has held the lock."},
+	{verdict.HolderAnswers, verdict.Notice, (*checker).holderAnswers, "`exact`",
+		"Refused acquires and inspects report the holder correctly."},
+	{verdict.RenewalOff, verdict.Notice, (*checker).renewalOff, "`renewal_off`",
+		"A lease acquired without automatic renewal is not renewed by the lock."},
+	{verdict.Progress, verdict.Liveness, (*checker).progress, "",
+		"Once the faults have healed, a requested lock or permit is granted in time."},
+	{verdict.CallReturns, verdict.Liveness, (*checker).callReturns, "`call_limit`",
+		"A release, renewal, close or canceled acquire returns in time, and with `wait_round_trips` so does a try."},
+	{verdict.AcquirePersists, verdict.Liveness, (*checker).acquirePersists, "`keeps_trying`",
+		"A blocking acquire retries until it is granted or canceled."},
+	{verdict.NoSpuriousRefusal, verdict.Liveness, (*checker).noSpuriousRefusal, "`grants_free`, and `release: gone` or `held`",
+		"A free lock is not refused as held."},
+	{verdict.HandOff, verdict.Liveness, (*checker).handOff, "`hand_off`",
+		"An undisturbed client does not wait long for a free lock."},
+	{verdict.Starvation, verdict.Liveness, (*checker).starvation, "`wait_grants`",
+		"While a client waits, only a limited number of grants go to others."},
+	{verdict.Fairness, verdict.Liveness, (*checker).fairness, "`fair_after`",
+		"An undisturbed waiter is not overtaken by one that arrived much later."},
+	{verdict.RenewalInterval, verdict.Liveness, (*checker).renewalInterval, "`renew_every`",
+		"A running holder sends renewals often enough."},
+	{verdict.LeaseRenewed, verdict.Liveness, (*checker).leaseRenewed, "`max_round_trip`",
+		"A running holder whose store answers in time keeps its lease, whatever other clients do."},
+}
