@@ -34,19 +34,19 @@ type Lease struct {
 	keepUntil time.Duration // the end of WithMinHold
 	turn      *mutex        // local.waiting if the lease holds that, or nil
 
-	ctx         context.Context // returned by Context
-	cancel      context.CancelCauseFunc
-	work        context.Context // of the background tasks; done unless the state is leaseHeld
-	stopWork    context.CancelCauseFunc
-	finish      sync.Once
-	cancelStart atomic.Pointer[func()] // keeps maintain from starting, if it has not yet
+	leaseTasks
 
 	// calls serializes the renewals and releases, and guards the next two fields.
 	calls   mutex
 	claim   *claim
 	release releaseState
 
-	mu          sync.Mutex // never held over a Store or Runtime call
+	mu sync.Mutex // never held over a Store or Runtime call
+	leaseStatus
+}
+
+// leaseStatus is the part of a lease that Lease.mu guards.
+type leaseStatus struct {
 	state       leaseState
 	lost        *LostError    // set in leaseLost, and kept afterwards
 	sentAt, end time.Duration // of the last confirmed write, and of the lease it gave
@@ -60,13 +60,23 @@ type Lease struct {
 	transferred bool // the entry is not this lease's to remove: it was abandoned or downgraded
 }
 
+// leaseTasks has what stops the holder's work and the background tasks of a lease.
+type leaseTasks struct {
+	ctx         context.Context // returned by Context
+	cancel      context.CancelCauseFunc
+	work        context.Context // of the background tasks; done unless the state is leaseHeld
+	stopWork    context.CancelCauseFunc
+	finish      sync.Once
+	cancelStart atomic.Pointer[func()] // keeps maintain from starting, if it has not yet
+}
+
 // startLease returns the lease that v grants to k, and starts its background tasks. The
 // lease's context derives from parent.
 func startLease(parent context.Context, k *claim, turn *mutex, v *view, sentAt, end time.Duration) *Lease {
 	c, o, now := k.c, &k.o, k.c.rt.Now()
 	l := &Lease{
 		c: c, o: o, name: k.local.name, id: v.holders[k.find(v.state)].id, token: v.token, keepUntil: now + o.minHold,
-		turn: turn, claim: k, sentAt: sentAt, end: end, checkedAt: now, stored: v.content,
+		turn: turn, claim: k, leaseStatus: leaseStatus{sentAt: sentAt, end: end, checkedAt: now, stored: v.content},
 	}
 	k.local.lastToken.Store(l.token)
 	if o.mode == Shared {

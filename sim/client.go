@@ -84,15 +84,20 @@ type call struct {
 	hits     []*activeFault // that have yet to act on its next message
 	wasReset bool           // the client gets an error instead of the reply
 
+	arguments
+	wait *entry // where it is registered, for a Wait
+
+	record lock.Record // Value belongs to the store and is copied for the client
+	err    error
+}
+
+// arguments are what a call asks the store to do.
+type arguments struct {
 	key   string
 	old   lock.Revision
 	value []byte                    // the world's own copy
 	cond  func(current []byte) bool // of a PutIf
 	f     func()
-	wait  *entry // where it is registered, for a Wait
-
-	record lock.Record // Value belongs to the store and is copied for the client
-	err    error
 }
 
 func (c *call) String() string {

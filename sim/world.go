@@ -143,33 +143,54 @@ type World struct {
 	// time, so otherwise only observers and the node's own tasks may.
 	scripted bool
 
-	schedule, latency, departure, jitter     *stream
-	chance, failover                         *stream
-	stale, waking, watching                  *stream
-	tampering, preempting, timingOut         *stream
-	hash                                     uint64
-	counters                                 Counters
-	trace                                    func(time.Duration, string)
-	onWrite                                  func(Write)
-	ambiguousWrites                          []time.Duration
-	onTamper                                 func(Tamper)
-	firings                                  []Firing
-	untilPreempt                             uint64 // calls of Now
-	freeEvents                               []*event
-	freeTasks                                []*task
-	ended                                    context.Context // a canceled context, shared by stopped timeouts
-	freeWorkers                              []*worker
-	freeCalls                                []*call
-	arena                                    []byte // for clone
-	lastEvent, lastTask, lastCall, atInstant uint64
+	untilPreempt                  uint64          // calls of Now
+	ended                         context.Context // a canceled context, shared by stopped timeouts
+	lastEvent, lastTask, lastCall uint64
 
-	err     error
-	stuck   error // set only by Run, when it abandons the world
-	closed  bool
-	stopped bool
-	steps   uint64
-	pulse   atomic.Uint64 // step count and node of the current step, for the watchdog
-	phase   atomic.Uint32 // idle, running or abandoned
+	streams
+	observations
+	pools
+	loopState
+}
+
+// streams has one source of random choices for each purpose, so that a choice for one does not shift the others.
+type streams struct {
+	schedule, latency, departure, jitter *stream
+	chance, failover                     *stream
+	stale, waking, watching              *stream
+	tampering, preempting, timingOut     *stream
+}
+
+// observations are what a world records about its run, and the callbacks that it reports to.
+type observations struct {
+	hash            uint64
+	counters        Counters
+	firings         []Firing
+	ambiguousWrites []time.Duration
+	trace           func(time.Duration, string)
+	onWrite         func(Write)
+	onTamper        func(Tamper)
+}
+
+// pools has memory for reuse.
+type pools struct {
+	freeEvents  []*event
+	freeTasks   []*task
+	freeWorkers []*worker
+	freeCalls   []*call
+	arena       []byte // for clone
+}
+
+// loopState says how far the event loop has come, and why it has ended.
+type loopState struct {
+	atInstant uint64 // steps since the clock last advanced
+	err       error
+	stuck     error // set only by Run, when it abandons the world
+	closed    bool
+	stopped   bool
+	steps     uint64
+	pulse     atomic.Uint64 // step count and node of the current step, for the watchdog
+	phase     atomic.Uint32 // idle, running or abandoned
 }
 
 // New returns a world at time 0. It must be closed.
@@ -177,7 +198,7 @@ func New(c Config) (*World, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	w := &World{config: c, hash: hashName("lockproof.sim/v1")}
+	w := &World{config: c, observations: observations{hash: hashName("lockproof.sim/v1")}}
 	for _, s := range []struct {
 		at   **stream
 		name string

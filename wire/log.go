@@ -56,7 +56,11 @@ type Request struct {
 	ambiguous bool
 	// result takes the place of Reply if the outcome shows elsewhere, as in the reply to a commit.
 	result string
-	// The state of the request's transaction, if it has one.
+	commitState
+}
+
+// commitState is the state of a request's transaction, if it has one.
+type commitState struct {
 	uncommitted, rolledBack bool
 	committed               time.Duration
 }

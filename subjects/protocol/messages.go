@@ -187,7 +187,15 @@ type Response struct {
 
 	// Describe and Init:
 	Protocol int `json:"protocol,omitempty"`
-	// Describe: Name should include the version of the library. Promises are written as in the
+	Description
+	// Wall is the program's wall clock, in nanoseconds since 1970. It is optional, and lets the harness
+	// see that clock faults reach the program.
+	Wall int64 `json:"wall_ns,omitempty"`
+}
+
+// A Description is what a program says about its lock in the response to Describe.
+type Description struct {
+	// Name should include the version of the library. Promises are written as in the
 	// header of a history (docs/reference/histories.md).
 	Name     string          `json:"name,omitempty"`
 	Promises json.RawMessage `json:"promises,omitempty"`
@@ -197,9 +205,6 @@ type Response struct {
 	SharedByThreads bool              `json:"shared_by_threads,omitempty"`
 	// Permits is the number of permits of a semaphore. It is short for the promise "holders".
 	Permits int `json:"permits,omitempty"`
-	// Wall is the program's wall clock, in nanoseconds since 1970. It is optional, and lets the harness
-	// see that clock faults reach the program.
-	Wall int64 `json:"wall_ns,omitempty"`
 }
 
 // Capability is an optional feature of a program.
