@@ -54,7 +54,7 @@ type genClient struct {
 const (
 	genTick = int64(500 * time.Millisecond)
 	genTTL  = int64(5 * time.Second)
-	// genDriftPPM makes a lease end a tick early, and a belief two.
+	// genDriftPPM makes a lease end a tick early, and a hold two.
 	genDriftPPM = 100_000
 )
 
@@ -371,8 +371,8 @@ func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises
 	weak.Holders = strong.Holders // more holders is not weaker: each permit must be granted
 	strong.ShortestLease = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "lease"))
 	weak.ShortestLease = time.Duration(rapid.Int64Range(0, int64(strong.ShortestLease)).Draw(t, "less lease"))
-	strong.ShortestHold = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "belief"))
-	weak.ShortestHold = time.Duration(rapid.Int64Range(0, int64(strong.ShortestHold)).Draw(t, "less belief"))
+	strong.ShortestHold = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "hold"))
+	weak.ShortestHold = time.Duration(rapid.Int64Range(0, int64(strong.ShortestHold)).Draw(t, "less hold"))
 	strong.Release = genProof(t)
 	weak.Release = history.ReleaseProof(rapid.IntRange(0, int(strong.Release)).Draw(t, "less proof"))
 	strong.NoRetake, weak.NoRetake = flag("no retake")

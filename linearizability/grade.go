@@ -147,10 +147,10 @@ func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 	return first
 }
 
-// butStalled ends the description of what the tolerance has made unknown.
+// butStalled ends the description of a symptom that a stall may explain.
 const butStalled = ", but the host or the server stalled"
 
-// checkPromise returns the result for a promise, with the tolerance of tolerate.
+// checkPromise returns the result for a promise, and allows for stalls as tolerate does.
 func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdict.Property {
 	strict := promises.Check(t.Strictly(ctx), name)
 	if len(t.Stalls) == 0 || strict.Verdict == verdict.OK || strict.Verdict == verdict.NotApplicable {
@@ -164,7 +164,7 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 	return tolerant
 }
 
-// tolerate applies the one tolerance: a symptom that vanishes when the recorded stalls count as time in which
+// tolerate allows for stalls of the host and the server: a symptom that vanishes when the recorded stalls count as time in which
 // nobody ran is undecided. If a stall of one lease that went unnoticed would make it vanish, it must be repeated.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
 	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {

@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// oracleHold is one belief interval, derived directly from the events.
+// oracleHold is one hold, derived directly from the events.
 type oracleHold struct {
 	from, to int64
 	client   int
@@ -98,7 +98,7 @@ func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 
 // For a lock that relies on fencing alone, overlapping holds do not affect the verdict.
 func TestMutualExclusionIsInformationalIfFencedOnly(t *testing.T) {
-	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-in-the-first-of-two-beliefs.jsonl")
+	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-in-the-first-of-two-holds.jsonl")
 	if v := Check(context.Background(), p, h); v.Verdict != verdict.Violation {
 		t.Fatalf("verdict %v", v.Verdict)
 	}

@@ -59,7 +59,7 @@ type oracleAcquire struct {
 
 // oracleOps converts the events of one lock to operations.
 func oracleOps(p history.Params, h history.Events) []oracleOp {
-	lease, belief := int64(p.Promises.ShortestLease), int64(p.Promises.ShortestHold)
+	lease, minHold := int64(p.Promises.ShortestLease), int64(p.Promises.ShortestHold)
 	grants := map[int64]*oracleGrant{}
 	var order []int64
 	var acquires []*oracleAcquire
@@ -105,7 +105,7 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 			g.extended = max(g.extended, sent)
 			g.held = append(g.held, oracleOp{kind: "held", lo: sent, hi: e.At, grant: e.Grant, client: e.Client})
 		case e.Op == history.OpRenew && e.Phase == history.Fail:
-			if e.At < g.extended+belief {
+			if e.At < g.extended+minHold {
 				g.fails = append(g.fails, oracleOp{kind: "gone", lo: g.renewCall, hi: e.At, grant: e.Grant, client: e.Client})
 			}
 		case e.Op == history.OpRelease && e.Phase == history.Invoke:
@@ -115,7 +115,7 @@ func oracleOps(p history.Params, h history.Events) []oracleOp {
 			if e.Phase != history.Info {
 				released[e.Process] = e.Grant
 			}
-			g.failedInStore = e.At < g.extended+belief
+			g.failedInStore = e.At < g.extended+minHold
 		}
 	}
 	for _, a := range open {

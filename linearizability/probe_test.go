@@ -299,7 +299,7 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; End=15000; acquire c0 0-; cut! c0 1-10; acquire c1 11-12; release c1 13-14", "stuck"},
 	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3349-5900 fail", "stuck"},
 	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3350-5900 fail", ""},
-	// A holder that was replaced keeps nobody waiting, whatever it believes.
+	// A holder that was replaced keeps nobody waiting, even if it does not know.
 	{"fixed; End=5120; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "(stale-holder)"},
 	{"fixed; End=5121; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "stuck (stale-holder)"},
 	{"fixed; End=9000; acquire c0 0-1 shared; acquire c1 2-3 shared; release c1 4-5; acquire c2 6-", ""},

@@ -120,8 +120,8 @@ type Hold struct {
 	position int // among the holds of its lock
 }
 
-// OverOnArrival reports whether the lease had ended when it was granted, so that h is no hold at all.
-func (h *Hold) OverOnArrival() bool {
+// ExpiredWhenGranted reports whether the lease had ended when it was granted, so that h is no hold at all.
+func (h *Hold) ExpiredWhenGranted() bool {
 	return h.From == h.To && (h.EndOp == history.OpExpire || h.EndOp == history.OpLost)
 }
 

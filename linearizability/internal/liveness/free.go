@@ -18,7 +18,7 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 		if h.From >= at {
 			break
 		}
-		if end := entitledUntil(p, h, at); end > at {
+		if end := mayBlockUntil(p, h, at); end > at {
 			holders++
 		} else {
 			since = max(since, end)
@@ -27,10 +27,10 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 	return since, holders < p.Permits()
 }
 
-// entitledUntil returns until when h may keep others waiting, as far as that is known at a time. A holder that
+// mayBlockUntil returns until when h may keep others waiting, as far as that is known at a time. A holder that
 // was replaced may not, even if it does not know. Many libraries reenter by acquiring, so a reentry may take a lock that
 // was lost and is free again.
-func entitledUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
+func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
 	from, end := h.From, h.Known
 	if k := h.Grant.LastSuccess(history.OpReenter, at); k != nil {
 		from, end = k.From, h.Grant.GivenUp()
@@ -44,12 +44,12 @@ func entitledUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Durat
 	return end
 }
 
-// A release says how sure it is that a lock which nobody holds is free in the store too.
-type release int
+// A releaseQuality says how sure it is that a lock which nobody holds is free in the store too.
+type releaseQuality int
 
 const (
 	// notAtAll means that a lease may have been left to expire.
-	notAtAll release = iota
+	notAtAll releaseQuality = iota
 	// despiteBriefFaults means that the lock could have found out what the faults did to its requests.
 	despiteBriefFaults
 	// cleanly means that no request failed or timed out.
@@ -57,15 +57,15 @@ const (
 )
 
 // releasedSince returns how a lock was released, as of a time, and since when.
-func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release, since time.Duration) {
+func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how releaseQuality, since time.Duration) {
 	since, isFree := freeSince(p, lock, at)
 	if !isFree {
 		return notAtAll, 0
 	}
-	expired := since - p.Expiry       // what happened before that has left nothing behind
-	madeUp := map[int]time.Duration{} // by client: repeating a canceled release makes up for what came before
+	expired := since - p.Expiry           // what happened before that has left nothing behind
+	repeatedAt := map[int]time.Duration{} // by client: when it repeated a canceled release, which resolves its earlier calls and faults
 	for _, h := range p.HoldsOf(lock) {
-		if end := entitledUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
+		if end := mayBlockUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
 			continue
 		}
 		first, last := releaseCalls(h, at)
@@ -73,13 +73,13 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 			return notAtAll, 0
 		}
 		if first != last && first.Canceled != index.Never {
-			madeUp[h.Client] = last.From
+			repeatedAt[h.Client] = last.From
 		}
 		since = max(since, last.To)
 	}
 	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
-		recent := k.Lock == lock && k.To > max(expired, madeUp[k.Client])
+		recent := k.Lock == lock && k.To > max(expired, repeatedAt[k.Client])
 		return unknown && recent && k.Op != history.OpRepeat
 	})
 	how = cleanly
@@ -88,7 +88,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	}
 	for _, f := range p.Faults {
 		switch {
-		case f.From > at || p.Reach(f).To <= max(expired, madeUp[max(0, f.Target)]):
+		case f.From > at || p.WithRecovery(f).To <= max(expired, repeatedAt[max(0, f.Target)]):
 			continue
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0

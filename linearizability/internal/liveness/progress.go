@@ -44,7 +44,7 @@ func demands(p *timeline.Pass) (all []*demand) {
 		}
 		d.last, d.To = k, min(k.To, k.Canceled, p.End)
 		switch {
-		case k.Try && !k.Returned(): // whether it returns is a matter of termination
+		case k.Try && !k.Returned(): // whether it returns is checked by callReturns
 			d.To = k.From
 		case k.Waits() && mayRetry(k) && p.End-k.To < soon:
 			d.To = p.End
@@ -73,7 +73,7 @@ func waiterGranted(p *timeline.Pass) {
 // checkStuck applies the liveness timeout to a demand, and reports whether that was exceeded.
 func checkStuck(p *timeline.Pass, d *demand) bool {
 	k := d.last
-	for _, at := range p.Checkpoints(d.Span) {
+	for _, at := range p.TimesToCheck(d.Span) {
 		free, isFree := freeSince(p, k.Lock, at)
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
 			continue
@@ -106,7 +106,7 @@ func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		unreleased := func(h *index.Hold) bool {
 			released := h.Grant.Release.Succeeded() || h.Grant.LastSuccess(history.OpRepeat, at) != nil
-			return f.Hits(h.Client) && h.Acquire.From <= p.Reach(f).To && !released
+			return f.Hits(h.Client) && h.Acquire.From <= p.WithRecovery(f).To && !released
 		}
 		inDoubt := func(k *index.Call) bool {
 			hit := f.Hits(k.Client) && f.Overlaps(k.From, k.To)
@@ -123,7 +123,7 @@ func workResumes(p *timeline.Pass) {
 	}
 	last, lastWork := time.Duration(0), min(0, len(p.Index.Events)-1) // at first, the start of the history
 	check := func(next time.Duration) {
-		for _, at := range p.Checkpoints(index.Span{From: last, To: next}) {
+		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
 				if f.From <= at {
 					last = max(last, min(f.To, at))

@@ -48,7 +48,7 @@ func callSucceeds(p *timeline.Pass) {
 			p.Report(s, []int{k.Ended}, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
-		case p.Exempts(outlived(p, k), index.ExemptMayHaveExpired):
+		case p.Exempts(onEndedLease(p, k), index.ExemptMayHaveExpired):
 		case p.Exempts(afterLongStall(p, k.To) || p.Stalled(max(k.From, k.To-p.Period), k.To, p.RequestTimeout/2), index.ExemptStalled):
 		default:
 			s.Kind, s.Note = verdict.CallFails, k.Name()+" fails"
@@ -64,7 +64,7 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 	if g := p.Index.ByGrant[k.Grant]; g != nil {
 		since = g.Acquire.From
 	}
-	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Reach(f).Overlaps(since, k.To) })
+	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.WithRecovery(f).Overlaps(since, k.To) })
 }
 
 // afterLongStall reports whether the host has stalled before a time, for long enough to end a session.
@@ -72,9 +72,9 @@ func afterLongStall(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.From <= at })
 }
 
-// outlived reports whether k is a call on a lease that may have ended, and so may say that it has. If the
+// onEndedLease reports whether k is a call on a lease that may have ended, and so may say that it has. If the
 // lease should not have ended, the rules of package safety say so.
-func outlived(p *timeline.Pass, k *index.Call) bool {
+func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 	return slices.ContainsFunc(p.HoldsOf(k.Lock), func(h *index.Hold) bool {
 		if h.Grant.ID != k.Grant {
 			return false

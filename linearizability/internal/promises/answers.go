@@ -159,7 +159,7 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail), -1
 	case !limited || reported || !sawHolder:
 		return "", -1
-	case tooFar(p, k.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
+	case slowLink(p, k.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
 		return "", -1 // it may have had no time to withdraw, and so cannot report a definite failure
 	}
 	l := x.ByName[k.Lock]

@@ -25,7 +25,7 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 	if p.Promises.FairPerClient {
 		local = x.localWaits(p.TTL)
 	}
-	joining := timeToJoin(p)
+	joining := timeToEnqueue(p)
 	checked := 0
 	for k := range x.Waits {
 		from, to := max(k.From, p.HealAt), x.WaitEnd(k)
@@ -36,7 +36,7 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 		if to <= from {
 			continue
 		}
-		if tooFar(p, k.Client) {
+		if slowLink(p, k.Client) {
 			x.tally.Count(index.ExemptDisturbed)
 			continue
 		}
@@ -64,8 +64,8 @@ func (x *checker) describeEnd(event int) string {
 	return index.Text(x.Events[event].Time())
 }
 
-// timeToJoin returns how long an undisturbed acquire may need to take its place among the waiters.
-func timeToJoin(p *history.Params) time.Duration {
+// timeToEnqueue returns how long an undisturbed acquire may need to take its place among the waiters.
+func timeToEnqueue(p *history.Params) time.Duration {
 	var all time.Duration
 	for _, roundTrip := range p.RoundTrips {
 		all = min(all+roundTrip, history.Forever)
@@ -112,11 +112,11 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 	if p.Promises.FairPerClient {
 		local = x.localWaits(after)
 	}
-	var blind []history.Interval // in which a client may have been unable to read a queue that is only advice
+	var cutOff []history.Interval // in which a client may have been unable to read a queue that is only advice
 	if p.Promises.Reserves {
-		blind = disturbances
+		cutOff = disturbances
 	}
-	after += timeToJoin(p)
+	after += timeToEnqueue(p)
 	checked := 0
 	for k := range x.Waits {
 		w, queued := local[k.Began]
@@ -125,7 +125,7 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 		}
 		until := x.WaitEnd(k)
 		long := until > w.first+after
-		if long && tooFar(p, k.Client) {
+		if long && slowLink(p, k.Client) {
 			x.tally.Count(index.ExemptDisturbed)
 			long = false
 		}
@@ -144,7 +144,7 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 		checked++
 		var g *index.Grant
 		if long {
-			g = x.overtakenBy(k, w.first+after, x.WaitsBefore(k), blind)
+			g = x.overtakenBy(k, w.first+after, x.WaitsBefore(k), cutOff)
 		}
 		if g == nil && followed && x.orderExemption(disturbances, k, k.From) == index.NotExempt {
 			g = x.overtakenLocally(k, w.behind, x.WaitsBefore(k))
@@ -174,14 +174,14 @@ func (x *checker) orderExemption(disturbances []history.Interval, k *index.Call,
 }
 
 // overtakenBy returns a grant of k's lock whose blocking acquire was invoked at or after from and
-// returned before until, or nil. An acquire during one of its client's blind intervals does not count.
-func (x *checker) overtakenBy(k *index.Call, from, until time.Duration, blind []history.Interval) *index.Grant {
+// returned before until, or nil. An acquire during one of its client's cutOff intervals does not count.
+func (x *checker) overtakenBy(k *index.Call, from, until time.Duration, cutOff []history.Interval) *index.Grant {
 	lo, hi := x.ByName[k.Lock].GrantsIn(from, until)
 	all := x.ByName[k.Lock].Grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := all[i], all[i-1]
 		conflicts := g.Mode.Excludes(k.Mode)
-		if g.Acquire.From < from || !conflicts || !undisturbed(blind, g.Client, g.Acquire.From, g.Acquire.To) {
+		if g.Acquire.From < from || !conflicts || !undisturbed(cutOff, g.Client, g.Acquire.From, g.Acquire.To) {
 			continue
 		}
 		readers := before.Mode == history.Shared && g.Mode == history.Shared

@@ -13,7 +13,7 @@ import (
 
 // handOff checks that an undisturbed waiter is granted a free lock within HandOff. An unreleased
 // lease occupies the lock until the next grant, as may a disturbed acquire with an unknown
-// outcome, and any acquire of a client that is too far to keep what it acquires. An undisturbed
+// outcome, and any acquire of a client that is too slow to keep what it acquires. An undisturbed
 // one has HandOff to release what it may have acquired:
 //
 //	c0  |=======|-release-|
@@ -81,7 +81,7 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 		why = index.ExemptTampered
 	case !f.undisturbed(k.Client, k.From, until):
 		why = index.ExemptDisturbed
-	case tooFar(f.p, k.Client):
+	case slowLink(f.p, k.Client):
 		why = index.ExemptDisturbed
 	}
 	times := f.free[k.Lock]
@@ -114,7 +114,7 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 	for _, t := range l.Attempts {
 		if t.Op == history.OpAcquire {
 			taken = append(taken, f.mayHold(l, t))
-			if tooFar(f.p, t.Client) {
+			if slowLink(f.p, t.Client) {
 				taken = append(taken, index.Span{From: t.From, To: t.Finished})
 			}
 		}
@@ -141,7 +141,7 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	g := l.Grants[k]
 	from := g.Sent // it may have acquired and lost the lock before without knowing it
-	if f.responsive(g.Client, g.Sent, g.Acquire.Ended) && !tooFar(f.p, g.Client) {
+	if f.responsive(g.Client, g.Sent, g.Acquire.Ended) && !slowLink(f.p, g.Client) {
 		from = g.Acquire.To
 	}
 	// Even a release that proves nothing must free the lock if nothing kept it from the store.
@@ -203,7 +203,7 @@ func (f *handOffChecker) undisturbed(client int, from, to time.Duration) bool {
 	return undisturbed(f.faults, client, from, to)
 }
 
-// tooFar reports whether a client's round trip is longer than the lock copes with under contention.
-func tooFar(p *history.Params, client int) bool {
+// slowLink reports whether a client's round trip is longer than the lock copes with under contention.
+func slowLink(p *history.Params, client int) bool {
 	return client < len(p.RoundTrips) && p.RoundTrips[client] > cmp.Or(p.Promises.MaxRoundTrip, history.Forever)
 }

@@ -27,7 +27,7 @@ func byTime(a, b moment) int { return cmp.Compare(a.at, b.at) }
 type idleTime struct{ from, to moment }
 
 // progress checks that after HealAt no lock stays requested and free for longer than the bound. It is the form
-// that rule 4 takes in a random run, which records only when its faults had healed.
+// that rule 4 takes in a random run, where it applies only after all faults have healed.
 //
 //	c0 |====|                     holds
 //	c1    |------------------ok   waits

@@ -102,7 +102,7 @@ func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limi
 			if i+1 < len(incidents) {
 				to = min(to, incidents[i+1])
 			}
-			if h.OverOnArrival() || max(from, incident+1) > to {
+			if h.ExpiredWhenGranted() || max(from, incident+1) > to {
 				continue
 			}
 			due := x.Deadline(h.Client, incident, limit)

@@ -71,7 +71,7 @@ func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *h
 	from, gone, disturbances := x.Events[call].Time(), x.WritersAfter(l, true), x.disturbances(p)
 	queued := func(client int, began, ended time.Duration, unknown bool) bool {
 		outrun := client < len(p.RoundTrips) && p.RoundTrips[client] > slices.Min(p.RoundTrips)
-		left := ended + timeToJoin(p)
+		left := ended + timeToEnqueue(p)
 		if unknown || outrun || !undisturbed(disturbances, client, began, left) {
 			left = gone(ended)
 		}

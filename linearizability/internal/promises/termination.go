@@ -45,8 +45,8 @@ func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []histo
 	case k.Op != history.OpAcquire:
 	case k.GiveUpEvent >= 0:
 		return max(k.From, x.Events[k.GiveUpEvent].Time()), p.Promises.CallLimit
-	case k.Try && timeToJoin(p) > 0 && undisturbed(disturbances, k.Client, k.From, k.Finished):
-		return k.From, timeToJoin(p) + p.PollEvery
+	case k.Try && timeToEnqueue(p) > 0 && undisturbed(disturbances, k.Client, k.From, k.Finished):
+		return k.From, timeToEnqueue(p) + p.PollEvery
 	}
 	return 0, 0
 }

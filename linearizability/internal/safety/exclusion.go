@@ -63,7 +63,7 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*ind
 // out while it lasts, and a reentry of a lease that has ended has the lock at some instant.
 func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	for _, h := range p.Holds[lock] {
-		if !p.Exempts(h.OverOnArrival(), index.ExemptMayHaveExpired) {
+		if !p.Exempts(h.ExpiredWhenGranted(), index.ExemptMayHaveExpired) {
 			holds = append(holds, h)
 		}
 		implied := *h
@@ -116,7 +116,7 @@ func ExcusedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 }
 
 // excuse returns from when h may overlap other holds without a bug in the lock, or Never. A holder with
-// a deadline knows when its lease may expire, and an answer "valid" vouches for the lease up to then.
+// a deadline knows when its lease may expire, and an answer "valid" means that the lease has no excuse before then.
 func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
 	case p.IsApplication():
@@ -127,8 +127,8 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
 }
 
-// underWay is what an application lacks if workUnderWay excuses it.
-const underWay = "a way to call back work that is under way"
+// lacksCancellation is what an application lacks if workUnderWay excuses it.
+const lacksCancellation = "a way to cancel work that has already begun"
 
 // workUnderWay returns the start of a fault that held up work which had already begun, or Never. A
 // paused replica must stop once it could know of its loss: a renewal interval after its next request, and a
@@ -169,7 +169,7 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	case p.Contract.SharedByThreads && conflict(p, ExcusingModel(p), overlap, timeline.OwnEnd) == nil:
 		s.Kind, s.Note, s.Lacks, why = verdict.SharedByThreads, "granted to a second thread", "exclusion between threads", index.ExemptOwnLease
 	case p.IsApplication():
-		s.Kind, s.Lacks = verdict.StaleHolder, underWay
+		s.Kind, s.Lacks = verdict.StaleHolder, lacksCancellation
 	default:
 		s.Kind, s.Note = verdict.StaleHolder, fmt.Sprintf("c%d is a stale holder", stale.Client)
 	}
@@ -211,7 +211,7 @@ func tokensRise(p *timeline.Pass) {
 	}
 	for lock, holds := range p.Holds {
 		l, before := p.Index.Locks[lock], len(p.Symptoms)
-		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.OverOnArrival() })
+		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.ExpiredWhenGranted() })
 		for epoch := range len(l.Tampered) + 1 {
 			checkTokens(p, slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return !l.InEpoch(h.Grant, epoch) }), "")
 		}
@@ -228,7 +228,7 @@ func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 	m.Tokens = true
 	found := conflict(p, m, holds, end)
 	if found == nil || conflict(p, ExcusingModel(p), found, end) != nil {
-		return // holds that are not linearizable even without their tokens are a matter of MutualExclusion
+		return // holds that are not linearizable even without their tokens are reported by MutualExclusion
 	}
 	first, second := found[0], found[len(found)-1]
 	s := verdict.Symptom{Kind: verdict.TokenOrder, Note: "its token is not greater", Lock: second.Lock, Client: second.Client, At: second.From}

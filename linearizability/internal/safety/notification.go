@@ -48,7 +48,7 @@ func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 // replaces reports whether a later hold may have taken the place of h. In a semaphore it must have
 // found all permits taken, and h must have had a fault that cost it its lease.
 func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
-	if rival.OverOnArrival() || !rival.Excludes(h) {
+	if rival.ExpiredWhenGranted() || !rival.Excludes(h) {
 		return false
 	}
 	if p.Permits() == 1 {
@@ -112,7 +112,7 @@ func workEndsWithLease(p *timeline.Pass) {
 		s := verdict.Symptom{Kind: verdict.LateWork, Client: h.Client, At: last}
 		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
 		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
-			s.Kind, s.Grade, s.Lacks = verdict.StaleHolder, verdict.GradeLimitation, underWay
+			s.Kind, s.Grade, s.Lacks = verdict.StaleHolder, verdict.GradeLimitation, lacksCancellation
 		}
 		p.Report(s, []int{h.Began, p.LastEvent(h.Client, last, history.OpRequest, history.OpClaim), p.LastEvent(h.Client, last, history.OpWork)},
 			"still worked %s after %s", workTime(last-ended), reason)

@@ -72,7 +72,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 // faultsOf returns the faults that hit the holder of h between its acquire and a time.
 func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.Fault {
 	return slices.DeleteFunc(slices.Clone(p.Faults), func(f timeline.Fault) bool {
-		return !f.Hits(h.Client) || !p.Reach(f).Overlaps(h.Acquire.From, until)
+		return !f.Hits(h.Client) || !p.WithRecovery(f).Overlaps(h.Acquire.From, until)
 	})
 }
 

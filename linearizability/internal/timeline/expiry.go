@@ -118,7 +118,7 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
-		byToken, byTime := next.Token > h.Token && h.Token != 0, !next.OverOnArrival() && !p.MayPrecede(next, h)
+		byToken, byTime := next.Token > h.Token && h.Token != 0, !next.ExpiredWhenGranted() && !p.MayPrecede(next, h)
 		isLater := byToken || byTime
 		if next.From >= from && next.Excludes(h) && isLater {
 			return next

@@ -72,9 +72,9 @@ func (t *Timeline) FaultScope(client int, at time.Duration) (e history.FaultScop
 	return e, healed
 }
 
-// Checkpoints returns the times at which to check a bound on s: just before each fault that begins in it, and at its
+// TimesToCheck returns the times at which to check a bound on s: just before each fault that begins in it, and at its
 // end. A fault thus excuses nothing that was overdue before it.
-func (t *Timeline) Checkpoints(s index.Span) (all []time.Duration) {
+func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 	for _, f := range t.Faults {
 		if s.From < f.From && f.From <= s.To {
 			all = append(all, f.From-1)
@@ -86,7 +86,7 @@ func (t *Timeline) Checkpoints(s index.Span) (all []time.Duration) {
 // Overdue returns the first part of s in which a client had to wait for longer than its limit, after the faults until
 // then had healed. ok is false if there is none.
 func (p *Pass) Overdue(client int, s index.Span, limit func(history.FaultScope) time.Duration) (late index.Span, ok bool) {
-	for _, at := range p.Checkpoints(s) {
+	for _, at := range p.TimesToCheck(s) {
 		scope, healed := p.FaultScope(client, at)
 		late = index.Span{From: max(s.From, healed), To: at}
 		if !p.Exempts(healed > at, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(scope)) {
@@ -96,9 +96,9 @@ func (p *Pass) Overdue(client int, s index.Span, limit func(history.FaultScope) 
 	return index.Span{}, false
 }
 
-// Reach returns the time in which f can end the new leases of a client that it hits. A session that
+// WithRecovery returns the time in which f can end the new leases of a client that it hits. A session that
 // missed heartbeats may yet expire, and after a fault of the server a pool may have broken connections.
-func (t *Timeline) Reach(f Fault) index.Span {
+func (t *Timeline) WithRecovery(f Fault) index.Span {
 	switch {
 	case f.OfServer():
 		f.To += history.StartupTime
