@@ -214,15 +214,12 @@ func (c *Clock) setRate(ppm int64) {
 	c.changed = make(chan struct{})
 }
 
-// AddOffset adds d to the wall clock's reading, until a call with -d undoes it.
+// AddOffset adds d to the wall clock's reading.
 func (c *Clock) AddOffset(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wall += d
 }
-
-// Jump adds d to the wall clock's reading permanently.
-func (c *Clock) Jump(d time.Duration) { c.AddOffset(d) }
 
 // saturatingAdd returns a + b for a, b >= 0, or never.
 func saturatingAdd(a, b time.Duration) time.Duration {

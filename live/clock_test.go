@@ -62,7 +62,7 @@ func TestClockOffsetAffectsOnlyWall(t *testing.T) {
 	c := NewClock(manual.now, ClockConfig{Wall: time.Hour})
 	manual.t = time.Second
 	c.AddOffset(10 * time.Minute)
-	c.Jump(-3 * time.Minute)
+	c.AddOffset(-3 * time.Minute)
 	if c.Now() != time.Second || c.Wall() != time.Hour+7*time.Minute+time.Second {
 		t.Errorf("Now %s, Wall %s", c.Now(), c.Wall())
 	}
@@ -147,7 +147,7 @@ func TestClockConcurrentRateChanges(t *testing.T) {
 	}
 	for ppm := range int64(500) {
 		c.SetRate(ppm * 1000 % 700_000)
-		c.Jump(time.Second)
+		c.AddOffset(time.Second)
 		c.Wall()
 	}
 	wg.Wait()

@@ -41,7 +41,7 @@ const (
 // effects are those that can be injected on real servers. All others are refused.
 var effects = map[fault.Effect]effect{
 	fault.ClockOffset: {needs: OwnClock, apply: onClock(ClockFaults.AddOffset)},
-	fault.ClockJump:   {needs: OwnClock, apply: onClock(ClockFaults.Jump)},
+	fault.ClockJump:   {needs: OwnClock, apply: onClock(ClockFaults.AddOffset)},
 	fault.ClockRate:   {needs: OwnClock, apply: onClock(ClockFaults.AddRate)},
 
 	fault.Latency:           {needs: Proxies, apply: onLanes(func(l *lane, n int64) { l.latency += time.Duration(n) })},

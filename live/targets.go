@@ -52,7 +52,6 @@ func (c Client) taps() (taps []*tap) {
 type ClockFaults interface {
 	AddRate(ppm int64)
 	AddOffset(d time.Duration)
-	Jump(d time.Duration)
 }
 
 // Server is the target of the store's faults. Its functions are those of backend.Faults. They are called one at a

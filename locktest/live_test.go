@@ -105,7 +105,7 @@ func TestProgramWithFixedPlan(t *testing.T) {
 
 func TestLiveErrors(t *testing.T) {
 	for role, want := range map[string]string{
-		"live-refused":      "fault pause cannot be injected in world live-one-process: clients in one process",
+		"live-refused":      "fault pause cannot be injected: it needs a client with a process of its own",
 		"library-simulated": "subject grantAll needs a real server",
 		"live-idle":         "FAIL",
 	} {

@@ -127,9 +127,7 @@ func TestStormReachesEveryCounter(t *testing.T) {
 	}
 	t.Logf("%+v", all)
 	for _, name := range zeros(all) {
-		if name != "BrokenConns" { // the storm has no targeted resets
-			t.Errorf("%s never happened", name)
-		}
+		t.Errorf("%s never happened", name)
 	}
 }
 

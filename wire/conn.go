@@ -22,8 +22,6 @@ type Frame struct {
 	// ID is the request that the frame is, or answers. It is 0 for other bytes, such as a server's
 	// notification or a later part of a streamed reply.
 	ID ID
-	// Continues is set in a later part of a streamed reply, to the request that it answers.
-	Continues ID
 	// Duplicate reports that the frame answers a copy of a request (see Conn.Repeat) or its substitute
 	// (see Conn.Withdraw). It has no ID, and is not for the client.
 	Duplicate bool
@@ -183,7 +181,7 @@ func (s *stream) take(frames []Frame, m message) []Frame {
 	if m.size > s.passed {
 		frames = append(frames, Frame{
 			Bytes: s.buffered[s.passed:m.size:m.size],
-			ID:    max(0, m.id), Continues: max(0, m.continues), Duplicate: m.id == duplicate || m.continues == duplicate,
+			ID:    max(0, m.id), Duplicate: m.id == duplicate || m.continues == duplicate,
 		})
 	}
 	s.buffered, s.passed = s.buffered[m.size:], max(0, s.passed-m.size)

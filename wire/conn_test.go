@@ -141,22 +141,22 @@ func TestSplitAtEveryByte(t *testing.T) {
 func TestFramesNameTheirRequests(t *testing.T) {
 	get, del, message := cmd("GET", "k"), cmd("DEL", "k"), ">3\r\n+message\r\n+c\r\n+m\r\n"
 	watch, head := httpRequest("GET /events", ""), "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
-	frame := func(b string, id, continues ID) Frame { return Frame{Bytes: []byte(b), ID: id, Continues: continues} }
+	frame := func(b string, id ID) Frame { return Frame{Bytes: []byte(b), ID: id} }
 	for _, c := range []struct {
 		turns []turn
 		want  []Frame
 	}{
 		{
 			[]turn{up(get, del[:9]), up(del[9:]), down(message, "$-1\r\n:0\r\n")},
-			[]Frame{frame(get, 1, 0), frame(del, 2, 0), frame(message, 0, 0), frame("$-1\r\n", 1, 0), frame(":0\r\n", 2, 0)},
+			[]Frame{frame(get, 1), frame(del, 2), frame(message, 0), frame("$-1\r\n", 1), frame(":0\r\n", 2)},
 		},
 		{
 			[]turn{up(watch), down(head, "1\r\na\r\n"), down("0\r\n\r\n")},
-			[]Frame{frame(watch, 1, 0), frame(head, 1, 0), frame("1\r\na\r\n", 0, 1), frame("0\r\n\r\n", 0, 1)},
+			[]Frame{frame(watch, 1), frame(head, 1), frame("1\r\na\r\n", 0), frame("0\r\n\r\n", 0)},
 		},
 		{
 			[]turn{up("\x01aa"), up("\x01b"), down("c"), down("d")},
-			[]Frame{frame("\x01aa", 1, 0), frame("\x01b", 2, 0), frame("c", 2, 0), frame("d", 0, 0)},
+			[]Frame{frame("\x01aa", 1), frame("\x01b", 2), frame("c", 2), frame("d", 0)},
 		},
 	} {
 		s := newSession()

@@ -1,5 +1,5 @@
 // Package wire splits the traffic between a client and a server into requests and replies, and logs
-// them. Both worlds use it to show requests in reports, and to find the request at which a targeted
+// them. Both worlds use it to show requests in reports, and to find the request at which a
 // fault fires.
 package wire
 

@@ -145,10 +145,10 @@ func TestValidateErrors(t *testing.T) {
 		}, []string{"1h", "2m0s"}},
 		"kind of another world": {func(s *scenario.Scenario) {
 			s.Backend, s.Kinds = "memory", []fault.Effect{fault.Pause}
-		}, []string{"pause", "cannot be injected", "individually"}},
+		}, []string{"pause", "cannot be injected", "process of its own"}},
 		"plan of another world": {func(s *scenario.Scenario) {
 			s.Backend, s.Plan = "memory", fault.Plan{{Effect: fault.Suspend, Duration: time.Second}}
-		}, []string{"suspend", "cannot be injected", "suspended"}},
+		}, []string{"suspend", "cannot be injected", "only the simulator"}},
 	} {
 		s := scenario.Scenario{}.WithDefaults()
 		if err := s.Validate(); err != nil {
@@ -156,6 +156,9 @@ func TestValidateErrors(t *testing.T) {
 		}
 		c.change(&s)
 		err := s.Validate()
+		if err == nil {
+			err = s.ValidateFor(reference.Subject())
+		}
 		if err == nil {
 			t.Errorf("%s: accepted", name)
 			continue

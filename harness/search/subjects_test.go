@@ -2,6 +2,7 @@ package search
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -158,28 +159,25 @@ func TestLostWriteIsBlamedOnStore(t *testing.T) {
 }
 
 // A lock that counts its lease from the response is wrong only if it is paused between request and
-// response, a few milliseconds in a two-minute run. Random pauses rarely hit that window; targeted
-// ones do. Nobody waits in this run, because after a hand-off any pause exposes the bug. The reference
+// response, a few milliseconds in a two-minute run. Pauses at a time rarely hit that window; those at a
+// request do. Nobody waits in this run, because after a hand-off any pause exposes the bug. The reference
 // lock survives both kinds of pause (TestReferencePassesAllFaults).
-func TestTargetedPauseFindsNarrowRace(t *testing.T) {
+func TestPauseAtRequestFindsNarrowRace(t *testing.T) {
 	slow.Simulation(t)
-	first := fixture.FirstSeed(t)
-	seeds := max(100, fixture.Count(150, 10))
-	found := func(faults string) int {
-		base := fixture.Default(t, "lease-from-reply", faults)
-		base.Workload.Try = 1000
-		s := sweep(t, Sweep{Base: base, First: first, Seeds: seeds, Workers: 2})
-		for _, f := range s.Failures {
-			if p, _ := f.Verdict.Property(verdict.MutualExclusion); p.Verdict != verdict.Violation {
-				t.Errorf("%s: seed %d breaks something else", faults, f.Scenario.Seed)
-			}
+	base := fixture.Default(t, "lease-from-reply", "pause")
+	base.Workload.Try = 1000
+	s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(200, fixture.Count(300, 10)), Workers: 2})
+	atRequest := 0
+	for _, f := range s.Failures {
+		if p, _ := f.Verdict.Property(verdict.MutualExclusion); p.Verdict != verdict.Violation {
+			t.Errorf("seed %d breaks something else", f.Scenario.Seed)
 		}
-		return s.Failed
+		if slices.ContainsFunc(f.Scenario.Plan, fault.Fault.AtRequest) {
+			atRequest++
+		}
 	}
-	random, targeted := found("pause"), found("pause")
-	t.Logf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, targeted)
-	if targeted == 0 || targeted < 4*random {
-		t.Errorf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, targeted)
+	if atRequest == 0 || atRequest < 4*(len(s.Failures)-atRequest) {
+		t.Errorf("%d of %d failures had a pause at a request", atRequest, len(s.Failures))
 	}
 }
 

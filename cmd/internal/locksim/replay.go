@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"reflect"
 
 	"github.com/spf13/cobra"
 
@@ -185,7 +186,7 @@ func explainHashMismatch(recorded, now history.Events) string {
 // The header is line 1.
 func firstDifference(recorded, now history.Events) string {
 	for i := range min(len(recorded), len(now)) {
-		if a, b := recorded[i], now[i]; a != b {
+		if a, b := recorded[i], now[i]; !reflect.DeepEqual(a, b) {
 			return fmt.Sprintf("the histories differ at line %d: recorded %q, now %q", i+2, a, b)
 		}
 	}
