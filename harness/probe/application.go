@@ -41,7 +41,7 @@ func MeasureApplication(ctx context.Context, lab *replica.Lab, s scenario.Scenar
 // measureCrash returns a run in which the leader crashes, and adds the time of the takeover to m.
 func measureCrash(ctx context.Context, lab *replica.Lab, s scenario.Scenario, m *history.Profile) (*harness.Result, error) {
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: replica.Crash, Profile: *m}
-	for range retries {
+	for range attempts {
 		crash, err := lab.Play(ctx, s)
 		if err != nil {
 			return nil, err
@@ -77,9 +77,8 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 	return 0, crashed
 }
 
-// probeApplication is like probe, for an application.
+// probeApplication is like probeLibrary, for an application.
 func (e *engine) probeApplication(ctx context.Context) error {
-	e.progress()
 	calm, crash, err := MeasureApplication(ctx, e.replicas, e.Scenario)
 	if err != nil {
 		return err
@@ -87,48 +86,35 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	e.Profile, e.Server = calm.Scenario.Probe.Profile, calm.Server
 	defer e.noteFailsIfHeld()
 	if crash == nil {
-		e.entries, e.Incomplete = []*entry{{probe: *calm.Scenario.Probe, result: calm}}, "no fault was injected, since the replicas fail without one"
-		return e.confirm(ctx, true)
+		e.adopt(calm)
+		e.Incomplete = "no fault was injected, since the replicas fail without one"
+		return e.runPlan(ctx)
 	}
 	e.planApplication(calm)
 	if err := e.selectEntries(); err != nil {
 		return err
 	}
-	for _, x := range e.entries {
-		if x.probe.Name() == crash.Scenario.Probe.Name() && crash.Outcome.Status == harness.ProbeViolation {
-			x.result = crash // it has waited for longer than any later one will
-			e.count(x, 1)
-		}
+	if crash.Outcome.Status == harness.ProbeViolation {
+		e.adopt(crash) // it has waited for longer than any later one will
 	}
-	e.keepViolation(calm)
+	if calm.Outcome.Status == harness.ProbeViolation {
+		e.adopt(calm)
+		e.add(*calm.Scenario.Probe).optional = false
+	}
 	e.noteLease(calm)
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
 	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
 	workers := e.workers(harness.Fresh)
-	e.window.size, e.window.first = float64(workers), float64(workers) // the Lab admits probes by the host's load
-	waves := time.Duration((len(e.entries)+workers-1)/workers + 1)
+	e.queue.window.size, e.queue.window.first = float64(workers), float64(workers) // the Lab admits probes by the host's load
+	waves := time.Duration((len(e.selected())+workers-1)/workers + 1)
 	e.notify(fmt.Sprintf("%s will take about %s on an idle host, and several times that on a busy one. A shorter lease saves time.",
-		humanize.Counted(len(e.entries), "probe"), (waves * each).Round(10*time.Second)))
-	e.running = true
-	if err := e.runRounds(ctx, mainRound); err != nil {
-		return err
-	}
-	return e.confirm(ctx, true)
-}
-
-// keepViolation makes a violation in the first run the result of its probe, even if that was not selected.
-func (e *engine) keepViolation(calm *harness.Result) {
-	if calm.Outcome.Status != harness.ProbeViolation {
-		return
-	}
-	x := &entry{probe: *calm.Scenario.Probe, result: calm}
-	e.entries = append([]*entry{x}, filter(e.entries, func(o *entry) bool { return o.probe.Name() != x.probe.Name() })...)
-	e.count(x, 1)
+		humanize.Counted(len(e.selected()), "probe"), (waves * each).Round(10*time.Second)))
+	return e.runPlan(ctx)
 }
 
 // noteFailsIfHeld says so if any probe took the failure of a replica for its answer to a lock that was held.
 func (e *engine) noteFailsIfHeld() {
-	assumed := func(x *entry) bool { return x.result != nil && x.result.Scenario.Probe.Profile.Work.FailsIfHeld }
+	assumed := func(x *entry) bool { return len(x.runs) > 0 && x.result().Scenario.Probe.Profile.Work.FailsIfHeld }
 	if slices.ContainsFunc(e.entries, assumed) {
 		e.note("the program is assumed to exit with an error if the lock is held, so a replica that fails before it works is not reported")
 	}
@@ -174,12 +160,13 @@ const maxStartSites = 16
 
 // planApplication lists the probes of an application, given its run without a fault.
 func (e *engine) planApplication(calm *harness.Result) {
-	e.entries = []*entry{{probe: script.Probe{Script: replica.InTurn}}, {probe: script.Probe{Script: replica.Together}}}
+	e.add(script.Probe{Script: replica.InTurn})
+	e.add(script.Probe{Script: replica.Together})
 	plan := func(at script.Point, keep func(replica.Fault) bool) {
 		for _, f := range replica.Faults() {
 			p := script.Probe{Script: replica.InTurn, Point: at, Fault: f.Name}
 			if _, err := replica.FaultOf(p); err == nil && keep(f) {
-				e.entries = append(e.entries, &entry{probe: p})
+				e.add(p)
 			}
 		}
 	}

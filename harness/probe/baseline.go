@@ -68,8 +68,8 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	}
 	for _, f := range s.Findings {
 		for _, id := range f.IDs() {
-			if f.Grade == Violation && !slices.Contains(known, id) && !slices.Contains(added, id) {
-				added = append(added, id)
+			if f.Grade == Violation && !f.Unconfirmed && !slices.Contains(known, id) {
+				added, known = append(added, id), append(known, id)
 				text += id + "  # " + humanize.Line(f.Title) + "\n"
 			}
 		}
@@ -79,7 +79,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	}
 	for i := range s.Findings {
 		f := &s.Findings[i]
-		f.Accepted = f.Accepted || f.Grade == Violation
+		f.Accepted = f.Accepted || f.Fails()
 	}
 	return added, nil
 }

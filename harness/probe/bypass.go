@@ -11,20 +11,22 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
 // checkProxied returns an error if the lock does not depend on the requests that the proxy sees. While the
 // first of an acquire is held, the lock must be free. Once the last has been applied, it must be taken.
-func (e *engine) checkProxied(ctx context.Context, name string, points []script.Point) error {
+func (e *engine) checkProxied(ctx context.Context, points []script.Point) error {
 	if len(points) == 0 || e.simulated() || !e.subject.RealServer {
 		return nil
 	}
-	for e.calmer = 0; e.calmer < retries; e.calmer++ {
+	name := e.scriptOf[points[0].Step]
+	for retry := range attempts {
 		results, err := e.playEach(ctx, []script.Probe{
 			{Script: name, Point: points[0], Fault: script.CutIn},
 			{Script: name, Point: points[len(points)-1], Fault: script.DelayReply},
-		})
+		}, retry)
 		if isProgramError(err) || errors.Is(err, errors.ErrUnsupported) {
 			return nil // the probes say so
 		}
@@ -36,7 +38,7 @@ func (e *engine) checkProxied(ctx context.Context, name string, points []script.
 		from, to, overtaken := overtakenUnseen(last)
 		prompt := last.Params.RequestTimeout / 2
 		if takenUnseen(results[0]) || overtaken && to-from < prompt {
-			return fmt.Errorf("%w: %w", harness.ErrSetup, harness.ErrBypassed)
+			return e.bypassed()
 		}
 		if !overtaken || to-from-last.Params.Stalled(from, to) >= prompt {
 			return nil
@@ -44,6 +46,15 @@ func (e *engine) checkProxied(ctx context.Context, name string, points []script.
 	}
 	e.Incomplete = cmp.Or(e.Incomplete, tooBusy)
 	return nil
+}
+
+// bypassed returns the error for a lock that ignores its requests. One that has two holders anyway may only seem to.
+func (e *engine) bypassed() error {
+	if slices.ContainsFunc(e.samples, func(r *harness.Result) bool { return shows(r, verdict.TwoHolders) }) {
+		e.Incomplete = harness.ErrBypassed.Error()
+		return nil
+	}
+	return fmt.Errorf("%w: %w", harness.ErrSetup, harness.ErrBypassed)
 }
 
 // firstReturn returns the first return of a client's acquire, which is the zero Event if there is none.

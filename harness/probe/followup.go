@@ -5,25 +5,21 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// followsUp reports whether further probes are derived from x: it has one fault, which needs no process or
-// server of its own, and the lock has withstood that.
-func (x *entry) followsUp() bool {
-	p := x.probe
-	return p.Point.Step != "" && p.Then == "" && p.Second.Fault == "" && p.Reaction != script.Overlaps && !needsOwn(p) &&
-		x.decided() && !x.is(harness.ProbeViolation)
+// mayBeFollowed reports whether p has one fault, which needs no process or server of its own.
+func mayBeFollowed(p script.Probe) bool {
+	single := p.Point.Step != "" && !isFollowUp(p)
+	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
-// needsOwn reports whether the fault of p needs a process or the server to itself.
-func needsOwn(p script.Probe) bool {
-	f, _ := p.Injected(0)
-	return f.Target == fault.Store || f.Effect == fault.ClockOffset || f.Effect == fault.Pause ||
-		p.Fault == script.LongPartition
+// followsUp reports whether further probes are derived from x, since the lock has withstood its fault.
+func (x *entry) followsUp() bool {
+	withstood := x.is(harness.ProbeOK) || x.is(harness.ProbeWarning) || x.is(harness.ProbeLimitation)
+	return withstood && !x.optional && mayBeFollowed(x.probe)
 }
 
 // planContinuations adds every continuation of each situation that a kind of fault has led to. It takes the
@@ -35,18 +31,17 @@ func (e *engine) planContinuations(all bool) {
 		// pending is set if a release has failed before it reached the server, where the lease thus lives on.
 		pending bool
 	}
-	seen := map[outcome]bool{}
 	for _, x := range filter(e.entries, (*entry).followsUp) {
-		s, p := x.result.Outcome.Situation, x.probe
+		s, p := x.result().Outcome.Situation, x.probe
 		if s == nil {
 			continue
 		}
-		lost := slices.ContainsFunc(x.result.Requests, func(q wire.Request) bool { return q.Fault != "" && q.Delivered == 0 })
+		lost := slices.ContainsFunc(x.result().Requests, func(q wire.Request) bool { return q.Fault != "" && q.Delivered == 0 })
 		o := outcome{p.FindFault().Trigger, *s, lost && s.Victim.Phase == script.PhaseUnreleased}
-		if seen[o] && !all {
+		if e.covered[o] && !all {
 			continue
 		}
-		seen[o] = true
+		e.covered[o] = true
 		for _, then := range script.Continuations(e.abilities(), *s) {
 			p.Then = then.String()
 			if e.selectsFollowUp(p) {
@@ -61,30 +56,29 @@ func (e *engine) planContinuations(all bool) {
 // operation that the victim never sends without a fault. After a crash, those are of a new process starting.
 // It also adds the fixed pairs of faults.
 func (e *engine) planSecondFaults() {
-	for _, p := range filter(e.pairs, e.selectsFollowUp) {
+	for _, p := range filter(cutsAfterMiscount(e.entries), e.selectsFollowUp) {
 		e.add(p)
 	}
-	seen := map[string]bool{}
 	for _, r := range e.samples {
 		for _, q := range r.Requests {
-			seen[q.Op] = true
+			e.covered[q.Op] = true
 		}
 	}
 	for _, x := range filter(e.entries, func(x *entry) bool { return x.followsUp() && x.probe.Fault != script.VictimCrash }) {
 		p, step, count, index := x.probe, x.probe.FindStep(), map[string]int{}, 0
-		span, _ := findStep(x.result, step.Name)
+		span, _ := findStep(x.result(), step.Name)
 		var previous wire.Request
-		for _, q := range filter(x.result.Requests[span.First:], func(q wire.Request) bool { return q.Client == script.Victim && !q.Background }) {
+		for _, q := range filter(x.result().Requests[span.First:], func(q wire.Request) bool { return q.Client == script.Victim && !q.Background }) {
 			count[q.Op]++
 			site := q.Op
 			if previous.Fault != "" && previous.Text == q.Text && !step.Repeats {
 				site = "retry of " + q.Op + " in " + step.Name
 			}
 			previous = q
-			if seen[site] || q.Delivered == 0 || q.Opaque || q.Fault != "" || q.Sent < x.result.Firings[0].At {
+			if e.covered[site] || q.Delivered == 0 || q.Opaque || q.Fault != "" || q.Sent < x.result().Firings[0].At {
 				continue
 			}
-			seen[site], index = true, index+1
+			e.covered[site], index = true, index+1
 			p.Second.Point = script.Point{Index: index, Op: q.Op, Nth: count[q.Op]}
 			planned := len(e.entries)
 			for f := range e.faultsAt(step, p.Second.Point, q) {
@@ -103,7 +97,7 @@ func (e *engine) planSecondFaults() {
 func cutsAfterMiscount(planned []*entry) (probes []script.Probe) {
 	for _, x := range planned {
 		slow, clock, at := x.probe, x.probe, x.probe.Point
-		if at.Step != script.StepHold || slow.Fault != script.SlowReply {
+		if at.Step != script.StepHold || slow.Fault != script.SlowReply || isFollowUp(slow) {
 			continue
 		}
 		slow.Second = script.Second{Point: script.Point{Index: 1, Op: at.Op, Nth: at.Nth + 1}, Fault: script.CutRequest}
@@ -150,7 +144,6 @@ func (e *engine) spendBudget(ctx context.Context) error {
 // runInTime runs the probes that are left, drops those for which the budget is too short, and reports whether
 // there is time for more.
 func (e *engine) runInTime(ctx context.Context) (bool, error) {
-	err := e.runRounds(ctx, mainRound)
-	e.entries = slices.DeleteFunc(e.entries, func(x *entry) bool { return x.result == nil && !x.skipped })
+	err := e.runPlan(ctx)
 	return err == nil && time.Now().Before(e.deadline), err
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/replica"
-	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -57,7 +56,7 @@ func drawSymptom(t *rapid.T) verdict.Symptom {
 
 // drawEntries returns some probes of a lock or of an application, with arbitrary symptoms.
 func drawEntries(t *rapid.T) []*entry {
-	e, probes := new(engine), lockProbes()
+	e, probes := testEngine(), lockProbes()
 	if rapid.Bool().Draw(t, "application") {
 		e.Scenario.Application, probes = &subjects.Application{}, applicationProbes()
 	}
@@ -65,19 +64,19 @@ func drawEntries(t *rapid.T) []*entry {
 	for _, p := range probes {
 		symptoms := rapid.SliceOfNDistinct(rapid.Custom(drawSymptom), 0, 3, func(s verdict.Symptom) verdict.SymptomKind { return s.Kind }).Draw(t, p.Name())
 		slices.SortStableFunc(symptoms, func(a, b verdict.Symptom) int { return int(gradeOf(a) - gradeOf(b)) })
-		r := e.addFailure(p, verdict.Symptom{}).result
-		r.Verdict.Symptoms = symptoms
+		r := e.resultOf(p, symptoms...)
 		r.Outcome.Steps = []harness.StepSpan{{Step: rapid.SampledFrom([]string{"hold", script.StepLateRelease, script.StepReuse}).Draw(t, "step")}}
 		r.History = history.Events{{Op: history.OpRelease}}
+		e.adopt(r)
 	}
 	return e.entries
 }
 
 func summaryOf(entries []*entry, accepted []string) *Summary {
-	e := &engine{Config: Config{Accepted: accepted}, entries: entries}
-	e.Scenario.Backend = scenario.BackendSim
-	if entries[0].result.Scenario.Application != nil {
-		e.replicas = new(replica.Lab)
+	e := testEngine()
+	e.Accepted = accepted
+	for _, x := range entries {
+		e.adopt(x.result())
 	}
 	e.summarize()
 	return &e.Summary
@@ -134,7 +133,7 @@ func TestBaselineMustListEveryID(t *testing.T) {
 
 func TestBaselineTellsTheFaultsOfAnApplicationApart(t *testing.T) {
 	for _, kind := range []verdict.SymptomKind{verdict.LateWork, verdict.Overwrite, verdict.Stuck} {
-		e := new(engine)
+		e := testEngine()
 		e.Scenario.Application = &subjects.Application{}
 		for _, p := range applicationProbes()[2:] {
 			e.addFailure(p, verdict.Symptom{Kind: kind})
@@ -150,9 +149,8 @@ func TestBaselineTellsTheFaultsOfAnApplicationApart(t *testing.T) {
 }
 
 func TestGroupingListsASymptomWithTheGraverOneThatItAccompanies(t *testing.T) {
-	e := new(engine)
-	r := e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders}).result
-	r.Verdict.Symptoms = append(r.Verdict.Symptoms, verdict.Symptom{Kind: verdict.CallFails})
+	e := testEngine()
+	e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders}, verdict.Symptom{Kind: verdict.CallFails})
 	s := summaryOf(e.entries, nil)
 	if want := []string{"A.acquire/no-fault/two-holders", "A.acquire/no-fault/call-fails"}; len(s.Findings) != 1 || !slices.Equal(baselineOf(s), want) {
 		t.Errorf("%d findings with the IDs %q", len(s.Findings), baselineOf(s))
@@ -160,7 +158,7 @@ func TestGroupingListsASymptomWithTheGraverOneThatItAccompanies(t *testing.T) {
 }
 
 func TestGroupingFoldsWhatOneDeclarationWouldAllow(t *testing.T) {
-	e := new(engine)
+	e := testEngine()
 	for _, p := range lockProbes() {
 		e.addFailure(p, verdict.Symptom{Kind: verdict.TwoHolders, Declare: history.Contract{Lease: history.Fixed}})
 	}
@@ -170,9 +168,8 @@ func TestGroupingFoldsWhatOneDeclarationWouldAllow(t *testing.T) {
 }
 
 func TestBaselineDoesNotDecideAnUndecidedSymptom(t *testing.T) {
-	e := new(engine)
-	r := e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.CallFails}).result
-	r.Verdict.Symptoms = append(r.Verdict.Symptoms, verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true})
+	e := testEngine()
+	e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.CallFails}, verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true})
 	s := summaryOf(e.entries, []string{"A.acquire/no-fault/call-fails"})
 	if status, _ := s.Verdict(); status != verdict.Unknown || len(s.Seen) != 1 {
 		t.Errorf("verdict %s, seen %q", status, s.Seen)

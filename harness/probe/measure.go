@@ -14,8 +14,11 @@ import (
 	"github.com/lockproof/lockproof/wire"
 )
 
+// attempts is how often a measurement is made, if the host stalls.
+const attempts = 3
+
 // sample runs each script without a fault: twice, or once in the simulator, where runs do not differ.
-func (e *engine) sample(ctx context.Context, scripts ...string) ([]*harness.Result, error) {
+func (e *engine) sample(ctx context.Context, retry int, scripts ...string) ([]*harness.Result, error) {
 	var probes []script.Probe
 	for _, name := range scripts {
 		probes = append(probes, script.Probe{Script: name})
@@ -23,7 +26,7 @@ func (e *engine) sample(ctx context.Context, scripts ...string) ([]*harness.Resu
 	if !e.simulated() {
 		probes = slices.Concat(probes, probes)
 	}
-	results, err := e.playEach(ctx, probes)
+	results, err := e.playEach(ctx, probes, retry)
 	if err != nil {
 		return nil, err
 	}
@@ -39,13 +42,13 @@ func ofScript(results []*harness.Result, name string) []*harness.Result {
 // host makes every time longer, so of two samples the shorter counts. If stalls may still have made a
 // bound wider, or a renewal late, it measures again.
 func (e *engine) measure(ctx context.Context) error {
-	for e.calmer = 0; e.calmer < retries; e.calmer++ {
+	for retry := range attempts {
 		e.Profile = history.Profile{}
-		expiries, err := e.measureExpiry(ctx)
+		expiries, err := e.measureExpiry(ctx, retry)
 		if err != nil {
 			return err
 		}
-		results, err := e.sample(ctx, script.Hold, script.Waiter, script.Idle, script.Threads)
+		results, err := e.sample(ctx, retry, script.Hold, script.Waiter, script.Idle, script.Threads)
 		if err != nil {
 			return err
 		}
@@ -82,20 +85,12 @@ func (e *engine) contradiction() string {
 
 const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
 
-// stalled reports whether the host stalled for a third of some lease in a run.
-func stalled(r *harness.Result) bool {
-	p := &r.Params
-	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool { return p.Stalled(s.From, s.From+p.TTL) > p.TTL/3 })
-}
-
-func allStalled(results []*harness.Result) bool { return len(filter(results, stalled)) == len(results) }
-
 // measureExpiry sets the lease in the profile, and returns its samples. If the lock is not freed in time, the
 // scripts are timed as if it never expired. Unless it is declared permanent, script.Crashed reports that.
-func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
+func (e *engine) measureExpiry(ctx context.Context, retry int) ([]*harness.Result, error) {
 	kind, ttl := e.contract().Lease, e.Scenario.TTL
 	longest := history.Profile{}.TakeoverLimit(ttl.D())
-	results, err := e.sample(ctx, script.Once)
+	results, err := e.sample(ctx, retry, script.Once)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +109,7 @@ func (e *engine) measureExpiry(ctx context.Context) ([]*harness.Result, error) {
 			e.notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. "+
 				`If the lock never expires, declare its lease "permanent".`, longest))
 		})
-		results, err = e.sample(ctx, script.Crashed)
+		results, err = e.sample(ctx, retry, script.Crashed)
 		slow.Stop()
 		for _, r := range results {
 			measureLease(&m, r)
@@ -158,10 +153,6 @@ func showsSharing(r *harness.Result) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Declare.SharedByThreads && !s.Undecided })
 }
 
-func shows(r *harness.Result, kind verdict.SymptomKind) bool {
-	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == kind && !s.Undecided })
-}
-
 // noteProfile says what the profile keeps the probes from testing, and what is wrong with it.
 func (e *engine) noteProfile() {
 	m := e.Profile
@@ -184,8 +175,6 @@ func shorter(known scenario.Duration, sample time.Duration) scenario.Duration {
 	}
 	return known
 }
-
-func isGrant(e history.Event) bool { return e.Op == history.OpAcquire && e.Phase == history.OK }
 
 // succession returns the victim's first grant and the next grant to another role. ok is false if there
 // are no such two.
@@ -304,21 +293,13 @@ func total(gaps []time.Duration) (sum time.Duration) {
 	return sum
 }
 
-func findStep(r *harness.Result, name string) (harness.StepSpan, bool) {
-	i := slices.IndexFunc(r.Outcome.Steps, func(s harness.StepSpan) bool { return s.Step == name })
-	if i < 0 {
-		return harness.StepSpan{}, false
-	}
-	return r.Outcome.Steps[i], true
-}
+const (
+	// leasesPerProbe is about how long a probe takes.
+	leasesPerProbe = 4
+	// typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
+	typicalProbes = 600
+)
 
-// stepLog returns the victim's requests in a step.
-func stepLog(r *harness.Result, name string) []wire.Request {
-	s, _ := findStep(r, name)
-	return filter(r.Requests[s.First:s.End], func(q wire.Request) bool { return q.Client == script.Victim })
-}
-
-// stepRequests is like stepLog, without the requests in the background.
-func stepRequests(r *harness.Result, name string) []wire.Request {
-	return filter(stepLog(r, name), func(q wire.Request) bool { return !q.Background })
+func estimate(lease time.Duration, probes, workers int) string {
+	return (lease * leasesPerProbe * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
 }

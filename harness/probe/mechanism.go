@@ -50,6 +50,35 @@ func (m mechanism) kind() string { return m.call + "/" + string(m.trigger) + "/"
 // undeclared reports whether a declaration would allow the symptom.
 func (m mechanism) undeclared() bool { return m.declare != history.Contract{} }
 
+// sameCall reports whether m and o blame the same call. One that blames none agrees with any.
+func (m mechanism) sameCall(o mechanism) bool {
+	general := func(m mechanism) bool { return m.call == lockCall && m.trigger == anyFault }
+	nextLease := func(m mechanism) bool { return m.call == script.StepRetry || m.call == script.StepReuse }
+	if general(m) || general(o) {
+		return true
+	}
+	return m.call == o.call || nextLease(m) && nextLease(o)
+}
+
+// featuresOf returns what led to a symptom, in the terms of script.Sequence.Features. A probe may cancel a wait that
+// its script does not, and a crash is the simplest of faults.
+func featuresOf(r *harness.Result, s verdict.Symptom) []string {
+	p := r.Scenario.Probe
+	features := p.Calls().Features()
+	if p.Fault != "" {
+		features = append(features, script.VerbCrash)
+	}
+	if slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpGiveUp && time.Duration(e.At) < s.At }) {
+		features = append(features, script.VerbCancel)
+	}
+	return features
+}
+
+// inReuse reports whether a symptom came after the last release of its script, when a client took the lock again.
+func inReuse(r *harness.Result, s verdict.Symptom) bool {
+	return stepAt(r, s.At).Step == script.StepReuse
+}
+
 // harms reports whether a symptom means that a valid lease has ended.
 func harms(k verdict.SymptomKind) bool {
 	return k == verdict.TwoHolders || k == verdict.LeaseLost || k == verdict.LateWork

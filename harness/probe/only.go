@@ -8,12 +8,14 @@ import (
 	"github.com/lockproof/lockproof/harness/script"
 )
 
-// selectEntries keeps the entries that Only selects, and those that it needs for their follow-ups.
+// selectEntries makes the entries optional that Only neither selects nor needs for their follow-ups.
 func (e *engine) selectEntries() error {
 	if len(e.Only) == 0 {
 		return nil
 	}
-	selected := map[*entry]bool{}
+	for _, x := range e.entries {
+		x.optional = true
+	}
 	for _, name := range e.Only {
 		found, exact := e.lookUp(parentName(name))
 		switch {
@@ -23,10 +25,9 @@ func (e *engine) selectEntries() error {
 			e.followed = append(e.followed, name)
 		}
 		for _, x := range found {
-			selected[x] = true
+			x.optional = false
 		}
 	}
-	e.entries = filter(e.entries, func(x *entry) bool { return selected[x] })
 	return nil
 }
 

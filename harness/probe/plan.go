@@ -3,7 +3,6 @@ package probe
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -23,14 +22,6 @@ func (e *engine) abilities() script.Abilities {
 	return script.Abilities{
 		Shared: s.SharedMode, Downgrades: s.Downgrades, Reentrant: s.Reentrant, ReadInWrite: s.ReadInWrite,
 		Manual: m.Manual, Closes: m.Closes, Threads: !m.SharedByThreads, Fixed: !m.Renewed, Permanent: m.Permanent,
-	}
-}
-
-// add plans a probe, unless it is planned already.
-func (e *engine) add(p script.Probe) {
-	if name := p.Name(); !e.named[name] {
-		e.named[name] = true
-		e.entries = append(e.entries, &entry{probe: p, calls: p.Calls(), round: e.roundOf(p)})
 	}
 }
 
@@ -57,54 +48,43 @@ func (e *engine) planScripts() (sites []string) {
 	return sites
 }
 
-// plan records the requests of the scripts without faults, and lists the probes.
-func (e *engine) plan(ctx context.Context) error {
-	e.named, e.scriptOf = map[string]bool{}, map[string]string{}
+// plan measures the lock, records the requests of the scripts without faults, and lists the probes. It returns the
+// requests of a plain acquire, unless they vary.
+func (e *engine) plan(ctx context.Context) (acquire []script.Point, err error) {
+	if err := e.measure(ctx); err != nil {
+		return nil, err
+	}
 	sites := e.planScripts()
-	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return !e.named[name] }) {
+	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return e.named[name] == nil }) {
 		sites = sites[:1] // no probe has a fault, but checkProxied needs one
 	}
-	runs, err := e.sampleCalmly(ctx, sites)
+	runs, err := e.sampleWithoutStalls(ctx, sites)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	e.noteProfile()
 	e.noteUnnamedRequests(runs)
 	e.noteRefusedCalls(runs)
-	var acquire []script.Point
 	for i, name := range sites {
 		if points, complete := e.planStep(name, ofScript(runs, name)); i == 0 && complete {
 			acquire = points
 		}
 	}
-	planned := e.entries
-	e.pairs = cutsAfterMiscount(planned)
 	if err := e.selectEntries(); err != nil {
-		return err
+		return nil, err
 	}
-	e.keepMissingExpiry(planned)
-	e.adoptSamples(ctx, planned, runs)
-	err = e.checkProxied(ctx, sites[0], acquire)
-	// A lock that has two holders anyway may only seem to ignore its requests.
-	if errors.Is(err, harness.ErrBypassed) && slices.ContainsFunc(runs, func(r *harness.Result) bool { return shows(r, verdict.TwoHolders) }) {
-		e.Incomplete, err = harness.ErrBypassed.Error(), nil
+	// If the lock of a crashed holder was never freed, the other probes do not wait for an expiry, and may all pass.
+	if x := e.named[script.Crashed]; x != nil && e.Profile.Permanent {
+		x.optional = false
 	}
-	return err
+	e.adoptSamples(ctx, runs)
+	return acquire, nil
 }
 
-// keepMissingExpiry selects script.Crashed, whatever Only says, if the lock of a crashed holder was never freed.
-// The other probes then do not wait for an expiry, and so may all pass.
-func (e *engine) keepMissingExpiry(planned []*entry) {
-	isExpiry := func(x *entry) bool { return x.probe.Name() == script.Crashed }
-	if e.Profile.Permanent && !slices.ContainsFunc(e.entries, isExpiry) {
-		e.entries = append(e.entries, filter(planned, isExpiry)...)
-	}
-}
-
-// sampleCalmly is like sample, but repeats the scripts whose runs have all stalled, and so may lack requests.
-func (e *engine) sampleCalmly(ctx context.Context, scripts []string) (runs []*harness.Result, err error) {
-	for e.calmer = 0; e.calmer < retries && len(scripts) > 0; e.calmer++ {
-		again, err := e.sample(ctx, scripts...)
+// sampleWithoutStalls is like sample, but repeats the scripts whose runs have all stalled, and so may lack requests.
+func (e *engine) sampleWithoutStalls(ctx context.Context, scripts []string) (runs []*harness.Result, err error) {
+	for retry := 0; retry < attempts && len(scripts) > 0; retry++ {
+		again, err := e.sample(ctx, retry, scripts...)
 		if err != nil {
 			return nil, err
 		}
@@ -117,23 +97,22 @@ func (e *engine) sampleCalmly(ctx context.Context, scripts []string) (runs []*ha
 	return runs, nil
 }
 
-// adoptSamples makes the final runs without faults the results of their probes. Those made before the profile
-// was known are checked again. Their probes are still run, but a violation in them is not forgotten.
-func (e *engine) adoptSamples(ctx context.Context, planned []*entry, final []*harness.Result) {
+// adoptSamples makes the final runs without faults count for their probes. Those made before the profile was known
+// are checked again. Their probes are still run, but a violation in them is not forgotten.
+func (e *engine) adoptSamples(ctx context.Context, final []*harness.Result) {
 	for _, r := range e.samples {
-		i := slices.IndexFunc(planned, func(x *entry) bool { return x.probe.Name() == r.Scenario.Probe.Script })
-		if i < 0 || planned[i].is(harness.ProbeViolation) {
+		x := e.named[r.Scenario.Probe.Script]
+		if x == nil || x.is(harness.ProbeViolation) {
 			continue
 		}
 		r.Params.Profile = new(e.Profile)
 		judge(ctx, r)
-		switch x, violates := planned[i], r.Outcome.Status == harness.ProbeViolation; {
-		case violates && !slices.Contains(e.entries, x) && e.Seen == nil: // later ones tend to contain the first
-			e.Seen = append(e.Seen, fmt.Sprintf("%s in %s, which ran only to measure the lock", kindText(r.Verdict.Symptoms[0]), x.probe.Name()))
-		case slices.Contains(final, r) && (violates || !x.decided()):
-			x.result = r
-		case violates:
-			x.standing = r
+		isFinal := slices.Contains(final, r)
+		if r.Outcome.Status == harness.ProbeViolation || isFinal && !slices.ContainsFunc(x.runs, run.decided) {
+			e.adopt(r)
+		}
+		if !isFinal && len(x.runs) > 0 && !x.optional {
+			e.enqueue(x)
 		}
 	}
 }
@@ -155,15 +134,6 @@ func (e *engine) noteRefusedCalls(runs []*harness.Result) {
 	refused := func(ev history.Event) bool { return ev.Op == history.OpReenter && ev.Phase == history.Info }
 	if slices.ContainsFunc(runs, func(r *harness.Result) bool { return slices.ContainsFunc(r.History, refused) }) {
 		e.noteNotTested(script.VerbReadInWrite, "the lock refuses a read inside a write; clear the adapter's ability read_in_write to save time")
-	}
-}
-
-// noteNotTested adds to NotTested, which has one element for each reason.
-func (e *engine) noteNotTested(what, why string) {
-	if i := slices.IndexFunc(e.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
-		e.NotTested[i].What += ", " + what
-	} else {
-		e.NotTested = append(e.NotTested, NotTested{What: what, Why: why})
 	}
 }
 

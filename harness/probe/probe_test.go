@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
@@ -341,7 +342,7 @@ func TestLiveProbesShareClients(t *testing.T) {
 	}
 }
 
-// New clients of a lock that has worked may fail because of the load, or of a bug.
+// One new client that fails costs its probe. If all do, there is no point in going on.
 func TestSetupErrorAfterMeasurement(t *testing.T) {
 	slow.Test(t)
 	// There must be more probes than the measurement has left sets of clients, and none may restart one.
@@ -356,11 +357,11 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 		}
 		return newClient(env)
 	}
-	_, err := probe.Run(t.Context(), subject, scenario.Scenario{Backend: "memory"}, probe.Config{
+	s, err := probe.Run(t.Context(), subject, scenario.Scenario{Backend: "memory"}, probe.Config{
 		Backends: []backend.Kind{backend.Memory()}, Only: only, Progress: func(p probe.Progress) { measured.Store(p.Planned > 0) },
 	})
 	if !errors.Is(err, harness.ErrSetup) || !strings.Contains(err.Error(), "worked at first") {
-		t.Errorf("got error %v", err)
+		t.Errorf("got error %v, and the summary %+v", err, s)
 	}
 }
 
@@ -547,13 +548,44 @@ func TestClientWithASmallPoolIsNotStuck(t *testing.T) {
 	wantVerdict(t, run(t, toy{renews: true, pool: 4}.subject(), watchable, probe.Config{Only: []string{"takeover-burst"}}), verdict.OK)
 }
 
-func TestProgressNamesAFailedProbe(t *testing.T) {
-	for _, strict := range []bool{false, true} { // its overlaps are limitations
-		var last probe.Progress
-		c := probe.Config{Strict: strict, Only: []string{"hold/0"}, Progress: func(p probe.Progress) { last = p }}
-		run(t, toy{noDeadline: true}.subject(), watchable, c)
-		if strings.HasPrefix(last.FirstFailed, "hold/0") != strict {
-			t.Errorf("strict %v: got %+v", strict, last)
+func TestFindingsAppearDuringTheRun(t *testing.T) {
+	var done int
+	foundAfter := map[string]int{}
+	s := run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, probe.Config{
+		Progress: func(p probe.Progress) { done = p.Done },
+		Found:    func(f finding.Finding) { foundAfter[f.ID] = done },
+	})
+	if first := foundAfter[s.Findings[0].ID]; first > done/4 {
+		t.Errorf("two holders were reported after %d of %d probes", first, done)
+	}
+	for _, f := range s.Findings {
+		if _, found := foundAfter[f.ID]; found != f.Fails() {
+			t.Errorf("%s was reported during the run: %t", f.ID, found)
 		}
+		delete(foundAfter, f.ID)
+	}
+	if len(foundAfter) > 0 {
+		t.Errorf("the summary lacks %v", foundAfter)
+	}
+}
+
+func TestFailFastStopsAtANewViolation(t *testing.T) {
+	subject, c := toy{readThenRemove: true}.subject(), probe.Config{Only: []string{"release/", "acquire/"}}
+	all := run(t, subject, watchable, c)
+	c.FailFast = true
+	s := run(t, subject, watchable, c)
+	if wantVerdict(t, s, verdict.Violation); len(s.Probes) >= s.Planned || s.Findings[0].ID != all.Findings[0].ID {
+		t.Errorf("found %s in %d of %d probes", s.Findings[0].ID, len(s.Probes), s.Planned)
+	}
+	for _, f := range all.Findings {
+		c.Accepted = append(c.Accepted, f.IDs()...)
+	}
+	wantVerdict(t, run(t, subject, watchable, c), verdict.OK)
+}
+
+func TestShrinkingRunsProbesThatWereNotSelected(t *testing.T) {
+	s := run(t, toy{renews: true, renewsLatestOnly: true}.subject(), watchable, only("A.try+B.wait+A.acquire-other"))
+	if len(s.Findings) == 0 || s.Findings[0].Run.Scenario.Probe.Name() != "A.acquire+A.acquire-other" {
+		t.Errorf("violations %q", ids(s, false))
 	}
 }

@@ -25,7 +25,7 @@ type Summary struct {
 	// Calls are the victim's requests without faults, in the order of the scripts.
 	Calls []Call
 	// Probes has one run of each probe, in a fixed order. Each has Scenario.Probe and Outcome. For a
-	// probe that was repeated, it is the run that decided the status.
+	// probe that was repeated, it is the run that decided the status. Any other runs that findings show follow.
 	Probes []*harness.Result
 	// Findings are ordered with violations first.
 	Findings []Finding
@@ -135,6 +135,8 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 		return verdict.Unknown, "interrupted"
 	case s.Incomplete != "":
 		return verdict.Unknown, s.Incomplete
+	case slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Unconfirmed }):
+		return verdict.Unknown, "a finding is unconfirmed"
 	}
 	reached := map[script.Point]bool{}
 	for _, r := range s.Probes {

@@ -2,11 +2,9 @@ package probe
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A window limits the probes in flight to what the host and the server can take, like the congestion window of TCP
@@ -14,11 +12,9 @@ import (
 // soon as requests queue up, or the CPUs have no time to spare: by the time requests time out, clients reconnect,
 // which keeps a server overloaded.
 type window struct {
-	mu                         sync.Mutex
-	room                       sync.Cond
 	open                       int
 	size, least, first, growth float64
-	// load returns the share of the host's CPU time that was in use lately.
+	// load returns the share of the host's CPU time that was in use lately. If it is nil, the size is fixed.
 	load func() float64
 	// fastest is the least latency of any probe so far.
 	fastest time.Duration
@@ -27,6 +23,11 @@ type window struct {
 }
 
 const (
+	// workersPerCPU is how many live probes with a lease of one second run per CPU, if their clients have
+	// processes of their own. They mostly wait.
+	workersPerCPU = 8
+	// maxWorkers bounds the connections to the server.
+	maxWorkers = 96
 	// shrinkage takes more than one place from a large window, so that no probe replaces an undecided one.
 	shrinkage = 0.97
 	// regrowth lets a window that has shrunk grow by a quarter in the time that a probe takes.
@@ -35,36 +36,27 @@ const (
 	maxLoad = 0.8
 )
 
-// init must be called before enter.
-func (w *window) init(cpus int, load func() float64) {
-	w.first, w.least, w.load = float64(workersPerCPU*cpus), float64(2*cpus), load
-	w.size, w.growth, w.room.L = w.first, 1, &w.mu
+func newWindow(cpus int, load func() float64) window {
+	first := float64(workersPerCPU * cpus)
+	return window{size: first, first: first, least: float64(2 * cpus), growth: 1, load: load}
 }
 
-// enter waits until a further probe may start.
-func (w *window) enter() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for w.open >= int(w.size) {
-		w.room.Wait()
-	}
-	w.open++
-}
+// hasRoom reports whether a further probe may start.
+func (w *window) hasRoom() bool { return w.open < int(w.size) }
+
+func (w *window) enter() { w.open++ }
 
 // leave ends a probe. r is nil if it has no result.
 func (w *window) leave(r *harness.Result) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if r != nil {
+	if r != nil && w.load != nil {
 		w.adjust(r)
 	}
 	w.open, w.suspect = w.open-1, max(0, w.suspect-1)
-	w.room.Broadcast()
 }
 
 func (w *window) adjust(r *harness.Result) {
 	unknown := r.Outcome.Status == harness.ProbeUnknown
-	starved := unknown && (stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Undecided }))
+	starved := unknown && (stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, isUndecided))
 	if starved {
 		w.suspect = w.open
 	}
@@ -100,7 +92,5 @@ func latency(r *harness.Result) time.Duration {
 
 // overloaded reports whether what a probe shows now may be due to the load of the others.
 func (w *window) overloaded() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	return w.suspect > 0
 }

@@ -334,36 +334,28 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 	return false
 }
 
-// Resembles reports whether s has at least the calls of t, in any order and mode, and by any holders.
-func (s Sequence) Resembles(t Sequence) bool {
-	surplus := map[string]int{}
-	count := func(calls Sequence, n int) {
-		for _, c := range calls {
-			if c.Acquires() {
-				surplus[VerbAcquire] += n
-			} else {
-				surplus[c.Verb()] += n
-			}
+// The features of a sequence that are no verbs.
+const (
+	FeatureThread = "thread"
+	FeatureShared = "shared"
+)
+
+// Features returns what s does beyond taking, holding and releasing a lock, as every probe does: its other verbs,
+// and its uses of a second thread or of the shared mode, in their order.
+func (s Sequence) Features() (features []string) {
+	for _, c := range s {
+		if c.Holder == A2 {
+			features = append(features, FeatureThread)
+		}
+		if c.Shared() {
+			features = append(features, FeatureShared)
+		}
+		if !c.Acquires() && c.Verb() != VerbRelease && c.Verb() != VerbPass {
+			features = append(features, c.Verb())
 		}
 	}
-	count(s, 1)
-	count(t, -1)
-	for _, n := range surplus {
-		if n < 0 {
-			return false
-		}
-	}
-	return true
+	return features
 }
-
-// Basic reports whether s has only calls like those that follow every fault.
-func (s Sequence) Basic() bool {
-	basic := []string{VerbAcquire, VerbTry, VerbWait, VerbRelease, VerbPass, VerbCrash}
-	return !slices.ContainsFunc(s, func(c Call) bool { return !slices.Contains(basic, c.Verb()) || c.Holder == A2 })
-}
-
-// MerelyHolds reports whether s does nothing but acquire the lock and let time pass.
-func (s Sequence) MerelyHolds() bool { return calls("A.acquire+pass").Contains(s) }
 
 // EndsClient reports whether s crashes or closes a client.
 func (s Sequence) EndsClient() bool {

@@ -193,51 +193,51 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
-func TestContainsAndResembles(t *testing.T) {
+func TestContains(t *testing.T) {
 	for _, c := range []struct {
-		s, t                string
-		contains, resembles bool
+		s, t     string
+		contains bool
 	}{
-		{"A.acquire+A.release", "A.acquire+A.release", true, true},
-		{"A.acquire+pass+B.wait+A.release", "A.acquire+pass+A.release", true, true},
-		{"A.acquire", "A.acquire+A.release", false, false},
-		{"A.acquire+A.release", "A.acquire+A.acquire", false, false},
-		{"A.acquire+A.release", "A.acquire+pass", false, false},
-		{"A.acquire+B.wait+B.cancel", "A.acquire+A.release", false, false},
+		{"A.acquire+A.release", "A.acquire+A.release", true},
+		{"A.acquire+pass+B.wait+A.release", "A.acquire+pass+A.release", true},
+		{"A.acquire", "A.acquire+A.release", false},
+		{"A.acquire+A.release", "A.acquire+A.acquire", false},
+		{"A.acquire+A.release", "A.acquire+pass", false},
+		{"A.acquire+B.wait+B.cancel", "A.acquire+A.release", false},
 		// Order
-		{"A.acquire+A.renew+pass", "A.acquire+pass+A.renew", false, true},
+		{"A.acquire+A.renew+pass", "A.acquire+pass+A.renew", false},
 		// Ways to acquire, and modes
-		{"A.try", "A.acquire", true, true},
-		{"A.acquire+B.wait-shared", "A.acquire-shared", true, true},
-		{"A.acquire", "A.try", false, true},
-		{"A.acquire-shared", "A.acquire", false, true},
-		{"A.acquire+A.read-in-write", "A.acquire+A.reenter", false, false},
+		{"A.try", "A.acquire", true},
+		{"A.acquire+B.wait-shared", "A.acquire-shared", true},
+		{"A.acquire", "A.try", false},
+		{"A.acquire-shared", "A.acquire", false},
+		{"A.acquire+A.read-in-write", "A.acquire+A.reenter", false},
 		// Holders
-		{"B.acquire+pass+A.wait+B.release", "A.acquire+pass+B.wait+A.release", true, true},
-		{"A.acquire+B.wait+A.release+B.release", "A.acquire+B.wait+B.release", true, true},
-		{"A.acquire+B.wait+C.wait+C.cancel", "A.acquire+B.wait+B.cancel", true, true},
-		{"A.acquire+B.wait+A.release", "A.acquire+B.wait+B.release", false, true},
-		{"A.acquire+A2.wait", "A.acquire+B.wait", false, true},
-		{"A.acquire+B.wait", "A.acquire+A2.wait", false, true},
-		{"A.acquire+A.release+A.acquire", "A.acquire+A2.acquire", false, true},
+		{"B.acquire+pass+A.wait+B.release", "A.acquire+pass+B.wait+A.release", true},
+		{"A.acquire+B.wait+A.release+B.release", "A.acquire+B.wait+B.release", true},
+		{"A.acquire+B.wait+C.wait+C.cancel", "A.acquire+B.wait+B.cancel", true},
+		{"A.acquire+B.wait+A.release", "A.acquire+B.wait+B.release", false},
+		{"A.acquire+A2.wait", "A.acquire+B.wait", false},
+		{"A.acquire+B.wait", "A.acquire+A2.wait", false},
+		{"A.acquire+A.release+A.acquire", "A.acquire+A2.acquire", false},
 	} {
 		s, part := calls(c.s), calls(c.t)
-		if contains, resembles := s.Contains(part), s.Resembles(part); contains != c.contains || resembles != c.resembles {
-			t.Errorf("%s and %s: Contains is %v and Resembles %v, want %v and %v", s, part, contains, resembles, c.contains, c.resembles)
+		if contains := s.Contains(part); contains != c.contains {
+			t.Errorf("%s and %s: Contains is %v", s, part, contains)
 		}
 	}
 }
 
-func TestBasicAndEndsClient(t *testing.T) {
+func TestFeaturesAndEndsClient(t *testing.T) {
 	for name, want := range map[string][2]bool{
 		"A.try+B.wait+pass+A.release": {true, false},
-		"A.acquire+A.crash":           {true, true},
+		"A.acquire+A.crash":           {false, true},
 		"A.acquire+A.close":           {false, true},
 		"A.acquire+A2.try":            {false, false},
 		"A.acquire-shared":            {false, false},
 	} {
-		if s := calls(name); [2]bool{s.Basic(), s.EndsClient()} != want {
-			t.Errorf("%s: Basic is %v and EndsClient %v, want %v", s, s.Basic(), s.EndsClient(), want)
+		if s := calls(name); [2]bool{s.Features() == nil, s.EndsClient()} != want {
+			t.Errorf("%s: Features is %q and EndsClient %v, want %v", s, s.Features(), s.EndsClient(), want)
 		}
 	}
 }

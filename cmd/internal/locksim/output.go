@@ -59,6 +59,7 @@ type output struct {
 	files  resultfile.Set
 	errs   []string // write errors; a command may add its own before finish
 	repeat string   // see report.Section.Repeat
+	told   []string // see report.TerminalOptions.Told
 }
 
 // sink is the destination of one machine-readable result.
@@ -160,7 +161,7 @@ func (o *output) finish(sections []report.Section) error {
 		o.addError(o.writeFolder(&sections[i]))
 	}
 	options := terminalOptions(o.stdout)
-	options.Verbose = o.flags.verbose
+	options.Verbose, options.Told = o.flags.verbose, o.told
 	o.addError(report.Terminal(o.stdout, options, sections...))
 	o.write(sections)
 	o.addError(o.files.Close())

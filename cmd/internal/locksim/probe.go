@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -29,7 +30,7 @@ type probeFlags struct {
 	subject, backend string
 	ttl, budget      time.Duration
 	processes        bool
-	strict           bool
+	strict, failFast bool
 	baseline         string
 	updateBaseline   bool
 	only             []string
@@ -45,7 +46,7 @@ func probeCommand() *cobra.Command {
 		Long: `Probe runs every short sequence of a lock's calls. It then injects each fault at
 each of their requests: a delay, a lost reply, a pause, a crash, a clock jump
 and others, followed by further calls. It needs no promises from the lock. Each
-finding is shown as the requests that led to it.
+finding is shrunk, confirmed, and at once shown as the requests that led to it.
 
 A limitation is harm that follows from what the lock declares and from what its
 API lacks, such as a paused holder without a deadline that outlives its lease.
@@ -70,6 +71,7 @@ ones fail the run. An ID accepts one bug with one symptom.
 	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
 	registerProcesses(fl, &f.processes)
 	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
+	fl.BoolVar(&f.failFast, "fail-fast", false, "stop at the first confirmed violation that the baseline does not accept")
 	fl.DurationVar(&f.budget, "budget", 0, "run for this long, with longer scripts once the default probes are done")
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
 	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
@@ -95,6 +97,8 @@ func (f *probeFlags) validate() error {
 		return errors.New("--only is empty; give the name of a probe, or its beginning")
 	case f.updateBaseline && f.baseline == "":
 		return errors.New("--update-baseline needs --baseline FILE")
+	case f.updateBaseline && f.failFast:
+		return errors.New("--update-baseline needs all violations and --fail-fast stops at the first; give one of them")
 	case f.processes && scenario.Simulated(f.backend):
 		return errProcessesNeedServer
 	}
@@ -102,7 +106,7 @@ func (f *probeFlags) validate() error {
 }
 
 func (f *probeFlags) config() (c probe.Config, err error) {
-	c = probe.Config{Backends: lookup.Live(), Strict: f.strict, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
+	c = probe.Config{Backends: lookup.Live(), Strict: f.strict, FailFast: f.failFast, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
 	if f.baseline == "" {
 		return c, nil
 	}
@@ -183,7 +187,7 @@ func (f *probeFlags) update(s *probe.Summary, out *output) {
 // runProbes probes a subject, and shows progress and messages on standard error: as a bar on a terminal,
 // and otherwise in lines that become less frequent.
 func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c probe.Config, out *output) (*probe.Summary, error) {
-	var mu sync.Mutex // Notify and Progress may be called at the same time
+	var mu sync.Mutex // Notify may be called at any time
 	bar, line := out.progress("probing", 0), progressLines(out.stderr)
 	defer bar.done()
 	bar.setSuffix(", measuring")
@@ -195,14 +199,18 @@ func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenari
 		defer mu.Unlock()
 		fmt.Fprintln(bar.above(out.stderr), "locksim:", cli.Line(message))
 	}
-	told := scenario.Simulated(s.Backend) // a simulation ends too soon to need it
+	planned := 0
+	c.Found = func(f finding.Finding) {
+		mu.Lock()
+		defer mu.Unlock()
+		if endsSoon := scenario.Simulated(s.Backend) || c.FailFast || planned == 1; !endsSoon {
+			out.tell(bar, f)
+		}
+	}
 	c.Progress = func(p probe.Progress) {
 		mu.Lock()
 		defer mu.Unlock()
-		if p.FirstFailed != "" && !told {
-			told = true
-			fmt.Fprintf(bar.above(out.stderr), "locksim: %s failed; interrupt to see the findings so far\n", p.FirstFailed)
-		}
+		planned = p.Planned
 		switch {
 		case p.Planned == 0:
 		case bar.progress != nil:
@@ -210,10 +218,21 @@ func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenari
 			bar.bar.SetTotal(int64(p.Planned), false)
 			bar.set(int64(p.Done), p.Violations)
 		default:
-			line("probing: %d of %d, %d failed", p.Done, p.Planned, p.Violations)
+			line("probing: %d of %d, %s", p.Done, p.Planned, humanize.Counted(p.Violations, "violation"))
 		}
 	}
 	return probe.Run(ctx, subject, s, c)
+}
+
+// tell prints a finding with its story while the run goes on.
+func (o *output) tell(bar *progressBar, f finding.Finding) {
+	w, options := o.stdout, terminalOptions(o.stdout)
+	if _, ok := cli.Terminal(w); ok {
+		w = bar.above(w)
+	}
+	options.Verbose, options.Told = o.flags.verbose, o.told
+	o.addError(report.Tell(w, options, f))
+	o.told = append(o.told, f.ID)
 }
 
 // probeFolderName returns the default name of the folder for all probes of a lock. It omits the directories

@@ -1,0 +1,227 @@
+package probe
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/finding"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// Config configures Run. The zero value works on the simulated store.
+type Config struct {
+	// Backends must contain the scenario's backend, unless that is scenario.BackendSim.
+	Backends []backend.Kind
+	// Strict makes every limitation and warning a violation.
+	Strict bool
+	// Accepted lists the IDs of known findings.
+	Accepted []string
+	// Exhaustive also runs the probes that contain a script with two holders, as a baseline needs. It is implied
+	// by Accepted.
+	Exhaustive bool
+	// Budget, if the default probes leave some of it, is spent on longer scripts and more continuations.
+	Budget time.Duration
+	// Only, if set, selects probes: each element the probe with that name, or else those whose name begins
+	// with it, or whose fault has that name.
+	Only []string
+	// FailFast ends the run at the first confirmed violation that Accepted does not list.
+	FailFast bool
+	// Found, if set, is called with each such violation as soon as it is shrunk and confirmed. If a later probe
+	// shrinks it further, a note of the summary says so.
+	Found func(finding.Finding)
+	// Progress, if set, is called after each probe. It and Found are called on the goroutine of Run.
+	Progress func(Progress)
+	// Notify, if set, receives messages that should be shown at once, such as an estimate of the
+	// duration.
+	Notify func(message string)
+}
+
+// Progress is the state of Run. Planned is 0 while the lock is being measured.
+type Progress struct {
+	Done, Planned int
+	// Violations is the number of findings that are confirmed, and fail the run.
+	Violations int
+}
+
+func (c Config) exhaustive() bool { return c.Exhaustive || len(c.Accepted) > 0 }
+
+// engine is the state of Run. Only the goroutine of Run uses it.
+type engine struct {
+	Config
+	Summary
+	labs
+	catalog
+	measurement
+	followUps
+	tally
+	queue     queue
+	placement harness.Placement // of a probe's first run
+	// began is the start of the run. After deadline, if that is set, no new probe starts.
+	began, deadline time.Time
+}
+
+// measurement is what the runs without faults have shown, besides the profile.
+type measurement struct {
+	samples []*harness.Result
+	// idleOps has the operations that a client sends while it is idle.
+	idleOps map[string]bool
+	// renewals are the requests of a long hold, if a holder repeats any.
+	renewals []wire.Request
+}
+
+// followUps is what continuations and second faults are planned from.
+type followUps struct {
+	// followed are the elements of Config.Only that select such probes.
+	followed []string
+	// covered has the situations that have their continuations, and the requests that have their second faults.
+	covered map[any]bool
+}
+
+// tally is what the probes have shown so far.
+type tally struct {
+	failures []*failure
+	// groups are the findings. outdated is set if a failure has come or changed since they were formed.
+	groups   []*group
+	outdated bool
+	// parts has the probes that a finding may shrink to, and announced the ID with which it was passed to Config.Found.
+	parts     map[*entry][]*entry
+	announced map[*failure]string
+	state     Progress
+	// failedStarts counts the latest runs, whose clients have all failed to start.
+	failedStarts int
+}
+
+// simulations is how many simulated probes run side by side. It does not depend on the host, so neither does the result.
+const simulations = 16
+
+func newEngine(l labs, s scenario.Scenario, c Config) *engine {
+	e := &engine{Config: c, Summary: Summary{Scenario: s}, labs: l, catalog: newCatalog(), placement: harness.Reused, began: time.Now()}
+	e.covered, e.parts, e.announced = map[any]bool{}, map[*entry][]*entry{}, map[*failure]string{}
+	e.queue.window = newWindow(runtime.GOMAXPROCS(0), new(cpuMeter).load)
+	if e.simulated() {
+		e.queue = queue{window: window{size: simulations}, inOrder: true}
+	}
+	return e
+}
+
+// add plans a probe, unless it is planned already.
+func (e *engine) add(p script.Probe) *entry { return e.insert(p, e.laneOf(p)) }
+
+// addRun adds a run to an entry.
+func (e *engine) addRun(x *entry, r run) {
+	e.failures = append(e.failures, x.add(r)...)
+	e.outdated = e.outdated || len(x.failures) > 0
+}
+
+// adopt makes a run of the measurement count for its probe, which then need not run again.
+func (e *engine) adopt(r *harness.Result) { e.addRun(e.add(*r.Scenario.Probe), run{Result: r}) }
+
+func (e *engine) scenarioOf(p script.Probe) scenario.Scenario {
+	s := e.Scenario
+	p.Profile, p.Strict = e.Profile, e.Strict
+	s.Probe = &p
+	return s
+}
+
+func (e *engine) simulated() bool { return scenario.Simulated(e.Scenario.Backend) }
+
+func (e *engine) note(text string) {
+	if !slices.Contains(e.Notes, text) {
+		e.Notes = append(e.Notes, text)
+	}
+}
+
+// noteFirst adds a note, unless there is one with the same beginning.
+func (e *engine) noteFirst(beginning, rest string) {
+	if !slices.ContainsFunc(e.Notes, func(note string) bool { return strings.HasPrefix(note, beginning) }) {
+		e.note(beginning + rest)
+	}
+}
+
+// noteNotTested adds to NotTested, which has one element for each reason.
+func (e *engine) noteNotTested(what, why string) {
+	if i := slices.IndexFunc(e.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
+		e.NotTested[i].What += ", " + what
+	} else {
+		e.NotTested = append(e.NotTested, NotTested{What: what, Why: why})
+	}
+}
+
+func (e *engine) notify(message string) {
+	if e.Notify != nil {
+		e.Notify(message)
+	}
+}
+
+func (e *engine) progress() {
+	if e.Config.Progress != nil {
+		e.Config.Progress(e.state)
+	}
+}
+
+// maxMemory is how many bytes the processes of clients that do not share one may use together.
+const maxMemory = 1500 << 20
+
+// workers returns how many probes run side by side. Those without processes of their own are limited by the
+// rate at which the Lab starts them.
+func (e *engine) workers(at harness.Placement) int {
+	switch {
+	case e.simulated():
+		return simulations
+	case e.replicas != nil:
+		return e.replicas.Workers(e.Scenario.Backend)
+	case at == harness.Shared || e.subject.Program == nil:
+		return maxWorkers
+	}
+	n := workersPerCPU * runtime.GOMAXPROCS(0) * int(max(1, e.Profile.Takeover.D()/time.Second))
+	return min(n, maxWorkers, int(max(1, maxMemory/max(1, e.lab.Memory()*script.Roles))))
+}
+
+// newJob returns a job in the main lane that plays p, and passes its results to done.
+func (e *engine) newJob(p script.Probe, at harness.Placement, measures bool, done func(*harness.Result, error) error) *job {
+	s := e.scenarioOf(p)
+	return &job{
+		limit: e.workers(at),
+		play:  func(ctx context.Context) (*harness.Result, error) { return e.play(ctx, s, at, measures) },
+		done: func(r *harness.Result, err error) error {
+			if r != nil && r.Outcome.Stray != "" {
+				e.noteFirst("the adapter's standard output has lines that are no messages, such as: ", r.Outcome.Stray)
+			}
+			return done(r, err)
+		},
+	}
+}
+
+// playEach runs probes that measure the lock, ahead of any others, and returns their results in order. Each retry
+// leaves a quarter as many side by side.
+func (e *engine) playEach(ctx context.Context, probes []script.Probe, retry int) ([]*harness.Result, error) {
+	results, left := make([]*harness.Result, len(probes)), len(probes)
+	abandoned := false // the caller has had an error, and may go on regardless
+	for i, p := range probes {
+		j := e.newJob(p, e.placement, true, func(r *harness.Result, err error) error {
+			results[i] = r
+			left--
+			if abandoned {
+				return nil
+			}
+			return err
+		})
+		j.order, j.blocks = []int{-1, i}, true
+		j.limit, j.retries = max(1, min(len(probes), j.limit/2)), 2*retry
+		e.queue.push(j)
+	}
+	for left > 0 {
+		if err := e.queue.step(ctx); err != nil {
+			abandoned = true
+			return nil, err
+		}
+	}
+	return results, nil
+}

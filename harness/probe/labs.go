@@ -1,0 +1,87 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/library"
+	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// labs are where the probes of a subject run.
+type labs struct {
+	subject subjects.Subject
+	lab     *harness.Lab
+	// serverLab, if set, has a second server, whose faults need not wait for the other probes.
+	serverLab *harness.Lab
+	// replicas replaces both if the subject is an application.
+	replicas *replica.Lab
+}
+
+func newLabs(subject subjects.Subject, backendName string, backends []backend.Kind) labs {
+	l := labs{subject: subject, lab: &harness.Lab{Backends: backends}}
+	kind, _ := backend.Find(backends, backendName) // the first probe reports an error
+	if subject.Application != nil {
+		l.replicas = &replica.Lab{Application: subject.Application, Backends: backends, Busy: BusyHost()}
+	} else if kind.Restarts != nil && kind.Restarts() { // so each Lab starts its own
+		l.serverLab = &harness.Lab{Backends: backends}
+	}
+	return l
+}
+
+func (l labs) close() error {
+	if l.serverLab == nil {
+		return l.lab.Close()
+	}
+	return errors.Join(l.lab.Close(), l.serverLab.Close())
+}
+
+// play runs and checks the probe of s. With an error, the result is of what happened until then, or nil.
+func (l labs) play(ctx context.Context, s scenario.Scenario, at harness.Placement, measures bool) (r *harness.Result, err error) {
+	switch {
+	case l.replicas != nil:
+		r, err = l.replicas.Play(ctx, s)
+	case l.serverLab != nil && disturbsServer(*s.Probe):
+		r, err = library.Play(ctx, l.serverLab, l.subject, s, at, measures)
+	default:
+		r, err = library.Play(ctx, l.lab, l.subject, s, at, measures)
+	}
+	if r != nil {
+		judge(ctx, r)
+	}
+	return r, err
+}
+
+func (l labs) laneOf(p script.Probe) lane {
+	switch {
+	case l.replicas != nil:
+	case strings.HasPrefix(p.Script, script.Marathon):
+		return longLane
+	case disturbsServer(p) && l.serverLab != nil:
+		return serverLane
+	case disturbsServer(p) || strings.HasSuffix(p.Script, "burst"):
+		return aloneLane
+	case needsOwn(p):
+		return processLane
+	}
+	return mainLane
+}
+
+func disturbsServer(p script.Probe) bool {
+	f, _ := p.Injected(0)
+	return f.Target == fault.Store
+}
+
+// needsOwn reports whether the fault of p needs a process or the server to itself.
+func needsOwn(p script.Probe) bool {
+	f, _ := p.Injected(0)
+	return f.Target == fault.Store || f.Effect == fault.ClockOffset || f.Effect == fault.Pause ||
+		p.Fault == script.LongPartition
+}
