@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -49,8 +50,8 @@ type AcquireConfig struct {
 	// Rates lists the acquires per second of the other cases. By default the rate is low enough that acquires
 	// do not compete for the server.
 	Rates []float64
-	// Faults lists the conditions to measure under.
-	Faults []Faults
+	// Faults lists the plans to measure under, one after another; see [Conditions].
+	Faults []fault.Plan
 	// Samples is the number of samples for each cell, by default DefaultSamples. Duration is the time after which
 	// a cell makes do with fewer, by default DefaultAcquireDuration.
 	Samples  int
@@ -90,8 +91,8 @@ func (c AcquireConfig) Validate() error {
 			return fmt.Errorf("rate %v is not between %v and %v", r, minRate, maxRate)
 		}
 		for _, f := range c.Faults {
-			if need := math.Ceil(r * (PartitionPeriod * f.Partition).Seconds()); float64(c.Samples) < need {
-				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s", r, need, f.Partition)
+			if need := math.Ceil(r * (PartitionPeriod * size(f, fault.Partition)).Seconds()); float64(c.Samples) < need {
+				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s", r, need, size(f, fault.Partition))
 			}
 		}
 	}
@@ -133,7 +134,7 @@ type row struct {
 	Case
 	clients int     // if the case is contended
 	rate    float64 // otherwise; 0 for the default
-	faults  Faults
+	faults  fault.Plan
 }
 
 func (c AcquireConfig) rows() (rows []row) {
@@ -224,7 +225,7 @@ func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r ro
 	}
 	return b.run(ctx, c.Target, n, conditions(c.Faults).skewed(n), func(s *session) error {
 		a := &acquirer{session: s, samples: c.Samples, duration: c.Duration}
-		if err := cmp.Or(s.supported(c.Faults), a.warmUp()); err != nil {
+		if err := cmp.Or(s.supported(slices.Concat(c.Faults...)...), a.warmUp()); err != nil {
 			return err
 		}
 		for i, r := range rows {
@@ -267,24 +268,23 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 			return err
 		}
 	}
-	steady := r.faults
-	steady.Partition = 0
+	steady, recurring := split(r.faults)
 	end, err := a.disturb(steady)
 	if err != nil {
 		return err
 	}
 	defer end()
 	a.currentCycle = a.idleCycle
-	if steady != (Faults{}) {
+	if len(steady) > 0 {
 		if a.currentCycle, err = a.cycleTime(3); err != nil {
 			return err
 		}
 	}
-	a.limit = a.patience() + PartitionPeriod*r.faults.Partition + time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
+	a.limit = a.callLimit() + PartitionPeriod*size(r.faults, fault.Partition) + time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
 	if !r.contended() {
 		a.countRequests(turns[0], t)
 	}
-	heal, err := a.disturb(Faults{Partition: r.faults.Partition})
+	heal, err := a.disturb(recurring)
 	if err != nil {
 		return err
 	}
@@ -315,7 +315,7 @@ func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
 		next := turn{len(turns) % 2, a.NewLock()}
 		if last, used := map[Case]int{Uncontended: 1 - next.client, Reacquire: next.client}[r.Case]; used {
-			_, err = a.cycle(last, next.lock, a.patience())
+			_, err = a.cycle(last, next.lock, a.callLimit())
 		}
 		if err == nil {
 			turns = append(turns, next)
@@ -402,7 +402,7 @@ func (a *acquirer) addAcquire(times harness.Times, t *tally) {
 // same proxy. There are none if the backend has no baseline, or if faults could make one fail.
 func (a *acquirer) startBaseline(r row, interval time.Duration) (stop func() []time.Duration, err error) {
 	none := func() []time.Duration { return nil }
-	if r.faults.Partition > 0 || r.faults.LossPerMille > 0 || r.rate > 0 {
+	if has(r.faults, fault.Partition, fault.PacketLoss) || r.rate > 0 {
 		return none, nil
 	}
 	write, hangUp, err := a.Baseline()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -15,7 +16,7 @@ func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
 	target.TTL = 20 * time.Second // so that few releases meet a waiter's heartbeat
 	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{
 		Target: target, Cases: []bench.Case{bench.Uncontended, bench.Reacquire, bench.FirstUse, bench.HandOff}, Clients: []int{2},
-		Faults: []bench.Faults{{}, {Latency: 50 * ms}}, Samples: 100,
+		Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}}, Samples: 100,
 	}))
 	// A hand-off is half of the release's round trip, half of the watch's, and the waiter's write.
 	for i, roundTrips := range []time.Duration{2, 1, 1, 2} {
@@ -31,7 +32,7 @@ func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
 
 func TestAcquireJitterAndPartitionsShow(t *testing.T) {
 	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{
-		Target: reference(t), Cases: []bench.Case{bench.Reacquire}, Faults: []bench.Faults{{Jitter: 40 * ms}, {Partition: 3 * time.Second}},
+		Target: reference(t), Cases: []bench.Case{bench.Reacquire}, Faults: []fault.Plan{{{Effect: fault.Jitter, Amount: int64(40 * ms)}}, {{Effect: fault.Partition, Duration: 3 * time.Second}}},
 	}))
 	wantBetween(t, "p50 with jitter", quantile(t, r.Cells[0], 0.5), 35*ms, 50*ms)
 	wantBetween(t, "p99 with jitter", quantile(t, r.Cells[0], 0.99), 65*ms, 90*ms)

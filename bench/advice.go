@@ -86,7 +86,7 @@ func (s *setting) describe(evidence string) string {
 	}
 	if s.survives > 0 {
 		tried := either(func(x *search) bool { return x.passed() >= 0 })
-		text += fmt.Sprintf(" and survives a %s of %s", tried, duration(s.survives))
+		text += fmt.Sprintf(" and survives an outage (%s) of %s", tried, duration(s.survives))
 	}
 	text += fmt.Sprintf(", with a margin of %d%%%s.", marginPercent, evidence)
 	if !s.renews {
@@ -94,7 +94,7 @@ func (s *setting) describe(evidence string) string {
 	}
 	if s.survives == 0 {
 		fatal := either(func(x *search) bool { return x.passed() >= 0 && withoutMargin(x.passed()-s.reserve()) <= 0 })
-		text += " Even the shortest " + fatal + " can cost the lock."
+		text += " Even the shortest outage (" + fatal + ") can cost the lock."
 	}
 	if s.skew.failed > 0 {
 		text += " Clocks must differ by less than " + duration(cmp.Or(s.skew.passed(), s.skew.failed)) + "."
@@ -146,7 +146,7 @@ func (t *tuner) addSetting(s *setting) {
 	add(result.SlowestName, "ns", float64(s.slowest()), result.LowerIsBetter, s.failovers.overlaps)
 	for i, o := range outages {
 		x := &s.outages[i]
-		add(result.OutageName(o.name), "ns", float64(x.passed()), result.HigherIsBetter, x.overlaps)
+		add(result.OutageName(o), "ns", float64(x.passed()), result.HigherIsBetter, x.overlaps)
 	}
 	if s.skew.failed > 0 {
 		add(result.SkewBreaksName, "ns", float64(s.skew.failed), result.HigherIsBetter, 0)

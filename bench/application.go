@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/replica"
@@ -24,11 +25,11 @@ import (
 const DefaultApplicationTrials = 10
 
 func (c FailoverConfig) validateApplication() error {
-	if slices.ContainsFunc(c.Faults, func(f Faults) bool { return f != Faults{} }) || c.Parallel != 0 || c.Duration != 0 || c.RenewEvery != 0 {
+	if len(slices.Concat(c.Faults...)) > 0 || c.Parallel != 0 || c.Duration != 0 || c.RenewEvery != 0 {
 		return errors.New("an application is measured with its own settings and without further faults; only its failures and trials can be chosen")
 	}
 	return cmp.Or(
-		known("failure", c.Failures, []Failure{Crash, Partition, Pause, Terminate}), distinct("failure", c.Failures),
+		known("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}), distinct("failure", c.Failures),
 		validateEffort("trials", cmp.Or(c.Trials, 1), 1), c.Subject.Application.Validate())
 }
 
@@ -48,7 +49,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	b.Server = calm.Server
 	failures, m := c.Failures, calm.Scenario.Probe.Profile
 	if len(failures) == 0 {
-		failures = []Failure{Crash, Partition}[:min(2, 1+len(calm.Requests))]
+		failures = []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 	}
 	for i, failure := range failures {
 		c.progress("%d of %d: %s", i+1, len(failures), failure)

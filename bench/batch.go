@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 )
@@ -79,7 +78,7 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 			return
 		}
 		if b.awaited[i].Granted() {
-			b.held[i].Check(b.limit) // to learn what it believes
+			b.held[i].Check(b.limit) // to learn whether it still claims the lock
 		}
 		_ = b.awaited[i].Release(b.limit)
 	})
@@ -94,41 +93,23 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 	return t.check(b.session, b.locks...), err
 }
 
-// outage is a way in which a holder loses touch with the server for a while.
-type outage struct {
-	name string
-	// targeted begins the outage at a request, and plain begins it at once. If both is set, targeted affects only
-	// that request.
-	targeted fault.Effect
-	plain    func(s *session, client int) (end func() error, err error)
-	both     bool
-}
-
-var (
-	stall     = outage{result.Stall, fault.DelayRequest, injector(fault.Hold), true}
-	partition = outage{result.Partition, fault.Partition, injector(fault.Partition), false}
-	reset     = outage{result.Reset, fault.ResetRequest, injector(fault.Disconnect), true}
-	pause     = outage{result.Pause, fault.Pause, injector(fault.Pause), false}
-)
-
-func injector(k fault.Effect) func(*session, int) (func() error, error) {
-	return func(s *session, client int) (func() error, error) {
-		return s.Inject(fault.Fault{Effect: k, Target: client}, nil)
-	}
-}
+// onRequest has, for the outages that cannot be triggered by a request, the same effect on that request alone.
+var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fault.Disconnect: fault.ResetRequest}
 
 // beginAtRequest begins an outage at one of the holder's next requests, which are renewals. If the holder sends
 // none for a ttl, the outage begins anyway. It returns when the outage has begun.
-func (b *batch) beginAtRequest(o outage, at fault.Trigger) (end func() error, began time.Duration, err error) {
+func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func() error, began time.Duration, err error) {
 	var fired atomic.Bool
 	var plainErr error
-	if fault.Describe(o.targeted).OnMessage() {
-		at.Moment = ""
+	plain := fault.Fault{Effect: outage, Target: b.holder}
+	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: at}
+	if targeted.Effect != outage {
+		targeted.Moment = "" // a fault of a message implies it
 	}
 	endPlain := func() error { return nil }
-	endTargeted, err := b.Inject(fault.Fault{Effect: o.targeted, Target: b.holder, Trigger: at}, func() {
-		if o.both { // at once, or a retry could get through
-			endPlain, plainErr = o.plain(b.session, b.holder)
+	endTargeted, err := b.Inject(targeted, func() {
+		if targeted.Effect != outage { // at once, or a retry could get through
+			endPlain, plainErr = b.inject(plain, nil)
 		}
 		began = b.Now()
 		fired.Store(true)
@@ -143,7 +124,7 @@ func (b *batch) beginAtRequest(o outage, at fault.Trigger) (end func() error, be
 			_ = endPlain()
 		}
 	}
-	end, err = o.plain(b.session, b.holder)
+	end, err = b.inject(plain, nil)
 	return end, b.Now(), err
 }
 
@@ -155,7 +136,7 @@ const maxRounding = 4
 
 // renews reports whether an undisturbed holder keeps a lock for longer than one lease.
 func (s *session) renews(t *tally) (bool, error) {
-	b, err := s.newBatch(holder, waiter, 1, s.patience())
+	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {
 		_, _ = b.end(t)
 		return false, err

@@ -148,8 +148,8 @@ func (s *session) timing(t *tally) (end func()) {
 	}
 }
 
-// patience returns how long a client may take to get a lock that nobody uses, or to return from a call.
-func (s *session) patience() time.Duration { return 5*s.TTL + 10*time.Second }
+// callLimit returns how long a client may take to get a lock that nobody uses, or to return from a call.
+func (s *session) callLimit() time.Duration { return 5*s.TTL + 10*time.Second }
 
 var errNotGranted = errors.New("a free lock was not granted")
 
@@ -172,7 +172,7 @@ func (s *session) cycle(client int, lock string, limit time.Duration) (harness.T
 func (s *session) cycleTime(n int) (time.Duration, error) {
 	var took []time.Duration
 	for i := range n {
-		times, err := s.cycle(i%2, s.NewLock(), s.patience())
+		times, err := s.cycle(i%2, s.NewLock(), s.callLimit())
 		if times.Granted == 0 || s.Err() != nil {
 			return 0, err
 		}

@@ -14,38 +14,12 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// Failure is what happens to a holder.
-type Failure string
+// NoFailure leaves the holders alone, and counts how many lose their lock anyway: the false failovers.
+const NoFailure fault.Effect = "none"
 
-const (
-	// Crash kills the holder, which closes its connections.
-	Crash Failure = "crash"
-	// Partition cuts the holder off. It goes on running.
-	Partition Failure = "partition"
-	// PartitionRequests loses only the holder's requests.
-	PartitionRequests Failure = "partition-requests"
-	// PartitionReplies loses only the replies to it.
-	PartitionReplies Failure = "partition-replies"
-	// Pause stops the holder's process.
-	Pause Failure = "pause"
-	// Restart stops the server for one and a half ttl, and starts it again.
-	Restart Failure = "restart"
-	// Terminate sends SIGTERM. It is only for an application.
-	Terminate Failure = "terminate"
-	// None leaves the holders alone, and counts how many lose their lock anyway: the false failovers.
-	None Failure = "none"
-)
-
-// Failures lists all failures of a lock.
-func Failures() []Failure {
-	return []Failure{Crash, Partition, PartitionRequests, PartitionReplies, Pause, Restart, None}
-}
-
-func (f Failure) fault() fault.Fault {
-	if f == Restart {
-		return fault.Fault{Effect: fault.StoreRestart, Target: fault.Store}
-	}
-	return fault.Fault{Effect: fault.Effect(f), Target: holder}
+// Failures lists the failures of a lock. A restart stops the server for one and a half ttl; the others hit the holder.
+func Failures() []fault.Effect {
+	return []fault.Effect{fault.Crash, fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Pause, fault.StoreRestart, NoFailure}
 }
 
 // The clients of Failover.
@@ -54,10 +28,10 @@ const holder, waiter = 0, 1
 // FailoverConfig configures Failover. Only Target is required.
 type FailoverConfig struct {
 	Target
-	// Failures defaults to Crash and, if the backend has a network, Partition.
-	Failures []Failure
-	// Faults lists the conditions to measure under.
-	Faults []Faults
+	// Failures defaults to a crash and, if the backend has a network, a partition.
+	Failures []fault.Effect
+	// Faults lists the plans to measure under, one after another; see [Conditions].
+	Faults []fault.Plan
 	// Trials is the number of failovers for each cell, by default DefaultSamples. Duration is the time after
 	// which a cell makes do with fewer, by default DefaultFailoverTTLs times the ttl.
 	Trials   int
@@ -98,7 +72,7 @@ func Failover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 		err := b.applicationFailover(ctx, c)
 		return b.finish(ctx, err, gapAnswer(b.Cells))
 	}
-	err := b.failover(ctx, c, func(f Failure, faults Faults) []result.Label {
+	err := b.failover(ctx, c, func(f fault.Effect, faults fault.Plan) []result.Label {
 		return slices.Concat([]result.Label{{Key: result.FailureLabel, Value: string(f)}}, conditions(c.Faults).labels(faults), leaseLabels(c.Target))
 	})
 	return b.finish(ctx, err, failoverAnswer(b.Cells))
@@ -109,10 +83,10 @@ func failoverAnswer(cells []result.Cell) string {
 		return ""
 	}
 	ttl := cells[0].Label(result.TTLLabel)
-	switch f := Failure(cells[0].Label(result.FailureLabel)); f {
-	case None:
+	switch f := fault.Effect(cells[0].Label(result.FailureLabel)); f {
+	case NoFailure:
 		return fmt.Sprintf("Healthy holders with ttl %s: %s.", ttl, curve(cells, result.FailureLabel, string(f)))
-	case PartitionRequests, PartitionReplies:
+	case fault.PartitionRequests, fault.PartitionReplies:
 		return fmt.Sprintf("Failover after a one-way partition, ttl %s: %s.", ttl, curve(cells, result.FailureLabel, string(f)))
 	default:
 		return fmt.Sprintf("Failover after a %s, ttl %s: %s.", f, ttl, curve(cells, result.FailureLabel, string(f)))
@@ -120,7 +94,7 @@ func failoverAnswer(cells []result.Cell) string {
 }
 
 // failover starts the clients, and adds a cell for each failure and condition.
-func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(Failure, Faults) []result.Label) error {
+func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(fault.Effect, fault.Plan) []result.Label) error {
 	all := conditions(c.Faults).orNone()
 	return b.run(ctx, c.Target, 2, all.skewed(2), func(s *session) error {
 		var calibration tally
@@ -137,18 +111,18 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 				t := &tally{overlaps: calibration.overlaps}
 				calibration.overlaps = 0
 				err := f.measure(failure, faults, t)
-				if errors.Is(err, errNotGranted) && faults != (Faults{}) {
+				if errors.Is(err, errNotGranted) && len(faults) > 0 {
 					t.remark, b.Incomplete, err = "no holder gets the lock", true, nil
 				}
 				name := result.FailoverName
-				if failure == None {
+				if failure == NoFailure {
 					name = ""
 				}
 				b.addCell(t, name, err != nil, labels(failure, faults)...)
 				if err != nil {
 					return err
 				}
-				if failure == Crash || failure == Partition {
+				if failure == fault.Crash || failure == fault.Partition {
 					b.noteIgnoredTTL(s, t, failure, faults)
 				}
 			}
@@ -158,13 +132,13 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 }
 
 // noteIgnoredTTL adds a note if a failover without other faults is far from what the ttl explains.
-func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure Failure, faults Faults) {
-	if faults.Partition > 0 || faults.LossPerMille > 0 || faults.ClockSkew != 0 || faults.Latency+faults.Jitter > s.TTL/20 {
+func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, faults fault.Plan) {
+	if has(faults, fault.Partition, fault.PacketLoss, fault.ClockOffset) || size(faults, fault.Latency)+size(faults, fault.Jitter) > s.TTL/20 {
 		return
 	}
 	median := time.Duration(result.Median(t.samples))
 	// A lock may be tied to a connection, and is then free as soon as its holder crashes.
-	if t.stuck > 0 || len(t.samples) > 0 && (median > 2*s.TTL || median < s.TTL/3 && failure == Partition) {
+	if t.stuck > 0 || len(t.samples) > 0 && (median > 2*s.TTL || median < s.TTL/3 && failure == fault.Partition) {
 		b.Notef("%s does not seem to use the ttl that it is given, or adds delays of its own: a failover should take about %s.",
 			s.target.name(), s.TTL)
 	}
@@ -179,13 +153,13 @@ type failer struct {
 
 // newFailer fills in the defaults of c, and finds out whether the lock is renewed.
 func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
-	if err := s.supported(c.Faults); err != nil {
+	if err := s.supported(slices.Concat(c.Faults...)...); err != nil {
 		return nil, err
 	}
 	if len(c.Failures) == 0 {
-		c.Failures = []Failure{Crash}
-		if s.canInject(Partition) == nil {
-			c.Failures = append(c.Failures, Partition)
+		c.Failures = []fault.Effect{fault.Crash}
+		if s.canInject(fault.Partition) == nil {
+			c.Failures = append(c.Failures, fault.Partition)
 		}
 	}
 	for _, f := range c.Failures {
@@ -199,7 +173,7 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	}
 	c.Trials, c.Duration, c.Parallel = cmp.Or(c.Trials, DefaultSamples), cmp.Or(c.Duration, DefaultFailoverTTLs*s.TTL), cmp.Or(c.Parallel, parallel)
 	f := &failer{session: s, c: c}
-	if f.renews, err = s.renews(t); err == nil && !f.renews && slices.Contains(c.Failures, None) {
+	if f.renews, err = s.renews(t); err == nil && !f.renews && slices.Contains(c.Failures, NoFailure) {
 		err = errors.New("the lock is not renewed, so it has no false failovers to count")
 	}
 	return f, err
@@ -216,46 +190,36 @@ func (s *session) parallel(limit int) (int, error) {
 }
 
 // canInject returns an error if the world cannot inject a failure. It tries those that do no harm.
-func (s *session) canInject(f Failure) error {
-	if f == None || f == Crash || f == Restart {
+func (s *session) canInject(f fault.Effect) error {
+	if f == NoFailure || f == fault.Crash || f == fault.StoreRestart {
 		return nil
 	}
-	end, err := s.Inject(f.fault(), nil)
-	if err != nil {
-		return fmt.Errorf("cannot inject the failure %s: %w", f, err)
-	}
-	return end()
+	return s.supported(fault.Fault{Effect: f, Target: holder})
 }
 
-func (f *failer) measure(failure Failure, faults Faults, t *tally) error {
+func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
 	// A batch that waits for a partition to end would seldom meet one, so the waiter's are timed by the failure.
-	steady := faults
-	steady.Partition = 0
-	var ends []func()
-	defer func() {
-		for _, end := range ends {
-			end()
-		}
-	}()
-	for client, conditions := range []Faults{holder: faults, waiter: steady} {
-		end, err := f.disturb(conditions, client)
+	steady, _ := split(faults)
+	partition := size(faults, fault.Partition)
+	for client, p := range []fault.Plan{holder: faults, waiter: steady} {
+		end, err := f.disturb(p, client)
 		if err != nil {
 			return err
 		}
-		ends = append(ends, end)
+		defer end()
 	}
-	limit := f.patience() + 2*faults.Partition + faults.ClockSkew.Abs()
-	if failure == None {
-		return f.watch(max(f.c.Duration, PartitionPeriod*faults.Partition), limit, t)
+	limit := f.callLimit() + 2*partition + size(faults, fault.ClockOffset).Abs()
+	if failure == NoFailure {
+		return f.watch(max(f.c.Duration, PartitionPeriod*partition), limit, t)
 	}
 	w, minBatches := f.newWindow(f.c.Trials, f.c.Duration, steady), 1
-	if faults.Partition > 0 {
+	if partition > 0 {
 		minBatches = PartitionPeriod
 	}
 	batches, lost := (f.c.Trials+f.c.Parallel-1)/f.c.Parallel, 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
 		n := f.c.Parallel
-		if faults.Partition == 0 { // or the batches that a partition hits would have less weight
+		if partition == 0 { // or the batches that a partition hits would have less weight
 			n = min(n, max(f.c.Trials-t.count(), minParallel))
 		}
 		b, err := f.newBatch(holder, waiter, n, limit)
@@ -267,8 +231,9 @@ func (f *failer) measure(failure Failure, faults Faults, t *tally) error {
 				f.Sleep(time.Duration(i%batches)*slot + f.Random(slot))
 			}
 			stop := func() error { return nil }
-			if length := faults.Partition; length > 0 {
-				stop = f.flap(waiter, length, time.Duration(i%PartitionPeriod)*length+f.Random(length))
+			if partition > 0 {
+				cut := fault.Fault{Effect: fault.Partition, Target: waiter, Duration: partition}
+				stop = f.flap(cut, time.Duration(i%PartitionPeriod)*partition+f.Random(partition))
 			}
 			n, err = b.fail(failure, t)
 			_ = stop()
@@ -290,22 +255,26 @@ func (f *failer) measure(failure Failure, faults Faults, t *tally) error {
 
 // fail makes the holder fail, and adds the time of each takeover. It returns how many locks the holder had
 // already lost.
-func (b *batch) fail(failure Failure, t *tally) (lost int, err error) {
+func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	defer b.timing(t)()
 	kept := b.kept()
 	var began atomic.Int64
-	heal, err := b.Inject(failure.fault(), func() { began.Store(int64(b.Now())) })
-	if err != nil {
-		return 0, fmt.Errorf("cannot inject the failure %s: %w", failure, err)
+	f := fault.Fault{Effect: failure, Target: holder}
+	if fault.Describe(failure).OnStore() {
+		f.Target = fault.Store
 	}
-	if failure == Restart {
+	heal, err := b.inject(f, func() { began.Store(int64(b.Now())) })
+	if err != nil {
+		return 0, err
+	}
+	if failure == fault.StoreRestart {
 		b.Sleep(3 * b.TTL / 2)
 		if err := heal(); err != nil {
 			return 0, err
 		}
 	}
 	b.harmed = true
-	if failure == Crash {
+	if failure == fault.Crash {
 		b.restart, heal = heal, func() error { return nil }
 	}
 	return b.takeOver(kept, time.Duration(began.Load()), heal, t)
@@ -328,7 +297,7 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 		switch at := b.awaited[i].Times().Granted; {
 		case granted && at >= began:
 			t.add(at - began)
-			// Ask the old holder now what it believes. It may be unable to answer until the failure is healed.
+			// Ask the old holder now whether it still holds the lock. It may be unable to answer until the failure is healed.
 			checks[i] = b.Go(func() { b.held[i].Check(2 * b.limit) })
 		case granted || !kept[i]:
 			notKept.Add(1)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -17,10 +18,10 @@ const (
 	lease = ttl * 101 / 100 // with the allowance for clock drift
 )
 
-var crash = []bench.Failure{bench.Crash}
+var crash = []fault.Effect{fault.Crash}
 
 func TestFailoverIsTheRestOfTheLease(t *testing.T) {
-	failures := []bench.Failure{bench.Crash, bench.Partition, bench.PartitionRequests, bench.Pause}
+	failures := []fault.Effect{fault.Crash, fault.Partition, fault.PartitionRequests, fault.Pause}
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: reference(t), Failures: failures}))
 	for _, c := range r.Cells {
 		wantBetween(t, c.Name+" p50", quantile(t, c, 0.5), lease-ttl/6-30*ms, lease-ttl/6+30*ms)
@@ -65,7 +66,7 @@ func TestFailoverReportsOverlapWithoutFailure(t *testing.T) {
 
 func TestFailoverMeetsLongPartition(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: reference(t), Failures: crash, Trials: 10, Parallel: 5, Faults: []bench.Faults{{}, {Partition: time.Minute}, {Latency: 2 * ms}},
+		Target: reference(t), Failures: crash, Trials: 10, Parallel: 5, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: time.Minute}}, {{Effect: fault.Latency, Amount: int64(2 * ms)}}},
 	}))
 	wantBetween(t, "the slowest", time.Duration(r.Cells[1].Distributions[0].Max), 2*ttl, 70*time.Second)
 	wantText(t, r.Answer, "With partition 1m0s") // the worst row, not the last
@@ -73,7 +74,7 @@ func TestFailoverMeetsLongPartition(t *testing.T) {
 
 func TestFailoverFaultsReachTheTakeover(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: reference(t), Failures: crash, Faults: []bench.Faults{{}, {Latency: 50 * ms}, {Jitter: 100 * ms}, {Partition: 500 * ms}},
+		Target: reference(t), Failures: crash, Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}, {{Effect: fault.Jitter, Amount: int64(100 * ms)}}, {{Effect: fault.Partition, Duration: 500 * ms}}},
 	}))
 	for _, c := range r.Cells[1:] {
 		if more := quantile(t, c, 0.99) - quantile(t, r.Cells[0], 0.99); more < 100*ms {
@@ -84,7 +85,7 @@ func TestFailoverFaultsReachTheTakeover(t *testing.T) {
 
 func TestFailoverClockSkewReachesWallClockLock(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: simulated(builtIn(t, "lockgate-2020")), Failures: crash, Trials: 50, Faults: []bench.Faults{{}, {ClockSkew: -ttl}, {ClockSkew: 2 * ttl}},
+		Target: simulated(builtIn(t, "lockgate-2020")), Failures: crash, Trials: 50, Faults: []fault.Plan{{}, {{Effect: fault.ClockOffset, Amount: int64(-ttl)}}, {{Effect: fault.ClockOffset, Amount: int64(2 * ttl)}}},
 	}))
 	// A holder whose clock is ahead writes a later expiry, and one that is behind loses the lock at once.
 	wantBetween(t, "the delay", quantile(t, r.Cells[1], 0.5)-quantile(t, r.Cells[0], 0.5), ttl*3/4, ttl*5/4)
@@ -94,7 +95,7 @@ func TestFailoverClockSkewReachesWallClockLock(t *testing.T) {
 }
 
 func TestFailoverChecksTheOldHolder(t *testing.T) {
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(builtIn(t, "lockgate-2020")), Failures: []bench.Failure{bench.Crash, bench.Pause}, Trials: 20}))
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(builtIn(t, "lockgate-2020")), Failures: []fault.Effect{fault.Crash, fault.Pause}, Trials: 20}))
 	if r.Cells[0].Overlaps != 0 || r.Cells[1].Overlaps == 0 {
 		t.Errorf("%+v", r.Cells)
 	}
@@ -112,7 +113,7 @@ func TestFailoverNotesIgnoredTTL(t *testing.T) {
 
 func TestFailoverCountsFalseFailovers(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: reference(t), Failures: []bench.Failure{bench.None}, Parallel: 10, Faults: []bench.Faults{{}, {Partition: 2 * ttl}},
+		Target: reference(t), Failures: []fault.Effect{bench.NoFailure}, Parallel: 10, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: 2 * ttl}}},
 	}))
 	calm, _ := r.Cells[0].Metric(result.FalseFailoversName)
 	rough, _ := r.Cells[1].Metric(result.FalseFailoversName)

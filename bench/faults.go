@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,61 +10,78 @@ import (
 
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// Faults are the conditions of a measurement. They apply to every client. The zero value is none.
-type Faults struct {
-	// Latency delays every message, each way. Jitter adds a random delay of up to that much.
-	Latency, Jitter time.Duration
-	// LossPerMille is the probability that a packet is lost, each way, and TCP must retransmit it.
-	LossPerMille int64
-	// Partition cuts each client off for this long, once in every PartitionPeriod times as long. The clients
-	// do not take turns: each has a random phase.
-	Partition time.Duration
-	// ClockSkew is the difference between the clients' wall clocks. Those of holders, and of other clients with
-	// an even index, are behind the server's by half of it, and the others are ahead by half. It may be
-	// negative.
-	ClockSkew time.Duration
-}
-
-// PartitionPeriod is the period of Faults.Partition, in lengths of a partition. A fifth of the time is enough
+// PartitionPeriod is the period of a fault that recurs, in units of its Duration. A fifth of the time is enough
 // to show in a p99, and leaves the p50 alone.
 const PartitionPeriod = 5
 
-// Limits of Faults, beyond which a measurement would never end.
+// Limits of faults, beyond which a measurement would never end.
 const (
 	maxLossPerMille = 500
 	maxDelay        = time.Hour
 )
 
-func (f Faults) validate() error {
-	for _, d := range []struct {
-		name  string
-		value time.Duration
-	}{{"latency", f.Latency}, {"jitter", f.Jitter}, {"partition", f.Partition}} {
-		if d.value < 0 || d.value > maxDelay {
-			return fmt.Errorf("%s %s is not between 0 and 1h", d.name, d.value)
-		}
-	}
-	if f.LossPerMille < 0 || f.LossPerMille > maxLossPerMille {
-		return fmt.Errorf("loss %s is not between 0%% and %s", percent(f.LossPerMille), percent(maxLossPerMille))
-	}
-	return nil
+// Conditions lists the effects under which a lock can be measured. A fault.Plan of them applies to every
+// client, so its targets and triggers are not used.
+//
+//   - A partition cuts each client off for its Duration, once in every PartitionPeriod times as long, at a random
+//     phase. The other faults last for the whole measurement.
+//   - A clock offset is that between the clients. Holders, and other clients with an even index, are behind the
+//     server by half of it, and the others are ahead by half.
+func Conditions() []fault.Effect {
+	return []fault.Effect{fault.Latency, fault.Jitter, fault.PacketLoss, fault.Partition, fault.ClockOffset}
 }
 
-func percent(perMille int64) string { return humanize.Decimals(perMille, 10) + "%" }
+// size returns the amount or the duration of the fault in p that has an effect, or 0. That of a packet loss is no time.
+func size(p fault.Plan, e fault.Effect) time.Duration {
+	for _, f := range p {
+		if f.Effect == e {
+			return cmp.Or(time.Duration(f.Amount), f.Duration)
+		}
+	}
+	return 0
+}
 
-// conditions is a list of Faults, each of which is measured in turn.
-type conditions []Faults
+// has reports whether p has a fault with one of the effects.
+func has(p fault.Plan, effects ...fault.Effect) bool {
+	return slices.ContainsFunc(p, func(f fault.Fault) bool { return slices.Contains(effects, f.Effect) })
+}
+
+// split separates the faults that last from those that recur.
+func split(p fault.Plan) (steady, recurring fault.Plan) {
+	for _, f := range p {
+		if f.Duration > 0 {
+			recurring = append(recurring, f)
+		} else {
+			steady = append(steady, f)
+		}
+	}
+	return steady, recurring
+}
+
+// clockSkew returns the plan in which the clients' wall clocks differ by d.
+func clockSkew(d time.Duration) fault.Plan {
+	return fault.Plan{{Effect: fault.ClockOffset, Amount: int64(d)}}
+}
+
+// conditions is a list of plans, each of which is measured in turn.
+type conditions []fault.Plan
 
 func (c conditions) validate() error {
-	for i, f := range c {
-		if err := f.validate(); err != nil {
-			return err
-		}
-		if slices.Contains(c[:i], f) {
+	for i, p := range c {
+		if slices.ContainsFunc(c[:i], func(other fault.Plan) bool { return slices.Equal(p, other) }) {
 			return errors.New("a list of faults has the same value twice")
+		}
+		for _, f := range p {
+			switch err := cmp.Or(known("fault", []fault.Effect{f.Effect}, Conditions()), f.Validate()); {
+			case err != nil:
+				return err
+			case (f.Effect == fault.Partition) != (f.Duration > 0):
+				return fmt.Errorf("fault %q: a partition needs a duration, and no other fault takes one", f)
+			case f.Effect == fault.PacketLoss && f.Amount > maxLossPerMille, f.Effect != fault.ClockOffset && size(p, f.Effect) > maxDelay:
+				return fmt.Errorf("fault %q: the limits are a time of 1h and a loss of 50%%", f)
+			}
 		}
 	}
 	return nil
@@ -71,22 +89,17 @@ func (c conditions) validate() error {
 
 func (c conditions) orNone() conditions {
 	if len(c) == 0 {
-		return conditions{{}}
+		return conditions{nil}
 	}
 	return c
 }
 
-// labels returns the values in f of the faults that any of the conditions has.
-func (c conditions) labels(f Faults) (labels []result.Label) {
-	all := func(f Faults) []result.Label {
-		return []result.Label{
-			{Key: "latency", Value: f.Latency.String()}, {Key: "jitter", Value: f.Jitter.String()}, {Key: "loss", Value: percent(f.LossPerMille)},
-			{Key: "partition", Value: f.Partition.String()}, {Key: "skew", Value: f.ClockSkew.String()},
-		}
-	}
-	for i, none := range all(Faults{}) {
-		if slices.ContainsFunc(c, func(other Faults) bool { return all(other)[i] != none }) {
-			labels = append(labels, all(f)[i])
+// labels returns the sizes in p of the effects that any of the conditions has.
+func (c conditions) labels(p fault.Plan) (labels []result.Label) {
+	for _, e := range Conditions() {
+		if has(slices.Concat(c...), e) {
+			sizes := fault.Range{Unit: cmp.Or(fault.Describe(e).Unit, fault.Nanoseconds)}
+			labels = append(labels, result.Label{Key: string(e), Value: sizes.Format(int64(size(p, e)))})
 		}
 	}
 	return labels
@@ -94,74 +107,51 @@ func (c conditions) labels(f Faults) (labels []result.Label) {
 
 // skewed returns which of n clients need a settable wall clock.
 func (c conditions) skewed(n int) []int {
-	if slices.ContainsFunc(c, func(f Faults) bool { return f.ClockSkew != 0 }) {
+	if has(slices.Concat(c...), fault.ClockOffset) {
 		return upTo(n)
 	}
 	return nil
 }
 
-// supported returns an error if one of the conditions cannot be set up, so that nothing is measured in vain.
-func (s *session) supported(c conditions) error {
-	for _, f := range c {
-		end, err := s.disturb(Faults{Latency: f.Latency, Jitter: f.Jitter, LossPerMille: f.LossPerMille, ClockSkew: f.ClockSkew}, 0, 1)
+// inject is like Driver.Inject, with the name of the effect in its error.
+func (s *session) inject(f fault.Fault, fired func()) (end func() error, err error) {
+	end, err = s.Inject(f, fired)
+	if err != nil {
+		err = fmt.Errorf("cannot inject %s: %w", f.Effect, err)
+	}
+	return end, err
+}
+
+// supported tries the faults, so that nothing is measured in vain.
+func (s *session) supported(faults ...fault.Fault) error {
+	for _, f := range faults {
+		end, err := s.inject(f, nil)
 		if err != nil {
 			return err
 		}
-		end()
-		if f.Partition > 0 {
-			heal, err := s.Inject(fault.Fault{Effect: fault.Partition}, nil)
-			if err != nil {
-				return fmt.Errorf("cannot inject partitions: %w", err)
-			}
-			_ = heal()
-		}
+		_ = end() // only a fault of the server can fail to end
 	}
 	return nil
 }
 
-// disturb applies f to the given clients, or to all if there are none, until end is called.
-func (s *session) disturb(f Faults, clients ...int) (end func(), err error) {
+// disturb applies p to the given clients, or to all if there are none, until end is called.
+func (s *session) disturb(p fault.Plan, clients ...int) (end func(), err error) {
 	if len(clients) == 0 {
 		clients = upTo(s.clients)
 	}
 	var ends []func() error
 	end = func() {
 		for _, end := range ends {
-			_ = end() // only a fault of the server can fail to end
+			_ = end()
 		}
 	}
 	for _, client := range clients {
-		offset := f.ClockSkew / 2
-		if client%2 == 0 {
-			offset = -offset
-		}
-		inject := func(k fault.Effect) func(int64) (func() error, error) {
-			return func(amount int64) (func() error, error) {
-				return s.Inject(fault.Fault{Effect: k, Target: client, Amount: amount}, nil)
-			}
-		}
-		for _, x := range []struct {
-			name   string
-			amount int64
-			inject func(amount int64) (end func() error, err error)
-		}{
-			{"latency", int64(f.Latency), inject(fault.Latency)},
-			{"jitter", int64(f.Jitter), inject(fault.Jitter)},
-			{"clock skew", int64(offset), inject(fault.ClockOffset)},
-			{"packet loss", f.LossPerMille, inject(fault.PacketLoss)},
-			{"partitions", int64(f.Partition), func(n int64) (func() error, error) {
-				// The phase lets a whole partition fall into the first period.
-				length := time.Duration(n)
-				return s.flap(client, length, length+s.Random((PartitionPeriod-1)*length)), nil
-			}},
-		} {
-			if x.amount == 0 {
-				continue
-			}
-			stop, err := x.inject(x.amount)
+		for _, f := range p {
+			f.Target = client
+			stop, err := s.apply(f)
 			if err != nil {
 				end()
-				return nil, fmt.Errorf("cannot inject %s: %w", x.name, err)
+				return nil, err
 			}
 			ends = append(ends, stop)
 		}
@@ -169,9 +159,23 @@ func (s *session) disturb(f Faults, clients ...int) (end func(), err error) {
 	return end, nil
 }
 
-// flap partitions a client periodically, until stop is called. It begins at a phase of the period, which
-// starts with the partition.
-func (s *session) flap(client int, length, phase time.Duration) (stop func() error) {
+// apply gives the target of f its share of one of the [Conditions].
+func (s *session) apply(f fault.Fault) (end func() error, err error) {
+	switch {
+	case f.Duration > 0: // the phase lets a whole partition fall into the first period
+		return s.flap(f, f.Duration+s.Random((PartitionPeriod-1)*f.Duration)), nil
+	case f.Effect == fault.ClockOffset && f.Target%2 == 0:
+		f.Amount /= -2
+	case f.Effect == fault.ClockOffset:
+		f.Amount /= 2
+	}
+	return s.inject(f, nil)
+}
+
+// flap injects f periodically, until stop is called. It begins at a phase of the period, which
+// starts with the fault.
+func (s *session) flap(f fault.Fault, phase time.Duration) (stop func() error) {
+	length := f.Duration
 	var stopped atomic.Bool
 	wait := func(d time.Duration) bool { return !s.Until(d, stopped.Load) && s.Err() == nil }
 	join := s.Go(func() {
@@ -180,7 +184,7 @@ func (s *session) flap(client int, length, phase time.Duration) (stop func() err
 			gap, left = 0, length-phase
 		}
 		for ; wait(gap); gap, left = (PartitionPeriod-1)*length, length {
-			heal, err := s.Inject(fault.Fault{Effect: fault.Partition, Target: client}, nil)
+			heal, err := s.Inject(f, nil)
 			if err != nil {
 				return // ruled out by session.supported
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects/protocol"
@@ -22,7 +23,7 @@ func TestLiveFaultsReachRequests(t *testing.T) {
 	t.Parallel()
 	t.Run("latency", func(t *testing.T) {
 		t.Parallel()
-		c := onNATS(t, bench.Faults{Latency: 50 * ms})
+		c := onNATS(t, fault.Plan{{Effect: fault.Latency, Amount: int64(50 * ms)}})
 		roundTrips := c.Value(result.RequestsName) - 1 // the queue is read beside another request
 		if fastest := time.Duration(c.Distributions[0].Min); roundTrips < 2 || fastest < time.Duration(roundTrips)*100*ms {
 			t.Errorf("%v round trips took %s", roundTrips, fastest)
@@ -31,7 +32,7 @@ func TestLiveFaultsReachRequests(t *testing.T) {
 			t.Error("there is no baseline")
 		}
 	})
-	for name, f := range map[string]bench.Faults{"loss": {LossPerMille: 100}, "partition": {Partition: 500 * ms}} {
+	for name, f := range map[string]fault.Plan{"loss": {{Effect: fault.PacketLoss, Amount: int64(100)}}, "partition": {{Effect: fault.Partition, Duration: 500 * ms}}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if slowest := time.Duration(onNATS(t, f).Distributions[0].Max); slowest < 200*ms {
@@ -41,9 +42,9 @@ func TestLiveFaultsReachRequests(t *testing.T) {
 	}
 }
 
-func onNATS(t *testing.T, f bench.Faults) result.Cell {
+func onNATS(t *testing.T, f fault.Plan) result.Cell {
 	target := bench.Target{Subject: builtIn(t, "reference"), Backend: "nats", Backends: sdk.All()}
-	return must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: target, Cases: []bench.Case{bench.Uncontended}, Faults: []bench.Faults{f}, Samples: 80})).Cells[0]
+	return must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: target, Cases: []bench.Case{bench.Uncontended}, Faults: []fault.Plan{f}, Samples: 80})).Cells[0]
 }
 
 // programArgument makes the test binary serveProgram.

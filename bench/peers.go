@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -21,7 +22,7 @@ type PeersConfig struct {
 	Peers []subjects.Subject
 	// Clients is the number of clients for HandOff and Burst, by default DefaultClients.
 	Clients int
-	Faults  Faults
+	Faults  fault.Plan // see Conditions
 	// Rounds is how often each lock has its turn, by default DefaultRounds.
 	Rounds int
 }
@@ -54,7 +55,7 @@ func (c PeersConfig) targets() []Target {
 
 func (c PeersConfig) acquireConfig(t Target) AcquireConfig {
 	return AcquireConfig{
-		Target: t, Cases: []Case{Uncontended, HandOff, Burst}, Clients: []int{cmp.Or(c.Clients, DefaultClients)}, Faults: []Faults{c.Faults},
+		Target: t, Cases: []Case{Uncontended, HandOff, Burst}, Clients: []int{cmp.Or(c.Clients, DefaultClients)}, Faults: []fault.Plan{c.Faults},
 		Samples: roundSamples, Duration: roundDuration,
 	}
 }
@@ -102,7 +103,7 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 		t := targets[i]
 		t.Progress = func(step string) { c.progress("round %d of %d, %s: %s", turn/len(targets)+1, rounds, names[i], step) }
 		err = b.acquire(ctx, c.acquireConfig(t), func(r row, measure func(*tally) error) error {
-			return measure(&tallies[slices.Index(rows, r)*len(targets)+i])
+			return measure(&tallies[slices.Index(c.acquireConfig(t).Cases, r.Case)*len(targets)+i])
 		})
 	}
 	for k := range tallies {
@@ -113,9 +114,9 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	for i := 0; i < len(targets) && err == nil; i++ {
 		t := targets[i]
 		t.Progress = func(step string) { c.progress("failover, %s: %s", names[i], step) }
-		f := FailoverConfig{Target: t, Failures: []Failure{Crash}, Faults: []Faults{c.Faults},
+		f := FailoverConfig{Target: t, Failures: []fault.Effect{fault.Crash}, Faults: []fault.Plan{c.Faults},
 			Trials: rounds * roundFailovers, Parallel: roundFailovers / 2}
-		err = b.failover(ctx, f, func(Failure, Faults) []result.Label { return labels(i, result.FailoverName) })
+		err = b.failover(ctx, f, func(fault.Effect, fault.Plan) []result.Label { return labels(i, result.FailoverName) })
 	}
 	b.Notef("Hand-off and burst have %d clients. Failover is after a crash.", rows[len(rows)-1].clients)
 	for i, t := range targets {

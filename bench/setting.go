@@ -3,7 +3,6 @@ package bench
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,8 +10,8 @@ import (
 	"github.com/lockproof/lockproof/wire"
 )
 
-// outages are the kinds that a holder must survive.
-var outages = [...]outage{stall, partition, reset, pause}
+// outages are the ways in which a holder loses touch with the server for a while. It must survive them.
+var outages = [...]fault.Effect{fault.Hold, fault.Partition, fault.Disconnect, fault.Pause}
 
 // setting is a lease setting, and what it gives.
 type setting struct {
@@ -63,7 +62,7 @@ func (s *setting) reserve() (d time.Duration) {
 func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
 	for i, o := range outages {
 		if f(&s.outages[i]) {
-			names = append(names, o.name)
+			names = append(names, string(o))
 		}
 	}
 	return names
@@ -172,15 +171,15 @@ func (s *session) prepare(set, known *setting) error {
 		return err
 	}
 	set.parallel = max(parallel/2, minParallel) // the other trials need the rest
-	set.skew.skipped = s.supported(conditions{{ClockSkew: s.TTL}})
+	set.skew.skipped = s.supported(clockSkew(s.TTL)...)
 	if known != nil {
 		set.renews = known.renews
 		return nil
 	}
 	// No other trial lets clients contend for a free lock.
 	const clients, samples = 4, 200
-	a := &acquirer{session: s, limit: s.patience()}
-	a.bursts(clients, s.newWindow(samples, s.TTL, Faults{}), &set.undisturbed)
+	a := &acquirer{session: s, limit: s.callLimit()}
+	a.bursts(clients, s.newWindow(samples, s.TTL, nil), &set.undisturbed)
 	set.renews, err = s.renews(&set.undisturbed)
 	return err
 }
@@ -194,7 +193,7 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 			trials = append(trials, s.failoverTrial(set, round))
 		}
 	}
-	if round == 0 && set.renews && s.canInject(Partition) == nil {
+	if round == 0 && set.renews && s.canInject(fault.Partition) == nil {
 		// The search stays below the ttl, but a holder that stops too late overlaps only after it.
 		trials = append(trials, trial{&set.partition().tally, s.cutOff})
 	}
@@ -251,14 +250,14 @@ func (s *session) runRound(set *setting, trials []trial) error {
 
 // survival reports whether a holder keeps its locks through an outage of length d that begins just as it sends a
 // renewal, which is the worst moment.
-func (s *session) survival(client int, o outage, d time.Duration) (b *batch, survived bool, err error) {
-	b, err = s.newBatch(client, commonWaiter, survivalLocks, s.patience())
+func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batch, survived bool, err error) {
+	b, err = s.newBatch(client, commonWaiter, survivalLocks, s.callLimit())
 	if err != nil {
 		return b, false, err
 	}
 	heal, began, err := b.beginAtRequest(o, fault.Trigger{Moment: fault.Before, Nth: 1})
 	if err != nil {
-		return b, false, fmt.Errorf("cannot inject a %s: %w", o.name, err)
+		return b, false, err
 	}
 	s.Sleep(began + d - s.Now())
 	if err := heal(); err != nil {
@@ -272,7 +271,7 @@ func (s *session) survival(client int, o outage, d time.Duration) (b *batch, sur
 
 // cutOff partitions a holder until the waiter has its locks, and asks it at that moment whether it still holds them.
 func (s *session) cutOff() (*batch, error) {
-	b, err := s.newBatch(cutOffHolder, commonWaiter, survivalLocks, s.patience())
+	b, err := s.newBatch(cutOffHolder, commonWaiter, survivalLocks, s.callLimit())
 	if err != nil {
 		return b, err
 	}
@@ -293,7 +292,7 @@ func (s *session) cutOff() (*batch, error) {
 // powerLoss measures failovers after the holder's machine vanishes just after a renewal. That is the worst
 // case: nothing closes its connections, and all of the lease is left. The renewal is taken to be its nth request.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
-	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.patience())
+	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {
 		return b, err
 	}
@@ -303,9 +302,9 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	}
 	kept := b.kept()
 	switch {
-	case s.canInject(Partition) != nil:
+	case s.canInject(fault.Partition) != nil:
 	case renews:
-		heal, began, err = b.beginAtRequest(partition, fault.Trigger{Moment: fault.Applied, Nth: nth})
+		heal, began, err = b.beginAtRequest(fault.Partition, fault.Trigger{Moment: fault.Applied, Nth: nth})
 	default:
 		heal, err = s.Inject(fault.Fault{Effect: fault.Partition, Target: failoverHolder}, nil)
 	}
@@ -325,12 +324,12 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 // skewTrial reports whether a holder is left alone by a waiter whose wall clock is ahead of its own by d. It
 // ends its batch, since it needs the checker's verdict.
 func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless bool, err error) {
-	end, err := s.disturb(Faults{ClockSkew: d}, skewHolder, skewWaiter)
+	end, err := s.disturb(clockSkew(d), skewHolder, skewWaiter)
 	if err != nil {
 		return nil, false, err
 	}
 	defer end()
-	b, err := s.newBatch(skewHolder, skewWaiter, 1, s.patience())
+	b, err := s.newBatch(skewHolder, skewWaiter, 1, s.callLimit())
 	hold := s.leaseSpan()
 	if !set.renews {
 		hold = s.TTL * 9 / 10
@@ -343,7 +342,7 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 
 // countRequests adds one round's share of the request rate of an undisturbed holder and its waiter.
 func (s *session) countRequests(set *setting) error {
-	b, err := s.newBatch(requestHolder, requestWaiter, 1, s.patience())
+	b, err := s.newBatch(requestHolder, requestWaiter, 1, s.callLimit())
 	if err != nil {
 		_, _ = b.end(&set.undisturbed)
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -77,8 +78,8 @@ type window struct {
 }
 
 // newWindow returns the window of a cell that begins now. It spans at least one period of the partitions.
-func (s *session) newWindow(target int, duration time.Duration, f Faults) window {
-	least := s.Now() + PartitionPeriod*f.Partition
+func (s *session) newWindow(target int, duration time.Duration, f fault.Plan) window {
+	least := s.Now() + PartitionPeriod*size(f, fault.Partition)
 	return window{target, least, max(least, s.Now()+duration)}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 )
 
 // TuneConfig configures Tune. Only Target is required; its TTL and RenewEvery are not used.
@@ -27,7 +28,7 @@ type TuneConfig struct {
 	// Uses, if set, returns the ways to run the lock with a setting. The advice holds for all of them.
 	Uses func(ttl, renewEvery time.Duration) []Use
 	// Network has the latency, jitter and loss of all clients.
-	Network Faults
+	Network fault.Plan
 }
 
 // Use is a way to run a lock, such as in an election.
@@ -86,7 +87,7 @@ const (
 
 // firstTTL returns the first ttl to measure with r.
 func (c TuneConfig) firstTTL(r Renewal) time.Duration {
-	least := max(DefaultTTL, defaultDivisor*r.Every, minRoundTrips*(2*c.Network.Latency+c.Network.Jitter))
+	least := max(DefaultTTL, defaultDivisor*r.Every, minRoundTrips*(2*size(c.Network, fault.Latency)+size(c.Network, fault.Jitter)))
 	return (least + time.Second - 1).Truncate(time.Second)
 }
 
@@ -119,7 +120,7 @@ func (c TuneConfig) Validate() error {
 	case n.MaxFailover > 0 && n.Survive >= n.MaxFailover:
 		return fmt.Errorf("no lock can fail over within %s and also survive an outage of %s: until an outage ends, "+
 			"the other clients cannot tell it from a failure", n.MaxFailover, n.Survive)
-	case c.Network.Partition != 0 || c.Network.ClockSkew != 0:
+	case has(c.Network, fault.Partition, fault.ClockOffset):
 		return errors.New("tune injects its own partitions and clock skew")
 	}
 	for _, r := range c.Renewals {
@@ -136,7 +137,7 @@ func (c TuneConfig) Validate() error {
 			}
 		}
 	}
-	return cmp.Or(distinct("ttl", c.TTLs), distinct("renewal", c.Renewals), c.Network.validate())
+	return cmp.Or(distinct("ttl", c.TTLs), distinct("renewal", c.Renewals), conditions{c.Network}.validate())
 }
 
 // Tune finds the lease setting that meets the needs, or comes nearest. It advises a setting only after a final
@@ -269,7 +270,7 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 	lost := set.outagesWhere(func(x *search) bool { return set.survives > 0 && x.failed == length })
 	switch {
 	case len(lost) > 0:
-		refutation = fmt.Sprintf("a holder did not survive a %s of %s", lost[0], duration(set.survives))
+		refutation = fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(set.survives))
 	case set.slowest() < 0 || set.slowest() > set.failover:
 		refutation = "a failover took over " + duration(set.failover)
 	}

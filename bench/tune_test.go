@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -60,9 +61,9 @@ func TestTuneLeavesMarginAndReserve(t *testing.T) {
 	wantText(t, r.Answer, "for a and b:")
 	c := marked(t, r, result.Advised)
 	wantBetween(t, "the stated failover", value(c, result.FailsOverName), value(c, result.SlowestName)*109/100, 30*s)
-	for _, kind := range []string{result.Stall, result.Partition, result.Reset, result.Pause} {
+	for _, kind := range []fault.Effect{fault.Hold, fault.Partition, fault.Disconnect, fault.Pause} {
 		longest := value(c, result.OutageName(kind))
-		wantBetween(t, "the stated "+kind, value(c, result.SurvivesName), 8*s, (longest-reserve)*10/11)
+		wantBetween(t, "the stated "+string(kind), value(c, result.SurvivesName), 8*s, (longest-reserve)*10/11)
 	}
 }
 
@@ -103,7 +104,7 @@ func TestTuneTriesResets(t *testing.T) {
 	target := brittle(t, func() int { return 3 })
 	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 10 * s}}
 	r := must(t)(bench.Tune(t.Context(), c))
-	stall := value(r.Cells[0], result.OutageName(result.Stall))
+	stall := value(r.Cells[0], result.OutageName(fault.Hold))
 	if !r.Failed || !strings.HasPrefix(r.Answer, "No setting") || stall < 10*s {
 		t.Errorf("%s\n%+v", r.Answer, r.Cells[0].Metrics)
 	}
@@ -123,7 +124,7 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 			set.TTL += set.TTL / 2
 		}
 	}, nil))
-	targets := map[string]bench.Target{"did not survive a reset": losesLock, "a failover took": failsOverLate}
+	targets := map[string]bench.Target{"did not survive an outage (disconnect)": losesLock, "a failover took": failsOverLate}
 	for want, target := range targets {
 		starts, target.Progress = 0, progress
 		target.Subject.DescribeSettings = func(subjects.Settings) string { return "settings" }
@@ -216,8 +217,8 @@ func TestTuneFigures(t *testing.T) {
 	for i, renew := range []time.Duration{16 * s, 6 * s} {
 		c := r.Cells[i]
 		// At the worst phase the lease has ttl - renew left. At the best one it would have all of the ttl.
-		wantBetween(t, "the pause", value(c, result.OutageName(result.Pause)), 48*s-renew-4*s, 48*s-renew)
-		wantBetween(t, "the partition", value(c, result.OutageName(result.Partition)), 3*s, 48*s-renew)
+		wantBetween(t, "the pause", value(c, result.OutageName(fault.Pause)), 48*s-renew-4*s, 48*s-renew)
+		wantBetween(t, "the partition", value(c, result.OutageName(fault.Partition)), 3*s, 48*s-renew)
 		wantBetween(t, "the failover", value(c, result.SlowestName), 48*s, 49*s)
 		if value(c, result.SkewToleratedName) != 4*48*s {
 			t.Errorf("%+v", c.Metrics)
@@ -266,7 +267,7 @@ func TestTuneWarnsOfTwoHolders(t *testing.T) {
 }
 
 func TestTuneWithHighLatency(t *testing.T) {
-	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Network: bench.Faults{Latency: 400 * ms}, Needs: result.Needs{MaxFailover: 40 * s}}))
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Network: fault.Plan{{Effect: fault.Latency, Amount: int64(400 * ms)}}, Needs: result.Needs{MaxFailover: 40 * s}}))
 	wantText(t, r.Answer, "Use ttl 3")
 }
 

@@ -64,7 +64,7 @@ func (f *Fault) parse(words []string) (err error) {
 	}
 	for i, word := range words[2:] {
 		if i == 0 && info.Unit != NoUnit && isNumber(word) {
-			f.Amount, err = info.Unit.parse(word)
+			f.Amount, err = info.Unit.Parse(word)
 		} else {
 			err = f.parseWord(word)
 		}
@@ -92,7 +92,7 @@ func (t *Trigger) parseWord(word string) (err error) {
 	case word == "every":
 		t.Every = true
 	case t.Chance == 0 && strings.HasSuffix(word, "%"):
-		t.Chance, err = PerMille.parse(word)
+		t.Chance, err = PerMille.Parse(word)
 	case t.Idle == 0 && key == "idle":
 		t.Idle, err = time.ParseDuration(value)
 	default:
@@ -114,7 +114,8 @@ func parseTarget(word string) (int, error) {
 	return 0, fmt.Errorf(`Target: %q is neither "store" nor a client such as "c0"`, word)
 }
 
-func (u Unit) parse(word string) (int64, error) {
+// Parse parses an amount in this unit. Without a unit it parses a duration.
+func (u Unit) Parse(word string) (int64, error) {
 	switch u {
 	case PartsPerMillion:
 		return ParseRate(word)

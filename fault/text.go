@@ -32,7 +32,7 @@ func (f Fault) String() string {
 	add(f.Start != 0 || f.Duration != 0, f.Start.String())
 	add(f.Duration != 0, "+"+f.Duration.String())
 	words = append(words, string(f.Effect), targetName(f.Target))
-	add(f.Amount != 0, Describe(f.Effect).format(f.Amount))
+	add(f.Amount != 0, Describe(f.Effect).Format(f.Amount))
 	add(f.Class != "", string(f.Class))
 	add(f.Op != "", "op="+url.QueryEscape(f.Op))
 	add(f.Moment != "", string(f.Moment))
@@ -50,8 +50,8 @@ func targetName(target int) string {
 	return "c" + strconv.Itoa(target)
 }
 
-// format returns an amount with its unit, and with its sign if it can have either.
-func (r Range) format(n int64) string {
+// Format returns an amount with its unit, and with its sign if it can have either.
+func (r Range) Format(n int64) string {
 	sign := ""
 	if r.MinAmount < 0 && n > 0 {
 		sign = "+"
@@ -78,7 +78,7 @@ func (f Fault) Begins() string {
 	if f.Target == Store && info.Answers {
 		return "rejects " + f.requests()
 	}
-	amount := info.format(f.Amount)
+	amount := info.Format(f.Amount)
 	if d := time.Duration(f.Amount); info.Range == shifts() {
 		amount = d.String() + " ahead"
 		if d < 0 {

@@ -36,13 +36,13 @@ func (f Fault) check() error {
 	case f.Duration > 0 && f.Span() == Instant:
 		return fmt.Errorf("Duration: %s is invalid; %s takes 0", f.Duration, f.Effect)
 	case f.Amount == 0 && info.MinAmount != 0, f.Amount < info.MinAmount, f.Amount > info.MaxAmount:
-		return fmt.Errorf("Amount: %s is invalid; %s takes %s", info.format(f.Amount), f.Effect, info.describe())
+		return fmt.Errorf("Amount: %s is invalid; %s takes %s", info.Format(f.Amount), f.Effect, info.describe())
 	}
 	return f.checkTrigger(&info)
 }
 
 func (r Range) describe() string {
-	bounds := r.format(r.MinAmount) + " to " + r.format(r.MaxAmount)
+	bounds := r.Format(r.MinAmount) + " to " + r.Format(r.MaxAmount)
 	switch {
 	case r.Unit == NoUnit:
 		return "none"

@@ -46,7 +46,7 @@ cell() {
 headline() {
 	for store in nats dynamodb kubernetes; do
 		cell $store none none &&
-			cell $store skew clock-offset,clock-jump --clock-skew 10s &&
+			cell $store skew clock-offset,clock-jump --clock-offset 10s &&
 			cell $store latency latency,jitter --latency 20ms &&
 			cell $store partition partition,partition-requests,partition-replies --partition 500ms || return
 	done

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/perf/benchfmt"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -42,7 +43,7 @@ func setting(ttl time.Duration, remark string) result.Cell {
 	c.Remark, c.Metrics = remark, []result.Metric{
 		{Name: result.FailsOverName, Unit: "ns", Value: float64(ttl + ttl/10)},
 		{Name: result.SlowestName, Unit: "ns", Value: float64(ttl)},
-		{Name: result.OutageName(result.Partition), Unit: "ns", Value: float64(ttl / 2), Overlaps: map[bool]int{true: 1}[remark != ""]},
+		{Name: result.OutageName(fault.Partition), Unit: "ns", Value: float64(ttl / 2), Overlaps: map[bool]int{true: 1}[remark != ""]},
 		{Name: result.SkewToleratedName, Unit: "ns", Value: float64(4 * ttl)},
 	}
 	return c

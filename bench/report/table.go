@@ -67,9 +67,9 @@ func leads(k result.Kind, key string) bool {
 }
 
 // add adds a column and its legend, unless it would be empty.
-func (t *table) add(c column, text func(result.Cell) string) (added bool) {
+func (t *table) add(c column, text func(result.Cell) string) {
 	if !slices.ContainsFunc(t.cells, func(c result.Cell) bool { return text(c) != none && text(c) != "" }) {
-		return false
+		return
 	}
 	t.Columns = append(t.Columns, c)
 	for i, cell := range t.cells {
@@ -78,7 +78,6 @@ func (t *table) add(c column, text func(result.Cell) string) (added bool) {
 	if c.legend != "" {
 		t.Legend = append(t.Legend, c.Name+": "+c.legend+".")
 	}
-	return true
 }
 
 func (t *table) addTimeColumns(r *result.Result) {
@@ -118,9 +117,12 @@ func (t *table) addTuneColumns() {
 	t.add(column{Name: "failover", Number: true}, metric(result.SlowestName))
 	t.Legend = append(t.Legend, "failover: the slowest after the holder's machine vanished.")
 	var outages []string
-	for _, kind := range []string{result.Stall, result.Partition, result.Reset, result.Pause} {
-		if t.add(column{Name: kind, Number: true}, metric(result.OutageName(kind))) {
-			outages = append(outages, kind)
+	for _, c := range t.cells {
+		for _, m := range c.Metrics {
+			if effect, ok := strings.CutPrefix(m.Name, result.OutageName("")); ok && !slices.Contains(outages, effect) {
+				outages = append(outages, effect)
+				t.add(column{Name: effect, Number: true}, metric(m.Name))
+			}
 		}
 	}
 	if len(outages) > 0 {

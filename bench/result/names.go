@@ -1,5 +1,7 @@
 package result
 
+import "github.com/lockproof/lockproof/fault"
+
 // The names in a result are part of the file format: benchstat compares results by name.
 
 // Names of distributions.
@@ -41,16 +43,8 @@ const (
 	RequestRateName = "requests/h"
 )
 
-// The kinds of outage in a Tune result.
-const (
-	Stall     = "stall"     // traffic is held back, and then delivered
-	Partition = "partition" // traffic is dropped
-	Reset     = "reset"     // connections are reset, and new ones refused
-	Pause     = "pause"     // the holder's process is stopped
-)
-
-// OutageName returns the name of the metric for the longest outage of a kind that cost a holder no lock.
-func OutageName(kind string) string { return SurvivesName + " " + kind }
+// OutageName returns the name of the metric for the longest outage with an effect that cost a holder no lock.
+func OutageName(e fault.Effect) string { return SurvivesName + " " + string(e) }
 
 // Keys of labels.
 const (

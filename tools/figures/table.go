@@ -33,7 +33,7 @@ func table(root fs.FS, directive string) (string, error) {
 			if a.Overlaps+f.Overlaps > 0 {
 				verdict = "violation"
 			}
-			name := strings.TrimSpace(strings.Replace(fault, "skew", "clock skew", 1) + " " + a.Label(fault))
+			name := strings.TrimSpace(strings.Replace(fault, "skew", "clock skew", 1) + " " + cmp.Or(a.Label(fault), a.Label("clock-offset")))
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", store[1], name, verdict,
 				quantile(a, 0.5), quantile(a, 0.99), quantile(f, 0.5), quantile(f, 0.99))
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -51,7 +52,7 @@ func acquireCommand() *cobra.Command {
 	f.register(fl)
 	f.registerSubject(fl)
 	f.registerLease(fl)
-	faults.register(fl)
+	faults.register(fl, bench.Conditions()...)
 	listVar(fl, &c.Cases, word[bench.Case], "cases", "cases to measure (default all but first-use)")
 	listVar(fl, &c.Clients, strconv.Atoi, "clients", fmt.Sprintf("numbers of clients for hand-off and burst (default %d)", bench.DefaultClients))
 	listVar(fl, &c.Rates, func(s string) (float64, error) { return strconv.ParseFloat(s, 64) }, "rate",
@@ -76,7 +77,7 @@ waiting client has the lock. The failures are:
   partition-requests  only its requests are lost
   partition-replies   only the replies to it are lost
   pause               its process is stopped
-  restart             the server is down for 1.5 ttl
+  store-restart       the server is down for 1.5 ttl
   none                counts how often a healthy holder loses its lock` + faultHelp + `
 
 After --, an unmodified program runs as replicas, as in locksim probe, and the
@@ -84,7 +85,7 @@ time is the gap in its work. Its failures are crash, partition, pause and
 terminate, which sends SIGTERM.`,
 		Example: `  lockbench failover
   lockbench failover --failures crash --latency 0,50ms,150ms
-  lockbench failover --failures none --loss 5% --duration 10m
+  lockbench failover --failures none --packet-loss 5% --duration 10m
   lockbench failover --backend redis --subject 'exec:python3 adapter.py'
   lockbench failover --backend etcd --work '^tick' -- etcdctl lock {lock} ./job`,
 		Args: f.application.Args,
@@ -96,7 +97,7 @@ terminate, which sends SIGTERM.`,
 				return err
 			}
 			c.Faults = faults.all()
-			f.processes = f.processes || slices.Contains(c.Failures, bench.Pause) && f.canRunProcesses()
+			f.processes = f.processes || slices.Contains(c.Failures, fault.Pause) && f.canRunProcesses()
 			return measure(cmd, &f, &c, &c.Target, bench.Failover)
 		},
 	}
@@ -104,9 +105,9 @@ terminate, which sends SIGTERM.`,
 	f.register(fl)
 	f.registerSubject(fl)
 	f.registerLease(fl)
-	faults.register(fl)
+	faults.register(fl, bench.Conditions()...)
 	f.application.Register(fl)
-	listVar(fl, &c.Failures, word[bench.Failure], "failures", "failures to measure (default crash,partition)")
+	listVar(fl, &c.Failures, word[fault.Effect], "failures", "failures to measure (default crash,partition)")
 	fl.IntVar(&c.Trials, "trials", bench.DefaultSamples, fmt.Sprintf("failovers per row; %d for an application", bench.DefaultApplicationTrials))
 	fl.DurationVar(&c.Duration, "duration", 0,
 		fmt.Sprintf("time limit per row, even if trials are missing (default %d ttl)", bench.DefaultFailoverTTLs))
@@ -126,10 +127,10 @@ only after a final trial. For each setting it measures the slowest failover, the
 clock skew that breaks mutual exclusion, requests per hour, and the longest
 outage that a holder survives. Outages begin just as a renewal is sent:
 
-  stall      traffic is held back, and then delivered
-  partition  traffic is dropped
-  reset      connections are reset, and new ones refused
-  pause      the holder's process is stopped
+  hold        traffic is held back, and then delivered
+  partition   traffic is dropped
+  disconnect  connections are reset, and new ones refused
+  pause       the holder's process is stopped
 
 For the reference lock, the advice also holds for an election and lockrun.
 With --renew it is for the lock alone, which can then survive longer.
@@ -155,7 +156,7 @@ too. A setting takes about eight times its ttl, and the final trial three.`,
 	fl := cmd.Flags()
 	f.register(fl)
 	f.registerSubject(fl)
-	faults.registerNetwork(fl)
+	faults.register(fl, fault.Latency, fault.Jitter, fault.PacketLoss)
 	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0,
 		fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))
 	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest outage that must not cost a holder its lock")
@@ -208,7 +209,7 @@ first subject takes its place.`,
 	fl := cmd.Flags()
 	f.register(fl)
 	f.registerLease(fl)
-	faults.register(fl)
+	faults.register(fl, bench.Conditions()...)
 	fl.StringArrayVar(&names, "subject", nil, "lock to compare, may be repeated: "+subjectUsage+" (default: the built-in peers of the backend)")
 	fl.IntVar(&c.Clients, "clients", bench.DefaultClients, "number of clients for hand-off and burst")
 	fl.IntVar(&c.Rounds, "rounds", bench.DefaultRounds, "number of times to measure each lock")

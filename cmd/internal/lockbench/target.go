@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
@@ -131,69 +132,61 @@ func (l *list[T]) Set(text string) error {
 
 func word[T ~string](s string) (T, error) { return T(s), nil }
 
-// faultFlags are the conditions of a measurement.
-type faultFlags struct {
-	latency, jitter, partition, skew []time.Duration
-	loss                             []int64
-}
+// faultFlags has a flag for each effect under which a command measures, with the sizes that were given.
+type faultFlags [][]fault.Fault
 
 const faultHelp = `
 
 The faults apply to every client. Give a fault several values to get a curve.`
 
-func (f *faultFlags) registerNetwork(fl *pflag.FlagSet) {
-	listVar(fl, &f.latency, time.ParseDuration, "latency", "delay of every message, each way, such as 20ms")
-	listVar(fl, &f.jitter, time.ParseDuration, "jitter", "maximum extra random delay, each way")
-	listVar(fl, &f.loss, perMille, "loss", "share of packets that TCP must retransmit, each way, such as 1%")
+var faultUsage = map[fault.Effect]string{
+	fault.Latency:     "delay of every message, each way, such as 20ms",
+	fault.Jitter:      "maximum extra random delay, each way",
+	fault.PacketLoss:  "share of packets that TCP must retransmit, each way, such as 1%",
+	fault.Partition:   fmt.Sprintf("length of the partitions that cut each client off for 1/%d of the time", bench.PartitionPeriod),
+	fault.ClockOffset: "difference between the clients' wall clocks; holders are behind",
 }
 
-func (f *faultFlags) register(fl *pflag.FlagSet) {
-	f.registerNetwork(fl)
-	listVar(fl, &f.partition, time.ParseDuration, "partition",
-		fmt.Sprintf("length of the partitions that cut each client off for 1/%d of the time", bench.PartitionPeriod))
-	listVar(fl, &f.skew, time.ParseDuration, "clock-skew", "difference between the clients' wall clocks; holders are behind")
-}
-
-// all returns every combination of the values.
-func (f *faultFlags) all() []bench.Faults {
-	all := []bench.Faults{{}}
-	all = combine(all, f.latency, func(x *bench.Faults) *time.Duration { return &x.Latency })
-	all = combine(all, f.jitter, func(x *bench.Faults) *time.Duration { return &x.Jitter })
-	all = combine(all, f.loss, func(x *bench.Faults) *int64 { return &x.LossPerMille })
-	all = combine(all, f.partition, func(x *bench.Faults) *time.Duration { return &x.Partition })
-	return combine(all, f.skew, func(x *bench.Faults) *time.Duration { return &x.ClockSkew })
-}
-
-func combine[T any](all []bench.Faults, values []T, field func(*bench.Faults) *T) (combined []bench.Faults) {
-	if len(values) == 0 {
-		return all
+func (f *faultFlags) register(fl *pflag.FlagSet, effects ...fault.Effect) {
+	*f = make(faultFlags, len(effects))
+	for i, e := range effects {
+		listVar(fl, &(*f)[i], func(text string) (fault.Fault, error) {
+			unit := fault.Describe(e).Unit
+			size, err := unit.Parse(text)
+			if unit == fault.NoUnit {
+				return fault.Fault{Effect: e, Duration: time.Duration(size)}, err
+			}
+			return fault.Fault{Effect: e, Amount: size}, err
+		}, string(e), faultUsage[e])
 	}
-	for _, f := range all {
-		for _, *field(&f) = range values {
-			combined = append(combined, f)
+}
+
+// all returns every combination of the sizes. A size of 0 stands for no fault.
+func (f *faultFlags) all() []fault.Plan {
+	all := []fault.Plan{nil}
+	for _, sizes := range *f {
+		var combined []fault.Plan
+		for _, p := range all {
+			for _, one := range sizes {
+				if one.Amount == 0 && one.Duration == 0 {
+					combined = append(combined, p)
+				} else {
+					combined = append(combined, append(slices.Clip(p), one))
+				}
+			}
+		}
+		if len(sizes) > 0 {
+			all = combined
 		}
 	}
-	return combined
+	return all
 }
 
 // one returns the conditions of a command that draws no curve.
-func (f *faultFlags) one(cmd *cobra.Command) (bench.Faults, error) {
+func (f *faultFlags) one(cmd *cobra.Command) (fault.Plan, error) {
 	all := f.all()
 	if len(all) > 1 {
 		return all[0], fmt.Errorf("%s takes one value for each fault, not a list", cmd.CommandPath())
 	}
 	return all[0], nil
-}
-
-// perMille parses a percentage such as "0.5%".
-func perMille(text string) (int64, error) {
-	percent, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
-	if percent != 0 && !strings.HasSuffix(text, "%") || err != nil || !(percent >= 0 && percent <= 100) {
-		return 0, fmt.Errorf("%q is not a percentage such as 1%%", text)
-	}
-	m := math.Round(10 * percent)
-	if math.Abs(m-10*percent) > 1e-6 {
-		return 0, fmt.Errorf("%s is finer than a tenth of a percent", text)
-	}
-	return int64(m), nil
 }
