@@ -27,6 +27,9 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 	t := newTable(r)
 	head := slices.Concat(paragraph(r.Answer), paragraph(r.Settings...), paragraph(setup(r)))
 	tail := r.Notes
+	if verbose {
+		tail = append(tail, otherMetrics(r)...)
+	}
 	render := func(cut bool) []string {
 		lines := slices.Concat(head, t.lines())
 		for _, note := range slices.Concat(t.Legend, tail) {
@@ -65,6 +68,18 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
+}
+
+// otherMetrics returns a line for each metric of the cells that have no figures in the table.
+func otherMetrics(r *result.Result) (lines []string) {
+	for _, c := range r.Cells {
+		for _, m := range c.Metrics {
+			if r.Kind != result.Tune && len(c.Distributions) == 0 {
+				lines = append(lines, humanize.Line(c.Name+": "+m.Name+" "+quantity(m.Value, m.Unit)))
+			}
+		}
+	}
+	return lines
 }
 
 func tooWide(line string) bool { return humanize.Columns(line) > screenWidth }
