@@ -294,7 +294,11 @@ func TestLibraryViolationShowsRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if story := report.Story(r); !regexp.MustCompile(`write \d+ bytes -> \d+ bytes`).MatchString(story) {
+	var text strings.Builder
+	if err := report.Terminal(&text, report.TerminalOptions{}, report.Section{Result: r}); err != nil {
+		t.Fatal(err)
+	}
+	if story := text.String(); !regexp.MustCompile(`write \d+ bytes -> \d+ bytes`).MatchString(story) {
 		t.Errorf("the story shows no request:\n%s", story)
 	}
 }

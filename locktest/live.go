@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -65,20 +65,5 @@ func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenar
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
-	sum := search.Summarize(r)
-	switch {
-	case sum.Verdict == verdict.Violation:
-		reportRun(t, r)
-	case sum.Vacuous != "":
-		t.Errorf("seed %d proves nothing: %s", seed, sum.Vacuous)
-	case r.Interrupted:
-		t.Errorf("seed %d was interrupted", seed)
-	case sum.Verdict != verdict.OK:
-		reportUndecided(t, r)
-	default:
-		t.Logf("seed %d on %s: %d grants, %d takeovers, %d faults in %s: no violation%s", seed, r.Server,
-			r.Coverage.Grants, r.Coverage.Takeovers, len(r.Scenario.Plan), r.Counters.Virtual.Round(time.Second), caveats(r.Verdict.Properties))
-		return true
-	}
-	return false
+	return conclude(t, report.Section{Summary: search.Summarize(r)})
 }

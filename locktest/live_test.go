@@ -77,8 +77,8 @@ func (grantNone) Acquire(_ context.Context, name string, _ subjects.Options) (su
 func TestLiveFailureReport(t *testing.T) {
 	out := child(t, "live-broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
-		"--- FAIL: TestChild/none", "--- FAIL: TestChild/all", "mutual-exclusion: c", "on in-process memory store, with 0 faults:",
-		"clock-", "acquired (grant ", "rerun:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^all$' -locktest.seed=1", "the timing will differ", "report.html",
+		"--- FAIL: TestChild/none", "--- FAIL: TestChild/all", "1. mutual-exclusion", "in-process memory store",
+		"acquired (grant ", "replay: go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^all$' -locktest.seed=1", "report.html",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)

@@ -31,6 +31,7 @@
 package locktest
 
 import (
+	"cmp"
 	"flag"
 	"runtime"
 	"slices"
@@ -44,8 +45,8 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -262,15 +263,18 @@ func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string)
 	case err != nil:
 		t.Fatal(err)
 	case len(sum.Failures) > 0:
-		reportShrunk(t, subject, sum.Failures[0])
-	case sum.Verdict == verdict.Unknown && sum.Vacuous != "" && *seedFlag == 0:
-		t.Errorf("%d seeds prove nothing: %s", sum.Seeds, sum.Vacuous)
-	case len(sum.Undecided) > 0:
-		reportUndecided(t, sum.Undecided[0])
-	case sum.Interrupted:
-		t.Errorf("interrupted after %d seeds", sum.Seeds)
+		r := sum.Failures[0]
+		if r.Stuck != "" {
+			t.Logf("the simulation got stuck:\n%s", r.Stuck)
+		}
+		shrunk, err := search.Shrink(t.Context(), subject, r)
+		if err != nil {
+			t.Logf("the run could not be shrunk: %v", err)
+		}
+		conclude(t, report.Section{Result: cmp.Or(shrunk, r)})
+	case *seedFlag != 0: // one seed need not cover all that many must
+		conclude(t, report.Section{Result: sum.Sample})
 	default:
-		t.Logf("%d seeds, %s of virtual time, %d grants, %d takeovers: no violation%s",
-			sum.Seeds, sum.Counters.Virtual.Round(time.Second), sum.Coverage.Grants, sum.Coverage.Takeovers, caveats(sum.Properties))
+		conclude(t, report.Section{Summary: sum})
 	}
 }

@@ -95,8 +95,8 @@ func TestSimulatedFailureReport(t *testing.T) {
 	out := child(t, "broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/network",
-		"mutual-exclusion: c", "the smallest run that violates the same property: ",
-		"Put ", "Get ", " acquired ", "rerun:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^none$' -locktest.seed=", "report.html",
+		"1. mutual-exclusion", "(shrunk) with ",
+		"Put ", "Get ", " acquired ", "replay: go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^none$' -locktest.seed=", "report.html",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)
@@ -117,7 +117,7 @@ func TestSimulatedFailureReport(t *testing.T) {
 	if line == nil {
 		t.Fatal("no rerun command in the output")
 	}
-	if again := child(t, "broken", line[1], "-test.run=^TestChild$/^none$"); !strings.Contains(again, ": mutual-exclusion: c") {
+	if again := child(t, "broken", line[1], "-test.run=^TestChild$/^none$"); !strings.Contains(again, "1. mutual-exclusion") {
 		t.Errorf("with %s:\n%s", line[1], again)
 	}
 }
@@ -126,7 +126,7 @@ func TestProbeFindings(t *testing.T) {
 	slow.Simulation(t)
 	const only = "-test.run=^TestChild$/^probe$"
 	out := child(t, "probes", only, "-test.artifacts", "-test.outputdir="+t.TempDir())
-	for _, want := range []string{"--- FAIL: TestChild/probe", " victim ", " contender ", "Put ", "report.html"} {
+	for _, want := range []string{"--- FAIL: TestChild/probe", " c0 ", " c1 ", "Put ", "report.html"} {
 		if !strings.Contains(out, want) {
 			t.Fatalf("%q is missing:\n%s", want, out)
 		}
@@ -153,19 +153,19 @@ func TestProbeFindings(t *testing.T) {
 	accept(id[1])
 	_, advice, _ := strings.Cut(child(t, "probes", only), "to accept")
 	accept(regexp.MustCompile(`(?m)^ +\S+/\S+$`).FindAllString(advice, -1)...)
-	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "accepted in the baseline") {
+	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "(accepted)") {
 		t.Errorf("with a baseline:\n%s", out)
 	}
 }
 
 func TestPassListsUncheckedPromises(t *testing.T) {
-	if out := child(t, "unchecked", "-test.v"); !regexp.MustCompile(`no violation\s+not checked: .*renewal-off`).MatchString(out) {
+	if out := child(t, "unchecked", "-test.v"); !regexp.MustCompile(`no violation(?s:.*)not checked .*renewal-off`).MatchString(out) {
 		t.Error(out)
 	}
 }
 
 func TestVacuousOrInvalidTestFails(t *testing.T) {
-	if out := child(t, "vacuous"); !strings.Contains(out, "60 seeds prove nothing: ") {
+	if out := child(t, "vacuous"); !strings.Contains(out, "proves nothing: ") {
 		t.Error(out)
 	}
 	if out := child(t, "word"); !strings.Contains(out, `"clocks"`) {

@@ -1,14 +1,11 @@
 package locktest
 
 import (
-	"errors"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -42,40 +39,10 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 		t.Fatal(err)
 	}
 	sum.NoteStale(config)
-	reportProbes(t, sum)
+	conclude(t, report.Section{Probes: sum})
 	for _, f := range sum.Findings {
 		if c.baseline != "" && f.Fails() {
 			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, strings.Join(f.IDs(), "\n"))
 		}
-	}
-}
-
-func reportProbes(t *testing.T, sum *probe.Summary) {
-	t.Helper()
-	section := report.Section{Probes: sum, ProbeReplay: func(f probe.Finding) string {
-		return testCommand(t) + " -locktest.probe=" + f.Probes[0].Scenario.Probe.Name()
-	}}
-	status, _ := sum.Verdict()
-	if status != verdict.OK {
-		folder, err := report.WriteProbeFolder(filepath.Join(t.ArtifactDir(), probeSubtest), section)
-		if err := errors.Join(err, folder.Missing); err != nil {
-			t.Logf("report: %v", err)
-		}
-		if err == nil && folder.HasReport() {
-			section.ReportPath = filepath.Join(folder.Dir, report.ReportFile) + " (kept with go test -artifacts)"
-			section.Visualizations = folder.Visualizations
-			section.ProbeFolder = folder.Dir
-		}
-	}
-	var text strings.Builder
-	// The command that repeats a finding prints its whole story, even for a limitation.
-	options := report.TerminalOptions{Verbose: *probeFlag != ""}
-	if err := report.Terminal(&text, options, section); err != nil {
-		t.Fatal(err)
-	}
-	if status != verdict.OK {
-		t.Errorf("\n%s", text.String())
-	} else {
-		t.Logf("\n%s", text.String())
 	}
 }

@@ -1,5 +1,8 @@
 // Package report renders results as terminal text ([Terminal]), JSON ([JSON]), JUnit XML
-// ([JUnit]), an HTML page with a timeline ([HTML]) and a run folder ([WriteFolder]).
+// ([JUnit]), an HTML page with lanes and diagrams ([HTML]) and a run folder ([WriteFolder]).
+//
+// A [Section] of random runs or of probes is first turned into one view: a verdict, findings and tables.
+// Each format renders that once. Package story tells how a finding came about.
 //
 // # Guarantees
 //
@@ -17,75 +20,49 @@
 //
 // # JSON
 //
-// [JSON] writes one object, "lockproof.run/v1". Times are in nanoseconds where
-// the name ends in _ns.
+// [JSON] writes one object, "lockproof.result/v1". Times are in nanoseconds where the name ends in _ns.
+// Most fields are absent if they are empty or false.
 //
-//	schema, subject, backend, server
+//	schema, subject, backend, server, ttl_ns, wall_seconds
 //	exit_code     what the command exits with: 0, 1, 2 or 3
-//	errors[]      other errors, such as an output that could not be written;
-//	              absent if there were none
-//	verdict       "ok", "violation", "unknown"
-//	message       one sentence
-//	seed, seeds, failed, undecided
-//	              the first seed, how many were run, how many failed, and how
-//	              many were undecided
-//	seeds_wanted  how many were requested; absent for a time budget and for a
-//	              single run
-//	repeat        the command that runs the same seeds again; absent unless the
-//	              first was drawn by --seed random
-//	vacuous       why an ok would prove nothing; absent otherwise
-//	interrupted, store_contract_broken
-//	              absent unless true; an interrupted run is never "ok"
-//	ttl_ns
-//	classes       the worst verdict of each class of properties: safety, notice,
-//	              liveness
-//	properties[]  name, class, verdict (also "n/a"), detail; lock, at, count,
-//	              size_ns, events, informational where they apply
-//	coverage      acquires, grants, contended, expired, takeovers, lost,
-//	              indefinite, ..., unanswered_requests; faults, by kind, of a single run
-//	trace_hash    sixteen hex digits; for a sweep, over the hashes of all seeds;
-//	              absent for live and interrupted runs
-//	throughput    store_ops, events, virtual_seconds;
-//	              wall_seconds, store_ops_per_second, x_real_time: in wall time,
-//	              with as many cores as were used;
-//	              core_seconds, store_ops_per_core_second, x_real_time_per_core:
-//	              in CPU time, that is, per dedicated core;
-//	              absent for live runs
-//	latency       uncontended, contended, hand_off: count, p50_ns, p90_ns,
-//	              p99_ns, max_ns
-//	failover      the same, and over_ttl: p50, p90, p99, max in multiples of ttl
-//	failures[]    seed, verdict, class, property, message, shrunk (absent unless
-//	              true), replay ("" if no command repeats it): the first few runs
-//	              that failed ("violation"), then the first few that were
-//	              undecided ("unknown")
+//	errors[]      other errors, such as an output that could not be written
+//	verdict       "ok", "violation" or "unknown"; message says it in a sentence
+//	interrupted   an interrupted run is never "ok"
+//	warnings[]    what qualifies the verdict; also not_tested[] and notes[]
+//	repeat        the command that runs the same seeds again, after --seed random
+//	trace_hash    sixteen hex digits, for simulated runs that were not interrupted
+//	findings[]    title, advice, story[], replay; id and also[], for a baseline;
+//	              grade: "violation", "warning" or "limitation";
+//	              accepted, unconfirmed: if so, a violation does not fail the run;
+//	              symptom (verdict.Symptom), clients[];
+//	              run: the seed or probe of the story; it was seen in shown of runs;
+//	              probes[]: all that showed it; earlier[]: probes that it may need
 //
-// If a report has several sections (a simulated sweep and a live run), runs[] holds one
-// such object for each, without schema, exit_code and errors. The top-level object then
-// has the worst verdict with its message, the worst verdict of each property, and all
-// failures. Coverage, throughput and latency cannot be summed and are in runs[] only.
-// Different subjects and backends are joined with "+". A section that could not be run is
-// included as "unknown".
+// Random runs add:
 //
-// For the probes of a lock, or a replay of one, [JSON] writes "lockproof.probe/v1". Among
-// several sections, the fields from library on are in runs[].probing.
+//	seed, seeds, seeds_wanted, failed, undecided
+//	              the first seed, and how many were run, requested, and did not pass
+//	replays[]     the commands that repeat the first few seeds that did not pass
+//	promised, store_contract_broken, properties[] (verdict.Property)
+//	vacuous       why an ok would prove nothing
+//	coverage      acquires, grants, takeovers and so on (linearizability.Coverage)
+//	throughput    store_ops, unanswered_requests, events, virtual_seconds;
+//	              in wall time: store_ops_per_second, x_real_time; in CPU time:
+//	              core_seconds, store_ops_per_core_second, x_real_time_per_core
+//	latency       uncontended, uncontended_healed, contended, hand_off, failover:
+//	              count, p50_ns, p90_ns, p99_ns, max_ns
 //
-//	schema, exit_code, errors[], subject, backend, server, verdict, message,
-//	interrupted, ttl_ns, trace_hash, wall_seconds
-//	              as above
+// Probes add:
+//
 //	library       the subject's description of itself
-//	findings[]    id, kind, also[], title, limitation, warning, accepted, advice;
-//	              probe: the clearest probe, which showed the symptom in shown of
-//	              runs, or may need earlier[]; skipped: how many probes contain its
-//	              script and were not run; symptom; probes[]: the names of all that
-//	              showed it; story[]; replay
-//	seen[]        harm that was seen, but is no violation
-//	coverage      the bounds up to which the run was exhaustive (probe.Coverage)
+//	bounds        how far the run was exhaustive (probe.Coverage)
 //	contract      what the lock declares (history.Contract)
 //	profile       what was measured without faults (history.Profile)
-//	calls[]       step, ops[]: the victim's requests without faults
-//	not_tested[]  what, why
-//	notes[]
+//	calls[]       step, ops[]: the requests of each call without faults
 //	planned       the number of probes, including those that were not run
-//	probes[]      name; status: "ok", "violation", "warning", "limitation",
-//	              "not reached" or "unknown"; reason; symptoms[]
+//	probes[]      name, reason, symptoms[]; status: "ok", "violation", "warning",
+//	              "limitation", "not reached" or "unknown"
+//
+// If a report has several sections, such as simulated seeds and a live run, runs[] has an object for each. The
+// top level is then the first with the worst verdict, with the findings of all.
 package report

@@ -89,10 +89,13 @@ func violating() *harness.Result {
 	e = s.event(3900, 0, history.OpWrite, history.OK, 1, 1)
 	e.Value, e.Fenced = 1, true
 	s.event(6878, 0, history.OpRenew, history.Invoke, 1, 1)
+	pause := &fault.Fault{Effect: fault.Pause}
+	s.h = append(s.h, history.Event{At: 6900e6, Op: history.OpFault, Phase: history.Invoke, Fault: pause})
 	granted := len(s.h)
 	s.grant(17050, 1, 2, 2)
 	e = s.event(17300, 1, history.OpRead, history.OK, 2, 2)
 	e.Value, e.Fenced = 1, true
+	s.h = append(s.h, history.Event{At: 18500e6, Op: history.OpFault, Phase: history.OK, Fault: pause})
 	s.event(18512, 0, history.OpRenew, history.Fail, 1, 1)
 	lost := len(s.h)
 	s.event(18512, 0, history.OpLost, history.Info, 1, 1).Detail = "the record names c1"
@@ -113,7 +116,7 @@ func violating() *harness.Result {
 		{Effect: fault.Pause, Target: 0, Trigger: fault.Trigger{Start: 6900 * time.Millisecond}, Duration: 11600 * time.Millisecond},
 		{Effect: fault.StoreRestart, Target: fault.Store, Trigger: fault.Trigger{Start: 9 * time.Second}, Duration: 1500 * time.Millisecond},
 		{Effect: fault.Crash, Target: 2, Trigger: fault.Trigger{Start: 23 * time.Second}, Duration: 4 * time.Second},
-		{Effect: fault.LoseReply, Target: 0, Trigger: fault.Trigger{Start: 34 * time.Second}, Duration: 3 * time.Second, Amount: 500},
+		{Effect: fault.LoseReply, Target: 0, Trigger: fault.Trigger{Start: 34 * time.Second, Chance: 500}, Duration: 3 * time.Second},
 	}
 	overlap := int64(18512e6 - 17050e6)
 	r := &harness.Result{Scenario: testScenario(plan), Seeded: true, History: s.h, TraceHash: 0x1f00ba9,
@@ -236,11 +239,10 @@ func sampleSections() map[string][]Section {
 	undecided.Properties = undecided.Undecided[0].Verdict.Properties
 	interrupted := sweep()
 	interrupted.Verdict, interrupted.Interrupted, interrupted.Requested = verdict.Unknown, true, 100_000
-	folders := map[uint64]string{42: "runs/reference 42"}
 	return map[string][]Section{
-		"violation": {{Summary: failed, Folders: folders}},
+		"violation": {{Summary: failed, Folder: written("runs/reference 42", ".")}},
 		"single":    {{Result: violating()}},
-		"default":   {{Summary: good, ReportPath: "runs/reference-sim-1/report.html"}, {Result: live, ReportPath: "runs/reference-nats-1/report.html"}},
+		"default":   {{Summary: good, Folder: written("runs/reference-sim-1", ".")}, {Result: live, Folder: written("runs/reference-nats-1", ".")}},
 		"vacuous":   {{Summary: vacuous}},
 		"undecided": {{Summary: undecided}},
 		"interrupted": {{Summary: interrupted}, {NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled,
@@ -255,4 +257,13 @@ func render(t *testing.T, write func(b *bytes.Buffer) error) []byte {
 		t.Fatal(err)
 	}
 	return b.Bytes()
+}
+
+// written describes a run folder with a page, and a record in each of the given folders.
+func written(dir string, records ...string) Folder {
+	f := Folder{Dir: dir, Files: []string{ReportFile}}
+	for _, sub := range records {
+		f.Files = append(f.Files, filepath.Join(sub, ScenarioFile), filepath.Join(sub, HistoryFile), filepath.Join(sub, VerdictFile))
+	}
+	return f
 }

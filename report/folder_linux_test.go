@@ -48,7 +48,7 @@ func TestFolderOnFullDisk(t *testing.T) {
 	}
 	whole := filepath.Join(t.TempDir(), "whole")
 	r := violating()
-	if _, err := WriteFolder(whole, r); err != nil {
+	if _, err := WriteFolder(whole, Section{Result: r}); err != nil {
 		t.Fatal(err)
 	}
 	size := func(name string) uint64 {
@@ -71,17 +71,18 @@ func TestFolderOnFullDisk(t *testing.T) {
 		}
 		dir := filepath.Join(t.TempDir(), "run")
 		lift := limitFiles(t, (size(c.fits)+size(c.fails))/2)
-		f, err := WriteFolder(dir, r)
+		f, err := WriteFolder(dir, Section{Result: r})
 		lift()
 		if err != nil || f.Missing == nil || !strings.Contains(f.Missing.Error(), c.fails+": file too large") || !strings.Contains(f.Missing.Error(), dir) {
 			t.Errorf("no room for %s: %v, missing %v", c.fails, err, f.Missing)
 			continue
 		}
-		if want := replayFolderLine(dir+c.replay, scenario.Scenario{}); f.Replay != want {
-			t.Errorf("no room for %s: replay line %q, want %q", c.fails, f.Replay, want)
+		replay := Section{Folder: f}.replay(r, ".")
+		if want := replayFolderLine(dir+c.replay, scenario.Scenario{}); replay != want {
+			t.Errorf("no room for %s: replay line %q, want %q", c.fails, replay, want)
 		}
-		if f.HasReport() {
-			t.Errorf("no room for %s, but HasReport is true", c.fails)
+		if f.path(ReportFile) != "" {
+			t.Errorf("no room for %s, but the page is listed", c.fails)
 		}
 		if _, err := os.Stat(filepath.Join(dir, c.fails)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("partial %s was left: %v", c.fails, err)
@@ -95,7 +96,7 @@ func TestFolderOnFullDisk(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "run")
 	lift := limitFiles(t, 10)
-	_, err := WriteFolder(dir, r)
+	_, err := WriteFolder(dir, Section{Result: r})
 	lift()
 	if err == nil || !strings.Contains(err.Error(), ScenarioFile) {
 		t.Errorf("no room for anything: %v", err)
@@ -113,7 +114,7 @@ const writerVariable = "LOCKPROOF_TEST_FOLDER"
 func TestFolderConcurrentWriters(t *testing.T) {
 	if dir := os.Getenv(writerVariable); dir != "" {
 		for range 40 {
-			if _, err := WriteFolder(dir, smallRun()); err != nil {
+			if _, err := WriteFolder(dir, Section{Result: smallRun()}); err != nil {
 				t.Error(err)
 			}
 		}

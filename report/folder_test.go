@@ -17,12 +17,12 @@ import (
 func TestFolderRoundTrip(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "runs", "42")
 	want := violating()
-	f, err := WriteFolder(dir, want)
+	f, err := WriteFolder(dir, Section{Result: want})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.Replay != "locksim replay "+humanize.ShellQuote(dir) {
-		t.Errorf("replay line %q", f.Replay)
+	if replay := (Section{Folder: f}).replay(want, "."); replay != "locksim replay "+humanize.ShellQuote(dir) {
+		t.Errorf("replay line %q", replay)
 	}
 	got, err := ReadFolder(dir)
 	if err != nil {
@@ -52,7 +52,7 @@ func TestFolderIsReplacedOnlyBySameRun(t *testing.T) {
 	write := func(change func(*harness.Result)) error {
 		r := violating()
 		change(r)
-		_, err := WriteFolder(dir, r)
+		_, err := WriteFolder(dir, Section{Result: r})
 		return err
 	}
 	if err := write(func(*harness.Result) {}); err != nil {
@@ -81,7 +81,7 @@ func TestFolderKeepsUnrelatedFiles(t *testing.T) {
 	if err := os.WriteFile(precious, []byte("all of it"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := WriteFolder(dir, violating()); !errors.Is(err, ErrOtherRun) {
+	if _, err := WriteFolder(dir, Section{Result: violating()}); !errors.Is(err, ErrOtherRun) {
 		t.Errorf("error %v", err)
 	}
 	if b, err := os.ReadFile(precious); err != nil || string(b) != "all of it" {
@@ -91,7 +91,7 @@ func TestFolderKeepsUnrelatedFiles(t *testing.T) {
 	if err := os.Mkdir(empty, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := WriteFolder(empty, violating()); err != nil {
+	if _, err := WriteFolder(empty, Section{Result: violating()}); err != nil {
 		t.Errorf("an empty directory: %v", err)
 	}
 }
@@ -101,9 +101,9 @@ func TestFolderKeepsAdditionsAndLink(t *testing.T) {
 	if err := os.Symlink(dir, link); err != nil {
 		t.Skip(err)
 	}
-	_, first := WriteFolder(link, violating())
+	_, first := WriteFolder(link, Section{Result: violating()})
 	noted := os.WriteFile(filepath.Join(link, "notes.txt"), nil, 0o600)
-	_, second := WriteFolder(link, violating())
+	_, second := WriteFolder(link, Section{Result: violating()})
 	if err := errors.Join(first, noted, second); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestFolderErrorNamesPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{file, filepath.Join(file, "run")} {
-		if _, err := WriteFolder(dir, violating()); err == nil || !strings.Contains(err.Error(), dir) {
+		if _, err := WriteFolder(dir, Section{Result: violating()}); err == nil || !strings.Contains(err.Error(), dir) {
 			t.Errorf("%s: error %v", dir, err)
 		}
 	}
@@ -136,7 +136,7 @@ func TestFolderErrorNamesCorruptFile(t *testing.T) {
 		HistoryFile:  `{"schema":"lockproof.history/v2","events":4}` + "\n",
 	} {
 		dir := filepath.Join(t.TempDir(), "run")
-		if _, err := WriteFolder(dir, passing()); err != nil {
+		if _, err := WriteFolder(dir, Section{Result: passing()}); err != nil {
 			t.Fatal(err)
 		}
 		path := filepath.Join(dir, name)
@@ -158,7 +158,7 @@ func TestFolderErrorNamesCorruptFile(t *testing.T) {
 // FuzzReadVerdict checks that every verdict that decodes can be rendered.
 func FuzzReadVerdict(f *testing.F) {
 	var b strings.Builder
-	if err := writeVerdict(&b, violating()); err != nil {
+	if err := writeIndented(&b, verdictOf(violating())); err != nil {
 		f.Fatal(err)
 	}
 	f.Add([]byte(b.String()))

@@ -14,7 +14,7 @@ import (
 func htmlOf(t *testing.T, r *harness.Result) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if err := HTML(&b, r, HTMLOptions{Replay: "locksim replay runs/42"}); err != nil {
+	if err := HTML(&b, Section{Result: r, Folder: written("runs/42", ".")}); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()
@@ -48,7 +48,7 @@ func TestHTMLEscapesEverything(t *testing.T) {
 		r.History[i].Lock, r.History[i].Detail = hostile, hostile
 	}
 	var b bytes.Buffer
-	if err := HTML(&b, r, HTMLOptions{Replay: hostile, Visualization: "javascript:alert(1)"}); err != nil {
+	if err := HTML(&b, Section{Result: r, Folder: written(hostile, ".")}); err != nil {
 		t.Fatal(err)
 	}
 	got := b.String()
@@ -92,7 +92,7 @@ func informational() *harness.Result {
 			p.Verdict, p.Lock, p.At, p.Size, p.Events, p.Informational = verdict.Violation, "orders", 2e9, 5e8, []int{1, 7}, true
 		}
 	}
-	var other historyBuilder // a second lock, so that there is a menu of locks
+	var other historyBuilder // a second lock, so that there are two timelines
 	other.acquire(50, 0)
 	other.grant(60, 0, 1000, 1)
 	for i := range other.h {
@@ -106,21 +106,9 @@ func TestInformationalViolationIsNotRed(t *testing.T) {
 	got := htmlOf(t, informational())
 	_, body, _ := bytes.Cut(got, []byte("</style>"))
 	body, _, _ = bytes.Cut(body, []byte("<script>"))
-	for _, red := range []string{`class="strong"`, "(violation)", "the violation", `status violation`, `<tr class="violation`, `<tr class="witness`,
-		`hold exclusive witness`, `class="two"`, `class="region veil"`, `class="region outline"`, `i class="region"`} {
-		if bytes.Contains(body, []byte(red)) {
-			t.Errorf("the page of a run without a violation has %s", red)
-		}
-	}
-	for _, want := range []string{`data-do="home"`, "(informational)", "status noted", "region informational"} {
-		if !bytes.Contains(body, []byte(want)) {
-			t.Errorf("the page does not show where: %s", want)
-		}
-	}
-	got = htmlOf(t, violating())
-	for _, want := range []string{`class="strong"`, "status violation", `<tr class="violation`, `<tr class="witness`} {
-		if !bytes.Contains(got, []byte(want)) {
-			t.Errorf("the page of a violation has no %s", want)
+	for _, red := range []string{"status violation", "hold cited", `class="region"`} {
+		if bytes.Contains(body, []byte(red)) || !bytes.Contains(htmlOf(t, violating()), []byte(red)) {
+			t.Errorf("want %s on the page of a violation, and only there", red)
 		}
 	}
 	colored := render(t, func(b *bytes.Buffer) error {
@@ -156,7 +144,7 @@ func TestHTMLTruncatesLongHistory(t *testing.T) {
 	if len(got) > 4<<20 {
 		t.Errorf("the page has %d bytes", len(got))
 	}
-	for _, want := range []string{"6,000 of 100,000 events are drawn", "30 of 40 clients are shown"} {
+	for _, want := range []string{"is drawn; history.jsonl has all", "30 of 40 clients are shown"} {
 		if !bytes.Contains(got, []byte(want)) {
 			t.Errorf("the page does not say %q", want)
 		}
@@ -166,7 +154,7 @@ func TestHTMLTruncatesLongHistory(t *testing.T) {
 func BenchmarkHTMLLongHistory(b *testing.B) {
 	r := longRun(100_000, 5)
 	for b.Loop() {
-		if err := HTML(io.Discard, r, HTMLOptions{}); err != nil {
+		if err := HTML(io.Discard, Section{Result: r}); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -25,20 +25,13 @@ func TestJSONCombinesSections(t *testing.T) {
 	var doc struct {
 		Verdict  string
 		Backend  string
-		Failures []Failure
+		Findings []jsonFinding
 		Runs     []struct{ Verdict string }
 	}
 	if err := json.Unmarshal(got, &doc); err != nil {
 		t.Fatal(err)
 	}
-	if doc.Verdict != "violation" || len(doc.Failures) != 1 || len(doc.Runs) != 2 || doc.Backend != "nats+sim" || doc.Runs[0].Verdict != "ok" {
+	if doc.Verdict != "violation" || len(doc.Findings) != 1 || len(doc.Runs) != 2 || doc.Backend != "sim" || doc.Runs[0].Verdict != "ok" {
 		t.Errorf("%+v", doc)
-	}
-}
-
-func TestCombinedRunsNameEachBackendOnce(t *testing.T) {
-	got := combine([]jsonRun{{Backend: "sim"}, {Backend: "nats"}, {Backend: "nats"}})
-	if got.Backend != "sim+nats" {
-		t.Errorf("backend %q", got.Backend)
 	}
 }

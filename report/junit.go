@@ -6,37 +6,23 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-type junitSuites struct {
-	XMLName  xml.Name     `xml:"testsuites"`
+// A junitSuite is a testsuite element, or the testsuites element around them.
+type junitSuite struct {
+	XMLName  xml.Name
 	Name     string       `xml:"name,attr"`
 	Tests    int          `xml:"tests,attr"`
 	Failures int          `xml:"failures,attr"`
 	Errors   int          `xml:"errors,attr"`
+	Skipped  int          `xml:"skipped,attr,omitempty"`
 	Time     string       `xml:"time,attr"`
 	Suites   []junitSuite `xml:"testsuite"`
-}
-
-type junitSuite struct {
-	Name       string          `xml:"name,attr"`
-	Tests      int             `xml:"tests,attr"`
-	Failures   int             `xml:"failures,attr"`
-	Errors     int             `xml:"errors,attr"`
-	Skipped    int             `xml:"skipped,attr"`
-	Time       string          `xml:"time,attr"`
-	Properties []junitProperty `xml:"properties>property"`
-	Cases      []junitCase     `xml:"testcase"`
-	Out        string          `xml:"system-out,omitempty"`
-}
-
-type junitProperty struct {
-	Name  string `xml:"name,attr"`
-	Value string `xml:"value,attr"`
+	Cases    []junitCase  `xml:"testcase"`
+	Out      string       `xml:"system-out,omitempty"`
 }
 
 type junitCase struct {
@@ -46,135 +32,75 @@ type junitCase struct {
 	Skipped *junitMessage `xml:"skipped"`
 	Error   *junitMessage `xml:"error"`
 	Failure *junitMessage `xml:"failure"`
-	Out     string        `xml:"system-out,omitempty"`
 }
 
 type junitMessage struct {
 	Message string `xml:"message,attr"`
-	Type    string `xml:"type,attr,omitempty"`
 	Text    string `xml:",chardata"`
 }
 
-// JUnit writes one test suite per section and one test case per property, whose class name
-// ends with the property's class. A violation is a failure, unknown is an error, and n/a
-// is skipped. An informational property never fails. Other reasons for an unknown verdict
-// get their own test case with an error: "not-vacuous", "not-interrupted", "as-recorded",
-// "could-be-run". errs are reported in the suite "outputs".
-//
-// The suite for probes has a test case for each finding, which fails unless it is a warning, a limitation
-// or accepted, and one for each probe.
+// JUnit writes a test suite for each section, with a test case for each finding, property and probe. A violation
+// is a failure, and a finding that does not fail the run is skipped. An unknown verdict is an error of the
+// case "decided". errs are reported in the suite "outputs".
 func JUnit(w io.Writer, errs []string, sections ...Section) error {
-	all := junitSuites{Name: "lockproof"}
-	seconds := 0.0
-	for _, p := range sections {
-		v := p.view()
-		seconds += v.counters.Wall.Seconds()
-		all.Suites = append(all.Suites, v.junit())
+	all, seconds := junitSuite{XMLName: xml.Name{Local: "testsuites"}, Name: "lockproof"}, 0.0
+	for _, s := range sections {
+		v := s.view()
+		all.Suites, seconds = append(all.Suites, v.junit()), seconds+v.WallSeconds
 	}
 	if len(errs) > 0 {
 		s := junitSuite{Name: "outputs", Time: junitTime(0)}
-		for _, message := range errs {
-			s.add(junitCase{Name: "written", Class: "lockproof.outputs", Time: junitTime(0), Error: &junitMessage{Message: message, Type: "output"}})
-		}
+		s.add("lockproof", check{group: "outputs", name: "written", message: strings.Join(errs, "; "), status: verdict.Unknown}, "")
 		all.Suites = append(all.Suites, s)
 	}
 	for _, s := range all.Suites {
-		all.Tests += s.Tests
-		all.Failures += s.Failures
-		all.Errors += s.Errors
+		all.Tests, all.Failures, all.Errors = all.Tests+s.Tests, all.Failures+s.Failures, all.Errors+s.Errors
 	}
 	all.Time = junitTime(seconds)
 	body, err := xml.MarshalIndent(all, "", "  ")
 	if err != nil {
 		return fmt.Errorf("report: JUnit: %w", err)
 	}
-	if _, err := io.WriteString(w, xml.Header+string(body)+"\n"); err != nil {
-		return fmt.Errorf("report: write JUnit: %w", err)
-	}
-	return nil
+	return writeText(w, xml.Header+string(body)+"\n")
 }
 
-func junitTime(seconds float64) string { return strconv.FormatFloat(seconds, 'f', 3, 64) }
+func junitTime(seconds float64) string { return fmt.Sprintf("%.3f", seconds) }
 
 func (v *view) junit() junitSuite {
-	if v.probes != nil {
-		return v.probes.junit(v)
+	out := slices.Concat([]string{v.Message}, v.Warnings, v.Notes)
+	for _, what := range v.NotTested {
+		out = append(out, "not tested: "+what)
 	}
-	s := junitSuite{Name: v.title(), Time: junitTime(v.counters.Wall.Seconds()), Properties: []junitProperty{
-		{"subject", v.subject}, {"backend", v.backend}, {"seeds", strconv.Itoa(v.numRuns())}, {"verdict", v.verdict.String()},
-	}}
-	if !v.bareHistory {
-		s.Properties = append(s.Properties, junitProperty{"seed", strconv.FormatUint(v.seed, 10)})
-	}
-	if v.repeat != "" {
-		s.Properties = append(s.Properties, junitProperty{"repeat", v.repeat})
-	}
-	if v.traceHash != 0 {
-		s.Properties = append(s.Properties, junitProperty{"trace_hash", hexHash(v.traceHash)})
-	}
-	class := "lockproof." + classSegment(v.subject) + "." + classSegment(v.backend)
-	for _, g := range byClass(v.properties) {
-		name := class
-		if g.class != "" {
-			name += "." + classSegment(string(g.class))
+	s := junitSuite{Name: v.Title, Time: junitTime(v.WallSeconds), Out: strings.Join(out, "\n") + when(v.Repeat != "", "\nrepeat: "+v.Repeat)}
+	segment := func(s string) string { return strings.ReplaceAll(cmp.Or(s, "unknown"), ".", "_") }
+	class := "lockproof." + segment(v.Subject) + "." + segment(v.Backend)
+	for _, e := range v.Findings {
+		c := check{group: "findings", name: cmp.Or(e.ID, e.Title), message: e.Title, status: verdict.Violation}
+		if !e.Fails() {
+			c.status, c.message = verdict.NotApplicable, e.Label()+": "+e.Title
 		}
-		for _, p := range g.properties {
-			s.add(v.junitCase(p, name))
-		}
+		t := newTerminal(TerminalOptions{})
+		t.finding(&e, true)
+		s.add(class, c, t.String())
 	}
-	for _, d := range v.caveats {
-		s.add(junitCase{Name: d.name, Class: class, Time: junitTime(0),
-			Error: &junitMessage{Message: d.message, Type: "unknown", Text: v.headline.String()}})
+	for _, c := range v.Checks {
+		s.add(class, c, "")
 	}
-	lines := slices.Concat([]string{v.headline.String()}, v.warnings, v.notes)
-	if text := v.promise(); text != "" {
-		lines = append(lines, text)
+	if v.Verdict == verdict.Unknown {
+		s.add(class, check{group: "run", name: "decided", message: v.Message, status: verdict.Unknown}, s.Out)
 	}
-	s.Out = strings.Join(lines, "\n")
 	return s
 }
 
-func (s *junitSuite) add(c junitCase) {
-	s.Tests++
-	switch {
-	case c.Failure != nil:
-		s.Failures++
-	case c.Error != nil:
-		s.Errors++
-	case c.Skipped != nil:
-		s.Skipped++
+func (s *junitSuite) add(class string, c check, text string) {
+	one, message := junitCase{Name: c.name, Class: class + "." + c.group, Time: junitTime(c.wall.Seconds())}, &junitMessage{c.message, text}
+	switch c.status {
+	case verdict.Violation:
+		one.Failure, s.Failures = message, s.Failures+1
+	case verdict.Unknown:
+		one.Error, s.Errors = message, s.Errors+1
+	case verdict.NotApplicable:
+		one.Skipped, s.Skipped = message, s.Skipped+1
 	}
-	s.Cases = append(s.Cases, c)
+	s.Cases, s.Tests = append(s.Cases, one), s.Tests+1
 }
-
-func (v *view) junitCase(p verdict.Property, class string) junitCase {
-	c := junitCase{Name: p.Name, Class: class, Time: junitTime(0)}
-	switch {
-	case p.Verdict == verdict.NotApplicable:
-		c.Skipped = &junitMessage{Message: p.Detail}
-	case p.Verdict == verdict.OK || p.Informational:
-		c.Out = p.Verdict.String() + ": " + p.Detail
-	case p.Verdict == verdict.Violation:
-		c.Failure = &junitMessage{Message: p.Detail, Type: "violation", Text: v.replays(p)}
-	default:
-		c.Error = &junitMessage{Message: p.Detail, Type: "unknown", Text: v.replays(p)}
-	}
-	return c
-}
-
-// replays lists the failures of a property with the commands that repeat them.
-func (v *view) replays(p verdict.Property) string {
-	var b strings.Builder
-	for _, f := range v.failures {
-		if f.Property == p.Name || len(v.failures) == 1 {
-			fmt.Fprintf(&b, "%s: %s: %s\n%s\n", f.label, f.Property, f.Message, f.Replay)
-		}
-	}
-	if b.Len() == 0 {
-		return p.Detail
-	}
-	return b.String()
-}
-
-// classSegment makes s a single segment of a class name.
-func classSegment(s string) string { return strings.ReplaceAll(cmp.Or(s, "unknown"), ".", "_") }

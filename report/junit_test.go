@@ -11,7 +11,7 @@ func TestJUnit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, p...) })
 			golden(t, name+".xml", got)
-			var back junitSuites
+			var back junitSuite
 			if err := xml.Unmarshal(got, &back); err != nil {
 				t.Fatal(err)
 			}

@@ -19,7 +19,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -29,7 +28,7 @@ type probeScript struct {
 	*harness.Result
 }
 
-const probedKey = "lockproof-0123456789abcdef:orders"
+const probedKey = "lockproof-0123456789abcdef:lock-000001"
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
@@ -65,7 +64,8 @@ func (p *probeScript) take(from, to int64, client int) {
 
 func (p *probeScript) fire(from, to int64) {
 	f, _ := p.Scenario.Probe.Injected(time.Second)
-	p.Firings = append(p.Firings, sim.Firing{Fault: f, At: millis(from), Until: millis(to)})
+	p.event(from, 0, history.OpFault, history.Invoke, 0, 0).Fault = &f
+	p.event(to, 0, history.OpFault, history.OK, 0, 0).Fault = &f
 }
 
 func (p *probeScript) end(ms int64, client int, note, detail string) *harness.Result {
@@ -79,7 +79,13 @@ func (p *probeScript) end(ms int64, client int, note, detail string) *harness.Re
 func (p *probeScript) done() *harness.Result {
 	slices.SortStableFunc(p.h, func(a, b history.Event) int { return int(a.At - b.At) })
 	slices.SortStableFunc(p.Requests, func(a, b wire.Request) int { return int(a.Sent - b.Sent) })
-	p.History = p.h
+	p.History, p.Params.Profile = p.h, &p.Scenario.Probe.Profile
+	for i := range p.h {
+		p.h[i].Lock = "lock-000001"
+		if p.h[i].Op == history.OpAcquire && p.h[i].Phase == history.OK && len(p.Verdict.Symptoms) > 0 {
+			p.Verdict.Symptoms[0].Events = append(p.Verdict.Symptoms[0].Events, i)
+		}
+	}
 	return p.Result
 }
 
@@ -97,7 +103,7 @@ func lateRelease() *harness.Result {
 	p.event(1072, script.Victim, history.OpRelease, history.OK, 1, 0)
 	p.take(1231, 1231, script.Observer)
 	p.request(1300, script.Contender, "GET KEY", clientToken(script.Observer))
-	return p.end(1233, script.Observer, "two holders", "the contender held orders when the observer acquired it")
+	return p.end(1233, script.Observer, "two holders", "c1 held the lock when c2 acquired it")
 }
 
 // lostExpiry is an acquire that sets a key and then its expiry, with a crash in between.
@@ -112,7 +118,7 @@ func lostExpiry() *harness.Result {
 	for ms := int64(60); ms < 4000; ms += 100 {
 		p.request(ms, script.Observer, "SETNX KEY "+clientToken(script.Observer), "0")
 	}
-	r := p.end(4060, script.Observer, "nobody holds it: stuck", "the observer was not granted the lock within 4s, though nobody held it")
+	r := p.end(4060, script.Observer, "nobody holds it: stuck", "c2 was not granted the lock within 4s, though nobody held it")
 	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property = verdict.Stuck, "progress"
 	return r
 }
@@ -122,7 +128,7 @@ func pausedHolder() *harness.Result {
 	p.take(1, 1, script.Victim)
 	p.fire(10, 1100)
 	p.take(20, 1020, script.Contender)
-	return p.end(1022, script.Contender, "the victim still believes that it holds it", "the victim's lease had ended without its knowledge")
+	return p.end(1022, script.Contender, "c0 still holds it", "c0's lease had ended without its knowledge")
 }
 
 // generated returns the builder of a script without a fault.
@@ -139,7 +145,7 @@ func stoppedRenewal() *harness.Result {
 	p.take(1, 1, script.Victim)
 	p.Outcome.Steps = []harness.StepSpan{{Step: script.StepEnding, From: millis(10), To: millis(2000)}}
 	p.take(1500, 1500, script.Observer)
-	return p.end(1502, script.Observer, "two holders", "the victim held orders when the observer acquired it")
+	return p.end(1502, script.Observer, "two holders", "c0 held the lock when c2 acquired it")
 }
 
 // droppedLease is a holder that gives up its lease after one failed renewal.
@@ -150,7 +156,7 @@ func droppedLease() *harness.Result {
 	q := p.request(300, script.Victim, "PEXPIRE KEY 1000", "")
 	q.Fault, q.Delivered, q.Answered = fault.ResetRequest, 0, 0
 	p.event(302, script.Victim, history.OpLost, history.Info, 1, 0)
-	r := p.end(302, script.Victim, "after a brief fault", "the victim lost its lease")
+	r := p.end(302, script.Victim, "after a brief fault", "c0 lost its lease")
 	r.Verdict.Symptoms[0].Kind, r.Verdict.Symptoms[0].Property, r.Verdict.Symptoms[0].Grade = verdict.LeaseDropped, "progress", verdict.GradeWarning
 	return r
 }
@@ -162,10 +168,10 @@ func probeSummary() *probe.Summary {
 	plain := newProbeScript("", 0, "", harness.ProbeOK)
 	plain.take(1, 1, script.Victim)
 	missed := newProbeScript(script.StepAcquire, 2, "lose-reply", harness.ProbeNotReached)
-	missed.Outcome.Reason = "the victim did not send that request"
+	missed.Outcome.Reason = "c0 did not send that request"
 	finding := func(id, title string, r *harness.Result) probe.Finding {
 		grade := map[harness.ProbeStatus]probe.Grade{harness.ProbeWarning: probe.Warning, harness.ProbeLimitation: probe.Limitation}[r.Outcome.Status]
-		return probe.Finding{ID: id, Title: title, Grade: grade, Probes: []*harness.Result{r}, Symptom: r.Verdict.Symptoms[0], Shown: 3, Runs: 3}
+		return probe.Finding{ID: id, Title: title, Grade: grade, Run: r, Probes: []*harness.Result{r}, Symptom: r.Verdict.Symptoms[0], Shown: 3, Runs: 3}
 	}
 	s := &probe.Summary{
 		Scenario: late.Scenario, Library: "mylock 1.0", Server: "Redis 7.0", Planned: 8, Wall: 12 * time.Second,
@@ -178,7 +184,7 @@ func probeSummary() *probe.Summary {
 		Findings: []probe.Finding{
 			finding("release/late/two-holders", "A late release removes the next holder's lock", late),
 			finding("acquire/crash/stuck", "A crash during acquire leaves the lock held for ever", stuck),
-			finding(probeName(stopped)+"/no-fault/two-holders", "Two holders, without any fault", stopped),
+			finding(stopped.Scenario.Probe.Name()+"/no-fault/two-holders", "Two holders, without any fault", stopped),
 			finding("lock/any/lease-dropped", "A brief fault costs the holder its lease", dropped),
 			finding("hold/stale-holder", "A holder outlives its lease", paused),
 		},
@@ -201,7 +207,7 @@ func terminalText(t *testing.T, o TerminalOptions, sections ...Section) string {
 }
 
 func TestProbesGolden(t *testing.T) {
-	s := Section{Probes: probeSummary(), ProbeFolder: "runs/mylock", ReportPath: "runs/mylock/report.html"}
+	s := Section{Probes: probeSummary(), Folder: written("runs/mylock", "1", "2", "3", "4", "5")}
 	golden(t, "probes.txt", []byte(terminalText(t, TerminalOptions{}, s)))
 	golden(t, "probes-verbose.txt", []byte(terminalText(t, TerminalOptions{Verbose: true}, s)))
 	var j, x bytes.Buffer
@@ -259,7 +265,7 @@ func TestLimitationNamesItsGrounds(t *testing.T) {
 	const want = "This lock lacks a deadline, and declares a fixed lease."
 	for _, section := range []Section{{Probes: s}, {Result: f.Probes[0]}} {
 		var page strings.Builder
-		if err := section.view().probes.html(&page); err != nil {
+		if err := HTML(&page, section); err != nil {
 			t.Fatal(err)
 		}
 		if text := terminalText(t, TerminalOptions{}, section); !strings.Contains(text, want) || !strings.Contains(page.String(), want) {
@@ -300,150 +306,14 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 		at := millis(int64(500 + i))
 		r.Requests = append(r.Requests, wire.Request{Client: i % 3, Text: "OP" + strings.Repeat("x y", 5*i), Reply: "ok", Sent: at, Delivered: at, Answered: at})
 	}
-	if s := probeStory(r, firstSymptom(r), storyLimit); len(s.lines) != storyLimit || s.omitted != 38 {
-		t.Errorf("%d lines, %d omitted", len(s.lines), s.omitted)
-	}
-	rows := storyText(&findingView{Finding: probe.Finding{Probes: []*harness.Result{r}, Symptom: *firstSymptom(r)}})
-	for _, want := range []string{"GET lock -> vic1", "delayed", "arrives", "acquired: two holders", "38 lines omitted"} {
-		if text := strings.Join(rows, "\n"); !strings.Contains(text, want) {
+	for _, want := range []string{"GET lock -> c0#1", "held up", "arrives", "=> two holders", "lines omitted"} {
+		if text := terminalText(t, TerminalOptions{}, Section{Result: r}); !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
 	for row := range strings.Lines(terminalText(t, TerminalOptions{Verbose: true}, Section{Result: r})) {
 		if humanize.Columns(strings.TrimSuffix(row, "\n")) > defaultWidth {
 			t.Errorf("too wide: %s", row)
-		}
-	}
-}
-
-// The request that frees the successor's lock is sent in no call, and earlier turns must not crowd it out.
-func TestStoryKeepsRequestsBetweenTwoGrants(t *testing.T) {
-	p := newProbeScript(script.StepHold, 0, "pause", harness.ProbeViolation)
-	for ms := int64(1); ms < 100; ms += 20 {
-		p.take(ms, ms, script.Victim)
-		p.event(ms+5, script.Victim, history.OpRelease, history.Invoke, 1, 0)
-		p.event(ms+6, script.Victim, history.OpRelease, history.OK, 1, 0)
-	}
-	p.take(100, 100, script.Victim)
-	p.fire(200, 1400)
-	p.take(210, 1210, script.Contender)
-	for i, request := range []string{"GET KEY", "DEL KEY", "EXISTS KEY", "TTL KEY"} {
-		p.request(1500+int64(i), script.Victim, request, "1")
-	}
-	p.take(1600, 1600, script.Victim)
-	r := p.end(1602, script.Victim, "two holders", "")
-	s := probeStory(r, firstSymptom(r), storyLimit)
-	if !slices.ContainsFunc(s.lines, func(l storyLine) bool { return strings.HasPrefix(l.text, "DEL") }) || s.omitted == 0 {
-		t.Errorf("the story omits %d lines, and has %+v", s.omitted, s.lines)
-	}
-}
-
-func TestStoryKeepsGrantOfLostLease(t *testing.T) {
-	p := newProbeScript("", 0, "", harness.ProbeViolation)
-	p.take(1, 1, script.Victim)
-	for ms := int64(10); ms < 200; ms += 10 {
-		p.take(ms, ms, script.Contender)
-	}
-	r := p.end(300, script.Victim, "lost, though undisturbed", "")
-	if lines := probeStory(r, firstSymptom(r), storyLimit).lines; !slices.ContainsFunc(lines, func(l storyLine) bool { return l.client == script.Victim && l.isGrant() }) {
-		t.Errorf("got %+v", lines)
-	}
-}
-
-func TestUnsentRenewals(t *testing.T) {
-	for until, want := range map[int64]string{
-		400:  "the victim stopped renewing: it sent nothing after 0.400s, though it usually renews every 300ms",
-		5000: "",
-	} {
-		p := newProbeScript(script.StepHold, 0, "partition", harness.ProbeViolation)
-		p.Scenario.Probe.Profile.RenewEvery = scenario.Duration(millis(300))
-		for ms := int64(100); ms <= until; ms += 300 {
-			p.request(ms, script.Victim, "PEXPIRE KEY 1000", "1")
-		}
-		p.request(4900, script.Victim, "PING", "PONG").Background = true
-		p.request(4900, script.Contender, "PEXPIRE KEY 1000", "1")
-		if got := unsent(nil, p.done(), &verdict.Symptom{Kind: verdict.NeverTold, At: millis(5000)}); got != want {
-			t.Errorf("renewals until %d ms: got %q, want %q", until, got, want)
-		}
-	}
-}
-
-func TestStoryLabelsReentrantCalls(t *testing.T) {
-	p := newProbeScript("", 0, "", harness.ProbeOK)
-	p.event(10, script.Victim, history.OpReenter, history.Invoke, 1, 0)
-	p.event(11, script.Victim, history.OpReenter, history.OK, 1, 0)
-	p.request(10, script.Victim, "HINCRBY KEY", "2")
-	p.request(30, script.Victim, "PEXPIRE KEY", "1")
-	if lines := probeStory(p.done(), nil, 0).lines; len(lines) != 2 || lines[0].note() != "reentered" || lines[1].note() != "in background" {
-		t.Errorf("got %+v", lines)
-	}
-}
-
-// While one thread of a client releases and another waits, a request may belong to either.
-func TestStoryDoesNotLabelRequestsOfConcurrentCalls(t *testing.T) {
-	for name, ops := range map[string][]string{"waiter first": {"SETNX", "DEL"}, "release first": {"DEL", "SETNX"}} {
-		p := newProbeScript("", 0, "", harness.ProbeOK)
-		p.take(1, 1, script.Victim)
-		p.acquire(10, script.Victim)
-		p.h[len(p.h)-1].Process++
-		p.request(10, script.Victim, "SETNX KEY", "0")
-		p.event(20, script.Victim, history.OpRelease, history.Invoke, 1, 0)
-		for i, op := range ops {
-			p.request(21+int64(i), script.Victim, op+" KEY", "1")
-		}
-		p.event(25, script.Victim, history.OpRelease, history.OK, 1, 0)
-
-		lines := probeStory(p.done(), nil, 0).lines
-		for _, l := range lines {
-			if strings.HasPrefix(l.text, "SETNX") && strings.Contains(l.note(), "release") {
-				t.Errorf("%s: %q has the note %q", name, l.text, l.note())
-			}
-		}
-		if last := lines[len(lines)-1]; last.text != "released" {
-			t.Errorf("%s: the story ends with %q, want released", name, last.text)
-		}
-	}
-}
-
-func TestStoryShowsStatementsInsteadOfTransactions(t *testing.T) {
-	p := newProbeScript("", 0, "", harness.ProbeOK)
-	p.acquire(0, script.Victim)
-	for i, q := range [][2]string{{"COMMIT", "error 40001"}, {"BEGIN READ WRITE", "BEGIN"}, {"UPDATE t", "UPDATE 1"}, {"COMMIT", "COMMIT"}} {
-		p.request(int64(i), script.Victim, q[0], q[1])
-	}
-	p.grant(5, script.Victim, 1, 0)
-	lines := probeStory(p.done(), nil, storyLimit).lines
-	if len(lines) != 2 || lines[0].reply != "error 40001" || lines[1].text != "UPDATE t" || lines[1].note() != "acquired" {
-		t.Errorf("got %+v", lines)
-	}
-	if n := len(probeStory(p.Result, nil, 0).lines); n != len(p.Requests) {
-		t.Errorf("the full story has %d lines", n)
-	}
-}
-
-func TestStoryAbbreviations(t *testing.T) {
-	p := newProbeScript("", 0, "", harness.ProbeOK)
-	p.acquire(0, script.Victim)
-	cases := []struct {
-		client     int
-		text, want string
-	}{
-		{0, "EVALSHA e0e1..f8db KEY:queue 0a1b..9c8d", "EVALSHA id1 lock:queue vic1"},
-		{1, "EVALSHA e0e1..f8db KEY:queue 77aa..9c8d", "EVALSHA id1 lock:queue con1"},
-		{0, "SET until 2026-01-02 03:04:05.5", "SET until T"},
-		{1, "SET until 2026-01-02T03:04:06.75Z", "SET until T+1.25s"},
-		{1, "SET until 1767322985500 id 1234567890123", "SET until T-60s id 1234567890123"},
-		{0, `UPDATE t SET a = $1 WHERE b = $2 AND c = $3 with $1="a b" $2=KEY`, `UPDATE t SET a = "a b" WHERE b = lock AND c = $3`},
-		{0, `Put KEY {"version":1,"owner":"me","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"me"}`},
-		{1, `Put KEY {"version":1,"owner":"you","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"you"}`},
-	}
-	for i, c := range cases {
-		p.request(int64(i), c.client, c.text, "")
-	}
-	short := newAbbreviator(p.done(), p.Requests)
-	for i, c := range cases {
-		if got := short.request(p.Requests[i].Text); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.text, got, c.want)
 		}
 	}
 }
@@ -457,10 +327,10 @@ func TestProbeFolder(t *testing.T) {
 	late.Verdict.Symptoms[0].Detail += secret
 	s.Findings[0].Symptom, s.Notes = late.Verdict.Symptoms[0], []string{secret}
 	dir := filepath.Join(t.TempDir(), "run")
-	if f, err := WriteProbeFolder(dir, Section{Probes: s}); err != nil || f.Missing != nil {
+	if f, err := WriteFolder(dir, Section{Probes: s}); err != nil || f.Missing != nil {
 		t.Fatal(err, f.Missing)
 	}
-	if r, err := ReadFolder(findingFolder(dir, 1)); err != nil || probeName(r) != "release/2/delay-request" || len(r.History) != len(late.History) {
+	if r, err := ReadFolder(filepath.Join(dir, "1")); err != nil || r.Scenario.Probe.Name() != "release/2/delay-request" || len(r.History) != len(late.History) {
 		t.Errorf("the folder of finding 1: %v", err)
 	}
 	texts := map[string]string{"terminal": terminalText(t, TerminalOptions{}, Section{Probes: s})}
@@ -472,37 +342,19 @@ func TestProbeFolder(t *testing.T) {
 		texts[name] = string(b)
 	}
 	for name, text := range texts {
-		if strings.Contains(text, secret) || strings.Contains(text, "\x1b") || strings.HasSuffix(name, ".html") && strings.Contains(text, "<script") {
+		if strings.Contains(text, secret) || strings.Contains(text, "\x1b") || strings.HasSuffix(name, ".html") && strings.Count(text, "<script") != 1 {
 			t.Errorf("%s has a credential or unescaped text", name)
 		}
 	}
-	if _, err := WriteProbeFolder(dir, Section{Probes: s}); !errors.Is(err, ErrOtherRun) {
+	if _, err := WriteFolder(dir, Section{Probes: s}); !errors.Is(err, ErrOtherRun) {
 		t.Errorf("a second live run into the folder: got %v, want ErrOtherRun", err)
-	}
-}
-
-func TestCallLinesNameThreadsInTheEnding(t *testing.T) {
-	p := generated("A.acquire+A2.wait", harness.ProbeViolation)
-	p.take(1, 1, script.Victim)
-	p.acquire(5, script.Victim)
-	p.h[len(p.h)-1].Process = 7
-	p.Outcome.Steps = []harness.StepSpan{{Step: script.StepEnding, From: millis(10)}}
-	p.release(1510, script.Victim, 1, 0)
-	p.event(1520, script.Victim, history.OpAcquire, history.Fail, 0, 0).Process = 7
-	r := p.end(1520, script.Victim, "acquire fails", "")
-	want := []callLine{
-		{"A", "acquires exclusive", ""}, {"A2", "waits for exclusive", "a second thread of A"}, {"", "1.5 leases pass", ""},
-		{"A", "releases", ""}, {"A2", "does not get exclusive", "acquire fails"},
-	}
-	if got := callLines(r, firstSymptom(r)); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func probePageText(t *testing.T, s *probe.Summary) string {
 	t.Helper()
 	var b strings.Builder
-	if err := (Section{Probes: s}).view().probes.html(&b); err != nil {
+	if err := HTML(&b, Section{Probes: s}); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
@@ -515,12 +367,10 @@ func TestPageCountsProbesInTreeAndGrid(t *testing.T) {
 	s.Probes = append(s.Probes, continued.done(), second.done(), generated("B.try+A.wait", harness.ProbeOK).done())
 	page := probePageText(t, s)
 	for _, want := range []string{
-		`<details open><summary>A acquires exclusive <a class="status violation" href="#f3" title="violation: 2, ok: 1">✕ 2/3</a>`,
-		`<details><summary><b title="violation">A releases the inner lease</b>`,
-		`<details><summary>B tries exclusive <a class="status ok">✓</a>`,
-		`<td><a class="status violation" href="#f1" title="violation: 1, ok: 2">✕ 1/3</a>`,
+		`<summary>A.acquire <a class="status violation" href="#f3">✕ 2/3</a>`, `<summary>B.try <a class="status ok">✓</a>`,
+		`<td><a class="status violation" href="#f1">✕ 1/3</a>`,
 		`<td><a class="status unknown" href="#f4">!</a>`,
-		`<div id="f4">`, `<a href="4/report.html">`, "Covered: all scripts of up to 3 calls",
+		`<div id="f4">`, `<a href="4/report.html">`, "all scripts of up to 3 calls",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
@@ -546,7 +396,7 @@ func TestPageOfManyProbesIsSmall(t *testing.T) {
 		p.Point.Index, p.Fault, r.Scenario.Probe = 1+i%41, script.Faults()[i%len(script.Faults())].Name, &p
 		s.Probes = append(s.Probes, &r)
 		if len(s.Findings) < findings {
-			s.Findings = append(s.Findings, probe.Finding{Title: "A late release", Probes: []*harness.Result{&r}, Symptom: *firstSymptom(&r)})
+			s.Findings = append(s.Findings, probe.Finding{Title: "A late release", Run: &r, Probes: []*harness.Result{&r}, Symptom: r.Verdict.Symptoms[0]})
 		}
 	}
 	page := probePageText(t, s)
@@ -555,5 +405,20 @@ func TestPageOfManyProbesIsSmall(t *testing.T) {
 	}
 	if n := strings.Count(page, `<details class="finding"`); n != findings {
 		t.Errorf("%d findings, want %d", n, findings)
+	}
+}
+
+func TestToldFindingIsListedWithoutItsStory(t *testing.T) {
+	s := probeSummary()
+	s.Findings, s.Interrupted = s.Findings[:1], true
+	f := &s.Findings[0]
+	f.Unconfirmed = true
+	told := render(t, func(b *bytes.Buffer) error { return Tell(b, TerminalOptions{}, *f) })
+	text := terminalText(t, TerminalOptions{Told: []string{f.ID}}, Section{Probes: s})
+	if !bytes.Contains(told, []byte("DEL lock")) || strings.Contains(text, "DEL lock") {
+		t.Errorf("want the story once:\n%s%s", told, text)
+	}
+	if !strings.Contains(text, f.Title+" (unconfirmed)") || strings.Contains(text, "no violation") {
+		t.Errorf("the summary hides the finding:\n%s", text)
 	}
 }

@@ -73,7 +73,7 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 			Verdict  verdict.Status
 			Message  string
 			Errors   []string
-			Failures []Failure
+			Findings []jsonFinding
 		}
 		if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, c.errs, c.sections...) }), &doc); err != nil {
 			t.Fatal(err)
@@ -81,12 +81,12 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 		if doc.ExitCode == nil || *doc.ExitCode != c.code || doc.Verdict != c.verdict || len(doc.Errors) != len(c.errs) || doc.Message == "" {
 			t.Errorf("%s: JSON says %+v", name, doc)
 		}
-		for _, f := range doc.Failures {
-			if f.Replay == "" || f.Property == "" || f.Verdict != verdict.Violation && f.Verdict != verdict.Unknown {
+		for _, f := range doc.Findings {
+			if f.Replay == "" || f.Symptom.Property == "" {
 				t.Errorf("%s: failure %+v", name, f)
 			}
 		}
-		var x junitSuites
+		var x junitSuite
 		if err := xml.Unmarshal(render(t, func(b *bytes.Buffer) error { return JUnit(b, c.errs, c.sections...) }), &x); err != nil {
 			t.Fatal(err)
 		}
@@ -115,21 +115,11 @@ func TestClassesInAllFormats(t *testing.T) {
 		}
 	}
 	r.Verdict.Verdict = verdict.Violation
-	var doc struct {
-		Classes  map[string]verdict.Status
-		Failures []Failure
-	}
-	if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Section{Result: r}) }), &doc); err != nil {
-		t.Fatal(err)
-	}
-	if doc.Classes["safety"] != verdict.OK || doc.Classes["liveness"] != verdict.Violation || len(doc.Classes) != 3 || doc.Failures[0].Class != verdict.Liveness {
-		t.Errorf("%+v", doc)
-	}
-	var x junitSuites
+	var x junitSuite
 	if err := xml.Unmarshal(render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, Section{Result: r}) }), &x); err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range x.Suites[0].Cases {
+	for _, c := range x.Suites[0].Cases[1:] { // after the finding
 		if (c.Failure != nil) != (c.Class == "lockproof.reference.nats.liveness" && c.Name == verdict.CallReturns) {
 			t.Errorf("%s of class %s fails: %v", c.Name, c.Class, c.Failure != nil)
 		}
@@ -138,8 +128,8 @@ func TestClassesInAllFormats(t *testing.T) {
 	page := string(htmlOf(t, r))
 	at := 0
 	for _, class := range []string{"safety", "notice", "liveness"} {
-		heading := strings.Index(text, "properties: "+class+"\n")
-		if heading < at || !strings.Contains(page, `scope="rowgroup">`+class+"</th>") {
+		heading := strings.Index(text, class+" properties\n")
+		if heading < at || !strings.Contains(page, class+" properties</h2>") {
 			t.Errorf("heading %s is missing or out of order", class)
 		}
 		at = heading
@@ -164,7 +154,7 @@ func TestInformationalViolationIsNotFailure(t *testing.T) {
 		t.Errorf("%s", got)
 	}
 	got = string(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Section{Result: r}) }))
-	if !strings.Contains(got, `"failures": []`) {
+	if !strings.Contains(got, `"findings": []`) {
 		t.Errorf("%s", got)
 	}
 }

@@ -35,7 +35,7 @@ func everyProperty(verdict verdict.Status) *search.Summary {
 }
 
 func TestSummaryFitsOnScreen(t *testing.T) {
-	got := summarized(t, Section{Summary: everyProperty(verdict.OK), ReportPath: "runs/reference-sim-1/report.html"})
+	got := summarized(t, Section{Summary: everyProperty(verdict.OK), Folder: written("runs/reference-sim-1")})
 	if lines := strings.Count(got, "\n"); lines > 20 {
 		t.Errorf("%d lines:\n%s", lines, got)
 	}
@@ -50,7 +50,7 @@ func TestSummaryListsUnpromisedOnce(t *testing.T) {
 	p := history.Params{TTL: 10 * time.Second}
 	r := &harness.Result{Scenario: testScenario(nil), Params: p, Verdict: linearizability.Check(context.Background(), p, nil)}
 	got := strings.Join(strings.Fields(summarized(t, Section{Result: r})), " ")
-	_, after, found := strings.Cut(got, "not promised: ")
+	_, after, found := strings.Cut(got, "not promised ")
 	if !found || !strings.Contains(after, verdict.TokenOrder) || strings.Count(got, verdict.TokenOrder) != 1 {
 		t.Error(got)
 	}
@@ -63,34 +63,14 @@ func TestSummaryExplainsReplayedRun(t *testing.T) {
 	worst.Verdict.Properties[0].Detail = "the worst overlap"
 	s := sweep(first, worst)
 	s.Properties = worst.Verdict.Properties
-	got := summarized(t, Section{Summary: s, Folders: map[uint64]string{42: "runs/a"}})
-	for _, want := range []string{"mutual-exclusion: seed 42: c0 held", "also failed: 43\n", "replay: locksim replay runs/a\n"} {
+	got := summarized(t, Section{Summary: s, Folder: written("runs/a", ".")})
+	for _, want := range []string{"c0 held", "seed 42; seen in 2 of 300 runs", "replay: locksim replay runs/a\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in\n%s", want, got)
 		}
 	}
 	if strings.Contains(got, "the worst overlap") {
 		t.Error(got)
-	}
-}
-
-func TestSummaryListsMechanisms(t *testing.T) {
-	s := sweep(violating(), violating(), violating())
-	small := violating()
-	small.Scenario.Plan = nil
-	s.Mechanisms = []search.Mechanism{
-		{Property: verdict.TokenOrder, Seeds: 1, Run: violating()},
-		{Property: verdict.MutualExclusion, Cause: "the store expired the record of the holder", Seeds: 2, Run: violating(), Shrunk: small},
-	}
-	got := summarized(t, Section{Summary: s})
-	want := `
-  how they failed
-  2 x  mutual-exclusion: the store expired the record of the holder; seed 42,
-       shrunk to no faults
-  1 x  token-order; seed 42
-`
-	if !strings.Contains(got, want) || strings.Contains(got, "also failed") {
-		t.Errorf("got\n%s\nwant it to contain\n%s", got, want)
 	}
 }
 
@@ -114,5 +94,32 @@ func TestSummaryWrapsLongTitle(t *testing.T) {
 		if len(line) > 81 {
 			t.Errorf("more than 80 columns: %s", line)
 		}
+	}
+}
+
+func TestEachMechanismIsAFinding(t *testing.T) {
+	original, small := violating(), violating()
+	original.Scenario.Seed = 7
+	small.Scenario.Plan, small.Scenario.ShrunkFrom, small.Seeded, small.Cause = nil, &original.Scenario.Seed, false, "it expired"
+	s := sweep(violating(), violating(), violating())
+	s.Mechanisms = []search.Mechanism{{Seeds: 1, Run: violating()}, {Seeds: 2, Run: original, Shrunk: small}}
+	got := summarized(t, Section{Summary: s})
+	for _, want := range []string{"seed 42; seen in 1 of", "2. mutual-exclusion: it expired", "0 faults; seen in 2 of", "--seed 7\n"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in\n%s", want, got)
+		}
+	}
+}
+
+func TestLockIsBlamedForRecovery(t *testing.T) {
+	r := violating()
+	r.Verdict.StoreContractBroken = true
+	const excuse = "not by the lock"
+	if v := runView(r); !strings.Contains(v.Warnings[0], excuse) {
+		t.Errorf("without recovery: %s", v.Warnings)
+	}
+	r.Verdict.Properties = append(r.Verdict.Properties, verdict.Property{Name: verdict.Recovery, Verdict: verdict.Violation})
+	if v := runView(r); strings.Contains(v.Warnings[0], excuse) || v.Findings[0].Title != verdict.Recovery {
+		t.Errorf("%s: %s", v.Findings[0].Title, v.Warnings)
 	}
 }

@@ -1,16 +1,16 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/harness/finding"
-	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/report/story"
 )
 
 // TerminalOptions configures Terminal.
@@ -20,57 +20,44 @@ type TerminalOptions struct {
 	// Width is the number of columns; 0 means 80, and the minimum is 72. Commands and
 	// paths are never broken, however long they are.
 	Width int
-	// Verbose prints the details of every property, all counts and latencies, and
-	// more failures, instead of a summary that fits on a screen.
+	// Verbose prints every finding with a longer story, and the details of every property.
 	Verbose bool
+	// FindingsOnly leaves out the verdict and the tables.
+	FindingsOnly bool
 	// Told lists the IDs of the findings that [Tell] has written. They are listed without their stories.
 	Told []string
 }
 
 const (
-	defaultWidth = 80
-	minWidth     = 72
-	maxWidth     = 120
-	indent       = "  "
+	defaultWidth, minWidth, maxWidth = 80, 72, 120
+	indent                           = "   "
+	// A story has this many lines besides the events that the checker cites.
+	shortStory, longStory = 14, 200
+	// maxStories and maxIDs limit what is shown unless the output is verbose.
+	maxStories, maxIDs = 5, 3
 )
 
 // Terminal writes the sections as text.
 func Terminal(w io.Writer, o TerminalOptions, sections ...Section) error {
-	if o.Width == 0 {
-		o.Width = defaultWidth
-	}
-	o.Width = min(max(o.Width, minWidth), maxWidth)
-	t := &terminal{TerminalOptions: o}
-	for i, p := range sections {
-		if i > 0 {
-			t.line("")
-		}
-		switch v := p.view(); {
-		case v.probes != nil:
-			t.probes(&v)
-		case o.Verbose:
-			t.verbose(&v)
-		default:
-			t.summary(&v)
-		}
+	t := newTerminal(o)
+	for _, s := range sections {
+		t.section(s)
 	}
 	if len(sections) > 1 {
-		t.line("")
-		worst := Worst(sections...)
-		t.line(t.status(worst) + "  overall")
+		t.line(t.status(Worst(sections...)) + "  overall")
 	}
-	if _, err := io.WriteString(w, t.b.String()); err != nil {
-		return fmt.Errorf("report: write: %w", err)
-	}
-	return nil
+	return writeText(w, t.String()+"\n")
 }
 
 // Tell writes one finding with its story, as soon as it is known.
 func Tell(w io.Writer, o TerminalOptions, f finding.Finding) error {
-	o.Width = max(o.Width, defaultWidth)
-	t := &terminal{TerminalOptions: o}
-	t.finding(&findingView{Finding: f, number: len(o.Told) + 1}, true)
-	if _, err := io.WriteString(w, t.b.String()+"\n"); err != nil {
+	t := newTerminal(o)
+	t.finding(&entry{Finding: f}, true)
+	return writeText(w, t.String()+"\n\n")
+}
+
+func writeText(w io.Writer, text string) error {
+	if _, err := io.WriteString(w, text); err != nil {
 		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
@@ -78,234 +65,203 @@ func Tell(w io.Writer, o TerminalOptions, f finding.Finding) error {
 
 type terminal struct {
 	TerminalOptions
-	b strings.Builder
+	lines []string
 }
 
-func (t *terminal) verbose(v *view) {
-	t.title(v)
-	t.wrapped(indent, v.headline.String())
-	t.notes(v)
-	if text := v.promise(); text != "" {
-		t.wrapped(indent, text)
+func newTerminal(o TerminalOptions) *terminal {
+	o.Width = min(max(cmp.Or(o.Width, defaultWidth), minWidth), maxWidth)
+	return &terminal{TerminalOptions: o}
+}
+
+func (t *terminal) String() string { return strings.TrimRight(strings.Join(t.lines, "\n"), "\n") }
+
+func (t *terminal) headline(v *view) {
+	head, columns := t.status(v.Verdict)+"  ", len(v.Verdict.String())+2
+	if both := v.Title + when(v.Outcome != "", ": "+v.Outcome); humanize.Columns(both) <= t.Width-columns {
+		t.hanging(head, columns, both, "bold")
+	} else {
+		t.hanging(head, columns, v.Title, "bold")
+		t.wrapped(strings.Repeat(" ", columns), v.Outcome)
 	}
-	t.properties(v.properties)
-	if v.coverage != nil {
-		t.heading("coverage")
-		facts := coverageFacts(v.coverage)
-		if v.countsUnanswered() {
-			facts = append(facts, fact{"unanswered requests", humanize.Count(v.counters.Indefinite)})
+	t.wrapped(indent, v.Warnings...)
+	t.blank()
+}
+
+func (t *terminal) section(s Section) {
+	v := s.view()
+	if t.FindingsOnly {
+		v.Tables = nil
+	} else {
+		t.headline(v)
+	}
+	for i := range v.Findings {
+		e := &v.Findings[i]
+		t.finding(e, t.Verbose || v.features(e) && !slices.Contains(t.Told, e.ID))
+	}
+	if len(v.Findings) == 0 && v.probing != nil && v.Sample != nil {
+		t.story(finding.Finding{Run: v.Sample})
+		t.blank()
+	}
+	for _, table := range v.tables(t.Verbose) {
+		t.table(table)
+	}
+	t.unwrapped("report: ", s.Folder.path(ReportFile))
+	t.unwrapped("repeat: ", v.Repeat)
+	t.blank()
+}
+
+// features reports whether a summary tells the story of a finding: one of the sample, or else of the first few
+// that call for attention.
+func (v *view) features(e *entry) bool {
+	if v.Sample != nil {
+		return e.Run == v.Sample
+	}
+	warns := e.Grade == verdict.GradeWarning && v.Verdict != verdict.Violation
+	grave := e.Grade == verdict.GradeViolation && !e.Accepted
+	return (grave || warns) && e.Number <= maxStories
+}
+
+func (t *terminal) finding(e *entry, withStory bool) {
+	number := cmp.Or(when(e.Number > 0, fmt.Sprintf("%d. ", e.Number)), "Found: ")
+	t.hanging(number, len(number), e.Title+when(!e.Fails(), " ("+e.Label()+")"), "bold")
+	if withStory {
+		t.wrapped(indent, t.story(e.Finding).Remarks...)
+	}
+	t.wrapped(indent, append(e.remarks(), e.Advice, e.Evidence())...)
+	if withStory || e.Fails() {
+		ids := e.IDs()
+		if len(ids) > maxIDs && !t.Verbose {
+			ids = append(ids[:maxIDs-1], fmt.Sprintf("... and %d more", len(ids)-maxIDs+1))
 		}
-		t.grid(facts)
-		if n := v.faults(); n != nil {
-			t.heading("faults")
-			t.grid(faultFacts(n))
-		}
-		t.latency(latencyRows(&v.latencies, v.ttl))
+		t.wrapped(indent+"id ", ids...)
+		t.unwrapped(indent+"porcupine: ", e.Visualization)
 	}
-	t.throughput(v)
-	t.mechanisms(v.mechanisms)
-	t.failures(v)
-	if v.reportPath != "" {
-		t.line("")
-		t.unwrapped("report", v.reportPath)
-	}
-	if v.visualization != "" {
-		t.unwrapped("porcupine", v.visualization)
-	}
-	if v.repeat != "" {
-		t.unwrapped("repeat", v.repeat)
-	}
+	t.unwrapped(indent+"replay: ", e.Replay)
+	t.blank()
 }
 
-// title writes the verdict and what was run.
-func (t *terminal) title(v *view) {
-	head, columns := t.status(v.verdict)+"  ", len(v.verdict.String())+2
-	for line := range strings.SplitSeq(humanize.Wrap(humanize.Line(v.title()), t.Width-columns), "\n") {
-		t.line(head + t.bold(line))
-		head = strings.Repeat(" ", columns)
+// story writes the lines of a finding's story, and returns that.
+func (t *terminal) story(f finding.Finding) story.Story {
+	limit, rows, names := shortStory, 3, 0
+	if t.Verbose {
+		limit, rows = longStory, 6
 	}
-}
-
-// notes writes warnings and notes.
-func (t *terminal) notes(v *view) {
-	for _, text := range slices.Concat(v.warnings, v.notes) {
-		t.wrapped(indent, text)
+	s := story.Of(f, limit)
+	for _, l := range s.Lines {
+		names = max(names, len(l.Who()))
 	}
-}
-
-// unwrapped writes a path or command on one line, so that it can be copied.
-func (t *terminal) unwrapped(name, text string) {
-	t.line(indent + name + ": " + humanize.Line(text))
-}
-
-func (t *terminal) line(s string) { t.b.WriteString(strings.TrimRight(s, " ") + "\n") }
-
-func (t *terminal) heading(s string) {
-	t.line("")
-	t.line(indent + t.bold(s))
-}
-
-// wrapped writes head, which has no escape sequences, followed by text with a hanging indent.
-func (t *terminal) wrapped(head, text string) { t.hanging(head, len(head), text) }
-
-// hanging writes head, which is columns wide, followed by text with a hanging indent.
-func (t *terminal) hanging(head string, columns int, text string) {
-	for line := range strings.SplitSeq(humanize.Wrap(humanize.Line(text), t.Width-columns), "\n") {
-		t.line(head + line)
-		head = strings.Repeat(" ", columns)
+	for _, l := range s.Lines {
+		t.storyLine(fmt.Sprintf("%10s  %-*s  ", story.Time(l.At), names, l.Who()), l, rows)
 	}
+	if s.Omitted > 0 {
+		t.line(indent + "(" + humanize.Counted(s.Omitted, "line") + " omitted; see the report)")
+	}
+	return s
 }
 
-func (t *terminal) status(s verdict.Status) string { return t.colored(s, strings.ToUpper(s.String())) }
-
-func (t *terminal) colored(s verdict.Status, words string) string {
-	if !t.Color {
-		return words
+// storyLine writes a line in about the given number of rows, with its notes at the right.
+func (t *terminal) storyLine(head string, l *story.Line, rows int) {
+	width := t.Width - len(head)
+	room := width*rows - width/2 // wrapping wastes some
+	reply := shorten(l.Reply, max(room/2, room-len(l.Text)))
+	text := shorten(l.Text, room-len([]rune(reply))) + when(reply != "", " -> "+reply)
+	style := cmp.Or(when(l.Kind == story.Symptom, "violation"), when(l.Faulted, "unknown"), when(len(l.Cited) > 0, "bold"))
+	t.hanging(head, len(head), text, style)
+	if len(l.Notes) == 0 {
+		return
 	}
-	color := map[verdict.Status]string{verdict.OK: "32", verdict.Violation: "31", verdict.Unknown: "33", verdict.NotApplicable: "2"}[s]
-	return "\x1b[1;" + color + "m" + words + "\x1b[0m"
+	note, wrapped := "["+l.Note()+"]", humanize.Wrap(text, width)
+	used := humanize.Columns(wrapped[strings.LastIndexByte(wrapped, '\n')+1:])
+	if gap := width - used - humanize.Columns(note); gap > 0 && text != "" {
+		t.lines[len(t.lines)-1] += strings.Repeat(" ", gap) + t.styled(style, note)
+		return
+	}
+	left := max(len(head), t.Width-humanize.Columns(note))
+	t.hanging(strings.Repeat(" ", left), left, note, style)
 }
 
-func (t *terminal) bold(s string) string {
-	if !t.Color {
-		return s
+// shorten cuts text to n characters. It keeps both ends: a request begins with its operation, and ends
+// with its condition or arguments.
+func shorten(text string, n int) string {
+	const ellipsis = " ... "
+	runes := []rune(text)
+	if len(runes) <= n {
+		return text
 	}
-	return "\x1b[1m" + s + "\x1b[0m"
+	keep := max(n-len(ellipsis), 2)
+	return string(runes[:keep-keep/2]) + ellipsis + string(runes[len(runes)-keep/2:])
 }
 
-func (t *terminal) properties(properties []verdict.Property) {
-	name := 0
-	for _, p := range properties {
-		name = max(name, len(p.Name))
+func (t *terminal) table(table table) {
+	t.hanging("", 0, table.Title, "bold")
+	rows := table.Rows
+	if table.Header != nil {
+		rows = append([][]string{table.Header}, rows...)
 	}
-	for _, g := range byClass(properties) {
-		head := "properties"
-		if g.class != "" {
-			head += ": " + humanize.Line(string(g.class))
-		}
-		t.heading(head)
-		for _, p := range g.properties {
-			t.property(p, name)
+	widths := make([]int, len(rows[0]))
+	for _, row := range rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], humanize.Columns(cell))
 		}
 	}
-}
-
-func (t *terminal) property(p verdict.Property, name int) {
-	status := len("violation")
-	left := len(indent) + name + 2 + status + 2
-	words, shown := p.Detail, p.Verdict
-	if p.Informational {
-		words, shown = "(informational) "+words, verdict.NotApplicable // never colored as an error
-	}
-	// Pad manually: escape sequences have no width.
-	padding := strings.Repeat(" ", max(0, status-len(p.Verdict.String())))
-	head := fmt.Sprintf("%s%-*s  %s%s  ", indent, name, p.Name, t.colored(shown, p.Verdict.String()), padding)
-	t.hanging(head, left, words)
-	if p.Promised() {
-		t.wrapped(strings.Repeat(" ", left), p.Counts())
-	}
-}
-
-// grid writes facts in as many columns as fit.
-func (t *terminal) grid(facts []fact) {
-	const number, gap = 12, 3
-	label := 0
-	for _, f := range facts {
-		label = max(label, len(f.Name))
-	}
-	across := max(1, (t.Width-len(indent)+gap)/(label+number+gap))
-	rows := (len(facts) + across - 1) / across
-	for row := range rows {
-		line := indent
-		for column := range across {
-			if i := column*rows + row; i < len(facts) {
-				line += fmt.Sprintf("%-*s%*s%*s", label, facts[i].Name, number, facts[i].Value, gap, "")
+	for _, row := range rows {
+		head, columns, last := indent, len(indent), len(row)-1
+		for i, cell := range row {
+			padding := strings.Repeat(" ", widths[i]-humanize.Columns(cell))
+			if table.Header != nil && i > 0 {
+				head += padding
+				padding = ""
+			}
+			if i < last {
+				head, columns = head+t.styled(cell, humanize.Line(cell))+padding+"  ", columns+widths[i]+2
 			}
 		}
-		t.line(line)
+		t.hanging(head, columns, row[last], "")
+	}
+	t.blank()
+}
+
+func (t *terminal) line(s string) { t.lines = append(t.lines, s) }
+
+// blank ends a paragraph.
+func (t *terminal) blank() {
+	if len(t.lines) > 0 && t.lines[len(t.lines)-1] != "" {
+		t.line("")
 	}
 }
 
-func (t *terminal) latency(rows []quantileRow) {
-	if len(rows) == 0 {
-		return
-	}
-	t.line("")
-	const title = "latency incl. faults"
-	name := len(title)
-	for _, r := range rows {
-		name = max(name, len(r.Name))
-	}
-	row := func(label string, values []string) {
-		line := fmt.Sprintf("%s%-*s", indent, name, label)
-		for _, value := range values {
-			line += strings.Repeat(" ", max(1, 10-humanize.Columns(value))) + value
-		}
-		t.line(line)
-	}
-	row(title, []string{"count", "p50", "p90", "p99", "max"})
-	for _, r := range rows {
-		row(r.Name, r.Values)
+// unwrapped writes a path or command, if there is one, on one line, so that it can be copied.
+func (t *terminal) unwrapped(head, text string) {
+	if text != "" {
+		t.line(head + humanize.Line(text))
 	}
 }
 
-func (t *terminal) throughput(v *view) {
-	c := v.counters
-	if c.Wall <= 0 {
-		return
-	}
-	t.heading("throughput")
-	took, per, on := "in "+humanize.Duration(c.Wall), c.Wall, ""
-	if c.CPUTime > 0 {
-		took += " (" + humanize.Duration(c.CPUTime) + " of CPU time)"
-		per, on = c.CPUTime, " on one core"
-	}
-	words := fmt.Sprintf("%s store operations %s: %s/s", humanize.Count(c.StoreOps), took, humanize.Count(int64(perSecond(c.StoreOps, per)+0.5)))
-	if scenario.Simulated(v.backend) {
-		words += fmt.Sprintf(" and %s x real time%s", humanize.Count(int64(perSecond(int64(c.Virtual), per)/float64(time.Second)+0.5)), on)
-	}
-	if c.StoreOps == 0 && !scenario.Simulated(v.backend) {
-		words = "no store operations were counted " + took // the proxy could not parse them
-	}
-	t.wrapped(indent, words)
-	if v.traceHash != 0 {
-		t.line(indent + "trace hash " + hexHash(v.traceHash))
+// wrapped writes each text after head, which has no escape sequences.
+func (t *terminal) wrapped(head string, texts ...string) {
+	for _, text := range texts {
+		t.hanging(head, len(head), text, "")
 	}
 }
 
-func (t *terminal) failures(v *view) {
-	for _, group := range []struct {
-		verdict   verdict.Status
-		one, many string
-		all       int
-	}{{verdict.Violation, "failure", "failures", v.failed}, {verdict.Unknown, "unknown", "unknown", v.undecided}} {
-		shown := v.failuresWith(group.verdict)
-		head := group.one
-		if group.all > len(shown) {
-			head = fmt.Sprintf("%s: the first %d of %s", group.many, len(shown), humanize.Count(group.all))
-		} else if group.all > 1 {
-			head = group.many
-		}
-		if len(shown) > 0 {
-			t.heading(head)
-			t.failureList(shown, v.bareHistory)
-		}
+// hanging writes head, which is columns wide, followed by text with a hanging indent. It ignores an empty text.
+func (t *terminal) hanging(head string, columns int, text, style string) {
+	for line := range strings.Lines(humanize.Wrap(humanize.Line(text), t.Width-columns)) {
+		t.line(head + t.styled(style, strings.TrimSuffix(line, "\n")))
+		head = strings.Repeat(" ", columns)
 	}
 }
 
-func (t *terminal) failureList(failures []Failure, recorded bool) {
-	for i, f := range failures {
-		if i > 0 {
-			t.line("")
-		}
-		name := f.Property
-		if !recorded {
-			name = f.label + ": " + f.Property
-		}
-		t.wrapped(indent, name)
-		t.wrapped(indent+indent, f.Message)
-		if f.Replay != "" {
-			t.unwrapped(indent+"replay", f.Replay)
-		}
+func (t *terminal) status(s verdict.Status) string {
+	return t.styled(s.String(), strings.ToUpper(s.String()))
+}
+
+// styles has the ANSI codes of the styles, most of which are named after a result.
+var styles = map[string]string{"bold": "1", "ok": "1;32", "violation": "1;31", "unknown": "1;33", "limitation": "1;33"}
+
+func (t *terminal) styled(style, text string) string {
+	if !t.Color || styles[style] == "" {
+		return text
 	}
+	return "\x1b[" + styles[style] + "m" + text + "\x1b[0m"
 }

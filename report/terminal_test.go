@@ -94,8 +94,8 @@ func TestTerminalGroupsPropertiesByClass(t *testing.T) {
 			continue // continuation of a detail
 		}
 		switch {
-		case len(words) == 2 && words[0] == "properties:":
-			heading = words[1]
+		case len(words) == 2 && words[1] == "properties":
+			heading = words[0]
 		case len(words) > 1:
 			seen[words[0]] = heading
 		}
@@ -112,16 +112,13 @@ func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
 	for backend, want := range map[string]bool{scenario.BackendSim: true, "nats": true, "nats with processes": false} {
 		r := &harness.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
-		r.Counters.StoreOps, r.Verdict.Verdict = 5, verdict.OK
+		r.Counters.StoreOps, r.Verdict.Verdict, r.Coverage = 5, verdict.OK, measured()
 		var b strings.Builder
 		if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Contains(b.String(), "unanswered"); got != want {
 			t.Errorf("%s: %s", backend, &b)
-		}
-		if got := strings.Contains(strings.Join(covered(&view{backend: r.Scenario.Backend, processes: r.Scenario.Processes, coverage: &linearizability.Coverage{}, counters: r.Counters}), " "), "unanswered"); got != want {
-			t.Errorf("%s, in short: %t", backend, got)
 		}
 	}
 }

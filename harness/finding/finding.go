@@ -35,7 +35,7 @@ type Finding struct {
 	Earlier []string
 	// Skipped is the number of probes that were not run because they contain the script of Run.
 	Skipped int
-	// Unconfirmed reports that testing ended before Run could be repeated.
+	// Unconfirmed reports that testing ended before Run could be repeated, or that the checker could not decide it.
 	Unconfirmed bool
 	// Accepted reports that the baseline lists all of the finding's IDs.
 	Accepted bool
@@ -75,46 +75,37 @@ func (f Finding) Interval() (from, to time.Duration) {
 }
 
 // Grade says how grave a finding is.
-type Grade int
+type Grade = verdict.Grade
 
 // The grades, from the gravest. Only a violation fails a run.
 const (
-	Violation Grade = iota
-	// Warning means that a brief fault cost a lease or blocked the lock, and nobody was misled.
-	Warning
-	// Limitation means harm that follows from what the lock declares, and from what its API lacks.
-	Limitation
+	Violation  = verdict.GradeViolation
+	Warning    = verdict.GradeWarning
+	Limitation = verdict.GradeLimitation
 )
 
-func (g Grade) String() string { return [...]string{"violation", "warning", "limitation"}[g] }
-
 // GradeOf returns the grade of a symptom.
-func GradeOf(s verdict.Symptom) Grade {
-	switch {
-	case s.Grade == verdict.GradeLimitation:
-		return Limitation
-	case s.Grade == verdict.GradeWarning:
-		return Warning
-	}
-	return Violation
-}
+func GradeOf(s verdict.Symptom) Grade { return s.Grade }
 
-// OfProperties returns a finding for each property that fails a random run. The one that decides the verdict is first.
-func OfProperties(r *harness.Result) (all []Finding) {
-	decisive, _ := verdict.Decisive(r.Verdict.Properties, verdict.Violation)
-	for _, p := range r.Verdict.Properties {
-		if p.Verdict != verdict.Violation || p.Informational {
-			continue
-		}
-		f := Finding{Title: p.Name, Run: r, Shown: 1, Runs: 1, Symptom: verdict.Symptom{
-			Kind: verdict.SymptomKind(p.Name), Property: p.Name, Detail: p.Detail, Lock: p.Lock,
-			At: time.Duration(p.At), Size: time.Duration(p.Size), Count: p.Count, Events: p.Events,
-		}}
-		if p.Name == decisive.Name {
-			all = slices.Insert(all, 0, f)
-		} else {
-			all = append(all, f)
+// OfRun returns the finding of a random run that did not pass: the property that decides its verdict, accompanied by
+// the others that it violates. The finding is unconfirmed if the checker could not decide that property.
+func OfRun(r *harness.Result) (f Finding, ok bool) {
+	p, ok := verdict.Decisive(r.Verdict.Properties, r.Verdict.Verdict)
+	undecided := p.Verdict == verdict.Unknown
+	if !ok || p.Verdict != verdict.Violation && !undecided {
+		return Finding{}, false
+	}
+	f = Finding{Title: p.Name, Run: r, Shown: 1, Runs: 1, Unconfirmed: undecided, Symptom: verdict.Symptom{
+		Kind: verdict.SymptomKind(p.Name), Property: p.Name, Detail: p.Detail, Lock: p.Lock, Undecided: undecided,
+		At: time.Duration(p.At), Size: time.Duration(p.Size), Count: p.Count, Events: p.Events,
+	}}
+	if r.Cause != "" && p.Name == verdict.MutualExclusion {
+		f.Title += ": " + r.Cause
+	}
+	for _, other := range r.Verdict.Properties {
+		if other.Verdict == verdict.Violation && !other.Informational && other.Name != p.Name {
+			f.Accompanying = append(f.Accompanying, verdict.SymptomKind(other.Name))
 		}
 	}
-	return all
+	return f, true
 }

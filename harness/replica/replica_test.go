@@ -179,7 +179,7 @@ func skipIfStalled(t *testing.T, s *probe.Summary) {
 // checkFolder checks that the folder of s has a timeline and no secret, and that its history gives the finding again.
 func checkFolder(t *testing.T, s *probe.Summary) {
 	dir := filepath.Join(t.TempDir(), "run")
-	if _, err := report.WriteProbeFolder(dir, report.Section{Probes: s}); err != nil {
+	if _, err := report.WriteFolder(dir, report.Section{Probes: s}); err != nil {
 		t.Fatal(err)
 	}
 	r, err := report.ReadFolder(filepath.Join(dir, "1"))
@@ -191,7 +191,7 @@ func checkFolder(t *testing.T, s *probe.Summary) {
 	}
 	for _, name := range []string{report.ReportFile, report.SummaryFile, "1/" + report.ScenarioFile} {
 		text, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil || strings.Contains(string(text), "hunter2") || name == report.ReportFile && !strings.Contains(string(text), `title="two work for`) {
+		if err != nil || strings.Contains(string(text), "hunter2") || name == report.ReportFile && !strings.Contains(string(text), `class="work"`) {
 			t.Errorf("%s has a secret or no overlap: %v", name, err)
 		}
 	}

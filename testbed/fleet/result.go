@@ -143,7 +143,7 @@ func (s *Sweep) storeRun(ctx context.Context, r *harness.Result) (err error) {
 	}
 	defer func() { err = errors.Join(err, dir.Remove()) }()
 	name := fmt.Sprintf("seed-%d", r.Scenario.Seed)
-	if _, err := report.WriteFolder(filepath.Join(dir.Path(), name), r); err != nil {
+	if _, err := report.WriteFolder(filepath.Join(dir.Path(), name), report.Section{Result: r}); err != nil {
 		return err
 	}
 	var packed bytes.Buffer

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/harness/probe"
 )
 
 // rowsDir has a JSON file for each row, and a text file with the stories of its violations.
@@ -59,19 +61,16 @@ type stamp struct {
 // A probeResult has the fields of locksim probe --json that the scorecard keeps, and counts of the rest.
 type probeResult struct {
 	stamp
-	Library   string        `json:"library,omitempty"`
-	Server    string        `json:"server"`
-	Verdict   string        `json:"verdict"`
-	Message   string        `json:"message"`
-	TTL       time.Duration `json:"ttl_ns"`
-	Seconds   float64       `json:"wall_seconds"`
-	Planned   int           `json:"planned"`
-	Covered   string        `json:"covered,omitempty"`
-	Findings  []finding     `json:"findings"`
-	NotTested []struct {
-		What string `json:"what"`
-		Why  string `json:"why"`
-	} `json:"not_tested,omitempty"`
+	Library   string            `json:"library,omitempty"`
+	Server    string            `json:"server"`
+	Verdict   string            `json:"verdict"`
+	Message   string            `json:"message"`
+	TTL       time.Duration     `json:"ttl_ns"`
+	Seconds   float64           `json:"wall_seconds"`
+	Planned   int               `json:"planned"`
+	Covered   string            `json:"covered,omitempty"`
+	Findings  []finding         `json:"findings"`
+	NotTested []probe.NotTested `json:"not_tested,omitempty"`
 	// Statuses is the number of probes with each status.
 	Statuses map[string]int `json:"statuses"`
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/testbed"
 )
 
@@ -104,9 +105,15 @@ func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 func parseProbe(text []byte) (*probeResult, error) {
 	var run struct {
 		probeResult
-		Coverage    probe.Coverage `json:"coverage"`
-		ExitCode    int            `json:"exit_code"`
-		Interrupted bool           `json:"interrupted"`
+		Coverage  probe.Coverage `json:"bounds"`
+		NotTested []string       `json:"not_tested"`
+		Findings  []struct {
+			finding
+			Grade verdict.Grade `json:"grade"`
+			Run   string        `json:"run"`
+		} `json:"findings"`
+		ExitCode    int  `json:"exit_code"`
+		Interrupted bool `json:"interrupted"`
 		Probes      []struct {
 			Status string `json:"status"`
 		} `json:"probes"`
@@ -118,10 +125,16 @@ func parseProbe(text []byte) (*probeResult, error) {
 	for _, p := range run.Probes {
 		run.Statuses[p.Status]++
 	}
-	for i := range run.Findings {
-		if f := &run.Findings[i]; f.Limitation {
+	for _, text := range run.NotTested {
+		what, why, _ := strings.Cut(text, ": ")
+		run.probeResult.NotTested = append(run.probeResult.NotTested, probe.NotTested{What: what, Why: why})
+	}
+	for _, f := range run.Findings {
+		f.Probe, f.Warning, f.Limitation = strings.TrimPrefix(f.Run, "probe "), f.Grade == verdict.GradeWarning, f.Grade == verdict.GradeLimitation
+		if f.Limitation {
 			f.Story = nil
 		}
+		run.probeResult.Findings = append(run.probeResult.Findings, f.finding)
 	}
 	return &run.probeResult, nil
 }

@@ -108,33 +108,23 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 			p.Detail = strings.Replace(p.Detail, "out of time", "interrupted", 1)
 		}
 	}
-	section := report.Section{Result: r}
-	if folder != "" {
-		section.Folders = map[uint64]string{r.Scenario.Seed: folder}
-		section.Visualizations = report.FindVisualizations(folder, r)
-	}
-	return section, nil
+	return report.Section{Result: r, Folder: folder}, nil
 }
 
-// historyPath returns the path of the history file. If path is a run folder, it also reads
-// the scenario and the record of a probe into r, and returns the folder.
-func historyPath(path string, r *harness.Result) (file, folder string, err error) {
+// historyPath returns the path of the history file. If path is a run folder, it also reads the rest of the record
+// into r, and returns the folder. A file that is missing there only makes the report poorer.
+func historyPath(path string, r *harness.Result) (file string, folder report.Folder, err error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		return path, "", nil
+		return path, folder, nil
 	}
-	file = filepath.Join(path, report.HistoryFile)
-	if _, err := os.Stat(filepath.Join(path, report.SummaryFile)); err == nil {
-		return "", "", fmt.Errorf("%s has the summary of many probes; give the folder of one finding, such as %s", path, filepath.Join(path, "1"))
+	folder = report.FindFolder(path)
+	if _, err := os.Stat(filepath.Join(path, report.SummaryFile)); err == nil && len(folder.Files) == 0 {
+		return "", folder, fmt.Errorf("%s has the summary of many probes; give the folder of one finding, such as %s", path, filepath.Join(path, "1"))
 	}
-	switch r.Scenario, err = report.ReadScenario(path); {
-	case err == nil && r.Scenario.Probe != nil:
-		return file, path, report.ReadProbeRecord(path, r)
-	case err == nil:
-		return file, path, nil
-	case errors.Is(err, fs.ErrNotExist):
-		return file, "", nil
+	if err := report.ReadRecord(path, r); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", folder, err
 	}
-	return "", "", err
+	return filepath.Join(path, report.HistoryFile), folder, nil
 }
 
 // withPath prefixes err with path, unless it is due to an interrupt.

@@ -17,7 +17,6 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/report"
 )
 
 // commandVariable makes the test binary act as locksim, for Go tests that need a child process.
@@ -94,7 +93,13 @@ type jsonOutcome struct {
 	Errors           []string
 	Interrupted      bool
 	Seeds            int
-	Failures         []report.Failure
+	Replays          []string
+	Findings         []jsonFinding
+}
+
+type jsonFinding struct {
+	Run, Replay string
+	Symptom     struct{ Detail string }
 }
 
 type junitOutcome struct {

@@ -18,9 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/report"
 )
@@ -64,13 +62,11 @@ type output struct {
 
 // sink is the destination of one machine-readable result.
 type sink struct {
-	flag    string
-	path    string
-	render  func(w io.Writer, errs []string, sections ...report.Section) error
-	file    *resultfile.File // nil: standard output
-	stdout  io.Writer
-	written int // 1 + the number of errors it reports; 0 if not yet written
-	failed  bool
+	flag   string
+	path   string
+	render func(w io.Writer, errs []string, sections ...report.Section) error
+	file   *resultfile.File // nil: standard output
+	stdout io.Writer
 }
 
 // open opens the result files. It rejects one that would overwrite an input.
@@ -79,7 +75,7 @@ func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error)
 	sinks := []*sink{
 		{flag: "--json", path: f.json, render: report.JSON},
 		{flag: "--junit", path: f.junit, render: report.JUnit},
-		{flag: "--html", path: f.html, render: htmlOfFirst},
+		{flag: "--html", path: f.html, render: func(w io.Writer, _ []string, s ...report.Section) error { return report.HTML(w, s[0]) }},
 	}
 	if s := slices.DeleteFunc(slices.Clone(sinks), func(s *sink) bool { return s.path != "-" }); len(s) > 1 {
 		return nil, fmt.Errorf("%s and %s cannot both be written to standard output", s[0].flag, s[1].flag)
@@ -108,14 +104,6 @@ func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error)
 	// Sinks that cannot be rewritten go last.
 	slices.SortStableFunc(o.sinks, func(a, b *sink) int { return cmp.Compare(a.order(), b.order()) })
 	return o, nil
-}
-
-// htmlOfFirst renders the HTML report for a command that checks one history.
-func htmlOfFirst(w io.Writer, _ []string, sections ...report.Section) error {
-	if len(sections) == 0 || sections[0].Result == nil {
-		return errors.New("there is no history to show")
-	}
-	return report.HTML(w, sections[0].Result, report.HTMLOptions{})
 }
 
 // checkFolder returns an error if dir or one of its parents is a file.
@@ -179,20 +167,17 @@ func (o *output) finish(sections []report.Section) error {
 // write writes all sinks. If one fails, the others must report that error, so files that
 // were already written are rewritten.
 func (o *output) write(sections []report.Section) {
-	for again := true; again; {
-		again = false
-		for _, s := range o.sinks {
-			if s.failed || s.written == len(o.errs)+1 {
-				continue
-			}
-			if s.written > 0 && s.order() > 0 {
-				continue // it cannot be rewritten
-			}
-			s.written = len(o.errs) + 1
-			if err := s.write(o.errs, sections); err != nil {
-				s.failed, again = true, true
-				o.addError(err)
-			}
+	for i := 0; i < len(o.sinks); {
+		s := o.sinks[i]
+		err := s.write(o.errs, sections)
+		o.addError(err)
+		if err == nil && s.order() == 0 {
+			i++
+			continue
+		}
+		o.sinks = slices.Delete(o.sinks, i, i+1) // it has failed, or cannot be rewritten
+		if err != nil {
+			i = 0
 		}
 	}
 }
@@ -223,70 +208,28 @@ func (s *sink) write(errs []string, sections []report.Section) error {
 	return nil
 }
 
-// representative returns the run whose folder is written: the first failure, else the
-// first undecided run, else the first seed.
-func representative(s *search.Summary) *harness.Result {
-	switch {
-	case s == nil:
-		return nil
-	case len(s.Failures) > 0:
-		return s.Failures[0]
-	case len(s.Undecided) > 0:
-		return s.Undecided[0]
-	}
-	return s.Sample
-}
-
-// writeFolder writes the run folder of a section, if it has one, and records it there.
-func (o *output) writeFolder(s *report.Section) error {
-	r := representative(s.Summary)
-	if s.Result != nil && s.Result.Outcome != nil {
-		r = s.Result
-	}
-	var folder report.Folder
-	var err error
-	switch {
-	case o.flags.noFolder:
-		return nil
-	case s.Probes != nil:
-		folder, err = o.freeFolder(probeFolderName(s.Probes.Scenario), func(dir string) (report.Folder, error) { return report.WriteProbeFolder(dir, *s) })
-		s.ProbeFolder = folder.Dir
-	case r != nil:
-		if folder, err = o.runFolder(r); err == nil {
-			s.Folders = map[uint64]string{r.Scenario.Seed: folder.Source}
-		}
-	default:
+// writeFolder writes the run folder of a section, if it has one, to --out or under a default name. If the name is
+// taken by another run, an input or another result of this command, it appends a number.
+func (o *output) writeFolder(s *report.Section) (err error) {
+	var name string
+	if s.Probes != nil {
+		name = probeFolderName(s.Probes.Scenario)
+	} else if r := s.Sample(); r != nil && !o.flags.noFolder {
+		name = folderName(r.Scenario)
+	} else {
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	s.ReportPath, s.Visualizations = folder.Dir, folder.Visualizations
-	if folder.HasReport() {
-		s.ReportPath = filepath.Join(folder.Dir, report.ReportFile)
-	}
-	return folder.Missing
-}
-
-func (o *output) runFolder(r *harness.Result) (report.Folder, error) {
-	return o.freeFolder(folderName(r.Scenario), func(dir string) (report.Folder, error) { return report.WriteFolder(dir, r) })
-}
-
-// freeFolder calls write with --out, or with a default name. If the name is taken by
-// another run, an input or another result of this command, it appends a number.
-func (o *output) freeFolder(defaultName string, write func(dir string) (report.Folder, error)) (report.Folder, error) {
-	dir := cmp.Or(o.flags.dir, filepath.Join("runs", defaultName))
 	for n := 1; ; n++ {
-		name := filepath.Clean(dir)
+		dir := filepath.Clean(cmp.Or(o.flags.dir, filepath.Join("runs", name)))
 		if n > 1 {
-			name += "-" + strconv.Itoa(n)
+			dir += "-" + strconv.Itoa(n)
 		}
-		if o.files.Uses(name) {
+		if o.files.Uses(dir) {
 			continue
 		}
-		folder, err := write(name)
-		if err == nil || !errors.Is(err, report.ErrOtherRun) || n >= 1000 {
-			return folder, err
+		s.Folder, err = report.WriteFolder(dir, *s)
+		if !errors.Is(err, report.ErrOtherRun) || n >= 1000 {
+			return cmp.Or(err, s.Folder.Missing)
 		}
 	}
 }

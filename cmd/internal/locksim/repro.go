@@ -15,7 +15,6 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -25,15 +24,6 @@ const textWidth = 80
 // indented wraps text, and indents it by two columns.
 func indented(text string) string {
 	return "  " + strings.ReplaceAll(humanize.Wrap(text, textWidth-2), "\n", "\n  ")
-}
-
-// describeShrunk summarizes the clients and faults of a shrunk run.
-func describeShrunk(r *harness.Result) string {
-	faults := "no faults"
-	if n := len(r.Scenario.Plan); n > 0 {
-		faults = humanize.Counted(int64(n), "fault")
-	}
-	return fmt.Sprintf("shrunk to %d clients, %s", r.Scenario.Clients, faults)
 }
 
 // showRace shows a race in the simulator and, if it has a live scenario, on a real server.
@@ -55,7 +45,7 @@ func showRace(cmd *cobra.Command, r search.Repro, o *outputFlags) error {
 		return err
 	}
 	fmt.Fprintf(w, "VIOLATION  the known race %s\n%s\n", r.Name, humanize.Wrap(r.Summary, textWidth))
-	fmt.Fprintf(w, "\nIn the simulator (%s; trace hash %016x)\n", describeShrunk(simulated), simulated.TraceHash)
+	fmt.Fprintf(w, "\nIn the simulator (trace hash %016x)\n", simulated.TraceHash)
 	err = printRace(w, simulated, cmp.Or(o.dir, dir+"-sim"))
 	if r.Live.Backend != "" {
 		err = cmp.Or(err, showLive(cmd, r, dir))
@@ -82,18 +72,10 @@ func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 	return printRace(w, live, filepath.Clean(dir)+"-live")
 }
 
+// printRace writes the run folder of a race, and prints its finding.
 func printRace(w io.Writer, r *harness.Result, dir string) error {
-	if p, ok := verdict.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
-		fmt.Fprintf(w, "%s\n\n", indented(p.Name+": "+p.Detail))
-	}
-	fmt.Fprint(w, report.Story(r))
-	folder, err := (&output{flags: outputFlags{dir: dir}}).runFolder(r)
-	if err != nil {
-		return fmt.Errorf("run folder: %w", err)
-	}
-	if folder.HasReport() {
-		fmt.Fprintf(w, "\n  report: %s\n", filepath.Join(folder.Dir, report.ReportFile))
-	}
-	fmt.Fprintf(w, "  replay: %s\n", folder.Replay)
-	return folder.Missing
+	section, options := report.Section{Result: r}, terminalOptions(w)
+	options.FindingsOnly = true
+	err := (&output{flags: outputFlags{dir: dir}}).writeFolder(&section)
+	return cmp.Or(report.Terminal(w, options, section), err)
 }

@@ -27,13 +27,13 @@ func TestBudgetIsDividedAmongFaultGroups(t *testing.T) {
 	// A replay line reproduces a failure with the faults of its group.
 	code, _, _ = locksim("run", "--budget", "1s", "--subject", "natslock", "--seed", "70", "--out", "found", "--json", "x.json")
 	j = outcomeJSON(t, read(t, "x.json"))
-	if code != exitViolation || len(j.Failures) < 3 {
-		t.Fatalf("exit code %d, %d failures", code, len(j.Failures))
+	if code != exitViolation || len(j.Replays) < 3 {
+		t.Fatalf("exit code %d, %d failures", code, len(j.Replays))
 	}
-	for _, f := range j.Failures[1:3] {
-		words := strings.Fields(f.Replay)
+	for _, replay := range j.Replays[1:3] {
+		words := strings.Fields(replay)
 		if code, _, stderr := locksim(words[1:]...); code != exitViolation {
-			t.Errorf("%s: exit code %d: %s", f.Replay, code, stderr)
+			t.Errorf("%s: exit code %d: %s", replay, code, stderr)
 		}
 	}
 }
@@ -52,13 +52,13 @@ func TestWorkloadFlagIsRecordedAndReplayed(t *testing.T) {
 	if w := r.Scenario.Workload; w.Try != 5 || w.Abandon != 0 || w.HoldMax.String() != "7s" || w.GiveUp != 20 || w.Die != 10 {
 		t.Errorf("%+v", w)
 	}
-	if all := outcomeJSON(t, read(t, "x.json")).Failures; len(all) > 1 {
-		f := all[1]
-		if !strings.Contains(f.Replay, "try=0.5%") {
-			t.Errorf("replay line %s", f.Replay)
+	if all := outcomeJSON(t, read(t, "x.json")).Replays; len(all) > 1 {
+		replay := all[1]
+		if !strings.Contains(replay, "try=0.5%") {
+			t.Errorf("replay line %s", replay)
 		}
-		if code, _, stderr := locksim(append(strings.Fields(f.Replay)[1:], "--out", "again")...); code != exitViolation {
-			t.Errorf("%s: exit code %d: %s", f.Replay, code, stderr)
+		if code, _, stderr := locksim(append(strings.Fields(replay)[1:], "--out", "again")...); code != exitViolation {
+			t.Errorf("%s: exit code %d: %s", replay, code, stderr)
 		}
 		again, err := report.ReadFolder("again")
 		if err != nil || again.Scenario.Workload != r.Scenario.Workload {
@@ -69,15 +69,14 @@ func TestWorkloadFlagIsRecordedAndReplayed(t *testing.T) {
 	}
 }
 
-// failuresOf runs a command that must find a violation, and returns the failures in its JSON.
-func failuresOf(t *testing.T, command string) []report.Failure {
+// findingsOf runs a command that must find a violation, and returns the findings in its JSON.
+func findingsOf(t *testing.T, command string) []jsonFinding {
 	t.Helper()
 	code, stdout, stderr := locksim(append(strings.Fields(command)[1:], "--json", "-")...)
-	var result struct{ Failures []report.Failure }
-	if err := json.Unmarshal([]byte(stdout), &result); err != nil || code != exitViolation {
-		t.Fatalf("%s: exit code %d, %v\n%s", command, code, err, stderr)
+	if code != exitViolation {
+		t.Fatalf("%s: exit code %d\n%s", command, code, stderr)
 	}
-	return result.Failures
+	return outcomeJSON(t, stdout).Findings
 }
 
 func TestReplayLinesReproduce(t *testing.T) {
@@ -87,13 +86,12 @@ func TestReplayLinesReproduce(t *testing.T) {
 		if !writable {
 			write(t, "runs", "")
 		}
-		failures := failuresOf(t, "locksim run --subject natslock --faults latency --seeds 5")
-		if !failures[0].Shrunk {
-			t.Errorf("not labelled as shrunk: %+v", failures[0])
-		}
-		for _, f := range failures {
-			again := failuresOf(t, f.Replay)[0]
-			if exact := writable || !f.Shrunk; again.Seed != f.Seed || exact && (again.Message != f.Message || again.Shrunk != f.Shrunk) {
+		for i, f := range findingsOf(t, "locksim run --subject natslock --faults latency --seeds 5") {
+			if !strings.HasSuffix(f.Run, " (shrunk)") {
+				t.Errorf("not labelled as shrunk: %+v", f)
+			}
+			again := findingsOf(t, f.Replay)[0]
+			if exact := writable && i == 0; exact && (again.Symptom != f.Symptom || again.Run != f.Run) || !exact && again.Run+" (shrunk)" != f.Run {
 				t.Errorf("%+v\nis replayed as\n%+v", f, again)
 			}
 		}
@@ -104,19 +102,17 @@ func TestReplayLinesKeepFlags(t *testing.T) {
 	slow.Test(t)
 	t.Chdir(t.TempDir())
 	_, stdout, _ := locksim("run", "--subject", "natslock", "--seeds", "20", "--faults", "network", "--clients", "3", "--json", "-")
-	var o struct {
-		Failures []report.Failure `json:"failures"`
+	var o jsonOutcome
+	if err := json.Unmarshal([]byte(stdout), &o); err != nil || len(o.Replays) < 2 {
+		t.Fatalf("%v, %d failures", err, len(o.Replays))
 	}
-	if err := json.Unmarshal([]byte(stdout), &o); err != nil || len(o.Failures) < 2 {
-		t.Fatalf("%v, %d failures", err, len(o.Failures))
-	}
-	for _, f := range o.Failures[:2] {
-		words := strings.Fields(f.Replay)
+	for _, replay := range o.Replays[:2] {
+		words := strings.Fields(replay)
 		if len(words) < 2 || words[0] != "locksim" {
-			t.Fatalf("replay line %q", f.Replay)
+			t.Fatalf("replay line %q", replay)
 		}
 		if code, _, stderr := locksim(words[1:]...); code != exitViolation {
-			t.Errorf("%s: exit code %d: %s", f.Replay, code, stderr)
+			t.Errorf("%s: exit code %d: %s", replay, code, stderr)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package report
+package story
 
 import (
 	"cmp"
@@ -8,23 +8,19 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// An abbreviator rewrites the texts of one story so that they are short, and the same in every run. In a probe, the
-// lock's name becomes "lock", and a second one "lock2". A random id is named after the client that first sent it, such as "vic1".
-// A timestamp is shown relative to the first one, such as "T+1.002s".
+// An abbreviator rewrites the texts of one story so that they are short, and the same in every run. The name that
+// the harness made up for the lock of a probe becomes "lock", and a second one "lock2". A random id is named after the
+// client that made it up, as in "c0#1". A timestamp is shown relative to the first one, as in "T+1.002s".
 type abbreviator struct {
 	secrets *redact.Redactor
-	// locks are the names in the history, and patterns match each with its namespace.
-	locks    []string
-	patterns []*regexp.Regexp
-	ids      map[string]string
-	epoch    time.Time
+	locks   []string
+	ids     map[string]string
+	epoch   time.Time
 	// values has the values of each field of a JSON record, up to two.
 	values map[string][]string
 }
@@ -34,41 +30,25 @@ const namespacePattern = `lockproof[-_][[:xdigit:]]{16}`
 
 var (
 	namespace = regexp.MustCompile(namespacePattern)
+	probeLock = regexp.MustCompile(`(?:` + namespacePattern + `[-_:/.]?)?(lock-\d{6,})`)
 	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
 	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
 	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
 	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
-	shortID   = regexp.MustCompile(`\b(vic|con|obs)\d`)
 	jsonKey   = regexp.MustCompile(`,?"\w+":`)
 )
 
-// newAbbreviator returns an abbreviator for the requests of r that a story shows.
-func newAbbreviator(r *harness.Result, requests []wire.Request) *abbreviator {
-	a := &abbreviator{secrets: redact.FromProcess(), ids: map[string]string{}, values: map[string][]string{}}
-	for i := range r.History {
-		// The locks of a random run keep their names, which its verdict uses.
-		if name := r.History[i].Lock; name != "" && r.Scenario.Probe != nil {
-			a.locks = appendNew(a.locks, name)
-		}
-	}
-	slices.Sort(a.locks)
-	for _, name := range a.locks {
-		if isBare(r) { // its locks may have any name, even a single letter
-			break
-		}
-		a.patterns = append(a.patterns, regexp.MustCompile(`(?:`+namespacePattern+`[-_:/.]?)?`+regexp.QuoteMeta(strings.ToValidUTF8(name, ""))))
-	}
-	issued := map[string]int{} // by prefix
+// newAbbreviator returns an abbreviator for the locks and the requests of a story.
+func newAbbreviator(locks []string, requests []wire.Request) *abbreviator {
+	a := &abbreviator{secrets: redact.FromProcess(), locks: locks, ids: map[string]string{}, values: map[string][]string{}}
+	issued := map[string]int{} // by author
 	for _, q := range requests {
 		text := a.names(q.Text + " " + q.Reply)
 		for _, id := range randomID.FindAllString(text, -1) {
 			if a.ids[id] == "" {
-				prefix := "id"
-				if r.Scenario.Probe != nil {
-					prefix = idPrefix(requests, id)
-				}
-				issued[prefix]++
-				a.ids[id] = prefix + strconv.Itoa(issued[prefix])
+				author := authorOf(requests, id)
+				issued[author]++
+				a.ids[id] = author + "#" + strconv.Itoa(issued[author])
 			}
 		}
 		for _, m := range jsonField.FindAllStringSubmatch(text, -1) {
@@ -80,8 +60,8 @@ func newAbbreviator(r *harness.Result, requests []wire.Request) *abbreviator {
 	return a
 }
 
-// idPrefix names the client that made up an id: the only one that sent it without having been told it.
-func idPrefix(requests []wire.Request, id string) string {
+// authorOf names the client that made up an id: the only one that sent it without having been told it.
+func authorOf(requests []wire.Request, id string) string {
 	var authors []int
 	told := map[int]bool{}
 	for i := range requests {
@@ -91,21 +71,24 @@ func idPrefix(requests []wire.Request, id string) string {
 		}
 		told[q.Client] = told[q.Client] || strings.Contains(q.Reply, id)
 	}
-	if len(authors) != 1 || authors[0] >= script.Roles {
+	if len(authors) != 1 {
 		return "id"
 	}
-	return script.RoleName(authors[0])[:3]
+	return Name(authors[0])
 }
 
 // names shortens the names of the lock and the namespace, and timestamps.
 func (a *abbreviator) names(text string) string {
-	for i, pattern := range a.patterns {
-		name := "lock"
-		if i > 0 {
-			name += strconv.Itoa(i + 1)
+	text = probeLock.ReplaceAllStringFunc(text, func(found string) string {
+		switch i := slices.Index(a.locks, probeLock.FindStringSubmatch(found)[1]); i {
+		case -1:
+			return found
+		case 0:
+			return "lock"
+		default:
+			return "lock" + strconv.Itoa(i+1)
 		}
-		text = pattern.ReplaceAllString(text, name)
-	}
+	})
 	return timestamp.ReplaceAllStringFunc(namespace.ReplaceAllString(text, "ns"), a.relative)
 }
 
@@ -127,7 +110,7 @@ func (a *abbreviator) request(text string) string {
 	text = inlineParameters(a.text(text))
 	if len(text) > longRecord {
 		changing := jsonField.ReplaceAllStringFunc(text, func(field string) string {
-			if m := jsonField.FindStringSubmatch(field); len(a.values[m[1]]) == 1 && m[2] != "true" && !shortID.MatchString(field) {
+			if m := jsonField.FindStringSubmatch(field); len(a.values[m[1]]) == 1 && m[2] != "true" && !strings.Contains(field, "#") {
 				return ""
 			}
 			return field
@@ -176,7 +159,7 @@ func (a *abbreviator) relative(text string) string {
 	case d == 0:
 		return "T"
 	}
-	return "T" + sign + strings.TrimSuffix(strings.TrimRight(formatTime(d), "0"), ".") + "s"
+	return "T" + sign + strings.TrimSuffix(strings.TrimRight(Time(d), "0s"), ".") + "s"
 }
 
 // parseTimestamp parses a date and time, or a Unix time in seconds or any of their thousandths.
@@ -192,4 +175,11 @@ func parseTimestamp(text string) (time.Time, bool) {
 	const digits = 19 // of a Unix time in nanoseconds
 	ns, err := strconv.ParseInt((strings.Replace(text, ".", "", 1) + strings.Repeat("0", digits))[:digits], 10, 64)
 	return time.Unix(0, ns), err == nil
+}
+
+func appendNew[T comparable](all []T, one T) []T {
+	if slices.Contains(all, one) {
+		return all
+	}
+	return append(all, one)
 }

@@ -1,0 +1,166 @@
+package story
+
+import (
+	"cmp"
+	"iter"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+// attachEvents turns the start of a call into a note on its first request, and its result into a note on its last
+// one, if less than gap and nothing of importance lies between them. A cited event that another line shows
+// better joins that line.
+func attachEvents(lines []*Line, gap time.Duration) (kept []*Line) {
+	for i, l := range lines {
+		switch {
+		case l.Kind != Event:
+		case l.redundant:
+			same := func(o *Line) bool { return o.Faulted && !o.redundant && o.Client == l.Client }
+			if j := slices.IndexFunc(lines, func(o *Line) bool { return same(o) && o.effect == l.effect }); j >= 0 {
+				lines[j].Cited = append(lines[j].Cited, l.Cited...)
+				continue
+			}
+		case l.shows(history.OpRequest), l.shows(history.OpClaim):
+			if q := l.neighbor(slices.All(lines[i+1:]), 0); q != nil {
+				q.Cited = append(q.Cited, l.Cited...)
+				continue
+			}
+		case l.call == nil:
+		case l.event.Phase == history.Invoke:
+			if next := l.neighbor(slices.All(lines[i+1:]), gap); next != nil {
+				next.Cited = append(next.Cited, l.Cited...)
+				if next.IsMessage() {
+					next.Notes = slices.Insert(next.Notes, 0, l.Text)
+				}
+				continue
+			}
+		case l.event.Detail == "": // an error message needs a line of its own
+			if last := l.neighbor(slices.Backward(kept), gap); last != nil && last.IsMessage() {
+				last.Notes = append(slices.DeleteFunc(last.Notes, isStart), l.Text)
+				last.Cited, last.changes, last.event = append(last.Cited, l.Cited...), l.changes, l.event
+				continue
+			}
+		}
+		kept = append(kept, l)
+	}
+	return kept
+}
+
+// neighbor returns the first of lines that has the client of l, if it belongs to the same call and is close to l.
+func (l *Line) neighbor(lines iter.Seq2[int, *Line], gap time.Duration) *Line {
+	for _, o := range lines {
+		switch {
+		case (o.At - l.At).Abs() > gap, o.Kind == Symptom:
+			return nil
+		case o.Client == l.Client && o.call == l.call:
+			return o
+		case o.Client == l.Client, o.changes, o.Faulted:
+			return nil
+		}
+	}
+	return nil
+}
+
+// countRepeats counts polls, renewals and other repeated lines instead of listing them. A count ends when something
+// changes, since the same request may then mean something else. Only the polls of a waiter go on.
+func countRepeats(lines []*Line) (kept []*Line) {
+	open := map[string]*Line{} // by shape
+	for _, l := range lines {
+		shape := l.shape()
+		switch first := open[shape]; {
+		case l.changes || l.Faulted:
+			for shape, o := range open {
+				polls := o.call != nil && o.call.First.Op == history.OpAcquire
+				if o.Client == l.Client || !polls {
+					delete(open, shape)
+				}
+			}
+			if l.shows(history.OpWork) {
+				open[shape] = l
+			}
+		case first != nil && !l.essential():
+			first.repeats, first.until = first.repeats+1, l.At
+			continue
+		default:
+			open[shape] = l
+		}
+		kept = append(kept, l)
+	}
+	return kept
+}
+
+// The ranks of lines. Those of the lowest rank are dropped first.
+const (
+	routine  = iota
+	novel    // its client has not done the like before
+	turning  // it changes who holds or wants the lock, or it is novel and follows a fault or a cited event
+	deciding // a fault, or a request or output next to one or to a cited event
+	essential
+)
+
+// alarming matches the output of a program that has noticed trouble.
+var alarming = regexp.MustCompile(`(?i)error|fail|exception|warn|fatal|panic|lost|timed? ?out`)
+
+// rank returns the rank of each line.
+func rank(lines []*Line) []int {
+	ranks, isNew := make([]int, len(lines)), make([]bool, len(lines))
+	seen, begun := map[string]bool{}, false
+	for i, l := range lines {
+		shape := l.shape()
+		isNew[i], seen[shape] = !seen[shape], true
+		begun = begun || l.Faulted || l.essential()
+		switch {
+		case l.essential():
+			ranks[i] = essential
+		case l.Faulted, l.late && isNew[i]:
+			ranks[i] = deciding
+		case l.changes, isNew[i] && begun && !l.shows(history.OpOutput):
+			ranks[i] = turning
+		case isNew[i]:
+			ranks[i] = novel
+		}
+	}
+	// raise goes from line i in a direction, and makes the first few lines of its client that match deciding.
+	raise := func(i, direction, n int, matches func(int) bool) {
+		for j := i + direction; n > 0 && 0 <= j && j < len(lines); j += direction {
+			if (lines[j].Client == lines[i].Client || lines[i].Client < 0) && matches(j) {
+				ranks[j], n = max(ranks[j], deciding), n-1
+			}
+		}
+	}
+	says := func(j int) bool { return isNew[j] && lines[j].shows(history.OpOutput) }
+	for i, l := range lines {
+		if l.essential() {
+			raise(i, -1, 1, says)
+		}
+		if l.essential() || l.Faulted {
+			raise(i, -1, 1, func(j int) bool { return lines[j].IsMessage() }) // such as the read before a write
+			raise(i, +1, 1, says)
+			raise(i, +1, 2, func(j int) bool { return says(j) && alarming.MatchString(lines[j].Text) })
+		}
+	}
+	return ranks
+}
+
+// abridge returns the essential lines and the limit others of the highest rank. Within a rank it prefers later ones.
+// Of what precedes the first essential line, it keeps only the last leadIn lines and those that are deciding.
+func abridge(lines []*Line, limit, leadIn int) (kept []*Line) {
+	ranks, first := rank(lines), slices.IndexFunc(lines, (*Line).essential)
+	var order []int
+	for i := range lines {
+		if i >= first-leadIn || ranks[i] == deciding {
+			order = append(order, i)
+		}
+		if ranks[i] == essential {
+			limit++
+		}
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(ranks[b], ranks[a]), cmp.Compare(b, a)) })
+	for _, i := range slices.Sorted(slices.Values(order[:min(limit, len(order))])) {
+		kept = append(kept, lines[i])
+	}
+	return kept
+}

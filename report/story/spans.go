@@ -1,0 +1,117 @@
+package story
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+)
+
+// A Span is a time in which a client did one thing, or in which a fault was active.
+type Span struct {
+	Kind SpanKind
+	// Client is the index of a client, or fault.Store.
+	Client   int
+	From, To time.Duration
+	// First and Last are the events that begin and end the span. Last is nil if it lasts to the end of the run.
+	First, Last *history.Event
+}
+
+// SpanKind says what happens during a Span.
+type SpanKind string
+
+// The kinds of spans.
+const (
+	Call  SpanKind = "call"
+	Hold  SpanKind = "hold"
+	Work  SpanKind = "work"
+	Fault SpanKind = "fault"
+	Down  SpanKind = "down" // the client's process has exited
+)
+
+// Spans pairs the events of a history. It accepts a malformed one, where a picture helps most.
+func Spans(p *history.Params, h history.Events) (all []*Span) {
+	open, end := map[int][]*Span{}, End(p, h) // by client
+	for i := range h {
+		e := &h[i]
+		client, at := ClientOf(e), e.Time()
+		open[client] = slices.DeleteFunc(open[client], func(s *Span) bool {
+			if s.endsWith(e) {
+				s.Last, s.To = e, at
+			}
+			return s.Last != nil
+		})
+		if kind := begunBy(e); kind != "" {
+			s := &Span{Kind: kind, Client: client, From: at, To: end, First: e}
+			all, open[client] = append(all, s), append(open[client], s)
+		}
+	}
+	if p.Profile == nil {
+		return all
+	}
+	for _, w := range history.WorkIntervals(p, h) {
+		unit := &history.Event{Op: history.OpWork, Client: w.Client}
+		all = append(all, &Span{Kind: Work, Client: w.Client, From: w.From, To: w.To, First: unit, Last: unit})
+	}
+	return all
+}
+
+// End returns the time at which a run ended.
+func End(p *history.Params, h history.Events) time.Duration {
+	if len(h) == 0 {
+		return p.End
+	}
+	return max(p.End, h[len(h)-1].Time())
+}
+
+// ClientOf returns the client that an event concerns, or fault.Store.
+func ClientOf(e *history.Event) int {
+	if e.Op == history.OpTamper || e.Fault != nil && e.Fault.Target == fault.Store {
+		return fault.Store
+	}
+	return e.Client
+}
+
+func isGrant(e *history.Event) bool { return e.Op == history.OpAcquire && e.Phase == history.OK }
+
+// begunBy returns the kind of span that e begins, or "".
+func begunBy(e *history.Event) SpanKind {
+	switch {
+	case isGrant(e), e.Op == history.OpResume:
+		return Hold
+	case e.Op == history.OpExit:
+		return Down
+	case e.Phase != history.Invoke:
+		return ""
+	case e.Fault != nil:
+		return Fault
+	case calls[e.Op].name != "":
+		return Call
+	}
+	return ""
+}
+
+// endsWith reports whether a later event of the same client ends s.
+func (s *Span) endsWith(e *history.Event) bool {
+	returns := e.Op == s.First.Op && e.Phase != history.Invoke
+	switch {
+	case s.Kind == Fault:
+		return returns && e.Fault != nil && *e.Fault == *s.First.Fault
+	case s.Kind == Down:
+		return e.Op == history.OpStart
+	case e.Op == history.OpCrash:
+		return true
+	case s.Kind == Hold:
+		return e.Grant == s.First.Grant && slices.Contains([]history.Op{history.OpRelease, history.OpExpire, history.OpLost}, e.Op)
+	}
+	return returns && e.Process == s.First.Process && e.Lock == s.First.Lock
+}
+
+// has reports whether s has begun and not ended at a time. Work includes the time of its last unit.
+func (s *Span) has(at time.Duration) bool {
+	if at == s.To {
+		return s.Last == nil || s.Kind == Work
+	}
+	return s.From <= at && at < s.To
+}
