@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // Events is the history of one run, ordered by true time (as opposed to any client's clock).
@@ -66,6 +67,20 @@ func (e *Event) Time() time.Duration { return time.Duration(e.At) }
 
 // Earliest returns NotBefore, or At if that is not set.
 func (e *Event) Earliest() time.Duration { return time.Duration(cmp.Or(e.NotBefore, e.At)) }
+
+// String returns the main fields of e on one line. Package report tells events in words.
+//
+//	39.801s c2 acquire ok lock-0 (grant 14)
+func (e Event) String() string {
+	text := fmt.Sprintf("%s c%d %v %v %s", humanize.Exact(e.At), e.Client, e.Op, e.Phase, e.Lock)
+	switch {
+	case e.Fault != nil:
+		text += e.Fault.String()
+	case e.Grant != 0:
+		text += fmt.Sprintf(" (grant %d)", e.Grant)
+	}
+	return strings.TrimSuffix(strings.TrimSpace(text)+": "+e.Detail, ": ")
+}
 
 // Options say how an operation was made.
 type Options struct {

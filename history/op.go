@@ -134,6 +134,7 @@ var ops = [...]struct {
 	OpSkip:      {"skip", infoOnly, nothing},
 }
 
+// A reference is what the events of an operation must name.
 type reference uint8
 
 const (
