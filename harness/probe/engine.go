@@ -33,8 +33,8 @@ type Config struct {
 	Only []string
 	// FailFast ends the run at the first confirmed violation that Accepted does not list.
 	FailFast bool
-	// Found, if set, is called with each such violation as soon as it is shrunk and confirmed. If a later probe
-	// shrinks it further, a note of the summary says so.
+	// Found, if set, is called with each such violation as soon as it is shrunk and, if it depends on timing, has
+	// recurred. If a later probe shrinks it further, a note of the summary says so.
 	Found func(finding.Finding)
 	// Progress, if set, is called after each probe. It and Found are called on the goroutine of Run.
 	Progress func(Progress)

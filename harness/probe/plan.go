@@ -54,6 +54,9 @@ func (e *engine) plan(ctx context.Context) (acquire []script.Point, err error) {
 	if err := e.measure(ctx); err != nil {
 		return nil, err
 	}
+	if e.placement == harness.Shared { // such probes cost little
+		e.queue.window.widen()
+	}
 	sites := e.planScripts()
 	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return e.named[name] == nil }) {
 		sites = sites[:1] // no probe has a fault, but checkProxied needs one

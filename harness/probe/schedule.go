@@ -192,10 +192,10 @@ func (e *engine) examine(f *failure) {
 	}
 }
 
-// isNews reports whether g is a new violation that is confirmed, and as small as it is likely to get: its parts have
+// isNews reports whether g is a new violation that no repetition can refute, and as small as it is likely to get: its parts have
 // run, and so have the probes ahead of it in the queue.
 func (e *engine) isNews(g *group) bool {
-	if !g.symptom.Violates() || g.accepted || g.needsRepetition() {
+	if !g.symptom.Violates() || g.accepted || !g.proven() {
 		return false
 	}
 	if slices.ContainsFunc(g.members, func(f *failure) bool { return e.announced[f] != "" }) {

@@ -41,6 +41,13 @@ func newWindow(cpus int, load func() float64) window {
 	return window{size: first, first: first, least: float64(2 * cpus), growth: 1, load: load}
 }
 
+// widen skips the window's first growth, unless the host is busy or the window has had to shrink.
+func (w *window) widen() {
+	if w.growth > regrowth && w.load() < maxLoad/2 {
+		w.size = max(w.size, min(3*w.first, maxWorkers))
+	}
+}
+
 // hasRoom reports whether a further probe may start.
 func (w *window) hasRoom() bool { return w.open < int(w.size) }
 
