@@ -45,11 +45,12 @@ func (g *group) gravity() []int {
 	return []int{int(finding.GradeOf(g.symptom)), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
 }
 
-// attachSideEffects lists a violation with a graver one, if it never shows without that. It keeps its own IDs.
+// attachSideEffects lists a violation with a graver one that it accompanies. It keeps its own IDs.
 func attachSideEffects(groups []*group) []*group {
 	for _, g := range filter(groups, func(g *group) bool { return g.isBug() && !showsOverlap(g.symptom) }) {
 		i := slices.IndexFunc(groups, func(graver *group) bool {
-			return graver != g && graver.accepted == g.accepted && graver.precedes(g)
+			other := graver != g && graver.isBug()
+			return other && graver.accepted == g.accepted && g.accompanies(graver)
 		})
 		if i >= 0 {
 			groups[i].absorb(g)
@@ -59,17 +60,17 @@ func attachSideEffects(groups []*group) []*group {
 	return groups
 }
 
-// precedes reports whether each probe of other has a bug of g first, in its symptoms or among its calls. The checker
-// lists the gravest symptom first.
-func (g *group) precedes(other *group) bool {
-	for _, f := range other.members {
-		earlier := f.entry.failures[:slices.Index(f.entry.failures, f)]
-		shows := slices.ContainsFunc(earlier, func(m *failure) bool { return m.isBug() && slices.Contains(g.members, m) })
-		if !shows && !g.spoils(f.entry) {
-			return false
-		}
+// accompanies reports whether g has shrunk to the same probe as graver, or never shows without it.
+func (g *group) accompanies(graver *group) bool {
+	alone := func(f *failure) bool {
+		earlier := f.entry.failures[:slices.Index(f.entry.failures, f)] // the checker lists the gravest first
+		beside := slices.ContainsFunc(earlier, func(m *failure) bool { return slices.Contains(graver.members, m) })
+		return !beside && !graver.spoils(f.entry)
 	}
-	return true
+	if g.entry == graver.entry {
+		return !alone(g.failure)
+	}
+	return !slices.ContainsFunc(g.members, alone)
 }
 
 // id returns the ID of a failure that has nothing left to drop: its kind, and for a bug its probe and the requests

@@ -157,6 +157,15 @@ func TestGroupingListsASymptomWithTheGraverOneThatItAccompanies(t *testing.T) {
 	}
 }
 
+func TestSymptomsThatShrinkToTheSameProbeAreOneFinding(t *testing.T) {
+	e, stuck := testEngine(), verdict.Symptom{Kind: verdict.Stuck}
+	e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.NotFreed}, stuck)
+	e.addFailure(script.Probe{Script: "A.acquire+B.wait"}, stuck)
+	if s := summaryOf(e.entries, nil); len(s.Findings) != 1 || len(baselineOf(s)) != 2 {
+		t.Errorf("%d findings with the IDs %q", len(s.Findings), baselineOf(s))
+	}
+}
+
 func TestGroupingFoldsWhatOneDeclarationWouldAllow(t *testing.T) {
 	e := testEngine()
 	for _, p := range lockProbes() {
