@@ -53,7 +53,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	}
 	for i, failure := range failures {
 		c.progress("%d of %d: %s", i+1, len(failures), failure)
-		s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: string(failure), Profile: m}
+		s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: failure}, Profile: m}
 		var t tally
 		var all sync.WaitGroup
 		errs, room := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials)), make(chan struct{}, lab.Workers(c.Backend))

@@ -32,9 +32,13 @@ const probedKey = "lockproof-0123456789abcdef:lock-000001"
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-func newProbeScript(step string, index int, f string, status harness.ProbeStatus) *probeScript {
+func newProbeScript(step string, index int, f fault.Effect, status harness.ProbeStatus) *probeScript {
 	s := scenario.Scenario{Subject: "exec:python3 mylock.py", Backend: "redis", TTL: scenario.Duration(time.Second), Clients: 3, Locks: 2, Processes: true}.WithDefaults()
-	s.Probe = &script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: step, Index: index, Nth: min(index, 1)}, Fault: f}
+	s.Probe = &script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: step, Index: index}}
+	s.Probe.Fault.Effect, s.Probe.Fault.Nth = f, min(index, 1)
+	if index > 0 && !s.Probe.Fault.AtRequest() {
+		s.Probe.Fault.Moment = fault.Applied
+	}
 	params := history.Params{TTL: time.Second, End: 10 * time.Second, Clients: 3}
 	return &probeScript{Result: &harness.Result{Scenario: s, Params: params, Outcome: &harness.Outcome{Status: status}}}
 }
@@ -63,7 +67,7 @@ func (p *probeScript) take(from, to int64, client int) {
 }
 
 func (p *probeScript) fire(from, to int64) {
-	f, _ := p.Scenario.Probe.Injected(time.Second)
+	f := p.Scenario.Probe.Fault
 	p.event(from, 0, history.OpFault, history.Invoke, 0, 0).Fault = &f
 	p.event(to, 0, history.OpFault, history.OK, 0, 0).Fault = &f
 }
@@ -91,7 +95,7 @@ func (p *probeScript) done() *harness.Result {
 
 // lateRelease is a release that reads and then deletes, with the delete delayed past the lease.
 func lateRelease() *harness.Result {
-	p := newProbeScript("release", 2, script.DelayRequest, harness.ProbeViolation)
+	p := newProbeScript("release", 2, fault.DelayRequest, harness.ProbeViolation)
 	p.request(0, script.Victim, "PING", "PONG").Background = true
 	p.take(1, 1, script.Victim)
 	p.event(452, script.Victim, history.OpRelease, history.Invoke, 1, 0)
@@ -151,7 +155,7 @@ func stoppedRenewal() *harness.Result {
 // droppedLease is a holder that gives up its lease after one failed renewal.
 func droppedLease() *harness.Result {
 	p := newProbeScript(script.StepHold, 1, "reset-request", harness.ProbeWarning)
-	p.Scenario.Probe.Point.Op = "PEXPIRE"
+	p.Scenario.Probe.Fault.Op = "PEXPIRE"
 	p.take(1, 1, script.Victim)
 	q := p.request(300, script.Victim, "PEXPIRE KEY 1000", "")
 	q.Fault, q.Delivered, q.Answered = fault.ResetRequest, 0, 0
@@ -362,8 +366,8 @@ func probePageText(t *testing.T, s *probe.Summary) string {
 
 func TestPageCountsProbesInTreeAndGrid(t *testing.T) {
 	s := probeSummary()
-	continued, second := newProbeScript("release", 2, script.DelayRequest, harness.ProbeOK), newProbeScript("release", 2, script.DelayRequest, harness.ProbeOK)
-	continued.Scenario.Probe.Then, second.Scenario.Probe.Second.Fault = "A.try", "crash"
+	continued, second := newProbeScript("release", 2, fault.DelayRequest, harness.ProbeOK), newProbeScript("release", 2, fault.DelayRequest, harness.ProbeOK)
+	continued.Scenario.Probe.Then, second.Scenario.Probe.Second.Fault.Effect = "A.try", "crash"
 	s.Probes = append(s.Probes, continued.done(), second.done(), generated("B.try+A.wait", harness.ProbeOK).done())
 	page := probePageText(t, s)
 	for _, want := range []string{
@@ -393,7 +397,7 @@ func TestPageOfManyProbesIsSmall(t *testing.T) {
 	failed := lateRelease()
 	for i := 0; len(s.Probes) < probes; i++ {
 		r, p := *failed, *failed.Scenario.Probe
-		p.Point.Index, p.Fault, r.Scenario.Probe = 1+i%41, script.Faults()[i%len(script.Faults())].Name, &p
+		p.Point.Index, p.Fault.Effect, r.Scenario.Probe = 1+i%41, fault.Effects()[i%28], &p
 		s.Probes = append(s.Probes, &r)
 		if len(s.Findings) < findings {
 			s.Findings = append(s.Findings, probe.Finding{Title: "A late release", Run: &r, Probes: []*harness.Result{&r}, Symptom: r.Verdict.Symptoms[0]})

@@ -84,8 +84,8 @@ func newProbeMap(v *view) *probeMap {
 		}
 	}
 	for _, r := range v.Probes {
-		if p := r.Scenario.Probe; p.Fault != "" {
-			m.cell(gridRow{Step: p.Point.Step, Index: p.Point.Index, Op: p.Point.Op}, p.Fault).add(r.Outcome.Status, findingOf[r])
+		if p := r.Scenario.Probe; p.HasFault() {
+			m.cell(gridRow{Step: p.Point.Step, Index: p.Point.Index, Op: p.Fault.Op}, p.FaultName()).add(r.Outcome.Status, findingOf[r])
 		} else {
 			m.Tree.insert(strings.Split(p.Script, "+"), r.Outcome.Status, findingOf[r])
 		}

@@ -51,7 +51,7 @@ func (p *player) endFault(f *injection) {
 	if !f.fired() {
 		return
 	}
-	if f.Effect == fault.Crash {
+	if f.Impact() == fault.Kills {
 		p.crashed, p.cold = true, true
 	}
 	p.nextQuery = 0 // a stale holder is asked at once, before its library has caught up

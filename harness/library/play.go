@@ -27,14 +27,14 @@ import (
 func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s scenario.Scenario, at harness.Placement, measures bool) (*harness.Result, error) {
 	s = s.WithVariant(subject)
 	p := &player{Timing: s.Probe.Profile.Timing(s.TTL.D()), probe: *s.Probe, scenario: s, sharedMode: subject.SharedMode}
-	p.first.Fault, _ = p.probe.Injected(s.TTL.D())
-	p.second.Fault, _ = script.Probe{Point: p.probe.Second.Point, Fault: p.probe.Second.Fault}.Injected(s.TTL.D())
+	p.first.Fault, p.first.reaction = p.probe.Fault, p.probe.Reaction
+	p.second.Fault, p.second.reaction = p.probe.Second.Fault, p.probe.Second.Reaction
 	p.fault = &p.first
-	if p.probe.Fault == script.LongPartition {
+	if p.first.reaction == script.Long && p.first.Target == victim { // so that owner IDs that are not unique collide
 		at = harness.Fresh
 	}
 	// Runs that show the victim's requests need a new one, like those with a fault.
-	disturbs := p.probe.Fault != "" || p.probe.Calls().EndsClient()
+	disturbs := p.probe.HasFault() || p.probe.Calls().EndsClient()
 	keeps := !disturbs && !measures && at != harness.Fresh
 	var r *harness.Result
 	play := func(d *harness.Driver) error {
@@ -59,17 +59,17 @@ func (p *player) play() {
 		p.stage = afterScript
 	}
 	if p.first.fired() {
-		p.react(p.probe.Fault, p.probe.Reaction)
+		p.react()
 		p.noteSituation()
 		p.recoverWith(p.probe.Continuation())
 	}
-	if p.first.Effect != fault.ClockOffset && p.first.Effect != fault.StoreClock { // a clock stays wrong during the second fault
+	if p.first.Impact() != fault.Skews { // a clock stays wrong during the second fault
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {
 		p.fault = &p.second
 		p.releaseWithin(p.brief(), p.of[observer]...)
-		p.react(p.probe.Second.Fault, script.Stays)
+		p.react()
 		p.recoverWith(nil)
 	}
 	p.endFault(&p.first)

@@ -58,6 +58,7 @@ type acquires struct {
 // An injection is a fault of a probe.
 type injection struct {
 	fault.Fault
+	reaction script.Reaction
 	firedAt  atomic.Int64 // 0 until it fires
 	end      func() error // set while it is armed or active
 	healedAt time.Duration

@@ -8,44 +8,46 @@ import (
 )
 
 // react plays what the clients do while the fault lasts, and ends the fault.
-func (p *player) react(name string, r script.Reaction) {
-	if r == script.Overlaps {
-		p.overlap()
-		return
-	}
-	switch name {
-	case script.VictimCrash:
-		p.heal()
-		p.contend()
-	case "cancel-early", "cancel-unsent":
-		p.cancel(p.brief() / 4)
-	case "cancel-reply", "cancel-request":
-		p.cancel(p.Lease / 3)
-	case script.CutIn:
+func (p *player) react() {
+	switch p.fault.reaction {
+	case script.Stays, script.Leaves:
+		p.takeOver()
+	case script.CutsIn, script.CutsInAndLeaves:
 		p.cutIn()
-	case script.DelayRequest, script.DelayReply, "lose-request", "lose-reply", "partition", "pause":
-		p.contend()
-	case script.CutRequest:
-		p.pounce()
-	case script.SlowReply:
-		p.sleep(p.Lease / 8)
-		p.heal()
-		p.goOn()
-	case "lose-push":
+	case script.Tries:
+		p.tryOften()
+	case script.Releases:
 		p.release(p.of[contender]...)
 		p.sleep(p.brief())
 		p.heal()
 		p.settle()
-	case script.LongPartition:
+	case script.Overlaps:
+		p.overlap()
+	case script.Cancels:
+		p.cancel(p.Lease / 3)
+	case script.CancelsEarly:
+		p.cancel(p.brief() / 4)
+	case script.Brief:
+		p.sleep(p.Lease / 8)
+		p.heal()
+		p.goOn()
+	case script.Long:
 		p.outlast()
-	case "server-restart", "server-failover":
+	}
+}
+
+// takeOver is the default reaction. When the contender asks for the lock follows from the kind of effect.
+func (p *player) takeOver() {
+	switch info := fault.Describe(p.fault.Effect); {
+	case info.Blocks:
+		p.contend()
+	case info.Impact == fault.Kills:
+		p.heal()
+		p.contend()
+	case info.Span == fault.Recovering: // it has done its harm
 		p.heal()
 		p.goOn()
-	case "server-outage":
-		p.await(p.Expiry, func() bool { return false })
-		p.heal()
-		p.goOn()
-	case script.ServerLosesWrites:
+	case info.Span == fault.Instant && info.OnStore(): // it undoes what the victim's call has written
 		p.finish(p.of[victim]...)
 		p.heal()
 		p.goOn()
@@ -68,7 +70,7 @@ func (p *player) contend() {
 			p.awaitTakeover(rival)
 		}
 	}
-	if holding(rival) && p.contenderLeaves() {
+	if holding(rival) && p.fault.reaction.ContenderLeaves() {
 		p.release(rival)
 		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now()) // the victim's message is late even if the lock was free
 	}
@@ -84,8 +86,8 @@ func (p *player) goOn() {
 	p.contend()
 }
 
-// pounce is like contend, but the contender first tries much more often than a waiter polls, to show a short overlap.
-func (p *player) pounce() {
+// tryOften is like contend, but the contender first tries much more often than a waiter polls, to show a short overlap.
+func (p *player) tryOften() {
 	p.release(p.of[contender]...)
 	won := func() bool { return holding(p.rival()) }
 	p.repeat(p.Timer(beyond(p.Period)), won, func() {
@@ -106,7 +108,7 @@ func (p *player) cutIn() {
 	p.release(p.of[contender]...)
 	rival := p.startAs(script.B, trying)
 	p.finish(rival)
-	if holding(rival) && p.contenderLeaves() {
+	if holding(rival) && p.fault.reaction.ContenderLeaves() {
 		p.release(rival)
 	}
 	p.unblock()
@@ -121,6 +123,12 @@ func (p *player) cutIn() {
 // outlast lets the fault last until the victim's lease has ended, and for another lease if it has not been told.
 // The contender asks only then, and so has made as few attempts as the victim.
 func (p *player) outlast() {
+	if p.fault.Target == fault.Store { // nobody can acquire the lock until it is back
+		p.await(p.Expiry, func() bool { return false })
+		p.heal()
+		p.goOn()
+		return
+	}
 	p.sleep(p.overstay())
 	p.awaitTakeover(p.startAs(script.B, blocking))
 	if p.mustSignalLoss() {
@@ -196,8 +204,4 @@ func (p *player) settle() {
 	} else {
 		p.await(p.brief(), p.settled)
 	}
-}
-
-func (p *player) contenderLeaves() bool {
-	return p.probe.Reaction == script.Leaves && p.fault == &p.first
 }

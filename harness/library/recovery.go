@@ -77,7 +77,7 @@ func (p *player) releaseStale(stale []*harness.Acquisition) {
 	p.finish(stale...)
 	p.awaitLossSignal(stale...)
 	var again *harness.Acquisition
-	if p.contenderLeaves() && !holding(p.rival()) {
+	if p.fault.reaction.ContenderLeaves() && !holding(p.rival()) {
 		p.step(script.StepRetry, func() { again = p.try(victim) })
 		if holding(again) {
 			p.keep(again)

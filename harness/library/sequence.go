@@ -35,7 +35,7 @@ func (p *player) playSequence(s script.Sequence) {
 // makeCalls makes the calls of s, the last as the fault's step if that has a name. After each, a waiter gets the
 // lock if that is free, and the observer tries what must be refused.
 func (p *player) makeCalls(s script.Sequence, last script.Step) {
-	mayExpire := p.probe.Fault != ""
+	mayExpire := p.probe.HasFault()
 	for i, c := range s {
 		call := func() {
 			p.makeCall(c)

@@ -115,7 +115,7 @@ func (p *player) victimTimeout() time.Duration {
 // It would take new leases with it.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
-	if !survived || p.fault.Effect == fault.ClockOffset && p.fault.Target != fault.Store {
+	if !survived || p.fault.Impact() == fault.Skews {
 		return 0
 	}
 	return p.fault.healedAt + p.Expiry - p.Now()

@@ -40,7 +40,7 @@ func MeasureApplication(ctx context.Context, lab *replica.Lab, s scenario.Scenar
 
 // measureCrash returns a run in which the leader crashes, and adds the time of the takeover to m.
 func measureCrash(ctx context.Context, lab *replica.Lab, s scenario.Scenario, m *history.Profile) (*harness.Result, error) {
-	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: replica.Crash, Profile: *m}
+	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: *m}
 	for range attempts {
 		crash, err := lab.Play(ctx, s)
 		if err != nil {
@@ -162,9 +162,10 @@ const maxStartSites = 16
 func (e *engine) planApplication(calm *harness.Result) {
 	e.add(script.Probe{Script: replica.InTurn})
 	e.add(script.Probe{Script: replica.Together})
+	var trigger fault.Trigger
 	plan := func(at script.Point, keep func(replica.Fault) bool) {
 		for _, f := range replica.Faults() {
-			p := script.Probe{Script: replica.InTurn, Point: at, Fault: f.Name}
+			p := script.Probe{Script: replica.InTurn, Point: at, Fault: fault.Fault{Effect: fault.Effect(f.Name), Trigger: trigger}}
 			if _, err := replica.FaultOf(p); err == nil && keep(f) {
 				e.add(p)
 			}
@@ -181,7 +182,7 @@ func (e *engine) planApplication(calm *harness.Result) {
 		return f.Inject.Effect == fault.ErrorReply || f.Inject.Effect == fault.ConflictReply
 	}
 	if len(leading) > 0 {
-		plan(script.Point{Step: replica.Leader, Index: replica.LockRequests, Op: "the lock's requests"}, func(f replica.Fault) bool { return answerable || !answers(f) })
+		plan(script.Point{Step: replica.Leader, Index: replica.LockRequests}, func(f replica.Fault) bool { return answerable || !answers(f) })
 	}
 	if e.Profile.Permanent {
 		e.noteNotTested("two replicas at work", "no standby took over after a crash, so one will hardly do so after another fault")
@@ -196,7 +197,7 @@ func (e *engine) planApplication(calm *harness.Result) {
 		e.noteNotTested("error-reply, conflict-reply", "the proxy knows no error for this protocol")
 	}
 	if answerable && work.LockRequests != "" {
-		plan(script.Point{Step: replica.Leader, Index: replica.AllRequests, Op: "all requests"}, func(f replica.Fault) bool {
+		plan(script.Point{Step: replica.Leader, Index: replica.AllRequests}, func(f replica.Fault) bool {
 			return f.Inject.Effect == fault.ErrorReply // the faults between requests lose or delay all
 		})
 	}
@@ -216,7 +217,8 @@ func (e *engine) planApplication(calm *harness.Result) {
 		}
 		if q.Answered > 0 && seen[q.Op] <= maxRepeats {
 			sites++
-			plan(script.Point{Step: replica.Starting, Index: sites, Op: q.Op, Nth: seen[q.Op]}, possible)
+			trigger = fault.Trigger{Op: q.Op, Nth: seen[q.Op]}
+			plan(script.Point{Step: replica.Starting, Index: sites}, possible)
 		}
 	}
 	for i, requests := range [][]wire.Request{starting, leading, waiting} {
@@ -262,7 +264,7 @@ func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
 		return mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind}
 	}
 	f, _ := replica.FaultOf(p) // it has run
-	return mechanism{call: cmp.Or(p.Point.Step, p.Script), trigger: f.Trigger, symptom: s.Kind}
+	return mechanism{call: cmp.Or(p.Point.Step, p.Script), trigger: disturbance(f.Trigger), symptom: s.Kind}
 }
 
 // describeApplication returns the title of an application's finding, and what to do about it.
@@ -286,7 +288,7 @@ func describeApplication(p script.Probe, s verdict.Symptom) (title, advice strin
 		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
 	case s.Kind == verdict.Stuck:
 		return cause + " leaves nobody working", "The lock must expire, and a replica must keep trying, or exit. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
-	case p.Fault == "":
+	case !p.HasFault():
 		return "A replica works without the lock, with no fault", "Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work."
 	case p.Point.Step == replica.Starting:
 		return cause + " at the start lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
@@ -17,15 +18,20 @@ import (
 
 // checkProxied returns an error if the lock does not depend on the requests that the proxy sees. While the
 // first of an acquire is held, the lock must be free. Once the last has been applied, it must be taken.
-func (e *engine) checkProxied(ctx context.Context, points []script.Point) error {
+func (e *engine) checkProxied(ctx context.Context, points []request) error {
 	if len(points) == 0 || e.simulated() || !e.subject.RealServer {
 		return nil
 	}
-	name := e.scriptOf[points[0].Step]
+	at := func(index int, effect fault.Effect, r script.Reaction) script.Probe {
+		return script.Probe{
+			Script: e.scriptOf[script.StepAcquire], Point: script.Point{Step: script.StepAcquire, Index: index},
+			Fault: fault.Fault{Effect: effect, Trigger: points[index-1].trigger()}, Reaction: r,
+		}
+	}
 	for retry := range attempts {
 		results, err := e.playEach(ctx, []script.Probe{
-			{Script: name, Point: points[0], Fault: script.CutIn},
-			{Script: name, Point: points[len(points)-1], Fault: script.DelayReply},
+			at(1, fault.DelayRequest, script.CutsIn),
+			at(len(points), fault.DelayReply, script.Stays),
 		}, retry)
 		if isProgramError(err) || errors.Is(err, errors.ErrUnsupported) {
 			return nil // the probes say so

@@ -48,7 +48,7 @@ func (c *catalog) insert(p script.Probe, l lane) *entry {
 	}
 	x, index := &entry{probe: p, calls: p.Calls(), lane: l}, len(c.entries)
 	c.entries, c.named[p.Name()] = append(c.entries, x), x
-	class, site := cmp.Or(p.Fault, p.Script)+" in "+string(p.FindStep().Call), p.Point.Step
+	class, site := cmp.Or(p.FaultName(), p.Script)+" in "+string(p.FindStep().Call), p.Point.Step
 	if x.generated() {
 		class, site = strings.Join(slices.Compact(slices.Sorted(slices.Values(x.calls.Features()))), "+"), p.Script
 	}
@@ -56,11 +56,11 @@ func (c *catalog) insert(p script.Probe, l lane) *entry {
 		c.sites[class] = numbering{}
 	}
 	x.order = []int{
-		rank(isFollowUp(p)), rank(p.Second.Fault != ""), strings.Count(p.Then, "+"),
-		c.sites[class].of(site), rank(p.Reaction != script.Stays), int(l), c.faults.of(p.Fault), index,
+		rank(isFollowUp(p)), rank(p.HasSecond()), strings.Count(p.Then, "+"),
+		c.sites[class].of(site), rank(p.Reaction != script.Stays), int(l), c.faults.of(p.FaultName()), index,
 	}
-	x.size = []int{rank(isFollowUp(p)), rank(l >= longLane), rank(p.Fault != "")}
-	if p.Fault == "" {
+	x.size = []int{rank(isFollowUp(p)), rank(l >= longLane), rank(p.HasFault())}
+	if !p.HasFault() {
 		x.size = append(x.size, rank(!x.generated()), len(x.calls), len(x.calls.Features()), index)
 	} else {
 		x.size = append(x.size, x.order...)
@@ -69,7 +69,7 @@ func (c *catalog) insert(p script.Probe, l lane) *entry {
 }
 
 func (c *catalog) cannotInject(x *entry) bool {
-	return c.unsupported[x.probe.Fault] != "" || c.unsupported[x.probe.Second.Fault] != ""
+	return c.unsupported[x.probe.FaultName()] != "" || c.unsupported[string(x.probe.Second.Fault.Effect)] != ""
 }
 
 // selected returns the entries that Config.Only selects, and that have run or will.
@@ -78,7 +78,7 @@ func (c *catalog) selected() []*entry {
 }
 
 // isFollowUp reports whether p has a continuation or a second fault.
-func isFollowUp(p script.Probe) bool { return p.Then != "" || p.Second.Fault != "" }
+func isFollowUp(p script.Probe) bool { return p.Then != "" || p.HasSecond() }
 
 // rank sorts false before true.
 func rank(b bool) int {

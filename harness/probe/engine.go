@@ -29,7 +29,7 @@ type Config struct {
 	// Budget, if the default probes leave some of it, is spent on longer scripts and more continuations.
 	Budget time.Duration
 	// Only, if set, selects probes: each element the probe with that name, or else those whose name begins
-	// with it, or whose fault has that name.
+	// with it, or whose fault or reaction has that name.
 	Only []string
 	// FailFast ends the run at the first confirmed violation that Accepted does not list.
 	FailFast bool

@@ -83,7 +83,7 @@ func (x *entry) add(r run) []*failure {
 func (x *entry) simplerThan(other *entry) bool { return slices.Compare(x.size, other.size) < 0 }
 
 // generated reports whether the probe is a generated script without a fault.
-func (x *entry) generated() bool { return x.probe.Fault == "" && x.probe.Script == x.calls.String() }
+func (x *entry) generated() bool { return !x.probe.HasFault() && x.probe.Script == x.calls.String() }
 
 // pending reports whether the probe's first run is waiting or under way.
 func (x *entry) pending() bool { return x.job != nil && len(x.runs) == 0 }
@@ -94,7 +94,7 @@ func (x *entry) undecided() bool {
 		return false
 	}
 	if x.runs[len(x.runs)-1].Outcome.Status == harness.ProbeNotReached { // requests vary, above all after a fault
-		return len(x.runs) == 1 && x.probe.Second.Fault == ""
+		return len(x.runs) == 1 && !x.probe.HasSecond()
 	}
 	return !usedUp(x.runs)
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/finding"
-	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -77,7 +76,7 @@ func (g *group) accompanies(graver *group) bool {
 // of its call. An example is "release/late/two-holders:release/2/delay-request:GET,DEL".
 func (e *engine) id(f *failure) string {
 	m, p := f.mechanism, f.entry.probe
-	namedAfterScript := m.trigger == script.NoFault && strings.TrimSuffix(m.call, reuseSuffix) == p.Name()
+	namedAfterScript := m.trigger == noFault && strings.TrimSuffix(m.call, reuseSuffix) == p.Name()
 	if !f.isBug() || namedAfterScript {
 		return m.kind()
 	}

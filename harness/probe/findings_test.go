@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
@@ -75,7 +76,7 @@ func TestFaultIsNotBlamedForACanceledWait(t *testing.T) {
 	for op, want := range map[history.Op]int{history.OpGiveUp: 1, history.OpRelease: 2} {
 		e, stuck := testEngine(), verdict.Symptom{Kind: verdict.Stuck, At: 2}
 		e.addFailure(script.Probe{Script: "A.acquire+B.wait+B.cancel"}, stuck)
-		r := e.resultOf(script.Probe{Script: "A.acquire+pass", Fault: "clock-ahead"}, stuck)
+		r := e.resultOf(script.Probe{Script: "A.acquire+pass", Fault: fault.Fault{Effect: fault.ClockOffset}}, stuck)
 		r.History = history.Events{{Op: op, At: 1}}
 		e.adopt(r)
 		if e.summarize(); len(e.Findings) != want {
@@ -98,8 +99,8 @@ func TestUnnamedRequestsAreNotTested(t *testing.T) {
 
 func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 	e := testEngine()
-	for _, f := range []string{"", "pause", "clock-ahead"} {
-		e.addFailure(script.Probe{Script: "A.acquire", Fault: f}, verdict.Symptom{Kind: verdict.TwoHolders})
+	for _, f := range []fault.Effect{"", fault.Pause, fault.ClockOffset} {
+		e.addFailure(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: f}}, verdict.Symptom{Kind: verdict.TwoHolders})
 	}
 	if e.summarize(); len(e.Findings) != 1 || e.Findings[0].ID != "A.acquire/no-fault/two-holders" || len(e.Findings[0].Probes) != 3 {
 		t.Errorf("got %+v", e.Findings)
@@ -109,7 +110,7 @@ func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 func TestLateGrantIsNotALateRelease(t *testing.T) {
 	for client, want := range map[int]string{script.Victim: "retry/any/two-holders", script.Observer: "release/late/two-holders"} {
 		s := verdict.Symptom{Kind: verdict.TwoHolders, Client: client, At: 5}
-		r := testEngine().addFailure(script.Probe{Script: "A.acquire", Fault: "server-restart"}, s).result()
+		r := testEngine().addFailure(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.StoreRestart, Target: fault.Store}}, s).result()
 		r.Outcome.Steps = []harness.StepSpan{{Step: script.StepRetry, From: 1}, {Step: script.StepLateRelease, From: 2}}
 		r.History = history.Events{{Op: history.OpRelease, At: 3}}
 		if got := mechanismOf(r, s).kind(); got != want {
@@ -131,8 +132,8 @@ func TestStalledSamplesDoNotCount(t *testing.T) {
 
 func TestOpaqueRequestsAreProbedByPosition(t *testing.T) {
 	write := wire.Request{Op: "write", Text: "write 9 bytes", Opaque: true}
-	points, _ := commonPoints(script.Step{Name: "release"}, slices.Repeat([]wire.Request{write}, 6), slices.Repeat([]wire.Request{write}, 5))
-	if len(points) != 5 || points[4] != (script.Point{Step: "release", Index: 5, Op: "write", Nth: 5}) {
+	points := commonPoints(script.Step{Name: "release"}, slices.Repeat([]wire.Request{write}, 6), slices.Repeat([]wire.Request{write}, 5))
+	if len(points) != 5 || points[4].trigger() != (fault.Trigger{Op: "write", Nth: 5}) {
 		t.Errorf("got %+v", points)
 	}
 }
@@ -149,9 +150,9 @@ func TestLossAtACrashIsNoLossSignal(t *testing.T) {
 
 // A second fault there would meet the turn with which the new process warms up, and nothing would end it.
 func TestNoSecondFaultFollowsACrash(t *testing.T) {
-	for first, want := range map[string]bool{"reset-request": true, script.VictimCrash: false} {
+	for first, want := range map[fault.Effect]bool{fault.ResetRequest: true, fault.Crash: false} {
 		e := testEngine()
-		x := e.addFailure(script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: first})
+		x := e.addFailure(script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: fault.Fault{Effect: first}})
 		x.result().Firings = []sim.Firing{{At: 1}}
 		x.result().Requests = []wire.Request{{Op: "VERSION", Sent: 2, Delivered: 2, Answered: 3}}
 		e.planSecondFaults()
@@ -163,7 +164,7 @@ func TestNoSecondFaultFollowsACrash(t *testing.T) {
 
 func TestViolationUnderAServerFaultIsConfirmed(t *testing.T) {
 	e := testEngine()
-	p := script.Probe{Script: script.Hold, Point: script.Point{Step: script.StepHold}, Fault: script.ServerClockAhead}
+	p := script.Probe{Script: script.Hold, Point: script.Point{Step: script.StepHold}, Fault: fault.Fault{Effect: fault.StoreClock, Target: fault.Store}}
 	x := e.addFailure(p, verdict.Symptom{Kind: verdict.NeverTold, Timing: true}, verdict.Symptom{Kind: verdict.TwoHolders, Grade: verdict.GradeLimitation})
 	if err := e.review(); err != nil || x.job == nil {
 		t.Errorf("the probe is not repeated: %v", err)
@@ -188,7 +189,7 @@ func TestLeaseThatEndsByItselfIsOneFinding(t *testing.T) {
 	e := testEngine()
 	e.addFailure(script.Probe{Script: "A.acquire+A.renew"}, verdict.Symptom{Kind: verdict.TwoHolders})
 	e.addFailure(script.Probe{Script: "A.acquire+pass"}, verdict.Symptom{Kind: verdict.TwoHolders})
-	e.addFailure(script.Probe{Script: "A.try+A.release", Fault: "reset-request"}, verdict.Symptom{Kind: verdict.TwoHolders})
+	e.addFailure(script.Probe{Script: "A.try+A.release", Fault: fault.Fault{Effect: fault.ResetRequest}}, verdict.Symptom{Kind: verdict.TwoHolders})
 	e.addFailure(script.Probe{Script: "A.try+A.crash"}, verdict.Symptom{Kind: verdict.Stuck})
 	if e.summarize(); len(e.Findings) != 2 || e.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
 		t.Errorf("got %+v", e.Findings)
@@ -200,7 +201,7 @@ func TestHangsOfAnUndisturbedClientAreOneFinding(t *testing.T) {
 	for _, name := range []string{"A.acquire+A.renew", "A.try+A2.wait", script.Hold} {
 		e.addFailure(script.Probe{Script: name}, verdict.Symptom{Kind: verdict.CallHangs, Client: script.Observer})
 	}
-	e.addFailure(script.Probe{Script: "A.acquire+pass", Fault: "partition"}, verdict.Symptom{Kind: verdict.CallHangs})
+	e.addFailure(script.Probe{Script: "A.acquire+pass", Fault: fault.Fault{Effect: fault.Partition}}, verdict.Symptom{Kind: verdict.CallHangs})
 	if e.summarize(); len(e.Findings) != 1 {
 		t.Errorf("got %d findings", len(e.Findings))
 	}

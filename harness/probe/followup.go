@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/wire"
@@ -26,7 +27,7 @@ func (x *entry) followsUp() bool {
 // first probe that did so, or all of them.
 func (e *engine) planContinuations(all bool) {
 	type outcome struct {
-		trigger script.Trigger
+		trigger disturbance
 		script.Situation
 		// pending is set if a release has failed before it reached the server, where the lease thus lives on.
 		pending bool
@@ -37,7 +38,7 @@ func (e *engine) planContinuations(all bool) {
 			continue
 		}
 		lost := slices.ContainsFunc(x.result().Requests, func(q wire.Request) bool { return q.Fault != "" && q.Delivered == 0 })
-		o := outcome{p.FindFault().Trigger, *s, lost && s.Victim.Phase == script.PhaseUnreleased}
+		o := outcome{disturbanceOf(p.Fault, p.Reaction), *s, lost && s.Victim.Phase == script.PhaseUnreleased}
 		if e.covered[o] && !all {
 			continue
 		}
@@ -56,7 +57,7 @@ func (e *engine) planContinuations(all bool) {
 // operation that the victim never sends without a fault. After a crash, those are of a new process starting.
 // It also adds the fixed pairs of faults.
 func (e *engine) planSecondFaults() {
-	for _, p := range filter(cutsAfterMiscount(e.entries), e.selectsFollowUp) {
+	for _, p := range filter(e.cutsAfterMiscount(), e.selectsFollowUp) {
 		e.add(p)
 	}
 	for _, r := range e.samples {
@@ -64,7 +65,7 @@ func (e *engine) planSecondFaults() {
 			e.covered[q.Op] = true
 		}
 	}
-	for _, x := range filter(e.entries, func(x *entry) bool { return x.followsUp() && x.probe.Fault != script.VictimCrash }) {
+	for _, x := range filter(e.entries, func(x *entry) bool { return x.followsUp() && x.probe.Fault.Impact() != fault.Kills }) {
 		p, step, count, index := x.probe, x.probe.FindStep(), map[string]int{}, 0
 		span, _ := findStep(x.result(), step.Name)
 		var previous wire.Request
@@ -79,11 +80,11 @@ func (e *engine) planSecondFaults() {
 				continue
 			}
 			e.covered[site], index = true, index+1
-			p.Second.Point = script.Point{Index: index, Op: q.Op, Nth: count[q.Op]}
 			planned := len(e.entries)
-			for f := range e.faultsAt(step, p.Second.Point, q) {
-				p.Second.Fault = f.Name
-				if !needsOwn(script.Probe{Point: p.Second.Point, Fault: f.Name}) && e.selectsFollowUp(p) {
+			for f, r := range e.faultsAt(step, request{q, count[q.Op]}) {
+				p.Second = script.Second{Index: index, Fault: f, Reaction: r}
+				plain := !r.ContenderLeaves() && r != script.Overlaps
+				if plain && !needsOwn(script.Probe{Fault: f}) && e.selectsFollowUp(p) {
 					e.add(p)
 				}
 			}
@@ -94,15 +95,18 @@ func (e *engine) planSecondFaults() {
 
 // cutsAfterMiscount returns probes that cut a holder off after each of the two faults that can make it count its lease
 // wrongly: a slow reply to a renewal, and a clock that is set back. Otherwise its next renewal would hide the mistake.
-func cutsAfterMiscount(planned []*entry) (probes []script.Probe) {
-	for _, x := range planned {
-		slow, clock, at := x.probe, x.probe, x.probe.Point
-		if at.Step != script.StepHold || slow.Fault != script.SlowReply || isFollowUp(slow) {
+func (e *engine) cutsAfterMiscount() (probes []script.Probe) {
+	for _, x := range e.entries {
+		slow := x.probe
+		if slow.Point.Step != script.StepHold || slow.Reaction != script.Brief || isFollowUp(slow) {
 			continue
 		}
-		slow.Second = script.Second{Point: script.Point{Index: 1, Op: at.Op, Nth: at.Nth + 1}, Fault: script.CutRequest}
-		clock.Second = script.Second{Point: script.Point{Index: at.Index, Op: at.Op, Nth: at.Nth}, Fault: script.CutRequest}
-		clock.Point, clock.Fault = script.Point{Step: at.Step}, script.ClockBehind
+		cut := func(index, nth int) script.Second {
+			at := fault.Trigger{Op: slow.Fault.Op, Moment: fault.Sent, Nth: nth}
+			return script.Second{Index: index, Fault: fault.Fault{Effect: fault.Partition, Trigger: at}, Reaction: script.Tries}
+		}
+		clock := e.named["hold/0/clock-behind"].probe
+		slow.Second, clock.Second = cut(1, slow.Fault.Nth+1), cut(slow.Point.Index, slow.Fault.Nth)
 		probes = append(probes, slow, clock)
 	}
 	return probes

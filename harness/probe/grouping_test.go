@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/script"
@@ -21,19 +22,19 @@ func lockProbes() []script.Probe {
 	return []script.Probe{
 		{Script: "A.acquire"}, {Script: "A.acquire+pass"}, {Script: "A.acquire+A2.try"}, {Script: "A.acquire+A2.try+A.acquire-other"},
 		{Script: script.Hold},
-		{Script: script.Once, Point: release, Fault: "delay-request"},
-		{Script: script.Once, Point: release, Fault: "reset-request"},
-		{Script: script.Once, Point: release, Fault: "reset-request", Then: "pass"},
-		{Script: script.Once, Point: release, Fault: "reset-request", Then: "pass+B.try"},
-		{Script: script.Once, Point: release, Fault: "reset-request", Second: script.Second{Fault: "lose-reply"}},
-		{Script: script.Hold, Point: script.Point{Step: "hold"}, Fault: script.ServerClockAhead},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.DelayRequest}},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}, Then: "pass"},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}, Then: "pass+B.try"},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}, Second: script.Second{Fault: fault.Fault{Effect: fault.LoseReply}}},
+		{Script: script.Hold, Point: script.Point{Step: "hold"}, Fault: fault.Fault{Effect: fault.StoreClock, Target: fault.Store}},
 	}
 }
 
 func applicationProbes() []script.Probe {
 	probes := []script.Probe{{Script: replica.InTurn}, {Script: replica.Together}}
-	for _, name := range []string{"reset-request", "error-reply", script.ConflictReply} {
-		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader, Index: replica.LockRequests}, Fault: name})
+	for _, name := range []fault.Effect{fault.ResetRequest, fault.ErrorReply, fault.ConflictReply} {
+		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader, Index: replica.LockRequests}, Fault: fault.Fault{Effect: name}})
 	}
 	return probes
 }

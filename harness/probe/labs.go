@@ -74,14 +74,10 @@ func (l labs) laneOf(p script.Probe) lane {
 	return mainLane
 }
 
-func disturbsServer(p script.Probe) bool {
-	f, _ := p.Injected(0)
-	return f.Target == fault.Store
-}
+func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store }
 
 // needsOwn reports whether the fault of p needs a process or the server to itself.
 func needsOwn(p script.Probe) bool {
-	f, _ := p.Injected(0)
-	return f.Target == fault.Store || f.Effect == fault.ClockOffset || f.Effect == fault.Pause ||
-		p.Fault == script.LongPartition
+	wholeProcess := p.Fault.Impact() == fault.Skews || p.Fault.Impact() == fault.Pauses
+	return disturbsServer(p) || wholeProcess || p.Reaction == script.Long
 }

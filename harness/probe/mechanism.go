@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
@@ -17,19 +18,42 @@ import (
 // mechanism is what the probes of a finding have in common: a symptom, and what led to it.
 type mechanism struct {
 	call    string // a script.CallKind, a step after the fault, a script, or lockCall if the symptom says it all
-	trigger script.Trigger
+	trigger disturbance
 	symptom verdict.SymptomKind
 	// lacks and declare are as in the symptom.
 	lacks   string
 	declare history.Contract
 }
 
+// A disturbance says how a fault disturbs a call. It is the second part of the kind of a finding.
+type disturbance string
+
 const (
+	noFault         disturbance = "no-fault"
+	lateCall        disturbance = "late"
+	interruptedCall disturbance = "interrupted"
+	canceledCall    disturbance = "canceled"
+	clockSkew       disturbance = "clock"
+	serverDown      disturbance = "server"
+	serverBroken    disturbance = "server-contract"
 	// anyFault is the trigger of a symptom that does not depend on the kind of fault.
-	anyFault script.Trigger = "any"
+	anyFault disturbance = "any"
 	// afterFault is that of a symptom which needs a continuation. The call is then its name.
-	afterFault script.Trigger = "after-fault"
+	afterFault disturbance = "after-fault"
 )
+
+func disturbanceOf(f fault.Fault, r script.Reaction) disturbance {
+	switch r {
+	case script.Cancels, script.CancelsEarly:
+		return canceledCall
+	case script.Overlaps:
+		return lateCall
+	}
+	return cmp.Or(map[fault.Impact]disturbance{
+		fault.Delays: lateCall, fault.Pauses: lateCall, fault.Cuts: interruptedCall, fault.Kills: interruptedCall,
+		fault.Skews: clockSkew, fault.Outage: serverDown, fault.BreaksContract: serverBroken,
+	}[f.Impact()], noFault)
+}
 
 // The calls of the mechanisms that are not named after one of the victim's.
 const (
@@ -65,7 +89,7 @@ func (m mechanism) sameCall(o mechanism) bool {
 func featuresOf(r *harness.Result, s verdict.Symptom) []string {
 	p := r.Scenario.Probe
 	features := p.Calls().Features()
-	if p.Fault != "" {
+	if p.HasFault() {
 		features = append(features, script.VerbCrash)
 	}
 	if slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpGiveUp && time.Duration(e.At) < s.At }) {
@@ -92,8 +116,8 @@ func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 	switch {
 	case m.undeclared():
 		m.trigger = undeclaredTrigger(s.Declare)
-	case excusable && p.FindFault().Trigger == script.Breach:
-		m.call, m.trigger = serverCall, script.Trigger(p.Fault)
+	case excusable && p.Fault.Impact() == fault.BreaksContract:
+		m.call, m.trigger = serverCall, disturbance(p.Fault.Effect)
 	case excusable:
 	case r.Scenario.Application != nil:
 		return applicationMechanism(*p, s)
@@ -104,7 +128,7 @@ func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 }
 
 // undeclaredTrigger returns the trigger of the symptoms that c would allow, such as "undeclared-fixed".
-func undeclaredTrigger(c history.Contract) script.Trigger {
+func undeclaredTrigger(c history.Contract) disturbance {
 	name := "undeclared"
 	if c.Lease != "" {
 		name += "-" + string(c.Lease)
@@ -112,24 +136,24 @@ func undeclaredTrigger(c history.Contract) script.Trigger {
 	if c.SharedByThreads {
 		name += "-sharing"
 	}
-	return script.Trigger(name)
+	return disturbance(name)
 }
 
 // lockMechanism classifies a symptom of a lock by the call and the fault that led to it.
 func lockMechanism(r *harness.Result, s verdict.Symptom) mechanism {
 	p := r.Scenario.Probe
-	m := mechanism{call: string(p.FindStep().Call), trigger: p.FindFault().Trigger, symptom: s.Kind}
+	m := mechanism{call: string(p.FindStep().Call), trigger: disturbanceOf(p.Fault, p.Reaction), symptom: s.Kind}
 	switch {
-	case p.Fault == "":
+	case !p.HasFault():
 		m.call = strings.TrimPrefix(p.Script, "try-")
 	case p.Then != "":
 		m.call, m.trigger = p.Then, afterFault
-	case p.Second.Fault != "":
-		m.call, m.trigger = secondCall, script.Probe{Fault: p.Second.Fault}.FindFault().Trigger
+	case p.HasSecond():
+		m.call, m.trigger = secondCall, disturbanceOf(p.Second.Fault, p.Second.Reaction)
 	}
 	step := stepAt(r, s.At)
 	during := step.Step
-	if p.Fault == "" && during == script.StepReuse && harms(s.Kind) {
+	if !p.HasFault() && during == script.StepReuse && harms(s.Kind) {
 		m.call += reuseSuffix
 	}
 	if during == script.StepLateRelease && !slices.ContainsFunc(r.History, func(e history.Event) bool {
@@ -140,18 +164,18 @@ func lockMechanism(r *harness.Result, s verdict.Symptom) mechanism {
 	if during == script.StepLateRelease && s.Kind == verdict.TwoHolders && s.Client == script.Victim {
 		during = script.StepRetry // whose grant came late
 	}
-	lateRelease := mechanism{call: string(script.Releasing), trigger: script.Late, symptom: s.Kind}
+	lateRelease := mechanism{call: string(script.Releasing), trigger: lateCall, symptom: s.Kind}
 	general := []verdict.SymptomKind{
 		verdict.StaleHolder, verdict.SharedByThreads, verdict.ExpiredGrant, verdict.StaleToken,
 		verdict.NoWait, verdict.LeaseDropped, verdict.Unreplicated, verdict.ShortLease, verdict.StaleRenewal,
 		verdict.LostAfterRelease,
 	}
 	switch {
-	case s.Kind == verdict.LeaseDropped && p.Fault == script.ConflictReply: // a library may retry these errors alone
-		m.call, m.trigger = lockCall, script.ConflictReply
+	case s.Kind == verdict.LeaseDropped && p.Fault.Effect == fault.ConflictReply: // a library may retry these errors alone
+		m.call, m.trigger = lockCall, disturbance(fault.ConflictReply)
 	case slices.Contains(general, s.Kind):
 		m.call, m.trigger = lockCall, anyFault
-	case s.Kind == verdict.CallHangs && s.Client != script.Victim && m.trigger != script.ServerDown:
+	case s.Kind == verdict.CallHangs && s.Client != script.Victim && m.trigger != serverDown:
 		return plainHang
 	case s.Kind == verdict.Blocked:
 		m.call, m.trigger = string(p.FindStep().Call), anyFault
@@ -159,11 +183,11 @@ func lockMechanism(r *harness.Result, s verdict.Symptom) mechanism {
 		m.call, m.trigger = string(script.Renewing), anyFault
 	case harms(s.Kind) && followsLateRelease(r.History, s.At):
 		return lateRelease
-	case m.trigger == script.ClockSkew:
+	case m.trigger == clockSkew:
 		m.call = lockCall
 	case harms(s.Kind) && during == script.StepLateRelease:
 		return lateRelease
-	case harms(s.Kind) && p.Fault != "" && m.call != secondCall && (during == script.StepRetry || during == script.StepReuse):
+	case harms(s.Kind) && p.HasFault() && m.call != secondCall && (during == script.StepRetry || during == script.StepReuse):
 		m.call, m.trigger = during, anyFault
 	}
 	return m
@@ -241,52 +265,52 @@ func (m mechanism) title(p script.Probe) string {
 	case m.call == lockCall && m.trigger == anyFault:
 		return effect.noun
 	case m.call == serverCall:
-		return map[script.Trigger]string{
-			script.ServerClockAhead: "A server's clock jump ", script.ServerLosesWrites: "A lost write ",
+		return map[disturbance]string{
+			disturbance(fault.StoreClock): "A server's clock jump ", disturbance(fault.LostWrite): "A lost write ",
 		}[m.trigger] + effect.verb
-	case m.trigger == script.NoFault && p.FindScript().Title == "" && strings.Contains(p.Script, script.VictimCrash):
+	case m.trigger == noFault && p.FindScript().Title == "" && strings.Contains(p.Script, script.VerbCrash):
 		return effect.noun + ", after a crash"
-	case m.trigger == script.NoFault && p.FindScript().Title == "":
+	case m.trigger == noFault && p.FindScript().Title == "":
 		return effect.noun + ", without any fault"
 	case m.trigger == afterFault:
 		return effect.noun + ", in the calls after a fault"
 	case m.call == secondCall:
 		return effect.noun + ", after a second fault"
 	}
-	cause := map[script.Trigger]string{
-		script.Late: "A late %s", script.Interrupted: "An interrupted %s", script.Canceled: "A canceled %s",
-		script.ServerDown: "A server outage during the %s", script.ClockSkew: "A client's clock skew%.0s",
-		script.NoFault: p.FindScript().Title + "%.0s", anyFault: "The %s after a fault",
-		script.Breach: "A server fault during the %s",
+	cause := map[disturbance]string{
+		lateCall: "A late %s", interruptedCall: "An interrupted %s", canceledCall: "A canceled %s",
+		serverDown: "A server outage during the %s", clockSkew: "A client's clock skew%.0s",
+		noFault: p.FindScript().Title + "%.0s", anyFault: "The %s after a fault",
+		serverBroken: "A server fault during the %s",
 	}[m.trigger]
 	return fmt.Sprintf(cause, m.call) + " " + effect.verb
 }
 
 var titles = map[string]string{
-	"release/late/two-holders":               "A late release removes the next holder's lock",
-	"release/late/lease-lost":                "A late release ends the next holder's lease",
-	"retry/any/two-holders":                  "A client that lost the lock takes it from the next holder",
-	"reuse/any/two-holders":                  "After a fault, the client's next lease does not hold",
-	"reuse/any/lease-lost":                   "After a fault, the client loses its next lease",
-	"renewal/any/told-late":                  "A holder is told of its loss more than a lease too late",
-	"lock/any/stale-token":                   "A holder whose lease has ended has the higher token",
-	"lock/any/unreplicated":                  "The lock is granted before a replica has it",
-	"lock/any/no-wait":                       "A blocking acquire gives up at once",
-	"lock/any/lease-dropped":                 "A brief fault costs the holder its lease",
-	"lock/conflict-reply/lease-dropped":      "A retriable error costs the holder its lease",
-	"burst/no-fault/two-holders":             "Plain contention, with no fault, gives two holders",
-	"renewal/any/never-told":                 "A holder that lost the lock never gets the loss signal",
-	"lock/any/expired-grant":                 "A waiter is granted a lease that has already expired",
-	"lock/any/stale-holder":                  "A holder whose lease has ended goes on believing in it",
-	"lock/any/call-hangs":                    "A call of an undisturbed client never returns",
-	"lock/any/call-fails":                    "A call of an undisturbed client fails",
-	"lock/any/short-lease":                   "The lease is shorter than the ttl",
-	"lock/any/stale-renewal":                 "A renewal succeeds after another client has held the lock",
-	"lock/any/lost-after-release":            "The loss signal comes after a successful release",
-	"lock/any/stuck":                         "A fault leaves the lock held, since it never expires",
-	"lock/any/shared-by-threads":             "Threads of one client do not exclude each other",
-	"server/server-clock-ahead/two-holders":  "If the server's clock jumps, leases end early",
-	"server/server-loses-writes/two-holders": "If a failover loses a write, the lock is granted twice",
+	"release/late/two-holders":          "A late release removes the next holder's lock",
+	"release/late/lease-lost":           "A late release ends the next holder's lease",
+	"retry/any/two-holders":             "A client that lost the lock takes it from the next holder",
+	"reuse/any/two-holders":             "After a fault, the client's next lease does not hold",
+	"reuse/any/lease-lost":              "After a fault, the client loses its next lease",
+	"renewal/any/told-late":             "A holder is told of its loss more than a lease too late",
+	"lock/any/stale-token":              "A holder whose lease has ended has the higher token",
+	"lock/any/unreplicated":             "The lock is granted before a replica has it",
+	"lock/any/no-wait":                  "A blocking acquire gives up at once",
+	"lock/any/lease-dropped":            "A brief fault costs the holder its lease",
+	"lock/conflict-reply/lease-dropped": "A retriable error costs the holder its lease",
+	"burst/no-fault/two-holders":        "Plain contention, with no fault, gives two holders",
+	"renewal/any/never-told":            "A holder that lost the lock never gets the loss signal",
+	"lock/any/expired-grant":            "A waiter is granted a lease that has already expired",
+	"lock/any/stale-holder":             "A holder whose lease has ended goes on believing in it",
+	"lock/any/call-hangs":               "A call of an undisturbed client never returns",
+	"lock/any/call-fails":               "A call of an undisturbed client fails",
+	"lock/any/short-lease":              "The lease is shorter than the ttl",
+	"lock/any/stale-renewal":            "A renewal succeeds after another client has held the lock",
+	"lock/any/lost-after-release":       "The loss signal comes after a successful release",
+	"lock/any/stuck":                    "A fault leaves the lock held, since it never expires",
+	"lock/any/shared-by-threads":        "Threads of one client do not exclude each other",
+	"server/store-clock/two-holders":    "If the server's clock jumps, leases end early",
+	"server/lost-write/two-holders":     "If a failover loses a write, the lock is granted twice",
 }
 
 // An effect describes a symptom after its cause, and by itself.
@@ -329,7 +353,7 @@ var optional = map[string]protocol.Capability{
 // advice says what to do about a finding, unless the title makes that plain.
 func (m mechanism) advice(p script.Probe, grade Grade) string {
 	calls := p.Calls()
-	refused := m.trigger == script.NoFault && (m.symptom == verdict.CallFails || m.symptom == verdict.CallHangs)
+	refused := m.trigger == noFault && (m.symptom == verdict.CallFails || m.symptom == verdict.CallHangs)
 	switch {
 	case refused && len(calls) > 0 && optional[calls[len(calls)-1].Verb()] != "":
 		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.", optional[calls[len(calls)-1].Verb()])
@@ -349,7 +373,7 @@ func (m mechanism) advice(p script.Probe, grade Grade) string {
 		return "Give each thread its own client, or put a local mutex in front of the lock."
 	case m.symptom == verdict.Stuck && m.call == lockCall:
 		return "Provide a way for an operator to free the lock."
-	case m.call == serverCall && m.trigger == script.ServerClockAhead:
+	case m.call == serverCall && m.trigger == disturbance(fault.StoreClock):
 		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
 	case m.call == serverCall:
 		return "Replicate synchronously, or use a store with consensus."

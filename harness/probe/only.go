@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/script"
 )
 
@@ -35,12 +36,12 @@ func (e *engine) selectEntries() error {
 func (e *engine) lookUp(name string) (found []*entry, exact bool) {
 	step, rest, _ := strings.Cut(name, "/")
 	_, variant, _ := strings.Cut(rest, "/")
-	fault, reaction, _ := strings.Cut(variant, "/")
-	valid := script.Probe{Fault: fault}.FaultIndex() >= 0 && script.Reaction(reaction).Valid()
+	effect, reaction, _ := strings.Cut(variant, "/")
+	valid := slices.Contains(fault.Effects(), fault.Effect(effect)) && script.Reaction(reaction).Valid()
 	// The request that a name refers to may be gone from a version that has been fixed.
 	for i, selects := range []func(p script.Probe) bool{
 		func(p script.Probe) bool { return p.Name() == name },
-		func(p script.Probe) bool { return strings.HasPrefix(p.Name(), name) || p.Fault == name },
+		func(p script.Probe) bool { return matches(p, name) },
 		func(p script.Probe) bool { return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant) },
 		func(p script.Probe) bool { return p.Name() == e.scriptOf[step] && valid },
 	} {
@@ -53,6 +54,12 @@ func (e *engine) lookUp(name string) (found []*entry, exact bool) {
 		}
 	}
 	return nil, false
+}
+
+// matches reports whether name begins that of p, or is that of its fault, its reaction or both.
+func matches(p script.Probe, name string) bool {
+	effect, reaction := p.FaultName(), string(p.Reaction)
+	return strings.HasPrefix(p.Name(), name) || slices.Contains([]string{effect, reaction, effect + "/" + reaction}, name)
 }
 
 // parentName returns the name of a probe without its continuation or its second fault.
@@ -71,6 +78,6 @@ func (e *engine) selectsFollowUp(p script.Probe) bool {
 		if name != parentName(name) {
 			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, parentName(name)))
 		}
-		return strings.HasPrefix(p.Name(), name) || p.Fault == name
+		return matches(p, name)
 	})
 }

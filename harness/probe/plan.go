@@ -50,7 +50,7 @@ func (e *engine) planScripts() (sites []string) {
 
 // plan measures the lock, records the requests of the scripts without faults, and lists the probes. It returns the
 // requests of a plain acquire, unless they vary.
-func (e *engine) plan(ctx context.Context) (acquire []script.Point, err error) {
+func (e *engine) plan(ctx context.Context) (acquire []request, err error) {
 	if err := e.measure(ctx); err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (e *engine) noteUnnamedRequests(runs []*harness.Result) {
 
 // planStep adds the probes of a script's step, given runs without faults. It returns the requests of the step,
 // and whether the runs had no others.
-func (e *engine) planStep(name string, runs []*harness.Result) (points []script.Point, complete bool) {
+func (e *engine) planStep(name string, runs []*harness.Result) (points []request, complete bool) {
 	step := script.Probe{Script: name}.FindStep()
 	call := Call{Step: step.Name, step: step}
 	first := e.scriptOf[step.Name] == ""
@@ -175,9 +175,9 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []script.
 		e.noteUnreached(name, call.Step)
 		return nil, false
 	}
-	e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step}}, wire.Request{}, !first)
-	points, requests, complete := e.points(step, runs)
-	for _, q := range requests {
+	e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step}}, request{}, !first)
+	points, complete = e.points(step, runs)
+	for _, q := range points {
 		call.Ops = append(call.Ops, q.Op)
 	}
 	onlyNew := step.Secondary || !first && step.Repeats
@@ -186,9 +186,8 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []script.
 		known := slices.ContainsFunc(e.Calls, func(c Call) bool {
 			return onlyNew && c.step.Call == step.Call && slices.Contains(c.Ops, at.Op) || c.step.Name == step.Name && slices.Equal(c.Ops, call.Ops)
 		})
-		at.Step = call.Step
 		if !known || i == 0 {
-			e.planPoint(script.Probe{Script: name, Point: at}, requests[i], known)
+			e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step, Index: i + 1}}, at, known)
 		}
 		if !known {
 			e.Coverage.Requests++
@@ -203,39 +202,47 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []script.
 	return points, complete
 }
 
-// planPoint adds a probe for each fault that can begin at the point of p, and each of its reactions. If the
-// point is known from an earlier script, that is only done for the faults of every hold.
-func (e *engine) planPoint(p script.Probe, q wire.Request, known bool) {
-	for f, site := range e.faultsAt(p.FindStep(), p.Point, q) {
-		if known && (!site.EveryHold || !p.FindStep().Holds()) {
-			continue
-		}
-		p.Fault = f.Name
-		for i := range max(1, len(site.Reactions)) {
-			p.Reaction = script.Stays
-			if site.Reactions != nil {
-				p.Reaction = site.Reactions[i]
-			}
+// A request is one of the victim's in a step, and the nth there with its operation. The zero request stands for
+// the start of the step.
+type request struct {
+	wire.Request
+	nth int
+}
+
+func (q request) trigger() fault.Trigger { return fault.Trigger{Op: q.Op, Nth: q.nth} }
+
+// planPoint adds a probe for each fault and reaction at the point of p, where the request is q.
+func (e *engine) planPoint(p script.Probe, q request, known bool) {
+	step := p.FindStep()
+	for p.Fault, p.Reaction = range e.faultsAt(step, q) {
+		if !known || step.Holds() && inEveryHold(p) {
 			e.add(p)
 		}
 	}
 }
 
-// faultsAt yields the faults that can begin at a point of a step, where the request is q.
-func (e *engine) faultsAt(step script.Step, at script.Point, q wire.Request) iter.Seq2[script.Fault, script.Site] {
-	return func(yield func(script.Fault, script.Site) bool) {
-		for _, f := range script.Faults() {
-			for _, site := range f.Sites {
-				unanswered := site.Inject.FiresAt() == fault.Applied && q.Answered == 0
-				if site.AtRequest() != (at.Index > 0) || !site.Selects(step) || site.NeedsConflict() && !q.Conflicts || unanswered {
-					continue
-				}
-				if site.Answers() && q.Opaque {
-					e.unsupported[f.Name] = "the protocol is unknown"
-				}
-				if !yield(f, site) {
-					return
-				}
+// inEveryHold reports whether the fault of p is also injected in a hold whose requests are known from an earlier
+// script. A library may start its renewals and its loss signal separately for each way to get a lease.
+func inEveryHold(p script.Probe) bool {
+	if p.Fault.AtRequest() {
+		return p.Fault.Effect == fault.ResetRequest
+	}
+	return p.Fault.Effect == fault.Partition && p.Reaction != script.Long
+}
+
+// faultsAt is like step.Faults, without those that cannot fire at q.
+func (e *engine) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, script.Reaction] {
+	return func(yield func(fault.Fault, script.Reaction) bool) {
+		for f, reaction := range step.Faults(q.trigger(), e.Profile.Timing(e.Scenario.TTL.D()).Period) {
+			unanswered := f.FiresAt() == fault.Applied && q.Answered == 0
+			if unanswered || f.Effect.NeedsProtocol() && !q.Conflicts {
+				continue
+			}
+			if fault.Describe(f.Effect).Answers && q.Opaque {
+				e.unsupported[string(f.Effect)] = "the protocol is unknown"
+			}
+			if !yield(f, reaction) {
+				return
 			}
 		}
 	}
@@ -243,25 +250,23 @@ func (e *engine) faultsAt(step script.Step, at script.Point, q wire.Request) ite
 
 // points returns the requests of a step that occur in all runs, and whether there are no others. If none does,
 // it returns those that any run suggests, so that their probes are either run or listed as not reached.
-func (e *engine) points(step script.Step, runs []*harness.Result) (points []script.Point, requests []wire.Request, complete bool) {
+func (e *engine) points(step script.Step, runs []*harness.Result) (points []request, complete bool) {
 	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
-	points, requests = commonPoints(step, first, last)
+	points = commonPoints(step, first, last)
 	complete = len(points) == len(first) && len(points) == len(last)
 	for _, sample := range [][]wire.Request{first, last} {
 		if len(points) == 0 && !step.Secondary {
-			points, requests = commonPoints(step, sample, sample)
+			points = commonPoints(step, sample, sample)
 		}
 	}
 	if step.Name == script.StepHold && runs[0].Scenario.Probe.Calls().Contains(script.Probe{Script: script.Hold}.Calls()) { // a later renewal may differ
-		later, laterRequests := commonPoints(step, e.renewals, e.renewals)
-		for i, at := range later {
-			if !slices.ContainsFunc(points, func(known script.Point) bool { return known.Op == at.Op }) {
-				at.Index = len(points) + 1
-				points, requests = append(points, at), append(requests, laterRequests[i])
+		for _, later := range commonPoints(step, e.renewals, e.renewals) {
+			if !slices.ContainsFunc(points, func(known request) bool { return known.Op == later.Op }) {
+				points = append(points, later)
 			}
 		}
 	}
-	return points, requests, complete
+	return points, complete
 }
 
 // maxRepeats is how many requests with the same operation are probed in a step that polls or renews. The
@@ -270,20 +275,19 @@ func (e *engine) points(step script.Step, runs []*harness.Result) (points []scri
 const maxRepeats, maxOpaqueRepeats = 2, 4
 
 // commonPoints returns the requests that two samples of a step have in common.
-func commonPoints(step script.Step, first, last []wire.Request) (points []script.Point, requests []wire.Request) {
+func commonPoints(step script.Step, first, last []wire.Request) (points []request) {
 	seen, texts := map[string]int{}, map[string]bool{}
 	for _, q := range first {
 		seen[q.Op]++
-		poll := seen[q.Op] > maxRepeats || texts[q.Text] && q.Op == requests[len(requests)-1].Op
+		poll := seen[q.Op] > maxRepeats || texts[q.Text] && q.Op == points[len(points)-1].Op
 		if q.Opaque {
 			poll = seen[q.Op] > maxOpaqueRepeats
 		}
 		inLast := len(filter(last, func(other wire.Request) bool { return other.Op == q.Op }))
 		if seen[q.Op] <= inLast && (!poll || !step.Repeats) {
 			texts[q.Text] = true
-			requests = append(requests, q)
-			points = append(points, script.Point{Step: step.Name, Index: len(requests), Op: q.Op, Nth: seen[q.Op]})
+			points = append(points, request{q, seen[q.Op]})
 		}
 	}
-	return points, requests
+	return points
 }

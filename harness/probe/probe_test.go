@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/finding"
@@ -132,19 +133,19 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, noDeadline: true, fragileAfterWait: true}, "renewal/interrupted/two-holders", "B.acquire+A.wait+B.release+pass/1/reset-request"},
 		{toy{neverSignals: true}, "renewal/any/never-told", ""},
 		{toy{renews: true, neverSignals: true}, "renewal/any/never-told", ""},
-		{toy{renews: true, renewalFromReply: true}, "second-fault/interrupted/two-holders", "hold/2/slow-reply/then/1/cut-request"},
-		{toy{renews: true, wallClock: true}, "second-fault/interrupted/two-holders", "hold/0/clock-behind/then/1/cut-request"},
+		{toy{renews: true, renewalFromReply: true}, "second-fault/interrupted/two-holders", "hold/2/delay-reply/brief/then/1/partition/tries"},
+		{toy{renews: true, wallClock: true}, "second-fault/interrupted/two-holders", "hold/0/clock-behind/then/1/partition/tries"},
 		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
-		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/cancel-early"},
+		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/delay-reply/cancels-early"},
 		{toy{renews: true, renewsAfterRelease: true}, "A.acquire/no-fault/requests-continue", ""},
 		{toy{renews: true, noDeadline: true, renewerDies: true}, "reuse/any/two-holders", ""},
 		{toy{renews: true, renewerDies: true}, "reuse/any/lease-lost", ""},
 		{toy{renews: true, renewerDies: true, session: true}, "reuse/any/lease-lost", ""},
 		{toy{renews: true, signals: true, cleansUpLate: true, session: true}, "reuse/any/two-holders", ""},
 		{toy{renews: true, renewerRests: true, pings: true}, "reuse/any/lease-lost", ""},
-		{toy{watches: true, watchesTooLate: true}, "acquire/late/missed-release", "wait/2/turn/leaves"},
+		{toy{watches: true, watchesTooLate: true}, "acquire/late/missed-release", "wait/2/delay-request/cuts-in-and-leaves"},
 		{toy{hangsAfterError: true}, "release/interrupted/call-hangs", ""},
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
 		{toy{reentrant: true, innerReleaseFrees: true}, "A.acquire+A.reenter/no-fault/two-holders", ""},
@@ -277,7 +278,7 @@ func TestInterruptedRunIsNotOK(t *testing.T) {
 
 func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 	result := func(index int, status harness.ProbeStatus) *harness.Result {
-		p := &script.Probe{Fault: script.CutIn, Point: script.Point{Step: script.StepAcquire, Index: index, Nth: 1}}
+		p := &script.Probe{Fault: fault.Fault{Effect: fault.DelayRequest, Trigger: fault.Trigger{Nth: 1}}, Point: script.Point{Step: script.StepAcquire, Index: index}}
 		return &harness.Result{Scenario: scenario.Scenario{Probe: p}, Outcome: &harness.Outcome{Status: status}}
 	}
 	ok := result(1, harness.ProbeOK)
@@ -332,7 +333,7 @@ func TestDowngradeMustNotLetGo(t *testing.T) {
 
 func TestLiveProbesShareClients(t *testing.T) {
 	slow.Test(t)
-	c := probe.Config{Backends: []backend.Kind{backend.Memory()}, Only: []string{"release/1/turn", "release/1/pause", "release/1/reset-reply", "once"}}
+	c := probe.Config{Backends: []backend.Kind{backend.Memory()}, Only: []string{"release/1/delay-request/cuts-in", "release/1/pause", "release/1/reset-reply", "once"}}
 	s := run(t, builtIn(t, "reference"), scenario.Scenario{Backend: "memory"}, c)
 	if len(s.Findings) > 0 || s.Count(harness.ProbeOK) == 0 {
 		t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(harness.ProbeOK))
@@ -347,7 +348,7 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 	slow.Test(t)
 	// There must be more probes than the measurement has left sets of clients, and none may restart one.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	only := []string{"acquire/1/delay", "acquire/1/turn", "release/1/delay", "release/1/turn"}
+	only := []string{"acquire/1/delay", "acquire/1/delay-request/cuts-in", "release/1/delay", "release/1/delay-request/cuts-in"}
 	var measured atomic.Bool
 	subject := builtIn(t, "reference")
 	newClient := subject.New
@@ -401,7 +402,7 @@ func TestOnlySelectsByName(t *testing.T) {
 	} {
 		var got []string
 		for _, r := range run(t, toy{}.subject(), watchable, probe.Config{Only: []string{name}}).Probes {
-			if p := r.Scenario.Probe; p.Then == "" && p.Second.Fault == "" {
+			if p := r.Scenario.Probe; p.Then == "" && !p.HasSecond() {
 				got = append(got, p.Name())
 			}
 		}
@@ -515,7 +516,7 @@ func TestTakeoversAreContended(t *testing.T) {
 // The release is one request, so only a fault that keeps it from the server leaves something to repeat.
 func TestReleaseThatNeverArrivedIsRepeated(t *testing.T) {
 	for _, once := range []bool{true, false} {
-		s := run(t, toy{releaseAnyLease: true, releasesOnce: once}.subject(), watchable, probe.Config{Only: []string{"release/1/cancel"}})
+		s := run(t, toy{releaseAnyLease: true, releasesOnce: once}.subject(), watchable, probe.Config{Only: []string{"cancels", "cancels-early"}})
 		if found := slices.Contains(ids(s, false), "A.release/after-fault/not-freed"); found != once {
 			t.Errorf("with releasesOnce %t, found %q", once, ids(s, false))
 		}
@@ -526,7 +527,7 @@ func TestReleaseThatNeverArrivedIsRepeated(t *testing.T) {
 func TestFixedLeaseThatOutlastsTheFaultIsDecided(t *testing.T) {
 	subject := toy{noDeadline: true}.subject()
 	subject.LossSignal = true
-	r := run(t, subject, watchable, probe.Config{Only: []string{"hold/0/long-partition"}}).Probes[0]
+	r := run(t, subject, watchable, probe.Config{Only: []string{"hold/0/partition/long"}}).Probes[0]
 	if slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpSkip }) {
 		t.Errorf("the probe was cut short: %s", r.Outcome.Reason)
 	}

@@ -208,7 +208,7 @@ func probeProgram(ctx context.Context, t *testing.T, quirk string, c probe.Confi
 // firstRequests selects some faults at the first requests, without their continuations.
 var firstRequests = func() (names []string) {
 	for _, step := range []string{"acquire", "release"} {
-		for _, f := range []string{"delay-request", "turn", "delay-reply", "lose-request", "lose-reply", "reset-request", "reset-reply", "partition"} {
+		for _, f := range []string{"delay-request", "delay-request/cuts-in", "delay-reply", "lose-request", "lose-reply", "reset-request", "reset-reply", "partition"} {
 			names = append(names, step+"/1/"+f)
 		}
 	}
@@ -252,7 +252,7 @@ func TestProcessThatDiesFailsOnlyItsOwnProbes(t *testing.T) {
 	}
 	wantVerdict(t, s, verdict.Unknown)
 	for _, r := range s.Probes {
-		if died := strings.Contains(r.Outcome.Reason, "last words"); died != (r.Scenario.Probe.Fault != "") {
+		if died := strings.Contains(r.Outcome.Reason, "last words"); died != (r.Scenario.Probe.HasFault()) {
 			t.Errorf("%s: %s %s", r.Scenario.Probe.Name(), r.Outcome.Status, r.Outcome.Reason)
 		}
 	}

@@ -106,8 +106,8 @@ func (e *engine) record(x *entry, r *harness.Result, err error) error {
 	x.job = nil
 	overloaded := e.queue.window.overloaded()
 	switch {
-	case errors.Is(err, errors.ErrUnsupported) && x.probe.Fault != "" && len(x.runs) == 0:
-		e.unsupported[cmp.Or(x.probe.Second.Fault, x.probe.Fault)] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
+	case errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault() && len(x.runs) == 0:
+		e.unsupported[cmp.Or(string(x.probe.Second.Fault.Effect), x.probe.FaultName())] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
 		e.skip(x)
 		return nil
 	case errors.Is(err, harness.ErrSetup) && !e.simulated():

@@ -45,9 +45,9 @@ func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining [
 func (x *entry) contains(part *entry) bool {
 	p, q := x.probe, part.probe
 	switch {
-	case p.Fault == "" && q.Fault == "":
+	case !p.HasFault() && !q.HasFault():
 		return len(part.calls) > 0 && x.calls.Contains(part.calls)
-	case q.Fault == "":
+	case !q.HasFault():
 		return p.Script == q.Script
 	case p.Then != "" && q.Then != "": // which fault is continued varies between runs
 		return x.continuation().Contains(part.continuation())
@@ -71,7 +71,7 @@ func (f *failure) dropsTo(to *group) bool {
 		return f.mechanism == to.mechanism
 	case f.mechanism == to.mechanism: // nothing but the fault tells the bugs of an application apart
 		return f.run().Scenario.Application == nil
-	case to.rare() && f.entry.probe.Fault != "": // the fault may be what makes a race certain
+	case to.rare() && f.entry.probe.HasFault(): // the fault may be what makes a race certain
 		return false
 	}
 	return slices.ContainsFunc(to.members, func(part *failure) bool {
@@ -88,7 +88,7 @@ func (f *failure) simplifiesTo(to *group) bool {
 		return false
 	case f.rare() || isFollowUp(f.entry.probe): // it does not tell which call is to blame
 		return true
-	case to.mechanism.trigger == script.NoFault:
+	case to.mechanism.trigger == noFault:
 		lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
 		return to.entry.lane != aloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)
 	}

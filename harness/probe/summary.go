@@ -144,7 +144,7 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 		if r.Outcome.Status == harness.ProbeUnknown && !doubtsOnlyWarnings(r.Verdict) {
 			return verdict.Unknown, fmt.Sprintf("%s undecided; %s: %s", humanize.Counted(s.Count(harness.ProbeUnknown), "probe"), p.Name(), r.Outcome.Reason)
 		}
-		reached[p.Point] = reached[p.Point] || p.Second.Fault != "" || r.Outcome.Status != harness.ProbeNotReached
+		reached[p.Point] = reached[p.Point] || p.HasSecond() || r.Outcome.Status != harness.ProbeNotReached
 	}
 	for _, r := range s.Probes {
 		if p := r.Scenario.Probe.Point; !reached[p] && !mayBePoll(r) {
@@ -168,5 +168,5 @@ func doubtsOnlyWarnings(v verdict.Verdict) bool {
 func mayBePoll(r *harness.Result) bool {
 	p := r.Scenario.Probe
 	opaque := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Opaque && !q.Background })
-	return p.Point.Nth > 1 && (p.FindStep().Repeats || !opaque)
+	return p.Fault.Nth > 1 && (p.FindStep().Repeats || !opaque)
 }

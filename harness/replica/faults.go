@@ -35,7 +35,7 @@ const (
 type Fault struct {
 	// Name is part of the name of a probe, and Trigger of the ID of a finding.
 	Name    string
-	Trigger script.Trigger
+	Trigger string
 	// Steps are those in which it can begin.
 	Steps []string
 	// Inject is what the world injects. If it has a Moment, it is aimed at requests. An Amount is in percent of a lease.
@@ -51,72 +51,72 @@ type Fault struct {
 func (f Fault) AtRequests() bool { return f.Inject.AtRequest() }
 
 // paused is the trigger of a pause. A replica that is slow to stop afterwards may well stop in time while it runs.
-const paused script.Trigger = "paused"
+const paused string = "paused"
 
 // Orphaned is the trigger of a crash that spares the program's children, as kill -9 and the OOM killer do. It has
 // findings of its own, since a container or a systemd unit rules it out.
-const Orphaned script.Trigger = "orphaned"
+const Orphaned string = "orphaned"
 
 // Crash is the name of the fault by which the time of a takeover is measured.
-const Crash = script.VictimCrash
+const Crash = "crash"
 
 // Faults lists the faults of replicas. Of two that show a bug alike, a report shows the earlier.
 func Faults() []Fault {
 	leader, either, starting := []string{Leader}, []string{Leader, Standby}, []string{Starting}
 	const hundredLeases = 100 * 100
 	return []Fault{
-		{Name: "partition", Trigger: script.Interrupted, Steps: []string{Leader, Standby, Starting}, Inject: fault.Fault{Effect: fault.Partition},
+		{Name: "partition", Trigger: "interrupted", Steps: []string{Leader, Standby, Starting}, Inject: fault.Fault{Effect: fault.Partition},
 			Cause: "A partition", Begins: "is cut off from the server", Ends: "can reach the server again"},
-		{Name: Crash, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.Crash}, Cause: "A crash"},
-		{Name: "terminate", Trigger: script.Canceled, Steps: leader, Terminates: true, Cause: "SIGTERM"},
+		{Name: Crash, Trigger: "interrupted", Steps: leader, Inject: fault.Fault{Effect: fault.Crash}, Cause: "A crash"},
+		{Name: "terminate", Trigger: "canceled", Steps: leader, Terminates: true, Cause: "SIGTERM"},
 		{Name: "pause", Trigger: paused, Steps: either, Inject: fault.Fault{Effect: fault.Pause},
 			Cause: "A pause", Begins: "is paused", Ends: "resumes"},
 		{Name: "pause-terminate", Trigger: paused, Steps: leader, Inject: fault.Fault{Effect: fault.Pause}, Terminates: true,
 			Cause: "SIGTERM during a pause", Begins: "is paused", Ends: "resumes"},
-		{Name: "reset", Trigger: script.Interrupted, Steps: leader, Brief: true, Cause: "A lost connection", Begins: "loses its connections"},
-		{Name: "slow", Trigger: script.Late, Steps: leader, Inject: fault.Fault{Effect: fault.Latency, Amount: 25},
+		{Name: "reset", Trigger: "interrupted", Steps: leader, Brief: true, Cause: "A lost connection", Begins: "loses its connections"},
+		{Name: "slow", Trigger: "late", Steps: leader, Inject: fault.Fault{Effect: fault.Latency, Amount: 25},
 			Cause: "A slow server", Begins: "gets a round trip of half a lease", Ends: "has a fast network again"},
-		{Name: "lose-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.LoseRequest},
+		{Name: "lose-request", Trigger: "interrupted", Steps: leader, Inject: fault.Fault{Effect: fault.LoseRequest},
 			Cause: "A lost renewal", Begins: "its lock's requests are lost", Ends: "its requests pass again"},
-		{Name: "lose-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.LoseReply},
+		{Name: "lose-reply", Trigger: "interrupted", Steps: leader, Inject: fault.Fault{Effect: fault.LoseReply},
 			Cause: "A lost reply", Begins: "its lock's replies are lost", Ends: "its replies pass again"},
-		{Name: script.DelayRequest, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Effect: fault.DelayRequest},
+		{Name: "delay-request", Trigger: "late", Steps: leader, Inject: fault.Fault{Effect: fault.DelayRequest},
 			Cause: "A late renewal", Begins: "its lock's requests are delayed", Ends: "its requests arrive"},
-		{Name: script.DelayReply, Trigger: script.Late, Steps: leader, Inject: fault.Fault{Effect: fault.DelayReply},
+		{Name: "delay-reply", Trigger: "late", Steps: leader, Inject: fault.Fault{Effect: fault.DelayReply},
 			Cause: "A late reply", Begins: "its lock's replies are delayed", Ends: "its replies arrive"},
-		{Name: "reset-request", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.ResetRequest},
+		{Name: "reset-request", Trigger: "interrupted", Steps: leader, Inject: fault.Fault{Effect: fault.ResetRequest},
 			Cause: "A failing renewal", Begins: "its lock's requests are reset", Ends: "its requests pass again"},
-		{Name: "error-reply", Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.ErrorReply},
+		{Name: "error-reply", Trigger: "interrupted", Steps: leader, Inject: fault.Fault{Effect: fault.ErrorReply},
 			Cause: "An error from the server", Begins: "gets errors from the server", Ends: "is served again"},
-		{Name: script.ConflictReply, Trigger: script.Interrupted, Steps: leader, Inject: fault.Fault{Effect: fault.ConflictReply},
+		{Name: "conflict-reply", Trigger: "interrupted", Steps: leader, Inject: fault.Fault{Effect: fault.ConflictReply},
 			Cause: "A busy server", Begins: "is asked to retry its requests", Ends: "is served again"},
-		{Name: script.CutIn, Trigger: script.Late, Steps: starting, Inject: fault.Fault{Effect: fault.DelayRequest},
+		{Name: "turn", Trigger: "late", Steps: starting, Inject: fault.Fault{Effect: fault.DelayRequest},
 			Brief: true, Cause: "A race", Begins: "a request is held back", Ends: "the request arrives"},
-		{Name: "crash-after", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Moment: fault.Applied}},
+		{Name: "crash-after", Trigger: "interrupted", Steps: starting, Inject: fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Moment: fault.Applied}},
 			Cause: "A crash after a request"},
-		{Name: "reset-reply", Trigger: script.Interrupted, Steps: starting, Inject: fault.Fault{Effect: fault.ResetReply},
+		{Name: "reset-reply", Trigger: "interrupted", Steps: starting, Inject: fault.Fault{Effect: fault.ResetReply},
 			Brief: true, Cause: "A lost reply", Begins: "loses a reply, with its connection"},
-		{Name: "clock-ahead", Trigger: script.ClockSkew, Steps: []string{Standby}, Inject: fault.Fault{Effect: fault.ClockOffset, Amount: hundredLeases},
+		{Name: "clock-ahead", Trigger: "clock", Steps: []string{Standby}, Inject: fault.Fault{Effect: fault.ClockOffset, Amount: hundredLeases},
 			Lasts: true, Cause: "A clock jump", Begins: "its wall clock jumps 100 leases ahead"},
-		{Name: "clock-behind", Trigger: script.ClockSkew, Steps: leader, Inject: fault.Fault{Effect: fault.ClockOffset, Amount: -hundredLeases},
+		{Name: "clock-behind", Trigger: "clock", Steps: leader, Inject: fault.Fault{Effect: fault.ClockOffset, Amount: -hundredLeases},
 			Cause: "A clock jump", Begins: "its wall clock jumps 100 leases back", Ends: "its wall clock is set right"},
-		{Name: "server-restart", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Effect: fault.StoreRestart, Target: fault.Store},
+		{Name: "server-restart", Trigger: "server", Steps: leader, Inject: fault.Fault{Effect: fault.StoreRestart, Target: fault.Store},
 			Brief: true, Cause: "A restart of the server", Begins: "stops", Ends: "starts again"},
-		{Name: "server-outage", Trigger: script.ServerDown, Steps: leader, Inject: fault.Fault{Effect: fault.StoreRestart, Target: fault.Store},
+		{Name: "server-outage", Trigger: "server", Steps: leader, Inject: fault.Fault{Effect: fault.StoreRestart, Target: fault.Store},
 			Cause: "An outage of the server", Begins: "stops", Ends: "starts again"},
 		// This is last so that its advice, to accept the finding, is not given for other faults too.
 		{Name: "orphan", Trigger: Orphaned, Steps: leader, Lasts: true, Cause: "A crash of the main process", Begins: "is killed, but its children are not"},
 	}
 }
 
-// FaultOf returns the fault of a probe. If it has none, that has only the trigger script.NoFault. The error says that
+// FaultOf returns the fault of a probe. If it has none, that has only the trigger "no-fault". The error says that
 // there is no such probe.
 func FaultOf(p script.Probe) (Fault, error) {
-	if p.Fault == "" && (p.Script == InTurn || p.Script == Together) {
-		return Fault{Trigger: script.NoFault}, nil
+	if !p.HasFault() && (p.Script == InTurn || p.Script == Together) {
+		return Fault{Trigger: "no-fault"}, nil
 	}
 	for _, f := range Faults() {
-		if f.Name == p.Fault && p.Script == InTurn && slices.Contains(f.Steps, p.Point.Step) && f.AtRequests() == (p.Point.Index > 0) {
+		if f.Name == p.FaultName() && p.Script == InTurn && slices.Contains(f.Steps, p.Point.Step) && f.AtRequests() == (p.Point.Index > 0) {
 			return f, nil
 		}
 	}

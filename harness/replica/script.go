@@ -108,7 +108,7 @@ func (lab *Lab) Play(ctx context.Context, s scenario.Scenario) (*harness.Result,
 			r.Outcome.Status = harness.ProbeNotReached
 		}
 	}
-	if f.Trigger == script.ClockSkew && errors.Is(p.err, harness.ErrSetup) {
+	if f.Trigger == "clock" && errors.Is(p.err, harness.ErrSetup) {
 		p.err = faketime.Unsupportedf("the program does not run under libfaketime")
 	}
 	if err := errors.Join(cmp.Or(context.Cause(ctx), p.err), w.close()); err != nil {
@@ -380,7 +380,7 @@ func (p *player) disturbStart(victim, contender *replica) {
 	victim.wanted.Store(true)
 	hit := func() bool { return p.fired.Load() || victim.exits > 0 || victim.units > 0 && !measured.Job }
 	switch {
-	case p.fault.Name == script.CutIn: // too briefly to cost the victim a lease that it has
+	case p.fault.Name == "turn": // too briefly to cost the victim a lease that it has
 		p.startHeld(hit, contender)
 		works, end := p.progressed(contender), p.now()+p.lease/4
 		p.until(p.lease/4, func() bool { return works() || p.now() > end })
@@ -485,7 +485,7 @@ func (p *player) begin(victim *replica, terminate, fired func()) (end func() err
 		if at := p.probe.Point; f.AtRequest() {
 			f.Every = at.Step != Starting
 			if !f.Every {
-				f.Op, f.Nth = at.Op, at.Nth
+				f.Op, f.Nth = p.probe.Fault.Op, p.probe.Fault.Nth
 			}
 			if !f.Every || at.Index != AllRequests {
 				f.Class = fault.LockRequests

@@ -164,7 +164,7 @@ func (w *world) addReplica(access subjects.Credentials, f Fault) error {
 	if r.env, err = w.newEnvironment(fmt.Sprintf("replica-%d", r.index), addresses, access); err != nil {
 		return err
 	}
-	if r.index == script.Victim && f.Trigger == script.ClockSkew {
+	if r.index == script.Victim && f.Trigger == "clock" {
 		if r.clock, err = faketime.New(); err != nil {
 			return faketime.Unsupportedf("%v", err)
 		}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -18,10 +16,10 @@ type Probe struct {
 	Script string `json:"script"`
 	// Point is where in the script the fault begins.
 	Point Point `json:"point,omitzero"`
-	// Fault is the name of the fault, or empty for a run without one.
-	Fault string `json:"fault,omitempty"`
-	// Reaction is what the other clients do during the fault, and the victim after it.
-	Reaction Reaction `json:"reaction,omitempty"`
+	// Fault is injected at the start of the point's step, from which its trigger counts requests. It is zero in a
+	// run without one.
+	Fault    fault.Fault `json:"fault,omitzero"`
+	Reaction Reaction    `json:"reaction,omitempty"`
 	// Then, if set, is the name of the Sequence that follows the fault.
 	Then string `json:"then,omitempty"`
 	// Second is a fault at a request that the first one has caused.
@@ -32,11 +30,12 @@ type Probe struct {
 	Profile history.Profile `json:"profile,omitzero"`
 }
 
-// Second is a second fault. The Index of its point counts the new requests, and Nth all since the start of
-// the first fault's step.
+// Second is a second fault, which is injected together with the first.
 type Second struct {
-	Point Point  `json:"point"`
-	Fault string `json:"fault"`
+	// Index is the position of its request among those that the first fault has caused, from 1.
+	Index    int         `json:"index"`
+	Fault    fault.Fault `json:"fault"`
+	Reaction Reaction    `json:"reaction,omitempty"`
 }
 
 // Point is a request of the victim, or the start of a step.
@@ -46,32 +45,43 @@ type Point struct {
 	// Index is the request's position in the step in a run without faults, from 1. It is 0 for a
 	// fault that begins between requests.
 	Index int `json:"index,omitempty"`
-	// The request is the Nth of the step with the operation Op (wire.Request.Op).
-	Op  string `json:"op,omitempty"`
-	Nth int    `json:"nth,omitempty"`
 }
 
-// Name returns a name that is unique among the probes of a lock, such as "release/3/delay-request".
+// HasFault reports whether p has a fault.
+func (p Probe) HasFault() bool { return p.Fault.Effect != "" }
+
+// HasSecond reports whether p has a second fault.
+func (p Probe) HasSecond() bool { return p.Second.Fault.Effect != "" }
+
+// Name returns a name that is unique among the probes of a lock, such as "release/3/delay-request/leaves".
 // The name of a probe without a fault is that of its script.
 func (p Probe) Name() string {
-	if p.Fault == "" {
+	if !p.HasFault() {
 		return p.Script
 	}
-	name := p.Point.Step + "/" + strconv.Itoa(p.Point.Index) + "/" + p.Fault
+	name := p.Point.Step + "/" + strconv.Itoa(p.Point.Index) + "/" + p.FaultName()
 	if p.Reaction != Stays {
 		name += "/" + string(p.Reaction)
 	}
 	if p.Then != "" {
 		name += "/" + p.Then
 	}
-	if p.Second.Fault != "" {
-		name += "/then/" + strconv.Itoa(p.Second.Point.Index) + "/" + p.Second.Fault
+	if s := p.Second; p.HasSecond() {
+		name += "/" + Probe{Point: Point{"then", s.Index}, Fault: s.Fault, Reaction: s.Reaction}.Name()
 	}
 	return name
 }
 
-// Faults returns all faults. The list must not be modified.
-var Faults = sync.OnceValue(faults)
+// FaultName returns the effect of the first fault, or "". A clock offset is named after its direction.
+func (p Probe) FaultName() string {
+	switch {
+	case p.Fault.Effect != fault.ClockOffset:
+		return string(p.Fault.Effect)
+	case p.Fault.Amount < 0:
+		return "clock-behind"
+	}
+	return "clock-ahead"
+}
 
 // FindScript returns the probe's script, or the zero Script if there is no such one.
 func (p Probe) FindScript() Script {
@@ -93,19 +103,6 @@ func (p Probe) Continuation() Sequence {
 	return s
 }
 
-// FindFault returns the probe's fault. If there is none, it has only the trigger NoFault.
-func (p Probe) FindFault() Fault {
-	if i := p.FaultIndex(); i >= 0 {
-		return Faults()[i]
-	}
-	return Fault{Trigger: NoFault}
-}
-
-// FaultIndex returns the position of the probe's fault in Faults, or -1.
-func (p Probe) FaultIndex() int {
-	return slices.IndexFunc(Faults(), func(f Fault) bool { return f.Name == p.Fault })
-}
-
 // FindStep returns the step of the probe's script in which faults begin, or the zero Step.
 func (p Probe) FindStep() Step {
 	if s, err := Parse(p.Script); err == nil {
@@ -114,42 +111,35 @@ func (p Probe) FindStep() Step {
 	return Step{}
 }
 
-// Injected returns the fault that a world injects for the probe, given the ttl. ok is false if its fault
-// cannot begin at its point.
-func (p Probe) Injected(ttl time.Duration) (f fault.Fault, ok bool) {
-	for _, site := range p.FindFault().Sites {
-		if site.AtRequest() == (p.Point.Index > 0) {
-			f = site.Inject
-			f.Op, f.Nth = p.Point.Op, p.Point.Nth
-			if f.Effect == fault.ClockOffset || f.Effect == fault.StoreClock {
-				f.Amount *= int64(p.Profile.Timing(ttl).Period)
-			}
-			return f, true
-		}
-	}
-	return f, false
-}
-
-// Validate returns an error if p cannot be run.
+// Validate returns an error if p is no probe of a library.
 func (p Probe) Validate() error {
-	_, injected := p.Injected(0)
-	_, thenErr := Parse(p.Then)
-	second := Probe{Script: p.Script, Point: p.Second.Point, Fault: p.Second.Fault}
 	switch {
-	case p.Then != "" && thenErr != nil:
-		return thenErr
-	case p.Fault == "" && (p.Then != "" || p.Second != Second{}):
-		return errors.New("a continuation or a second fault needs a first fault")
-	case p.Second != Second{} && (second.Validate() != nil || second.Point.Index == 0):
-		return fmt.Errorf("there is no second fault %q at request %d", second.Fault, second.Point.Index)
 	case p.FindScript().Name == "":
 		return fmt.Errorf("unknown script %q", p.Script)
-	case !injected && (p.Fault != "" || p.Point.Index != 0):
-		return fmt.Errorf("there is no fault %q at request %d", p.Fault, p.Point.Index)
-	case p.Point.Index < 0 || p.Point.Index > 0 && p.Point.Nth < 1:
-		return errors.New("index and nth of a request count from 1")
-	case !p.Reaction.Valid():
-		return fmt.Errorf("unknown reaction %q", p.Reaction)
+	case p.Then != "" && p.Continuation() == nil:
+		return fmt.Errorf("unknown script %q", p.Then)
+	case !p.HasFault() && (p.Then != "" || p.HasSecond()):
+		return errors.New("a continuation or a second fault needs a first fault")
+	case p.HasSecond() && p.Second.Index == 0:
+		return errors.New("a second fault must be at a request")
 	}
-	return p.Profile.Validate()
+	return errors.Join(
+		validateFault(p.Fault, p.Point.Index, p.Reaction),
+		validateFault(p.Second.Fault, p.Second.Index, p.Second.Reaction),
+		p.Profile.Validate(),
+	)
+}
+
+func validateFault(f fault.Fault, index int, r Reaction) error {
+	switch {
+	case !r.Valid():
+		return fmt.Errorf("unknown reaction %q", r)
+	case index < 0 || f.AtRequest() != (index > 0):
+		return fmt.Errorf("there is no fault %q at request %d", f.Effect, index)
+	case f == fault.Fault{}:
+		return nil
+	case f.Target > Victim:
+		return fmt.Errorf("fault %q: a probe disturbs only c0 and the store", f)
+	}
+	return f.Validate()
 }

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -274,42 +276,68 @@ func TestScriptsAndFaults(t *testing.T) {
 		}
 	}
 	sites := Sites(able)
-	for _, f := range Faults() {
-		add("fault " + f.Name)
-		for _, site := range f.Sites {
-			for _, name := range site.Steps {
-				if !slices.ContainsFunc(sites, func(s Sequence) bool { return s.step().Name == name }) {
-					t.Errorf("%s begins in the unknown step %s", f.Name, name)
+	for effect, steps := range inSteps {
+		for name := range steps {
+			if !slices.ContainsFunc(sites, func(s Sequence) bool { return s.step().Name == name }) {
+				t.Errorf("%s begins in the unknown step %s", effect, name)
+			}
+		}
+	}
+	probed := map[fault.Effect]bool{}
+	for _, s := range sites {
+		for index := range 2 {
+			p := Probe{Script: s.String(), Point: Point{s.String(), index}}
+			for p.Fault, p.Reaction = range s.step().Faults(fault.Trigger{Nth: index}, time.Second) {
+				add(p.Name())
+				probed[p.Fault.Effect] = true
+				if err := p.Validate(); err != nil {
+					t.Errorf("%s: %v", p.Name(), err)
 				}
 			}
 		}
 	}
+	for _, e := range fault.Effects() {
+		if probed[e] == slices.Contains(unprobed, e) {
+			t.Errorf("%s must be either probed or listed as unprobed", e)
+		}
+	}
+}
+
+// The effects that are left out stand in for those that package fault may get.
+func TestNewEffectsAreProbed(t *testing.T) {
+	defer func(old []fault.Effect) { unprobed = old }(unprobed)
+	unprobed = nil
+	TestScriptsAndFaults(t)
 }
 
 func TestProbeNamesAndErrors(t *testing.T) {
 	const s = "A.acquire"
-	at, start := Point{Step: StepAcquire, Index: 1, Nth: 1}, Point{Step: StepAcquire}
+	at, start := Point{Step: StepAcquire, Index: 1}, Point{Step: StepAcquire}
+	late := fault.Fault{Effect: fault.DelayRequest, Trigger: fault.Trigger{Nth: 1}}
+	behind := fault.Fault{Effect: fault.ClockOffset, Amount: -1}
+	ofContender := fault.Fault{Effect: fault.Crash, Target: Contender}
+	untriggered, negative := fault.Fault{Effect: fault.DelayRequest}, history.Profile{Lease: -1}
 	for p, want := range map[Probe]string{
-		{Script: s}:    s,
-		{Script: Hold}: Hold,
-		{Script: s, Point: start, Fault: "clock-ahead"}:                   "acquire/0/clock-ahead",
-		{Script: s, Point: at, Fault: CutIn, Reaction: Leaves}:            "acquire/1/turn/leaves",
-		{Script: s, Point: at, Fault: CutIn, Then: "A.release+B.try"}:     "acquire/1/turn/A.release+B.try",
-		{Script: s, Point: at, Fault: CutIn, Second: Second{at, "crash"}}: "acquire/1/turn/then/1/crash",
+		{Script: s}:                              s,
+		{Script: Hold}:                           Hold,
+		{Script: s, Point: start, Fault: behind}: "acquire/0/clock-behind",
+		{Script: s, Point: at, Fault: late, Reaction: Leaves}:                 "acquire/1/delay-request/leaves",
+		{Script: s, Point: at, Fault: late, Then: "A.release+B.try"}:          "acquire/1/delay-request/A.release+B.try",
+		{Script: s, Point: at, Fault: late, Second: Second{2, late, Cancels}}: "acquire/1/delay-request/then/2/delay-request/cancels",
 
-		{Script: "none"}:                                  `unknown script "none"`,
-		{Script: s, Point: at}:                            `there is no fault "" at request 1`,
-		{Script: s, Point: at, Fault: "none"}:             `there is no fault "none" at request 1`,
-		{Script: s, Point: at, Fault: "clock-ahead"}:      `there is no fault "clock-ahead" at request 1`,
-		{Script: s, Point: start, Fault: CutIn}:           `there is no fault "turn" at request 0`,
-		{Script: s, Point: Point{Index: 1}, Fault: CutIn}: "index and nth of a request count from 1",
+		{Script: "none"}:                              `unknown script "none"`,
+		{Script: s, Point: at}:                        `there is no fault "" at request 1`,
+		{Script: s, Point: at, Fault: behind}:         `there is no fault "clock-offset" at request 1`,
+		{Script: s, Point: start, Fault: late}:        `there is no fault "delay-request" at request 0`,
+		{Script: s, Point: at, Fault: untriggered}:    untriggered.Validate().Error(),
+		{Script: s, Point: start, Fault: ofContender}: `fault "crash c1": a probe disturbs only c0 and the store`,
 
-		{Script: s, Point: Point{Index: -1}, Fault: "crash"}:                 "index and nth of a request count from 1",
-		{Script: s, Point: at, Fault: CutIn, Reaction: "hesitates"}:          `unknown reaction "hesitates"`,
-		{Script: s, Point: at, Fault: CutIn, Then: "A.lock"}:                 `unknown script "A.lock"`,
-		{Script: s, Point: at, Fault: CutIn, Second: Second{at, "none"}}:     `there is no second fault "none" at request 1`,
-		{Script: s, Point: at, Fault: CutIn, Second: Second{start, "crash"}}: `there is no second fault "crash" at request 0`,
-		{Script: s, Profile: history.Profile{Lease: -1}}:                     "profile: lease -1ns is out of range",
+		{Script: s, Point: Point{Index: -1}, Fault: behind}:                   `there is no fault "clock-offset" at request -1`,
+		{Script: s, Point: at, Fault: late, Reaction: "hesitates"}:            `unknown reaction "hesitates"`,
+		{Script: s, Point: at, Fault: late, Then: "A.lock"}:                   `unknown script "A.lock"`,
+		{Script: s, Point: at, Fault: late, Second: Second{1, behind, Stays}}: `there is no fault "clock-offset" at request 1`,
+		{Script: s, Point: at, Fault: late, Second: Second{0, behind, Stays}}: "a second fault must be at a request",
+		{Script: s, Profile: negative}:                                        negative.Validate().Error(),
 	} {
 		got := p.Name()
 		if err := p.Validate(); err != nil {

@@ -123,7 +123,7 @@ var cases = []realBug{
 		summary: "If a thread is interrupted while its acquire is in flight, the call fails, but the watchdog renews the lock for ever.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2714"},
 		want:    []string{"acquire/canceled/stuck"},
-		only:    []string{"acquire/1/cancel-early"},
+		only:    []string{"acquire/1/delay-reply/cancels-early"},
 		others:  map[string]string{"reuse/any/lease-lost": redissonStaleRenewal, "retry/any/lease-lost": redissonStaleRenewal},
 	},
 	{
@@ -289,7 +289,7 @@ var cases = []realBug{
 		summary: "A release that is canceled forgets its token, so it cannot be repeated.",
 		reports: []string{"https://github.com/redis/redis-py/issues/3900"},
 		want:    []string{"(release/canceled|.*release.*/after-fault)/(not-freed|stuck|call-fails)"},
-		only:    []string{"release/1/cancel-unsent/A.release"},
+		only:    []string{"release/1/lose-request/cancels-early/A.release"},
 	},
 	{
 		id:      "R21",
@@ -310,7 +310,7 @@ var cases = []realBug{
 		summary: "An acquire waits for the replica, but succeeds even if none has acknowledged it.",
 		reports: []string{"https://github.com/redisson/redisson/issues/3994"},
 		want:    []string{"lock/any/unreplicated"},
-		only:    []string{"acquire/0/server-loses-writes"},
+		only:    []string{"acquire/0/lost-write"},
 	},
 	{
 		id:      "R23",
@@ -321,7 +321,7 @@ var cases = []realBug{
 		reports: []string{"https://github.com/apache/curator/issues/1211"},
 		want:    []string{"renewal/any/never-told"},
 		ttl:     "3s", // the client reconnects after up to 2 s, and must do so before its old session has expired
-		only:    []string{"server-outage"},
+		only:    []string{"store-restart/long"},
 	},
 	{
 		id:      "R24",
@@ -330,7 +330,7 @@ var cases = []realBug{
 		summary: "A holder that is cut off is not told of the loss for minutes.",
 		reports: []string{"https://github.com/hashicorp/consul/issues/18271"},
 		want:    []string{"renewal/any/(never-told|told-late)"},
-		only:    []string{"hold/0/long-partition"},
+		only:    []string{"hold/0/partition/long"},
 	},
 	{
 		id:      "R25",

@@ -30,8 +30,8 @@ func probeOn(t *testing.T, subject subjects.Subject, backend string, only ...str
 func TestProbeReferenceHasNoViolation(t *testing.T) {
 	for _, backend := range []string{"nats", "dynamodb", "kubernetes", "redis", "redis-replica", "postgres", "file"} {
 		t.Run(backend, func(t *testing.T) {
-			s := probeOn(t, reference.Subject(), backend, "acquire/1/turn", "wait/1/turn", "release/1/turn", "release/1/delay-request",
-				"release/1/lose-reply", "release/1/reset-reply", "hold/0/partition", "hold/0/crash", "hold/0/server-restart")
+			s := probeOn(t, reference.Subject(), backend, "acquire/1/delay-request/cuts-in", "wait/1/delay-request/cuts-in", "release/1/delay-request/cuts-in", "release/1/delay-request",
+				"release/1/lose-reply", "release/1/reset-reply", "hold/0/partition", "hold/0/crash", "hold/0/store-restart")
 			for _, f := range s.Findings {
 				if f.Grade != probe.Limitation {
 					t.Errorf("%s in %s: %s", f.ID, f.Probes[0].Scenario.Probe.Name(), f.Symptom.Detail)
@@ -49,7 +49,7 @@ func TestProbeFindsGetPutRaceOnNATS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := probeOn(t, subject, "nats", "acquire/2/turn", "acquire/2/delay-request")
+	s := probeOn(t, subject, "nats", "acquire/2/delay-request/cuts-in", "acquire/2/delay-request")
 	if !slices.ContainsFunc(s.Findings, func(f probe.Finding) bool { return f.Kind == "acquire/late/two-holders" && f.Grade == probe.Violation }) {
 		t.Errorf("findings: %+v", s.Findings)
 	}
