@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -89,7 +90,7 @@ func newBenchmark(kind result.Kind, t Target) *benchmark {
 // run starts n clients and plays a script. skewed lists those whose wall clock it may offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
 	t.progress("starting %s", humanize.Counted(n, "client"))
-	return b.lab.Run(ctx, harness.Script{Subject: t.Subject, Scenario: t.scenario(n), Skewed: skewed, Play: func(d *harness.Driver) error {
+	return b.lab.Run(ctx, harness.Script{Subject: t.Subject, Scenario: t.scenario(n), Skewed: skewed, Log: world.LogTraffic, Play: func(d *harness.Driver) error {
 		b.Server = d.Server()
 		if scenario.Simulated(t.Backend) {
 			b.Server = "the simulated store"

@@ -12,8 +12,8 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/testbed/sdk"
 )
@@ -82,7 +82,7 @@ func TestProgramTimesItsOwnCalls(t *testing.T) {
 		t.Skip("there is no clock that processes share")
 	}
 	for _, mode := range []string{"timed", "untimed"} {
-		subject, err := harness.Command(t.Context(), "exec:test", os.Args[0], programArgument+mode)
+		subject, err := world.Command(t.Context(), "exec:test", os.Args[0], programArgument+mode)
 		if err != nil {
 			t.Fatal(err)
 		}

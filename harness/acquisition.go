@@ -8,35 +8,27 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/call"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Acquisition is one acquire of a Script, and the calls on the lease that it is granted. The client makes
-// them one at a time, in the order in which they were asked for. It is safe for concurrent use.
+// An Acquisition is one acquire, and the calls on the lease that it is granted. It lets a generator go on while they are
+// in progress. The client makes them one at a time, in the order in which they were asked for. It is safe for concurrent use.
 type Acquisition struct {
 	d       *Driver
-	client  int
-	name    string
 	options subjects.Options
 
 	mu      sync.Mutex
 	status  Status
-	task    *task  // nil until the acquire begins
-	giveUp  func() // cancels the current attempt
 	persist bool
-	grant   *grant         // nil unless it was granted
-	inner   subjects.Lease // from Reenter
-	calls   []leaseCall    // that have not returned; the first is in progress
-	// interrupt cancels the call on the lease that is in progress, or is nil.
-	interrupt func()
-}
-
-// leaseCall is a call on a lease. shared is the mode of a reentry.
-type leaseCall struct {
-	op     history.Op
-	shared bool
+	// client and thread are nil until the acquire begins, and grant until it is granted.
+	client *call.Client
+	thread *call.Thread
+	grant  *call.Grant
+	steps  []call.Step // the calls on the lease that have not returned; the first is in progress
+	cancel func()      // cancels the call in progress, or is nil
 }
 
 // Phase is the stage of an Acquisition.
@@ -66,25 +58,17 @@ type Status struct {
 	Validity time.Duration
 	// Busy reports that the acquire or a call on the lease has not returned.
 	Busy bool
-	// Believed reports that it is Holding, and that the holder knows of no expiry or loss.
-	Believed, Expired, Lost bool
-	Shared, Canceled        bool
+	// Valid reports that it is Holding, and that the holder knows of no expiry or loss.
+	Valid, Expired, Lost bool
+	Shared, Canceled     bool
 	// Reentered reports that the lease has an inner one, and Unreleased that its release failed and may be repeated.
 	Reentered, Unreleased bool
 	// Renewable reports that the lease has a manual renewal, and Closable that its client can be closed.
 	Renewable, Closable bool
 }
 
-// Times are the true times of an Acquisition's calls. Each is 0 until it has happened.
-type Times struct {
-	// Asked is the start of the first attempt to acquire, and Granted the end of the last.
-	Asked, Granted time.Duration
-	// Releasing and Released are the start and the end of the release.
-	Releasing, Released time.Duration
-	// Piped reports that the lock is a program that does not time its calls, so that the times include the
-	// pipe to it.
-	Piped bool
-}
+// Times are the true times of an Acquisition's calls. Asked is the start of its first attempt.
+type Times = call.Times
 
 // Acquire makes a client begin to acquire the lock called name, and returns at once. After an error the
 // client acquires again, as an application would.
@@ -96,8 +80,8 @@ func (d *Driver) Acquire(client int, name string) *Acquisition {
 
 // Start is like Acquire, but makes one attempt, with the given options.
 func (d *Driver) Start(client int, name string, o subjects.Options) *Acquisition {
-	a := &Acquisition{d: d, client: client, name: name, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
-	d.run.dispatcher.submit(client, a.acquire)
+	a := &Acquisition{d: d, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
+	d.Once(client, a.acquire)
 	return a
 }
 
@@ -107,13 +91,14 @@ func (a *Acquisition) Persist(on bool) {
 	again := false
 	a.update(func(s *Status) {
 		a.persist = on && !a.options.Try
-		again = a.persist && s.Phase == Done && a.grant == nil && !s.Canceled
+		failed := s.Phase == Done && a.grant == nil
+		again = a.persist && failed && !s.Canceled
 		if again {
-			s.Phase, a.task = Waiting, nil
+			s.Phase, a.client = Waiting, nil
 		}
 	})
 	if again {
-		a.d.run.dispatcher.submit(a.client, a.acquire)
+		a.d.Once(a.status.Client, a.acquire)
 	}
 }
 
@@ -125,15 +110,17 @@ func (a *Acquisition) update(f func(*Status)) {
 }
 
 // acquire runs on a task of the client.
-func (a *Acquisition) acquire(ctx context.Context, c *client) {
+func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := c.newTask()
+	t := c.NewThread()
+	a.update(func(*Status) { a.client, a.thread = c, t })
 	// goesOn ends the acquire with err, unless it is to be repeated.
 	goesOn := func(err error) (again bool) {
 		a.update(func(s *Status) {
 			// A library may limit a wait, and its caller then waits again.
-			again = (a.persist || !a.options.Try && errors.Is(err, lock.ErrHeld)) && ctx.Err() == nil
+			limited := !a.options.Try && errors.Is(err, lock.ErrHeld)
+			again = (a.persist || limited) && ctx.Err() == nil
 			if !s.Canceled {
 				s.Err = err
 			}
@@ -143,8 +130,8 @@ func (a *Acquisition) acquire(ctx context.Context, c *client) {
 		})
 		return again
 	}
-	for err := a.attempt(ctx, t, cancel); err != nil && goesOn(err); err = a.attempt(ctx, t, cancel) {
-		if c.rt.Sleep(ctx, c.env.Settings.PollEvery) != nil {
+	for err := a.attempt(ctx, cancel); err != nil && goesOn(err); err = a.attempt(ctx, cancel) {
+		if c.Env().Runtime.Sleep(ctx, c.Env().Settings.PollEvery) != nil {
 			cancel()
 		}
 		if !goesOn(err) {
@@ -153,39 +140,34 @@ func (a *Acquisition) acquire(ctx context.Context, c *client) {
 	}
 }
 
-func (a *Acquisition) attempt(ctx context.Context, t *task, cancel func()) error {
-	o := a.options
-	call := t.beginNamedAcquire(ctx, a.name, &o, false)
-	if call == nil {
-		return lock.ErrClosed
+// attempt makes one acquire. stop prevents further ones.
+func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
+	var earlier time.Duration
+	began := func(giveUp func()) {
+		cancel := func() {
+			giveUp()
+			stop()
+		}
+		a.mu.Lock()
+		canceled := a.status.Canceled
+		earlier, a.cancel = a.status.Asked, cancel
+		a.status.Asked = cmp.Or(earlier, a.d.Now())
+		a.mu.Unlock()
+		if canceled {
+			cancel()
+		}
 	}
-	giveUp := func() { call.giveUp(); cancel() }
-	a.mu.Lock()
-	a.task, a.giveUp = t, giveUp
-	canceled, earlier := a.status.Canceled, a.status.Asked
-	times := Times{Asked: a.d.Now()}
-	a.status.Asked = cmp.Or(earlier, times.Asked)
-	a.mu.Unlock()
-	if canceled {
-		giveUp()
-	}
-	lease, err := call.locker.Acquire(call.ctx, a.name, o)
-	times.Granted = a.d.Now()
-	g := call.returned(lease, err)
-	call.cleanup()
+	g, err := a.thread.Do(ctx, call.Step{Op: history.OpAcquire, Lock: a.status.Lock, Options: a.options, Began: began})
 	if g == nil {
 		return err
 	}
-	if timed, ok := lease.(subjects.Timed); ok {
-		times.Piped = !t.c.ownTimes(timed.AcquireTimes(), &times.Asked, &times.Granted)
-	}
-	times.Asked = cmp.Or(earlier, times.Asked)
-	until, bounded := lease.ValidUntil()
-	validity := max(1, until-t.c.rt.Now())
+	until, bounded := g.Lease().ValidUntil()
+	validity := max(1, until-a.client.Env().Runtime.Now())
 	a.update(func(s *Status) {
-		a.grant, s.Phase, s.Times, s.Err = g, Holding, times, nil
-		_, s.Renewable = lease.(subjects.Renewer)
-		_, s.Closable = call.locker.(subjects.Closer)
+		a.grant, a.cancel, s.Phase, s.Times, s.Err = g, nil, Holding, g.State().Times, nil
+		s.Asked = cmp.Or(earlier, s.Asked)
+		_, s.Renewable = g.Lease().(subjects.Renewer)
+		_, s.Closable = a.client.Locker().(subjects.Closer)
 		if bounded {
 			s.Validity = validity
 		}
@@ -193,35 +175,18 @@ func (a *Acquisition) attempt(ctx context.Context, t *task, cancel func()) error
 	return nil
 }
 
-// ownTimes replaces start and end with the times that the client's program has reported, and reports whether
-// it has reported both.
-func (c *client) ownTimes(own subjects.CallTimes, start, end *time.Duration) bool {
-	if own.Start != 0 {
-		*start = c.m.trueAt(own.Start)
-	}
-	if own.End != 0 {
-		*end = c.m.trueAt(own.End)
-	}
-	return own.Start != 0 && own.End != 0
-}
-
 // Status returns the current state. For a program, that is as of its last message.
 func (a *Acquisition) Status() Status {
 	a.mu.Lock()
-	s, t, g := a.status, a.task, a.grant
-	s.Busy = s.Phase == Waiting || slices.ContainsFunc(a.calls, func(k leaseCall) bool { return k.op != history.OpAsk })
-	s.Reentered = a.inner != nil
+	s, c, g := a.status, a.client, a.grant
+	s.Busy = s.Phase == Waiting || slices.ContainsFunc(a.steps, func(k call.Step) bool { return k.Op != history.OpAsk })
 	a.mu.Unlock()
-	if t == nil {
-		return s
-	}
-	t.c.mu.Lock()
-	defer t.c.mu.Unlock()
-	if t.c.dead {
+	if c != nil && c.Crashed() {
 		s.Phase, s.Busy, s.Unreleased = Done, false, false
 	}
 	if g != nil {
-		s.Believed, s.Expired, s.Lost = s.Phase == Holding && !g.ended && !g.expired, g.expired, g.ended && !g.released
+		state := g.State()
+		s.Valid, s.Expired, s.Lost, s.Reentered = s.Phase == Holding && state.Valid, state.Expired, state.Lost, state.Reentered
 	}
 	return s
 }
@@ -233,9 +198,10 @@ func (a *Acquisition) Times() Times { return a.Status().Times }
 func (a *Acquisition) Err() error { return a.Status().Err }
 
 // Granted reports whether the lock was granted. The lease may have ended since.
-func (a *Acquisition) Granted() bool { return a.granted() != nil }
+func (a *Acquisition) Granted() bool { return a.Grant() != nil }
 
-func (a *Acquisition) granted() *grant {
+// Grant returns the grant, or nil.
+func (a *Acquisition) Grant() *call.Grant {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.grant
@@ -247,27 +213,27 @@ func (a *Acquisition) Wait(limit time.Duration) bool { return a.d.Until(limit, a
 // Valid reports whether the lease was granted and has neither expired nor been reported lost. For a program
 // that is as of its last message.
 func (a *Acquisition) Valid() bool {
-	g := a.granted()
-	if g == nil || g.lease.Lost().Err() != nil || g.c.crashed() {
+	g := a.Grant()
+	if g == nil || g.Lease().Lost().Err() != nil || a.client.Crashed() {
 		return false
 	}
-	until, bounded := g.lease.ValidUntil()
+	until, bounded := g.Lease().ValidUntil()
 	if !bounded {
 		return true
 	}
-	if node := g.c.env.Node; node != nil { // only the node's own tasks may use its runtime
+	if node := a.client.Env().Node; node != nil { // only the node's own tasks may use its runtime
 		return node.Local() < until
 	}
-	return g.c.rt.Now() < until
+	return a.client.Env().Runtime.Now() < until
 }
 
 // HasDeadline reports whether the lease was granted, and tells its holder when it ends.
 func (a *Acquisition) HasDeadline() bool {
-	g := a.granted()
+	g := a.Grant()
 	if g == nil {
 		return false
 	}
-	_, bounded := g.lease.ValidUntil()
+	_, bounded := g.Lease().ValidUntil()
 	return bounded
 }
 
@@ -279,7 +245,7 @@ func (a *Acquisition) Check(limit time.Duration) bool {
 		done := a.Status().Phase == Done
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return done || len(a.calls) == 0
+		return done || len(a.steps) == 0
 	}
 	return a.d.Until(limit, answered) && a.Valid()
 }
@@ -289,7 +255,7 @@ func (a *Acquisition) Cancel() {
 	var giveUp func()
 	a.update(func(s *Status) {
 		if a.grant == nil {
-			s.Canceled, giveUp = true, a.giveUp
+			s.Canceled, giveUp = true, a.cancel
 		}
 	})
 	if giveUp != nil {
@@ -301,7 +267,7 @@ func (a *Acquisition) Cancel() {
 func (a *Acquisition) Interrupt() {
 	a.Cancel()
 	a.mu.Lock()
-	interrupt := a.interrupt
+	interrupt := a.cancel
 	a.mu.Unlock()
 	if interrupt != nil {
 		interrupt()
@@ -332,188 +298,82 @@ func (a *Acquisition) Release(limit time.Duration) error {
 // Call asks for a call on the lease, and returns at once. op is OpRelease, OpAsk (a query), OpExtend, OpReenter,
 // OpLeave, OpDowngrade or OpClose of package history, which do nothing unless the phase is Holding; or OpRepeat,
 // which does nothing unless the lease is Unreleased.
-func (a *Acquisition) Call(op history.Op) { a.call(leaseCall{op: op}) }
+func (a *Acquisition) Call(op history.Op) { a.enqueue(call.Step{Op: op}) }
 
 // ReenterShared is like Call with OpReenter, for a shared inner lease.
-func (a *Acquisition) ReenterShared() { a.call(leaseCall{history.OpReenter, true}) }
+func (a *Acquisition) ReenterShared() {
+	a.enqueue(call.Step{Op: history.OpReenter, Options: subjects.Options{Shared: true}})
+}
 
-func (a *Acquisition) call(k leaseCall) {
+func (a *Acquisition) enqueue(k call.Step) {
 	a.mu.Lock()
-	n, s := len(a.calls), &a.status
-	made := s.Phase == Holding && (k.op != history.OpAsk || n < 2 || a.calls[n-1] != k)
-	if k.op == history.OpRepeat {
+	n, s := len(a.steps), &a.status
+	asksAgain := k.Op == history.OpAsk && n >= 2 && a.steps[n-1].Op == history.OpAsk
+	made := s.Phase == Holding && !asksAgain
+	if k.Op == history.OpRepeat {
 		made, s.Unreleased = s.Unreleased, false
 	}
 	if made {
-		a.calls = append(a.calls, k)
+		a.steps = append(a.steps, k)
 	}
-	if made && k.op == history.OpRelease {
+	if made && k.Op == history.OpRelease {
 		s.Phase = Releasing
 	}
 	a.mu.Unlock()
 	if made && n == 0 {
-		a.d.run.dispatcher.submit(a.client, a.makeCalls)
+		a.d.Once(a.status.Client, a.makeCalls)
 	}
 }
 
 // makeCalls runs on a task of the client until no call is left.
-func (a *Acquisition) makeCalls(ctx context.Context, c *client) {
+func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 	for more := true; more; {
-		ctx, cancel := context.WithCancel(ctx)
 		a.mu.Lock()
-		k, g := a.calls[0], a.grant
-		if k.op != history.OpAsk {
-			a.interrupt = func() {
-				c.record(g.callEvent(history.OpCancel, history.Info))
-				cancel()
-			}
-		}
+		step := a.steps[0]
+		step.Grant = a.grant
 		a.mu.Unlock()
-		var err error
-		if c == g.c { // or it has crashed
-			err = a.makeCall(ctx, k, g)
+		if step.Op != history.OpAsk {
+			step.Began = func(cancel func()) {
+				a.mu.Lock()
+				defer a.mu.Unlock()
+				a.cancel = cancel
+			}
 		}
-		cancel()
+		var shared *call.Grant
+		var err error
+		if c == a.client { // or it has crashed
+			shared, err = a.thread.Do(ctx, step)
+		}
 		a.update(func(s *Status) {
-			a.calls, a.interrupt = a.calls[1:], nil
-			more = len(a.calls) > 0
-			if k.op != history.OpAsk {
-				s.Err = err
-			}
-			if k.op == history.OpRelease || k.op == history.OpClose || k.op == history.OpDowngrade && err != nil {
-				s.Phase = Done
-			}
-			if k.op == history.OpRelease || k.op == history.OpRepeat {
-				s.Unreleased = err != nil && !errors.Is(err, lock.ErrLost)
-			}
+			a.steps, a.cancel, a.grant = a.steps[1:], nil, cmp.Or(shared, a.grant)
+			more = len(a.steps) > 0
+			s.returned(step, err)
 		})
 	}
 }
 
-func (g *grant) callEvent(op history.Op, phase history.Phase) history.Event {
-	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
-}
-
-func (a *Acquisition) makeCall(ctx context.Context, k leaseCall, g *grant) error {
-	switch k.op {
+// returned updates s after a call on the lease.
+func (s *Status) returned(step call.Step, err error) {
+	unreleased := err != nil && !errors.Is(err, lock.ErrLost)
+	switch step.Op {
 	case history.OpAsk:
-		g.askAfterLoss(ctx)
-		g.refresh(ctx)
-		return nil
-	case history.OpClose:
-		g.c.newTask().close(ctx)
-		return nil
-	case history.OpRelease:
-		return a.release(ctx, g)
-	case history.OpReenter:
-		if a.inner != nil { // a reentry that was canceled has succeeded
-			return nil
-		}
-	}
-	e := g.callEvent(k.op, history.Invoke)
-	if k.shared {
-		e.Mode = history.Shared
-	}
-	g.c.record(e)
-	err := a.changeLease(ctx, k, g)
-	g.poll()
-	switch {
-	case err == nil:
-		e.Phase = history.OK
-	case k.op == history.OpExtend && errors.Is(err, errors.ErrUnsupported): // a Go program declares it before it has a lease
-		a.update(func(s *Status) { s.Renewable = false })
-		e.Phase, err = history.Info, nil
-	case k.shared && errors.Is(err, lock.ErrHeld): // not every lock allows it
-		e.Phase, err = history.Info, nil
-	case k.op == history.OpRepeat && !errors.Is(err, lock.ErrLost):
-		e.Phase, e.Detail = history.Info, err.Error()
-	default:
-		e.Phase, e.Detail = history.Fail, err.Error()
-	}
-	g.c.record(e)
-	return err
-}
-
-// changeLease makes one of the calls that have no event of their own outside of probes.
-func (a *Acquisition) changeLease(ctx context.Context, k leaseCall, g *grant) error {
-	var inner subjects.Lease
-	err := errors.ErrUnsupported
-	switch k.op {
-	case history.OpExtend:
-		return g.renew(ctx)
-	case history.OpRepeat:
-		return g.lease.Release(ctx)
-	case history.OpLeave:
-		a.update(func(*Status) { inner, a.inner = a.inner, nil })
-		if inner == nil {
-			return nil
-		}
-		return inner.Release(ctx)
-	case history.OpDowngrade:
-		if _, ok := g.lease.(subjects.Downgrader); !ok {
-			return err
-		}
-		reader, err := a.task.convertToShared(ctx, g, false)
-		if reader != nil {
-			a.update(func(s *Status) { a.grant, s.Shared = reader, true })
-		}
-		return err
-	}
-	if l, ok := g.lease.(subjects.Reentrant); ok && !k.shared {
-		inner, err = l.Reenter(ctx)
-	}
-	if l, ok := g.lease.(subjects.ReadReentrant); ok && k.shared {
-		inner, err = l.ReenterShared(ctx)
-	}
-	if err == nil {
-		a.update(func(*Status) { a.inner = inner })
-	}
-	return err
-}
-
-// release releases the inner lease, if there is one, and then the lease.
-func (a *Acquisition) release(ctx context.Context, g *grant) error {
-	var innerErr error
-	if a.inner != nil {
-		innerErr = a.makeCall(ctx, leaseCall{op: history.OpLeave}, g)
-	}
-	var start, end time.Duration
-	err := a.task.releaseWith(ctx, g, func(ctx context.Context) error {
-		start = a.d.Now()
-		defer func() { end = a.d.Now() }()
-		return g.lease.Release(ctx)
-	})
-	if timed, ok := g.lease.(subjects.Timed); ok {
-		g.c.ownTimes(timed.ReleaseTimes(), &start, &end)
-	}
-	a.update(func(s *Status) { s.Releasing, s.Released = start, end })
-	return cmp.Or(err, innerErr)
-}
-
-// askAfterLoss queries a lost lease of a program, which may call it valid again, as a leader does that is
-// elected anew. Once the client has another lease of that name, the answer may be about that.
-func (g *grant) askAfterLoss(ctx context.Context) {
-	r, remote := g.lease.(subjects.Remote)
-	if !remote || g.poll() || r.Check(ctx) != nil || r.Lost().Err() != nil {
 		return
+	case history.OpExtend:
+		if errors.Is(err, errors.ErrUnsupported) { // a Go program declares the call before it has a lease
+			s.Renewable, err = false, nil
+		}
+	case history.OpDowngrade:
+		s.Shared = s.Shared || err == nil
+		if err != nil {
+			s.Phase = Done
+		}
+	case history.OpClose:
+		s.Phase = Done
+	case history.OpRelease:
+		times := step.Grant.State().Times
+		s.Phase, s.Releasing, s.Released, s.Unreleased = Done, times.Releasing, times.Released, unreleased
+	case history.OpRepeat:
+		s.Unreleased = unreleased
 	}
-	g.c.mu.Lock()
-	again := !g.released && !g.c.dead && !slices.ContainsFunc(g.c.liveGrants(), func(o *grant) bool { return o != g && o.event.Lock == g.event.Lock })
-	if again {
-		g.ended, g.expired = false, true // the next poll resumes the belief, unless its deadline has passed
-	}
-	g.c.mu.Unlock()
-	if again {
-		g.c.m.watch(g)
-	}
-}
-
-// refresh queries the lease, and records what has changed.
-func (g *grant) refresh(ctx context.Context) {
-	if r, ok := g.lease.(subjects.Remote); ok && r.Lost().Err() == nil {
-		_ = g.check(ctx, r) // without a response, the previous one counts
-	}
-	if g.poll() {
-		g.queryValidity()
-	}
+	s.Err = err
 }

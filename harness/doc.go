@@ -1,14 +1,16 @@
-// Package harness runs one scenario from end to end:
+// Package harness is the executor: it plays what a generator asks for in a world, and returns the history.
 //
-//	scenario ──► world ──► history ──► verdict
+//	generator ──► Driver ──► world ──► history ──► verdict
 //
-// A [scenario.Scenario] contains everything that a run depends on. A world, simulated or live,
-// provides each client with its clock, its store and its faults. Both worlds run the same workload:
-// clients contend for locks, hold them, access the protected resource, and release the locks or let
-// them expire. Package linearizability checks the resulting history.
+// [Lab.Run] plays every kind of run, in the simulator or on a real server. The kinds differ only in their generator,
+// the Play function of a [Script]. It uses a [Driver] to take three kinds of steps: a call of a client
+// (call.Step), a fault (fault.Fault), and a wait. A generator may look at what has happened so far, but decides no
+// verdict. The generators are:
 //
-// Simulating a scenario again gives exactly the same run, with the same trace hash. Live runs are
-// not deterministic: a replay is a new run of the same scenario.
+//	harness/random   a workload and faults that are drawn from a seed
+//	harness/library  one probe of a lock library
+//	harness/replica  one probe of an application
+//	bench            benchmarks
 //
-// Start with [Run]. Package search builds sweeps and shrinking on this package.
+// Simulating a scenario again gives exactly the same run. On a real server, a replay is a new run of the same scenario.
 package harness

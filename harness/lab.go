@@ -1,9 +1,9 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,38 +11,35 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/call"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/live"
-	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/wire"
 )
 
-// Lab runs scripts, and keeps the server open between them. Scripts may run concurrently, or reuse clients,
+// A Lab plays scripts, and keeps the server open between them. Scripts may run concurrently, or reuse clients,
 // if they differ only in their probe. The caller must call Close.
 type Lab struct {
 	// Backends must contain the backend of each script, unless that is scenario.BackendSim.
 	Backends []backend.Kind
+	// StuckAfter is as in sim.Config.
+	StuckAfter time.Duration
 
-	names atomic.Int64 // lock names used so far
-	// server is held exclusively by a script that disturbs the server.
-	server sync.RWMutex
-	pool   pool
-	// closing counts the worlds that wait to close their proxies.
-	closing sync.WaitGroup
-	memory  atomic.Uint64
+	names  atomic.Int64 // lock names used so far
+	memory atomic.Uint64
+	// using is held exclusively by a script that disturbs the server, and shared by the others.
+	using sync.RWMutex
 
 	opening   sync.Mutex
-	instance  backend.Instance // nil if none is open
+	server    *world.Server // nil if none is open
 	openedFor labKey
-	namespace string
-	secrets   *redact.Redactor
 	// starts limits the number of scripts whose clients start at once, which takes much CPU time.
 	starts chan struct{}
 
 	mu   sync.Mutex
-	idle []*liveRun
+	idle []*stage
 }
 
 // maxStarts is the capacity of Lab.starts. With more than one, a client that hangs does not hold up all.
@@ -55,21 +52,24 @@ type labKey struct {
 	ttl        scenario.Duration // 0 if the backend does not use it
 }
 
-// Script is a run whose calls and faults are chosen by its Play function: a benchmark or a probe.
+// A Script is a generator, and what it needs to run.
 type Script struct {
 	Subject subjects.Subject
-	// Scenario gives the backend, the number of clients and the lease settings. Its workload and plan are
-	// not used.
+	// Scenario gives the backend, the number of clients and the lease settings, and the plan for Driver.PlayPlan.
 	Scenario  scenario.Scenario
 	Placement Placement
-	// Skewed lists the clients whose wall clock Play may offset. A program must be started for that.
+	// Log and Skewed are as in world.Config. So is Boot, which by default opens the subject's lock.
+	Log    world.Log
 	Skewed []int
-	// Fault, if set, is a fault of client 0 or of the server that Play may inject, and that the Lab prepares.
+	Boot   func(world.Machine) (world.Client, error)
+	// Fault, if set, is the fault of a probe, for which the Lab prepares client 0 or the server.
 	Fault fault.Fault
 	// KeepsVictim lets client 0 come from, and go on to, other such scripts. They must not disturb it.
 	KeepsVictim bool
-	// Play makes the calls, after each client has acquired and released a lock. It may block only in the
-	// Driver's methods, since it may run in the simulator, and must wait for the tasks that it starts.
+	// Cold skips the Driver.WarmUp of new clients.
+	Cold bool
+	// Play is the generator. It may block only in the Driver's methods, since it may run in the simulator, and must
+	// wait for the tasks that it starts with Driver.Go.
 	Play func(*Driver) error
 }
 
@@ -87,275 +87,212 @@ const (
 	Shared
 )
 
-// Run starts the clients of s, plays it, and stops them. If ctx ends, the Driver's waits return at once, and
-// Run returns the cause when Play has returned. If the lock does not work at all, the error wraps ErrSetup.
-// If s.Fault cannot be injected, it wraps errors.ErrUnsupported.
-func (lab *Lab) Run(ctx context.Context, s Script) error {
+// Run starts the clients of s in the world of its backend, plays it, and stops them. If ctx ends, the Driver's waits
+// return at once, and Run returns the cause when Play has returned. If the lock does not work at all, the error wraps
+// ErrSetup. If s.Fault cannot be injected, it wraps errors.ErrUnsupported.
+func (lab *Lab) Run(ctx context.Context, s Script) (err error) {
 	if err := s.Scenario.ValidateFor(s.Subject); err != nil {
 		return err
 	}
-	s.Scenario.Workload = scenario.Workload{Ask: 1000} // no random choices
+	if s.Subject, err = s.Scenario.WithFeatures(s.Subject); err != nil {
+		return err
+	}
+	enter := lab.enterLive
 	if scenario.Simulated(s.Scenario.Backend) {
-		return simulateScript(ctx, s)
+		enter = lab.enterSim
+		s.Scenario.World = cmp.Or(s.Scenario.World, &scenario.Variant{Watch: true, ConflictReturnsCurrent: true})
 	}
-	if err := lab.open(ctx, s); err != nil {
-		return redact.FromProcess().Error(err)
+	b, err := enter(ctx, s)
+	if err != nil {
+		return err
 	}
-	return lab.secrets.Error(lab.runLive(ctx, s))
+	d := &Driver{stage: b.stage, subject: s.Subject, scenario: s.Scenario, names: b.names, ctx: ctx}
+	var played error
+	err = d.world.Run(ctx, func(ctx context.Context, rt lock.Runtime) {
+		d.ctx, d.rt = ctx, rt
+		if !s.Cold {
+			played = d.WarmUp(0, b.cold...)
+		}
+		b.ready()
+		if played == nil {
+			played = s.Play(d)
+		}
+	})
+	if err == nil {
+		err = cmp.Or(d.Err(), played) // if the run has ended early, any other error is a consequence
+	}
+	return b.leave(err, !d.abandoned.Load())
 }
 
-// Memory returns the memory, in bytes, that the process of the first client used after its first turn.
-func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
+// A booking is the use of a stage by one script.
+type booking struct {
+	stage *stage
+	names *atomic.Int64
+	cold  []int // the clients that need a warm-up
+	// ready is called once the clients have started. leave ends the booking, and returns the error of the run.
+	ready func()
+	leave func(err error, reusable bool) error
+}
 
-// Close stops all clients and closes the backend, if one is open. No Run may be in progress.
-func (lab *Lab) Close() error {
-	lab.StopIdle()
-	lab.pool.close()
-	lab.closing.Wait()
-	instance := lab.instance
-	lab.instance = nil
-	if instance == nil {
-		return nil
+// bookNew returns a booking of a new stage, whose world create returns.
+func bookNew(s Script, create func(world.Config) (world.World, error)) (b booking, err error) {
+	st := &stage{clients: make([]clientState, s.Scenario.Clients), shared: s.Placement == Shared}
+	c := world.Config{Subject: s.Subject, Scenario: s.Scenario, Boot: s.Boot, Log: s.Log, Skewed: s.Skewed}
+	if c.Boot == nil {
+		c.Boot = st.boot
 	}
-	if err := instance.Close(); err != nil {
-		return lab.secrets.Error(fmt.Errorf("backend %s: %w", lab.openedFor.backend, err))
+	if s.Scenario.Probe != nil {
+		c.OnRequest = st.changed.notify
+	}
+	if st.world, err = create(c); err != nil {
+		return b, err
+	}
+	st.calls, b.stage = call.NewRun(s.Scenario, s.Subject, st.world.Now, st.world.Fail), st
+	for i := range st.clients {
+		b.cold = append(b.cold, i)
+	}
+	return b, nil
+}
+
+// enterSim books a new simulated world. Each has the same lock names, so that a script can be repeated exactly.
+func (lab *Lab) enterSim(_ context.Context, s Script) (booking, error) {
+	b, err := bookNew(s, func(c world.Config) (world.World, error) { return world.NewSim(c, lab.StuckAfter) })
+	b.names, b.ready = new(atomic.Int64), func() {}
+	b.leave = func(err error, _ bool) error { return cmp.Or(err, b.stage.world.Close()) }
+	return b, err
+}
+
+// enterLive waits until s may use the server, and books a live world.
+func (lab *Lab) enterLive(ctx context.Context, s Script) (booking, error) {
+	if err := lab.open(ctx, s); err != nil {
+		return booking{}, err
+	}
+	disturbsServer, using := s.Fault.Target == fault.Store, lab.using.RLocker()
+	if disturbsServer {
+		using = &lab.using
+	}
+	using.Lock()
+	lab.starts <- struct{}{}
+	b, err := lab.bookLive(ctx, s)
+	if err != nil {
+		<-lab.starts
+		using.Unlock()
+		return b, lab.server.MaskError(err)
+	}
+	l := b.stage.world.(*world.Live)
+	b.names = &lab.names
+	b.ready = func() {
+		<-lab.starts
+		if lab.Memory() == 0 {
+			lab.memory.Store(l.Memory())
+		}
+	}
+	b.leave = func(err error, reusable bool) error {
+		defer using.Unlock()
+		if disturbsServer {
+			defer lab.StopIdle() // their connections are broken
+		}
+		return lab.server.MaskError(errors.Join(err, lab.putAway(b.stage, s, reusable && err == nil)))
+	}
+	return b, nil
+}
+
+// bookLive books an idle world that suits s, or else a new one.
+func (lab *Lab) bookLive(ctx context.Context, s Script) (b booking, err error) {
+	if ctx.Err() != nil {
+		return b, context.Cause(ctx)
+	}
+	// Even a victim that is kept takes a turn, which holds up the start of further scripts while the host is busy.
+	b = booking{stage: lab.takeIdle(s.Placement), cold: []int{0}}
+	if b.stage == nil {
+		b, err = bookNew(s, func(c world.Config) (world.World, error) { return lab.server.NewLive(ctx, c, s.Placement == Shared) })
+	}
+	if err != nil || s.Scenario.Probe == nil {
+		return b, err
+	}
+	l := b.stage.world.(*world.Live)
+	if !s.KeepsVictim {
+		l.ParkVictim()
+	}
+	if err := l.PlaceVictim(s.Scenario.Probe.Name(), s.Fault); err != nil {
+		return b, errors.Join(err, l.Close())
+	}
+	return b, nil
+}
+
+// putAway keeps a stage for the next script, or stops its clients.
+func (lab *Lab) putAway(st *stage, s Script, reusable bool) error {
+	if !reusable || s.Placement == Fresh {
+		err := st.world.Close()
+		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
+			return nil // a call hangs, which the script has waited for
+		}
+		return err
+	}
+	if !s.KeepsVictim {
+		st.world.(*world.Live).ParkVictim()
+	}
+	lab.mu.Lock()
+	defer lab.mu.Unlock()
+	lab.idle = append(lab.idle, st)
+	return nil
+}
+
+// takeIdle removes an idle stage with a placement, and returns it, or nil.
+func (lab *Lab) takeIdle(at Placement) *stage {
+	lab.mu.Lock()
+	defer lab.mu.Unlock()
+	for i, st := range slices.Backward(lab.idle) {
+		if at != Fresh && st.shared == (at == Shared) && !st.world.(*world.Live).Failed() {
+			lab.idle = slices.Delete(lab.idle, i, i+1)
+			return st
+		}
 	}
 	return nil
 }
 
-// StopIdle stops the clients that wait for another script.
-func (lab *Lab) StopIdle() {
-	var all sync.WaitGroup
-	for l := lab.takeIdle(nil); l != nil; l = lab.takeIdle(nil) {
-		all.Go(func() { _ = lab.stop(l) }) // a script has seen any error
-	}
-	all.Wait()
-}
-
 // open opens the backend of s, unless a suitable one is open.
-func (lab *Lab) open(ctx context.Context, s Script) error {
+func (lab *Lab) open(ctx context.Context, s Script) (err error) {
 	lab.opening.Lock()
 	defer lab.opening.Unlock()
 	key := labKey{backend: s.Scenario.Backend, realServer: s.Subject.RealServer}
 	if s.Subject.BucketTTL || !s.Subject.RealServer {
 		key.ttl = s.Scenario.TTL
 	}
-	if lab.instance != nil && key == lab.openedFor {
+	if lab.server != nil && key == lab.openedFor {
 		return nil
 	}
-	kind, err := backend.Find(lab.Backends, key.backend)
-	if err := errors.Join(err, lab.Close()); err != nil {
+	if err := lab.Close(); err != nil {
 		return err
 	}
-	lab.openedFor, lab.secrets, lab.starts = key, redact.FromProcess(), make(chan struct{}, maxStarts)
-	lab.instance, lab.namespace, err = openBackend(ctx, s.Subject, s.Scenario, kind)
-	return err
+	lab.openedFor, lab.starts = key, make(chan struct{}, maxStarts)
+	lab.server, err = world.OpenServer(ctx, s.Subject, s.Scenario, lab.Backends)
+	return redact.FromProcess().Error(err)
 }
 
-func (lab *Lab) runLive(ctx context.Context, s Script) error {
-	if s.Fault.Target == fault.Store {
-		lab.server.Lock()
-		defer lab.server.Unlock()
-		server := live.Targets{Clients: make([]live.Client, 1), Server: lab.instance.Faults().Server()}
-		if err := server.Check(s.Fault); err != nil {
-			return err
-		}
-		defer lab.StopIdle() // their connections are broken
-	} else {
-		lab.server.RLock()
-		defer lab.server.RUnlock()
-	}
-	select {
-	case lab.starts <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	l, cold, err := lab.prepare(ctx, s)
-	rt := live.NewRuntime(live.NewClock(l.now, live.ClockConfig{}))
-	l.onFailure(func() { rt.Kill(nil) })
-	defer context.AfterFunc(ctx, func() { rt.Kill(nil) })()
-	d := &Driver{run: l.run, live: l, rt: rt, ctx: ctx, lab: lab, server: lab.secrets.String(lab.instance.Describe()), clients: len(l.slots)}
-	if err == nil {
-		err = d.WarmUp(0, cold...)
-	}
-	<-lab.starts
-	if err == nil {
-		err = d.playLive(s)
-	}
-	rt.Kill(nil)
-	if ended := d.Err(); ended != nil {
-		err = ended // any other error is a consequence
-	}
-	if err == nil && s.Placement != Fresh && !d.abandoned {
-		l.keptVictim = s.KeepsVictim
-		if !l.keptVictim {
-			l.slots[0].crash(nil)
-		}
-		lab.mu.Lock()
-		defer lab.mu.Unlock()
-		lab.idle = append(lab.idle, l)
-		return err
-	}
-	return errors.Join(err, lab.stop(l))
-}
+// Memory returns the memory, in bytes, that the process of the first client used after its first turn.
+func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
 
-// playLive plays a script whose clients are ready.
-func (d *Driver) playLive(s Script) (err error) {
-	if process := d.live.slots[0].program.ownProcess(); process != nil && d.lab.Memory() == 0 {
-		d.lab.memory.Store(process.Memory())
-	}
-	return s.Play(d)
-}
-
-// takeIdle removes an idle world and returns it, or nil. If s is not nil, the world suits it.
-func (lab *Lab) takeIdle(s *Script) *liveRun {
+// StopIdle stops the clients that wait for another script.
+func (lab *Lab) StopIdle() {
 	lab.mu.Lock()
-	defer lab.mu.Unlock()
-	for i, l := range slices.Backward(lab.idle) {
-		if s == nil || s.Placement != Fresh && (s.Placement == Shared) == (l.pool != nil) && l.failure() == nil {
-			lab.idle = slices.Delete(lab.idle, i, i+1)
-			return l
-		}
+	idle := lab.idle
+	lab.idle = nil
+	lab.mu.Unlock()
+	var all sync.WaitGroup
+	for _, st := range idle {
+		all.Go(func() { _ = st.world.Close() }) // a script has seen any error
 	}
-	return nil
+	all.Wait()
 }
 
-// prepare returns a world for s, even with an error, and its clients that have just started.
-func (lab *Lab) prepare(ctx context.Context, s Script) (l *liveRun, cold []int, err error) {
-	if l = lab.takeIdle(&s); l == nil {
-		l = lab.newWorld(ctx, s)
-		if err := l.connect(ctx); err != nil {
-			return l, nil, err
-		}
-		for i := 1; i < s.Scenario.Clients; i++ {
-			cold = append(cold, i)
-		}
+// Close stops all clients and closes the backend, if one is open. No Run may be in progress.
+func (lab *Lab) Close() error {
+	lab.StopIdle()
+	server := lab.server
+	lab.server = nil
+	if server == nil {
+		return nil
 	}
-	if l.keptVictim && s.KeepsVictim {
-		l.slots[0].program.serve(s)
-		return l, []int{0}, nil // its turn holds up the start of further scripts while the host is busy
-	}
-	if l.keptVictim {
-		l.slots[0].crash(nil)
-	}
-	err = l.slots[0].placeFor(s)
-	if l.begun.Load() {
-		l.slots[0].restart()
-		return l, []int{0}, errors.Join(err, l.slots[0].failure())
-	}
-	return l, append([]int{0}, cold...), errors.Join(err, l.begin())
-}
-
-func (lab *Lab) newWorld(ctx context.Context, s Script) *liveRun {
-	l := &liveRun{
-		instance: lab.instance, secrets: lab.secrets, namespace: lab.namespace, started: time.Now(),
-		choices: live.NewSyncChooser(sim.NewRandom(s.Scenario.Seed)), skewed: s.Skewed,
-	}
-	l.run = newRun(s.Scenario, s.Subject, l.now)
-	l.health.now, l.health.lease = l.now, s.Scenario.TTL.D()
-	// A probe aims at the calls of a Store, and a benchmark counts what goes over the network.
-	proxied := lab.instance.Address(0) != ""
-	l.logsAtProxies = proxied && s.Scenario.Probe == nil
-	l.forScripts(l.requestTime, proxied || !l.external())
-	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
-	if s.Placement == Shared {
-		l.pool = &lab.pool
-	}
-	return l
-}
-
-// forScripts makes r play scripts in place of the random workload.
-func (r *run) forScripts(now func() time.Duration, sendsRequests bool) {
-	var changed func()
-	if r.scenario.Probe != nil {
-		changed = r.changed.notify
-	}
-	r.dispatcher, r.requests, r.sendsRequests = newDispatcher(), wire.NewLog(now, changed), sendsRequests
-}
-
-// placeFor decides in what process the client's next incarnation runs. It fails if no such process can be
-// given the script's fault.
-func (s *slot) placeFor(script Script) error {
-	p, op := &s.program, script.Fault.Impact()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.described, p.fakeClock = script.Subject.Program, op == fault.Skews
-	var err error
-	if p.fakeClock && p.described != nil {
-		err = p.clockError()
-	} else if p.fakeClock && script.Subject.RealServer {
-		err = unsupported("a library in this process reads the host's clock; run it as a program")
-	}
-	p.fakeClock = p.fakeClock && err == nil
-	p.lane = lane{alone: p.fakeClock || op == fault.Pauses, fakeClock: p.fakeClock}
-	if script.Scenario.Probe != nil {
-		p.lane.probe = script.Scenario.Probe.Name()
-	}
-	return err
-}
-
-// serve notes that the client goes on to another script.
-func (p *programState) serve(s Script) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if s.Scenario.Probe != nil {
-		p.earlier, p.lane.probe = append(p.earlier, p.lane.probe), s.Scenario.Probe.Name()
-	}
-}
-
-// stop stops the clients of a world. A shared process may go on connecting to their proxies, which must
-// keep their ports until it has ended.
-func (lab *Lab) stop(l *liveRun) (err error) {
-	_ = l.shutdown() // it fails if a call hangs, which the script has seen
-	for _, s := range l.slots {
-		err = errors.Join(err, s.failure())
-	}
-	lab.closing.Go(func() {
-		l.hosted.Wait()
-		l.closeProxies()
-	})
-	return err
-}
-
-// simulateScript plays a script in a new simulated world, as a task of one more client, which no fault affects.
-func simulateScript(ctx context.Context, s Script) error {
-	clients, settings := s.Scenario.Clients, s.Scenario
-	settings.Clients++
-	if settings.World == nil {
-		settings.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true}
-	}
-	w, err := new(Runner).newWorld(s.Subject, settings)
-	if err != nil {
-		return err
-	}
-	defer w.Close()
-	r := newRun(settings, s.Subject, w.Now)
-	r.forScripts(w.Now, true)
-	w.LogRequests(r.requests)
-	// Each world has the same lock names, so that a script can be repeated exactly.
-	d := &Driver{run: r, sim: w, ctx: ctx, lab: new(Lab), server: simulatedServer, clients: clients}
-	var played bool
-	var playErr error
-	r.dispatcher.submit(clients, func(_ context.Context, c *client) {
-		d.rt = c.rt
-		all := make([]int, clients)
-		for i := range all {
-			all[i] = i
-		}
-		if playErr = d.WarmUp(0, all...); playErr == nil {
-			playErr = s.Play(d)
-		}
-		played = true
-	})
-	err = r.startClients(w)
-	for err == nil && !played { // after ctx has ended too, so that the script can finish
-		err = r.runTo(context.WithoutCancel(ctx), w, w.Now()+settings.TTL.D()/4)
-	}
-	if err == nil {
-		err = d.Err()
-	}
-	if err != nil {
-		return err
-	}
-	return playErr
+	return server.Close()
 }

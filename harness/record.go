@@ -6,36 +6,74 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/call"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
-// Note adds an event that occurs only in probes to the history, at the current time. In another script it
-// does nothing.
-func (d *Driver) Note(e history.Event) {
-	if d.run.scenario.Probe != nil && e.Op.OfProbe() {
-		d.run.rec.add(e)
+// Record returns what has happened to the given locks since a time, with times that count from there. The
+// result is unchecked, and a probe's Outcome has only what the processes showed. If the subject is stuck in the
+// simulator, Record must be called after Lab.Run, with stuck set.
+func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result {
+	end := d.Now()
+	if !stuck {
+		d.flush(locks)
+	}
+	facts := d.world.Facts()
+	d.noteFacts(facts, locks)
+	r := &Result{
+		Scenario: d.scenario, SubjectDigest: d.subject.Digest, Server: d.Server(), TraceHash: facts.TraceHash,
+		Params: d.params(end - since), History: d.calls.Take(since, end, locks), Requests: d.Log(since), Oracle: d.calls.Oracle,
+	}
+	d.faults.Lock()
+	r.Firings, r.Params.HealAt = slices.Concat(facts.Planned, d.firings), min(d.healed, end)
+	d.faults.Unlock()
+	r.countFrom(since, end)
+	r.allowForFaults()
+	if d.simulated() {
+		r.Params.LostWrites = append(r.Params.LostWrites, facts.AmbiguousWrites...)
+		r.allowForVariant()
+	} else {
+		r.allowForHost(facts, since)
+		d.maskDetails(r.History)
+	}
+	if d.scenario.Probe != nil {
+		r.Outcome, facts.StoreOps = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}, int64(len(r.Requests))
+		d.completeProbe(r, locks, stuck)
+	}
+	// For a Store on a real server, the counts of requests show which calls were undisturbed.
+	if external := world.External(d.subject); external || d.simulated() {
+		r.setDisturbed(external)
+	}
+	r.dropUncheckable()
+	r.Counters = Counters{
+		StoreOps: facts.StoreOps, Indefinite: facts.Indefinite, Events: cmp.Or(facts.Events, int64(len(r.History))),
+		Virtual: r.Params.End, Stalled: r.Params.Stalled(0, r.Params.End),
+	}
+	return r
+}
+
+// noteFacts adds what the simulator did by itself to the history.
+func (d *Driver) noteFacts(facts world.Facts, locks []string) {
+	for _, x := range facts.Planned {
+		begin, end := faultEvent(&x.Fault, history.Invoke), faultEvent(&x.Fault, history.OK)
+		begin.At, end.At = int64(max(1, x.At)), int64(max(1, x.Until))
+		d.Note(begin)
+		d.Note(end)
+	}
+	for _, x := range facts.Tampered {
+		// The subject may add a prefix to the name of a lock.
+		if i := slices.IndexFunc(locks, func(name string) bool { return strings.HasSuffix(x.Key, name) }); i >= 0 {
+			d.Note(history.Event{At: int64(max(1, x.At)), Op: history.OpTamper, Phase: history.Info, Lock: locks[i]})
+		}
 	}
 }
 
-// Record returns what has happened to the given locks since a time, with times that count from there. The
-// result is unchecked, and its Outcome has only what the processes showed. If the subject is stuck in the
-// simulator, Record must be called after the script with stuck set: its calls then never return.
-func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result {
-	for i := range d.clients {
-		if c := d.run.dispatcher.client(i); c != nil && !stuck {
-			c.flushGrants()
-		}
-	}
-	r := &Result{
-		SubjectDigest: d.run.subject.Digest, Server: d.server,
-		History: d.run.rec.take(since, locks), Requests: d.Log(since), Outcome: new(Outcome),
-	}
-	end := d.Now() - since
-	if stuck {
-		end += time.Hour
-	}
+// countFrom makes the times of r's requests and faults count from since. A fault that is still active lasts until end.
+func (r *Result) countFrom(since, end time.Duration) {
 	shift := func(times ...*time.Duration) {
 		for _, at := range times {
 			if *at > 0 {
@@ -47,72 +85,35 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		q := &r.Requests[i]
 		shift(&q.Sent, &q.Delivered, &q.Answered)
 	}
-	d.mu.Lock()
-	r.Firings = slices.Clone(d.firings)
-	d.mu.Unlock()
-	r.Params = d.run.params(end)
-	p := &r.Params
-	p.HealAt, p.Clients, p.RequestTimeout = 0, d.clients, d.run.scenario.RequestTimeout.D()
 	for i := range r.Firings {
 		x := &r.Firings[i]
+		x.At, x.Until = min(x.At, end), min(x.Until, end)
 		shift(&x.At, &x.Until)
-		x.Until = cmp.Or(x.Until, end)
-		p.HealAt = max(p.HealAt, x.Until)
-		switch x.Fault.Impact() {
-		case fault.Pauses:
-			p.Paused = append(p.Paused, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
-		case fault.BreaksContract:
-			p.StoreContractBroken = true
-		}
-		if x.Fault.Effect == fault.LostWrite {
-			p.LostWrites = []time.Duration{p.HealAt}
-		}
 	}
-	r.History = append(r.History, requestEvents(r.Requests, locks)...)
-	d.addWorld(r, since)
-	slices.SortStableFunc(r.History, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
-	checked := &run{scenario: d.run.scenario, subject: d.run.subject, rec: &recorder{history: r.History}}
-	if checked.external() || d.live == nil { // as in liveRun.result
-		checked.setDisturbed(p, nil, r.Firings)
-	}
-	checked.dropUncheckable(&p.Promises)
-	r.Counters.Events, r.Counters.StoreOps, r.Counters.Virtual = int64(len(r.History)), int64(len(r.Requests)), end
-	return r
 }
 
-// addWorld adds to r what the simulator, or the host and the server, did since a time.
-func (d *Driver) addWorld(r *Result, since time.Duration) {
-	p := &r.Params
-	if d.live == nil {
-		r.TraceHash = d.sim.Hash()
-		allowForVariant(d.run.scenario.World, p, nil)
-		return
-	}
-	stalls, lateness := d.live.stalls.result()
-	for _, s := range stalls {
-		if s.To > since {
-			s.From, s.To = max(0, s.From-since), s.To-since
-			p.Stalls = append(p.Stalls, s)
-			r.Counters.Stalled += max(0, min(s.To, p.End)-s.From)
+// maskDetails removes the secrets from h, before the checkers quote it.
+func (d *Driver) maskDetails(h history.Events) {
+	masked := map[string]string{"": ""} // polls and renewals repeat, and masking is slow
+	for i, e := range h {
+		if _, known := masked[e.Detail]; !known {
+			masked[e.Detail] = d.world.Mask(e.Detail)
 		}
+		h[i].Detail = masked[e.Detail]
 	}
-	p.Lateness, p.NoticeSlack = lateness, liveNoticeSlack
-	r.History = append(r.History, serverStalls(r, d.run.external())...)
-	redacted := map[string]string{"": ""} // polls and renewals repeat, and redacting is slow
-	for i, e := range r.History {
-		if _, known := redacted[e.Detail]; !known {
-			redacted[e.Detail] = d.live.secrets.String(e.Detail)
-		}
-		r.History[i].Detail = redacted[e.Detail]
+}
+
+// completeProbe adds what the rules for probes need to know of the requests.
+func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
+	r.Params.RequestTimeout = d.scenario.RequestTimeout.D()
+	if stuck {
+		r.Params.End += time.Hour // so that the open calls are overdue
 	}
-	for _, s := range slices.Backward(d.live.slots) { // the victim is last
-		s.program.mu.Lock()
-		if s.program.process != nil {
-			r.Outcome.Stray = cmp.Or(d.live.secrets.String(s.program.process.Stray()), r.Outcome.Stray)
-		}
-		r.Outcome.Earlier = s.program.earlier
-		s.program.mu.Unlock()
+	r.History = append(r.History, requestEvents(r.Requests, locks)...)
+	if !d.simulated() {
+		r.History = append(r.History, serverStalls(r, world.External(d.subject))...)
 	}
+	call.Sort(r.History)
 }
 
 // requestEvents returns an event for each request that does more than maintain a connection.
@@ -151,7 +152,9 @@ func serverStalls(r *Result, library bool) (h history.Events) {
 		for _, x := range r.Firings {
 			disturbed = disturbed || x.At <= to && q.Sent <= x.Until
 		}
-		if to-from > timeout && q.Delivered > 0 && q.Op != "Wait" && !q.Background && !disturbed && !waitsAt(r.History, q) {
+		needsReply := q.Delivered > 0 && q.Op != "Wait" && !q.Background
+		overdue := needsReply && to-from > timeout
+		if overdue && !disturbed && !waitsAt(r.History, q) {
 			h = append(h, history.Event{At: int64(from), Op: history.OpStall, Phase: history.Invoke},
 				history.Event{At: int64(to), Op: history.OpStall, Phase: history.OK})
 			last = to
@@ -172,4 +175,14 @@ func waitsAt(h history.Events, q wire.Request) bool {
 		}
 	}
 	return len(open) > 0
+}
+
+// CheckExclusion checks the history of the given locks for mutual exclusion, and forgets it. The script must
+// have ended their acquisitions, unless the run has ended.
+func (d *Driver) CheckExclusion(locks ...string) verdict.Property {
+	d.flush(locks)
+	h := d.calls.Extract(locks)
+	p := d.params(d.Now())
+	p.HealAt = p.End
+	return linearizability.CheckExclusion(p, h)
 }

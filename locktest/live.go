@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -23,7 +24,7 @@ const (
 // runLive runs a subtest on a real server.
 func (c *config) runLive(t *testing.T, subject subjects.Subject, faults string) {
 	t.Helper()
-	kinds, omitted, err := harness.LiveKinds(faults, *c.backend, subject)
+	kinds, omitted, err := world.LiveKinds(faults, *c.backend, subject)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenar
 			t.Fatal(err)
 		}
 	}
-	r, err := harness.Run(t.Context(), subject, drawn, *c.backend)
+	r, err := random.Run(t.Context(), subject, drawn, *c.backend)
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}

@@ -41,10 +41,10 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
@@ -109,7 +109,7 @@ func Scenario(edit func(*scenario.Scenario)) Option {
 // injected into this lock on this backend. Naming a fault that cannot be injected fails the test.
 // Failing runs are not shrunk.
 //
-// Each seed takes about 40s, beginning with a [scenario.Opening], and is not reproducible:
+// Each seed takes about 40s, beginning with a [scenario.Prologue], and is not reproducible:
 // the command printed after a failure repeats the faults and the workload, but not the timing.
 func On(kind backend.Kind) Option { return func(c *config) { c.backend = &kind } }
 
@@ -158,7 +158,7 @@ func (c *config) base(subject subjects.Subject) scenario.Scenario {
 // and fails the test if it does not answer.
 func Program(t testing.TB, command ...string) subjects.Subject {
 	t.Helper()
-	s, err := harness.Command(t.Context(), scenario.CommandPrefix+strings.Join(command, " "), command...)
+	s, err := world.Command(t.Context(), scenario.CommandPrefix+strings.Join(command, " "), command...)
 	if err != nil {
 		t.Fatal(err)
 	}

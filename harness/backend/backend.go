@@ -26,7 +26,7 @@ type Kind struct {
 	// Server names the server that the backend needs, as in LOCKPROOF_REQUIRE, or is empty.
 	Server string
 	// Faults are faults that the backend can inject, in the syntax of --faults. It must list those of its
-	// network and its failovers; harness.LiveKinds adds the others.
+	// network and its failovers; world.LiveKinds adds the others.
 	Faults string
 	// NoStore means that a Connection has no Store. The backend is then only for subjects that use their
 	// own client library, or are programs.

@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -189,7 +190,7 @@ func serveLocks(t *testing.T) string {
 func probeProgram(ctx context.Context, t *testing.T, quirk string, c probe.Config) (s *probe.Summary, processes int, err error) {
 	slow.Test(t)
 	address, dir := serveLocks(t), t.TempDir()
-	subject, err := harness.Command(t.Context(), "exec:test", os.Args[0], "adapter", quirk, address, dir)
+	subject, err := world.Command(t.Context(), "exec:test", os.Args[0], "adapter", quirk, address, dir)
 	if err != nil {
 		t.Fatal(err)
 	}

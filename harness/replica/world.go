@@ -36,6 +36,7 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/live/stall"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/wire"
@@ -53,7 +54,7 @@ type world struct {
 	lock      string
 	dir       *tempdir.Dir
 	began     time.Time
-	stalls    *harness.StallWatch
+	stalls    *stall.Monitor
 	// replicas has one for each role, and then the load.
 	replicas []*replica
 	changed  chan struct{}
@@ -120,7 +121,8 @@ func (w *world) open(ctx context.Context, backends []backend.Kind, f Fault) (err
 	}
 	w.instance, w.began, w.changed = instance, time.Now(), make(chan struct{}, 1)
 	w.advances = w.scenario.Probe.Profile.Work.Progress()
-	w.log, w.stalls = wire.NewLog(w.now, w.notify), harness.WatchStalls(w.now)
+	w.log, w.stalls = wire.NewLog(w.now, w.notify), stall.New(w.began)
+	w.stalls.WatchHost()
 	connection, err := instance.Connect(ctx, 0, "")
 	if err != nil {
 		return err
@@ -259,7 +261,7 @@ func (w *world) start(r *replica) error {
 	r.killed.Store(nil)
 	r.process.Store(p)
 	if r.index != load {
-		w.stalls.Add(p)
+		w.stalls.Watch(p)
 	}
 	return nil
 }
@@ -361,7 +363,8 @@ func (w *world) record() *harness.Result {
 	h = append(h, w.leaseEvents(h, requests)...)
 	slices.SortStableFunc(h, byTime)
 	r.History, r.Params = h, Params(r.Scenario)
-	r.Params.End, r.Params.Stalls = w.now(), w.stalls.Close()
+	r.Params.End = w.now()
+	r.Params.Stalls, _ = w.stalls.Result()
 	r.Counters = harness.Counters{
 		Events: int64(len(h)), StoreOps: int64(len(r.Requests)), Virtual: r.Params.End, Wall: r.Params.End, Stalled: r.Params.Stalled(0, r.Params.End),
 	}

@@ -14,36 +14,36 @@ import (
 type Client struct {
 	// Distance is added to each of its round trips to the store.
 	Distance Duration `json:"distance,omitzero"`
-	Habit    Habit    `json:"habit,omitempty"`
+	Profile  Profile  `json:"profile,omitempty"`
 	// Reader makes all its acquires shared.
 	Reader bool `json:"reader,omitempty"`
 }
 
-// Habit is a way in which a client departs from the workload.
-type Habit string
+// Profile is a way in which a client departs from the workload.
+type Profile string
 
-// The habits. The last four are hasty: from HasteAt on, they change the record faster than the
+// The profiles. The last four are hasty: from HasteAt on, they change the record faster than the
 // farthest client can read and write it.
 const (
 	// Lingering clients hold some of their leases for long enough to depend on renewals.
-	Lingering Habit = "lingering"
+	Lingering Profile = "lingering"
 	// Occasional clients think for so long that the lock is often uncontended.
-	Occasional Habit = "occasional"
+	Occasional Profile = "occasional"
 	// Hurried clients give every wait a deadline of up to half a lease.
-	Hurried Habit = "hurried"
+	Hurried Profile = "hurried"
 	// Solitary clients have a lock to themselves, and hold it for several leases at a time.
-	Solitary Habit = "solitary"
+	Solitary Profile = "solitary"
 	// Impatient clients give up after a short wait, and ask again at once.
-	Impatient Habit = "impatient"
+	Impatient Profile = "impatient"
 	// ShortLived clients are impatient, and each time a new client, which knows nothing of the lock.
-	ShortLived Habit = "short-lived"
+	ShortLived Profile = "short-lived"
 	// CrashLooping clients crash after a short wait, and ask again in a new process.
-	CrashLooping Habit = "crash-looping"
+	CrashLooping Profile = "crash-looping"
 	// Busy clients hold the lock briefly, and ask again at once.
-	Busy Habit = "busy"
+	Busy Profile = "busy"
 )
 
-var habits = []Habit{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
+var profiles = []Profile{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
 
 const (
 	// maxHandshake is more round trips than TCP, TLS and a login take together.
@@ -71,7 +71,7 @@ func (v *Variant) MaxDistance() (d time.Duration) {
 	return d
 }
 
-// HasteAt returns when hasty habits begin: two leases before the faults end. Their many turns would
+// HasteAt returns when hasty profiles begin: two leases before the faults end. Their many turns would
 // take too long to simulate for a whole run.
 func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 
@@ -93,7 +93,7 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		return Duration(max(0, limit-sim.MaxRoundTrip-time.Duration(r.Choose("world/clients", uint64(limit/2)+1))))
 	}
 	clients = make([]Client, s.Clients)
-	clients[0].Habit = Lingering
+	clients[0].Profile = Lingering
 	if r.Choose("world/uneven", 1000) >= s.Workload.Uneven {
 		return clients[:1], 0
 	}
@@ -108,9 +108,9 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 			others = own
 		}
 		for i := range clients {
-			clients[i] = Client{Distance: others, Habit: Occasional}
+			clients[i] = Client{Distance: others, Profile: Occasional}
 		}
-		clients[0] = Client{Distance: own, Habit: Lingering}
+		clients[0] = Client{Distance: own, Profile: Lingering}
 	case kind == 1 && s.Leases == nil:
 		handshake = maxHandshake/3 + choose(maxHandshake*2/3+1)
 		distance := upTo(p.MaxRoundTrip * tripsPerConnect / time.Duration(handshake))
@@ -119,12 +119,12 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		}
 	default:
 		// Crash loops are rarer, because they leave long records that are slow to simulate.
-		near := []Habit{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
+		near := []Profile{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
 		clients[0].Distance = upTo(p.MaxRoundTrip)
 		for i := 1; i < len(clients); i++ {
 			switch {
 			case i == 1 || near != CrashLooping && choose(len(clients)) == 0:
-				clients[i].Habit = near
+				clients[i].Profile = near
 			case choose(2) == 0:
 				clients[i].Distance = upTo(p.MaxRoundTrip >> choose(4))
 			}
@@ -138,8 +138,8 @@ func (s Scenario) validateClients() error {
 		if p.Distance < 0 || p.Distance > s.TTL {
 			return fmt.Errorf("world: distance %s of c%d must be between 0 and the ttl %s", p.Distance, i, s.TTL)
 		}
-		if p.Habit != "" && !slices.Contains(habits, p.Habit) {
-			return fmt.Errorf("world: unknown habit %q of c%d; available: %v", p.Habit, i, habits)
+		if p.Profile != "" && !slices.Contains(profiles, p.Profile) {
+			return fmt.Errorf("world: unknown profile %q of c%d; available: %v", p.Profile, i, profiles)
 		}
 	}
 	return nil

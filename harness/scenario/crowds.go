@@ -67,21 +67,21 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 }
 
 // drawCrowd draws the clients of a crowd. Most are at the same distance from the store and have the same
-// habit. One is far away, and up to three others are hasty; more would take too long to simulate.
+// profile. One is far away, and up to three others are hasty; more would take too long to simulate.
 func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("crowd/clients", uint64(n))) }
 	distance := func(limit time.Duration) Duration { return Duration(limit / 8 * time.Duration(1+choose(8))) }
-	habit := func(of ...Habit) Habit { return of[choose(len(of))] }
+	profile := func(of ...Profile) Profile { return of[choose(len(of))] }
 	readers := mayRead && s.Workload.Shared > 0 && choose(2) == 0
-	most := Client{Habit: habit(Lingering, Occasional, Hurried), Reader: readers}
+	most := Client{Profile: profile(Lingering, Occasional, Hurried), Reader: readers}
 	if choose(2) == 0 {
 		most.Distance = distance(2 * p.MaxRoundTrip / time.Duration(s.Clients)) // the round trips of readers add up
 	}
 	clients := slices.Repeat([]Client{most}, s.Clients)
-	clients[0] = Client{max(most.Distance, distance(p.MaxRoundTrip/4)), habit(Lingering, Hurried), readers && choose(2) == 0}
+	clients[0] = Client{max(most.Distance, distance(p.MaxRoundTrip/4)), profile(Lingering, Hurried), readers && choose(2) == 0}
 	for i := range min(choose(4), s.Clients-1) {
-		clients[1+i].Habit = habit(Impatient, Busy)
+		clients[1+i].Profile = profile(Impatient, Busy)
 	}
 	return clients
 }
@@ -95,7 +95,7 @@ func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime D
 		perSecond += 1 / s.Settings(i).RenewEvery.Seconds()
 	}
 	serviceTime = min(Duration(float64(time.Second)/perSecond)*percent/100, Duration(p.MaxRoundTrip)/Duration(s.Clients))
-	return slices.Repeat([]Client{{Habit: Solitary}}, s.Clients), serviceTime
+	return slices.Repeat([]Client{{Profile: Solitary}}, s.Clients), serviceTime
 }
 
 // Backlog returns how long the simulated store needs for one request of every client.

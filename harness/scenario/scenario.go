@@ -67,9 +67,9 @@ type Scenario struct {
 	// Features are those that the subject uses in this run; see subjects.Subject.DrawFeatures.
 	Features []string `json:"features,omitempty"`
 
-	// Opening, if set, precedes the random workload. Draw sets it for runs against a server.
-	Opening *Opening `json:"opening,omitempty"`
-	// Duration is the length of the safety phase, which follows the opening and has faults. The
+	// Prologue, if set, precedes the random workload. Draw sets it for runs against a server.
+	Prologue *Prologue `json:"prologue,omitempty"`
+	// Duration is the length of the safety phase, which follows the prologue and has faults. The
 	// liveness phase after it has no faults and lasts LivenessTTLs times the ttl.
 	Duration     Duration `json:"duration"`
 	LivenessTTLs int      `json:"liveness_ttls"`
@@ -79,7 +79,7 @@ type Scenario struct {
 	// World is the variant of the simulated store. If nil, it is drawn from the seed. Other backends
 	// have none.
 	World *Variant `json:"world,omitempty"`
-	// Probe, if set, makes the run one probe. The workload, the opening and the plan are not used.
+	// Probe, if set, makes the run one probe. The workload, the prologue and the plan are not used.
 	Probe *script.Probe `json:"probe,omitempty"`
 	// Application is set if the subject is one. The clients are then its replicas, and the run must be a probe.
 	Application *subjects.Application `json:"application,omitempty"`
@@ -195,7 +195,7 @@ func (s Scenario) Validate() error {
 	if err := s.validateVariant(); err != nil {
 		return err
 	}
-	if err := s.validateOpening(); err != nil {
+	if err := s.validatePrologue(); err != nil {
 		return err
 	}
 	if err := s.validateProbe(); err != nil {
@@ -233,7 +233,7 @@ func (s Scenario) validateTimes() error {
 }
 
 // HealAt returns the end of the safety phase, when all faults are healed.
-func (s Scenario) HealAt() time.Duration { return s.Opening.End() + s.Duration.D() }
+func (s Scenario) HealAt() time.Duration { return s.Prologue.End() + s.Duration.D() }
 
 // Length returns the duration of a run in true time.
 func (s Scenario) Length() time.Duration {
@@ -288,7 +288,7 @@ func (s Scenario) WithFeatures(subject subjects.Subject) (subjects.Subject, erro
 }
 
 // Draw returns s with the given seed and everything generated from it: a crowd, the variant, the
-// features, per-client settings, the opening, and a plan with faults of s.Kinds. If ratePPM is not 0,
+// features, per-client settings, the prologue, and a plan with faults of s.Kinds. If ratePPM is not 0,
 // it is the rate of all clock-rate faults.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
 	s.Seed, s.ClockRatePPM = seed, ratePPM
@@ -320,7 +320,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	g.AtTimesOnly = !Simulated(s.Backend) && !slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return fault.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
 		s.Plan = nil
-		return s.withOpening(), nil
+		return s.withPrologue(), nil
 	}
 	if err := g.Validate(); err != nil {
 		return s, err
@@ -329,7 +329,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	if s.Plan == nil {
 		s.Plan = fault.Generate(sim.NewRandom(seed), g)
 	}
-	return s.withOpening(), nil
+	return s.withPrologue(), nil
 }
 
 // Seeded reports whether Draw reproduces s from its seed and the settings that have command-line
@@ -427,8 +427,8 @@ func (s Scenario) validateProbe() error {
 		return errors.Join(s.Application.Validate(), s.Probe.Profile.Validate())
 	case s.Clients < script.Roles || s.Locks != 2:
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)
-	case len(s.Plan) > 0 || s.Opening != nil:
-		return errors.New("probe: cannot be combined with a plan or an opening")
+	case len(s.Plan) > 0 || s.Prologue != nil:
+		return errors.New("probe: cannot be combined with a plan or a prologue")
 	}
 	if err := s.Probe.Validate(); err != nil {
 		return fmt.Errorf("probe: %w", err)

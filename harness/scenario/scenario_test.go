@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -171,7 +171,7 @@ func TestValidateErrors(t *testing.T) {
 		if strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: more than a line: %q", name, err)
 		}
-		if _, runErr := harness.Run(t.Context(), fixture.Subject(t, s), s); runErr == nil {
+		if _, runErr := random.Run(t.Context(), fixture.Subject(t, s), s); runErr == nil {
 			t.Errorf("%s: it ran", name)
 		}
 	}
@@ -255,10 +255,10 @@ func TestDecodeAcceptsUnknownNames(t *testing.T) {
 	}
 }
 
-func TestOpeningRespectsShortHolds(t *testing.T) {
+func TestPrologueRespectsShortHolds(t *testing.T) {
 	s := scenario.Scenario{Backend: "memory"}.WithDefaults()
 	s.Workload.HoldMax /= 2
-	if o := fixture.Draw(t, s, 1).Opening; o != nil {
-		t.Errorf("opening %+v, although holds were limited to %s", o, s.Workload.HoldMax)
+	if o := fixture.Draw(t, s, 1).Prologue; o != nil {
+		t.Errorf("prologue %+v, although holds were limited to %s", o, s.Workload.HoldMax)
 	}
 }

@@ -25,7 +25,7 @@ type Variant struct {
 	WatchLag Duration `json:"watch_lag"`
 	// PreemptEvery, if not zero, preempts a task at about one in that many clock reads.
 	PreemptEvery int `json:"preempt_every"`
-	// Clients describes the first clients. The others are near the store and have no habit.
+	// Clients describes the first clients. The others are near the store and have no profile.
 	Clients []Client `json:"clients,omitempty"`
 	// Handshake is the number of round trips that opening a connection takes.
 	Handshake int `json:"handshake,omitempty"`

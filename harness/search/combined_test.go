@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
@@ -40,7 +40,7 @@ func TestCombinedReplaysFromFile(t *testing.T) {
 		}
 		var hashes [2]uint64
 		for i, s := range []scenario.Scenario{s, decoded} {
-			r, err := harness.Run(t.Context(), reference.Combined(), s)
+			r, err := random.Run(t.Context(), reference.Combined(), s)
 			if err != nil || !r.Seeded {
 				t.Fatalf("seed %d is not reproduced by its flags, or failed: %v", seed, err)
 			}
@@ -66,14 +66,14 @@ func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
 	}
 	s := fixture.Draw(t, fixture.Short(t, subject.Name, "none"), 1)
 	s.Features = []string{"owner", "adopt", "panics"}
-	r, err := harness.Run(t.Context(), subject, s)
+	r, err := random.Run(t.Context(), subject, s)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r, err = Shrink(t.Context(), subject, r); err != nil {
 		t.Fatal(err)
 	}
-	if p, _ := r.Verdict.Property(harness.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: adopt") {
+	if p, _ := r.Verdict.Property(random.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: adopt") {
 		t.Errorf("the verdict is %s: %s", r.Verdict.Verdict, p.Detail)
 	}
 }

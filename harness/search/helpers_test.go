@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -38,7 +39,7 @@ func property(t testing.TB, s *Summary, name string) verdict.Property {
 // simulated runs s in the simulator, and fails the test on an error.
 func simulated(t testing.TB, s scenario.Scenario) *harness.Result {
 	t.Helper()
-	r, err := harness.Run(context.Background(), fixture.Subject(t, s), s)
+	r, err := random.Run(context.Background(), fixture.Subject(t, s), s)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, fixture.ReplayHint(s))
 	}

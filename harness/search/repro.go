@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
@@ -73,7 +74,7 @@ func natsGetPut() Repro {
 	return Repro{
 		Name:    "nats-get-put",
 		Subject: models.NATSLock(),
-		Cause:   harness.CauseOverwritten,
+		Cause:   random.CauseOverwritten,
 		Summary: "natslock v0.1.1: two clients both Get no holder, and both Put themselves as the holder",
 		Sim:     sim, Live: live,
 		Explain: "Both clients read before either had written. Put names no revision, so the second overwrote the\n" +
@@ -103,7 +104,7 @@ func (r Repro) Find(ctx context.Context) (*harness.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		result, err := harness.Simulate(ctx, r.Subject, s)
+		result, err := random.Runner{}.Run(ctx, r.Subject, s)
 		if err != nil {
 			return nil, err
 		}
@@ -120,7 +121,7 @@ func (r Repro) RunLive(ctx context.Context, backends ...backend.Kind) (*harness.
 	for seed := uint64(1); seed <= 3 && ctx.Err() == nil; seed++ {
 		s := r.Live
 		s.Seed = seed
-		result, err := (&harness.Runner{Backends: backends}).Run(ctx, r.Subject, s, harness.LogRequests)
+		result, err := random.Runner{Backends: backends}.Run(ctx, r.Subject, s)
 		if err != nil {
 			return nil, err
 		}
@@ -134,35 +135,35 @@ func (r Repro) RunLive(ctx context.Context, backends ...backend.Kind) (*harness.
 // modelRaces returns the known races in the models of published locks, one per mechanism.
 func modelRaces() []Repro {
 	return []Repro{
-		newRace("natslock-unanswered-put", models.NATSLock(), harness.CauseNoWrite, "natslock v0.1.1: a Put without a response counts as a success",
+		newRace("natslock-unanswered-put", models.NATSLock(), random.CauseNoWrite, "natslock v0.1.1: a Put without a response counts as a success",
 			"The Put request was lost. The client assumed that it held the lock anyway, and so did the next one, which found no record.", fault.LoseRequest),
-		newRace("natslock-expired-record", models.NATSLock(), harness.CauseStoreExpired,
+		newRace("natslock-expired-record", models.NATSLock(), random.CauseStoreExpired,
 			"natslock v0.1.1: the bucket removes the record of a holder that is paused",
 			"The bucket's ttl expired the record while its holder was paused. When the holder resumed, it still believed that it held the lock.", fault.Pause),
-		newRace("natslock-late-release", models.NATSLock(), harness.CauseLateRemoval,
+		newRace("natslock-late-release", models.NATSLock(), random.CauseLateRemoval,
 			"natslock v0.1.1: a delayed release removes the record of a later holder",
 			"The delete is unconditional. Its sender had timed out long before it arrived.", fault.DelayRequest).withFirstSeed(43),
-		newRace("doclock-old-release", models.DocLock(), harness.CauseOldRelease,
+		newRace("doclock-old-release", models.DocLock(), random.CauseOldRelease,
 			"doclock e207442: a holder that was replaced removes the document of the next one",
 			"Unlock deletes the document without checking its owner, however long ago the caller's lease expired.", fault.Pause),
-		newRace("doclock-blind-write", models.DocLock(), harness.CauseOverwritten,
+		newRace("doclock-blind-write", models.DocLock(), random.CauseOverwritten,
 			"doclock e207442: two clients find no document, and each writes one",
 			"The write is unconditional, so the second document replaced the first, and both clients held the lock."),
-		newRace("doclock-clock-ahead", models.DocLock(), harness.CauseEarlyGrant,
+		newRace("doclock-clock-ahead", models.DocLock(), random.CauseEarlyGrant,
 			"doclock e207442: a wall clock that is ahead ends the lease of another client",
 			"The document holds its expiry time. By the second client's clock, that time had passed.", fault.ClockJump),
-		newRace("doclock-same-id", models.DocLockReused(), harness.CauseNoWrite, "doclock e207442: reused lock objects all have the same id",
+		newRace("doclock-same-id", models.DocLockReused(), random.CauseNoWrite, "doclock e207442: reused lock objects all have the same id",
 			"Unlock sets the id to 0. From then on each client finds its own id in another client's document, and assumes that it holds the lock."),
-		newRace("dynamolock-suspend", models.DynamoLock(), harness.CauseSuspended,
+		newRace("dynamolock-suspend", models.DynamoLock(), random.CauseSuspended,
 			"dynamolock v5: a holder whose machine was suspended believes in an expired lease",
 			"Go's monotonic clock stops while a Linux machine is suspended, and the lease was measured with it.", fault.Suspend),
-		newRace("lockgate-clock-ahead", models.LockGate2020(), harness.CauseEarlyGrant,
+		newRace("lockgate-clock-ahead", models.LockGate2020(), random.CauseEarlyGrant,
 			"lockgate 32bcf5a: a wall clock that is ahead ends the lease of another client",
 			"The record holds its expiry time. By the second client's clock, that time had passed.", fault.ClockJump),
-		newRace("lockgate-cut-off", models.LockGate2020(), harness.CauseOverstayed,
+		newRace("lockgate-cut-off", models.LockGate2020(), random.CauseOverstayed,
 			"lockgate 32bcf5a: a holder that is cut off never stops believing",
 			"The holder has no clock for its lease. It learns of the loss when a renewal gets through, and finds the record of another client.", fault.Partition).withFirstSeed(41),
-		newRace("lockgate-reader-joins-writer", models.LockGate(), harness.CauseEarlyGrant,
+		newRace("lockgate-reader-joins-writer", models.LockGate(), random.CauseEarlyGrant,
 			"lockgate a030172 with AcquirerId: a reader joins a writer",
 			"When the last reader had left, the writer took over a record that still said shared. The next reader joined it."),
 	}

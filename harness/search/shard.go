@@ -112,7 +112,7 @@ func (sw *Sweep) rerun(ctx context.Context, p *ShardResult) error {
 			continue
 		}
 		n := int(seed - sw.First)
-		r, err := sw.runSeed(ctx, n, &harness.Runner{StuckAfter: sw.stuckAfter})
+		r, err := sw.runSeed(ctx, n)
 		if err != nil {
 			return err
 		}

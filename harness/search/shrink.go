@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
@@ -46,7 +47,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 			return false
 		}
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
-		again, err := harness.Simulate(ctx, subject, s)
+		again, err := random.Runner{}.Run(ctx, subject, s)
 		if err != nil || again.Interrupted || again.Stuck != "" {
 			return false
 		}
@@ -86,7 +87,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 	}
 	shrinkFeatures(best.Scenario, try)
 	shrinkVariant(best.Scenario, try)
-	return harness.Explain(ctx, subject, best), ctx.Err()
+	return random.Explain(ctx, subject, best), ctx.Err()
 }
 
 // freshSeeds is the number of seeds with which Shrink looks for a failure without faults. A race
@@ -154,7 +155,7 @@ func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	}
 	for i := range min(len(s.World.Clients), s.Clients, fewClients) {
 		steps = append(steps,
-			func(v *scenario.Variant) { v.Clients[i].Habit = "" },
+			func(v *scenario.Variant) { v.Clients[i].Profile = "" },
 			func(v *scenario.Variant) { v.Clients[i].Reader = false },
 			func(v *scenario.Variant) { v.Clients[i].Distance = 0 })
 	}

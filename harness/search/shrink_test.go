@@ -104,7 +104,7 @@ func TestShrinkInterrupted(t *testing.T) {
 func TestShrinkVariant(t *testing.T) {
 	s := fixture.Default(t, reference.Name, "none")
 	s.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
-	s.World.Handshake, s.World.Clients = 4, []scenario.Client{{Distance: 5, Habit: scenario.Busy}}
+	s.World.Handshake, s.World.Clients = 4, []scenario.Client{{Distance: 5, Profile: scenario.Busy}}
 	before := fmt.Sprint(*s.World)
 	var best scenario.Variant
 	// The failure needs a store with watches, whatever their lag.

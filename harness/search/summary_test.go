@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
@@ -123,10 +124,10 @@ func TestMechanismCauses(t *testing.T) {
 	}{
 		{"natslock", "none", "the next holder wrote over the record of the holder, without a condition", 5, 5},
 		{"natslock", "lose-request", "a client was granted the lock without a write to its record", 5, 25},
-		{"dynamolock", "suspend", harness.CauseSuspended, 5, 25},
-		{"lockgate-2020", "pause", harness.CausePaused, 5, 5},
+		{"dynamolock", "suspend", random.CauseSuspended, 5, 25},
+		{"lockgate-2020", "pause", random.CausePaused, 5, 5},
 		{"natslock", "pause", "the store expired the record of the holder", 5, 25},
-		{"early-takeover", "none", harness.CauseEarlyGrant, 2, 10}, // more waiters would write in between
+		{"early-takeover", "none", random.CauseEarlyGrant, 2, 10}, // more waiters would write in between
 	} {
 		if got := causes(t, c.subject, c.faults, c.clients, c.seeds); !slices.Contains(got, c.cause) {
 			t.Errorf("%s under %s: %q is not among the causes %q", c.subject, c.faults, c.cause, got)
@@ -157,7 +158,7 @@ func TestMechanismsAreShrunk(t *testing.T) {
 func TestCauseSparesConditionalReleases(t *testing.T) {
 	slow.Test(t)
 	for subject, faults := range map[string]string{"dynamolock": "suspend", "lockgate-2020": "process"} {
-		if got := causes(t, subject, faults, 5, 30); len(got) == 0 || slices.Contains(got, harness.CauseOldRelease) {
+		if got := causes(t, subject, faults, 5, 30); len(got) == 0 || slices.Contains(got, random.CauseOldRelease) {
 			t.Errorf("%s: %q", subject, got)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/internal/stopwatch"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
@@ -88,7 +89,7 @@ func (sw *Sweep) checkSetup(ctx context.Context, s *Summary) error {
 	if r == nil {
 		return nil
 	}
-	return harness.CheckSetup(ctx, sw.Subject, r, s.Properties, sw.Backends)
+	return random.CheckSetup(ctx, sw.Subject, r, s.Properties, sw.Backends)
 }
 
 // runWorkers runs seeds until the queue is empty, ctx ends, or enough have failed. It returns the
@@ -103,13 +104,12 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 	for i := range results {
 		results[i] = NewShardResult()
 		workers.Go(func() { // ends when there are no more seeds, or with ctx; awaited below
-			b := harness.Runner{StuckAfter: sw.stuckAfter, Backends: sw.Backends}
 			for ctx.Err() == nil {
 				n, more := seeds.take()
 				if !more {
 					return
 				}
-				r, err := sw.runSeed(ctx, n, &b)
+				r, err := sw.runSeed(ctx, n)
 				if err != nil {
 					cancel(err)
 					return
@@ -170,7 +170,7 @@ func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 		return
 	}
 	if s.Seeds == 1 && len(s.Failures) > 0 { // the caller asked for exactly this run
-		s.Sample = harness.Explain(ctx, sw.Subject, s.Sample)
+		s.Sample = random.Explain(ctx, sw.Subject, s.Sample)
 		s.Failures[0] = s.Sample
 		return
 	}
@@ -187,7 +187,7 @@ func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 		}
 	}
 	if simplest != nil {
-		s.Failures[0] = harness.Explain(ctx, sw.Subject, simplest)
+		s.Failures[0] = random.Explain(ctx, sw.Subject, simplest)
 	}
 }
 
@@ -280,14 +280,14 @@ func (sw *Sweep) draw(n int) (scenario.Scenario, error) {
 	return s, s.ValidateFor(sw.Subject)
 }
 
-// runSeed runs the n-th seed. It repeats a failed simulation, to verify that it replays and to find
-// its cause.
-func (sw *Sweep) runSeed(ctx context.Context, n int, b *harness.Runner) (*harness.Result, error) {
+// runSeed runs the n-th seed. It repeats a failed simulation, to verify that it replays.
+func (sw *Sweep) runSeed(ctx context.Context, n int) (*harness.Result, error) {
 	s, err := sw.draw(n)
 	if err != nil {
 		return nil, err
 	}
-	r, err := b.Run(ctx, sw.Subject, s, harness.LogNothing)
+	runner := random.Runner{StuckAfter: sw.stuckAfter, Backends: sw.Backends}
+	r, err := runner.Run(ctx, sw.Subject, s)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}
@@ -299,7 +299,7 @@ func (sw *Sweep) runSeed(ctx context.Context, n int, b *harness.Runner) (*harnes
 	if r.Interrupted || r.Verdict.Verdict != verdict.Violation || r.Stuck != "" {
 		return r, nil
 	}
-	again, err := new(harness.Runner).Run(ctx, sw.Subject, s, harness.LogWrites)
+	again, err := runner.Run(ctx, sw.Subject, s)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}
@@ -307,7 +307,6 @@ func (sw *Sweep) runSeed(ctx context.Context, n int, b *harness.Runner) (*harnes
 		return nil, fmt.Errorf("seed %d: two runs of the same scenario have different trace hashes, %016x and %016x: "+
 			"this is a bug in the simulator, please report it", s.Seed, r.TraceHash, again.TraceHash)
 	}
-	r.Cause = again.Cause
 	return r, nil
 }
 

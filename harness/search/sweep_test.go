@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
@@ -166,7 +167,7 @@ func TestInterruptedIsNeverOK(t *testing.T) {
 	defer cancel()
 	long := fixture.Default(t, reference.Name, "all")
 	long.Duration = scenario.Duration(10 * time.Hour)
-	r, err := harness.Run(ctx, reference.Subject(), fixture.Draw(t, long, 1))
+	r, err := random.Run(ctx, reference.Subject(), fixture.Draw(t, long, 1))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
@@ -239,7 +239,7 @@ func TestBackendWithoutSDKNamesThisPackage(t *testing.T) {
 	t.Setenv("LOCKPROOF_REDIS_URL", "redis://127.0.0.1:1")
 	_, external := testbed.Backend(t, "redis").Open(t.Context(), backend.Options{Namespace: "x"})
 	s := scenario.Scenario{Subject: reference.Name, Backend: "docstore-mem"}.WithDefaults()
-	_, store := harness.Run(t.Context(), reference.Subject(), s, testbed.All()...)
+	_, store := random.Run(t.Context(), reference.Subject(), s, testbed.All()...)
 	for _, err := range []error{external, store} {
 		if err == nil || !strings.Contains(err.Error(), "testbed/sdk") {
 			t.Errorf("got %v", err)

@@ -37,7 +37,11 @@ var layers = []layer{
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
 	{dir: "harness/script", only: []string{"fault", "history"}},
 	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "live", "harness/script"}},
+	{dir: "harness/backend"},
+	{dir: "harness/world"},
+	{dir: "harness/call", only: []string{"lock", "history", "subjects", "sim", "harness"}},
 	{dir: "harness"},
+	{dir: "harness/random"},
 	{dir: "harness/library", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
 	{dir: "harness/replica", only: []string{"internal", "fault", "wire", "history", "subjects", "sim", "live", "harness"}},
 	{dir: "harness/finding", only: []string{"history", "linearizability", "harness"}},

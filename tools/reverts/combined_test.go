@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -22,19 +22,19 @@ import (
 var breakages = []struct{ name, faults, property, file, old, replacement string }{
 	{"observations-forgotten", "all", verdict.Progress,
 		"local.go", `v == nil || v.rev == ""`, `$0 || UNDONE`},
-	{"canceled-context-frees-nothing", "all", harness.APIContract,
+	{"canceled-context-frees-nothing", "all", random.APIContract,
 		"release.go", `if ctx.Err() == nil {`, `if ctx.Err() == nil || UNDONE {`},
-	{"election-frees-at-once", "all", harness.APIContract,
+	{"election-frees-at-once", "all", random.APIContract,
 		"election/run.go", `!e.cfg.ReleaseOnCancel`, `$0 && !UNDONE`},
-	{"close-frees-under-do", "all", harness.APIContract,
+	{"close-frees-under-do", "all", random.APIContract,
 		"close.go", `l.cancel(ErrClosed)`, `$0; if UNDONE { _ = l.Release(ctx) }`},
-	{"close-leaves-waiter", "all", harness.APIContract,
+	{"close-leaves-waiter", "all", random.APIContract,
 		"acquire.go", `return a.rollBack(ctx)`, `if UNDONE && a.c.closed { return nil }; $0`},
 	{"deleted-record-unnoticed", "remove-record", verdict.Recovery,
 		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
 	{"lost-write-unnoticed", "lost-write", verdict.Recovery,
 		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
-	{"renew-after-release", "all", harness.APIContract,
+	{"renew-after-release", "all", random.APIContract,
 		"renew.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && !background { err = nil }`},
 }
 
@@ -98,13 +98,13 @@ func firstViolation(t *testing.T, faults, property string) string {
 	}
 	subject := reference.Combined()
 	base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}.WithDefaults()
-	var runner harness.Runner
+	var runner random.Runner
 	for seed := uint64(1); seed <= maxCombinedSeeds; seed++ {
 		s, err := base.Draw(subject, seed, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := runner.Run(t.Context(), subject, s, harness.LogNothing)
+		r, err := runner.Run(t.Context(), subject, s)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
@@ -87,7 +88,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		return err
 	}
 	defer out.close()
-	run := harness.Run
+	run := random.Run
 	if s.Probe != nil {
 		run = probe.Replay
 	}

@@ -20,8 +20,10 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
@@ -177,7 +179,7 @@ func (f *runFlags) runScenario(ctx context.Context, out *output) error {
 	if err != nil {
 		return inputError(f.scenario, err)
 	}
-	r, err := harness.Run(ctx, subject, s, lookup.Live()...)
+	r, err := random.Run(ctx, subject, s, lookup.Live()...)
 	if err != nil {
 		return out.finishEarly(ctx, s.Subject, s.Backend, err)
 	}
@@ -459,7 +461,7 @@ func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subject
 	}
 	bar := out.progress("running on "+s.Backend, int64(s.Length()/time.Second)+1)
 	stop := bar.tick(cmd.Context())
-	r, err := harness.Run(cmd.Context(), subject, s, lookup.Live()...)
+	r, err := random.Run(cmd.Context(), subject, s, lookup.Live()...)
 	stop()
 	bar.done()
 	if err != nil {
@@ -468,11 +470,11 @@ func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subject
 	return search.Summarize(r), nil
 }
 
-// liveKinds is harness.LiveKinds for the backend with a name.
+// liveKinds is world.LiveKinds for the backend with a name.
 func liveKinds(faults, name string, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
 	k, err := backend.Find(lookup.Live(), name)
 	if err != nil {
 		return nil, nil, err
 	}
-	return harness.LiveKinds(faults, k, subject)
+	return world.LiveKinds(faults, k, subject)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
@@ -24,7 +24,7 @@ func librarySubject(ctx context.Context, name, backend string) (subjects.Subject
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("subject %s needs %w", name, err)
 	}
-	s, err := harness.Command(ctx, name, full, "adapter", name)
+	s, err := world.Command(ctx, name, full, "adapter", name)
 	if err != nil {
 		return s, err
 	}

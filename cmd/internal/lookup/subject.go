@@ -12,9 +12,9 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
@@ -65,7 +65,7 @@ func commandSubject(ctx context.Context, name, backend string, t Trust) (s subje
 	case t == Untrusted:
 		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
 	}
-	s, err = harness.Command(ctx, name, words...)
+	s, err = world.Command(ctx, name, words...)
 	s.Digest = digestFiles(SubjectFiles(name))
 	return s, err
 }

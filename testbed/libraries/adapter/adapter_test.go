@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -53,7 +53,7 @@ func startClients(t *testing.T, l libraries.Library) (clients [2]*program.Client
 	conn.Close()
 	self, err := os.Executable()
 	must(t, err)
-	s, err := harness.Command(t.Context(), l.Name, self, l.Name)
+	s, err := world.Command(t.Context(), l.Name, self, l.Name)
 	must(t, err)
 	for i := range clients {
 		process, err := live.StartProcess(s.Program.Command)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -18,7 +18,7 @@ import (
 func TestNATSReference(t *testing.T) {
 	liveTest(t)
 	t.Setenv("NATS_URL", "")
-	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,lose-request,lose-reply,duplicate-request,crash", 500*time.Millisecond, 3*time.Second), sdk.All()...)
+	r, err := random.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,lose-request,lose-reply,duplicate-request,crash", 500*time.Millisecond, 3*time.Second), sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestNATSElection(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	s := liveScenario(t, "nats", "clock,network,lose-request,lose-reply,duplicate-request,crash", 500*time.Millisecond, 3*time.Second)
 	s.Subject = reference.Election().Name
-	r, err := harness.Run(t.Context(), reference.Election(), s, sdk.All()...)
+	r, err := random.Run(t.Context(), reference.Election(), s, sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestInterruptBeforeStartCleansUp(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock", 300*time.Millisecond, time.Minute), sdk.All()...)
+	r, err := random.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock", 300*time.Millisecond, time.Minute), sdk.All()...)
 	if err == nil && !r.Interrupted {
 		t.Error("a run whose context had ended was carried out")
 	}
@@ -81,7 +81,7 @@ func TestInterruptCleansUp(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()
-	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock,crash", 300*time.Millisecond, time.Minute), sdk.All()...)
+	r, err := random.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock,crash", 300*time.Millisecond, time.Minute), sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
@@ -81,7 +81,7 @@ func runScenario(t *testing.T) {
 	if err := json.NewDecoder(os.Stdin).Decode(&s); err != nil {
 		t.Fatal(err)
 	}
-	r, err := harness.Run(t.Context(), subjectOf(t, s), s, sdk.All()...)
+	r, err := random.Run(t.Context(), subjectOf(t, s), s, sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func addLatency(s *scenario.Scenario) {
 	if s.Backend != "nats" {
 		return
 	}
-	s.Clients, s.RequestTimeout, s.Opening, s.Workload.Abandon = 3, s.TTL, nil, 900
+	s.Clients, s.RequestTimeout, s.Prologue, s.Workload.Abandon = 3, s.TTL, nil, 900
 	for i := range 2 {
 		s.Plan = append(s.Plan, fault.Fault{Effect: fault.Latency, Target: i, Duration: s.Duration.D(), Amount: int64(s.TTL.D() / 7)})
 	}

@@ -1,0 +1,41 @@
+package world
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// LiveKinds is like fault.ParseEffects for a subject on a real backend: "all" and the groups select the faults that can be
+// injected there. omitted has the others that they stand for.
+func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
+	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults))
+	if err != nil {
+		return nil, nil, err
+	}
+	direct, own := !slices.Contains(listed, fault.Partition), External(subject)
+	lacks := live.Lacks{
+		live.Proxies:        direct,
+		live.Outages:        direct,
+		live.Link:           direct && own,
+		live.RequestLog:     direct && own,
+		live.Duplicates:     own && !k.Protocol.Repeats(),
+		live.Denials:        own && k.Protocol != live.HTTP1,
+		live.ServerRestarts: k.Restarts == nil || !k.Restarts(),
+		live.Failovers:      !slices.Contains(listed, fault.StoreFailover),
+	}
+	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
+		return lacks.Check(fault.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
+	})
+	kinds, err = fault.ParseEffectsAmong(faults, injectable)
+	if err != nil {
+		return nil, nil, err
+	}
+	meant, err := fault.ParseEffectsAmong(faults, fault.Effects())
+	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
+}
