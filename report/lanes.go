@@ -96,7 +96,7 @@ func (t *timeline) frame(f finding.Finding, limit int) (events []*history.Event)
 		from, to = f.Interval()
 		t.Symptom = &interval{f.Symptom.At, min(to, f.Symptom.At+f.Symptom.Size)}
 	}
-	margin := max((to-from)/2, ttl/2)
+	margin := cmp.Or((to-from)/3, ttl)
 	t.View = interval{max(t.Drawn.From, from-margin), min(t.Drawn.To, to+margin)}
 	if t.View.To <= t.View.From {
 		t.View = t.Drawn

@@ -76,7 +76,7 @@ func (d *randomData) tables(s *search.Summary, traceHash string) []table {
 	if c.Acquires > 0 {
 		covered.add(strings.Join(counts, ", "))
 	}
-	more.add("promised", d.Promised)
+	more.add("promised", clauses(when(s.Base.TTL > 0, "ttl "+s.Base.TTL.String()), d.Promised))
 	more.add("counts", fmt.Sprintf("acquires %d, not granted %d, renewals %d, releases %d, hand-offs %d, unknown outcomes %d, "+
 		"crashes %d, accesses %d, rejected %d", c.Acquires, c.Failed, c.Renews, c.Releases, c.Handoffs, c.Indefinite, c.Crashes, c.Accesses, c.Rejected))
 	if s.Counters.StoreOps > 0 {

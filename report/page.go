@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/finding"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report/story"
 )
 
@@ -67,7 +66,7 @@ func HTML(w io.Writer, s Section) error {
 		text, _ := r.Scenario.Encode() // the page can do without it
 		p.Scenario = string(text)
 	}
-	t, err := template.New("").Funcs(template.FuncMap{"time": story.Time, "duration": humanize.Duration, "tone": tone}).Parse(pageTemplate)
+	t, err := template.New("").Funcs(template.FuncMap{"time": story.Time, "tone": tone}).Parse(pageTemplate)
 	if err != nil {
 		return fmt.Errorf("report template: %w", err)
 	}

@@ -125,7 +125,7 @@ var quietOps = []history.Op{
 // hasEvent reports whether an event that is not cited belongs to the excerpt. span is its call or fault, or nil.
 func (x *excerpt) hasEvent(e *history.Event, span *Span) bool {
 	switch at := e.Time(); {
-	case at > x.to, at == x.to && e.Phase == history.Invoke:
+	case at > x.to, at == x.to && e.Phase == history.Invoke, at == 0 && e.Op == history.OpStart:
 		return false
 	case e.Fault != nil:
 		return span != nil && x.hasFault(e)
@@ -165,7 +165,7 @@ func (x *excerpt) eventLines() (lines []*Line) {
 		}
 		l := &Line{
 			Kind: Event, At: e.Time(), Client: ClientOf(e), Text: x.short.text(Describe(e) + x.qualifiers(e)),
-			event: e, changes: x.changes(e),
+			event: e, order: i, changes: x.changes(e),
 		}
 		if cited {
 			l.Cited = []int{i}
@@ -247,14 +247,18 @@ func (x *excerpt) requestLines() (lines []*Line) {
 		if q.Delivered > x.to {
 			q.Delivered, q.Reply = 0, ""
 		}
-		l := Line{Kind: Request, Client: q.Client, Text: x.short.request(q.Text), Reply: x.short.request(q.Reply), effect: q.Fault}
-		l.Faulted = q.Fault != "" && slices.ContainsFunc(x.spans, func(s *Span) bool { return aimedAt(s.First, &q) })
+		l := Line{Kind: Request, Client: q.Client, Text: x.short.request(q.Text), Reply: x.short.request(q.Reply), effect: q.Fault, order: len(x.History)}
+		if q.Fault != "" {
+			if i := slices.IndexFunc(x.History, func(e history.Event) bool { return aimedAt(&e, &q) }); i >= 0 {
+				l.Faulted, l.order = true, i // before what the clients do about the fault
+			}
+		}
 		if several {
 			l.Text = fmt.Sprintf("@%d %s", q.Server+1, l.Text)
 		}
 		if open := x.during(Call, q.Client, q.Sent); len(open) == 1 {
 			l.call = open[0]
-		} else if len(open) == 0 && hasCalls {
+		} else if len(open) == 0 && hasCalls && len(x.during(Call, q.Client, q.Sent-1)) == 0 {
 			l.Notes = []string{"in background"}
 		}
 		if q.Answered > 0 || q.Fault != "" || x.to-q.Sent > x.slow { // or else it is merely on its way
@@ -268,7 +272,7 @@ func (x *excerpt) requestLines() (lines []*Line) {
 func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 	l.At, l.Undelivered, l.Unanswered = max(q.Sent, q.Delivered), q.Delivered == 0, q.Answered == 0
 	later := l
-	later.late = true
+	later.late, later.order = true, len(x.History)
 	if q.Fault != "" && fault.Describe(q.Fault).OnMessage() {
 		l.Notes = append(l.Notes, "fault: "+string(q.Fault))
 	}
@@ -285,7 +289,7 @@ func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 		return []*Line{&l, &later}
 	case back >= slow:
 		l.Reply, l.Unanswered = "", true
-		later.Kind, later.At, later.Notes = Reply, q.Answered, []string{"reply to the request of " + Time(l.At)}
+		later.order, later.At, later.Notes = -1, q.Answered, []string{"reply to the request of " + Time(l.At)}
 		later.late = len(x.during(Fault, q.Client, q.Answered-back/2)) > 0 // or else the server let it wait
 		return []*Line{&l, &later}
 	case l.Unanswered:

@@ -31,6 +31,8 @@ type Line struct {
 	Holders []int
 
 	event *history.Event // the last one that the line shows, or nil
+	// order is the position among the lines of one instant, as an index of the history.
+	order int
 	// call is the call that an event begins or ends, or the only one in progress when a request was sent.
 	call *Span
 	// changes reports that the line changes who holds or wants the lock, and late that it is a delayed message.
@@ -43,19 +45,18 @@ type Line struct {
 	until   time.Duration
 }
 
-// Kind says what a Line shows. It also orders the lines of one instant.
+// Kind says what a Line shows.
 type Kind int
 
 // The kinds of lines.
 const (
-	Reply Kind = iota // a reply that came long after its request
-	Event
+	Event Kind = iota
 	Request
 	Symptom // what the checker concluded
 )
 
 // IsMessage reports whether the line goes between a client and the server.
-func (l *Line) IsMessage() bool { return l.Kind == Request || l.Kind == Reply }
+func (l *Line) IsMessage() bool { return l.Kind == Request }
 
 // Who returns the name of the line's client.
 func (l *Line) Who() string { return Name(l.Client) }

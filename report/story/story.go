@@ -10,10 +10,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/wire"
 )
 
 // A Story has lines in the order in which they took effect. Its texts have neither secrets nor control characters.
@@ -29,11 +29,11 @@ type Story struct {
 // at most limit lines.
 func Of(f finding.Finding, limit int) Story {
 	x := newExcerpt(f)
-	lines := slices.Concat(x.eventLines(), x.requestLines())
+	lines := slices.Concat(x.requestLines(), x.eventLines())
 	if s := f.Symptom; s.Note != "" {
-		lines = append(lines, &Line{Kind: Symptom, At: s.At, Client: s.Client, Text: "=> " + x.short.text(s.Note)})
+		lines = append(lines, &Line{Kind: Symptom, At: s.At, Client: s.Client, Text: "=> " + x.short.text(s.Note), order: len(x.History)})
 	}
-	slices.SortStableFunc(lines, func(a, b *Line) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Kind, b.Kind)) })
+	slices.SortStableFunc(lines, func(a, b *Line) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.order, b.order)) })
 	lines = countRepeats(attachEvents(lines, x.slow))
 	leadIn := len(lines)
 	if x.Params.Profile == nil { // in a random run, most of what came before is unrelated
@@ -63,16 +63,19 @@ func (x *excerpt) silentHolders() (remarks []string) {
 	}
 	const missed = 3 // renewals in a row, to tell silence from a backoff
 	every := x.Params.Profile.RenewEvery.D()
-	for _, client := range x.holders(x.to) {
-		var last wire.Request
-		for _, q := range x.requests {
-			if q.Client == client && q.Sent > last.Sent {
-				last = q
+	for _, hold := range x.spans {
+		if hold.Kind != Hold || !hold.has(x.to) {
+			continue
+		}
+		var last time.Duration
+		for _, q := range x.Requests {
+			if q.Client == hold.Client && !q.Background && q.Sent < hold.To {
+				last = max(last, q.Sent)
 			}
 		}
-		if last.Sent > 0 && x.to-max(last.Sent, last.Answered) >= missed*every {
-			remarks = append(remarks, fmt.Sprintf("%s sent nothing after %s, though it usually renews every %s",
-				Name(client), Time(last.Sent), humanize.Duration(every)))
+		if last > 0 && last < x.to && hold.To-last >= missed*every {
+			remarks = append(remarks, fmt.Sprintf("%s sent nothing from %s to %s, though it usually renews every %s",
+				Name(hold.Client), Time(last), Time(hold.To), humanize.Duration(every)))
 		}
 	}
 	return remarks

@@ -159,11 +159,12 @@ func TestStatementsStandForTheirTransaction(t *testing.T) {
 
 func TestHolderThatStopsRenewing(t *testing.T) {
 	r := newProbe().call(0, history.OpAcquire, "SETNX")
-	r.Params.Profile.RenewEvery, r.Params.End = history.Duration(300*time.Millisecond), time.Minute
+	r.Params.Profile.RenewEvery = history.Duration(300 * time.Millisecond)
 	r.want(t, 10, `!sent nothing`)
 	r.now += time.Second
 	r.request(0, "PING", "PONG").Background = true
-	r.want(t, 10, `c0 sent nothing after 0.002s, though it usually renews every 300ms`)
+	r.Params.End = r.now
+	r.want(t, 10, `c0 sent nothing from 0.002s to 1.004s, though it usually renews every 300ms`)
 }
 
 func TestResumedLeaseIsHeldAgain(t *testing.T) {

@@ -26,9 +26,9 @@ var calls = map[history.Op]struct{ name, done string }{
 
 // phrases describe the events whose fields need no mention.
 var phrases = map[history.Op]string{
-	history.OpExpire:  "sees that its lease is over",
+	history.OpExpire:  "sees that it no longer holds the lock",
 	history.OpLost:    "is told that the lock is lost",
-	history.OpResume:  "sees that its lease is valid again",
+	history.OpResume:  "considers itself the holder again",
 	history.OpCrash:   "crashes",
 	history.OpGiveUp:  "cancels its acquire",
 	history.OpCancel:  "cancels its call",
@@ -101,9 +101,9 @@ func describeValue(e *history.Event) string {
 	switch e.Op {
 	case history.OpAsk:
 		if e.TTL <= 0 {
-			return "is told that its lease is not valid"
+			return "is told that it does not hold the lock"
 		}
-		return "is told that its lease is valid for " + humanize.Duration(e.TTL)
+		return "is told that it holds the lock for " + humanize.Duration(e.TTL)
 	case history.OpClaim:
 		if e.TTL == 0 {
 			return "marks the lock as free"
