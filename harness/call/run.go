@@ -47,7 +47,7 @@ func (r *Run) Promises() history.Promises { return r.promises }
 // is left out of other runs.
 func (r *Run) Note(e history.Event) {
 	switch {
-	case e.Op.OfProbe() && r.scenario.Probe == nil:
+	case e.Op.OfProbe() && e.Op != history.OpFault && r.scenario.Probe == nil:
 	case e.At == 0:
 		r.rec.add(e)
 	default:

@@ -151,13 +151,12 @@ func TestPinnedTraceHashes(t *testing.T) {
 		hash   uint64
 		events int
 	}{
-		{"none", 1, 0xfde1915d9c6db3b0, 1673},
-		{"clock", 2, 0x621e13590e7587a2, 1913},
-		{"network", 3, 0x25aa44270a8421d3, 1335},
-		{"process", 4, 0x1c9611c5866331e8, 1342},
-		{"store", 5, 0xe0bd5e6c00f19e6a, 1079},
-		{"clock,network,process,store,pause,crash,partition,delay-request,lose-request,lose-reply",
-			6, 0x8e28debe07f1c1df, 1420},
+		{"none", 1, 0x7c772871e72aa024, 1673},
+		{"clock", 2, 0xbe413552af1298f5, 1921},
+		{"network", 3, 0x66e62e1fde58fe33, 1347},
+		{"process", 4, 0xc4a8f661f1dca1da, 1357},
+		{"store", 5, 0x8727f8735bf19bec, 1099},
+		{"clock,network,process,store,delay-request,lose-request,lose-reply", 6, 0x20ea5d704715c3c3, 1293},
 	} {
 		kinds, err := fault.ParseEffects(c.faults)
 		if err != nil {

@@ -208,7 +208,7 @@ func (w *worker) acquire(i int, o subjects.Options) *call.Grant {
 	case s.WaitLimit > 0 && w.kind.Profile == scenario.Impatient && w.coin("cancel"):
 		s.WaitLimit, s.GiveUpAfter = 0, s.WaitLimit // as if the context had a deadline instead
 	case s.WaitLimit == 0 && !s.Try && w.chance("give-up", w.workload.GiveUp):
-		s.GiveUpAfter = w.duration("patience", 2*w.ttl)
+		s.GiveUpAfter = w.duration("patience", 2*w.ttl) // renaming a stream would change the run of every seed
 	}
 	return w.do(s)
 }

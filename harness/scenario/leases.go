@@ -51,7 +51,7 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	return leases
 }
 
-// promisesFixedLease reports whether the subject promises the same lease or belief for the shortest
+// promisesFixedLease reports whether the subject promises the same lease or hold for the shortest
 // ttl of any client as for the scenario's. Such a constant holds only for the scenario's ttl.
 func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	client := 0

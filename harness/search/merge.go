@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// record adds the n-th run of a sweep, and keeps a copy if a summary may show it. Runs must be
+// record adds the n-th run of a sweep, and keeps it if a summary may show it. Runs must be
 // recorded in the order of their seeds.
 func (p *ShardResult) record(n int, r *harness.Result) {
 	seed, keep := r.Scenario.Seed, n == 0
@@ -38,15 +38,8 @@ func (p *ShardResult) record(n int, r *harness.Result) {
 		}
 	}
 	if keep {
-		p.runs[seed] = cloneResult(r)
+		p.runs[seed] = r
 	}
-}
-
-// cloneResult returns a copy of r that shares no memory with its Runner.
-func cloneResult(r *harness.Result) *harness.Result {
-	kept := *r
-	kept.History = slices.Clone(r.History)
-	return &kept
 }
 
 // propertyResult is the result of a property in the N-th run of a sweep.
