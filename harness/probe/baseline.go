@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // maxBaselineSize bounds a baseline file, which has a line for each finding.
@@ -68,7 +70,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	}
 	for _, f := range s.Findings {
 		for _, id := range f.IDs() {
-			if f.Grade == Violation && !f.Unconfirmed && !slices.Contains(known, id) {
+			if f.Grade == verdict.GradeViolation && !f.Unconfirmed && !slices.Contains(known, id) {
 				added, known = append(added, id), append(known, id)
 				text += id + "  # " + humanize.Line(f.Title) + "\n"
 			}
@@ -88,7 +90,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 // some of the probes were run.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
-		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return slices.Contains(f.IDs(), id) })
+		return slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func writeBaseline(t *testing.T, text string) string {
@@ -22,8 +24,8 @@ func writeBaseline(t *testing.T, text string) string {
 func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
 	const before = "\uFEFF# ours\r\n\n a/gone # see issue 7\na/known"
 	path := writeBaseline(t, before)
-	s := &probe.Summary{Findings: []probe.Finding{
-		{ID: "a/new", Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Grade: probe.Limitation},
+	s := &probe.Summary{Findings: []finding.Finding{
+		{ID: "a/new", Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Grade: verdict.GradeLimitation},
 	}}
 	added, err := probe.UpdateBaseline(path, s)
 	if err != nil || !slices.Equal(added, []string{"a/new"}) {
@@ -60,7 +62,7 @@ func TestBaselineStaleEntriesNeedAFullRun(t *testing.T) {
 		{only: []string{"release"}},
 		{interrupted: true},
 	} {
-		s := &probe.Summary{Findings: []probe.Finding{{ID: "a/known"}}, Interrupted: c.interrupted}
+		s := &probe.Summary{Findings: []finding.Finding{{ID: "a/known"}}, Interrupted: c.interrupted}
 		s.NoteStale(probe.Config{Accepted: accepted, Only: c.only})
 		if !slices.Equal(s.Notes, c.want) {
 			t.Errorf("%+v: notes %q", c, s.Notes)

@@ -48,7 +48,7 @@ func (c *catalog) insert(p script.Probe, l lane) *entry {
 	}
 	x, index := &entry{probe: p, calls: p.Calls(), lane: l}, len(c.entries)
 	c.entries, c.named[p.Name()] = append(c.entries, x), x
-	class, site := cmp.Or(p.FaultName(), p.Script)+" in "+string(p.FindStep().Call), p.Point.Step
+	class, site := cmp.Or(p.FaultName(), p.Script)+"/"+string(p.Reaction)+" in "+string(p.FindStep().Call), p.Point.Step
 	if x.generated() {
 		class, site = strings.Join(slices.Compact(slices.Sorted(slices.Values(x.calls.Features()))), "+"), p.Script
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -70,7 +69,7 @@ func (x *entry) add(r run) []*failure {
 	known := len(x.failures)
 	for _, s := range r.Verdict.Symptoms {
 		isKnown := slices.ContainsFunc(x.failures, func(f *failure) bool { return sameSymptom(f.symptom, s) })
-		if r.counts() && !isUndecided(s) && !isKnown {
+		if r.counts() && !s.Undecided && !isKnown {
 			x.failures = append(x.failures, &failure{
 				entry: x, first: len(x.runs), symptom: s, mechanism: mechanismOf(r.Result, s), features: featuresOf(r.Result, s),
 			})
@@ -140,7 +139,7 @@ type failure struct {
 
 // sameSymptom reports whether a and b have the same kind and grade, and the same excuse.
 func sameSymptom(a, b verdict.Symptom) bool {
-	sameGrade := finding.GradeOf(a) == finding.GradeOf(b) && a.Undecided == b.Undecided
+	sameGrade := a.Grade == b.Grade && a.Undecided == b.Undecided
 	sameExcuse := a.Declare == b.Declare && a.Lacks == b.Lacks
 	return a.Kind == b.Kind && sameGrade && sameExcuse
 }

@@ -41,7 +41,7 @@ func (e *engine) regroup() (groups []*group, decisive []*failure) {
 
 // gravity orders groups by grade, with new findings and two holders first.
 func (g *group) gravity() []int {
-	return []int{int(finding.GradeOf(g.symptom)), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
+	return []int{int(g.symptom.Grade), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
 }
 
 // attachSideEffects lists a violation with a graver one that it accompanies. It keeps its own IDs.
@@ -114,7 +114,7 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 }
 
 func describeSymptom(r *harness.Result, s verdict.Symptom) finding.Finding {
-	f := finding.Finding{Grade: finding.GradeOf(s), Run: r, Probes: []*harness.Result{r}, Symptom: s, Shown: 1, Runs: 1}
+	f := finding.Finding{Grade: s.Grade, Run: r, Probes: []*harness.Result{r}, Symptom: s, Shown: 1, Runs: 1}
 	f.Title, f.Advice = mechanismOf(r, s).describe(r, s)
 	return f
 }
@@ -123,7 +123,7 @@ func describeSymptom(r *harness.Result, s verdict.Symptom) finding.Finding {
 // which depend on the other probes.
 func Findings(r *harness.Result) (all []finding.Finding) {
 	for _, s := range r.Verdict.Symptoms {
-		if !isUndecided(s) {
+		if !s.Undecided {
 			all = append(all, describeSymptom(r, s))
 		}
 	}
@@ -214,8 +214,8 @@ func (e *engine) noteUnsettled(x *entry, why string) {
 
 // doubts reports whether a symptom of x that is in no finding may yet be a violation.
 func (x *entry) doubts(s verdict.Symptom) bool {
-	explained := isUndecided(s) && slices.ContainsFunc(x.runs, run.decided)
-	return finding.GradeOf(s) == finding.Violation && !explained
+	explained := s.Undecided && slices.ContainsFunc(x.runs, run.decided)
+	return s.Grade == verdict.GradeViolation && !explained
 }
 
 // seenFormat returns the format of the line in Summary.Seen for a symptom of x, or "". Its arguments are a number of
@@ -228,7 +228,7 @@ func (x *entry) seenFormat(s verdict.Symptom) string {
 	case x.optional:
 	case s.Grade == verdict.GradeLimitation && s.Property == verdict.MutualExclusion:
 		return "two holders in %[1]s, which is a limitation of this lock"
-	case x.doubts(s) || isUndecided(s) && showsOverlap(s):
+	case x.doubts(s) || s.Undecided && showsOverlap(s):
 		return kind + " in %s, such as %s, but not confirmed"
 	}
 	return ""

@@ -206,3 +206,18 @@ func TestHangsOfAnUndisturbedClientAreOneFinding(t *testing.T) {
 		t.Errorf("got %d findings", len(e.Findings))
 	}
 }
+
+func TestTitleNamesWhatRemains(t *testing.T) {
+	lost := fault.Fault{Effect: fault.LoseReply}
+	for want, p := range map[string]script.Probe{
+		"The lock is stuck, without any fault":              {Script: "A.acquire+B.wait"},
+		"A canceled wait leaves the lock stuck":             {Script: "A.acquire+B.wait+B.cancel"},
+		"A partition during a hold leaves the lock stuck":   {Script: "A.acquire+pass", Fault: fault.Fault{Effect: fault.Partition}},
+		"A lost reply in the renewal leaves the lock stuck": {Script: "A.acquire+pass", Point: script.Point{Index: 1}, Fault: lost},
+		"A crash after a lost reply leaves the lock stuck":  {Script: "A.acquire", Fault: lost, Then: "B.crash"},
+	} {
+		if got := Findings(testEngine().resultOf(p, verdict.Symptom{Kind: verdict.Stuck}))[0].Title; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
@@ -64,7 +65,7 @@ func drawEntries(t *rapid.T) []*entry {
 	e.Profile.Permanent = rapid.Bool().Draw(t, "permanent")
 	for _, p := range probes {
 		symptoms := rapid.SliceOfNDistinct(rapid.Custom(drawSymptom), 0, 3, func(s verdict.Symptom) verdict.SymptomKind { return s.Kind }).Draw(t, p.Name())
-		slices.SortStableFunc(symptoms, func(a, b verdict.Symptom) int { return int(gradeOf(a) - gradeOf(b)) })
+		slices.SortStableFunc(symptoms, func(a, b verdict.Symptom) int { return int(a.Grade) - int(b.Grade) })
 		r := e.resultOf(p, symptoms...)
 		r.Outcome.Steps = []harness.StepSpan{{Step: rapid.SampledFrom([]string{"hold", script.StepLateRelease, script.StepReuse}).Draw(t, "step")}}
 		r.History = history.Events{{Op: history.OpRelease}}
@@ -85,7 +86,7 @@ func summaryOf(entries []*entry, accepted []string) *Summary {
 
 func baselineOf(s *Summary) (ids []string) {
 	for _, f := range s.Findings {
-		if f.Grade == Violation {
+		if f.Grade == verdict.GradeViolation {
 			ids = append(ids, f.IDs()...)
 		}
 	}
@@ -102,14 +103,14 @@ func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
 		s := summaryOf(drawEntries(t), nil)
 		for _, r := range s.Probes {
 			for _, symptom := range r.Verdict.Symptoms {
-				if !slices.ContainsFunc(s.Findings, func(f Finding) bool {
+				if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
 					named := slices.ContainsFunc(f.IDs(), func(id string) bool { return namesSymptom(id, symptom.Kind) })
 					led := !showsOverlap(symptom) || f.Symptom.Kind == symptom.Kind
-					alike := f.Grade == gradeOf(symptom) && f.Symptom.Declare == symptom.Declare
+					alike := f.Grade == symptom.Grade && f.Symptom.Declare == symptom.Declare
 					shows := named && slices.Contains(f.Probes, r)
 					return shows && led && alike
 				}) {
-					t.Fatalf("no finding has the %s %s of %s", gradeOf(symptom), symptom.Kind, r.Scenario.Probe.Name())
+					t.Fatalf("no finding has the %s %s of %s", symptom.Grade, symptom.Kind, r.Scenario.Probe.Name())
 				}
 			}
 		}
@@ -120,11 +121,11 @@ func TestBaselineMustListEveryID(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		entries := drawEntries(t)
 		ids := baselineOf(summaryOf(entries, nil))
-		if slices.ContainsFunc(summaryOf(entries, ids).Findings, Finding.Fails) {
+		if slices.ContainsFunc(summaryOf(entries, ids).Findings, finding.Finding.Fails) {
 			t.Fatalf("the baseline %q does not accept its own run", ids)
 		}
 		for _, id := range ids {
-			failing := filter(summaryOf(entries, filter(ids, func(other string) bool { return other != id })).Findings, Finding.Fails)
+			failing := filter(summaryOf(entries, filter(ids, func(other string) bool { return other != id })).Findings, finding.Finding.Fails)
 			if len(failing) == 0 || failing[0].ID != id {
 				t.Fatalf("without %s in the baseline, %d findings fail, and the first is not that one", id, len(failing))
 			}

@@ -55,7 +55,7 @@ func builtIn(t *testing.T, name string) subjects.Subject {
 func ids(s *probe.Summary, limitations bool) []string {
 	var all []string
 	for _, f := range s.Findings {
-		if (f.Grade == probe.Limitation) == limitations && f.Grade != probe.Warning {
+		if (f.Grade == verdict.GradeLimitation) == limitations && f.Grade != verdict.GradeWarning {
 			all = append(all, kinds(f)...)
 		}
 	}
@@ -163,7 +163,9 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 			subject := c.toy.subject()
 			s := run(t, subject, watchable, probe.Config{})
 			wantVerdict(t, s, verdict.Violation)
-			i := slices.IndexFunc(s.Findings, func(f probe.Finding) bool { return slices.Contains(kinds(f), c.id) && f.Grade == probe.Violation })
+			i := slices.IndexFunc(s.Findings, func(f finding.Finding) bool {
+				return slices.Contains(kinds(f), c.id) && f.Grade == verdict.GradeViolation
+			})
 			if i < 0 {
 				t.Fatalf("found only %q", ids(s, false))
 			}
@@ -211,7 +213,7 @@ func TestSessionExcusesOnlyItsOwnExpiry(t *testing.T) {
 // The release is also late after a clock fault, which is then not the cause.
 func TestOneBugIsOneFinding(t *testing.T) {
 	s := run(t, toy{releaseAnyLease: true}.subject(), watchable, probe.Config{})
-	if s.Findings[0].Kind != "release/late/two-holders" || slices.ContainsFunc(s.Findings[1:], probe.Finding.Fails) {
+	if s.Findings[0].Kind != "release/late/two-holders" || slices.ContainsFunc(s.Findings[1:], finding.Finding.Fails) {
 		t.Errorf("violations %q", ids(s, false))
 	}
 }
@@ -367,7 +369,7 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 }
 
 // kinds returns the kind of a finding, and of those that are folded into it.
-func kinds(f probe.Finding) (all []string) {
+func kinds(f finding.Finding) (all []string) {
 	for _, id := range append([]string{f.ID}, f.Also...) {
 		kind, _, _ := strings.Cut(id, ":")
 		all = append(all, kind)

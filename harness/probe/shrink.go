@@ -2,7 +2,6 @@ package probe
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/lockproof/lockproof/harness/script"
 )
@@ -50,28 +49,27 @@ func (x *entry) contains(part *entry) bool {
 	case !q.HasFault():
 		return p.Script == q.Script
 	case p.Then != "" && q.Then != "": // which fault is continued varies between runs
-		return x.continuation().Contains(part.continuation())
+		return p.Continuation().Contains(q.Continuation())
 	case p.Point != q.Point || p.Fault != q.Fault || isFollowUp(q):
 		return false
 	}
 	return q.Reaction == p.Reaction || q.Reaction == script.Stays
 }
 
-func (x *entry) continuation() script.Sequence {
-	return x.calls[len(x.calls)-1-strings.Count(x.probe.Then, "+"):]
-}
-
 // isBug reports whether f is a violation that no declaration would allow.
 func (f *failure) isBug() bool { return f.symptom.Violates() && !f.mechanism.undeclared() }
 
-// dropsTo reports whether to is f without the parts that it does not need.
+// dropsTo reports whether to is f without the calls or the fault that it does not need, or at a simpler place.
 func (f *failure) dropsTo(to *group) bool {
 	switch {
-	case !f.isBug():
-		return f.mechanism == to.mechanism
 	case f.mechanism == to.mechanism: // nothing but the fault tells the bugs of an application apart
-		return f.run().Scenario.Application == nil
-	case to.rare() && f.entry.probe.HasFault(): // the fault may be what makes a race certain
+		return !f.isBug() || f.run().Scenario.Application == nil
+	case !f.isBug() || f.mechanism.call == lockCall:
+		return false
+	case !f.entry.probe.HasFault():
+	case to.rare(): // the fault may be what makes a race certain
+		return false
+	case to.mechanism.trigger != noFault && to.mechanism.trigger != afterFault: // it blames something other than its calls
 		return false
 	}
 	return slices.ContainsFunc(to.members, func(part *failure) bool {
@@ -80,8 +78,8 @@ func (f *failure) dropsTo(to *group) bool {
 	})
 }
 
-// simplifiesTo reports whether to is f with a simpler fault in the same call, or with no fault and only calls that
-// f makes too. That includes the calls with which every probe tests the lock after its fault.
+// simplifiesTo reports whether to is f with a simpler fault or reaction in the same call, or with no fault and only
+// calls that f makes too. That includes the calls with which every probe tests the lock after its fault.
 func (f *failure) simplifiesTo(to *group) bool {
 	switch {
 	case !f.isBug():
@@ -92,5 +90,5 @@ func (f *failure) simplifiesTo(to *group) bool {
 		lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
 		return to.entry.lane != aloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)
 	}
-	return f.mechanism.sameCall(to.mechanism)
+	return f.mechanism.sameCall(to.mechanism) || to.entry.probe.HasFault() && f.entry.contains(to.entry)
 }

@@ -105,8 +105,6 @@ const (
 	Limitation = finding.Limitation
 )
 
-func gradeOf(s verdict.Symptom) Grade { return finding.GradeOf(s) }
-
 // NotTested is a fault or script that was left out.
 type NotTested struct {
 	What string `json:"what"`

@@ -61,6 +61,8 @@ type Description struct {
 	Title, Effect string
 	// Advice says what to do about it. It is empty if that depends on the cause.
 	Advice string
+	// NamesCause reports that Title says what is wrong with the lock, whichever call or fault has shown it.
+	NamesCause bool
 }
 
 // Describe returns the words for k.
@@ -72,14 +74,14 @@ var descriptions = map[SymptomKind]Description{
 	TwoHolders:          {Title: "Two holders", Effect: "gives two holders"},
 	NeverTold:           {Title: "A holder that lost the lock never gets the loss signal", Effect: "gives no loss signal"},
 	ToldLate:            {Title: "A holder is told of its loss more than a lease too late", Effect: "delays the loss signal"},
-	StaleToken:          {Title: "A holder whose lease has ended has the higher token", Effect: "gives a stale holder the higher token"},
-	Unreplicated:        {Title: "The lock is granted before a replica has it", Effect: "gives a grant that no replica has"},
+	StaleToken:          {Title: "A holder whose lease has ended has the higher token", Effect: "gives a stale holder the higher token", NamesCause: true},
+	Unreplicated:        {Title: "The lock is granted before a replica has it", Effect: "gives a grant that no replica has", NamesCause: true},
 	LeaseLost:           {Title: "A valid lease ends", Effect: "ends a valid lease"},
-	ExpiredGrant:        {Title: "A waiter is granted a lease that has already expired", Effect: "grants an expired lease"},
+	ExpiredGrant:        {Title: "A waiter is granted a lease that has already expired", Effect: "grants an expired lease", NamesCause: true},
 	Stuck:               {Title: "The lock is stuck", Effect: "leaves the lock stuck"},
 	NotFreed:            {Title: "A released lock stays held", Effect: "keeps a released lock held"},
 	MissedRelease:       {Title: "A waiter misses the release", Effect: "misses the release"},
-	NoWait:              {Title: "A blocking acquire gives up at once", Effect: "makes a blocking acquire give up at once"},
+	NoWait:              {Title: "A blocking acquire gives up at once", Effect: "makes a blocking acquire give up at once", NamesCause: true},
 	CallHangs:           {Title: "A call never returns", Effect: "leaves a call hanging"},
 	CallFails:           {Title: "A call fails", Effect: "makes a call fail"},
 	RequestsContinue:    {Title: "Requests go on for a released lock", Effect: "leaves requests running"},
@@ -88,18 +90,18 @@ var descriptions = map[SymptomKind]Description{
 	Overwrite:           {Title: "A valid lease is overwritten", Effect: "overwrites a valid lease"},
 	TokenOrder:          {Title: "A later holder's token is not greater", Effect: "gives a token that is not greater"},
 	LockLinearizability: {Title: "The lock's responses contradict each other", Effect: "gives responses that contradict each other"},
-	StaleHolder: {Title: "A holder keeps using a lease that has ended", Effect: "leaves a stale holder",
+	StaleHolder: {Title: "A holder keeps using a lease that has ended", Effect: "leaves a stale holder", NamesCause: true,
 		Advice: "A paused or cut-off holder overlaps the next one. If that is unsafe, check fencing tokens at the protected resource."},
-	SharedByThreads: {Title: "Threads of one client do not exclude each other", Effect: "lets two threads in",
+	SharedByThreads: {Title: "Threads of one client do not exclude each other", Effect: "lets two threads in", NamesCause: true,
 		Advice: "Give each thread its own client, or put a local mutex in front of the lock."},
-	LeaseDropped: {Title: "A brief fault costs the holder its lease", Effect: "costs the holder its lease",
+	LeaseDropped: {Title: "A brief fault costs the holder its lease", Effect: "costs the holder its lease", NamesCause: true,
 		Advice: "Retry a renewal that fails, until the lease ends."},
 	Blocked: {Title: "A brief fault blocks the lock for a lease", Effect: "blocks the lock for a lease",
 		Advice: "After an error, find out whether the request was applied, and finish or undo it."},
-	ShortLease: {Title: "The lease is shorter than the ttl", Effect: "shortens the lease",
+	ShortLease: {Title: "The lease is shorter than the ttl", Effect: "shortens the lease", NamesCause: true,
 		Advice: "Check the unit and the rounding of the expiry that is sent to the server. If the library ignores the ttl, give its own lease with --ttl."},
-	StaleRenewal: {Title: "A renewal succeeds after another client has held the lock", Effect: "renews a lost lease",
+	StaleRenewal: {Title: "A renewal succeeds after another client has held the lock", Effect: "renews a lost lease", NamesCause: true,
 		Advice: "Renew only if the lock still names this lease, in one atomic request. Otherwise report the loss."},
-	LostAfterRelease: {Title: "The loss signal comes after a successful release", Effect: "signals a loss after the release",
+	LostAfterRelease: {Title: "The loss signal comes after a successful release", Effect: "signals a loss after the release", NamesCause: true,
 		Advice: "Stop the renewals before the release, and ignore the result of one that is under way."},
 }
