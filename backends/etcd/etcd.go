@@ -46,12 +46,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strconv"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
@@ -146,7 +146,7 @@ func (s *Store) read(ctx context.Context, key string) (entry, error) {
 // must not exist. A conflict is a *lock.ConflictError with the current record.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	written, err := s.swap(ctx, key, old, value)
-	return s.place.Written("write", key, formatRevision(written), err)
+	return s.place.Written("write", key, version.Number(written), err)
 }
 
 func (s *Store) swap(ctx context.Context, key string, old lock.Revision, value []byte) (int64, error) {
@@ -156,7 +156,7 @@ func (s *Store) swap(ctx context.Context, key string, old lock.Revision, value [
 	var revision int64 // 0 matches a key that does not exist
 	if old != "" {
 		var err error
-		if revision, err = parseRevision(old); err != nil {
+		if revision, err = version.ParseNumber[int64](old); err != nil {
 			return 0, err
 		}
 	}
@@ -165,7 +165,7 @@ func (s *Store) swap(ctx context.Context, key string, old lock.Revision, value [
 
 // Delete removes key if its current revision is old.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
-	revision, err := parseRevision(old)
+	revision, err := version.ParseNumber[int64](old)
 	if err == nil {
 		_, err = s.transact(ctx, key, revision, clientv3.OpDelete(s.prefix+key))
 	}
@@ -238,19 +238,7 @@ func (e entry) name() lock.Revision {
 	if !e.exists {
 		return ""
 	}
-	return formatRevision(e.revision)
+	return version.Number(e.revision)
 }
 
 func (e entry) record() lock.Record { return lock.Record{Value: e.value, Revision: e.name()} }
-
-// parseRevision is the inverse of formatRevision. It rejects 0, which means "no
-// such key" to the server.
-func parseRevision(revision lock.Revision) (int64, error) {
-	n, err := strconv.ParseInt(string(revision), 10, 64)
-	if err != nil || n < 1 || formatRevision(n) != revision {
-		return 0, fmt.Errorf("%w: %.100q is not an etcd revision", lock.ErrRefused, revision)
-	}
-	return n, nil
-}
-
-func formatRevision(n int64) lock.Revision { return lock.Revision(strconv.FormatInt(n, 10)) }

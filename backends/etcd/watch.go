@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -58,7 +59,7 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entr
 	}
 	var known *entry
 	if after != "" {
-		revision, err := parseRevision(after)
+		revision, err := version.ParseNumber[int64](after)
 		if err != nil {
 			return entry{}, err
 		}

@@ -109,20 +109,6 @@ type Config struct {
 	Existing bool
 }
 
-func (c Config) withDefaults() Config {
-	if c.PollEvery == 0 {
-		c.PollEvery = 20 * time.Millisecond
-	}
-	return c
-}
-
-func (c Config) validate() error {
-	if c.PollEvery < 0 {
-		return fmt.Errorf("Config.PollEvery %v is negative", c.PollEvery)
-	}
-	return nil
-}
-
 // Store keeps one file per key in a directory. It is safe for concurrent use.
 // Create one with [Open], and close it when done.
 type Store struct {

@@ -43,7 +43,6 @@ func (s *Store) acquire(ctx context.Context) error {
 }
 
 func (s *Store) flock(ctx context.Context) error {
-	var timer *time.Timer
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
 		got, err := tryLockFile(s.lock)
 		if err != nil {
@@ -52,15 +51,8 @@ func (s *Store) flock(ctx context.Context) error {
 		if got {
 			return nil
 		}
-		wait := pause/2 + rand.N(pause)
-		if timer == nil {
-			timer = time.NewTimer(wait)
-			defer timer.Stop()
-		} else {
-			timer.Reset(wait)
-		}
 		select {
-		case <-timer.C:
+		case <-time.After(pause/2 + rand.N(pause)):
 		case <-s.closing:
 			return errClosed
 		case <-ctx.Done():

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ const openTimeout = 10 * time.Second
 // allow; the error says how to fix it. It fails with [lock.ErrUnavailable] if
 // another process holds the flock for 10 s.
 func Open(dir string, config Config) (*Store, error) {
-	s, err := open(dir, config.withDefaults())
+	s, err := open(dir, config)
 	if err != nil {
 		return nil, fmt.Errorf("file: %s: %w", dir, err)
 	}
@@ -33,8 +34,9 @@ func Open(dir string, config Config) (*Store, error) {
 }
 
 func open(dir string, config Config) (*Store, error) {
-	if err := config.validate(); err != nil {
-		return nil, fmt.Errorf("%w: %w", lock.ErrRefused, err)
+	config.PollEvery = cmp.Or(config.PollEvery, 20*time.Millisecond)
+	if config.PollEvery < 0 {
+		return nil, fmt.Errorf("%w: Config.PollEvery %v is negative", lock.ErrRefused, config.PollEvery)
 	}
 	if err := supported(); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -52,14 +53,14 @@ func decodeRecord(data []byte) (key string, record lock.Record, err error) {
 	if !ok || len(fields) != 10 {
 		return "", lock.Record{}, errCorrupt
 	}
-	revision, err := parseRevision(lock.Revision(fields[3]))
+	revision, err := version.ParseNumber[uint64](lock.Revision(fields[3]))
 	if err != nil {
 		return "", lock.Record{}, errCorrupt
 	}
 	if key, err = strconv.Unquote(fields[9]); err != nil {
 		return "", lock.Record{}, errCorrupt
 	}
-	record = lock.Record{Value: bytes.Clone(value), Revision: formatRevision(revision)}
+	record = lock.Record{Value: bytes.Clone(value), Revision: version.Number(revision)}
 	if !bytes.Equal(encodeRecord(key, record), data) {
 		return "", lock.Record{}, errCorrupt
 	}
@@ -79,7 +80,7 @@ func decodeFloor(data []byte) (uint64, error) {
 	if len(fields) != 4 {
 		return 0, errCorrupt
 	}
-	floor, err := parseRevision(lock.Revision(fields[3]))
+	floor, err := version.ParseNumber[uint64](lock.Revision(fields[3]))
 	if err != nil || !bytes.Equal(encodeFloor(floor), data) {
 		return 0, errCorrupt
 	}
@@ -106,19 +107,6 @@ func checkMagic(line, magic string) error {
 	return nil
 }
 
-// parseRevision is the inverse of formatRevision. It rejects 0 and any other input.
-func parseRevision(revision lock.Revision) (uint64, error) {
-	n, err := strconv.ParseUint(string(revision), 10, 64)
-	if err != nil || n == 0 || formatRevision(n) != revision {
-		return 0, fmt.Errorf("%q is not a revision", revision)
-	}
-	return n, nil
-}
-
-func formatRevision(n uint64) lock.Revision {
-	return lock.Revision(strconv.FormatUint(n, 10))
-}
-
 const (
 	recordSuffix = ".record"
 	lockName     = ".lockproof-lock"
@@ -132,8 +120,6 @@ const (
 	// readablePrefix is how much of a longer name is kept.
 	readablePrefix = 60
 )
-
-const hexDigits = "0123456789abcdef"
 
 // fileName maps a key to a unique file name. Lower-case letters, digits, "-", "_"
 // and any dot but a leading one are unchanged; every other byte becomes "=" and two
@@ -152,9 +138,7 @@ func fileName(key string) string {
 			b.WriteByte(c)
 			continue
 		}
-		b.WriteByte('=')
-		b.WriteByte(hexDigits[c>>4])
-		b.WriteByte(hexDigits[c&0xf])
+		fmt.Fprintf(&b, "=%02x", c)
 	}
 	name := b.String()
 	if len(name) > maxPlain {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -105,9 +106,9 @@ func FuzzRecordRoundTrip(f *testing.F) {
 		if revision == 0 {
 			return
 		}
-		data := encodeRecord(key, lock.Record{Value: value, Revision: formatRevision(revision)})
+		data := encodeRecord(key, lock.Record{Value: value, Revision: version.Number(revision)})
 		gotKey, record, err := decodeRecord(data)
-		if err != nil || gotKey != key || !bytes.Equal(record.Value, value) || record.Revision != formatRevision(revision) {
+		if err != nil || gotKey != key || !bytes.Equal(record.Value, value) || record.Revision != version.Number(revision) {
 			t.Fatalf("%q: got %q, %+v, %v", data, gotKey, record, err)
 		}
 		if flip == 0 || at < 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
@@ -68,24 +69,21 @@ type hub struct {
 	watcher  *fsnotify.Watcher // nil if there is none
 	finished chan struct{}     // closed when the goroutine exits
 
-	mu      sync.Mutex
-	polling bool // there are no notifications, so waiters must poll
-	waiting map[string]map[*waiter]struct{}
+	polling atomic.Bool // there are no notifications, so waiters must poll
+	waiting sync.Map    // the set of all *waiter
 }
 
 // newHub returns a hub for path. It falls back to polling if path cannot be
 // watched.
 func newHub(path string, polling bool) *hub {
-	h := &hub{path: path, polling: true, waiting: make(map[string]map[*waiter]struct{}), finished: make(chan struct{})}
+	h := &hub{path: path, finished: make(chan struct{})}
 	if !polling {
 		h.watcher = watchDir(path)
 	}
-	if h.watcher == nil {
-		close(h.finished)
-		return h
+	h.polling.Store(h.watcher == nil)
+	if h.watcher != nil {
+		go h.run()
 	}
-	h.polling = false
-	go h.run()
 	return h
 }
 
@@ -115,21 +113,17 @@ func (h *hub) close() error {
 }
 
 // watching reports whether notifications are being delivered.
-func (h *hub) watching() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return !h.polling
-}
+func (h *hub) watching() bool { return !h.polling.Load() }
 
 // run wakes waiters until the watcher is closed.
 func (h *hub) run() {
 	defer close(h.finished)
+	defer h.fallBackToPolling()
 	for {
 		select {
 		case event, ok := <-h.watcher.Events:
 			switch {
 			case !ok:
-				h.fallBackToPolling()
 				return
 			case filepath.Clean(event.Name) == h.path && event.Has(fsnotify.Remove|fsnotify.Rename):
 				h.fallBackToPolling() // the directory itself is gone
@@ -138,62 +132,35 @@ func (h *hub) run() {
 			}
 		case _, ok := <-h.watcher.Errors:
 			if !ok {
-				h.fallBackToPolling()
 				return
 			}
-			h.wakeAll() // events were lost, usually to a queue overflow
+			h.wake("") // events were lost, usually to a queue overflow
 		}
 	}
 }
 
 // fallBackToPolling wakes all waiters and makes them poll from now on.
 func (h *hub) fallBackToPolling() {
-	h.mu.Lock()
-	h.polling = true
-	h.mu.Unlock()
-	h.wakeAll()
+	h.polling.Store(true)
+	h.wake("")
 }
 
 func (h *hub) join(name string) *waiter {
 	w := &waiter{name: name, changed: make(chan struct{}, 1)}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.waiting[name] == nil {
-		h.waiting[name] = make(map[*waiter]struct{})
-	}
-	h.waiting[name][w] = struct{}{}
+	h.waiting.Store(w, nil)
 	return w
 }
 
-func (h *hub) leave(w *waiter) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.waiting[w.name], w)
-	if len(h.waiting[w.name]) == 0 {
-		delete(h.waiting, w.name)
-	}
-}
+func (h *hub) leave(w *waiter) { h.waiting.Delete(w) }
 
+// wake wakes the waiters of a file, or all if name is empty.
 func (h *hub) wake(name string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.wakeLocked(name)
-}
-
-func (h *hub) wakeAll() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for name := range h.waiting {
-		h.wakeLocked(name)
-	}
-}
-
-// wakeLocked wakes the waiters of a file. The caller must hold h.mu.
-func (h *hub) wakeLocked(name string) {
-	for w := range h.waiting[name] {
-		select {
-		case w.changed <- struct{}{}:
-		default: // already signaled
+	for key := range h.waiting.Range {
+		if w := key.(*waiter); name == "" || w.name == name {
+			select {
+			case w.changed <- struct{}{}:
+			default: // already signaled
+			}
 		}
 	}
 }

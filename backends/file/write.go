@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -102,7 +103,7 @@ func (s *Store) next(current lock.Revision) (lock.Revision, error) {
 	if current == "" {
 		last, err = s.readFloor()
 	} else {
-		last, err = parseRevision(current)
+		last, err = version.ParseNumber[uint64](current)
 	}
 	if err != nil {
 		return "", err
@@ -110,12 +111,12 @@ func (s *Store) next(current lock.Revision) (lock.Revision, error) {
 	if last == math.MaxUint64 {
 		return "", fmt.Errorf("%w: there are no revisions left", lock.ErrRefused)
 	}
-	return formatRevision(last + 1), nil
+	return version.Number(last + 1), nil
 }
 
 // raiseFloor ensures that records created from now on have revisions above deleted.
 func (s *Store) raiseFloor(deleted lock.Revision) error {
-	atLeast, err := parseRevision(deleted)
+	atLeast, err := version.ParseNumber[uint64](deleted)
 	if err != nil {
 		return err
 	}

@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/rest"
 
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -156,11 +156,8 @@ func (l *leases) object(key string) string { return l.path + "/" + objectName(ke
 // checkRevision accepts only a decimal resourceVersion other than 0, which means
 // "any version" to the server.
 func (l *leases) checkRevision(revision lock.Revision) error {
-	n, err := strconv.ParseUint(string(revision), 10, 64)
-	if err != nil || n == 0 || strconv.FormatUint(n, 10) != string(revision) {
-		return fmt.Errorf("%w: %q is not a revision of this store", lock.ErrRefused, revision)
-	}
-	return nil
+	_, err := version.ParseNumber[uint64](revision)
+	return err
 }
 
 func (l *leases) fetch(ctx context.Context, key string) (*object, error) {

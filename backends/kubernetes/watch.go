@@ -121,11 +121,9 @@ func (f reflector) run() {
 		case isExpired(err):
 			backoff = minBackoff // a relist is enough
 		}
-		timer := time.NewTimer(backoff)
 		select {
-		case <-timer.C:
+		case <-time.After(backoff):
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		}
 		backoff = min(2*backoff, maxBackoff)

@@ -91,8 +91,7 @@ func closeStream(stream *mongo.ChangeStream) {
 
 // receive waits for the next change and delivers it.
 func receive(session *watch.Session[version.Version], stream *mongo.ChangeStream) error {
-	sessionCtx := session.Context()
-	ctx, cancel := context.WithTimeoutCause(sessionCtx, idleTimeout, fmt.Errorf("no response within %v", idleTimeout))
+	ctx, cancel := context.WithTimeoutCause(session.Context(), idleTimeout, fmt.Errorf("no response within %v", idleTimeout))
 	defer cancel()
 	start := time.Now()
 	if stream.TryNext(ctx) {
@@ -106,14 +105,7 @@ func receive(session *watch.Session[version.Version], stream *mongo.ChangeStream
 		return errStreamClosed
 	}
 	// MongoDB has waited for maxAwaitTime, but a compatible server may not have.
-	if rest := minPollInterval - time.Since(start); rest > 0 {
-		pause := time.NewTimer(rest)
-		defer pause.Stop()
-		select {
-		case <-pause.C:
-		case <-sessionCtx.Done():
-		}
-	}
+	time.Sleep(minPollInterval - time.Since(start))
 	return nil
 }
 

@@ -53,13 +53,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"strings"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
@@ -204,10 +204,10 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	var sequence uint64
 	if old == "" {
 		sequence, err = s.create(ctx, name, value)
-	} else if sequence, err = parseRevision(old); err == nil {
+	} else if sequence, err = version.ParseNumber[uint64](old); err == nil {
 		sequence, err = s.swap(ctx, name, natsgo.Header{}, value, sequence)
 	}
-	return s.place.Written("write", key, formatRevision(sequence), err)
+	return s.place.Written("write", key, version.Number(sequence), err)
 }
 
 // Delete writes a delete marker for key if its current revision is old.
@@ -216,7 +216,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	if err != nil {
 		return s.place.Wrap("delete", key, err)
 	}
-	sequence, err := parseRevision(old)
+	sequence, err := version.ParseNumber[uint64](old)
 	if err != nil {
 		return s.place.Wrap("delete", key, err)
 	}
@@ -236,7 +236,7 @@ func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revisio
 		return "", s.place.Wrap("put", key, err)
 	}
 	sequence, err := s.write(ctx, name, natsgo.Header{}, value)
-	return s.place.Written("put", key, formatRevision(sequence), err)
+	return s.place.Written("put", key, version.Number(sequence), err)
 }
 
 // Remove deletes key unconditionally. A missing key is not an error. Models of
@@ -252,20 +252,6 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 	}
 	_, err = s.write(ctx, name, header, nil)
 	return s.place.Wrap("remove", key, err)
-}
-
-// parseRevision is the inverse of formatRevision. It rejects 0, which the server's
-// deletes treat as unconditional.
-func parseRevision(revision lock.Revision) (uint64, error) {
-	sequence, err := strconv.ParseUint(string(revision), 10, 64)
-	if err != nil || sequence == 0 || formatRevision(sequence) != revision {
-		return 0, fmt.Errorf("%w: %q is not a revision of this store", lock.ErrRefused, revision)
-	}
-	return sequence, nil
-}
-
-func formatRevision(sequence uint64) lock.Revision {
-	return lock.Revision(strconv.FormatUint(sequence, 10))
 }
 
 // List returns the keys that begin with prefix. The server sends the names of all keys in the

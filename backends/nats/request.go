@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -32,7 +33,7 @@ func (e entry) revision() lock.Revision {
 	if e.deleted {
 		return ""
 	}
-	return formatRevision(e.sequence)
+	return version.Number(e.sequence)
 }
 
 // prepare returns the encoded key. It fails with a definite error if the key is

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -47,7 +48,7 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entr
 		return entry{}, err
 	}
 	if after != "" {
-		if _, err := parseRevision(after); err != nil {
+		if _, err := version.ParseNumber[uint64](after); err != nil {
 			return entry{}, err
 		}
 	}

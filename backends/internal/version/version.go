@@ -181,3 +181,18 @@ func Deliver(session *watch.Session[Version], notice string) {
 	}
 	session.Wake(string(key))
 }
+
+// Number returns the revision of a store whose server counts its writes.
+func Number[N int64 | uint64](n N) lock.Revision {
+	return lock.Revision(strconv.FormatUint(uint64(n), 10))
+}
+
+// ParseNumber is the inverse of [Number]. It fails with lock.ErrRefused on any other input, and on 0, which
+// servers take for "no key" or "any version".
+func ParseNumber[N int64 | uint64](revision lock.Revision) (N, error) {
+	n, err := strconv.ParseUint(string(revision), 10, 64)
+	if err != nil || N(n) <= 0 || Number(n) != revision {
+		return 0, fmt.Errorf("%w: %.100q is not a revision of this store", lock.ErrRefused, revision)
+	}
+	return N(n), nil
+}
