@@ -87,7 +87,7 @@ func openRedisQuorum(ctx context.Context, o backend.Options) (backend.Instance, 
 		return err
 	}}
 	for range setup.ClusterSize {
-		server, err := local.StartRedis(ctx)
+		server, err := local.Redis.Start(ctx)
 		if err != nil {
 			return nil, errors.Join(err, q.Stop())
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
@@ -57,7 +58,7 @@ func runChild(ctx context.Context, cmd *exec.Cmd) error {
 		return context.Cause(ctx)
 	}
 	if c.err != nil {
-		return c.exitError()
+		return fmt.Errorf("%s: %w", filepath.Base(cmd.Path), c.exitError())
 	}
 	return nil
 }

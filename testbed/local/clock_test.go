@@ -16,7 +16,7 @@ func startClockTest(t *testing.T) *Process {
 	if _, err := faketime.Library(); err != nil {
 		t.Skip("needs libfaketime: ", err)
 	}
-	r, err := StartRedis(t.Context())
+	r, err := Redis.Start(t.Context())
 	require.Available(t, "redis", err)
 	t.Cleanup(func() { _ = r.Stop() })
 	return r

@@ -26,20 +26,6 @@ type condaPackage struct {
 	otherwise     string   // how else to get it, if there is more to say than "install MongoDB"
 }
 
-// kind returns the kind of a server that start runs, given its program.
-func (p condaPackage) kind(start func(ctx context.Context, program string) (*Process, error)) Kind {
-	return Kind{
-		Name: p.server, Optional: true, Find: findProgram(p.find), Install: p.get,
-		Start: func(ctx context.Context) (*Process, error) {
-			program, err := p.find()
-			if err != nil {
-				return nil, err
-			}
-			return start(ctx, program)
-		},
-	}
-}
-
 // find returns the program in PATH, its usual locations or the cache, or a *MissingError.
 func (p condaPackage) find() (string, error) {
 	if program := cmp.Or(firstProgram(p.program), newestRelease(p.places)); program != "" {

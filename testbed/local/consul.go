@@ -12,7 +12,7 @@ import (
 
 var consulPackage = condaPackage{server: "consul", title: "Consul", version: "1.7.3", program: "consul", size: "40 MB"}
 
-var consulKind = consulPackage.kind(startConsul)
+var consulKind = Kind{Name: "consul", Optional: true, Install: consulPackage.get, locate: consulPackage.find, prepare: prepareConsul}
 
 // consulConfig is the agent's configuration, given its ports. By default a session lasts at least 10 s,
 // and one host may open 200 connections.
@@ -24,14 +24,10 @@ performance { raft_multiplier = 1 }
 disable_update_check = true
 `
 
-// startConsul starts a cluster of one server, named after its directory.
-func startConsul(ctx context.Context, program string) (*Process, error) {
-	dir, err := tempdir.New("consul")
-	if err != nil {
-		return nil, err
-	}
+// prepareConsul returns a cluster of one server, named after its directory.
+func prepareConsul(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
 	name := filepath.Base(dir.Path())
-	p := &Process{name: "Consul", dir: dir, quit: os.Kill}
+	p := &Process{name: "Consul", quit: os.Kill}
 	server, serf := p.extraPort(), p.extraPort()
 	p.command = func(port int) (*exec.Cmd, error) {
 		return exec.Command(program, "agent", "-server", "-bootstrap", "-node", name, "-data-dir", dir.Path(),
@@ -50,5 +46,5 @@ func startConsul(ctx context.Context, program string) (*Process, error) {
 		err := httpRequest{url: "http://" + address + "/v1/agent/self"}.decode(ctx, &self)
 		return "Consul " + self.Config.Version + ", one server", err
 	}
-	return p.started(ctx)
+	return p, nil
 }

@@ -25,34 +25,27 @@ const (
 const JavaHeap = "-Xmx256m"
 
 var dynamoDBKind = Kind{
-	Name: "dynamodb", Variable: DynamoDBVariable, Docker: true, Install: installDynamoDB, Start: StartDynamoDB,
+	Name: "dynamodb", Variable: DynamoDBVariable, Docker: true, Install: installDynamoDB, locate: findDynamoDB, prepare: prepareDynamoDB,
 	Find: func(context.Context) (string, error) {
-		_, _, err := findDynamoDB()
+		_, err := findDynamoDB()
 		return dynamoDBRelease + " as a child process", err
 	},
 }
 
-// StartDynamoDB starts DynamoDB Local, which exits with this process on every platform. Its tables
-// are in /dev/shm if possible, because a write to disk takes 20ms.
-func StartDynamoDB(ctx context.Context) (*Process, error) {
-	install, java, err := findDynamoDB()
-	if err != nil {
-		return nil, err
-	}
-	scratch, err := tempdir.New("dynamodb") // for a native library, which /dev/shm may refuse to run
-	if err != nil {
-		return nil, err
-	}
+// prepareDynamoDB returns DynamoDB Local, which exits with this process on every platform. Its tables
+// are in /dev/shm if possible, because a write to disk takes 20ms. A native library stays in scratch,
+// since /dev/shm may refuse to run it.
+func prepareDynamoDB(_ context.Context, install string, scratch *tempdir.Dir) (*Process, error) {
 	tables, err := tempdir.In("/dev/shm", "tables")
 	if err != nil {
 		tables = scratch
 	}
-	p := &Process{
+	return &Process{
 		Access: subjects.Credentials{User: DynamoDBKey, Password: DynamoDBKey},
 		name:   "DynamoDB Local", dir: tables, scratch: scratch, quit: os.Kill, create: createTable,
 		command: func(port int) (*exec.Cmd, error) {
 			classPath := install + string(os.PathListSeparator) + filepath.Join(install, "*")
-			return javaCommand(java, scratch, "-Djava.library.path="+install, "-cp", classPath,
+			return javaCommand(scratch, "-Djava.library.path="+install, "-cp", classPath,
 				"Launcher", strconv.Itoa(port), tables.Path()), nil
 		},
 		ping: func(ctx context.Context, address string, c *childProcess) (string, error) {
@@ -61,16 +54,15 @@ func StartDynamoDB(ctx context.Context) (*Process, error) {
 			}
 			return dynamoDBRelease, dynamoDBRequest(ctx, address, "ListTables", "{}")
 		},
-	}
-	return p.started(ctx)
+	}, nil
 }
 
 var errNotListening = errors.New("it does not listen yet")
 
 // javaCommand returns the command for a small JVM that starts quickly, with its files in dir.
-func javaCommand(java string, dir *tempdir.Dir, args ...string) *exec.Cmd {
+func javaCommand(dir *tempdir.Dir, args ...string) *exec.Cmd {
 	options := []string{"-Djava.io.tmpdir=" + dir.Path(), "-XX:-UsePerfData", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", JavaHeap}
-	cmd := exec.Command(java, append(options, args...)...)
+	cmd := exec.Command(javaProgram(), append(options, args...)...)
 	cmd.Dir = dir.Path()
 	return cmd
 }

@@ -66,14 +66,13 @@ func missingJDK(detail string) error {
 
 var errNoJava = missingJDK("DynamoDB Local runs on Java, and there is no java in PATH")
 
-// findDynamoDB returns the directory of the release and the path of java, or a *MissingError.
-func findDynamoDB() (dir, java string, err error) {
-	dir, err = dynamoDBInstallation()
-	java = javaProgram()
-	if err == nil && java == "" {
+// findDynamoDB returns the directory of the release, or a *MissingError if that or Java is missing.
+func findDynamoDB() (string, error) {
+	dir, err := dynamoDBInstallation()
+	if err == nil && javaProgram() == "" {
 		err = errNoJava
 	}
-	return dir, java, err
+	return dir, err
 }
 
 // dynamoDBInstallation returns the directory of the release, or a *MissingError. An outdated launcher

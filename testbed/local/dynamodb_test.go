@@ -14,7 +14,7 @@ import (
 
 func TestDynamoDBMissing(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	_, err := StartDynamoDB(t.Context())
+	_, err := dynamoDBKind.Start(t.Context())
 	var missing *MissingError
 	if !errors.As(err, &missing) || !missing.Missing() || !strings.Contains(err.Error(), "`locksim doctor --install dynamodb`") {
 		t.Fatalf("want a MissingError with the command, got %v", err)

@@ -18,37 +18,21 @@ var etcdPackage = condaPackage{
 		EtcdVariable + " to a running one",
 }
 
-var etcdKind = Kind{
-	Name: "etcd", Variable: EtcdVariable, Find: findProgram(etcdPackage.find), Install: etcdPackage.get,
-	Start: func(ctx context.Context) (*Process, error) { return StartEtcd(ctx) },
-}
+// Etcd is the kind "etcd".
+var Etcd = Kind{Name: "etcd", Variable: EtcdVariable, Install: etcdPackage.get, locate: etcdPackage.find, prepare: prepareEtcd}
 
-// StartEtcd starts the etcd in PATH or the cache with the extra command-line options. It is a single
-// member, which syncs every write.
-func StartEtcd(ctx context.Context, options ...string) (*Process, error) {
-	program, err := etcdPackage.find()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("etcd")
-	if err != nil {
-		return nil, err
-	}
-	return etcdProcess(program, dir, options).started(ctx)
-}
-
-// etcdProcess returns a single-member cluster named after its directory.
-func etcdProcess(program string, dir *tempdir.Dir, options []string) *Process {
+// prepareEtcd returns a single member, named after its directory, which syncs every write.
+func prepareEtcd(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
 	name := filepath.Base(dir.Path())
 	const peerURL = "http://127.0.0.1:0" // no other member connects
 	return &Process{
-		name: "etcd", dir: dir, quit: syscall.SIGTERM,
+		name: "etcd", quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			url := "http://" + loopback(port)
-			cmd := exec.Command(program, append([]string{"--name", name, "--data-dir", filepath.Join(dir.Path(), "data"),
+			cmd := exec.Command(program, "--name", name, "--data-dir", filepath.Join(dir.Path(), "data"),
 				"--listen-client-urls", url, "--advertise-client-urls", url,
-				"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", name + "=" + peerURL,
-				"--logger", "zap", "--log-level", "error"}, options...)...)
+				"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", name+"="+peerURL,
+				"--logger", "zap", "--log-level", "error")
 			// etcd refuses to start if a variable conflicts with a flag.
 			cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCD_") })
 			return cmd, nil
@@ -67,5 +51,5 @@ func etcdProcess(program string, dir *tempdir.Dir, options []string) *Process {
 			err := httpRequest{url: "http://" + address + "/version"}.decode(ctx, &reply)
 			return "etcd " + reply.Version + ", one member", err
 		},
-	}
+	}, nil
 }

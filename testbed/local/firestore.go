@@ -16,6 +16,7 @@ import (
 const (
 	firestoreMain      = "com.google.cloud.datastore.emulator.firestore.CloudFirestore"
 	firestoreComponent = "cloud-firestore-emulator"
+	firestoreJar       = "platform/" + firestoreComponent + "/" + firestoreComponent + ".jar"
 	firestoreOtherwise = ", or set " + FirestoreVariable + " to a running emulator"
 	firestoreRemedy    = "run `gcloud components install cloud-firestore-emulator` " +
 		"(Debian: apt-get install google-cloud-cli-firestore-emulator)" + firestoreOtherwise
@@ -24,38 +25,29 @@ const (
 
 // Only gcloud can install the Cloud SDK's emulator.
 var firestoreKind = Kind{
-	Name: "firestore", Variable: FirestoreVariable, Docker: true, Volatile: true, Optional: true, Start: StartFirestore,
+	Name: "firestore", Variable: FirestoreVariable, Docker: true, Volatile: true, Optional: true, locate: findCloudSDK, prepare: prepareFirestore,
 	Find: func(context.Context) (string, error) {
-		install, _, err := firestoreProgram()
-		return "the Cloud SDK's emulator " + install.version + " as a child process", err
+		root, err := findCloudSDK()
+		return "the Cloud SDK's emulator " + firestoreVersion(root) + " as a child process", err
 	},
 }
 
-// StartFirestore starts the emulator of the Cloud SDK, in CLOUDSDK_ROOT_DIR or next to gcloud.
-func StartFirestore(ctx context.Context) (*Process, error) {
-	install, java, err := firestoreProgram()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("firestore")
-	if err != nil {
-		return nil, err
-	}
-	p := &Process{
-		name: "the Firestore emulator", dir: dir, quit: os.Kill,
+// prepareFirestore returns the emulator of the Cloud SDK, in CLOUDSDK_ROOT_DIR or next to gcloud.
+func prepareFirestore(_ context.Context, root string, dir *tempdir.Dir) (*Process, error) {
+	return &Process{
+		name: "the Firestore emulator", quit: os.Kill,
 		// With the launcher script as the child, only the script would be killed.
 		command: func(port int) (*exec.Cmd, error) {
-			return javaCommand(java, dir, "-Duser.language=en", "-cp", install.jar, firestoreMain,
+			return javaCommand(dir, "-Duser.language=en", "-cp", filepath.Join(root, firestoreJar), firestoreMain,
 				"start", "--host=127.0.0.1", "--port="+strconv.Itoa(port)), nil
 		},
 		ping: func(ctx context.Context, address string, c *childProcess) (string, error) {
 			if !c.out.Contains("now running") {
 				return "", errNotListening
 			}
-			return strings.TrimSpace("Firestore emulator " + install.version), PingFirestore(ctx, address)
+			return strings.TrimSpace("Firestore emulator " + firestoreVersion(root)), PingFirestore(ctx, address)
 		},
-	}
-	return p.started(ctx)
+	}, nil
 }
 
 // PingFirestore returns nil if a Firestore emulator responds at address.
@@ -67,23 +59,8 @@ func PingFirestore(ctx context.Context, address string) error {
 	return err
 }
 
-// firestoreProgram returns the emulator and the path of java, or a *MissingError.
-func firestoreProgram() (install firestoreInstall, java string, err error) {
-	if install, err = firestoreInstallation(); err != nil {
-		return install, "", err
-	}
-	java = javaProgram()
-	if java == "" {
-		return install, "", &MissingError{"firestore", "the emulator runs on Java, and there is no java in PATH", firestoreJava}
-	}
-	return install, java, nil
-}
-
-// firestoreInstall is an emulator in a Cloud SDK. Its version may be unknown.
-type firestoreInstall struct{ jar, version string }
-
-// firestoreInstallation finds the emulator, or returns a *MissingError.
-func firestoreInstallation() (firestoreInstall, error) {
+// findCloudSDK returns the root of a Cloud SDK that can run the emulator, or a *MissingError.
+func findCloudSDK() (string, error) {
 	root := os.Getenv("CLOUDSDK_ROOT_DIR")
 	if root == "" {
 		gcloud, err := exec.LookPath("gcloud")
@@ -91,15 +68,17 @@ func firestoreInstallation() (firestoreInstall, error) {
 			gcloud, err = filepath.EvalSymlinks(gcloud)
 		}
 		if err != nil {
-			return firestoreInstall{}, &MissingError{"firestore", "there is no gcloud in PATH, and CLOUDSDK_ROOT_DIR is not set", firestoreRemedy}
+			return "", &MissingError{"firestore", "there is no gcloud in PATH, and CLOUDSDK_ROOT_DIR is not set", firestoreRemedy}
 		}
 		root = filepath.Dir(filepath.Dir(gcloud))
 	}
-	jar := filepath.Join(root, "platform", firestoreComponent, firestoreComponent+".jar")
-	if info, err := os.Stat(jar); err != nil || !info.Mode().IsRegular() {
-		return firestoreInstall{}, &MissingError{"firestore", "the Cloud SDK in " + root + " has no Firestore emulator", firestoreRemedy}
+	if info, err := os.Stat(filepath.Join(root, firestoreJar)); err != nil || !info.Mode().IsRegular() {
+		return "", &MissingError{"firestore", "the Cloud SDK in " + root + " has no Firestore emulator", firestoreRemedy}
 	}
-	return firestoreInstall{jar: jar, version: firestoreVersion(root)}, nil
+	if javaProgram() == "" {
+		return "", &MissingError{"firestore", "the emulator runs on Java, and there is no java in PATH", firestoreJava}
+	}
+	return root, nil
 }
 
 // firestoreVersion returns the emulator's version from the SDK's component snapshot, or "".

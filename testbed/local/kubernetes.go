@@ -33,45 +33,39 @@ const (
 )
 
 var kubernetesKind = Kind{
-	Name: "kubernetes", Variable: KubernetesVariable, Docker: true, Install: installKubernetes, Start: StartKubernetes,
+	Name: "kubernetes", Variable: KubernetesVariable, Docker: true, Install: installKubernetes, locate: findKubernetes, prepare: prepareKubernetes,
 	Find: func(context.Context) (string, error) {
-		programs, err := findKubernetes()
-		return programs.apiServer + " and etcd as child processes", err
+		program, err := findKubernetes()
+		return program + " and etcd as child processes", err
 	},
 }
 
 // UnprivilegedToken returns the token of a user without permissions, given that of the
-// administrator of a server that StartKubernetes has started.
+// administrator of a server that this package has started.
 func UnprivilegedToken(admin string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(admin))) }
 
-// StartKubernetes starts kube-apiserver and its etcd, from KUBEBUILDER_ASSETS, PATH or the cache.
+// prepareKubernetes returns kube-apiserver and its etcd, from KUBEBUILDER_ASSETS, PATH or the cache.
 // There are no controllers and no nodes.
-func StartKubernetes(ctx context.Context) (*Process, error) {
-	programs, err := findKubernetes()
+func prepareKubernetes(ctx context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+	access, err := writeCredentials(dir.Path())
 	if err != nil {
 		return nil, err
 	}
-	etcdDir, err := tempdir.New("etcd")
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("kubernetes")
-	if err != nil {
-		return nil, errors.Join(err, etcdDir.Remove())
-	}
+	etcd := Etcd
+	etcd.locate = func() (string, error) { return kubernetesProgram(etcdPackage) }
 	p := &Process{
-		name: "kube-apiserver", dir: dir, needs: etcdProcess(programs.etcd, etcdDir, nil),
+		name: "kube-apiserver", Access: access,
 		quit: os.Kill, // it has no state, and open watches delay a graceful shutdown by a minute
 	}
-	if p.Access, err = writeCredentials(dir.Path()); err != nil {
-		return nil, errors.Join(fmt.Errorf("servers: Kubernetes credentials: %w", err), p.Stop())
+	if p.needs, err = etcd.Start(ctx); err != nil {
+		return nil, err
 	}
 	request := func(address, path, body string) httpRequest {
 		header := http.Header{"Authorization": {"Bearer " + p.Access.Token}, "Content-Type": {"application/json"}}
 		return httpRequest{url: "https://" + address + path, body: body, header: header, tls: p.Access.TLS}
 	}
 	p.command = func(port int) (*exec.Cmd, error) {
-		return exec.Command(programs.apiServer, apiServerFlags(dir.Path(), p.needs.Address(), port)...), nil
+		return exec.Command(program, apiServerFlags(dir.Path(), p.needs.Address(), port)...), nil
 	}
 	// The certificate proves that a response is from this server.
 	p.ping = func(ctx context.Context, address string, _ *childProcess) (string, error) {
@@ -88,7 +82,7 @@ func StartKubernetes(ctx context.Context) (*Process, error) {
 		_, err := request(address, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, name)).send(ctx)
 		return err
 	}
-	return p.started(ctx)
+	return p, nil
 }
 
 // writeCredentials writes the server's certificate, key and tokens to dir, and returns the

@@ -22,37 +22,29 @@ var kubernetesRemedy = installCommand("kubernetes") + " (it needs micromamba, ma
 	"put kube-apiserver and etcd in PATH or in " + kubebuilderVariable + " (see setup-envtest), " +
 	"use kind with lockproof-full, or set " + KubernetesVariable + " to the file of a running cluster"
 
-// kubernetesPrograms are the paths of a control plane's executables.
-type kubernetesPrograms struct{ apiServer, etcd string }
-
-// findKubernetes looks in KUBEBUILDER_ASSETS if that is set, and otherwise in PATH and the cache. The
-// error is a *MissingError, unless KUBEBUILDER_ASSETS is set to a directory without them.
-func findKubernetes() (kubernetesPrograms, error) {
-	if dir := os.Getenv(kubebuilderVariable); dir != "" {
-		programs, err := kubernetesIn(dir)
-		if err != nil {
-			err = fmt.Errorf("servers: %s: %w", kubebuilderVariable, err)
-		}
-		return programs, err
-	}
-	apiServer, noAPIServer := kubernetesPackage.find()
-	etcd, noEtcd := etcdPackage.find()
+// findKubernetes returns the path of kube-apiserver, if there is an etcd too.
+func findKubernetes() (string, error) {
+	apiServer, noAPIServer := kubernetesProgram(kubernetesPackage)
+	_, noEtcd := kubernetesProgram(etcdPackage)
 	err := cmp.Or(noAPIServer, noEtcd)
 	if missing, ok := errors.AsType[*MissingError](err); ok {
 		err = &MissingError{"kubernetes", missing.Detail, kubernetesRemedy}
 	}
-	return kubernetesPrograms{apiServer, etcd}, err
+	return apiServer, err
 }
 
-func kubernetesIn(dir string) (programs kubernetesPrograms, err error) {
-	if dir, err = filepath.Abs(dir); err != nil {
-		return programs, err
+// kubernetesProgram looks in KUBEBUILDER_ASSETS if that is set, and otherwise in PATH and the cache. The
+// error is a *MissingError, unless KUBEBUILDER_ASSETS is set to a directory without the program.
+func kubernetesProgram(p condaPackage) (string, error) {
+	dir := os.Getenv(kubebuilderVariable)
+	if dir == "" {
+		return p.find()
 	}
-	if programs.apiServer, err = exec.LookPath(filepath.Join(dir, "kube-apiserver")); err != nil {
-		return programs, err
+	program, err := exec.LookPath(dir + string(filepath.Separator) + p.program)
+	if err != nil {
+		return "", fmt.Errorf("servers: %s: %w", kubebuilderVariable, err)
 	}
-	programs.etcd, err = exec.LookPath(filepath.Join(dir, "etcd"))
-	return programs, err
+	return filepath.Abs(program)
 }
 
 // installKubernetes installs kube-apiserver and etcd from conda-forge, unless findKubernetes finds

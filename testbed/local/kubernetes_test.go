@@ -65,7 +65,7 @@ mkdir -p "$2/bin" && cp "$0" "$2/bin/$name"`)
 
 func TestKubernetesMissing(t *testing.T) {
 	emptyHost(t)
-	_, err := StartKubernetes(t.Context())
+	_, err := kubernetesKind.Start(t.Context())
 	var missing *MissingError
 	if !errors.As(err, &missing) || !missing.Missing() || !strings.Contains(err.Error(), "`locksim doctor --install kubernetes`") {
 		t.Fatalf("want a MissingError with the command, got %v", err)

@@ -2,7 +2,7 @@
 // and the others as child processes. It links no other SDK, and talks to a server through its own
 // command-line client or HTTP. Package servers adds external servers, Docker and clients.
 //
-// Each Start function returns once the server responds. The context bounds only the start; the
+// Starting a server returns once the server responds. The context bounds only the start; the
 // caller must call Stop. If the server is not installed, the error is a [*MissingError]. Nothing is
 // downloaded except by [Kind].Install and [TLC].
 //
@@ -16,11 +16,14 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+
+	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
 // The environment variables that name an external server. They are those of package connect.
@@ -62,21 +65,54 @@ type Kind struct {
 	// Optional marks a server that some hosts cannot install. Installing all servers does not
 	// fail for lack of it.
 	Optional bool
-	// Find describes what is installed, or returns a *MissingError. It starts nothing.
+	// Find describes what is installed, or returns a *MissingError. It starts nothing. [Kinds] sets it.
 	Find func(ctx context.Context) (string, error)
 	// Install downloads the server, calling progress with a line for each step. It is
 	// nil if only the system's package manager has the server.
 	Install func(ctx context.Context, progress func(line string)) error
-	// Start starts the server with its default settings.
-	Start func(ctx context.Context) (*Process, error)
+
+	// locate returns the server's program, or a *MissingError.
+	locate func() (string, error)
+	// prepare returns the server of that program, not yet started, with its data in the empty directory dir.
+	prepare func(ctx context.Context, program string, dir *tempdir.Dir) (*Process, error)
+}
+
+// Start starts the server, with extra command-line options.
+func (k Kind) Start(ctx context.Context, options ...string) (*Process, error) {
+	program, err := k.locate()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := tempdir.New(k.Name)
+	if err != nil {
+		return nil, err
+	}
+	p, err := k.prepare(ctx, program, dir)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("servers: %s: %w", k.Name, err), dir.Remove())
+	}
+	p.dir, p.options = cmp.Or(p.dir, dir), options
+	if err := p.Start(ctx); err != nil {
+		return nil, errors.Join(err, p.Stop())
+	}
+	return p, nil
 }
 
 // Kinds returns the kinds of servers.
 func Kinds() []Kind {
-	return []Kind{
-		dynamoDBKind, kubernetesKind, redisKind, postgresKind, etcdKind, mongoDBKind, firestoreKind,
+	kinds := []Kind{
+		dynamoDBKind, kubernetesKind, Redis, postgresKind, Etcd, mongoDBKind, firestoreKind,
 		zooKeeperKind, mariaDBKind, consulKind, s3Kind,
 	}
+	for i, k := range kinds {
+		if k.Find == nil {
+			kinds[i].Find = func(context.Context) (string, error) {
+				path, err := k.locate()
+				return path + " as a child process", err
+			}
+		}
+	}
+	return kinds
 }
 
 // FindKind returns the one of kinds that has the given name, and whether there is one.
@@ -126,14 +162,6 @@ func firstProgram(names ...string) string {
 		}
 	}
 	return ""
-}
-
-// findProgram returns a Kind.Find for the program whose path find returns.
-func findProgram(find func() (string, error)) func(context.Context) (string, error) {
-	return func(context.Context) (string, error) {
-		path, err := find()
-		return path + " as a child process", err
-	}
 }
 
 // installCommand returns the advice to install the server of a backend.

@@ -2,8 +2,6 @@ package local
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net"
 	"os/exec"
 	"path/filepath"
@@ -19,18 +17,10 @@ import (
 // mariaDBUser is the administrator, who needs no password.
 const mariaDBUser = "root"
 
-var mariaDBKind = Kind{Name: "mariadb", Find: findProgram(mariaDBProgram), Start: startMariaDB}
+var mariaDBKind = Kind{Name: "mariadb", locate: mariaDBProgram, prepare: prepareMariaDB}
 
-// startMariaDB starts the installed MariaDB, which syncs every commit. A namespace is a database.
-func startMariaDB(ctx context.Context) (*Process, error) {
-	program, err := mariaDBProgram()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("mariadb")
-	if err != nil {
-		return nil, err
-	}
+// prepareMariaDB returns the installed MariaDB, which syncs every commit. A namespace is a database.
+func prepareMariaDB(ctx context.Context, program string, dir *tempdir.Dir) (*Process, error) {
 	common := []string{"--no-defaults", "--datadir=" + filepath.Join(dir.Path(), "data"), "--tmpdir=" + dir.Path(),
 		"--skip-name-resolve", "--innodb-log-file-size=8M"}
 	command := func(program string, args ...string) (*exec.Cmd, error) {
@@ -39,7 +29,7 @@ func startMariaDB(ctx context.Context) (*Process, error) {
 	}
 	p := &Process{
 		Access: subjects.Credentials{User: mariaDBUser},
-		name:   "MariaDB", dir: dir, quit: syscall.SIGTERM,
+		name:   "MariaDB", quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			return command(program, "--bind-address="+loopbackHost, "--port="+strconv.Itoa(port), "--socket=socket",
 				"--max-connections=1000")
@@ -58,13 +48,10 @@ func startMariaDB(ctx context.Context) (*Process, error) {
 		},
 	}
 	install, err := command("mariadb-install-db", "--auth-root-authentication-method=normal", "--skip-test-db")
-	if err == nil {
-		err = runChild(ctx, install)
-	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("servers: mariadb-install-db: %w", err), p.Stop())
+		return nil, err
 	}
-	return p.started(ctx)
+	return p, runChild(ctx, install)
 }
 
 // mariaDBProgram returns the path of the server, or a *MissingError. Its tools must be installed too.

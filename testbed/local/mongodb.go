@@ -31,42 +31,40 @@ var mongoDBPackage = condaPackage{
 
 var mongoDBKind = Kind{
 	Name: "mongodb", Variable: MongoDBVariable, Docker: true,
-	Find: findProgram(mongoDBPackage.find), Install: mongoDBPackage.get, Start: StartMongoDB,
+	locate: mongoDBPackage.find, Install: mongoDBPackage.get, prepare: prepareMongoDB,
 }
 
-// StartMongoDB starts the installed mongod as a replica set of one member, the minimum for change
-// streams and majority writes.
-func StartMongoDB(ctx context.Context) (*Process, error) {
-	return startMongod(ctx, true, "--replSet", mongoDBSet)
+// prepareMongoDB returns a replica set of one member, the minimum for change streams and majority writes.
+func prepareMongoDB(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+	return mongod(program, dir, true), nil
 }
 
 // StartMongod starts the installed mongod with the extra command-line options, and initiates no
 // replica set.
 func StartMongod(ctx context.Context, options ...string) (*Process, error) {
-	return startMongod(ctx, false, options...)
+	k := mongoDBKind
+	k.prepare = func(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+		return mongod(program, dir, false), nil
+	}
+	return k.Start(ctx, options...)
 }
 
-// startMongod shortens the journal commit interval from 100ms, because linearizable reads wait for
+// mongod shortens the journal commit interval from 100ms, because linearizable reads wait for
 // the journal.
-func startMongod(ctx context.Context, primary bool, options ...string) (*Process, error) {
-	program, err := mongoDBPackage.find()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("mongodb")
-	if err != nil {
-		return nil, err
-	}
-	p := &Process{
-		name: "MongoDB", dir: dir, quit: syscall.SIGTERM,
+func mongod(program string, dir *tempdir.Dir, primary bool) *Process {
+	return &Process{
+		name: "MongoDB", quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			args := []string{"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--dbpath", dir.Path(),
 				"--oplogSize", "64", "--journalCommitInterval", "5", "--wiredTigerCacheSizeGB", "0.25",
 				"--setParameter", "diagnosticDataCollectionEnabled=false"}
+			if primary {
+				args = append(args, "--replSet", mongoDBSet)
+			}
 			if runtime.GOOS != "windows" {
 				args = append(args, "--nounixsocket")
 			}
-			return exec.Command(program, append(args, options...)...), nil
+			return exec.Command(program, args...), nil
 		},
 		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
 			reply, err := mongoCommand(ctx, address, "getCmdLineOpts", 1)
@@ -82,7 +80,6 @@ func startMongod(ctx context.Context, primary bool, options ...string) (*Process
 			return mongoDBRelease(ctx, address)
 		},
 	}
-	return p.started(ctx)
 }
 
 // MakeMongoDBPrimary initiates a replica set whose only member is the server at address, which knows

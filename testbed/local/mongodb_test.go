@@ -28,7 +28,7 @@ func noMongoDB(t *testing.T) (bin string) {
 func TestMongoDBMissing(t *testing.T) {
 	bin := noMongoDB(t)
 	for _, want := range []string{"; install MongoDB (https://", "`locksim doctor --install mongodb`, or install MongoDB"} {
-		_, err := StartMongoDB(t.Context())
+		_, err := mongoDBKind.Start(t.Context())
 		var missing *MissingError
 		if !errors.As(err, &missing) || missing.Server != "mongodb" || !strings.Contains(err.Error(), want) {
 			t.Errorf("want a MissingError with %q, got %v", want, err)
@@ -71,7 +71,7 @@ func TestMongoDBInstallAndStart(t *testing.T) {
 	if steps != 1 {
 		t.Errorf("%d installations", steps)
 	}
-	srv, err := StartMongoDB(t.Context())
+	srv, err := mongoDBKind.Start(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

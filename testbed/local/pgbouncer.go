@@ -22,29 +22,28 @@ auth_type = any
 pool_mode = transaction
 `
 
-// StartPgBouncer starts the installed PgBouncer in transaction mode in front of p, a result of
-// StartPostgres. Stop it before p.
+// StartPgBouncer starts the installed PgBouncer in transaction mode in front of p, a
+// PostgreSQL server. Stop it before p.
 func StartPgBouncer(ctx context.Context, p *Process) (*Process, error) {
 	program := firstProgram("pgbouncer", "/usr/sbin/pgbouncer") // not in a Debian user's PATH
 	if program == "" {
 		return nil, &MissingError{"pgbouncer", "no pgbouncer in PATH",
 			"install PgBouncer (Debian, Ubuntu: `apt-get install pgbouncer`; macOS: `brew install pgbouncer`)"}
 	}
-	dir, err := tempdir.New("pgbouncer")
-	if err != nil {
-		return nil, err
+	k := Kind{Name: "pgbouncer", locate: func() (string, error) { return program, nil }}
+	k.prepare = func(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+		return &Process{
+			name: "PgBouncer", quit: syscall.SIGQUIT, // since 1.23, SIGTERM waits for clients
+			command: func(port int) (*exec.Cmd, error) {
+				config := filepath.Join(dir.Path(), "pgbouncer.ini")
+				if err := os.WriteFile(config, fmt.Appendf(nil, pgBouncerConfig, p.port.Load(), port), 0o644); err != nil {
+					return nil, err
+				}
+				cmd := exec.Command(program, config)
+				return cmd, withoutRoot(cmd, dir.Path(), "postgres", "nobody")
+			},
+			ping: p.ping,
+		}, nil
 	}
-	bouncer := &Process{
-		name: "PgBouncer", dir: dir, quit: syscall.SIGQUIT, // since 1.23, SIGTERM waits for clients
-		command: func(port int) (*exec.Cmd, error) {
-			config := filepath.Join(dir.Path(), "pgbouncer.ini")
-			if err := os.WriteFile(config, fmt.Appendf(nil, pgBouncerConfig, p.port.Load(), port), 0o644); err != nil {
-				return nil, err
-			}
-			cmd := exec.Command(program, config)
-			return cmd, withoutRoot(cmd, dir.Path(), "postgres", "nobody")
-		},
-		ping: p.ping,
-	}
-	return bouncer.started(ctx)
+	return k.Start(ctx)
 }

@@ -29,22 +29,14 @@ var postgresPlaces = []string{
 // postgresUser is the superuser, who needs no password.
 const postgresUser = "lockproof"
 
-var postgresKind = Kind{Name: "postgres", Variable: PostgresVariable, Find: findProgram(postgresPrograms), Start: StartPostgres}
+var postgresKind = Kind{Name: "postgres", Variable: PostgresVariable, locate: postgresPrograms, prepare: preparePostgres}
 
-// StartPostgres starts the installed PostgreSQL, which syncs every commit.
-func StartPostgres(ctx context.Context) (*Process, error) {
-	programs, err := postgresPrograms()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("postgres")
-	if err != nil {
-		return nil, err
-	}
+// preparePostgres returns the installed PostgreSQL, which syncs every commit.
+func preparePostgres(ctx context.Context, programs string, dir *tempdir.Dir) (*Process, error) {
 	data := filepath.Join(dir.Path(), postgresData)
 	p := &Process{
 		Access: subjects.Credentials{User: postgresUser},
-		name:   "PostgreSQL", dir: dir, now: postgresTime, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
+		name:   "PostgreSQL", now: postgresTime, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
 		command: func(port int) (*exec.Cmd, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),
 				"-c", "unix_socket_directories=", "-c", "max_connections=1000", "-c", "shared_buffers=32MB")
@@ -61,10 +53,12 @@ func StartPostgres(ctx context.Context) (*Process, error) {
 			return "PostgreSQL " + version, err
 		},
 	}
-	if err := initPostgres(ctx, programs, dir.Path(), data); err != nil {
-		return nil, errors.Join(err, p.Stop())
+	initdb := exec.Command(filepath.Join(programs, "initdb"), "-D", data, "--username="+postgresUser, "--auth=trust",
+		"--encoding=UTF8", "--no-locale", "--no-sync", "--no-instructions")
+	if err := withoutRoot(initdb, dir.Path(), "postgres", "nobody"); err != nil {
+		return nil, err
 	}
-	return p.started(ctx)
+	return p, runChild(ctx, initdb)
 }
 
 // postgresPrograms returns the directory of initdb, postgres and psql.
@@ -82,21 +76,7 @@ func postgresPrograms() (string, error) {
 	return filepath.Dir(initdb), nil
 }
 
-// initPostgres creates an empty database cluster, without syncing.
-func initPostgres(ctx context.Context, programs, dir, data string) error {
-	cmd := exec.Command(filepath.Join(programs, "initdb"), "-D", data, "--username="+postgresUser, "--auth=trust",
-		"--encoding=UTF8", "--no-locale", "--no-sync", "--no-instructions")
-	err := withoutRoot(cmd, dir, "postgres", "nobody")
-	if err != nil {
-		return fmt.Errorf("servers: PostgreSQL: %w", err)
-	}
-	if err := runChild(ctx, cmd); err != nil {
-		return fmt.Errorf("servers: PostgreSQL's initdb: %w", err)
-	}
-	return nil
-}
-
-// PostgresURL returns the connection string of a server that StartPostgres has started at address.
+// PostgresURL returns the connection string of a server that this package has started at address.
 func PostgresURL(address string) string {
 	return "postgres://" + postgresUser + "@" + address + "/postgres?sslmode=disable"
 }

@@ -44,6 +44,7 @@ type Process struct {
 	needs   *Process     // started before this one, and stopped after it; may be nil
 	// command returns the command that runs the server on a port, in the foreground.
 	command func(port int) (*exec.Cmd, error)
+	options []string // appended to that command
 	// ping describes the server at address. It fails unless that responds and is c, rather than
 	// another that took the port first.
 	ping func(ctx context.Context, address string, c *childProcess) (description string, err error)
@@ -84,19 +85,11 @@ func newestRelease(patterns []string) string {
 	return best
 }
 
-// extraPort reserves a port that the server needs besides that for clients. If there is none, started fails.
+// extraPort reserves a port that the server needs besides that for clients. If there is none, Start fails.
 func (p *Process) extraPort() int {
 	port, err := p.ports.reserve()
 	p.portErr = cmp.Or(p.portErr, err)
 	return port
-}
-
-// started starts p for the first time. If that fails, it removes p.
-func (p *Process) started(ctx context.Context) (*Process, error) {
-	if err := p.Start(ctx); err != nil {
-		return nil, errors.Join(err, p.Stop())
-	}
-	return p, nil
 }
 
 // Describe returns a short description of the server, such as its name and version.
@@ -162,6 +155,7 @@ func (p *Process) launch(ctx context.Context, port int) error {
 	if err != nil {
 		return err
 	}
+	cmd.Args = append(cmd.Args, p.options...)
 	if p.clock != nil {
 		cmd.Env = append(cmd.Environ(), p.clock.Env(libc)...)
 	}

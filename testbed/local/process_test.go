@@ -146,7 +146,7 @@ func TestProcessDiesWithItsParent(t *testing.T) {
 // This test uses Redis because an empty PATH does not hide PostgreSQL.
 func TestRedisMissing(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	_, err := StartRedis(t.Context())
+	_, err := Redis.Start(t.Context())
 	var missing *MissingError
 	if !errors.As(err, &missing) || missing.Server != "redis" || !strings.Contains(err.Error(), "apt-get install redis-server") {
 		t.Fatalf("want a MissingError with the command, got %v", err)
@@ -164,7 +164,7 @@ func TestPostgresInaccessibleTempDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("TMPDIR", temp)
-	if _, err := StartPostgres(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot access "+temp) {
+	if _, err := postgresKind.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot access "+temp) {
 		t.Errorf("want an error that names the folder, got %v", err)
 	}
 	if left := tempFiles(t); len(left) != 0 {
@@ -179,7 +179,7 @@ func TestFirestoreMissing(t *testing.T) {
 	missing := func(root, want string) {
 		t.Helper()
 		t.Setenv("CLOUDSDK_ROOT_DIR", root)
-		_, err := StartFirestore(t.Context())
+		_, err := firestoreKind.Start(t.Context())
 		var missing *MissingError
 		if !errors.As(err, &missing) || missing.Server != "firestore" || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("want one line with %q, got %v", want, err)
@@ -196,7 +196,7 @@ func TestFirestoreMissing(t *testing.T) {
 	}
 	missing(sdk, "no java in PATH")
 	writeScript(t, bin, "java", `echo 'no such class'; exit 1`)
-	_, err := StartFirestore(t.Context())
+	_, err := firestoreKind.Start(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "no such class") {
 		t.Errorf("want what Java output, got %v", err)
 	}

@@ -13,28 +13,18 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-var redisKind = Kind{
-	Name: "redis", Variable: RedisVariable, Find: findProgram(redisProgram),
-	Start: func(ctx context.Context) (*Process, error) { return StartRedis(ctx) },
-}
+// Redis is the kind "redis".
+var Redis = Kind{Name: "redis", Variable: RedisVariable, locate: redisProgram, prepare: prepareRedis}
 
-// StartRedis starts the redis-server or valkey-server in PATH with the extra command-line options.
+// prepareRedis returns the redis-server or valkey-server in PATH.
 // It has an append-only file, synced every second.
-func StartRedis(ctx context.Context, options ...string) (*Process, error) {
-	program, err := redisProgram()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("redis")
-	if err != nil {
-		return nil, err
-	}
-	p := &Process{
-		name: "Redis", dir: dir, quit: syscall.SIGTERM, now: redisTime,
+func prepareRedis(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+	return &Process{
+		name: "Redis", quit: syscall.SIGTERM, now: redisTime,
 		command: func(port int) (*exec.Cmd, error) {
 			args := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir.Path(),
 				"--appendonly", "yes", "--save", "", "--daemonize", "no"}
-			return exec.Command(program, append(args, options...)...), nil
+			return exec.Command(program, args...), nil
 		},
 		ping: func(ctx context.Context, address string, c *childProcess) (string, error) {
 			info, err := redisCommand(ctx, address, "INFO")
@@ -48,8 +38,7 @@ func StartRedis(ctx context.Context, options ...string) (*Process, error) {
 			}
 			return DescribeRedis(info), nil
 		},
-	}
-	return p.started(ctx)
+	}, nil
 }
 
 // redisProgram returns the path of the server. The client must be installed too.

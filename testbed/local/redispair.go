@@ -37,7 +37,7 @@ var redisPairOptions = []string{"--appendonly", "no", "--repl-diskless-sync", "n
 // StartRedisPair starts the redis-server or valkey-server in PATH twice, and waits until the replica
 // follows the primary.
 func StartRedisPair(ctx context.Context) (*RedisPair, error) {
-	primary, err := StartRedis(ctx, redisPairOptions...)
+	primary, err := Redis.Start(ctx, redisPairOptions...)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (p *RedisPair) restore(ctx context.Context) error {
 	if p.replica != nil {
 		return nil
 	}
-	replica, err := StartRedis(ctx, redisPairOptions...)
+	replica, err := Redis.Start(ctx, redisPairOptions...)
 	if err != nil {
 		return err
 	}

@@ -17,18 +17,14 @@ import (
 
 var s3Package = condaPackage{server: "s3", title: "SeaweedFS", name: "seaweedfs", version: "4.18", program: "weed", size: "80 MB"}
 
-var s3Kind = s3Package.kind(startS3)
+var s3Kind = Kind{Name: "s3", Optional: true, Install: s3Package.get, locate: s3Package.find, prepare: prepareS3}
 
 // s3Key is an access key and its secret. SDKs insist on one, and the server accepts any.
 const s3Key = "anonymous"
 
-// startS3 starts SeaweedFS with its S3 gateway, which has conditional writes. A namespace is a bucket.
-func startS3(ctx context.Context, program string) (*Process, error) {
-	dir, err := tempdir.New("s3")
-	if err != nil {
-		return nil, err
-	}
-	p := &Process{Access: subjects.Credentials{User: s3Key, Password: s3Key}, name: "SeaweedFS", dir: dir, quit: os.Kill}
+// prepareS3 returns SeaweedFS with its S3 gateway, which has conditional writes. A namespace is a bucket.
+func prepareS3(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+	p := &Process{Access: subjects.Credentials{User: s3Key, Password: s3Key}, name: "SeaweedFS", quit: os.Kill}
 	master, filer := p.extraPort(), p.extraPort()
 	args := []string{"-logtostderr", "server", "-dir=.", "-ip=" + loopbackHost, "-s3", "-s3.iam=false", "-s3.port.iceberg=0",
 		"-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-master.volumeSizeLimitMB=64", "-volume.max=100",
@@ -62,5 +58,5 @@ func startS3(ctx context.Context, program string) (*Process, error) {
 		_, err := httpRequest{method: http.MethodPut, url: "http://" + address + "/" + name}.send(ctx)
 		return err
 	}
-	return p.started(ctx)
+	return p, nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-var zooKeeperKind = Kind{Name: "zookeeper", Find: findProgram(zooKeeperClassPath), Start: startZooKeeper}
+var zooKeeperKind = Kind{Name: "zookeeper", locate: zooKeeperClassPath, prepare: prepareZooKeeper}
 
 // zooKeeperConfig is zoo.cfg, given a directory and a port.
 const zooKeeperConfig = `dataDir=%s
@@ -32,23 +32,15 @@ admin.enableServer=false
 4lw.commands.whitelist=conf,srvr
 `
 
-// startZooKeeper starts a standalone server.
-func startZooKeeper(ctx context.Context) (*Process, error) {
-	classPath, err := zooKeeperClassPath()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := tempdir.New("zookeeper")
-	if err != nil {
-		return nil, err
-	}
-	p := &Process{
-		name: "ZooKeeper", dir: dir, quit: os.Kill,
+// prepareZooKeeper returns a standalone server.
+func prepareZooKeeper(_ context.Context, classPath string, dir *tempdir.Dir) (*Process, error) {
+	return &Process{
+		name: "ZooKeeper", quit: os.Kill,
 		command: func(port int) (*exec.Cmd, error) {
 			const main = "org.apache.zookeeper.server.ZooKeeperServerMain"
 			file := filepath.Join(dir.Path(), "zoo.cfg")
 			err := os.WriteFile(file, fmt.Appendf(nil, zooKeeperConfig, filepath.ToSlash(dir.Path()), port), 0o600)
-			return javaCommand(javaProgram(), dir, "-cp", classPath, main, file), err
+			return javaCommand(dir, "-cp", classPath, main, file), err
 		},
 		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
 			config, err := fourLetterWord(ctx, address, "conf")
@@ -61,8 +53,7 @@ func startZooKeeper(ctx context.Context) (*Process, error) {
 			status, err := fourLetterWord(ctx, address, "srvr")
 			return "ZooKeeper " + regexp.MustCompile(`\d[\d.]*`).FindString(status) + ", standalone", err
 		},
-	}
-	return p.started(ctx)
+	}, nil
 }
 
 // zooKeeperClassPath returns the class path of the installed server, or a *MissingError.

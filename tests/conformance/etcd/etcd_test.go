@@ -43,7 +43,7 @@ func start(t *testing.T, options ...string) *servers.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("ETCDCTL_ENDPOINTS", "")
-	process, err := local.StartEtcd(t.Context(), options...)
+	process, err := local.Etcd.Start(t.Context(), options...)
 	require.Server(t, "etcd", err)
 	srv := servers.Child("etcd", process)
 	storetest.StopOnCleanup(t, srv.Stop)

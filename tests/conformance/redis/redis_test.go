@@ -62,7 +62,7 @@ func start(t *testing.T, options ...string) *servers.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_REDIS_URL", "")
-	process, err := local.StartRedis(t.Context(), options...)
+	process, err := local.Redis.Start(t.Context(), options...)
 	require.Server(t, "redis", err)
 	srv := servers.Child("redis", process)
 	storetest.StopOnCleanup(t, srv.Stop)
