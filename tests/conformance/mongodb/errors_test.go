@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	clients "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
@@ -190,7 +191,7 @@ func TestCancelDuringWrite(t *testing.T) {
 
 func TestDisconnectedClientIsUnavailable(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
-	client, closeAll, err := shared.Connect("")
+	client, closeAll, err := clients.MongoDB(shared.Endpoint("", 0))
 	if err != nil {
 		t.Fatal(err)
 	}
