@@ -25,7 +25,7 @@ func (p *ShardResult) record(n int, r *harness.Result) {
 	switch r.Verdict.Verdict {
 	case verdict.Violation:
 		p.Failed = append(p.Failed, seed)
-		isNew := p.addMechanism(shardMechanism{Property: brokenProperty(r), Cause: r.Cause, Seeds: 1, First: seed})
+		isNew := p.addMechanism(Mechanism{Property: brokenProperty(r), Cause: r.Cause, Seeds: 1, First: seed})
 		keep = keep || isNew || len(p.Failed) <= maxFailures
 	case verdict.Unknown:
 		if r.Verdict.Vacuous != "" {
@@ -46,18 +46,12 @@ func (p *ShardResult) record(n int, r *harness.Result) {
 type propertyResult struct {
 	verdict.Property
 	N int `json:"n"`
-	// Violations is the number of runs that violated the property, and First is the earliest of them.
-	Violations int             `json:"broken,omitempty"`
-	First      *propertyResult `json:"first,omitempty"`
 }
 
 func propertyResults(n int, properties []verdict.Property) []propertyResult {
 	all := make([]propertyResult, len(properties))
 	for i, p := range properties {
 		all[i] = propertyResult{Property: p, N: n}
-		if p.Verdict == verdict.Violation && !p.Informational {
-			all[i].Violations, all[i].First = 1, &propertyResult{Property: p, N: n}
-		}
 	}
 	return all
 }
@@ -69,15 +63,11 @@ func mergeProperties(a, b []propertyResult) []propertyResult {
 		return append(a, b...)
 	}
 	for i := range a {
-		count, broken, first := a[i].Count+b[i].Count, a[i].Violations+b[i].Violations, a[i].First
-		if first == nil || b[i].First != nil && b[i].First.N < first.N {
-			first = b[i].First
-		}
-		evidence := a[i].Plus(b[i].Evidence)
+		count, evidence := a[i].Count+b[i].Count, a[i].Plus(b[i].Evidence)
 		if worse(b[i], a[i]) {
 			a[i] = b[i]
 		}
-		a[i].Count, a[i].Violations, a[i].First, a[i].Evidence = count, broken, first, evidence
+		a[i].Count, a[i].Evidence = count, evidence
 	}
 	return a
 }
@@ -119,7 +109,7 @@ func (p *ShardResult) Add(o *ShardResult) {
 }
 
 // addMechanism merges m into the distinct mechanisms, and reports whether it is a new one.
-func (p *ShardResult) addMechanism(m shardMechanism) (isNew bool) {
+func (p *ShardResult) addMechanism(m Mechanism) (isNew bool) {
 	for i := range p.Mechanisms {
 		if known := &p.Mechanisms[i]; known.Property == m.Property && known.Cause == m.Cause {
 			known.Seeds += m.Seeds
@@ -137,7 +127,7 @@ func (p *ShardResult) sort() {
 	slices.Sort(p.Failed)
 	slices.Sort(p.Undecided)
 	p.Undecided = firstFew(p.Undecided)
-	slices.SortFunc(p.Mechanisms, func(a, b shardMechanism) int { return cmp.Compare(a.First, b.First) })
+	slices.SortFunc(p.Mechanisms, func(a, b Mechanism) int { return cmp.Compare(a.First, b.First) })
 }
 
 func firstFew(seeds []uint64) []uint64 { return seeds[:min(len(seeds), maxFailures)] }
@@ -173,15 +163,11 @@ func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 		Undecided: p.runsOf(p.Undecided), UndecidedCount: p.UndecidedCount,
 	}
 	for _, m := range p.Mechanisms {
-		run := p.runs[m.First]
-		s.Mechanisms = append(s.Mechanisms, Mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, Run: run})
+		m.Run = p.runs[m.First]
+		s.Mechanisms = append(s.Mechanisms, m)
 	}
 	for _, p := range p.Properties {
 		s.Properties = append(s.Properties, p.Property)
-		if p.Violations > 0 {
-			seed := first.Seed + uint64(p.First.N)
-			s.Broken = append(s.Broken, Broken{Property: p.First.Property, Seeds: p.Violations, First: seed})
-		}
 	}
 	for n := range s.Seeds {
 		hash, ran := p.Hashes[n]

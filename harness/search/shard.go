@@ -24,7 +24,7 @@ type ShardResult struct {
 	UndecidedCount int      `json:"gave_up,omitempty"`
 
 	Properties []propertyResult         `json:"properties"`
-	Mechanisms []shardMechanism         `json:"mechanisms,omitempty"`
+	Mechanisms []Mechanism              `json:"mechanisms,omitempty"`
 	Coverage   linearizability.Coverage `json:"coverage"`
 	Latencies  Latencies                `json:"latencies"`
 	Counters   harness.Counters         `json:"counters"`
@@ -41,13 +41,6 @@ func NewShardResult() *ShardResult {
 
 // Failures returns the first few failing runs of a result from RunShard.
 func (p *ShardResult) Failures() []*harness.Result { return p.runsOf(firstFew(p.Failed)) }
-
-type shardMechanism struct {
-	Property string `json:"property"`
-	Cause    string `json:"cause,omitempty"`
-	Seeds    int    `json:"seeds"`
-	First    uint64 `json:"first"`
-}
 
 // RunShard runs the given number of seeds, starting at offset from. If ctx ends first, it returns the
 // cause.

@@ -25,8 +25,6 @@ type Summary struct {
 	// the sum of its evidence.
 	Verdict    verdict.Status
 	Properties []verdict.Property
-	// Broken are the properties that a sweep found violated, without informational ones.
-	Broken []Broken
 	// Coverage has counts only. The durations are in Latencies.
 	Coverage  linearizability.Coverage
 	Latencies Latencies
@@ -51,15 +49,6 @@ type Summary struct {
 	Vacuous string
 	// Interrupted reports that not all seeds were run. The verdict is then never ok.
 	Interrupted bool
-}
-
-// Broken describes a property that a sweep found violated.
-type Broken struct {
-	// Property is the result of the first run that violated it, and First the seed of that run.
-	verdict.Property
-	First uint64
-	// Seeds is the number of runs that violated it.
-	Seeds int
 }
 
 // Summarize returns the summary of a single run.
@@ -167,12 +156,13 @@ type Mechanism struct {
 	Property string
 	// Cause is the runs' Result.Cause, which may be empty.
 	Cause string
-	// Seeds is the number of runs that failed in this way, and Run the first of them.
+	// Seeds is the number of runs that failed in this way, First the seed of the first, and Run that run.
 	Seeds int
-	Run   *harness.Result
+	First uint64
+	Run   *harness.Result `json:"-"`
 	// Shrunk is the smallest run found that fails in the same way. It is nil unless Sweep.Shrink is
 	// set.
-	Shrunk *harness.Result
+	Shrunk *harness.Result `json:"-"`
 }
 
 // brokenProperty returns the name of the property that decides the verdict of a failing run.

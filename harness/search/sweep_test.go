@@ -40,7 +40,7 @@ func TestSweepIsIndependentOfWorkers(t *testing.T) {
 			}
 			for _, part := range [][2]any{
 				{sums[0].Properties, s.Properties}, {sums[0].Counters, s.Counters}, {sums[0].Failed, s.Failed},
-				{sums[0].Verdict, s.Verdict}, {sums[0].Broken, s.Broken}, {sums[0].Sample.TraceHash, s.Sample.TraceHash}, {seedsOf(sums[0].Failures), seedsOf(s.Failures)},
+				{sums[0].Verdict, s.Verdict}, {sums[0].Sample.TraceHash, s.Sample.TraceHash}, {seedsOf(sums[0].Failures), seedsOf(s.Failures)},
 			} {
 				if diff := cmp.Diff(part[0], part[1], cmpopts.IgnoreFields(harness.Counters{}, "Wall", "CPUTime")); diff != "" {
 					t.Errorf("%s: summary depends on the workers:\n%s", subject, diff)
