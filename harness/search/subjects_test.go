@@ -169,7 +169,10 @@ func TestPauseAtRequestFindsNarrowRace(t *testing.T) {
 	s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(200, fixture.Count(300, 10)), Workers: 2})
 	atRequest := 0
 	for _, f := range s.Failures {
-		if p, _ := f.Verdict.Property(verdict.MutualExclusion); p.Verdict != verdict.Violation {
+		// If nobody holds the lock when the stale grant is returned, only its token shows it.
+		exclusion, _ := f.Verdict.Property(verdict.MutualExclusion)
+		order, _ := f.Verdict.Property(verdict.TokenOrder)
+		if exclusion.Verdict != verdict.Violation && order.Verdict != verdict.Violation {
 			t.Errorf("seed %d breaks something else", f.Scenario.Seed)
 		}
 		if slices.ContainsFunc(f.Scenario.Plan, fault.Fault.AtRequest) {
