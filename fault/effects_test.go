@@ -77,12 +77,12 @@ func TestPlanEffectsAreInTableOrder(t *testing.T) {
 	}
 }
 
-func TestParseEffectsAmongSelectsWhatCanBeInjected(t *testing.T) {
+func TestParseEffectsSelectsWhatCanBeInjected(t *testing.T) {
 	injectable := []Effect{Crash, LostWrite, ConflictReply}
-	if got, err := ParseEffectsAmong("all,pause", injectable); err != nil || !slices.Equal(got, []Effect{ConflictReply, Pause, Crash}) {
+	if got, err := ParseEffects("all,pause", injectable); err != nil || !slices.Equal(got, []Effect{ConflictReply, Pause, Crash}) {
 		t.Errorf("got %v, %v", got, err)
 	}
-	if got, err := ParseEffectsAmong("crash,network", injectable); err == nil {
+	if got, err := ParseEffects("crash,network", injectable); err == nil {
 		t.Errorf("a group without a member selects %v", got)
 	}
 }
@@ -98,7 +98,7 @@ func TestParseEffectsErrors(t *testing.T) {
 		{"pause,none", `"none" cannot be combined`},
 		{strings.Repeat("a", 100_000), `(accepted:`},
 	} {
-		_, err := ParseEffects(c.given)
+		_, err := ParseEffects(c.given, without(Effects(), ConflictReply))
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("ParseEffects(%.20q): %v, want one line with %s", c.given, err, c.want)
 		}
@@ -113,7 +113,7 @@ func TestParseEffects(t *testing.T) {
 		"store,stale-read":        {[]Effect{StoreDown, StaleRead}, []Effect{Crash, LostWrite}},
 		"message,retry-reply":     {[]Effect{LoseReply, RetryReply}, []Effect{Partition, ConflictReply}},
 	} {
-		got, err := ParseEffects(given)
+		got, err := ParseEffects(given, without(Effects(), ConflictReply))
 		got = slices.DeleteFunc(got, func(e Effect) bool { return !slices.Contains(want.has, e) && !slices.Contains(want.lacks, e) })
 		if err != nil || !slices.Equal(got, want.has) {
 			t.Errorf("%q selects %v, want %v: %v", given, got, want.has, err)

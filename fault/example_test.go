@@ -32,7 +32,7 @@ func ExampleParse() {
 }
 
 func ExampleParseEffects() {
-	kinds, err := fault.ParseEffects("process,clock-jump")
+	kinds, err := fault.ParseEffects("process,clock-jump", fault.Effects())
 	fmt.Println(kinds, err)
 	// Output:
 	// [clock-jump pause suspend crash] <nil>

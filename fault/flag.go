@@ -13,17 +13,12 @@ const (
 	wordNone = "none"
 )
 
-// ParseEffects parses the value of --faults for the simulator: "none", or a comma-separated list of effects,
-// groups and "all". Each effect is returned once, in the order of [Effects].
+// ParseEffects parses the value of --faults for a world that can inject the given effects: "none", or a
+// comma-separated list of effects, groups and "all". Each effect is returned once, in the order of [Effects].
 //
-// "all" and the groups select effects for which [Info.InAll] is true. Others must be named, as in "all,lost-write".
-func ParseEffects(s string) ([]Effect, error) {
-	return ParseEffectsAmong(s, slices.DeleteFunc(Effects(), Effect.NeedsProtocol))
-}
-
-// ParseEffectsAmong is like [ParseEffects] for a world that can inject the given effects. An effect that is
-// named is returned in any case, but a group of which none can be injected is an error.
-func ParseEffectsAmong(s string, injectable []Effect) ([]Effect, error) {
+// "all" and the groups select the injectable effects for which [Info.InAll] is true, and it is an error if there
+// are none. An effect that is named, as in "all,lost-write", is returned in any case.
+func ParseEffects(s string, injectable []Effect) ([]Effect, error) {
 	if strings.TrimSpace(s) == wordNone {
 		return nil, nil
 	}

@@ -47,6 +47,7 @@ import (
 	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -236,7 +237,7 @@ func (c *config) complete(s scenario.Scenario, subject subjects.Subject) (_ scen
 func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search.Sweep, err error) {
 	sweep = search.Sweep{Subject: subject, Workers: runtime.GOMAXPROCS(0), StopAfter: 1}
 	base := c.base(subject)
-	if base.Kinds, err = fault.ParseEffects(faults); err != nil {
+	if base.Kinds, err = sim.ParseEffects(faults); err != nil {
 		return sweep, err
 	}
 	base, needsLongHolds := c.complete(base, subject)

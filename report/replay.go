@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // ReplayLine returns the command that repeats a scenario from its flags. The scenario
@@ -54,9 +55,9 @@ func faultsFlag(kinds []fault.Effect, backend string) string {
 	rest := slices.Compact(slices.Sorted(slices.Values(kinds)))
 	missing := func(k fault.Effect) bool { return !slices.Contains(rest, k) }
 	for _, group := range append([]fault.Group{"all"}, fault.Groups()...) {
-		members, _ := fault.ParseEffects(string(group))
+		members, _ := sim.ParseEffects(string(group))
 		if backend != scenario.BackendSim {
-			members, _ = fault.ParseEffectsAmong(string(group), fault.Effects())
+			members, _ = fault.ParseEffects(string(group), fault.Effects())
 		}
 		if len(members) > 0 && !slices.ContainsFunc(members, missing) {
 			words = append(words, string(group))

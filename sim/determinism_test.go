@@ -14,7 +14,7 @@ import (
 
 // allFaults returns a plan with faults of each effect that TestHashIsStable has recorded. A new effect is not among them.
 func allFaults(seed uint64) fault.Plan {
-	effects, _ := fault.ParseEffects(`clock-offset, clock-rate, clock-jump, clock-stop, clock-back, latency, jitter, partition,
+	effects, _ := sim.ParseEffects(`clock-offset, clock-rate, clock-jump, clock-stop, clock-back, latency, jitter, partition,
 		partition-requests, partition-replies, hold, disconnect, delay-request, delay-reply, lose-request, lose-reply,
 		reset-request, reset-reply, duplicate-request, error-reply, refuse, pause, suspend, crash, store-down, store-restart,
 		store-failover, stale-read, lost-write, foreign-record, remove-record, restore-record`)

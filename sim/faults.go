@@ -47,6 +47,11 @@ func Check(f fault.Fault) error {
 	return nil
 }
 
+// ParseEffects is [fault.ParseEffects] for the effects that the simulator implements.
+func ParseEffects(s string) ([]fault.Effect, error) {
+	return fault.ParseEffects(s, slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return Check(fault.Forms(e)[0]) != nil }))
+}
+
 // checkFault is like Check, for a world of that many clients.
 func checkFault(f fault.Fault, clients int) error {
 	if f.Target >= clients {

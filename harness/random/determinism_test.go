@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/random"
@@ -19,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -158,7 +158,7 @@ func TestPinnedTraceHashes(t *testing.T) {
 		{"store", 5, 0x8727f8735bf19bec, 1099},
 		{"clock,network,process,store,delay-request,lose-request,lose-reply", 6, 0x20ea5d704715c3c3, 1293},
 	} {
-		kinds, err := fault.ParseEffects(c.faults)
+		kinds, err := sim.ParseEffects(c.faults)
 		if err != nil {
 			t.Fatal(err)
 		}

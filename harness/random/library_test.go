@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -316,11 +317,11 @@ func TestLibraryUnsupportedSetups(t *testing.T) {
 		{libraryLock(), scenario.BackendSim, "none", "subject library needs a real server"},
 		{libraryLock(), "memory", "none", "backend memory has no network address"},
 		{libraryLock(), "nowhere", "none", `the address "localhost" is not host:port`},
-		{libraryLock(), "locks", "clock-rate", "clock-rate cannot be injected in world live-library: client libraries share the process's clock"},
-		{libraryLock(), "locks", "lose-reply", "fault lose-reply cannot be injected on backend locks: the server's protocol is not given"},
+		{libraryLock(), "locks", "clock-rate", "clock-rate cannot be injected: it needs a client with a clock of its own"},
+		{libraryLock(), "locks", "duplicate-request", "duplicate-request cannot be injected: it needs a lock.Store, or a server whose protocol"},
 		{reference, "locks", "none", "needs a store, and backend locks has none"},
 	} {
-		faultKinds, err := fault.ParseEffects(c.faults)
+		faultKinds, err := sim.ParseEffects(c.faults)
 		if err != nil {
 			t.Fatal(err)
 		}

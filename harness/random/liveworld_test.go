@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -21,7 +22,7 @@ import (
 // liveScenario is a scenario that takes real time.
 func liveScenario(t testing.TB, backend, faults string, ttl, duration time.Duration) scenario.Scenario {
 	t.Helper()
-	kinds, err := fault.ParseEffects(faults)
+	kinds, err := sim.ParseEffects(faults)
 	if err != nil {
 		t.Fatal(err)
 	}

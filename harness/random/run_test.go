@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -42,7 +43,7 @@ func TestRunExtremeScenarios(t *testing.T) {
 			s.Workload = scenario.Workload{}
 			s = s.WithDefaults()
 			change(&s)
-			s.Kinds, _ = fault.ParseEffects("clock-offset,crash")
+			s.Kinds, _ = sim.ParseEffects("clock-offset,crash")
 			s.Duration = max(s.Duration, s.TTL/100)
 			s, err := s.Draw(reference.Subject(), 1, 0)
 			if err != nil {

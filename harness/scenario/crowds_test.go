@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -14,7 +14,7 @@ import (
 // drawDefaultSeeds returns the scenarios of a default run, after change has been applied to its settings.
 func drawDefaultSeeds(t *testing.T, subject subjects.Subject, change func(*scenario.Scenario)) (all []scenario.Scenario) {
 	t.Helper()
-	kinds, _ := fault.ParseEffects("all")
+	kinds, _ := sim.ParseEffects("all")
 	base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}.WithDefaults()
 	change(&base)
 	for seed := range uint64(300) {

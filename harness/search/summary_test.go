@@ -14,11 +14,12 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 )
 
 func TestSummaryVacuous(t *testing.T) {
 	kinds := func(faults string) []fault.Effect {
-		k, err := fault.ParseEffects(faults)
+		k, err := sim.ParseEffects(faults)
 		if err != nil {
 			t.Fatal(err)
 		}

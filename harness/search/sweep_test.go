@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -221,7 +222,7 @@ func TestSweepBudgetEndsBetweenRounds(t *testing.T) {
 	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
 	for n, faults := range []string{"all", "clock", "none", "all"} {
 		s, err := sw.draw(n)
-		want, _ := fault.ParseEffects(faults)
+		want, _ := sim.ParseEffects(faults)
 		if err != nil || !cmp.Equal(s.Kinds, want) && len(want) > 0 || s.Seed != uint64(10+n) {
 			t.Errorf("turn %d: seed %d with %v, %v", n, s.Seed, s.Kinds, err)
 		}

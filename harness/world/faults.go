@@ -14,7 +14,7 @@ import (
 // LiveKinds is like fault.ParseEffects for a subject on a real backend: "all" and the groups select the faults that can be
 // injected there. omitted has the others that they stand for.
 func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
-	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults))
+	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -32,10 +32,10 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
 		return lacks.Check(fault.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
 	})
-	kinds, err = fault.ParseEffectsAmong(faults, injectable)
+	kinds, err = fault.ParseEffects(faults, injectable)
 	if err != nil {
 		return nil, nil, err
 	}
-	meant, err := fault.ParseEffectsAmong(faults, fault.Effects())
+	meant, err := fault.ParseEffects(faults, fault.Effects())
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
 }

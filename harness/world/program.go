@@ -124,9 +124,6 @@ func (p *programState) AddRate(ppm int64) { p.addSkew(protocol.ClockSkew{RatePPM
 // AddOffset implements live.ClockFaults.
 func (p *programState) AddOffset(d time.Duration) { p.addSkew(protocol.ClockSkew{Wall: int64(d)}) }
 
-// Jump implements live.ClockFaults.
-func (p *programState) Jump(d time.Duration) { p.AddOffset(d) }
-
 func (p *programState) addSkew(by protocol.ClockSkew) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

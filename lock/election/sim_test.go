@@ -216,7 +216,7 @@ func (c *simulation) check(t *testing.T, seed uint64) {
 // simulate runs one seed.
 func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 	t.Helper()
-	kinds, err := fault.ParseEffects("all")
+	kinds, err := sim.ParseEffects("all")
 	if err != nil {
 		t.Fatal(err)
 	}

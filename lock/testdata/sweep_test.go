@@ -10,10 +10,10 @@ import (
 	"os"
 	"testing"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -24,7 +24,7 @@ const sweepSeeds = 50
 // TestSweep judges the lock by the simulator's properties alone. It is the only test that make mutants
 // runs against a mutant of the safety layer. Its seeds are fixed, so that all mutants get the same runs.
 func TestSweep(t *testing.T) {
-	kinds, err := fault.ParseEffects("all")
+	kinds, err := sim.ParseEffects("all")
 	if err != nil {
 		t.Fatal(err)
 	}

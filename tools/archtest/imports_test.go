@@ -47,7 +47,7 @@ var layers = []layer{
 	{dir: "harness/finding", only: []string{"history", "linearizability", "harness"}},
 	{dir: "harness/search"},
 	{dir: "harness/probe"},
-	{dir: "report", only: []string{"internal", "lock", "fault", "wire", "history", "linearizability", "harness"}, external: true},
+	{dir: "report", only: []string{"internal", "lock", "fault", "sim", "wire", "history", "linearizability", "harness"}, external: true},
 	{dir: "locktest"},
 	{dir: "testbed", external: true},
 	{dir: "bench", external: true},

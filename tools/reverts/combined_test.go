@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -92,7 +92,7 @@ func TestCombinedFindsBreakages(t *testing.T) {
 
 // firstViolation sweeps reference/combined until a run violates the property, and describes that.
 func firstViolation(t *testing.T, faults, property string) string {
-	kinds, err := fault.ParseEffects(faults)
+	kinds, err := sim.ParseEffects(faults)
 	if err != nil {
 		t.Fatal(err)
 	}

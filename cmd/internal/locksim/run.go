@@ -26,6 +26,7 @@ import (
 	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -274,7 +275,7 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 
 // base returns the scenario that the flags describe, without a fault plan, and the --clock-rate in ppm.
 func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error) {
-	kinds, err := fault.ParseEffects(faults)
+	kinds, err := sim.ParseEffects(faults)
 	if err != nil {
 		return scenario.Scenario{}, 0, err
 	}

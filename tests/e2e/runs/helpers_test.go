@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -26,7 +27,7 @@ const seedVariable = "LOCKPROOF_SEED"
 // liveScenario is a scenario that takes real time.
 func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) scenario.Scenario {
 	t.Helper()
-	kinds, err := fault.ParseEffects(words)
+	kinds, err := sim.ParseEffects(words)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/testbed/sdk"
 )
 
@@ -182,7 +183,7 @@ func runWithStops(t *testing.T, s scenario.Scenario, st stops) outcome {
 // stressScenario returns a scenario for an overloaded host.
 func stressScenario(t *testing.T, backend, subject, words string, ttl, duration time.Duration, seed uint64) scenario.Scenario {
 	t.Helper()
-	kinds, err := fault.ParseEffects(words)
+	kinds, err := sim.ParseEffects(words)
 	if err != nil {
 		t.Fatal(err)
 	}
