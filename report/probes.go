@@ -89,28 +89,31 @@ func probesView(s *probe.Summary) *view {
 	if text := s.Coverage.String(); text != "" {
 		covered.add(text)
 	}
-	v.Tables = slices.Concat([]table{covered, measuredTable(s, v.probing.Contract)}, requestTables(s.Calls), []table{undecided})
+	v.Tables = slices.Concat([]table{covered, measuredTable(s, v.probing.Contract)}, requestTables(s.Calls), undecided)
 	return v
 }
 
-// addProbes adds the status of each probe, and returns a table of those that decided nothing. Only findings fail
+// addProbes adds the status of each probe, and returns tables of those that decided nothing. Only findings fail
 // as test cases, so that a bug counts once.
-func (v *view) addProbes(probes []*harness.Result) table {
-	undecided := table{Title: "probes without a result", detail: true}
+func (v *view) addProbes(probes []*harness.Result) []table {
+	first, undecided := table{Title: "first probe without a result", brief: true}, table{Title: "probes without a result", detail: true}
 	for _, r := range probes {
 		p := probeStatus{r.Scenario.Probe.Name(), r.Outcome.Status, r.Outcome.Reason, cleanSymptoms(r.Verdict.Symptoms...)}
 		c := check{group: "probes", name: p.Name, status: verdict.OK, wall: r.Counters.Wall}
 		if p.Status != harness.ProbeOK {
 			p.Reason = clean(p.Reason)
-			c.status, c.message = verdict.NotApplicable, clauses(string(p.Status), p.Reason)
+			c.status, c.message = verdict.NotApplicable, string(p.Status)+when(p.Reason != "", ": "+p.Reason)
 		}
 		if p.Status == harness.ProbeUnknown || p.Status == harness.ProbeNotReached {
 			undecided.add("-", p.Name+": "+c.message)
 		}
+		if p.Status == harness.ProbeUnknown && len(first.Rows) == 0 {
+			first.add("-", p.Name+": "+c.message)
+		}
 		v.probing.Contract = cmp.Or(v.probing.Contract, r.Params.Contract)
 		v.probing.Probes, v.Checks = append(v.probing.Probes, p), append(v.Checks, c)
 	}
-	return undecided
+	return []table{first, undecided}
 }
 
 // probesOutcome returns the answer in a few words, such as "2 findings in 84 probes; 1 warning".

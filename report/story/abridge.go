@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -101,8 +102,11 @@ const (
 	essential
 )
 
-// alarming matches the output of a program that has noticed trouble.
-var alarming = regexp.MustCompile(`(?i)error|fail|exception|warn|fatal|panic|lost|timed? ?out`)
+// telling matches the output of a program that has noticed trouble, or changes its role.
+var telling = regexp.MustCompile(`(?i)error|fail|exception|warn|fatal|panic|lost|timed? ?out|expire|paus|stop|lead`)
+
+// maxOutput is the number of lines of output that may be deciding, so that a talkative program leaves room for requests.
+const maxOutput = 5
 
 // rank returns the rank of each line.
 func rank(lines []*Line) []int {
@@ -123,26 +127,33 @@ func rank(lines []*Line) []int {
 			ranks[i] = novel
 		}
 	}
-	// raise goes from line i in a direction, and makes the first few lines of its client that match deciding.
-	raise := func(i, direction, n int, matches func(int) bool) {
-		for j := i + direction; n > 0 && 0 <= j && j < len(lines); j += direction {
-			if (lines[j].Client == lines[i].Client || lines[i].Client < 0) && matches(j) {
-				ranks[j], n = max(ranks[j], deciding), n-1
+	says := func(j int) bool { return isNew[j] && lines[j].shows(history.OpOutput) }
+	tells := func(j int) bool { return says(j) && telling.MatchString(lines[j].Text) }
+	var output []int
+	for _, j := range slices.Concat(nearest(lines, +1, tells), nearest(lines, -1, tells), nearest(lines, +1, says), nearest(lines, -1, says)) {
+		output = appendNew(output, j)
+	}
+	requests := nearest(lines, -1, func(j int) bool { return lines[j].IsMessage() }) // such as the read before a write
+	for _, j := range append(requests, output[:min(len(output), maxOutput)]...) {
+		ranks[j] = max(ranks[j], deciding)
+	}
+	return ranks
+}
+
+// nearest goes in a direction from each fault and each essential line, to the first line of its client that matches.
+func nearest(lines []*Line, direction int, matches func(int) bool) (found []int) {
+	for i, l := range lines {
+		if !l.Faulted && !l.essential() {
+			continue
+		}
+		for j := i + direction; 0 <= j && j < len(lines); j += direction {
+			if (lines[j].Client == l.Client || l.Client == fault.Store) && matches(j) {
+				found = append(found, j)
+				break
 			}
 		}
 	}
-	says := func(j int) bool { return isNew[j] && lines[j].shows(history.OpOutput) }
-	for i, l := range lines {
-		if l.essential() {
-			raise(i, -1, 1, says)
-		}
-		if l.essential() || l.Faulted {
-			raise(i, -1, 1, func(j int) bool { return lines[j].IsMessage() }) // such as the read before a write
-			raise(i, +1, 1, says)
-			raise(i, +1, 2, func(j int) bool { return says(j) && alarming.MatchString(lines[j].Text) })
-		}
-	}
-	return ranks
+	return found
 }
 
 // abridge returns the essential lines and the limit others of the highest rank. Within a rank it prefers later ones.

@@ -173,6 +173,7 @@ func (x *excerpt) eventLines() (lines []*Line) {
 		switch {
 		case e.Fault != nil:
 			l.Faulted, l.effect, l.redundant = true, e.Fault.Effect, !x.hasFault(e)
+			l.At = x.tookEffect(e, spanOf[e])
 		case e.Op == history.OpCrash:
 			l.Faulted, l.effect = true, fault.Crash
 		default:
@@ -184,6 +185,20 @@ func (x *excerpt) eventLines() (lines []*Line) {
 		lines = append(lines, l)
 	}
 	return lines
+}
+
+// tookEffect returns when a fault began or ended. The end is recorded afterwards, when its target may have gone on.
+func (x *excerpt) tookEffect(e *history.Event, span *Span) time.Duration {
+	at := e.Time()
+	if span == nil || span.Last != e || !fault.Describe(e.Fault.Effect).Blocks {
+		return at
+	}
+	for _, q := range x.requests {
+		if q.Client == e.Client && q.Delivered > max(span.From+x.slow, span.To-x.slow) {
+			at = min(at, q.Delivered)
+		}
+	}
+	return at
 }
 
 // changes reports whether an event changes who holds or wants the lock.

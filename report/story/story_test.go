@@ -118,7 +118,7 @@ func TestOutputWhereBehaviorChanges(t *testing.T) {
 	chatter("c")
 	r.event(0, history.OpWork, history.Info)
 	r.cite()
-	r.want(t, 5, `prints: keep-alive failed`, `!healthy`, `!prints: a`)
+	r.want(t, 5, `prints: keep-alive failed`, `!healthy`)
 }
 
 func TestRandomRunHasLateWriteOfBystander(t *testing.T) {
@@ -178,4 +178,13 @@ func TestResumedLeaseIsHeldAgain(t *testing.T) {
 	if want := []time.Duration{1, 5, 9, 12}; !slices.Equal(got, want) {
 		t.Errorf("held during %v, want %v", got, want)
 	}
+}
+
+func TestClientResumesBeforeItsNextRequest(t *testing.T) {
+	r := newProbe()
+	r.inject(0, fault.Pause)
+	r.now += time.Second
+	r.request(0, "PEXPIRE", "1")
+	r.event(0, history.OpFault, history.OK).Fault = &fault.Fault{Effect: fault.Pause}
+	r.want(t, 10, `resumes.*\nc0 PEXPIRE`)
 }
