@@ -114,7 +114,7 @@ func TestLateGrantIsNotALateRelease(t *testing.T) {
 		r.Outcome.Steps = []harness.StepSpan{{Step: script.StepRetry, From: 1}, {Step: script.StepLateRelease, From: 2}}
 		r.History = history.Events{{Op: history.OpRelease, At: 3}}
 		if got := mechanismOf(r, s).kind(); got != want {
-			t.Errorf("a grant to the %s: %s, want %s", script.RoleName(client), got, want)
+			t.Errorf("a grant to c%d: %s, want %s", client, got, want)
 		}
 	}
 }

@@ -133,12 +133,12 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, noDeadline: true, fragileAfterWait: true}, "renewal/interrupted/two-holders", "B.acquire+A.wait+B.release+pass/1/reset-request"},
 		{toy{neverSignals: true}, "renewal/any/never-told", ""},
 		{toy{renews: true, neverSignals: true}, "renewal/any/never-told", ""},
-		{toy{renews: true, renewalFromReply: true}, "second-fault/interrupted/two-holders", "hold/2/delay-reply/brief/then/1/partition/tries"},
+		{toy{renews: true, renewalFromReply: true}, "second-fault/interrupted/two-holders", "hold/2/pause"}, // it shrinks to one fault
 		{toy{renews: true, wallClock: true}, "second-fault/interrupted/two-holders", "hold/0/clock-behind/then/1/partition/tries"},
 		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
-		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/delay-reply/cancels-early"},
+		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/delay-request/cancels"},
 		{toy{renews: true, renewsAfterRelease: true}, "A.acquire/no-fault/requests-continue", ""},
 		{toy{renews: true, noDeadline: true, renewerDies: true}, "reuse/any/two-holders", ""},
 		{toy{renews: true, renewerDies: true}, "reuse/any/lease-lost", ""},
@@ -399,7 +399,9 @@ func TestOnlySelectsByName(t *testing.T) {
 	for name, want := range map[string][]string{
 		"hold":                           {"hold"},
 		"release/2/delay-request":        {"release/2/delay-request"},
-		"release/1/lose":                 {"release/1/lose-request", "release/1/lose-reply"},
+		"release/1/lose":                 {"release/1/lose-request", "release/1/lose-request/cancels-early", "release/1/lose-reply"},
+		"releases":                       {"waiting/0/partition/releases"},
+		"store-restart/long":             {"hold/0/store-restart/long", "waiting/0/store-restart/long"},
 		"release/3/delay-request/leaves": {"release/1/delay-request/leaves", "release/2/delay-request/leaves"},
 	} {
 		var got []string

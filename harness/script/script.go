@@ -2,8 +2,6 @@
 // Most scripts are sequences of calls, generated from a model of a correct lock. Package library plays them.
 package script
 
-import "strconv"
-
 // The roles of a probe's clients, by index. Only the victim is disturbed.
 const (
 	Victim = iota
@@ -12,14 +10,6 @@ const (
 	// Roles is the number of roles. Further clients hold all permits of a semaphore but one.
 	Roles
 )
-
-// RoleName returns the name of a probe's client.
-func RoleName(client int) string {
-	if client >= 0 && client < Roles {
-		return [...]string{"victim", "contender", "observer"}[client]
-	}
-	return "client " + strconv.Itoa(client)
-}
 
 // Margin is the factor by which a probe outwaits a bound, so that the history shows it exceeded.
 const Margin = 1.125
