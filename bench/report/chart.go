@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // chart is the one picture of a result, which supports its answer.
@@ -202,11 +203,7 @@ func rowName(c result.Cell, keys []string) string {
 			words = append(words, c.Label(key))
 		}
 	}
-	name := []rune(cmp.Or(strings.Join(words, ", "), c.Name))
-	if len(name) > limit {
-		return string(name[:limit-1]) + "…"
-	}
-	return string(name)
+	return humanize.Shorten(cmp.Or(strings.Join(words, ", "), c.Name), limit)
 }
 
 // tune draws the failover and the outage that is survived against the ttl, with the needs and the advice.

@@ -6,9 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	pretty "github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
-
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
@@ -100,34 +97,22 @@ func paragraph(texts ...string) (lines []string) {
 }
 
 // lines returns the table as text, followed by an empty line.
-func (t table) lines() (lines []string) {
+func (t table) lines() []string {
 	if len(t.Rows) == 0 || len(t.Columns) == 0 {
 		return nil
 	}
-	out := pretty.NewWriter()
-	out.Style().Options = pretty.OptionsNoBordersAndSeparators
-	out.Style().Box.PaddingLeft, out.Style().Box.PaddingRight = "", "  "
-	var header pretty.Row
-	var configs []pretty.ColumnConfig
+	rows := [][]string{nil}
+	var numbers []int
 	for i, c := range t.Columns {
-		header = append(header, c.Name)
+		rows[0] = append(rows[0], c.Name)
 		if c.Number {
-			configs = append(configs, pretty.ColumnConfig{Number: i + 1, Align: text.AlignRight})
+			numbers = append(numbers, i)
 		}
 	}
-	out.SetColumnConfigs(configs)
-	out.AppendRow(header)
 	for _, r := range t.Rows {
-		var cells pretty.Row
-		for _, cell := range r.Cells {
-			cells = append(cells, cell)
-		}
-		out.AppendRow(cells)
+		rows = append(rows, r.Cells)
 	}
-	for line := range strings.SplitSeq(out.Render(), "\n") {
-		lines = append(lines, strings.TrimRight(line, " "))
-	}
-	return append(lines, "")
+	return append(humanize.Table(rows, numbers...), "")
 }
 
 // dropColumn removes the last optional column, and reports whether there was one.

@@ -134,11 +134,11 @@ func (v lockView) details() string {
 	}
 	b.WriteString(waiterLines(v.Waiters))
 	for _, key := range slices.Sorted(maps.Keys(v.Attributes)) {
-		fmt.Fprintln(&b, shorten(fmt.Sprintf("attribute %q: %q", key, v.Attributes[key]), screenWidth))
+		fmt.Fprintln(&b, humanize.Shorten(fmt.Sprintf("attribute %q: %q", key, v.Attributes[key]), screenWidth))
 	}
 	if len(v.Data) > 0 {
 		size := humanize.Counted(len(v.Data), "byte")
-		fmt.Fprintln(&b, shorten(fmt.Sprintf("data, %s: %q", size, v.Data), screenWidth))
+		fmt.Fprintln(&b, humanize.Shorten(fmt.Sprintf("data, %s: %q", size, v.Data), screenWidth))
 	}
 	return b.String()
 }
@@ -161,38 +161,16 @@ func table(locks []lockView) string {
 	if len(locks) == 0 {
 		return "No locks found.\n"
 	}
-	type row struct{ name, token, waiters, renewed, state string }
-	rows := []row{{"LOCK", "TOKEN", "WAITERS", "RENEWED", "STATE"}}
+	rows := [][]string{{"LOCK", "TOKEN", "WAITERS", "RENEWED", "STATE"}}
 	for _, v := range locks {
-		name := shorten(humanize.Line(v.Name), maxNameWidth)
-		rows = append(rows, row{name, strconv.FormatUint(v.Token, 10), strconv.Itoa(len(v.Waiters)), v.latest().age(), v.state()})
-	}
-	nameWidth, tokenWidth := 0, 0
-	for _, r := range rows {
-		nameWidth, tokenWidth = max(nameWidth, humanize.Columns(r.name)), max(tokenWidth, len(r.token))
+		name := humanize.Shorten(humanize.Line(v.Name), maxNameWidth)
+		rows = append(rows, []string{name, strconv.FormatUint(v.Token, 10), strconv.Itoa(len(v.Waiters)), v.latest().age(), v.state()})
 	}
 	var b strings.Builder
-	for _, r := range rows {
-		padding := strings.Repeat(" ", nameWidth-humanize.Columns(r.name))
-		line := fmt.Sprintf("%s%s  %*s  %7s  %7s  %s", r.name, padding, tokenWidth, r.token, r.waiters, r.renewed, r.state)
-		fmt.Fprintln(&b, shorten(line, screenWidth))
+	for _, line := range humanize.Table(rows, 1, 2, 3) {
+		fmt.Fprintln(&b, humanize.Shorten(line, screenWidth))
 	}
 	return b.String()
-}
-
-// shorten cuts s to width columns, and marks the cut.
-func shorten(s string, width int) string {
-	if humanize.Columns(s) <= width {
-		return s
-	}
-	end := 0
-	for i := range s {
-		if humanize.Columns(s[:i]) >= width {
-			break
-		}
-		end = i
-	}
-	return s[:end] + "…"
 }
 
 // print writes value as JSON, or text within the width of the screen.

@@ -1,6 +1,7 @@
 package humanize
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -60,4 +61,34 @@ func Wrap(s string, width int) string {
 		}
 	}
 	return strings.Join(append(lines, line), "\n")
+}
+
+// Shorten cuts s to width columns, and marks the cut.
+func Shorten(s string, width int) string { return (&runewidth.Condition{}).Truncate(s, width, "…") }
+
+// Gap separates the columns of a table.
+const Gap = "  "
+
+// Table returns a line for each row, with the cells in columns. right lists the columns to align on the right.
+func Table(rows [][]string, right ...int) []string {
+	widths := map[int]int{}
+	for _, row := range rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], Columns(cell))
+		}
+	}
+	var lines []string
+	for _, row := range rows {
+		line := ""
+		for i, cell := range row {
+			padding := strings.Repeat(" ", widths[i]-Columns(cell))
+			if slices.Contains(right, i) {
+				line += padding + cell + Gap
+			} else {
+				line += cell + padding + Gap
+			}
+		}
+		lines = append(lines, strings.TrimRight(line, " "))
+	}
+	return lines
 }

@@ -1,19 +1,16 @@
-// Package table prints the plain tables of the commands, using go-pretty.
+// Package table prints the plain tables of the commands.
 package table
 
 import (
 	"io"
+	"slices"
 	"strings"
-
-	pretty "github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-const (
-	width = 80 // of a table with a wrapped column
-	gap   = 2  // between columns
-)
+// width is that of a table with a wrapped column.
+const width = 80
 
 // Table is a table without borders.
 type Table struct {
@@ -42,25 +39,20 @@ func (t *Table) Add(cells ...string) {
 
 // Print writes the table to w.
 func (t *Table) Print(w io.Writer) error {
-	out := pretty.NewWriter()
-	out.Style().Options = pretty.OptionsNoBordersAndSeparators
-	out.Style().Box.PaddingLeft, out.Style().Box.PaddingRight = "", strings.Repeat(" ", gap)
+	var rows [][]string
 	room := t.wrapWidth()
-	for _, cells := range t.rows {
-		row := make(pretty.Row, len(cells))
-		for i, cell := range cells {
-			if i == t.wrapped {
-				cell = humanize.Wrap(cell, room)
-			}
-			row[i] = cell
+	for _, row := range t.rows {
+		if t.wrapped < 0 {
+			rows = append(rows, row)
+			continue
 		}
-		out.AppendRow(row)
+		row = slices.Clone(row)
+		for line := range strings.SplitSeq(humanize.Wrap(row[t.wrapped], room), "\n") {
+			row[t.wrapped] = line
+			rows, row = append(rows, row), make([]string, len(row))
+		}
 	}
-	var b strings.Builder
-	for line := range strings.SplitSeq(out.Render(), "\n") {
-		b.WriteString(strings.TrimRight(line, " ") + "\n")
-	}
-	_, err := io.WriteString(w, b.String())
+	_, err := io.WriteString(w, strings.Join(humanize.Table(rows), "\n")+"\n")
 	return err
 }
 
@@ -75,7 +67,7 @@ func (t *Table) wrapWidth() int {
 		for _, row := range t.rows {
 			widest = max(widest, humanize.Columns(row[i]))
 		}
-		room -= widest + gap
+		room -= widest + len(humanize.Gap)
 	}
 	return room
 }
