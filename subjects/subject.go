@@ -233,15 +233,9 @@ type Closer interface {
 }
 
 // Inspector is a Locker that can report the holder of a lock without acquiring it. owner is "" if
-// the lock is free.
+// the lock is free. token is the fencing token of the last grant, or 0 if the lock does not say.
 type Inspector interface {
-	Inspect(ctx context.Context, name string) (owner string, err error)
-}
-
-// Describer is an Inspector that also returns the fencing token of the last grant.
-type Describer interface {
-	Inspector
-	Describe(ctx context.Context, name string) (owner string, token uint64, err error)
+	Inspect(ctx context.Context, name string) (owner string, token uint64, err error)
 }
 
 // Renewer is a Lease that supports manual renewal. The Observer is notified of these renewals too.

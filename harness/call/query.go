@@ -133,13 +133,7 @@ func (t *Thread) inspect(ctx context.Context, name string) (err error) {
 	c.locked(func() { e.Process = t.process })
 	c.record(e)
 	ctx, requests := c.run.health.countRequests(ctx)
-	var owner string
-	var token uint64
-	if d, ok := inspector.(subjects.Describer); ok {
-		owner, token, err = d.Describe(ctx, name)
-	} else {
-		owner, err = inspector.Inspect(ctx, name)
-	}
+	owner, token, err := inspector.Inspect(ctx, name)
 	e.Requests = requests.sent()
 	if err != nil {
 		e.Phase, e.Detail = history.Fail, err.Error()

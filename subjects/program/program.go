@@ -77,7 +77,7 @@ func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subje
 	join := rt.Go(c.readLoop)
 	defer join()
 	defer transport.Close()
-	k, err := c.roundTrip(ctx, protocol.Request{Type: protocol.Describe, Protocol: protocol.Version, Settings: settings(s)}, true)
+	k, err := c.roundTrip(ctx, protocol.Request{Type: protocol.Describe, Protocol: protocol.Version, Settings: new(protocol.Settings(s))}, true)
 	if err == nil {
 		err = checkHandshake(*k.response)
 	}
@@ -135,13 +135,6 @@ func checkHandshake(a protocol.Response) error {
 	return nil
 }
 
-func settings(s subjects.Settings) *protocol.Settings {
-	return &protocol.Settings{
-		TTL: int64(s.TTL), RenewEvery: int64(s.RenewEvery), PollEvery: int64(s.PollEvery),
-		RequestTimeout: int64(s.RequestTimeout), MaxClockDriftPPM: s.MaxClockDriftPPM,
-	}
-}
-
 // server returns how the client reaches the server, or nil if there is none.
 func server(s subjects.Server) *protocol.Server {
 	if s.Address == "" && s.Directory == "" {
@@ -159,7 +152,7 @@ func Start(env subjects.Env, transport Transport, can []protocol.Capability) *Cl
 	c := newClient(env, transport)
 	c.can = can
 	k, err := c.call(protocol.Request{
-		Type: protocol.Init, Protocol: protocol.Version, Settings: settings(env.Settings),
+		Type: protocol.Init, Protocol: protocol.Version, Settings: new(protocol.Settings(env.Settings)),
 		Client: env.Client, Owner: env.Owner, Server: server(env.Server),
 	})
 	env.Runtime.Go(c.readLoop)

@@ -488,7 +488,7 @@ func TestDescribe(t *testing.T) {
 		describe := func(promises string) (program.Description, error) {
 			s := &script{now: rt.Now, lines: make(chan string, 1), stopped: make(chan struct{})}
 			s.answer = func(r protocol.Request) []string {
-				if r.Settings.TTL != int64(time.Second) {
+				if r.Settings.TTL != time.Second {
 					t.Errorf("asked with %+v", r.Settings)
 				}
 				return []string{`{"type":"ok","id":ID,"protocol":1,"name":"x 1.2","can":["close"],"promises":` + promises + `}`}

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 )
@@ -78,11 +79,11 @@ type Request struct {
 
 // Settings are the lease settings of a run, in nanoseconds.
 type Settings struct {
-	TTL              int64 `json:"ttl_ns"`
-	RenewEvery       int64 `json:"renew_every_ns"`
-	PollEvery        int64 `json:"poll_every_ns"`
-	RequestTimeout   int64 `json:"request_timeout_ns"`
-	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm"`
+	TTL              time.Duration `json:"ttl_ns"`
+	RenewEvery       time.Duration `json:"renew_every_ns"`
+	PollEvery        time.Duration `json:"poll_every_ns"`
+	RequestTimeout   time.Duration `json:"request_timeout_ns"`
+	MaxClockDriftPPM int64         `json:"max_clock_drift_ppm"`
 }
 
 // Server describes how one client reaches the server: through its own proxy, which injects network

@@ -41,12 +41,9 @@ func skewMutant() subjects.Subject {
 }
 
 func combine(name, summary string, f features) subjects.Subject {
-	return subjects.Subject{
-		Name: name, Summary: summary, Source: "lock/", Promises: f.promises,
-		Preemptible: true, LossSignal: true, SharedMode: !f.has(permits), UsesOracle: true,
-		Contract: history.Contract{Lease: history.Renewed},
-		New:      func(env subjects.Env) (subjects.Locker, error) { return newCombined(env, f) },
-	}
+	s := variant(name, summary, f.promises, func(env subjects.Env) (subjects.Locker, error) { return newCombined(env, f) })
+	s.SharedMode, s.UsesOracle = !f.has(permits), true
+	return s
 }
 
 // features is a set of the ways to use package lock that the workload of the harness lacks. Most

@@ -164,11 +164,9 @@ func (c *combined) newClient() (*client, error) {
 	}
 	s := c.Settings
 	k := &client{locker: map[string]*sharedLocker{}, sent: map[string]time.Duration{}, granted: map[string]*lock.Lease{}}
-	k.cfg = lock.Config{
-		Owner: fmt.Sprintf("%s/%08x", c.Owner, uint32(c.Runtime.Uint64())), TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
-		RequestTimeout: requestTimeout(s), LockDelay: c.delay, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: c.Runtime, Hooks: c.hooks(k),
-		WallClock: wallClockOf(c.Env),
-	}
+	k.cfg = configFor(c.Env)
+	k.cfg.Owner = fmt.Sprintf("%s/%08x", c.Owner, uint32(c.Runtime.Uint64()))
+	k.cfg.LockDelay, k.cfg.Hooks = c.delay, c.hooks(k)
 	if c.has(wallClock) {
 		skew := s.TTL / skewFraction
 		k.cfg.MaxClockSkew, k.cfg.WallClock = skew, func() time.Time {
@@ -198,7 +196,7 @@ func (c *combined) open() (*client, error) {
 		cfg.RenewEvery = time.Duration(float64(cfg.RenewEvery)*float64(cfg.TTL)/float64(c.Settings.TTL)) - 1
 		cfg.RequestTimeout = min(cfg.RequestTimeout, cfg.TTL)
 	}
-	k.Client, err = lock.New(c.storeFor(k), k.cfg)
+	k.Client, err = lock.New(decorate(c.Store, clientStore{c.Store, c, k}), k.cfg)
 	return k, err
 }
 
@@ -212,7 +210,7 @@ func (c *combined) openElection(name string) (*client, error) {
 		return nil, err
 	}
 	c.elections[name], k.releaseOnCancel = k, c.oneIn(2)
-	k.election, err = election.New(c.storeFor(k), name, election.Config{Lock: k.cfg, ReleaseOnCancel: k.releaseOnCancel})
+	k.election, err = election.New(decorate(c.Store, clientStore{c.Store, c, k}), name, election.Config{Lock: k.cfg, ReleaseOnCancel: k.releaseOnCancel})
 	return k, err
 }
 
@@ -278,19 +276,6 @@ type clientStore struct {
 	c *combined
 	k *client
 }
-
-func (c *combined) storeFor(k *client) lock.Store {
-	s := clientStore{c.Store, c, k}
-	if w, ok := c.Store.(lock.Watcher); ok {
-		return struct {
-			clientStore
-			lock.Watcher
-		}{s, w}
-	}
-	return s
-}
-
-func (s clientStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
 
 func (s clientStore) note(err error) error {
 	if errors.Is(err, lock.ErrRefused) {
@@ -384,14 +369,8 @@ func (c *combined) leftBehind(l *lock.Lease) bool { return c.stored(l) && !c.may
 func (c *combined) mayHaveReturned(token uint64) bool { return c.has(deleteOnRelease) && token == 1 }
 
 // Inspect implements Inspector.
-func (c *combined) Inspect(ctx context.Context, name string) (owner string, err error) {
-	owner, _, err = c.Describe(ctx, name)
-	return owner, err
-}
-
-// Describe implements Describer.
-func (c *combined) Describe(ctx context.Context, name string) (owner string, token uint64, err error) {
-	owner, token, err = (&refLocker{client: c.main.Client}).Describe(ctx, name)
+func (c *combined) Inspect(ctx context.Context, name string) (owner string, token uint64, err error) {
+	owner, token, err = (&refLocker{client: c.main.Client}).Inspect(ctx, name)
 	if c.mayHaveReturned(token) {
 		return "", 0, errors.New("the holder may have released the lock")
 	}

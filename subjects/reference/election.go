@@ -59,26 +59,19 @@ func (l *electionLocker) election(name string) (*election.Election, error) {
 	if e != nil {
 		return e, nil
 	}
-	s := l.env.Settings
-	// By default, an election renews twice as often as a lock.
-	e, err := election.New(l.env.Store, name, election.Config{
-		Lock: lock.Config{
-			Owner: l.env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery / 2, PollEvery: s.PollEvery,
-			RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: l.env.Runtime, WallClock: wallClockOf(l.env),
-			Hooks: lock.Hooks{
-				RenewStart: func(held *lock.Lease) {
-					if lease := l.find(held); lease != nil {
-						l.env.Observe.RenewInvoked(lease)
-					}
-				},
-				RenewEnd: func(held *lock.Lease, err error) {
-					if lease := l.find(held); lease != nil {
-						l.env.Observe.RenewReturned(lease, err, lostInStore(err))
-					}
-				},
-			},
-		},
-	})
+	cfg := configFor(l.env)
+	cfg.RenewEvery /= 2 // by default, an election renews twice as often as a lock
+	cfg.Hooks.RenewStart = func(held *lock.Lease) {
+		if lease := l.find(held); lease != nil {
+			l.env.Observe.RenewInvoked(lease)
+		}
+	}
+	cfg.Hooks.RenewEnd = func(held *lock.Lease, err error) {
+		if lease := l.find(held); lease != nil {
+			l.env.Observe.RenewReturned(lease, err, lostInStore(err))
+		}
+	}
+	e, err := election.New(l.env.Store, name, election.Config{Lock: cfg})
 	if err != nil {
 		return nil, err
 	}
@@ -132,14 +125,14 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 			OnStartedLeading: func(ctx context.Context) {
 				l.started(lease, election.FromContext(ctx))
 				led()
-				l.wait(ctx)
+				await(ctx, l.env.Runtime)
 				returned(context.Cause(ctx))
 			},
 			OnStoppedLeading: func() {},
 		})
 		led()
 	})
-	l.wait(waiting)
+	await(waiting, l.env.Runtime)
 	if l.leads(lease) {
 		return lease, nil
 	}
@@ -152,13 +145,6 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 		return nil, err
 	}
 	return nil, errors.New("not elected")
-}
-
-// wait blocks until ctx is done.
-func (l *electionLocker) wait(ctx context.Context) {
-	for ctx.Err() == nil {
-		_ = l.env.Runtime.Sleep(ctx, time.Hour)
-	}
 }
 
 func (l *electionLocker) started(lease *electionLease, term *election.Term) {

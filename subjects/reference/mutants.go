@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -147,11 +146,9 @@ func unsortedMutant() subjects.Subject {
 }
 
 func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
-	return subjects.Subject{
-		Name: name, Summary: "mutant: " + summary, Source: "lock/, with one rule broken",
-		Mutant: true, Breaks: breaks, Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true, New: build,
-		Contract: history.Contract{Lease: history.Renewed},
-	}
+	s := variant(name, "mutant: "+summary, referencePromises, build)
+	s.Source, s.Mutant, s.Breaks = "lock/, with one rule broken", true, breaks
+	return s
 }
 
 // otherClock is a runtime with a different clock.
@@ -205,17 +202,8 @@ type swapStore struct {
 }
 
 func withSwap(store subjects.RawStore, swap swapFunc) lock.Store {
-	s := swapStore{store, swap}
-	if w, ok := store.(lock.Watcher); ok {
-		return struct {
-			swapStore
-			lock.Watcher
-		}{s, w}
-	}
-	return s
+	return decorate(store, swapStore{store, swap})
 }
-
-func (s swapStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
 
 func (s swapStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if lock.IsAdvisory(key) {

@@ -18,15 +18,15 @@ const Name = "reference"
 
 // Subject returns package lock as a subject.
 func Subject() subjects.Subject {
+	return variant(Name, "package lock: a lease lock with fencing tokens over compare-and-swap", referencePromises,
+		func(env subjects.Env) (subjects.Locker, error) { return newLocker(env, env.Store, env.Runtime, plain) })
+}
+
+// variant returns a subject that is built on package lock.
+func variant(name, summary string, promises func(subjects.Settings) history.Promises, open func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
 	return subjects.Subject{
-		Name:     Name,
-		Summary:  "package lock: a lease lock with fencing tokens over compare-and-swap",
-		Source:   "lock/",
-		Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true,
-		Contract: history.Contract{Lease: history.Renewed},
-		New: func(env subjects.Env) (subjects.Locker, error) {
-			return newLocker(env, env.Store, env.Runtime, plain)
-		},
+		Name: name, Summary: summary, Source: "lock/", Promises: promises, New: open,
+		Preemptible: true, LossSignal: true, SharedMode: true, Contract: history.Contract{Lease: history.Renewed},
 	}
 }
 
@@ -62,10 +62,41 @@ func requestTimeout(s subjects.Settings) time.Duration {
 	return min(3*s.RequestTimeout, s.TTL)
 }
 
-// wallClockOf returns the wall clock of env, which faults may move.
-func wallClockOf(env subjects.Env) func() time.Time {
-	return func() time.Time { return time.Unix(0, 0).Add(env.Wall()) }
+// configFor returns the configuration of a client with the settings and the clocks of env.
+func configFor(env subjects.Env) lock.Config {
+	s := env.Settings
+	return lock.Config{
+		Owner: env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
+		RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: env.Runtime,
+		WallClock: func() time.Time { return time.Unix(0, 0).Add(env.Wall()) },
+	}
 }
+
+// await blocks until ctx is done.
+func await(ctx context.Context, rt lock.Runtime) {
+	for ctx.Err() == nil {
+		_ = rt.Sleep(ctx, time.Hour)
+	}
+}
+
+// decorate returns outer, which wraps inner, with the capabilities and the watches of inner.
+func decorate(inner, outer lock.Store) lock.Store {
+	s := capableStore{outer, lock.CapabilitiesOf(inner)}
+	if w, ok := inner.(lock.Watcher); ok {
+		return struct {
+			capableStore
+			lock.Watcher
+		}{s, w}
+	}
+	return s
+}
+
+type capableStore struct {
+	lock.Store
+	can lock.Capabilities
+}
+
+func (s capableStore) Capabilities() lock.Capabilities { return s.can }
 
 // plain returns a lease unchanged.
 func plain(l refLease) subjects.Lease { return l }
@@ -73,18 +104,10 @@ func plain(l refLease) subjects.Lease { return l }
 // newLocker returns the reference lock on store and rt. For a mutant these differ from those of
 // env.
 func newLocker(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(refLease) subjects.Lease, settings ...func(*lock.Config)) (*refLocker, error) {
-	s := env.Settings
-	r := &refLocker{wrap: wrap}
-	cfg := lock.Config{
-		Owner: env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
-		RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: rt, WallClock: wallClockOf(env),
-		Hooks: lock.Hooks{
-			RenewStart: func(l *lock.Lease) { env.Observe.RenewInvoked(wrap(refLease{l})) },
-			RenewEnd: func(l *lock.Lease, err error) {
-				env.Observe.RenewReturned(wrap(refLease{l}), err, lostInStore(err))
-			},
-		},
-	}
+	r, cfg := &refLocker{wrap: wrap}, configFor(env)
+	cfg.Runtime = rt
+	cfg.Hooks.RenewStart = func(l *lock.Lease) { env.Observe.RenewInvoked(wrap(refLease{l})) }
+	cfg.Hooks.RenewEnd = func(l *lock.Lease, err error) { env.Observe.RenewReturned(wrap(refLease{l}), err, lostInStore(err)) }
 	for _, set := range settings {
 		set(&cfg)
 	}
@@ -153,13 +176,7 @@ func (r *refLocker) Do(ctx context.Context, name string, o subjects.Options, f f
 func (r *refLocker) Close(ctx context.Context) error { return r.client.Close(ctx) }
 
 // Inspect implements Inspector.
-func (r *refLocker) Inspect(ctx context.Context, name string) (owner string, err error) {
-	owner, _, err = r.Describe(ctx, name)
-	return owner, err
-}
-
-// Describe implements Describer.
-func (r *refLocker) Describe(ctx context.Context, name string) (owner string, token uint64, err error) {
+func (r *refLocker) Inspect(ctx context.Context, name string) (owner string, token uint64, err error) {
 	info, err := r.client.Inspect(ctx, name)
 	if err == nil && info.Name != name {
 		err = fmt.Errorf("inspected lock %q, got %q", name, info.Name)
@@ -175,7 +192,7 @@ type refLease struct{ l *lock.Lease }
 var (
 	_ subjects.Doer            = (*refLocker)(nil)
 	_ subjects.Closer          = (*refLocker)(nil)
-	_ subjects.Describer       = (*refLocker)(nil)
+	_ subjects.Inspector       = (*refLocker)(nil)
 	_ subjects.Renewer         = refLease{}
 	_ subjects.ValidityChecker = refLease{}
 	_ subjects.DataCarrier     = refLease{}

@@ -14,12 +14,10 @@ const semaphoreHolders = 2
 // Semaphore returns the semaphore of package lock as a subject. Each permit is a lock, and a client
 // acquires any one of them.
 func Semaphore() subjects.Subject {
-	return subjects.Subject{
-		Name: "reference/semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
-		Promises: semaphorePromises, Preemptible: true, LossSignal: true,
-		Contract: history.Contract{Lease: history.Renewed},
-		New:      func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
-	}
+	s := variant("reference/semaphore", "package lock: a semaphore for two holders (AcquireAny)", semaphorePromises,
+		func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) })
+	s.SharedMode = false
+	return s
 }
 
 // semaphorePromises returns the reference promises that hold across permits. Each permit has its

@@ -16,12 +16,8 @@ import (
 // (AcquireAll) in either order; a reader acquires one. Readers thus expose a writer that does not
 // hold both, and any client exposes one that keeps a lock after failing to acquire the other.
 func Several() subjects.Subject {
-	return subjects.Subject{
-		Name: "reference/several", Summary: "package lock: two locks at once (AcquireAll)", Source: "lock/",
-		Promises: severalPromises, Preemptible: true, LossSignal: true, SharedMode: true,
-		Contract: history.Contract{Lease: history.Renewed},
-		New:      func(env subjects.Env) (subjects.Locker, error) { return newSeveral(env, env.Runtime) },
-	}
+	return variant("reference/several", "package lock: two locks at once (AcquireAll)", severalPromises,
+		func(env subjects.Env) (subjects.Locker, error) { return newSeveral(env, env.Runtime) })
 }
 
 // severalPromises drops the reference promises that apply to each lock separately: tokens, renewals
@@ -105,9 +101,7 @@ func (s *several) combine(all []*lock.Lease) subjects.Lease {
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	for _, one := range all {
 		join := s.env.Runtime.Go(func() {
-			for one.Context().Err() == nil {
-				_ = s.env.Runtime.Sleep(one.Context(), time.Hour)
-			}
+			await(one.Context(), s.env.Runtime)
 			cause := context.Cause(one.Context())
 			l.lose(cause)
 			if !errors.Is(cause, lock.ErrReleased) {

@@ -122,13 +122,6 @@ func (s *server) handle(r protocol.Request) {
 	}
 }
 
-func settings(s protocol.Settings) subjects.Settings {
-	return subjects.Settings{
-		TTL: time.Duration(s.TTL), RenewEvery: time.Duration(s.RenewEvery), PollEvery: time.Duration(s.PollEvery),
-		RequestTimeout: time.Duration(s.RequestTimeout), MaxClockDriftPPM: s.MaxClockDriftPPM,
-	}
-}
-
 // init starts opening the lock in the background.
 func (s *server) init(r protocol.Request) protocol.Response {
 	a := protocol.Response{Type: protocol.OK, ID: r.ID, Protocol: protocol.Version}
@@ -137,7 +130,7 @@ func (s *server) init(r protocol.Request) protocol.Response {
 	}
 	s.env = subjects.Env{
 		Client: r.Client, Owner: r.Owner, Runtime: live.NewRuntime(s.clock), Monotonic: s.clock.Monotonic, Wall: s.clock.Wall,
-		Settings: settings(*r.Settings), Observe: observer{s}, Fail: fail,
+		Settings: subjects.Settings(*r.Settings), Observe: observer{s}, Fail: fail,
 	}
 	if r.Server != nil {
 		s.env.Server = subjects.Server{

@@ -40,7 +40,7 @@ const (
 )
 
 func settings() *protocol.Settings {
-	return &protocol.Settings{TTL: int64(ttl), PollEvery: int64(time.Millisecond), MaxClockDriftPPM: driftPPM}
+	return &protocol.Settings{TTL: ttl, PollEvery: time.Millisecond, MaxClockDriftPPM: driftPPM}
 }
 
 // program is a toy adapter that is ready to run.
