@@ -50,7 +50,6 @@ type runFlags struct {
 	allowExec bool
 	workers   int
 	workload  []string
-	overrides []workloadOverride // workload, parsed by validate
 	output    outputFlags
 }
 
@@ -58,7 +57,7 @@ type runFlags struct {
 const (
 	defaultSeeds        = 300
 	liveDefaultTTL      = time.Second
-	liveDefaultDuration = 10 * time.Second // not counting the opening phase
+	liveDefaultDuration = 10 * time.Second // not counting the prologue
 	// liveDefaultFaults can all be injected with the server in this process.
 	liveDefaultFaults = "clock-offset,clock-rate,clock-jump,partition,partition-requests,partition-replies,latency,jitter,crash"
 )
@@ -221,18 +220,10 @@ func sectionOf(r *harness.Result) report.Section {
 	return report.Section{Summary: search.Summarize(r)}
 }
 
-// validate checks each flag and then their combination, and parses --workload.
+// validate checks each flag and then their combination.
 func (f *runFlags) validate(cmd *cobra.Command) error {
-	if err := cli.Positive(cmd, "ttl", "renew", "duration", "budget"); err != nil {
+	if err := cli.Positive(cmd, "ttl", "renew", "duration", "budget", "seeds", "clients", "locks", "workers", "range", "runs-mb"); err != nil {
 		return err
-	}
-	for _, n := range []struct {
-		flag  string
-		value int
-	}{{"seeds", f.seeds}, {"clients", f.clients}, {"locks", f.locks}, {"workers", f.workers}} {
-		if n.value < 1 {
-			return fmt.Errorf("--%s is %d and must be at least 1", n.flag, n.value)
-		}
 	}
 	if f.workers > maxWorkers {
 		return fmt.Errorf("--workers is %d and must be at most %d", f.workers, maxWorkers)
@@ -240,9 +231,7 @@ func (f *runFlags) validate(cmd *cobra.Command) error {
 	if err := f.validateCombination(cmd.Flags().Changed); err != nil {
 		return err
 	}
-	var err error
-	f.overrides, err = parseWorkload(f.workload)
-	return err
+	return setWorkload(new(scenario.Workload), f.workload)
 }
 
 // validateCombination rejects flags that cannot be combined.
@@ -358,9 +347,7 @@ func tuneGC() (restore func()) {
 // withWorkload fills in the defaults of s and then applies --workload.
 func (f *runFlags) withWorkload(s scenario.Scenario) scenario.Scenario {
 	s = s.WithDefaults()
-	for _, o := range f.overrides {
-		_ = o.setting.Set(&s.Workload, o.value) // validated by parseWorkload
-	}
+	_ = setWorkload(&s.Workload, f.workload) // validate has tried it
 	return s
 }
 
@@ -372,23 +359,15 @@ func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.S
 	if rate != 0 {
 		return scenarios
 	}
-	groups := [][]fault.Effect{}
+	var groups [][]fault.Effect
 	for _, g := range fault.Groups() {
-		var members []fault.Effect
-		for _, k := range s.Kinds {
-			if fault.Describe(k).Group == g {
-				members = append(members, k)
-			}
-		}
+		members := slices.DeleteFunc(slices.Clone(s.Kinds), func(e fault.Effect) bool { return fault.Describe(e).Group != g })
 		if len(members) > 0 {
 			groups = append(groups, members)
 		}
 	}
 	if len(groups) == 1 && len(s.Kinds) > 1 {
-		groups = nil
-		for _, k := range s.Kinds {
-			groups = append(groups, []fault.Effect{k})
-		}
+		groups = slices.Collect(slices.Chunk(s.Kinds, 1))
 	}
 	if len(groups) > 1 {
 		for _, kinds := range groups {

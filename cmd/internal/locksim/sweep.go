@@ -105,12 +105,8 @@ func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep search.Sweep, err e
 	switch {
 	case f.local < 0 || f.local > maxWorkers:
 		return sweep, fmt.Errorf("--local is %d and must be between 0 and %d", f.local, maxWorkers)
-	case f.rangeSize < 1:
-		return sweep, fmt.Errorf("--range is %d and must be at least 1", f.rangeSize)
 	case f.workerTimeout < time.Second:
 		return sweep, fmt.Errorf("--worker-timeout is %s and must be at least 1s", f.workerTimeout)
-	case f.runsMB < 1:
-		return sweep, fmt.Errorf("--runs-mb is %d and must be at least 1", f.runsMB)
 	}
 	if f.name != "" {
 		if err := fleet.ValidateName(f.name); err != nil {

@@ -21,10 +21,10 @@ type sweepView struct {
 	bar   *progressBar
 	last  fleet.Progress
 
-	started  time.Time
-	before   int // seeds that were run before this command
-	lastLine time.Time
-	seen     map[string]bool
+	started time.Time
+	before  int                              // seeds that were run before this command
+	printf  func(format string, args ...any) // see progressLines
+	seen    map[string]bool
 
 	mu sync.Mutex
 }
@@ -36,11 +36,8 @@ func (v *sweepView) Write(lines []byte) (int, error) {
 	return v.bar.above(v.out.stderr).Write(lines)
 }
 
-const (
-	sweepLineEvery = 10 * time.Second
-	// maxListed limits the failure mechanisms and replay lines that are printed.
-	maxListed = 10
-)
+// maxListed limits the failure mechanisms and replay lines that are printed.
+const maxListed = 10
 
 func newSweepView(out *output, sweep search.Sweep) *sweepView {
 	return &sweepView{out: out, sweep: sweep, bar: out.progress("sweep", int64(sweep.Seeds)), before: -1, seen: map[string]bool{}}
@@ -50,7 +47,7 @@ func newSweepView(out *output, sweep search.Sweep) *sweepView {
 func (v *sweepView) update(p fleet.Progress) {
 	now := time.Now()
 	if v.before < 0 {
-		v.before, v.started, v.lastLine = p.Seeds, now, now
+		v.before, v.started, v.printf = p.Seeds, now, progressLines(v)
 		if p.Seeds > 0 {
 			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n",
 				humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"))
@@ -60,9 +57,8 @@ func (v *sweepView) update(p fleet.Progress) {
 	text := v.rate(now)
 	v.bar.setSuffix(text)
 	v.bar.set(int64(p.Seeds), p.Failed)
-	if v.bar.progress == nil && now.Sub(v.lastLine) >= sweepLineEvery {
-		v.lastLine = now
-		fmt.Fprintf(v, "%s of %s, %s failed%s\n", humanize.Count(int64(p.Seeds)),
+	if v.bar.progress == nil {
+		v.printf("%s of %s, %s failed%s", humanize.Count(int64(p.Seeds)),
 			humanize.Counted(int64(v.sweep.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
 	}
 }

@@ -9,37 +9,27 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 )
 
-// workloadOverride is one validated NAME=VALUE pair of --workload.
-type workloadOverride struct {
-	setting scenario.WorkloadSetting
-	value   string
-}
-
-// parseWorkload parses the values of --workload, each a comma-separated list of
-// NAME=VALUE pairs.
-func parseWorkload(lists []string) ([]workloadOverride, error) {
-	var overrides []workloadOverride
+// setWorkload applies the values of --workload to w. Each is a comma-separated list of NAME=VALUE pairs.
+func setWorkload(w *scenario.Workload, lists []string) error {
 	for _, list := range lists {
 		if list == "" {
-			return nil, errors.New("--workload is empty; omit it to use the default")
+			return errors.New("--workload is empty; omit it to use the default")
 		}
 		for pair := range strings.SplitSeq(list, ",") {
 			name, value, ok := strings.Cut(strings.TrimSpace(pair), "=")
 			if !ok {
-				return nil, fmt.Errorf("--workload: %q is not NAME=VALUE", pair)
+				return fmt.Errorf("--workload: %q is not NAME=VALUE", pair)
 			}
 			i := slices.Index(workloadNames(), name)
 			if i < 0 {
-				return nil, fmt.Errorf("--workload: unknown setting %q; available: %s", name, strings.Join(workloadNames(), ", "))
+				return fmt.Errorf("--workload: unknown setting %q; available: %s", name, strings.Join(workloadNames(), ", "))
 			}
-			setting := scenario.WorkloadSettings()[i]
-			if err := setting.Set(&scenario.Workload{}, value); err != nil {
-				return nil, fmt.Errorf("--workload %s: %w", name, err)
+			if err := scenario.WorkloadSettings()[i].Set(w, value); err != nil {
+				return fmt.Errorf("--workload %s: %w", name, err)
 			}
-			overrides = append(overrides, workloadOverride{setting, value})
 		}
 	}
-	return overrides, nil
+	return nil
 }
 
 func workloadNames() []string {
