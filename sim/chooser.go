@@ -5,24 +5,6 @@ import (
 	"math/bits"
 )
 
-// The world's own choice streams. Their names seed their generators and must not change.
-const (
-	streamSchedule  = "schedule"  // which of several ready tasks runs
-	streamLatency   = "latency"   // transit time of each message
-	streamDeparture = "departure" // time between call and departure
-	streamJitter    = "jitter"    // what fault.Jitter adds
-	streamChance    = "loss"      // fault.Trigger.Chance
-	streamFailover  = "failover"  // was a request in a failover applied?
-	streamStale     = "stale"     // how old is a stale read?
-	streamWatch     = "watch"     // StoreConfig.WatchLag
-	streamTamper    = "tamper"    // which record is tampered with?
-	streamPreempt   = "preempt"   // Config.PreemptEvery
-	streamTimeout   = "timeout"   // after a pause, does the reply or the timeout come first?
-	streamWake      = "wake"      // lateness of a sleep after a suspend
-	streamBoot      = "boot/"     // + node: zero of the node's clock
-	streamIDs       = "ids/"      // + node: Runtime.Uint64
-)
-
 // hashName is FNV-1a. It must never change: seeds depend on it.
 func hashName(name string) uint64 {
 	h := fnv.New64a()

@@ -233,10 +233,7 @@ func (s *ClientStore) do(ctx context.Context, kind opKind, key string, old lock.
 		return lock.Record{}, fmt.Errorf("sim: %s %s not sent: %w: %w", kind, key, lock.ErrUnavailable, lock.CauseOf(ctx))
 	}
 	c := w.newCall(kind, key)
-	c.old, c.cond = old, cond
-	if kind == opCAS || kind == opPut || kind == opPutIf {
-		c.value = w.clone(value)
-	}
+	c.old, c.value, c.cond = old, w.clone(value), cond
 	c = n.send(ctx, t, c)
 	if c != nil && ctx.Err() != nil && w.choose(w.timingOut, 2) == 0 {
 		// The reply has arrived and the context is done, as after a pause. An SDK may notice either

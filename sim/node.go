@@ -39,9 +39,9 @@ const maxUptime = 1_000_000 * time.Second
 
 func newNode(w *World, index int) *Node {
 	n := &Node{w: w, index: index}
-	boot := w.choose(w.config.Chooser.stream(fmt.Sprint(streamBoot, index)), uint64(maxUptime))
+	boot := w.choose(w.config.Chooser.stream(fmt.Sprint("boot/", index)), uint64(maxUptime))
 	n.clock = newClock(time.Second + time.Duration(boot))
-	n.ids = w.config.Chooser.stream(fmt.Sprint(streamIDs, index))
+	n.ids = w.config.Chooser.stream(fmt.Sprint("ids/", index))
 	n.link = link{w: w}
 	if index < len(w.config.Latency.Distances) {
 		n.link.distance = w.config.Latency.Distances[index]

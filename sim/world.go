@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,12 +98,8 @@ func (c *Config) validate() error {
 	if c.Latency.Min == 0 && c.Latency.Max == 0 {
 		c.Latency.Min, c.Latency.Max = defaultMinLatency, defaultMaxLatency
 	}
-	if c.Latency.Departure == 0 {
-		c.Latency.Departure = defaultDeparture
-	}
-	if c.StuckAfter == 0 {
-		c.StuckAfter = 10 * time.Second
-	}
+	c.Latency.Departure = cmp.Or(c.Latency.Departure, defaultDeparture)
+	c.StuckAfter = cmp.Or(c.StuckAfter, 10*time.Second)
 	if c.Latency.Min < 0 || c.Latency.Max < c.Latency.Min {
 		return fmt.Errorf("sim: Latency.Max %v must be at least Latency.Min %v, which must not be negative", c.Latency.Max, c.Latency.Min)
 	}
@@ -199,17 +196,20 @@ func New(c Config) (*World, error) {
 		return nil, err
 	}
 	w := &World{config: c, observations: observations{hash: hashName("lockproof.sim/v1")}}
-	for _, s := range []struct {
-		at   **stream
-		name string
-	}{
-		{&w.schedule, streamSchedule}, {&w.latency, streamLatency}, {&w.departure, streamDeparture},
-		{&w.jitter, streamJitter}, {&w.chance, streamChance},
-		{&w.failover, streamFailover}, {&w.stale, streamStale}, {&w.waking, streamWake},
-		{&w.watching, streamWatch}, {&w.tampering, streamTamper},
-		{&w.preempting, streamPreempt}, {&w.timingOut, streamTimeout},
-	} {
-		*s.at = c.Chooser.stream(s.name)
+	named := c.Chooser.stream // a name seeds its generator, and must not change
+	w.streams = streams{
+		schedule:   named("schedule"),  // which of several ready tasks runs
+		latency:    named("latency"),   // transit time of each message
+		departure:  named("departure"), // time between call and departure
+		jitter:     named("jitter"),    // what fault.Jitter adds
+		chance:     named("loss"),      // fault.Trigger.Chance
+		failover:   named("failover"),  // was a request in a failover applied?
+		stale:      named("stale"),     // how old is a stale read?
+		waking:     named("wake"),      // lateness of a sleep after a suspend
+		watching:   named("watch"),     // StoreConfig.WatchLag
+		tampering:  named("tamper"),    // which record is tampered with?
+		preempting: named("preempt"),   // Config.PreemptEvery
+		timingOut:  named("timeout"),   // after a pause, does the reply or the timeout come first?
 	}
 	var end context.CancelFunc
 	w.ended, end = context.WithCancel(context.Background())
@@ -294,10 +294,7 @@ func (w *World) loop(until time.Duration) {
 
 // pick removes and returns one of the ready tasks.
 func (w *World) pick() *task {
-	i := 0
-	if k := len(w.ready); k > 1 {
-		i = int(w.choose(w.schedule, uint64(k)))
-	}
+	i := w.choose(w.schedule, uint64(len(w.ready)))
 	t := w.ready[i]
 	w.ready = append(w.ready[:i], w.ready[i+1:]...)
 	return t

@@ -18,8 +18,8 @@ const maxDescribed = 64 << 10
 // A server may refuse a conditional write that expects "100 Continue" without reading its body, as S3
 // does. So the head of such a request is the request.
 type http1 struct {
-	body *streamedBody
-	owed int64 // how much of the body of a logged request is still to come
+	body   *streamedBody
+	unsent int64 // how much of the body of a logged request is still to come
 }
 
 // streamedBody is the body of the current response.
@@ -107,8 +107,8 @@ func readBody(b []byte, head int, length int64) (body []byte, size int) {
 }
 
 func (d *http1) fromClient(c *Conn, b []byte) message {
-	if n := min(d.owed, int64(len(b))); n > 0 {
-		d.owed -= n
+	if n := min(d.unsent, int64(len(b))); n > 0 {
+		d.unsent -= n
 		return message{size: int(n)}
 	}
 	if b[0] < 'A' || b[0] > 'Z' {
@@ -124,7 +124,7 @@ func (d *http1) fromClient(c *Conn, b []byte) message {
 	}
 	api := apiOf(r)
 	if r.ContentLength > 0 && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
-		d.owed = r.ContentLength
+		d.unsent = r.ContentLength
 		id := c.ask(api.request(r, nil), httpCall{r.Method, api})
 		c.commit(id)
 		return message{size: head, id: id}
@@ -183,7 +183,7 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 	if id != 0 {
 		m.id = c.answer(0, call.api.reply(r.StatusCode, r.Header, body))
 	}
-	if d.owed > 0 && len(c.pending) == 0 { // the client may send the body or not
+	if d.unsent > 0 && len(c.pending) == 0 { // the client may send the body or not
 		c.decoder = opaque{}
 	}
 	return m

@@ -112,14 +112,6 @@ func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 
 // commonPromises returns what both a and b promise.
 func commonPromises(a, b history.Promises) history.Promises {
-	// bound returns the larger of two limits, where 0 means no limit.
-	bound := func(a, b int64) int64 {
-		if a == 0 || b == 0 {
-			return 0
-		}
-		return max(a, b)
-	}
-	count := func(a, b int) int { return int(bound(int64(a), int64(b))) }
 	a.Holders = max(a.Holders, b.Holders)
 	a.ShortestLease, a.ShortestHold = min(a.ShortestLease, b.ShortestLease), min(a.ShortestHold, b.ShortestHold)
 	a.Release = min(a.Release, b.Release)
@@ -134,17 +126,25 @@ func commonPromises(a, b history.Promises) history.Promises {
 		*both.a = *both.a && both.b
 	}
 	a.FencedOnly, a.Reserves = a.FencedOnly || b.FencedOnly, a.Reserves || b.Reserves
-	a.CallLimit = time.Duration(bound(int64(a.CallLimit), int64(b.CallLimit)))
-	a.RenewEvery = time.Duration(bound(int64(a.RenewEvery), int64(b.RenewEvery)))
-	a.HandOff = time.Duration(bound(int64(a.HandOff), int64(b.HandOff)))
-	a.FairAfter = time.Duration(bound(int64(a.FairAfter), int64(b.FairAfter)))
-	a.Recovery = time.Duration(bound(int64(a.Recovery), int64(b.Recovery)))
+	a.CallLimit = looser(a.CallLimit, b.CallLimit)
+	a.RenewEvery = looser(a.RenewEvery, b.RenewEvery)
+	a.HandOff = looser(a.HandOff, b.HandOff)
+	a.FairAfter = looser(a.FairAfter, b.FairAfter)
+	a.Recovery = looser(a.Recovery, b.Recovery)
 	a.MaxRoundTrip, a.MaxOutage = min(a.MaxRoundTrip, b.MaxRoundTrip), min(a.MaxOutage, b.MaxOutage)
 	a.MaxQuietRoundTrip = min(a.MaxQuietRoundTrip, b.MaxQuietRoundTrip)
-	a.WaitGrants, a.WaitRoundTrips = count(a.WaitGrants, b.WaitGrants), max(a.WaitRoundTrips, b.WaitRoundTrips)
+	a.WaitGrants, a.WaitRoundTrips = looser(a.WaitGrants, b.WaitGrants), max(a.WaitRoundTrips, b.WaitRoundTrips)
 	a.FairPerClient = a.FairPerClient || b.FairPerClient
 	if a.FairAfter == 0 && a.WaitGrants == 0 {
 		a.FairPerClient, a.WaitRoundTrips = false, 0
 	}
 	return a
+}
+
+// looser returns the larger of two limits, where 0 means no limit.
+func looser[T int | time.Duration](a, b T) T {
+	if a == 0 || b == 0 {
+		return 0
+	}
+	return max(a, b)
 }

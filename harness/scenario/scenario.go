@@ -12,7 +12,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"reflect"
 	"slices"
 	"strings"
@@ -105,21 +104,11 @@ const (
 // WithDefaults returns s with defaults for zero fields.
 func (s Scenario) WithDefaults() Scenario {
 	s.Schema = Schema
-	if s.Subject == "" {
-		s.Subject = reference.Name
-	}
-	if s.Backend == "" {
-		s.Backend = BackendSim
-	}
-	if s.Clients == 0 {
-		s.Clients = DefaultClients
-	}
-	if s.Locks == 0 {
-		s.Locks = 1
-	}
-	if s.LivenessTTLs == 0 {
-		s.LivenessTTLs = DefaultLivenessTTLs
-	}
+	s.Subject = cmp.Or(s.Subject, reference.Name)
+	s.Backend = cmp.Or(s.Backend, BackendSim)
+	s.Clients = cmp.Or(s.Clients, DefaultClients)
+	s.Locks = cmp.Or(s.Locks, 1)
+	s.LivenessTTLs = cmp.Or(s.LivenessTTLs, DefaultLivenessTTLs)
 	lease := lock.Config{
 		TTL: s.TTL.D(), RenewEvery: s.RenewEvery.D(), PollEvery: s.PollEvery.D(), MaxClockDriftPPM: s.MaxClockDriftPPM,
 	}.WithDefaults()
@@ -127,9 +116,7 @@ func (s Scenario) WithDefaults() Scenario {
 	s.TTL, s.RenewEvery, s.MaxClockDriftPPM = Duration(ttl), Duration(lease.RenewEvery), lease.MaxClockDriftPPM
 	s.PollEvery = Duration(lease.PollEvery)
 	s.RequestTimeout = cmp.Or(s.RequestTimeout, s.TTL/6) // so that a failed renewal can be repeated in time
-	if s.Duration == 0 {
-		s.Duration = Duration(defaultDuration)
-	}
+	s.Duration = cmp.Or(s.Duration, Duration(defaultDuration))
 	if s.Workload == (Workload{}) {
 		s.Workload = Workload{
 			HoldMax: Duration(ttl), ThinkMax: Duration(ttl / 2), EffectEvery: Duration(ttl / 8),
@@ -157,11 +144,8 @@ func (s Scenario) WithLongHolds() Scenario {
 	return s
 }
 
-// shortest is the minimum of all intervals: with a retry every nanosecond, a simulation would
-// take forever. longest is the maximum duration of a run.
+// Limits of a scenario. Without minInterval, a retry every nanosecond would make a simulation run forever.
 const (
-	// Limits of a scenario. Without minInterval, a retry every nanosecond would make a simulation run
-	// forever.
 	minInterval = time.Millisecond
 	minTTL      = 30 * time.Millisecond
 	maxDuration = 30 * 24 * time.Hour
@@ -186,19 +170,7 @@ func (s Scenario) Validate() error {
 	if err := s.validateTimes(); err != nil {
 		return err
 	}
-	if err := s.validateLeases(); err != nil {
-		return err
-	}
-	if err := s.Workload.validate(); err != nil {
-		return err
-	}
-	if err := s.validateVariant(); err != nil {
-		return err
-	}
-	if err := s.validatePrologue(); err != nil {
-		return err
-	}
-	if err := s.validateProbe(); err != nil {
+	if err := cmp.Or(s.validateLeases(), s.Workload.validate(), s.validateVariant(), s.validatePrologue(), s.validateProbe()); err != nil {
 		return err
 	}
 	for _, k := range s.Kinds {
@@ -266,12 +238,14 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	switch {
 	case subject.UsesOracle && s.Backend != BackendSim:
 		return fmt.Errorf("subject %s needs the simulated store, not backend %s", s.Subject, s.Backend)
-	case subject.Program != nil:
-		return s.validateProgram(subject)
-	case s.Processes:
+	case subject.Program != nil && Simulated(s.Backend):
+		return fmt.Errorf("subject %s is a program and needs a real server; it cannot run in the simulator", s.Subject)
+	case subject.Program != nil && !s.Processes:
+		return fmt.Errorf("subject %s is a program, but the scenario does not set processes", s.Subject)
+	case subject.Program == nil && s.Processes:
 		return fmt.Errorf("subject %s is not a program, so its clients cannot run as separate processes", s.Subject)
-	case subject.RealServer:
-		return s.validateLibrary()
+	case subject.RealServer && Simulated(s.Backend):
+		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
 	}
 	return s.validatePreemption(subject)
 }
@@ -373,9 +347,6 @@ func Decode(b []byte) (Scenario, error) {
 	if err := dec.Decode(&s); err != nil {
 		return Scenario{}, fmt.Errorf("scenario: %w", err)
 	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return Scenario{}, errors.New("scenario: unexpected data after the JSON object")
-	}
 	return s, s.Validate()
 }
 
@@ -396,25 +367,6 @@ const LibraryPrefix = "lib:"
 // ImpliesProcesses reports whether the subject's name says that each client is a process.
 func (s Scenario) ImpliesProcesses() bool {
 	return s.StartsCommand() || strings.HasPrefix(s.Subject, LibraryPrefix)
-}
-
-// validateProgram returns an error if the scenario cannot run with a subject that is a program.
-func (s Scenario) validateProgram(subject subjects.Subject) error {
-	if s.Backend == BackendSim {
-		return fmt.Errorf("subject %s is a program and needs a real server; it cannot run in the simulator", s.Subject)
-	}
-	if !s.Processes {
-		return fmt.Errorf("subject %s is a program, but the scenario does not set processes", s.Subject)
-	}
-	return nil
-}
-
-// validateLibrary returns an error if the scenario cannot be run with an unmodified client library.
-func (s Scenario) validateLibrary() error {
-	if s.Backend == BackendSim {
-		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
-	}
-	return nil
 }
 
 func (s Scenario) validateProbe() error {

@@ -145,12 +145,7 @@ func (s WorkloadSetting) Text(w *Workload) string {
 	if s.duration != nil {
 		return s.duration(w).String()
 	}
-	permille := *s.chance(w)
-	text := strconv.FormatUint(permille/10, 10)
-	if permille%10 > 0 {
-		text += "." + strconv.FormatUint(permille%10, 10)
-	}
-	return text + "%"
+	return fmt.Sprintf("%g%%", float64(*s.chance(w))/10)
 }
 
 // Set parses and sets the value: a duration greater than 0, or a percentage in steps of 0.1%.

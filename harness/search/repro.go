@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -108,7 +109,7 @@ func (r Repro) Find(ctx context.Context) (*harness.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !result.Interrupted && safetyVerdict(result.Verdict) == verdict.Violation && result.Cause == r.Cause {
+		if !result.Interrupted && slices.ContainsFunc(result.Verdict.Properties, violatesSafety) && result.Cause == r.Cause {
 			return result, nil
 		}
 	}
@@ -183,13 +184,7 @@ func (r Repro) withFirstSeed(seed uint64) Repro {
 	return r
 }
 
-// safetyVerdict returns the worst verdict of the safety properties.
-func safetyVerdict(v verdict.Verdict) verdict.Status {
-	worst := verdict.NotApplicable
-	for _, p := range v.Properties {
-		if p.Class == verdict.Safety && !p.Informational {
-			worst = verdict.Worst(worst, p.Verdict)
-		}
-	}
-	return worst
+// violatesSafety reports whether p is a safety property that was violated.
+func violatesSafety(p verdict.Property) bool {
+	return p.Class == verdict.Safety && !p.Informational && p.Verdict == verdict.Violation
 }

@@ -94,27 +94,23 @@ func (w *Monitor) Include(other *Monitor) (remove func()) {
 //	   |                    |
 //	[ wait ................]|     which ended anywhere in between
 func (w *Monitor) recordThreadWait(first, second, longest time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch {
-	case longest >= stallThreshold:
-		w.stalls = append(w.stalls, history.Stall{From: max(0, first-longest), To: second})
-	case longest > w.lateness:
-		w.lateness = longest
-	}
+	w.record(longest, history.Stall{From: max(0, first-longest), To: second})
 }
 
 // recordTick records that waiting for one tick took from one time to another. If that was too long, the
 // whole time counts as a stall, because it is unknown when exactly the process was stalled.
 func (w *Monitor) recordTick(from, to time.Duration) {
+	w.record(to-from-stallTick, history.Stall{From: from, To: to})
+}
+
+// record records a delay, as the stall s if it is long enough.
+func (w *Monitor) record(delay time.Duration, s history.Stall) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	late := to - from - stallTick
-	switch {
-	case late >= stallThreshold:
-		w.stalls = append(w.stalls, history.Stall{From: from, To: to})
-	case late > w.lateness:
-		w.lateness = late
+	if delay >= stallThreshold {
+		w.stalls = append(w.stalls, s)
+	} else {
+		w.lateness = max(w.lateness, delay)
 	}
 }
 

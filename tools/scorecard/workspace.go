@@ -71,18 +71,13 @@ func (w *workspace) program(ctx context.Context, name string) (string, error) {
 // stopTimeout is how long a command may take to stop its servers and clients.
 const stopTimeout = 30 * time.Second
 
-func command(ctx context.Context, dir string, words ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Dir, cmd.WaitDelay = dir, stopTimeout
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	return cmd
-}
-
 // output runs a command in dir and returns its standard output. An error has the end of all output.
 func output(ctx context.Context, dir string, words ...string) (string, error) {
 	var stdout strings.Builder
 	var tail child.Tail
-	cmd := command(ctx, dir, words...)
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Dir, cmd.WaitDelay = dir, stopTimeout
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(&stdout, &tail), &tail
 	if err := cmd.Run(); err != nil {
 		return stdout.String(), fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, tail.String())

@@ -8,7 +8,7 @@ import nats
 from nats_semaphore import NatsSemaphoreContext, SemaphoreBucketConfig
 
 TIMEOUTS = [0.1 + 0.01 * i for i in range(30)]
-PATIENCE = 10
+WAIT_LIMIT = 10
 
 
 async def other_work():
@@ -21,7 +21,7 @@ async def overrun(semaphore, timeouts):
     """Returns the first timeout that an acquire of the held semaphore ignored, or None."""
     for timeout in timeouts:
         call = asyncio.create_task(semaphore.acquire(timeout=timeout))
-        if not (await asyncio.wait([call], timeout=PATIENCE))[0]:
+        if not (await asyncio.wait([call], timeout=WAIT_LIMIT))[0]:
             return timeout
         assert isinstance(call.exception(), asyncio.TimeoutError)
     return None
@@ -39,7 +39,7 @@ async def main():
         print(f"not reproduced: ignored timeout in an idle loop: {control}; in a busy one: {ignored}", flush=True)
     else:
         print("control: in an idle event loop, every acquire of the held semaphore timed out")
-        print(f"reproduced: in a busy one, acquire(timeout={ignored:.2f}) had not returned after {PATIENCE} s", flush=True)
+        print(f"reproduced: in a busy one, acquire(timeout={ignored:.2f}) had not returned after {WAIT_LIMIT} s", flush=True)
     os._exit(0)
 
 
