@@ -89,7 +89,7 @@ func TestPrologueFindsBugsInEverySeed(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if s.Seeds != seeds || s.Failed != c.failed {
-			t.Errorf("%s: %d of %d seeds failed, want %d of %d: %+v", name, s.Failed, s.Seeds, c.failed, seeds, s.Broken)
+			t.Errorf("%s: %d of %d seeds failed, want %d of %d: %+v", name, s.Failed, s.Seeds, c.failed, seeds, s.Mechanisms)
 		}
 		if err := s.Sample.Scenario.Validate(); err != nil {
 			t.Errorf("%s: the scenario as it was run: %v", name, err)
@@ -164,9 +164,9 @@ func TestPrologueReleasesLate(t *testing.T) {
 		case err != nil:
 			t.Fatal(err)
 		case broken == "" && s.Verdict != verdict.OK:
-			t.Errorf("correct lock: %s %s: %+v", s.Verdict, s.Vacuous, s.Broken)
+			t.Errorf("correct lock: %s %s: %+v", s.Verdict, s.Vacuous, s.Mechanisms)
 		case broken != "" && (s.Failed != seeds || property(t, s, broken).Verdict != verdict.Violation):
-			t.Errorf("%d of %d seeds failed, want a violation of %s in each: %+v", s.Failed, seeds, broken, s.Broken)
+			t.Errorf("%d of %d seeds failed, want a violation of %s in each: %+v", s.Failed, seeds, broken, s.Mechanisms)
 		}
 	}
 }

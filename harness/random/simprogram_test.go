@@ -210,7 +210,7 @@ func TestProgramVerdicts(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.broken == "" && s.Verdict != verdict.OK {
-				t.Errorf("verdict %s %s: %+v", s.Verdict, s.Vacuous, s.Broken)
+				t.Errorf("verdict %s %s: %+v", s.Verdict, s.Vacuous, s.Mechanisms)
 			}
 			if c.broken != "" && property(t, s, c.broken).Verdict != verdict.Violation {
 				t.Errorf("%s is not violated", c.broken)
@@ -259,6 +259,6 @@ func TestProgramQueriedAfterSuspend(t *testing.T) {
 	}
 	s := sweep(t, sw)
 	if s.Failed != s.Seeds || property(t, s, verdict.MutualExclusion).Size < int64(time.Millisecond) {
-		t.Errorf("%d of %d seeds failed, want two holders in each, for more than an instant: %+v", s.Failed, s.Seeds, s.Broken)
+		t.Errorf("%d of %d seeds failed, want two holders in each, for more than an instant: %+v", s.Failed, s.Seeds, s.Mechanisms)
 	}
 }
