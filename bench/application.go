@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -35,11 +36,14 @@ func (c FailoverConfig) validateApplication() error {
 
 // applicationFailover adds a cell for each failure. A trial is a probe, whose seed decides the moment of the failure.
 func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
-	lab := &replica.Lab{Application: c.Subject.Application, Backends: c.Backends, Busy: probe.BusyHost()}
+	limiter := &replica.Limiter{Busy: probe.BusyHost()}
+	play := func(s scenario.Scenario) (*harness.Result, error) {
+		return replica.Play(ctx, c.Subject.Application, s, c.Backends, limiter)
+	}
 	s := c.scenario(script.Roles)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
 	c.progress("measuring the application")
-	calm, crash, err := probe.MeasureApplication(ctx, lab, s)
+	calm, crash, err := probe.MeasureApplication(ctx, play, s)
 	if err != nil {
 		return err
 	}
@@ -56,14 +60,14 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: failure}, Profile: m}
 		var t tally
 		var all sync.WaitGroup
-		errs, room := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials)), make(chan struct{}, lab.Workers(c.Backend))
+		errs, room := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials)), make(chan struct{}, limiter.Workers(s))
 		for trial := range errs {
 			s := s
 			s.Seed = uint64(trial)
 			room <- struct{}{}
 			all.Go(func() {
 				defer func() { <-room }()
-				r, err := lab.Play(ctx, s)
+				r, err := play(s)
 				errs[trial] = err
 				if err == nil {
 					t.addGap(ctx, r)

@@ -47,6 +47,9 @@ func (d *Driver) Settings() subjects.Settings { return d.scenario.Settings(0) }
 // Err returns why the run has ended early, or nil: its context has ended, or the subject cannot be tested.
 func (d *Driver) Err() error { return context.Cause(d.ctx) }
 
+// Context returns a context that ends with the run.
+func (d *Driver) Context() context.Context { return d.ctx }
+
 // Now returns the time since the start of the run.
 func (d *Driver) Now() time.Duration { return d.world.Now() }
 

@@ -42,6 +42,9 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	}
 	return sync.OnceValue(func() error {
 		defer ended()
+		if d.subject.Application != nil && f.Target != fault.Store {
+			ended() // a replica is judged by its first request after the fault, which may come at once
+		}
 		return stop()
 	}), nil
 }

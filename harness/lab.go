@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // A Lab plays scripts, and keeps the server open between them. Scripts may run concurrently, or reuse clients,
@@ -58,10 +59,11 @@ type Script struct {
 	// Scenario gives the backend, the number of clients and the lease settings, and the plan for Driver.PlayPlan.
 	Scenario  scenario.Scenario
 	Placement Placement
-	// Log and Skewed are as in world.Config. So is Boot, which by default opens the subject's lock.
-	Log    world.Log
-	Skewed []int
-	Boot   func(world.Machine) (world.Client, error)
+	// Log, Skewed and Classify are as in world.Config. So is Boot, which by default opens the subject's lock.
+	Log      world.Log
+	Skewed   []int
+	Classify func(wire.Request) fault.Class
+	Boot     func(world.Machine) (world.Client, error)
 	// Fault, if set, is the fault of a probe, for which the Lab prepares client 0 or the server.
 	Fault fault.Fault
 	// KeepsVictim lets client 0 come from, and go on to, other such scripts. They must not disturb it.
@@ -137,7 +139,7 @@ type booking struct {
 // bookNew returns a booking of a new stage, whose world create returns.
 func bookNew(s Script, create func(world.Config) (world.World, error)) (b booking, err error) {
 	st := &stage{clients: make([]clientState, s.Scenario.Clients), shared: s.Placement == Shared}
-	c := world.Config{Subject: s.Subject, Scenario: s.Scenario, Boot: s.Boot, Log: s.Log, Skewed: s.Skewed}
+	c := world.Config{Subject: s.Subject, Scenario: s.Scenario, Boot: s.Boot, Log: s.Log, Skewed: s.Skewed, Classify: s.Classify}
 	if c.Boot == nil {
 		c.Boot = st.boot
 	}

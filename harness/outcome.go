@@ -20,6 +20,8 @@ const (
 	ProbeWarning ProbeStatus = "warning"
 	// ProbeNotReached means that the fault did not fire.
 	ProbeNotReached ProbeStatus = "not reached"
+	// ProbeNoTakeover means that nothing went wrong, but that no standby took over from the leader whom the fault stopped.
+	ProbeNoTakeover ProbeStatus = "no takeover"
 	// ProbeUnknown means that the run decides nothing, for example because the host stalled.
 	ProbeUnknown ProbeStatus = "unknown"
 )

@@ -105,6 +105,9 @@ func (d *Driver) maskDetails(h history.Events) {
 
 // completeProbe adds what the rules for probes need to know of the requests.
 func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
+	if d.subject.Application != nil {
+		return // only its generator knows which of them are the lock's
+	}
 	r.Params.RequestTimeout = d.scenario.RequestTimeout.D()
 	if stuck {
 		r.Params.End += time.Hour // so that the open calls are overdue

@@ -43,6 +43,11 @@ type Work struct {
 	// Every is the longest time between two units of work, and Startup that from a replica's start to its first.
 	Every   Duration `json:"every"`
 	Startup Duration `json:"startup"`
+	// Ready is how long a standby must have run to be able to take over.
+	Ready Duration `json:"ready,omitzero"`
+	// Leader and Standby say what a replica keeps sending in each role.
+	Leader  Traffic `json:"leader,omitzero"`
+	Standby Traffic `json:"standby,omitzero"`
 	// Job reports that a replica exits when it has worked. If later ones find nothing to do, Once is how long it worked.
 	Job  bool     `json:"job,omitempty"`
 	Once Duration `json:"once,omitzero"`
@@ -52,6 +57,12 @@ type Work struct {
 	AmbiguousWork string `json:"ambiguous_work,omitempty"`
 	// LockRequests is a regular expression for the lock's own requests. The empty one stands for all but work.
 	LockRequests string `json:"lock_requests,omitempty"`
+}
+
+// Traffic says whether a replica sends requests of its lock, and whether it sends others.
+type Traffic struct {
+	Lock bool `json:"lock,omitempty"`
+	Work bool `json:"work,omitempty"`
 }
 
 // WorkSlack is how much later than it began a unit of work may be recorded, on a host that does not stall.

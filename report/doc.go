@@ -61,7 +61,7 @@
 //	calls[]       step, ops[]: the requests of each call without faults
 //	planned       the number of probes, including those that were not run
 //	probes[]      name, reason, symptoms[]; status: "ok", "violation", "warning",
-//	              "limitation", "not reached" or "unknown"
+//	              "limitation", "no takeover", "not reached" or "unknown"
 //
 // If a report has several sections, such as simulated seeds and a live run, runs[] has an object for each. The
 // top level is then the first with the worst verdict, with the findings of all.

@@ -82,7 +82,8 @@ func HTML(w io.Writer, s Section) error {
 func tone(label any) string {
 	return map[string]string{
 		"ok": "ok", "violation": "violation", "unknown": "unknown", "undecided": "unknown", "unconfirmed": "unknown", "warning": "unknown",
-		"limitation": "noted", "accepted": "na", "not reached": "na", "not checked": "na", "not promised": "na", "informational": "na",
+		"limitation": "noted", "accepted": "na", "not reached": "na", "no takeover": "na",
+		"not checked": "na", "not promised": "na", "informational": "na",
 	}[fmt.Sprint(label)]
 }
 

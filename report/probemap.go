@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,7 +19,8 @@ type probeMap struct {
 
 // statuses has a symbol for each status, for readers who cannot tell colors apart. The gravest is last.
 var statuses = []tally{
-	{Status: harness.ProbeNotReached, Symbol: "–"}, {Status: harness.ProbeOK, Symbol: "✓"}, {Status: harness.ProbeLimitation, Symbol: "~"},
+	{Status: harness.ProbeNotReached, Symbol: "–"}, {Status: harness.ProbeNoTakeover, Symbol: "○"},
+	{Status: harness.ProbeOK, Symbol: "✓"}, {Status: harness.ProbeLimitation, Symbol: "~"},
 	{Status: harness.ProbeUnknown, Symbol: "?"}, {Status: harness.ProbeWarning, Symbol: "!"}, {Status: harness.ProbeViolation, Symbol: "✕"},
 }
 
@@ -85,7 +87,7 @@ func newProbeMap(v *view) *probeMap {
 	}
 	for _, r := range v.Probes {
 		if p := r.Scenario.Probe; p.HasFault() {
-			m.cell(gridRow{Step: p.Point.Step, Index: p.Point.Index, Op: p.Fault.Op}, p.FaultName()).add(r.Outcome.Status, findingOf[r])
+			m.cell(gridRow{Step: p.Point.Step, Index: p.Point.Index, Op: cmp.Or(p.Fault.Op, string(p.Fault.Class))}, p.FaultName()).add(r.Outcome.Status, findingOf[r])
 		} else {
 			m.Tree.insert(strings.Split(p.Script, "+"), r.Outcome.Status, findingOf[r])
 		}

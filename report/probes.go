@@ -119,6 +119,7 @@ func (v *view) addProbes(probes []*harness.Result) []table {
 // probesOutcome returns the answer in a few words, such as "2 findings in 84 probes; 1 warning".
 func probesOutcome(s *probe.Summary, findings []entry) string {
 	n := map[string]int{"not reached": s.Count(harness.ProbeNotReached), "unknown": s.Count(harness.ProbeUnknown), "not run": s.Planned - len(s.Probes)}
+	n["without a takeover"] = s.Count(harness.ProbeNoTakeover)
 	for i := range findings {
 		n[findings[i].Label()]++
 	}
@@ -132,7 +133,7 @@ func probesOutcome(s *probe.Summary, findings []entry) string {
 		found = "no new violation"
 	}
 	var rest []string
-	for _, label := range []string{"unconfirmed", "accepted", "warning", "limitation", "not reached", "unknown", "not run"} {
+	for _, label := range []string{"unconfirmed", "accepted", "warning", "limitation", "without a takeover", "not reached", "unknown", "not run"} {
 		switch {
 		case n[label] == 0:
 		case label == "warning" || label == "limitation":

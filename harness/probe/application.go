@@ -6,24 +6,30 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
 
+// A PlayFunc calls replica.Play for one application.
+type PlayFunc func(scenario.Scenario) (*harness.Result, error)
+
 // MeasureApplication runs an application without a fault, and returns that run, whose probe has the profile. Unless
-// that run leaves nothing to learn from faults, it also returns one in which the leader crashes. The errors are those of replica.Lab.Play.
-func MeasureApplication(ctx context.Context, lab *replica.Lab, s scenario.Scenario) (calm, crash *harness.Result, err error) {
+// that run leaves nothing to learn from faults, it also returns one in which the leader crashes. The errors are those of play.
+func MeasureApplication(ctx context.Context, play PlayFunc, s scenario.Scenario) (calm, crash *harness.Result, err error) {
 	s.Probe = &script.Probe{Script: replica.InTurn}
-	if calm, err = lab.Play(ctx, s); err != nil {
+	if calm, err = play(s); err != nil {
 		return nil, nil, err
 	}
 	judge(ctx, calm)
@@ -31,29 +37,48 @@ func MeasureApplication(ctx context.Context, lab *replica.Lab, s scenario.Scenar
 	if slices.ContainsFunc(calm.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() && s.Kind != verdict.ReplicaFails }) {
 		return calm, nil, nil
 	}
-	crash, err = measureCrash(ctx, lab, s, &calm.Scenario.Probe.Profile)
+	crash, err = measureCrash(ctx, play, s, &calm.Scenario.Probe.Profile)
 	if err != nil && (calm.Outcome.Status != harness.ProbeViolation || ctx.Err() != nil) {
 		return nil, nil, err
 	}
 	return calm, crash, nil // after a violation, the error is taken for its consequence
 }
 
-// measureCrash returns a run in which the leader crashes, and adds the time of the takeover to m.
-func measureCrash(ctx context.Context, lab *replica.Lab, s scenario.Scenario, m *history.Profile) (*harness.Result, error) {
-	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: *m}
+// measureCrash returns a run in which the leader crashes, and adds the time of the takeover to m. If there is none, the
+// standby may not have been ready: it may first have to copy the leader's state, for example. So it gets a second run
+// with much more time, and if that helps, it has that time in all probes.
+func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile) (*harness.Result, error) {
+	crash, takeover, err := crashLeader(ctx, play, s, *m)
+	if err == nil && takeover == 0 && !m.Work.Job {
+		later := *m
+		later.Work.Ready = 2 * (m.Work.Ready + history.Duration(history.StartupTime))
+		crash, takeover, err = crashLeader(ctx, play, s, later)
+		if takeover > 0 {
+			*m = later
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	m.Takeover, m.Permanent = cmp.Or(takeover, max(s.TTL, m.Lease)), takeover == 0
+	m.Lease = cmp.Or(m.Lease, m.Takeover)
+	return crash, nil
+}
+
+// crashLeader returns a run in which the leader crashes, and the time of the takeover or 0.
+func crashLeader(ctx context.Context, play PlayFunc, s scenario.Scenario, m history.Profile) (*harness.Result, scenario.Duration, error) {
+	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: m}
 	for range attempts {
-		crash, err := lab.Play(ctx, s)
+		crash, err := play(s)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		judge(ctx, crash)
 		if takeover, crashed := measureTakeover(m.Work, crash.History); crashed {
-			m.Takeover, m.Permanent = cmp.Or(takeover, max(s.TTL, m.Lease)), takeover == 0
-			m.Lease = cmp.Or(m.Lease, m.Takeover)
-			return crash, nil
+			return crash, takeover, nil
 		}
 	}
-	return nil, errors.New("the leader kept losing its lock before it could be killed; if the host is busy, give it a longer lease")
+	return nil, 0, errors.New("the leader kept losing its lock before it could be killed; if the host is busy, give it a longer lease")
 }
 
 // measureTakeover returns the time from the victim's last request, with which its lease began, until a successor got
@@ -79,12 +104,16 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 
 // probeApplication is like probeLibrary, for an application.
 func (e *engine) probeApplication(ctx context.Context) error {
-	calm, crash, err := MeasureApplication(ctx, e.replicas, e.Scenario)
+	play := func(s scenario.Scenario) (*harness.Result, error) {
+		return replica.Play(ctx, e.subject.Application, s, e.Backends, e.replicas)
+	}
+	calm, crash, err := MeasureApplication(ctx, play, e.Scenario)
 	if err != nil {
 		return err
 	}
 	e.Profile, e.Server = calm.Scenario.Probe.Profile, calm.Server
 	defer e.noteFailsIfHeld()
+	defer e.noteNoTakeover()
 	if crash == nil {
 		e.adopt(calm)
 		e.Incomplete = "no fault was injected, since the replicas fail without one"
@@ -105,7 +134,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
 	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
 	workers := e.workers(harness.Fresh)
-	e.queue.window.size, e.queue.window.first = float64(workers), float64(workers) // the Lab admits probes by the host's load
+	e.queue.window.size, e.queue.window.first = float64(workers), float64(workers) // the Limiter admits probes by the host's load
 	waves := time.Duration((len(e.selected())+workers-1)/workers + 1)
 	e.notify(fmt.Sprintf("%s will take about %s on an idle host, and several times that on a busy one. A shorter lease saves time.",
 		humanize.Counted(len(e.selected()), "probe"), (waves * each).Round(10*time.Second)))
@@ -117,6 +146,19 @@ func (e *engine) noteFailsIfHeld() {
 	assumed := func(x *entry) bool { return len(x.runs) > 0 && x.result().Scenario.Probe.Profile.Work.FailsIfHeld }
 	if slices.ContainsFunc(e.entries, assumed) {
 		e.note("the program is assumed to exit with an error if the lock is held, so a replica that fails before it works is not reported")
+	}
+}
+
+// noteNoTakeover names the faults under which only the leader ever worked.
+func (e *engine) noteNoTakeover() {
+	var faults []string
+	for _, x := range e.selected() {
+		if x.is(harness.ProbeNoTakeover) {
+			faults = append(faults, x.probe.FaultName())
+		}
+	}
+	if len(faults) > 0 {
+		e.noteNotTested("a takeover during "+strings.Join(distinct(faults), ", "), "no standby took over, so no two replicas could overlap")
 	}
 }
 
@@ -160,66 +202,31 @@ const maxStartSites = 16
 
 // planApplication lists the probes of an application, given its run without a fault.
 func (e *engine) planApplication(calm *harness.Result) {
-	e.add(script.Probe{Script: replica.InTurn})
-	e.add(script.Probe{Script: replica.Together})
-	var trigger fault.Trigger
-	plan := func(at script.Point, keep func(replica.Fault) bool) {
-		for _, f := range replica.Faults() {
-			p := script.Probe{Script: replica.InTurn, Point: at, Fault: fault.Fault{Effect: fault.Effect(f.Name), Trigger: trigger}}
-			if _, err := replica.FaultOf(p); err == nil && keep(f) {
-				e.add(p)
-			}
-		}
-	}
 	starting, leading, waiting := splitRequests(calm)
-	hasServer, work := len(calm.Requests) > 0, e.Profile.Work
-	possible := func(f replica.Fault) bool {
-		return hasServer || f.Inject.Effect != "" || f.Terminates || f.Trigger == replica.Orphaned
-	}
-	plan(script.Point{Step: replica.Leader}, possible)
-	answerable := slices.ContainsFunc(leading, func(q wire.Request) bool { return q.Conflicts })
-	answers := func(f replica.Fault) bool {
-		return f.Inject.Effect == fault.ErrorReply || f.Inject.Effect == fault.ConflictReply
-	}
-	if len(leading) > 0 {
-		plan(script.Point{Step: replica.Leader, Index: replica.LockRequests}, func(f replica.Fault) bool { return answerable || !answers(f) })
-	}
-	if e.Profile.Permanent {
-		e.noteNotTested("two replicas at work", "no standby took over after a crash, so one will hardly do so after another fault")
-	}
-	if !hasServer {
-		e.noteNotTested("races at the start", "without requests to hold back, only chance shows one")
-	}
-	if len(leading) == 0 && hasServer {
-		e.noteNotTested("faults at renewals", "the leader was not seen to send any")
-	}
-	if len(leading) > 0 && !answerable {
-		e.noteNotTested("error-reply, conflict-reply", "the proxy knows no error for this protocol")
-	}
-	if answerable && work.LockRequests != "" {
-		plan(script.Point{Step: replica.Leader, Index: replica.AllRequests}, func(f replica.Fault) bool {
-			return f.Inject.Effect == fault.ErrorReply // the faults between requests lose or delay all
-		})
-	}
-	if !work.Job {
-		plan(script.Point{Step: replica.Standby}, possible)
-	}
-	plan(script.Point{Step: replica.Starting}, possible)
+	work := e.Profile.Work
 	if work.Job {
 		starting = append(starting, leading...)
 	}
-	sites, seen := 0, map[string]int{}
-	for _, q := range starting {
-		seen[q.Op]++
-		if sites == maxStartSites {
-			e.noteNotTested("faults at later requests of the start", fmt.Sprintf("only %d are probed", sites))
-			break
+	kind, _ := backend.Find(e.Backends, e.Scenario.Backend) // it has been used
+	lacks, _ := world.Lacks(kind, e.subject)                // a fault that it lets pass is refused later
+	parsed := slices.ContainsFunc(calm.Requests, func(q wire.Request) bool { return !q.Opaque })
+	conflicts := slices.ContainsFunc(calm.Requests, func(q wire.Request) bool { return q.Conflicts })
+	e.add(script.Probe{Script: replica.InTurn})
+	e.add(script.Probe{Script: replica.Together})
+	for _, p := range append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting))...) {
+		switch err := lacks.Check(p.Fault); {
+		case err != nil && len(e.Only) == 0:
+			e.unsupported[p.FaultName()] = err.Error()
+		case fault.Describe(p.Fault.Effect).Answers && !parsed, p.Fault.Effect.NeedsProtocol() && !conflicts:
+			e.unsupported[p.FaultName()] = "the proxy knows no such error for the lock's requests"
+		default:
+			e.add(p)
 		}
-		if q.Answered > 0 && seen[q.Op] <= maxRepeats {
-			sites++
-			trigger = fault.Trigger{Op: q.Op, Nth: seen[q.Op]}
-			plan(script.Point{Step: replica.Starting, Index: sites}, possible)
-		}
+	}
+	if len(calm.Requests) == 0 {
+		e.noteNotTested("races at the start", "without requests to hold back, only chance shows one")
+	} else if !work.Leader.Lock {
+		e.noteNotTested("faults at renewals", "the leader was not seen to send any")
 	}
 	for i, requests := range [][]wire.Request{starting, leading, waiting} {
 		call := Call{Step: []string{replica.Starting, replica.Leader, replica.Standby}[i]}
@@ -230,6 +237,22 @@ func (e *engine) planApplication(calm *harness.Result) {
 		}
 		e.Calls = append(e.Calls, call)
 	}
+}
+
+// startSites returns a trigger for each of the requests of a start that is probed.
+func (e *engine) startSites(requests []wire.Request) (sites []fault.Trigger) {
+	seen := map[string]int{}
+	for _, q := range requests {
+		seen[q.Op]++
+		if len(sites) == maxStartSites {
+			e.noteNotTested("faults at later requests of the start", fmt.Sprintf("only %d are probed", len(sites)))
+			break
+		}
+		if q.Answered > 0 && seen[q.Op] <= maxRepeats {
+			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
+		}
+	}
+	return sites
 }
 
 // splitRequests returns the requests of the victim's first process before and after its first unit of work, and those
@@ -263,35 +286,91 @@ func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
 	if s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0) { // every fault shows that
 		return mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind}
 	}
-	f, _ := replica.FaultOf(p) // it has run
-	return mechanism{call: cmp.Or(p.Point.Step, p.Script), trigger: disturbance(f.Trigger), symptom: s.Kind}
+	m := mechanism{call: cmp.Or(p.Point.Step, p.Script), trigger: disturbanceOf(p.Fault, p.Reaction), symptom: s.Kind}
+	switch f := p.Fault; {
+	case f.Effect == fault.KillMain:
+		m.trigger = orphaned
+	case f.Effect == fault.Terminate:
+		m.trigger = canceledCall
+	case f.Impact() == fault.Pauses:
+		m.trigger = paused
+	case f.Impact() == fault.Outage:
+		m.trigger = interruptedCall
+	}
+	return m
+}
+
+// applicationCause returns the fault of p as the beginning of a title.
+func applicationCause(p script.Probe) string {
+	cause := cmp.Or(p.Fault.Noun(), "a start without any fault")
+	switch {
+	case p.Point.Step == replica.Starting:
+		cause += " at the start"
+	case p.Point.Step == replica.Standby:
+		cause += " in a standby"
+	case p.Fault.Class == fault.WorkRequests:
+		cause += " during the work"
+	case p.Fault.Class == fault.LockRequests:
+		cause += " during a renewal"
+	}
+	if p.Reaction == replica.Terminated {
+		cause = fault.Fault{Effect: fault.Terminate}.Noun() + " during " + cause
+	}
+	return strings.ToUpper(cause[:1]) + cause[1:]
 }
 
 // describeApplication returns the title of an application's finding, and what to do about it.
-func describeApplication(p script.Probe, s verdict.Symptom) (title, advice string) {
-	f, _ := replica.FaultOf(p) // it has run
-	cause := cmp.Or(f.Cause, "A start without any fault")
-	if p.Point.Step == replica.Standby {
-		cause += " in a standby"
-	}
+func describeApplication(r *harness.Result, s verdict.Symptom) (title, advice string) {
+	p := *r.Scenario.Probe
+	cause := applicationCause(p)
+	unlocked, idle := cause+" lets a replica work without the lock", cause+" leaves nobody working"
 	switch {
 	case s.Kind == verdict.ReplicaFails:
 		return "A replica fails without any fault", "Its output says why. A replica that finds the lock held must wait, or exit as it always does then."
 	case s.Kind == verdict.ShortLease:
 		return "The lease is shorter than --ttl", "Give the application's lease with --ttl, or check the expiry that it sends to the server."
-	case f.Trigger == replica.Orphaned && s.Kind != verdict.Overwrite:
-		return cause + " leaves its children running",
-			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
-	case s.Kind == verdict.StaleHolder:
-		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
 	case s.Kind == verdict.Overwrite:
 		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
+	case p.Fault.Effect == fault.KillMain:
+		return cause + " leaves its children running",
+			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
+	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
+		return idle, "The lock must expire, and a standby must keep trying. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
 	case s.Kind == verdict.Stuck:
-		return cause + " leaves nobody working", "The lock must expire, and a replica must keep trying, or exit. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
+		return idle, "After an error, a leader must go on with its work, and a standby must keep trying. A replica that cannot must exit, and not keep the lock."
+	case p.Fault.Impact() == fault.BreaksContract:
+		return unlocked, "The server has ended a valid lease. If that is unsafe, use fencing tokens."
+	case s.Kind == verdict.StaleHolder:
+		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
 	case !p.HasFault():
 		return "A replica works without the lock, with no fault", "Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work."
+	case p.Fault.Impact() == fault.Skews:
+		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
+	case p.Fault.Effect == fault.ReplicaLag:
+		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
 	case p.Point.Step == replica.Starting:
-		return cause + " at the start lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."
+		return cause + " lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."
+	case p.Point.Step == replica.Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
+		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
+	case p.Point.Step == replica.Standby || !ledAtFault(r.History, s):
+		return unlocked, "Start the work only if the server has granted the lock, and its lease or session is still valid. An error or a timeout is no grant."
 	}
-	return cause + " lets a replica work without the lock", "Stop all work before the lease ends, counted from the last renewal that succeeded, and as soon as the lock is lost."
+	return unlocked, "Stop all work before the lease ends, counted from the last renewal that succeeded, and as soon as the lock is lost."
+}
+
+// ledAtFault reports whether the process that shows a symptom had worked before the first fault.
+func ledAtFault(h history.Events, s verdict.Symptom) (led bool) {
+	disturbed := false
+	for _, e := range h {
+		switch {
+		case e.Op == history.OpFault:
+			disturbed = true
+		case e.Client != s.Client || e.Time() > s.At:
+		case e.Op == history.OpStart:
+			led = false
+		case e.Op == history.OpWork && !disturbed:
+			led = true
+		}
+	}
+	return led
 }

@@ -1,10 +1,16 @@
 package probe
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestMeasureTakeover(t *testing.T) {
@@ -25,6 +31,25 @@ func TestMeasureTakeover(t *testing.T) {
 	} {
 		if got, crashed := measureTakeover(history.Work{}, c.h); got != c.want || crashed != c.crashed {
 			t.Errorf("%s: got %d, %t", name, got, crashed)
+		}
+	}
+}
+
+func TestAdviceToStopIsForLeaders(t *testing.T) {
+	works, cut, starts := history.Event{Op: history.OpWork}, history.Event{Op: history.OpFault}, history.Event{Op: history.OpStart}
+	for i, c := range []struct {
+		step string
+		h    history.Events
+		want bool
+	}{
+		{replica.Leader, history.Events{starts, works, cut, works}, true},
+		{replica.Leader, history.Events{starts, works, cut, starts, works}, false},
+		{replica.Standby, history.Events{starts, cut, works}, false},
+	} {
+		r := &harness.Result{History: c.h}
+		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: c.step}, Fault: fault.Fault{Effect: fault.Partition}}
+		if _, advice := describeApplication(r, verdict.Symptom{Kind: verdict.LateWork}); strings.HasPrefix(advice, "Stop") != c.want {
+			t.Errorf("%d: %s", i, advice)
 		}
 	}
 }

@@ -176,7 +176,7 @@ func (e *engine) workers(at harness.Placement) int {
 	case e.simulated():
 		return simulations
 	case e.replicas != nil:
-		return e.replicas.Workers(e.Scenario.Backend)
+		return e.replicas.Workers(e.Scenario)
 	case at == harness.Shared || e.subject.Program == nil:
 		return maxWorkers
 	}

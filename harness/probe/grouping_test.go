@@ -35,7 +35,7 @@ func lockProbes() []script.Probe {
 func applicationProbes() []script.Probe {
 	probes := []script.Probe{{Script: replica.InTurn}, {Script: replica.Together}}
 	for _, name := range []fault.Effect{fault.ResetRequest, fault.ErrorReply, fault.ConflictReply} {
-		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader, Index: replica.LockRequests}, Fault: fault.Fault{Effect: name}})
+		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader, Index: 1}, Fault: fault.Fault{Effect: name}})
 	}
 	return probes
 }

@@ -21,15 +21,15 @@ type labs struct {
 	lab     *harness.Lab
 	// serverLab, if set, has a second server, whose faults need not wait for the other probes.
 	serverLab *harness.Lab
-	// replicas replaces both if the subject is an application.
-	replicas *replica.Lab
+	// replicas is set if the subject is an application, whose probes each have a Lab of their own.
+	replicas *replica.Limiter
 }
 
 func newLabs(subject subjects.Subject, backendName string, backends []backend.Kind) labs {
 	l := labs{subject: subject, lab: &harness.Lab{Backends: backends}}
 	kind, _ := backend.Find(backends, backendName) // the first probe reports an error
 	if subject.Application != nil {
-		l.replicas = &replica.Lab{Application: subject.Application, Backends: backends, Busy: BusyHost()}
+		l.replicas = &replica.Limiter{Busy: BusyHost()}
 	} else if kind.Restarts != nil && kind.Restarts() { // so each Lab starts its own
 		l.serverLab = &harness.Lab{Backends: backends}
 	}
@@ -47,7 +47,7 @@ func (l labs) close() error {
 func (l labs) play(ctx context.Context, s scenario.Scenario, at harness.Placement, measures bool) (r *harness.Result, err error) {
 	switch {
 	case l.replicas != nil:
-		r, err = l.replicas.Play(ctx, s)
+		r, err = replica.Play(ctx, l.subject.Application, s, l.lab.Backends, l.replicas)
 	case l.serverLab != nil && disturbsServer(*s.Probe):
 		r, err = library.Play(ctx, l.serverLab, l.subject, s, at, measures)
 	default:

@@ -33,6 +33,10 @@ const (
 	clockSkew       disturbance = "clock"
 	serverDown      disturbance = "server"
 	serverBroken    disturbance = "server-contract"
+	// paused and orphaned are for applications. A replica that is slow to stop after a pause may well stop in time while
+	// it runs, and a container rules out orphans.
+	paused   disturbance = "paused"
+	orphaned disturbance = "orphaned"
 	// anyFault is the trigger of a symptom that does not depend on the kind of fault.
 	anyFault disturbance = "any"
 	// afterFault is that of a symptom which needs a continuation. The call is then its name.
@@ -73,6 +77,9 @@ func (m mechanism) sameCall(o mechanism) bool {
 	nextLease := func(m mechanism) bool { return m.call == script.StepRetry || m.call == script.StepReuse }
 	if general(m) || general(o) {
 		return true
+	}
+	if o.trigger == orphaned { // its advice, to accept the finding, is wrong for any other
+		return m.trigger == orphaned
 	}
 	return m.call == o.call || nextLease(m) && nextLease(o)
 }

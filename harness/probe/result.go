@@ -32,7 +32,7 @@ func judge(ctx context.Context, r *harness.Result) {
 		o.Status = harness.ProbeWarning
 	case len(v.Symptoms) > 0:
 		o.Status = harness.ProbeLimitation
-	default:
+	case o.Status != harness.ProbeNoTakeover:
 		o.Status = harness.ProbeOK
 	}
 }

@@ -22,7 +22,7 @@ func (m mechanism) describe(r *harness.Result, s verdict.Symptom) (title, advice
 	case p.Script == "": // a bare history does not name its script or its fault
 		return m.symptom.Describe().Title, ""
 	case r.Scenario.Application != nil:
-		return describeApplication(p, s)
+		return describeApplication(r, s)
 	}
 	return m.title(p), m.advice(p, s.Grade)
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -32,19 +33,28 @@ type environment struct {
 	variables []string          // of two with the same name, the later one counts
 }
 
-// newEnvironment returns the environment of a program that reaches the servers of w at addresses.
-func (w *world) newEnvironment(name string, addresses []string, access subjects.Credentials) (*environment, error) {
-	dir, address := filepath.Join(w.dir.Path(), name), cmp.Or(addresses...)
+// A site is what the environments of one probe have in common.
+type site struct {
+	app       *subjects.Application
+	scenario  scenario.Scenario
+	direct    subjects.Server // without any proxy
+	lock, dir string
+}
+
+// newEnvironment returns the environment of a program that reaches the server as via says.
+func (s *site) newEnvironment(name string, via subjects.Server) (*environment, error) {
+	addresses, access := via.Addresses, via.Credentials
+	dir, address := filepath.Join(s.dir, name), cmp.Or(addresses...)
 	host, port, _ := net.SplitHostPort(address) // both are empty without a server
 	e := &environment{values: map[string]string{
 		"address": address, "addresses": strings.Join(addresses, ","), "host": host, "port": port, "user": access.User,
-		"password": access.Password, "lock": w.lock, "namespace": w.namespace, "name": name, "dir": dir, "shared": w.dir.Path(),
+		"password": access.Password, "lock": s.lock, "namespace": via.Namespace, "name": name, "dir": dir, "shared": s.dir,
 		"kubeconfig": filepath.Join(dir, "kubeconfig"),
 	}}
-	tested := storeOf(w.scenario.Backend)
+	tested := storeOf(s.scenario.Backend)
 	e.values["url"] = e.expand(cmp.Or(tested.url, backend.TCPPrefix+"{address}"))
-	e.variables = slices.Concat(inheritedVariables(), closedVariables(e.values["kubeconfig"]), w.proxiedVariables(addresses))
-	home := filepath.Join(w.dir.Path(), "home") // shared, as it is by the processes of one user
+	e.variables = slices.Concat(inheritedVariables(), closedVariables(e.values["kubeconfig"]), s.proxiedVariables(addresses))
+	home := filepath.Join(s.dir, "home") // shared, as it is by the processes of one user
 	e.variables = append(e.variables, "HOME="+home)
 	for _, variable := range slices.Concat(ownVariables, tested.variables, tested.settings) {
 		e.variables = append(e.variables, e.expand(variable))
@@ -52,14 +62,14 @@ func (w *world) newEnvironment(name string, addresses []string, access subjects.
 	for name, value := range e.values {
 		e.variables = append(e.variables, "LOCKSIM_"+strings.ToUpper(name)+"="+value)
 	}
-	for _, variable := range w.app.Env {
+	for _, variable := range s.app.Env {
 		if strings.Contains(variable, "=") {
 			e.variables = append(e.variables, e.expand(variable))
 		} else {
-			e.variables = append(e.variables, variable+"="+w.proxied(os.Getenv(variable), addresses))
+			e.variables = append(e.variables, variable+"="+s.proxied(os.Getenv(variable), addresses))
 		}
 	}
-	config := kubeconfig(w.scenario.Backend, address, w.namespace, access)
+	config := kubeconfig(s.scenario.Backend, address, via.Namespace, access)
 	return e, errors.Join(os.MkdirAll(home, 0o700), os.Mkdir(dir, 0o700), os.WriteFile(e.values["kubeconfig"], config, 0o600))
 }
 
@@ -69,9 +79,9 @@ var ownVariables = []string{
 	"NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
 }
 
-// proxied returns text in which the address of each server of w is replaced by that of its proxy.
-func (w *world) proxied(text string, addresses []string) string {
-	for i, server := range backend.Addresses(w.instance, 0) {
+// proxied returns text in which the address of each server is replaced by that of its proxy.
+func (s *site) proxied(text string, addresses []string) string {
+	for i, server := range s.direct.Addresses {
 		spellings := regexp.QuoteMeta(server)
 		if host, port, _ := net.SplitHostPort(server); host == "localhost" || host == "127.0.0.1" {
 			spellings = `(?:localhost|127\.0\.0\.1):` + port
@@ -83,11 +93,11 @@ func (w *world) proxied(text string, addresses []string) string {
 	return text
 }
 
-// proxiedVariables returns the variables of this process that name a server of w, with its proxy in its place.
-func (w *world) proxiedVariables(addresses []string) (variables []string) {
+// proxiedVariables returns the variables of this process that name a server, with its element of addresses in its place.
+func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	for _, variable := range os.Environ() {
-		if changed := w.proxied(variable, addresses); changed != variable {
-			variables = append(variables, changed)
+		if s.proxied(variable, make([]string, len(addresses))) != variable {
+			variables = append(variables, s.proxied(variable, addresses))
 		}
 	}
 	return variables

@@ -16,12 +16,12 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// environmentOf returns the variables that the set-up of a gets on a backend. The
+// environmentOf returns the variables that a replica of a gets on a backend. The
 // variable FILES lists its home, and KUBECONFIG_TEXT has that file.
 func environmentOf(t *testing.T, backendName string, a subjects.Application) map[string]string {
 	file := filepath.Join(t.TempDir(), "env")
-	a.Command, a.Work = []string{"true"}, "tick"
-	a.Setup = `FILES=$(ls -A "$HOME" 2>&1) KUBECONFIG_TEXT=$(cat "$KUBECONFIG") env >` + file + "; false"
+	script := `FILES=$(ls -A "$HOME" 2>&1) KUBECONFIG_TEXT=$(cat "$KUBECONFIG") env >` + file + "; echo EADDRINUSE; false"
+	a.Command, a.Work = []string{"sh", "-c", script}, "tick"
 	server, err := backend.Find(nil, backend.TCPPrefix+startStore(t))
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func environmentOf(t *testing.T, backendName string, a subjects.Application) map
 	kind := backend.Kind{Name: backendName, Open: server.Open}
 	subject := subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a}
 	_, err = probe.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, probe.Config{Backends: []backend.Kind{kind}})
-	if err == nil || !strings.Contains(err.Error(), "set-up command failed") {
+	if err == nil || !strings.Contains(err.Error(), "collide on a port") { // which ends the run at once
 		t.Fatalf("got %v", err)
 	}
 	text, _ := os.ReadFile(file)

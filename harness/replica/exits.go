@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -33,12 +34,12 @@ type lifetime struct {
 	firstWork, lastWork int64
 }
 
-// lifetimes returns the processes that started before the first fault, and what they did until then.
+// lifetimes returns the processes that started before the first fault other than a crash, and what they did until then.
 func lifetimes(h history.Events) (all []*lifetime) {
 	current := map[int]*lifetime{}
 	for _, e := range h {
 		switch l := current[e.Client]; {
-		case e.Phase == history.Invoke:
+		case e.Op == history.OpFault && e.Fault.Effect != fault.Crash:
 			return all
 		case e.Op == history.OpStart:
 			current[e.Client] = &lifetime{process: process{e.Client, e.At}}
@@ -83,7 +84,7 @@ const abortedTransaction = "25P02"
 
 // failedOtherwise reports whether the last request that the store refused a process shows another cause for its
 // failure than a lock that is held: it was work, or it got an SQL error such as a deadlock.
-func (w *world) failedOtherwise(l *lifetime, requests []wire.Request) bool {
+func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
 		if !l.sent(q) || q.Releases != (wire.Hold{}) {
 			continue
@@ -92,32 +93,32 @@ func (w *world) failedOtherwise(l *lifetime, requests []wire.Request) bool {
 		isSQL := code != nil && !strings.Contains(q.Op, ".") // the errors of NATS are numbers too
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
-			return w.work.attempts(q)
+			return c.attempts(q)
 		case !isSQL || code[1] == abortedTransaction:
 		case slices.Contains(duplicateErrors, code[1]):
-			return q.Op != "INSERT" || w.work.attempts(q)
+			return q.Op != "INSERT" || c.attempts(q)
 		default:
-			return !slices.Contains(heldErrors, code[1]) || w.work.attempts(q)
+			return !slices.Contains(heldErrors, code[1]) || c.attempts(q)
 		}
 	}
 	return false
 }
 
 // heldOut reports whether the lock of another process can explain why l failed. One that still runs may work yet.
-func (w *world) heldOut(l *lifetime, all []*lifetime, requests []wire.Request) bool {
+func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Request) bool {
 	holds := func(o *lifetime) bool {
 		works := o.firstWork > 0 || o.exit.At == 0
 		return works && !o.failed() && l.overlaps(o)
 	}
-	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !w.failedOtherwise(l, requests)
+	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests)
 }
 
 // wasRefusedLock reports whether l has failed because the store refused its last request for a lock or a lease.
 // That needs no other evidence: the holder may have exited since, and a lease may outlast it.
-func (w *world) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
+func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
 		if l.sent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
-			return l.firstWork == 0 && q.Outcome() == wire.Refused && !w.failedOtherwise(l, requests)
+			return l.firstWork == 0 && q.Outcome() == wire.Refused && !c.failedOtherwise(l, requests)
 		}
 	}
 	return false
@@ -125,17 +126,17 @@ func (w *world) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 
 // failsIfHeld reports whether the first run shows that the program exits with an error while another holds the lock.
 // Every failure must be of that kind. A job must succeed once the lock is free, unless the store shows that it is not.
-func (w *world) failsIfHeld(h history.Events, job bool) bool {
-	all, requests := lifetimes(h), w.log.Since(0)
+func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job bool) bool {
+	all := lifetimes(h)
 	var failed, confirmed bool
 	for _, l := range all {
 		switch {
 		case !l.failed():
 			succeeded := l.firstWork > 0 || l.exit.Phase == history.OK
 			confirmed = confirmed || failed && succeeded
-		case w.wasRefusedLock(l, requests):
+		case c.wasRefusedLock(l, requests):
 			failed, confirmed = true, true
-		case w.heldOut(l, all, requests):
+		case c.heldOut(l, all, requests):
 			failed = failed || workedAt(all, l.exit.At) // or it may have waited for the lock, and failed with it
 		default:
 			return false
@@ -146,15 +147,15 @@ func (w *world) failsIfHeld(h history.Events, job bool) bool {
 
 // failsIfHeldLater is like failsIfHeld, for a later run of a job: in the first one, the second replica may have come
 // too late, or not have waited long enough to give up. Every failure must be of that kind, and one must show it.
-func (w *world) failsIfHeldLater(h history.Events, startup time.Duration) bool {
-	all, requests := lifetimes(h), w.log.Since(0)
+func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request, startup time.Duration) bool {
+	all := lifetimes(h)
 	shown := false
 	for _, l := range all {
 		switch {
 		case !l.failed():
-		case w.wasRefusedLock(l, requests):
+		case c.wasRefusedLock(l, requests):
 			shown = true
-		case w.heldOut(l, all, requests):
+		case c.heldOut(l, all, requests):
 			shown = shown || l.lostNoRace(all, startup)
 		default:
 			return false

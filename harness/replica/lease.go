@@ -9,30 +9,31 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/wire"
 )
 
 // leaseEvents returns the events by which leases begin, are renewed and end. h has the starts and the work.
-func (w *world) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
-	releases := &releaseFinder{history: h, asks: standbyRequests(h, requests), world: w, held: map[process][]wire.Hold{}}
+func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
+	releases := &releaseFinder{history: h, asks: standbyRequests(h, requests), classifier: c, held: map[process][]wire.Hold{}}
 	stated := map[string]time.Duration{} // the last duration of each Kubernetes Lease
 	for _, q := range requests {
 		if q.Delivered == 0 {
 			continue
 		}
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-		if w.ofLock.String() != "" { // or the lease may be that of anything else
+		if c.ofLock.String() != "" { // or the lease may be that of anything else
 			request.TTL = q.Lease
 		}
-		recorded := !q.Background && w.namesLock(q) // work that names the lock may renew it too
+		recorded := !q.Background && c.namesLock(q) // work that names the lock may renew it too
 		if recorded {
 			events = append(events, request)
 		}
 		claim := history.Event{At: request.At, Op: history.OpClaim, Phase: history.OK, Client: q.Client, Lock: "lock"}
 		lease := leaseWrite.FindStringSubmatch(q.Text)
 		if lease != nil {
-			claim.Lock = w.leaseName(lease[1])
+			claim.Lock = c.leaseName(lease[1])
 		}
 		switch outcome := q.Outcome(); {
 		case releases.isRelease(q):
@@ -60,15 +61,15 @@ func (w *world) leaseEvents(h history.Events, requests []wire.Request) (events h
 var leaseWrite = regexp.MustCompile(`^(?:create|update|patch|delete) leases (\S+)`)
 
 // leaseName returns the name of a Lease for the history. One that is masked gets a number, so that it differs from others.
-func (w *world) leaseName(name string) string {
-	masked := w.secrets.String(name)
+func (c *classifier) leaseName(name string) string {
+	masked := c.secrets.String(name)
 	if masked == name {
 		return name
 	}
-	if !slices.Contains(w.maskedLeases, name) {
-		w.maskedLeases = append(w.maskedLeases, name)
+	if !slices.Contains(c.maskedLeases, name) {
+		c.maskedLeases = append(c.maskedLeases, name)
 	}
-	return fmt.Sprintf("%s#%d", masked, slices.Index(w.maskedLeases, name)+1)
+	return fmt.Sprintf("%s#%d", masked, slices.Index(c.maskedLeases, name)+1)
 }
 
 // A process is one run of a replica's program.
@@ -91,7 +92,7 @@ func processAt(h history.Events, client int, at int64) process {
 // A releaseFinder finds the requests by which replicas give up their lock. A leader may delete other keys and take
 // other locks too, so only what another replica has asked for as a standby counts as the lock.
 type releaseFinder struct {
-	world   *world
+	*classifier
 	history history.Events
 	asks    []wire.Request // of standbys
 	held    map[process][]wire.Hold
@@ -105,13 +106,13 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if f.updateHolds(q) {
 		return true
 	}
-	if q.Deletes == nil || f.world.work.attempts(q) {
+	if q.Deletes == nil || f.attempts(q) {
 		return false
 	}
 	return f.standbyAsked(q.Client, func(ask wire.Request) bool {
 		// If the lock's name is unknown, only a write that the store has turned down shows it.
-		isLock := f.world.ofLock.String() != "" || ask.Outcome() == wire.Refused
-		return isLock && namesDeleted(ask.Text, q.Deletes) && f.world.isLockRequest(ask)
+		isLock := f.ofLock.String() != "" || ask.Outcome() == wire.Refused
+		return isLock && namesDeleted(ask.Text, q.Deletes) && f.isLockRequest(ask)
 	})
 }
 
@@ -161,7 +162,7 @@ func (f *releaseFinder) standbyAsked(client int, such func(wire.Request) bool) b
 
 // standbyRequests returns the requests that replicas sent before they first worked, without repetitions.
 func standbyRequests(h history.Events, requests []wire.Request) (asks []wire.Request) {
-	var works [load]time.Duration
+	var works [script.Roles]time.Duration
 	for i := range works {
 		works[i] = time.Duration(first(h, history.OpWork, i).At)
 	}
@@ -212,4 +213,14 @@ func renewalInterval(h history.Events, client int, began, last int64) history.Du
 		return 0
 	}
 	return history.Duration(max(longest, last-previous))
+}
+
+// first returns a client's first event with an operation, or the zero Event.
+func first(h history.Events, op history.Op, client int) history.Event {
+	for _, e := range h {
+		if e.Op == op && e.Client == client {
+			return e
+		}
+	}
+	return history.Event{}
 }

@@ -13,10 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -30,6 +32,12 @@ type elector struct {
 	drains bool
 	// fenced makes its work a write that the store refuses without the lock.
 	fenced bool
+	// fragile makes it give up its work, but not its lock, after one write has failed.
+	fragile bool
+	// resumes, if set, is how long after the loss of its lock it works again.
+	resumes time.Duration
+	// copies is for how long a standby needs its leader. If that goes earlier, it never takes over.
+	copies time.Duration
 }
 
 var electors = map[string]func(address, lock string){
@@ -38,6 +46,9 @@ var electors = map[string]func(address, lock string){
 	"overstays-known": elector{take: "SET", trusts: 3 * lease / 2}.run,
 	"drains":          elector{take: "SET", trusts: lease / 2, drains: true}.run,
 	"fenced":          elector{take: "SET", trusts: time.Hour, fenced: true}.run,
+	"fragile":         elector{take: "SET", trusts: lease / 2, fenced: true, fragile: true}.run,
+	"resumes":         elector{take: "SET", trusts: lease / 2, resumes: 6 * lease}.run,
+	"copies":          elector{take: "SET", trusts: lease / 2, copies: 5 * lease}.run,
 }
 
 func (e elector) run(address, lock string) {
@@ -47,17 +58,22 @@ func (e elector) run(address, lock string) {
 		reply, _ := ask(address, op, lock, strconv.Itoa(os.Getpid()), argument, "PX", strconv.FormatInt(lease.Milliseconds(), 10))
 		return reply == "+OK"
 	}
+	failed := false
 	work := func() {
-		if e.fenced {
-			call("FCALL", "tick")
-		} else {
+		if !e.fenced {
 			fmt.Println("tick")
+		} else if !failed {
+			failed = !call("FCALL", "tick") && e.fragile
 		}
 		time.Sleep(lease / 20)
 	}
-	renewed := time.Now()
+	renewed, waited := time.Now(), time.Duration(0)
 	for ; !call(e.take, "NX"); renewed = time.Now() {
 		time.Sleep(2 * lease)
+		waited += 2 * lease
+	}
+	if 0 < waited && waited < e.copies {
+		time.Sleep(time.Hour)
 	}
 	for time.Since(renewed) < e.trusts && len(stop) == 0 {
 		work()
@@ -67,6 +83,9 @@ func (e elector) run(address, lock string) {
 	}
 	call("DEL", "XX")
 	for end := time.Now().Add(lease / 2); e.drains && time.Now().Before(end); {
+		work()
+	}
+	for time.Sleep(e.resumes); e.resumes > 0; {
 		work()
 	}
 	os.Exit(1)
@@ -113,6 +132,52 @@ func TestLeaseEnds(t *testing.T) {
 			t.Errorf("the ttl is %s, and %s in the scenario", r.Params.TTL, r.Scenario.Application.TTL)
 		}
 	})
+}
+
+func TestLateEffects(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	store := startStore(t)
+	type test struct{ only, want string }
+	sideBySide(t, map[string]test{
+		"fragile": {"leader/3/error-reply", "leader/interrupted/stuck"},
+		"resumes": {"leader/0/partition", "leader/interrupted/late-work"},
+		"copies":  {"leader/0/crash", ""},
+	}, func(t *testing.T, program string, c test) {
+		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
+		s, err := run(t, backend.TCPPrefix+store, a, c.only)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, c.want)
+	})
+}
+
+const flockService = "exec 9>{shared}/lock; flock 9; while :; do echo tick; sleep 0.1 9>&-; done"
+
+func TestProbeWithoutTakeoverSaysSo(t *testing.T) {
+	t.Parallel()
+	s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}, "leader/0/crash", "leader/0/pause")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "")
+	if s.Count(harness.ProbeOK) != 1 || !strings.Contains(fmt.Sprint(s.NotTested), "a takeover during pause") {
+		t.Errorf("%d probes are ok; not tested: %v", s.Count(harness.ProbeOK), s.NotTested)
+	}
+}
+
+// The first run after the measurement has a leader that hangs, and the next one a set-up that is slow.
+func TestSlowStartCostsOneRun(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := subjects.Application{Command: []string{"sh", "-c", "[ -e {shared}/slow ] && sleep 600; " + flockService}, Work: "tick"}
+	a.Setup = "cd " + t.TempDir() + "; echo >>runs; case $(wc -l <runs) in 3) touch {shared}/slow;; [4-9]) sleep 25;; esac"
+	s, err := run(t, "none", a, "leader/0/terminate")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "")
 }
 
 func TestFailingJobs(t *testing.T) {

@@ -230,7 +230,7 @@ func TestOrphans(t *testing.T) {
 		if strings.Contains(program, "& "+loop) { // an idle child is watched for long
 			slow.Test(t)
 		}
-		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", program}, Work: "tick"}, "leader/0/crash", "leader/0/orphan")
+		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", program}, Work: "tick"}, "leader/0/crash", "leader/0/kill-main")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -311,8 +311,7 @@ func TestSecretInLockName(t *testing.T) {
 		t.Errorf("measured %+v", s.Profile)
 	}
 	// A replay has only the masked pattern.
-	lab := &replica.Lab{Application: &a}
-	r, err := lab.Play(t.Context(), s.Probes[0].Scenario)
+	r, err := replica.Play(t.Context(), &a, s.Probes[0].Scenario, nil, new(replica.Limiter))
 	if err != nil || len(r.Requests) == 0 {
 		t.Errorf("the replay found no requests of the lock: %v", err)
 	}

@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/wire"
 )
 
@@ -17,12 +19,23 @@ func pgMessage(kind byte, body string) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{kind}, uint32(4+len(body))), body...)
 }
 
-// converse returns a world with a conversation in its log. The nth line is at time n, and has the form
+// A conversation is some requests, with their classifier.
+type conversation struct {
+	*classifier
+	log *wire.Log
+}
+
+func (c conversation) failsIfHeld(h history.Events, job bool) bool {
+	return c.classifier.failsIfHeld(h, c.log.Since(0), job)
+}
+
+// converse returns a conversation. The nth line is at time n, and has the form
 // "CLIENT REQUEST -> REPLY". A request in lower case is for Redis, and has _ for the spaces of a script.
 // Any other is for PostgreSQL.
-func converse(work string, lines ...string) *world {
+func converse(work string, lines ...string) conversation {
 	var now time.Duration
-	w := &world{log: wire.NewLog(func() time.Duration { return now }, nil), work: newWorkFilter(work, history.Work{}), ofLock: regexp.MustCompile("")}
+	c, _ := newClassifier(work, history.Work{}, new(redact.Redactor))
+	w := conversation{c, wire.NewLog(func() time.Duration { return now }, nil)}
 	conns, status := map[int]*wire.Conn{}, "I"
 	for i, line := range lines {
 		now = time.Duration(i + 1)
@@ -138,9 +151,9 @@ func TestWorkExcludesRefusals(t *testing.T) {
 	} {
 		w, got := converse(c.pattern, c.lines...), false
 		for _, q := range w.log.Since(0) {
-			got = w.work.isWork(q)
+			got = w.isWork(q)
 		}
-		later := newWorkFilter(c.pattern, history.Work{Every: 1, AmbiguousWork: w.work.learned()})
+		later, _ := newClassifier(c.pattern, history.Work{Every: 1, AmbiguousWork: w.learned()}, w.secrets)
 		if again := later.isWork(w.log.Get(w.log.Last())); got != c.want || again != c.want {
 			t.Errorf("%s: got %t, and %t in a later run", name, got, again)
 		}
@@ -150,7 +163,7 @@ func TestWorkExcludesRefusals(t *testing.T) {
 func TestWorkExcludesRollbacks(t *testing.T) {
 	for end, want := range map[string]int{"0 COMMIT -> COMMIT": 1, "0 COMMIT -> ROLLBACK": 0, "0 ROLLBACK -> ROLLBACK": 0} {
 		w := converse("results", "0 BEGIN -> BEGIN", "0 INSERT INTO results VALUES (1) -> INSERT 0 1", end)
-		if got := withoutUndoneWork(history.Events{{At: 2, Op: history.OpWork}}, w.log.Since(0)); len(got) != want {
+		if got := w.withoutFalseWork(history.Events{{At: 2, Op: history.OpWork}}, w.log.Since(0)); len(got) != want {
 			t.Errorf("%s leaves %d units", end, len(got))
 		}
 	}
@@ -207,7 +220,28 @@ func TestFailsIfHeldInLaterRun(t *testing.T) {
 	}
 	race := history.Events{{Op: history.OpStart}, {Client: 1, Op: history.OpStart}, {At: 1, Op: history.OpWork}, fails(2)}
 	again := append(slices.Clone(race), history.Event{At: 3, Client: 1, Op: history.OpStart}, fails(4))
-	if w := converse("orders"); w.failsIfHeldLater(race, 0) || !w.failsIfHeldLater(again, 0) {
+	if w := converse("orders"); w.failsIfHeldLater(race, nil, 0) || !w.failsIfHeldLater(again, nil, 0) {
 		t.Error("a race at the start is not told from a failure during another's work")
+	}
+}
+
+func TestLockIsWhatKeepsStandbyWaiting(t *testing.T) {
+	const poll, lock = " SELECT leader FROM nodes -> SELECT 1", " SELECT pg_try_advisory_lock(1) -> "
+	for reply, want := range map[string]int{"f": 0, "t": 1} { // the line that is the lock's
+		c := converse("tick", "0"+lock+"t", "0"+poll, "1"+lock+reply, "1"+poll, "1"+poll, "1"+poll)
+		all := c.log.Since(0)
+		c.ofLock = regexp.MustCompile(c.lockPattern(all, all[2:]))
+		if c.classOf(all[want]) != fault.LockRequests || c.classOf(all[1-want]) != fault.WorkRequests {
+			t.Errorf("if the standby gets %s, the lock's requests are %s", reply, c.ofLock)
+		}
+	}
+}
+
+func TestLockInConfigMapIsNoWork(t *testing.T) {
+	c, _ := newClassifier("", history.Work{LockRequests: `leader(\s|$)`}, new(redact.Redactor))
+	for text, want := range map[string]bool{"update configmaps leader": false, "update configmaps other": true, "update pods leader": true} {
+		if got := c.attempts(wire.Request{Op: text[:strings.LastIndex(text, " ")], Text: text}); got != want {
+			t.Errorf("%s: got %t", text, got)
+		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
+const kubernetes = "kubernetes"
+
 // A store says how programs usually find a kind of server. Its variables are NAME=VALUE, with placeholders.
 type store struct {
 	url string

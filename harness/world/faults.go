@@ -14,20 +14,9 @@ import (
 // LiveKinds is like fault.ParseEffects for a subject on a real backend: "all" and the groups select the faults that can be
 // injected there. omitted has the others that they stand for.
 func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
-	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
+	lacks, err := Lacks(k, subject)
 	if err != nil {
 		return nil, nil, err
-	}
-	direct, own := !slices.Contains(listed, fault.Partition), External(subject)
-	lacks := live.Lacks{
-		live.Proxies:        direct,
-		live.Outages:        direct,
-		live.Link:           direct && own,
-		live.RequestLog:     direct && own,
-		live.Duplicates:     own && !k.Protocol.Repeats(),
-		live.Denials:        own && k.Protocol != live.HTTP1,
-		live.ServerRestarts: k.Restarts == nil || !k.Restarts(),
-		live.Failovers:      !slices.Contains(listed, fault.StoreFailover),
 	}
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
 		return lacks.Check(fault.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
@@ -38,4 +27,20 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	}
 	meant, err := fault.ParseEffects(faults, fault.Effects())
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
+}
+
+// Lacks returns what a subject lacks for faults on a backend, as far as that is known before it is opened.
+func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
+	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
+	direct, own := !slices.Contains(listed, fault.Partition), External(subject)
+	return live.Lacks{
+		live.Proxies:        direct,
+		live.Outages:        direct,
+		live.Link:           direct && own,
+		live.RequestLog:     direct && own,
+		live.Duplicates:     own && !k.Protocol.Repeats(),
+		live.Denials:        own && k.Protocol != live.HTTP1,
+		live.ServerRestarts: k.Restarts == nil || !k.Restarts(),
+		live.Failovers:      !slices.Contains(listed, fault.StoreFailover),
+	}, err
 }

@@ -44,7 +44,7 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	if s.instance.Address(0) != "" || !External(c.Subject) {
 		l.log = wire.NewLog(l.Now, c.OnRequest)
 	}
-	l.targets = live.Targets{Server: s.instance.Faults().Server(), CutConnections: len(c.Scenario.Plan) > 0}
+	l.targets = live.Targets{Server: s.instance.Faults().Server(), Classify: c.Classify, CutConnections: len(c.Scenario.Plan) > 0}
 	for i := 0; i < c.Scenario.Clients && err == nil; i++ {
 		err = l.addClient(ctx, uptime, shared)
 	}
@@ -83,6 +83,8 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 		clock = live.ClockConfig{Now: cmp.Or(uptime, clock.Now), Wall: time.Duration(l.started.UnixNano())}
 		s.program.described, s.program.lane.client = l.Subject.Program, i
 		s.program.fakeClock = slices.Contains(l.Skewed, i) || skewsWall(l.Scenario.Plan, i)
+	}
+	if l.Subject.Program != nil || l.Subject.Application != nil {
 		if err := s.fetchCredentials(ctx); err != nil {
 			return err
 		}
@@ -98,7 +100,8 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 func (l *Live) addProxies(s *slot) error {
 	addresses := backend.Addresses(l.instance, s.index)
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
-	if l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
+	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
+	if repeats || l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
 		config.Protocol = l.server.kind.Protocol
 	}
 	if External(l.Subject) || l.Log == LogTraffic && len(addresses) > 0 {
@@ -148,6 +151,8 @@ func (s *slot) target() live.Client {
 	c := live.Client{Proxies: s.proxies, Store: s.faults, Crash: func() { s.crash(nil) }}
 	c.Restart = func() { s.run.background.Go(s.restart) } // connecting is slow, and other faults must not wait for it
 	switch subject := s.run.Subject; {
+	case subject.Application != nil:
+		return s.replicaTarget()
 	case subject.Program != nil:
 		c.Clock = &s.program
 		if live.CanStop {
@@ -204,6 +209,9 @@ func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 func (l *Live) check(f fault.Fault) error {
 	if l.Subject.Program != nil && skewsWall(fault.Plan{f}, f.Target) {
 		return l.slots[f.Target].program.clockError()
+	}
+	if l.Subject.Application != nil && f.Target != fault.Store {
+		return cmp.Or(l.slots[f.Target].program.checkReplica(f), l.targets.Check(f))
 	}
 	return l.targets.Check(f)
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/live"
@@ -51,6 +52,14 @@ func (l *liveRun) Server() string { return l.Mask(l.instance.Describe()) }
 
 // Mask implements World.
 func (l *liveRun) Mask(text string) string { return l.secrets.String(text) }
+
+// replicaFault returns the fault of an application's probe, or the zero Fault.
+func (l *liveRun) replicaFault() fault.Fault {
+	if l.Subject.Application == nil {
+		return fault.Fault{}
+	}
+	return l.Scenario.Probe.Fault
+}
 
 // taskGroup is like a sync.WaitGroup, but Go may be called after wait, and then does nothing. A client
 // may crash just as the run ends.

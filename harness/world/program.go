@@ -94,6 +94,10 @@ func (p *programState) clockEnv() ([]string, error) {
 	if !p.fakeClock || p.described.SetsWallClock() || p.clockError() != nil {
 		return nil, nil
 	}
+	return p.fakeClockEnv()
+}
+
+func (p *programState) fakeClockEnv() ([]string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.wall == nil {

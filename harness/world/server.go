@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -37,6 +38,9 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	}
 	o := backend.Options{Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
 	o.ClockFaults = s.Probe != nil && subject.RealServer // a lock.Store never depends on the server's clock
+	if subject.Application != nil {                      // each probe has a server of its own
+		o.ClockFaults = s.Probe.Fault.Effect == fault.StoreClock
+	}
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()
 	}

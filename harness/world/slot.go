@@ -93,6 +93,9 @@ func (in *incarnation) openEndpoints(access subjects.Credentials) error {
 	if err != nil {
 		return err
 	}
+	if termination != nil {
+		termination.HTTP1 = l.replicaFault().AtRequest()
+	}
 	s := &in.server
 	*s = subjects.Server{Directory: backend.Directory(l.instance), Namespace: l.namespace, Lifetime: in.runtime.Context(), Credentials: access}
 	for _, p := range in.slot.proxies {

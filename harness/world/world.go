@@ -48,7 +48,9 @@ type Config struct {
 	Scenario scenario.Scenario
 	// Boot is called whenever a client starts. If it fails, so does the run.
 	Boot func(Machine) (Client, error)
-	Log  Log
+	// Classify is as in live.Targets.
+	Classify func(wire.Request) fault.Class
+	Log      Log
 	// OnRequest, if set, is called after each change of a logged request. It must not block.
 	OnRequest func()
 	// Skewed lists the clients whose wall clock may be offset, besides those of the scenario's plan. A program must
@@ -148,4 +150,6 @@ func OwnerIndex(owner string) *int {
 
 // External reports whether a subject is a client library or a program. It then reaches the server by itself, and the
 // harness does not see its goroutines.
-func External(s subjects.Subject) bool { return s.RealServer || s.Program != nil }
+func External(s subjects.Subject) bool {
+	return s.RealServer || s.Program != nil || s.Application != nil
+}

@@ -122,6 +122,9 @@ func workResumes(p *timeline.Pass) {
 		return
 	}
 	last, lastWork := time.Duration(0), min(0, len(p.Index.Events)-1) // at first, the start of the history
+	if len(p.Index.Events) > 0 {
+		last = p.Index.Events[0].Time() // no replica runs during the set-up
+	}
 	check := func(next time.Duration) {
 		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {

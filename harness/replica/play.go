@@ -1,0 +1,189 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/call"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/harness/world"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// Play plays the probe of s on a new server, and returns its unchecked record. Its status is harness.ProbeNotReached,
+// harness.ProbeNoTakeover or empty. The errors are those of harness.Lab.Run. A probe without a profile measures one, as
+// far as a run without faults can, and the record's scenario has that. A seed other than 0 delays the fault by a part
+// of a lease.
+func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *Limiter) (r *harness.Result, err error) {
+	g, err := newGroup(app, s)
+	if err != nil {
+		return nil, err
+	}
+	started, done := l.admit(ctx)
+	defer done()
+	dir, err := tempdir.New("replicas")
+	if err != nil {
+		return nil, err
+	}
+	g.started, g.dir = started, dir.Path()
+	lab := &harness.Lab{Backends: backends}
+	err = lab.Run(ctx, harness.Script{
+		Subject: subjects.Subject{Name: s.Subject, Application: app, RealServer: true}, Scenario: s, Fault: s.Probe.Fault,
+		Boot: g.boot, Classify: g.requests.classOf, Cold: true,
+		Play: func(d *harness.Driver) (err error) {
+			g.d = d
+			if g.measures() {
+				defer l.weigh()
+			}
+			r, err = g.generate()
+			return err
+		},
+	})
+	if s.Probe.Fault.Impact() == fault.Skews && errors.Is(err, harness.ErrSetup) {
+		err = faketime.Unsupportedf("the program does not run under libfaketime")
+	}
+	if err := errors.Join(err, lab.Close(), dir.Remove()); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+func newGroup(app *subjects.Application, s scenario.Scenario) (g *group, err error) {
+	switch {
+	case scenario.Simulated(s.Backend):
+		return nil, setupError("an application needs a real server; select one with --backend")
+	case app.Work == "" && s.Backend != kubernetes:
+		return nil, setupError("on this backend, --work must say which lines of output, or which requests, are work")
+	}
+	g = &group{probe: *s.Probe, lease: Params(s).TTL, site: site{app: app, scenario: s, lock: fmt.Sprintf("lock-%09d", rand.IntN(1e9))}}
+	g.secrets, g.advances = secretsOf(app), s.Probe.Profile.Work.Progress()
+	if g.requests, err = newClassifier(app.Work, s.Probe.Profile.Work, g.secrets); err != nil {
+		return nil, err
+	}
+	g.work = g.requests.pattern
+	return g, validate(g.probe)
+}
+
+// boot returns the replica of a machine. The world calls it once for each, in their order.
+func (g *group) boot(m world.Machine) (_ world.Client, err error) {
+	r := &replica{journal: &g.journal, index: m.Env().Client, host: m.(world.Host), command: g.app.Command, delay: restartDelay, wake: make(chan struct{}, 1)}
+	if g.probe.Profile.Work.Job {
+		r.delay = repeatDelay
+	}
+	g.replicas, g.direct = append(g.replicas, r), r.host.Direct()
+	r.env, err = g.newEnvironment(fmt.Sprintf("replica-%d", r.index), m.Env().Server)
+	return r, err
+}
+
+// generate is the generator: it runs the set-up command, and takes the probe's steps while the load runs.
+func (g *group) generate() (*harness.Result, error) {
+	env, err := g.newEnvironment("load", g.direct)
+	if err := cmp.Or(g.d.Err(), err); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(g.d.Context(), 10*firstStartLimit)
+	defer cancel()
+	if err := g.shell(ctx, env, g.app.Setup); err != nil {
+		return nil, setupError("the set-up command failed: %v%s%s", err, reduced, lastOutput("command", g.command.Load()))
+	}
+	g.command.Store(nil)
+	loading, stopLoad := context.WithCancel(g.d.Context())
+	defer g.d.Go(func() {
+		for g.app.Load != "" && loading.Err() == nil {
+			_ = g.shell(loading, env, g.app.Load) // a fault of the server may make it fail
+			g.d.Sleep(repeatDelay)
+		}
+	})()
+	defer stopLoad()
+	if g.measures() {
+		g.firstRun()
+	} else {
+		g.steps()
+	}
+	return g.record()
+}
+
+// shell runs a command beside the replicas, until it exits or ctx ends.
+func (g *group) shell(ctx context.Context, env *environment, line string) error {
+	if line == "" {
+		return nil
+	}
+	command, variables := env.command("sh", "-c", line)
+	p, err := live.StartProgram(command, variables, func(string) {})
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, p.Kill)()
+	g.command.CompareAndSwap(nil, p)
+	<-p.Done()
+	g.command.Store(p)
+	return p.Result()
+}
+
+// record returns the executor's record, with what the requests say about leases. It keeps the requests of the lock, and
+// those that a fault has hit.
+func (g *group) record() (*harness.Result, error) {
+	slow := errors.Is(g.stopped, errSlowStart)
+	if g.stopped != nil && !slow && !errors.Is(g.stopped, errStuck) {
+		return nil, g.stopped
+	}
+	g.scan()
+	r, c := g.d.Record(0, nil, false), g.requests
+	r.History = c.withoutFalseWork(r.History, r.Requests)
+	if g.measures() {
+		if err := g.measure(r); err != nil {
+			return nil, err
+		}
+	}
+	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
+		w.FailsIfHeld = true
+	}
+	r.History = append(r.History, c.leaseEvents(r.History, r.Requests)...)
+	call.Sort(r.History)
+	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.isLockRequest(q) && q.Fault == "" })
+	r.Scenario.Probe = new(g.probe)
+	p := Params(r.Scenario)
+	p.End, p.Stalls = r.Params.End, r.Params.Stalls
+	r.Params, r.Counters.Wall = p, p.End
+	worked := func(r *replica) bool { return r.status().progress > 0 }
+	switch {
+	case slow:
+		if !slices.ContainsFunc(g.replicas, worked) {
+			r.History = nil // there is nothing to check
+		}
+		r.History = append(r.History, history.Event{At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: errSlowStart.Error()})
+	case g.probe.HasFault() && !g.fired.Load():
+		r.Outcome.Status = harness.ProbeNotReached
+	case aimsAtTakeover(g.probe) && !slices.ContainsFunc(g.replicas[script.Contender:], worked):
+		r.Outcome.Status = harness.ProbeNoTakeover
+	}
+	return r, nil
+}
+
+// Params returns the parameters of the probe of s, apart from those that depend on its run. Its ttl is the lease that the
+// program's requests state, or else the one that is declared. Without either it only sets the pace: it is the longer of
+// the ttl of s and the time of a takeover, and the contract declares no lease.
+func Params(s scenario.Scenario) history.Params {
+	m := s.Probe.Profile
+	ttl, contract := max(s.TTL, m.Takeover), history.Contract{}
+	switch {
+	case m.Deadline:
+		ttl, contract.Lease = m.Lease, history.Renewed
+	case s.Application != nil && s.Application.TTL > 0:
+		ttl, contract.Lease = s.Application.TTL, history.Renewed
+	}
+	return history.Params{TTL: ttl.D(), Contract: contract, Clients: script.Roles, Profile: &m, Strict: s.Probe.Strict, RequestTimeout: ttl.D()}
+}
