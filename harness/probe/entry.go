@@ -39,7 +39,7 @@ type entry struct {
 // A run is one result of a probe.
 type run struct {
 	*harness.Result
-	// overloaded is set for a repetition during an overload, in which any timeout would recur.
+	// overloaded is set for a repetition during an overload, in which any timeout would recur. It is made up for.
 	overloaded bool
 }
 
@@ -53,15 +53,15 @@ func (r run) decided() bool {
 	return r.counts() && !slices.ContainsFunc(r.Verdict.Symptoms, isUndecided)
 }
 
-// countUndecided returns the number of runs that can neither confirm nor refute a symptom.
+// countUndecided returns the number of runs that decided nothing.
 func countUndecided(runs []run) int {
-	return len(filter(runs, func(r run) bool { return !r.decided() || r.overloaded }))
+	return len(filter(runs, func(r run) bool { return !r.decided() }))
 }
 
 // usedUp reports whether no further run follows these.
 func usedUp(runs []run) bool {
-	undecided := countUndecided(runs)
-	return undecided >= maxUndecided || len(runs)-undecided >= maxDecided
+	decided := filter(runs, func(r run) bool { return r.decided() && !r.overloaded })
+	return countUndecided(runs) >= maxUndecided || len(decided) >= maxDecided
 }
 
 // add adds a run, and returns the failures that it is the first to show.

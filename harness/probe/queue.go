@@ -31,6 +31,8 @@ type job struct {
 	retries int
 	// blocks keeps the jobs behind it from starting first.
 	blocks bool
+	// avoidsOverload keeps it from starting during an overload.
+	avoidsOverload bool
 	// wanted, if set, is asked just before the job starts, and may drop it.
 	wanted func() bool
 	// play runs on a goroutine of its own. done gets its results on the queue's goroutine.
@@ -103,7 +105,7 @@ func (q *queue) step(ctx context.Context) error {
 func (q *queue) admits(j *job) bool {
 	all := len(q.completions)
 	switch {
-	case q.running[j.lane] >= j.limit:
+	case q.running[j.lane] >= j.limit, j.avoidsOverload && q.window.overloaded():
 		return false
 	case j.retries > 0 && all >= max(1, j.limit>>j.retries):
 		return false

@@ -31,7 +31,10 @@ func (e *engine) enqueue(x *entry) {
 	at, part, retries := e.placement, firstRuns, countUndecided(x.runs)
 	switch {
 	case slices.ContainsFunc(x.failures, (*failure).needsRepetition):
-		at, part, retries = harness.Fresh, confirmations, max(0, retries-1)
+		at, part = harness.Fresh, confirmations
+		if retries < maxUndecided-1 { // only its last chance waits until few others run
+			retries = 0
+		}
 	case retries > 1:
 		at, part = harness.Reused, retriedRuns
 	case retries > 0:
@@ -49,7 +52,7 @@ func (e *engine) enqueue(x *entry) {
 		j.lane, j.limit = processLane, e.workers(harness.Reused)
 	}
 	j.order, j.retries, j.wanted = append([]int{part}, x.order...), retries, func() bool { return e.stillWanted(x) }
-	x.job = j
+	x.job, j.avoidsOverload = j, at == harness.Fresh
 	e.queue.push(j)
 }
 

@@ -60,6 +60,7 @@ func TestRepetition(t *testing.T) {
 		"only stalls":                {[]staged{stall, stall, stall, stall}, verdict.Unknown, "", "two holders in 1 probe"},
 		"stalls are made up for":     {[]staged{stuck, stall, stall, stuck}, verdict.Violation, "stuck", "two holders in 1 probe"},
 		"overload confirms nothing":  {[]staged{stuck, overload, clean, clean}, verdict.Unknown, "", "stuck in 1 probe"},
+		"overloads are made up for":  {[]staged{stuck, overload, overload, overload, overload, stuck}, verdict.Violation, "stuck", ""},
 		"graver when repeated":       {[]staged{showing(fails), showing(two, fails), showing(two)}, verdict.Violation, "two-holders call-fails", ""},
 		"timeout before a violation": {[]staged{showing(timeout, fails), clean, clean}, verdict.Violation, "call-fails", "stuck in 1 probe"},
 		"timeout after a violation":  {[]staged{showing(two, timeout), showing(two), showing(two)}, verdict.Violation, "two-holders", "stuck in 1 probe"},
