@@ -133,6 +133,8 @@ func ParseRate(s string) (int64, error) {
 	unit, places := "%", 4
 	if strings.HasSuffix(s, "ppm") {
 		unit, places = "ppm", 0
+	} else if !strings.HasSuffix(s, unit) && s != "0" {
+		return 0, fmt.Errorf("%q is not a rate, such as +5%% or -200ppm", s)
 	}
 	n, err := parseDecimal(s, unit, places)
 	if n < minRate || n > maxRate {

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed/local"
@@ -58,7 +59,7 @@ func shortSweep(t *testing.T, subject string, seeds int) search.Sweep {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds := slices.DeleteFunc(fault.Effects(), fault.Effect.NeedsProtocol)
+	kinds := slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return sim.Check(fault.Forms(e)[0]) != nil })
 	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: kinds, Duration: scenario.Duration(10 * time.Second)}
 	return search.Sweep{Subject: lock, Base: base.WithDefaults(), First: 1, Seeds: seeds}
 }

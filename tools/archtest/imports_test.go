@@ -141,7 +141,7 @@ func TestImportsFindsViolations(t *testing.T) {
 		{"harness/x.go", module + "/report", "upward"},
 		{"harness/x.go", porcupine, "only linearizability"},
 		{"harness/x_test.go", porcupine, "only linearizability"},
-		{"report/x.go", module + "/sim", "report must not import"},
+		{"report/x.go", module + "/live", "report must not import"},
 		{"report/x_test.go", module + "/cmd/locksim", "commands"},
 		{"testbed/x.go", module + "/bench", "upward"},
 		{"bench/x.go", module + "/cmd/internal/cli", "commands"},
