@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/report/story"
 )
 
@@ -95,6 +96,9 @@ func (t *timeline) frame(f finding.Finding, limit int) (events []*history.Event)
 	if f.Symptom.Kind != "" {
 		from, to = f.Interval()
 		t.Symptom = &interval{f.Symptom.At, min(to, f.Symptom.At+f.Symptom.Size)}
+		if f.Symptom.Kind == verdict.LateWork { // which is found at its last unit
+			t.Symptom = &interval{f.Symptom.At - f.Symptom.Size, f.Symptom.At}
+		}
 	}
 	margin := cmp.Or((to-from)/3, ttl)
 	t.View = interval{max(t.Drawn.From, from-margin), min(t.Drawn.To, to+margin)}

@@ -18,7 +18,7 @@ type Finding struct {
 	Also     []string
 	// Title describes the finding in one line. Advice, if set, says what to do about it.
 	Title, Advice string
-	Grade         Grade
+	Grade         verdict.Grade
 
 	// Run is the run that shows the finding most clearly. Symptom is what the checker found in it: the rule, the
 	// time, and the events of Run.History that it cites.
@@ -42,7 +42,9 @@ type Finding struct {
 }
 
 // Fails reports whether the finding makes the verdict a violation.
-func (f Finding) Fails() bool { return f.Grade == Violation && !f.Accepted && !f.Unconfirmed }
+func (f Finding) Fails() bool {
+	return f.Grade == verdict.GradeViolation && !f.Accepted && !f.Unconfirmed
+}
 
 // IDs returns ID and Also, which a baseline needs to accept the finding.
 func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
@@ -73,19 +75,6 @@ func (f Finding) Interval() (from, to time.Duration) {
 	}
 	return from, to
 }
-
-// Grade says how grave a finding is.
-type Grade = verdict.Grade
-
-// The grades, from the gravest. Only a violation fails a run.
-const (
-	Violation  = verdict.GradeViolation
-	Warning    = verdict.GradeWarning
-	Limitation = verdict.GradeLimitation
-)
-
-// GradeOf returns the grade of a symptom.
-func GradeOf(s verdict.Symptom) Grade { return s.Grade }
 
 // OfRun returns the finding of a random run that did not pass: the property that decides its verdict, accompanied by
 // the others that it violates. The finding is unconfirmed if the checker could not decide that property.

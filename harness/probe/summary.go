@@ -95,14 +95,14 @@ func (c Coverage) String() string {
 // Finding and Grade are those of package finding.
 type (
 	Finding = finding.Finding
-	Grade   = finding.Grade
+	Grade   = verdict.Grade
 )
 
 // The grades.
 const (
-	Violation  = finding.Violation
-	Warning    = finding.Warning
-	Limitation = finding.Limitation
+	Violation  = verdict.GradeViolation
+	Warning    = verdict.GradeWarning
+	Limitation = verdict.GradeLimitation
 )
 
 // NotTested is a fault or script that was left out.

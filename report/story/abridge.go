@@ -119,9 +119,11 @@ func rank(lines []*Line) []int {
 		switch {
 		case l.essential():
 			ranks[i] = essential
+		case l.shows(history.OpFault) && l.event.Phase == history.OK: // a run may have many
+			ranks[i] = turning
 		case l.Faulted, l.late && isNew[i]:
 			ranks[i] = deciding
-		case l.changes, isNew[i] && begun && !l.shows(history.OpOutput):
+		case l.changes, l.shows(history.OpWork) && l.repeats > 0, isNew[i] && begun && !l.shows(history.OpOutput):
 			ranks[i] = turning
 		case isNew[i]:
 			ranks[i] = novel
