@@ -294,8 +294,8 @@ func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
 		m.trigger = canceledCall
 	case f.Impact() == fault.Pauses:
 		m.trigger = paused
-	case f.Impact() == fault.Outage:
-		m.trigger = interruptedCall
+	case f.Target == fault.Store: // it hits the leader too, and mostly shows what a partition of that does
+		m.call = replica.Leader
 	}
 	return m
 }

@@ -62,7 +62,7 @@ var applications = []lock{
 				"3.4.16 is from 2021; the script shows the same with etcdctl 3.7.5.",
 		}, {
 			Title:    "A waiter whose session has expired starts its command without the lock (fixed since)",
-			Findings: []string{"standby/(interrupted|paused)/late-work"},
+			Findings: []string{"standby/(interrupted|paused|late)/late-work"},
 			Cause:    "`Mutex.Lock` returns when all older keys are gone, and does not check that its own key still exists.",
 			Script:   "expired_waiter.py",
 			Status:   reported, Source: "https://github.com/etcd-io/etcd/pull/11408", Report: "etcdctl-expired-waiter.md",
