@@ -190,6 +190,8 @@ func (r *replica) status() state {
 
 // runs reports whether r has a process, or the children of one.
 func (r *replica) runs() bool {
+	r.starting.Lock() // a process may print before launch has stored it
+	defer r.starting.Unlock()
 	p := r.process.Load()
 	if p == nil {
 		return false

@@ -229,7 +229,7 @@ func TestLockIsWhatKeepsStandbyWaiting(t *testing.T) {
 	const poll, lock = " SELECT leader FROM nodes -> SELECT 1", " SELECT pg_try_advisory_lock(1) -> "
 	for reply, want := range map[string]int{"f": 0, "t": 1} { // the line that is the lock's
 		c := converse("tick", "0"+lock+"t", "0"+poll, "1"+lock+reply, "1"+poll, "1"+poll, "1"+poll)
-		all := c.log.Since(0)
+		all := slices.DeleteFunc(c.log.Since(0), func(q wire.Request) bool { return q.Background })
 		c.ofLock = regexp.MustCompile(c.lockPattern(all, all[2:]))
 		if c.classOf(all[want]) != fault.LockRequests || c.classOf(all[1-want]) != fault.WorkRequests {
 			t.Errorf("if the standby gets %s, the lock's requests are %s", reply, c.ofLock)
