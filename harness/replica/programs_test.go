@@ -97,7 +97,7 @@ func checkKinds(t *testing.T, s *probe.Summary, want string) {
 	skipIfStalled(t, s)
 	status, why := s.Verdict()
 	if got := violations(s); !strings.HasSuffix(got, want) || want == "" && status != verdict.OK {
-		t.Fatalf("got %q, %s %s; want %q", got, status, why, want)
+		t.Fatalf("got %q, %s %s; want %q; measured %+v", got, status, why, want, s.Profile)
 	}
 }
 

@@ -272,6 +272,11 @@ func (l *Live) Close() error {
 	l.stop(errOver)
 	l.background.wait()
 	l.stalls.Close()
+	for _, s := range l.slots { // on a busy host, this alone may take longer than the timeout
+		if process := s.program.ownProcess(); process != nil && l.Subject.Application != nil {
+			process.Kill()
+		}
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	var hangs, err error
