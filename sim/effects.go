@@ -7,12 +7,14 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// effect is how the simulator implements a fault.Effect. It has one of the two functions.
+// effect is how the simulator implements a fault.Effect. It has onMessage, or else apply, onArrival or both.
 type effect struct {
 	// apply begins (sign +1) or ends (-1) a fault. Faults may overlap, so their state is a sum or a count.
 	apply func(w *World, p *activeFault, sign int)
 	// onMessage acts on a message that the fault has picked. It returns false if the message goes on.
 	onMessage func(w *World, p *activeFault, ev *event) (taken bool)
+	// onArrival gets each request that reaches the store while the fault lasts. It returns false if the store is to serve it.
+	onArrival func(s *server, ev *event) (taken bool)
 	// needsVersions makes the store keep old versions for the fault's Amount.
 	needsVersions bool
 }
@@ -71,9 +73,9 @@ var effects = map[fault.Effect]effect{
 	}, (*Node).resume),
 	fault.Crash: between((*Node).crash, (*Node).restart),
 
-	fault.StoreDown:     {apply: func(w *World, _ *activeFault, sign int) { w.store.outage(&w.store.down, sign) }},
-	fault.StoreRestart:  {apply: func(w *World, _ *activeFault, sign int) { w.store.stop(&w.store.restarting, sign) }},
-	fault.StoreFailover: {apply: func(w *World, _ *activeFault, sign int) { w.store.stop(&w.store.failing, sign) }},
+	fault.StoreDown:     {apply: goDown},
+	fault.StoreRestart:  {apply: restart},
+	fault.StoreFailover: {apply: failOver, onArrival: (*server).inFailover},
 	fault.StaleRead:     {apply: serveStale, needsVersions: true},
 	fault.LostWrite:     {apply: func(w *World, p *activeFault, _ int) { w.store.rollBack(time.Duration(p.Amount)) }, needsVersions: true},
 	fault.ForeignRecord: {apply: func(w *World, p *activeFault, sign int) { w.store.foreign(p, sign) }},
@@ -115,6 +117,26 @@ func holdMessage(_ *World, p *activeFault, ev *event) bool {
 
 func shiftWall(n *Node, p *activeFault, sign int) {
 	n.clock.wall += time.Duration(int64(sign) * p.Amount)
+}
+
+func goDown(w *World, _ *activeFault, sign int) {
+	w.store.down += sign
+	w.store.resume()
+}
+
+func restart(w *World, p *activeFault, sign int) {
+	w.store.restarting += sign
+	failOver(w, p, sign)
+}
+
+// failOver begins by breaking all connections.
+func failOver(w *World, _ *activeFault, sign int) {
+	if sign < 0 {
+		w.store.resume()
+		return
+	}
+	w.store.brokenAt = w.now
+	w.store.breakConnections()
 }
 
 func serveStale(w *World, p *activeFault, sign int) {

@@ -249,6 +249,9 @@ func (w *World) fire(p *activeFault) {
 		w.counters.Firings++
 		w.tracef("fire %s", &p.Fault)
 	}
+	if p.onArrival != nil {
+		w.store.active = append(w.store.active, p)
+	}
 	if p.apply != nil {
 		p.apply(w, p, +1)
 	}
@@ -280,6 +283,9 @@ func (w *World) endFault(p *activeFault) {
 	}
 	w.mix(uint64(w.now) + uint64(p.index))
 	w.firings[p.firing].Until = w.now
+	if p.onArrival != nil {
+		w.store.active = without(w.store.active, p)
+	}
 	if p.apply != nil && p.Span() != fault.Instant {
 		p.apply(w, p, -1)
 	}

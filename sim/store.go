@@ -24,7 +24,7 @@ type server struct {
 
 	down       int
 	restarting int
-	failing    int            // in failover
+	active     []*activeFault // with an effect.onArrival
 	armed      []*activeFault // that act on arriving requests
 	stale      []time.Duration
 	brokenAt   time.Duration // requests that departed before are lost; -1: none

@@ -32,8 +32,7 @@ func (s *server) admit(ev *event) bool {
 		w.counters.Refused++
 		s.answer(ev, lock.Record{}, errRestart)
 		return false
-	case s.failing > 0:
-		s.inFailover(ev)
+	case slices.ContainsFunc(s.active, func(p *activeFault) bool { return p.onArrival(s, ev) }):
 		return false
 	case c.answered && errors.Is(c.err, errDenied):
 		// If permission was denied, it is denied for duplicates of the request too.
@@ -51,30 +50,20 @@ func (s *server) admit(ev *event) bool {
 	return !taken
 }
 
-// outage adds sign to one of the counts of faults during which the store does not serve.
-func (s *server) outage(count *int, sign int) {
-	*count += sign
-	if sign < 0 && s.down == 0 && s.restarting == 0 {
+// resume answers the Waits that an outage has held up, unless one still lasts.
+func (s *server) resume() {
+	if s.down == 0 && s.restarting == 0 {
 		s.notifyAll()
-	}
-}
-
-// stop is like outage, for a fault that begins by breaking all connections.
-func (s *server) stop(count *int, sign int) {
-	s.outage(count, sign)
-	if sign > 0 {
-		s.brokenAt = s.w.now
-		s.breakConnections()
 	}
 }
 
 // inFailover may or may not apply a request, and never answers: the old leader may have replicated
 // it before it crashed.
-func (s *server) inFailover(ev *event) {
+func (s *server) inFailover(ev *event) (taken bool) {
 	w, c := s.w, ev.call
 	if w.choose(w.failover, 2) == 0 {
 		w.lose(ev, &w.counters.LostRequests)
-		return
+		return true
 	}
 	if c.kind != opWait && c.kind != opGet {
 		e := s.entry(c.key)
@@ -82,6 +71,7 @@ func (s *server) inFailover(ev *event) {
 		w.mix(e.hash + s.counter)
 	}
 	w.lose(ev, &w.counters.LostReplies)
+	return true
 }
 
 // breakConnections ends every Wait with an indefinite error.
