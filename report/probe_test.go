@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
@@ -173,9 +174,9 @@ func probeSummary() *probe.Summary {
 	plain.take(1, 1, script.Victim)
 	missed := newProbeScript(script.StepAcquire, 2, "lose-reply", harness.ProbeNotReached)
 	missed.Outcome.Reason = "c0 did not send that request"
-	finding := func(id, title string, r *harness.Result) probe.Finding {
-		grade := map[harness.ProbeStatus]probe.Grade{harness.ProbeWarning: probe.Warning, harness.ProbeLimitation: probe.Limitation}[r.Outcome.Status]
-		return probe.Finding{ID: id, Title: title, Grade: grade, Run: r, Probes: []*harness.Result{r}, Symptom: r.Verdict.Symptoms[0], Shown: 3, Runs: 3}
+	found := func(id, title string, r *harness.Result) finding.Finding {
+		grade := map[harness.ProbeStatus]verdict.Grade{harness.ProbeWarning: probe.Warning, harness.ProbeLimitation: probe.Limitation}[r.Outcome.Status]
+		return finding.Finding{ID: id, Title: title, Grade: grade, Run: r, Probes: []*harness.Result{r}, Symptom: r.Verdict.Symptoms[0], Shown: 3, Runs: 3}
 	}
 	s := &probe.Summary{
 		Scenario: late.Scenario, Library: "mylock 1.0", Server: "Redis 7.0", Planned: 8, Wall: 12 * time.Second,
@@ -185,12 +186,12 @@ func probeSummary() *probe.Summary {
 		},
 		Calls:  []probe.Call{{Step: "acquire", Ops: []string{"SETNX", "PEXPIRE"}}, {Step: "hold"}, {Step: "release", Ops: []string{"GET", "DEL"}}},
 		Probes: []*harness.Result{plain.done(), stopped, longer, stuck, missed.done(), paused, dropped, late},
-		Findings: []probe.Finding{
-			finding("release/late/two-holders", "A late release removes the next holder's lock", late),
-			finding("acquire/crash/stuck", "A crash during acquire leaves the lock held for ever", stuck),
-			finding(stopped.Scenario.Probe.Name()+"/no-fault/two-holders", "Two holders, without any fault", stopped),
-			finding("lock/any/lease-dropped", "A brief fault costs the holder its lease", dropped),
-			finding("hold/stale-holder", "A holder outlives its lease", paused),
+		Findings: []finding.Finding{
+			found("release/late/two-holders", "A late release removes the next holder's lock", late),
+			found("acquire/crash/stuck", "A crash during acquire leaves the lock held for ever", stuck),
+			found(stopped.Scenario.Probe.Name()+"/no-fault/two-holders", "Two holders, without any fault", stopped),
+			found("lock/any/lease-dropped", "A brief fault costs the holder its lease", dropped),
+			found("hold/stale-holder", "A holder outlives its lease", paused),
 		},
 		NotTested: []probe.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
 		Seen:      []string{"two holders in 1 probe, which is a limitation of this lock"},
@@ -400,7 +401,7 @@ func TestPageOfManyProbesIsSmall(t *testing.T) {
 		p.Point.Index, p.Fault.Effect, r.Scenario.Probe = 1+i%41, fault.Effects()[i%28], &p
 		s.Probes = append(s.Probes, &r)
 		if len(s.Findings) < findings {
-			s.Findings = append(s.Findings, probe.Finding{Title: "A late release", Run: &r, Probes: []*harness.Result{&r}, Symptom: r.Verdict.Symptoms[0]})
+			s.Findings = append(s.Findings, finding.Finding{Title: "A late release", Run: &r, Probes: []*harness.Result{&r}, Symptom: r.Verdict.Symptoms[0]})
 		}
 	}
 	page := probePageText(t, s)

@@ -28,7 +28,7 @@ type Summary struct {
 	// probe that was repeated, it is the run that decided the status. Any other runs that findings show follow.
 	Probes []*harness.Result
 	// Findings are ordered with violations first.
-	Findings []Finding
+	Findings []finding.Finding
 	// Coverage says how deep the probes went.
 	Coverage Coverage
 	// Seen has a line for each kind of harm that was seen, but that no violation among Findings shows.
@@ -92,12 +92,6 @@ func (c Coverage) String() string {
 	return text
 }
 
-// Finding and Grade are those of package finding.
-type (
-	Finding = finding.Finding
-	Grade   = verdict.Grade
-)
-
 // The grades.
 const (
 	Violation  = verdict.GradeViolation
@@ -127,13 +121,13 @@ func (s *Summary) Count(status harness.ProbeStatus) int {
 // OK, or Unknown with the reason if too little was tested.
 func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	switch {
-	case slices.ContainsFunc(s.Findings, Finding.Fails):
+	case slices.ContainsFunc(s.Findings, finding.Finding.Fails):
 		return verdict.Violation, ""
 	case s.Interrupted:
 		return verdict.Unknown, "interrupted"
 	case s.Incomplete != "":
 		return verdict.Unknown, s.Incomplete
-	case slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Unconfirmed }):
+	case slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Unconfirmed }):
 		return verdict.Unknown, "a finding is unconfirmed"
 	}
 	reached := map[script.Point]bool{}

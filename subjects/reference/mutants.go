@@ -54,7 +54,7 @@ func Mutants() []subjects.Subject {
 			return newLocker(env, &deletionIgnoringStore{Store: env.Store}, env.Runtime, plain)
 		}),
 		inside("lease-from-reply", "counts its lease from the reply instead of the request", "mutual-exclusion"),
-		inside("no-local-end", "believes in its lease until the store says otherwise", "mutual-exclusion"),
+		inside("no-local-end", "relies on its lease until the store says otherwise", "mutual-exclusion"),
 		inside("no-drift-margin", "assumes that all clocks run at the same rate", "mutual-exclusion"),
 		inside("early-takeover", "takes over after half a lease", "mutual-exclusion"),
 		inside("beat-ignored", "does not notice that a holder renews", "mutual-exclusion"),

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
@@ -50,7 +51,9 @@ func TestProbeFindsGetPutRaceOnNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := probeOn(t, subject, "nats", "acquire/2/delay-request/cuts-in", "acquire/2/delay-request")
-	if !slices.ContainsFunc(s.Findings, func(f probe.Finding) bool { return f.Kind == "acquire/late/two-holders" && f.Grade == probe.Violation }) {
+	if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
+		return f.Kind == "acquire/late/two-holders" && f.Grade == probe.Violation
+	}) {
 		t.Errorf("findings: %+v", s.Findings)
 	}
 }
