@@ -102,7 +102,7 @@ func TestParseErrors(t *testing.T) {
 		{"5s +1s pause c1 80ms", "unexpected"},
 		{"5s +1s clock-rate c1 0ppm", "Amount: 0ppm is invalid; clock-rate takes -990000ppm to +10000000ppm, but not 0"},
 		{"5s +1s clock-rate c1 -100%", "out of range"},
-		{"5s +1s clock-rate c1 5", "\"5\" is not a decimal number"},
+		{"5s +1s clock-rate c1 5", "\"5\" is not a rate"},
 		{"5s +1s error-reply store 100.1%", "out of range"},
 		{"5s +1s error-reply store 0.01%", "decimal places"},
 		{"5s +1s latency c1 80ms deletes", "want [START]"},

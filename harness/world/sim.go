@@ -17,7 +17,6 @@ type Sim struct {
 	*sim.World
 	config Config
 	log    *wire.Log
-	ctx    context.Context
 	fail   context.CancelCauseFunc
 	facts  Facts
 }
@@ -35,7 +34,6 @@ func NewSim(c Config, stuckAfter time.Duration) (_ *Sim, err error) {
 	if w.World, err = sim.New(config); err != nil {
 		return nil, err
 	}
-	w.ctx, w.fail = context.WithCancelCause(context.Background())
 	w.OnTamper(func(x sim.Tamper) { w.facts.Tampered = append(w.facts.Tampered, x) })
 	w.OnWrite(func(x sim.Write) { w.facts.Writes = append(w.facts.Writes, x) })
 	if c.Log != LogNothing {
@@ -67,12 +65,14 @@ const ctxCheckInterval = 5 * time.Minute
 // sim.ErrStuck and main never returns.
 func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime)) error {
 	s := w.config.Scenario
+	running, fail := context.WithCancelCause(ctx)
+	w.fail = fail
 	node, returned := w.Node(s.Clients), false
 	node.Go(func() {
 		for i := range s.Clients {
 			w.startClient(i)
 		}
-		main(w.ctx, node.Runtime())
+		main(running, node.Runtime())
 		returned = true
 		w.Stop()
 	})
@@ -82,7 +82,7 @@ func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime))
 	// More clients and shorter leases mean more work in the same time. The step has no effect on the run.
 	step := max(time.Millisecond, min(ctxCheckInterval, 100*s.TTL.D())/time.Duration(s.Clients))
 	for !returned {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil { // main may sleep until the next event of its own
 			w.Fail(context.Cause(ctx))
 		}
 		if err := w.World.Run(w.Now() + step); err != nil {
@@ -140,6 +140,7 @@ func (w *Sim) Facts() Facts {
 // Close implements World.
 func (w *Sim) Close() error {
 	w.World.Close()
+	w.fail(errOver)
 	return nil
 }
 
