@@ -205,3 +205,19 @@ func TestFailingJobs(t *testing.T) {
 		}
 	})
 }
+
+// After the measurement, the first replica gives up its lock before the fault. That used to pass as a takeover.
+func TestFaultAtFormerLeaderIsNotReached(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const resigns = "rmdir {shared}/resign 2>/dev/null && { for i in 1 2 3; do sleep 0.1; echo tick; done; sleep 600; }; "
+	a := subjects.Application{Command: []string{"sh", "-c", resigns + flockService}, Work: "tick"}
+	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -lt 3 ] || mkdir {shared}/resign"
+	s, err := run(t, "none", a, "leader/0/pause")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if status, _ := s.Verdict(); status != verdict.Unknown {
+		t.Errorf("the verdict is %s, though no leader was paused", status)
+	}
+}

@@ -110,6 +110,12 @@ func (g *group) awaitMoment() {
 	g.wait(time.Duration(float64(g.scenario.Seed)*goldenRatio*float64(g.lease)) % g.lease)
 }
 
+// lostLead reports whether a fault that is meant for the leader of a service would hit a replica that has been replaced.
+func (g *group) lostLead(victim *replica, standbys []*replica) bool {
+	succeeded := func(r *replica) bool { return r.status().progress > victim.status().progress }
+	return g.probe.Point.Step == Leader && !g.probe.Profile.Work.Job && slices.ContainsFunc(standbys, succeeded)
+}
+
 // disturb injects the fault into running replicas, until one of the standbys has worked for a while, or has had the time to.
 func (g *group) disturb(standbys []*replica) {
 	victim, f := g.replicas[script.Victim], g.probe.Fault
@@ -117,7 +123,7 @@ func (g *group) disturb(standbys []*replica) {
 		g.awaitMoment()
 		g.until(2*restartDelay, victim.runs)
 	}
-	if !victim.runs() {
+	if !victim.runs() || g.lostLead(victim, standbys) {
 		return
 	}
 	if f.Impact() == fault.Kills && !f.AtRequest() {
