@@ -196,7 +196,8 @@ func (e *engine) examine(f *failure) {
 }
 
 // isNews reports whether g is a new violation that no repetition can refute, and as small as it is likely to get: its parts have
-// run, and so have the probes ahead of it in the queue.
+// run, and so have the probes ahead of it in the queue. With a baseline, all simpler probes must have had their last run, since
+// it may know g by the ID of any of them.
 func (e *engine) isNews(g *group) bool {
 	if !g.symptom.Violates() || g.accepted || !g.proven() {
 		return false
@@ -205,6 +206,9 @@ func (e *engine) isNews(g *group) bool {
 		return false
 	}
 	return !slices.ContainsFunc(e.entries, func(x *entry) bool {
+		if len(e.Accepted) > 0 {
+			return x.job != nil && x.simplerThan(g.entry)
+		}
 		if !x.pending() {
 			return false
 		}

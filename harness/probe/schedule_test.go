@@ -94,3 +94,21 @@ func TestBaselineDoesNotHideATimeoutThatDidNotRecur(t *testing.T) {
 		t.Errorf("verdict %s", got)
 	}
 }
+
+// The baseline has the ID of the simplest probe, whose first run a stall leaves undecided.
+func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
+	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
+	e.FailFast, e.Accepted = true, []string{"A.acquire/no-fault/two-holders"}
+	short, long := e.add(script.Probe{Script: "A.acquire"}), e.add(script.Probe{Script: "A.acquire+pass"})
+	e.enqueueNew()
+	finish := func(x *entry, s verdict.Symptom) error {
+		return errors.Join(e.record(x, e.resultOf(x.probe, s), nil), e.review())
+	}
+	stall := verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true}
+	if err := errors.Join(finish(short, stall), finish(long, two), finish(short, two)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(finish(short, two), finish(long, verdict.Symptom{Kind: verdict.CallFails})); !errors.Is(err, errFailFast) {
+		t.Errorf("a new violation gives %v", err)
+	}
+}
