@@ -97,7 +97,8 @@ func (s *Summary) NoteStale(c Config) {
 			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; list the whole id, or update the baseline")
 		}
 	}
-	if len(stale) > 0 && !s.Interrupted && len(c.Only) == 0 {
+	complete := !s.Interrupted && s.Incomplete == "" && len(c.Only) == 0
+	if len(stale) > 0 && complete {
 		s.Notes = append(s.Notes, "in the baseline, but not found in this run: "+strings.Join(stale, ", "))
 	}
 }

@@ -56,13 +56,15 @@ func TestBaselineStaleEntriesNeedAFullRun(t *testing.T) {
 	for _, c := range []struct {
 		only        []string
 		interrupted bool
+		incomplete  string
 		want        []string
 	}{
 		{want: []string{"in the baseline, but not found in this run: a/gone"}},
 		{only: []string{"release"}},
 		{interrupted: true},
+		{incomplete: "the run was stopped at its first violation"},
 	} {
-		s := &probe.Summary{Findings: []finding.Finding{{ID: "a/known"}}, Interrupted: c.interrupted}
+		s := &probe.Summary{Findings: []finding.Finding{{ID: "a/known"}}, Interrupted: c.interrupted, Incomplete: c.incomplete}
 		s.NoteStale(probe.Config{Accepted: accepted, Only: c.only})
 		if !slices.Equal(s.Notes, c.want) {
 			t.Errorf("%+v: notes %q", c, s.Notes)
