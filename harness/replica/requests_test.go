@@ -245,3 +245,17 @@ func TestLockInConfigMapIsNoWork(t *testing.T) {
 		}
 	}
 }
+
+// A password may be a word of the work, such as the name of a function. The profile has it masked.
+func TestAmbiguousWorkWithASecretIsWork(t *testing.T) {
+	w := converse("report", "0 fcall marlin-report 0 -> :0")
+	w.secrets.Add("marlin")
+	q := w.log.Get(w.log.Last())
+	if q.Outcome() != wire.Ambiguous || !w.isWork(q) {
+		t.Fatalf("%+v is no ambiguous work", q)
+	}
+	later, _ := newClassifier("report", history.Work{Every: 1, AmbiguousWork: w.secrets.String(w.learned())}, w.secrets)
+	if !later.isWork(q) {
+		t.Error("it is no work in a later run")
+	}
+}

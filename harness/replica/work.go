@@ -94,7 +94,7 @@ func (c *classifier) isWork(q wire.Request) bool {
 	if c.learns && q.Client == script.Victim {
 		c.learn(kind, outcome)
 	}
-	return outcome == wire.Applied || c.ordinary[kind]
+	return outcome == wire.Applied || c.ordinary[kind] || c.ordinary[c.secrets.String(kind)] // a profile has it masked
 }
 
 // learn notes an outcome of the leader. Ambiguous replies before the first clear one were refusals: it did not lead yet.
