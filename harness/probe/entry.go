@@ -87,6 +87,11 @@ func (x *entry) generated() bool { return !x.probe.HasFault() && x.probe.Script 
 // pending reports whether the probe's first run is waiting or under way.
 func (x *entry) pending() bool { return x.job != nil && len(x.runs) == 0 }
 
+// hasEvidence reports whether a run has shown anything that may count against the lock.
+func (x *entry) hasEvidence() bool {
+	return x.suspect != nil || slices.ContainsFunc(x.runs, func(r run) bool { return len(r.Verdict.Symptoms) > 0 })
+}
+
 // undecided reports whether the probe has run, and needs another run to be decided.
 func (x *entry) undecided() bool {
 	if len(x.runs) == 0 || slices.ContainsFunc(x.runs, run.decided) {

@@ -85,6 +85,7 @@ func (e *engine) skip(x *entry) {
 	x.skipped, x.job = true, nil
 	if !x.optional {
 		e.state.Planned--
+		e.state.Done -= min(1, len(x.runs))
 	}
 }
 
@@ -108,8 +109,11 @@ const maxFailedStarts = 20
 func (e *engine) record(x *entry, r *harness.Result, err error) error {
 	x.job = nil
 	overloaded := e.queue.window.overloaded()
+	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()
 	switch {
-	case errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault() && len(x.runs) == 0:
+	case unsupported && x.hasEvidence():
+		r = e.unknown(x, r, err)
+	case unsupported:
 		e.unsupported[cmp.Or(string(x.probe.Second.Fault.Effect), x.probe.FaultName())] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
 		e.skip(x)
 		return nil

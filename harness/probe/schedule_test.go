@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -110,5 +111,24 @@ func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
 	}
 	if err := errors.Join(finish(short, two), finish(long, verdict.Symptom{Kind: verdict.CallFails})); !errors.Is(err, errFailFast) {
 		t.Errorf("a new violation gives %v", err)
+	}
+}
+
+// A run may end before it tries to inject its fault, for example because a replica starts slowly.
+func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
+	for want, symptoms := range map[verdict.Status][]verdict.Symptom{verdict.OK: nil, verdict.Unknown: {{Kind: verdict.LateWork, Undecided: true}}} {
+		e := testEngine()
+		e.addFailure(script.Probe{Script: "A.acquire"})
+		x := e.add(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.ClockOffset}})
+		first := e.resultOf(x.probe, symptoms...)
+		first.Outcome.Status = harness.ProbeUnknown
+		err := e.record(x, first, nil)
+		for err == nil && x.job != nil {
+			err = e.record(x, nil, fault.Unsupported("no clock"))
+		}
+		e.summarize()
+		if got, _ := e.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {
+			t.Errorf("%v, verdict %s, not tested %v; want %s", err, got, e.NotTested, want)
+		}
 	}
 }
