@@ -131,6 +131,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		e.add(*calm.Scenario.Probe).optional = false
 	}
 	e.noteLease(calm)
+	e.noteSlowStandby()
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
 	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
 	workers := e.workers(harness.Fresh)
@@ -159,6 +160,14 @@ func (e *engine) noteNoTakeover() {
 	}
 	if len(faults) > 0 {
 		e.noteNotTested("a takeover during "+strings.Join(distinct(faults), ", "), "no standby took over, so no two replicas could overlap")
+	}
+}
+
+// noteSlowStandby says so if the probes give a standby more time to get ready than a start should take.
+func (e *engine) noteSlowStandby() {
+	if ready := e.Profile.Work.Ready.D(); ready > history.StartupTime && !e.Profile.Work.Job {
+		e.noteNotTested("a takeover by a standby that has run for less than "+humanize.Duration(ready),
+			"it was not seen to be ready sooner, so an earlier crash of the leader may leave nobody working")
 	}
 }
 

@@ -150,6 +150,9 @@ func TestLateEffects(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkKinds(t, s, c.want)
+		if said := strings.Contains(fmt.Sprint(s.NotTested), "a standby that has run for less than"); said != (program == "copies") {
+			t.Errorf("not tested: %v", s.NotTested)
+		}
 	})
 }
 
