@@ -55,9 +55,12 @@ func (c *catalog) insert(p script.Probe, l lane) *entry {
 	if c.sites[class] == nil {
 		c.sites[class] = numbering{}
 	}
+	// A request may arrive together with its cancellation, and the server then applies it or not. The ID of a
+	// finding must not depend on that race, so the other reactions come first.
+	reaction := rank(p.Reaction != script.Stays) + rank(p.Reaction == script.Cancels)
 	x.order = []int{
 		rank(isFollowUp(p)), rank(p.HasSecond()), strings.Count(p.Then, "+"),
-		c.sites[class].of(site), rank(p.Reaction != script.Stays), int(l), c.faults.of(p.FaultName()), index,
+		c.sites[class].of(site), reaction, int(l), c.faults.of(p.FaultName()), index,
 	}
 	x.size = []int{rank(isFollowUp(p)), rank(l >= longLane), rank(p.HasFault())}
 	if !p.HasFault() {

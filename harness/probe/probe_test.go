@@ -138,7 +138,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
-		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/delay-request/cancels"},
+		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/delay-reply/cancels-early"},
 		{toy{renews: true, renewsAfterRelease: true}, "A.acquire/no-fault/requests-continue", ""},
 		{toy{renews: true, noDeadline: true, renewerDies: true}, "reuse/any/two-holders", ""},
 		{toy{renews: true, renewerDies: true}, "reuse/any/lease-lost", ""},
