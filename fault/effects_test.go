@@ -107,11 +107,11 @@ func TestParseEffectsErrors(t *testing.T) {
 
 func TestParseEffects(t *testing.T) {
 	for given, want := range map[string]struct{ has, lacks []Effect }{
-		"none":                    {nil, Effects()},
-		"all":                     {[]Effect{ClockRate, Hold, DelayReply, Crash, StoreDown}, []Effect{ClockStop, ConflictReply, Terminate, LostWrite}},
-		" pause , latency,pause ": {[]Effect{Latency, Pause}, []Effect{Jitter, Crash}},
-		"store,stale-read":        {[]Effect{StoreDown, StaleRead}, []Effect{Crash, LostWrite}},
-		"message,retry-reply":     {[]Effect{LoseReply, RetryReply}, []Effect{Partition, ConflictReply}},
+		"none":                   {nil, Effects()},
+		"all":                    {[]Effect{ClockRate, Hold, DelayReply, Crash, StoreDown}, []Effect{ClockStop, ConflictReply, Terminate, LostWrite}},
+		"pause , latency, pause": {[]Effect{Latency, Pause}, []Effect{Jitter, Crash}},
+		"store,stale-read":       {[]Effect{StoreDown, StaleRead}, []Effect{Crash, LostWrite}},
+		"message,retry-reply":    {[]Effect{LoseReply, RetryReply}, []Effect{Partition, ConflictReply}},
 	} {
 		got, err := ParseEffects(given, without(Effects(), ConflictReply))
 		got = slices.DeleteFunc(got, func(e Effect) bool { return !slices.Contains(want.has, e) && !slices.Contains(want.lacks, e) })

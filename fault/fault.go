@@ -124,10 +124,10 @@ func Forms(e Effect) (forms []Fault) {
 	return forms
 }
 
-// Unsupported is the reason why a world cannot inject a fault.
-type Unsupported string
+// UnsupportedError is the reason why a world cannot inject a fault.
+type UnsupportedError string
 
-func (u Unsupported) Error() string { return string(u) }
+func (u UnsupportedError) Error() string { return string(u) }
 
 // Unwrap returns errors.ErrUnsupported.
-func (Unsupported) Unwrap() error { return errors.ErrUnsupported }
+func (UnsupportedError) Unwrap() error { return errors.ErrUnsupported }

@@ -280,7 +280,7 @@ func TestGenerateConfigValidate(t *testing.T) {
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
-		// Unsupported kinds are omitted, and nothing panics.
+		// UnsupportedError kinds are omitted, and nothing panics.
 		if err := Validate(Generate(newSeeded(1), g), Limits{g.Clients, g.Until}); err != nil {
 			t.Error(err)
 		}

@@ -152,14 +152,14 @@ func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 	l, ok := d.world.(*world.Live)
 	if !ok {
-		return nil, nil, fault.Unsupported("the simulator has no baseline")
+		return nil, nil, fault.UnsupportedError("the simulator has no baseline")
 	}
 	connection, err := l.Connect()
 	if err != nil {
 		return nil, nil, err
 	}
 	var swap backend.Swap
-	err = fault.Unsupported("this backend has no baseline")
+	err = fault.UnsupportedError("this backend has no baseline")
 	if connection.Baseline != nil {
 		swap, err = connection.Baseline(d.ctx, d.NewLock())
 	}

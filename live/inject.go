@@ -14,13 +14,13 @@ func (l Lacks) Check(f fault.Fault) error {
 	e, ok := effects[f.Effect]
 	switch {
 	case !ok:
-		return fault.Unsupported("only the simulator can do that")
+		return fault.UnsupportedError("only the simulator can do that")
 	case f.Effect == fault.LostWrite && f.Amount != 0:
-		return fault.Unsupported("only the simulator can take back earlier writes")
+		return fault.UnsupportedError("only the simulator can take back earlier writes")
 	case f.AtRequest() && l[RequestLog]:
-		return fault.Unsupported("it needs " + RequestLog)
+		return fault.UnsupportedError("it needs " + RequestLog)
 	case l[e.needs]:
-		return fault.Unsupported("it needs " + e.needs)
+		return fault.UnsupportedError("it needs " + e.needs)
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (t Targets) Check(f fault.Fault) error {
 			known = t.Classify != nil
 		}
 		if f.Class != fault.AllRequests && (!known || !f.AtRequest()) {
-			return fault.Unsupported(fmt.Sprintf("the class %q cannot be told from other requests here", f.Class))
+			return fault.UnsupportedError(fmt.Sprintf("the class %q cannot be told from other requests here", f.Class))
 		}
 	}
 	if f.Effect == fault.StoreClock { // only an attempt shows whether this host can; it keeps the offset

@@ -39,10 +39,10 @@ func Check(f fault.Fault) error {
 		return err
 	}
 	if _, ok := effects[f.Effect]; !ok {
-		return fault.Unsupported("the simulator does not implement it")
+		return fault.UnsupportedError("the simulator does not implement it")
 	}
 	if f.Class == fault.LockRequests || f.Class == fault.WorkRequests {
-		return fault.Unsupported("only an application has requests of its lock and of its work")
+		return fault.UnsupportedError("only an application has requests of its lock and of its work")
 	}
 	return nil
 }
@@ -128,11 +128,11 @@ func (w *World) Inject(f fault.Fault, fired func()) (end func() error, err error
 		return nil, err
 	}
 	if effects[f.Effect].needsVersions {
-		return nil, fault.Unsupported("the simulated store keeps old versions only for the faults of a plan")
+		return nil, fault.UnsupportedError("the simulated store keeps old versions only for the faults of a plan")
 	}
 	ownProcess := w.current != nil && w.current.node.index == f.Target
 	if ownProcess && f.Effect == fault.Crash && !f.AtRequest() {
-		return nil, fault.Unsupported("a task cannot crash its own process")
+		return nil, fault.UnsupportedError("a task cannot crash its own process")
 	}
 	if fired == nil {
 		fired = func() {}

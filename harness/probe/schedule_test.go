@@ -124,7 +124,7 @@ func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
 		first.Outcome.Status = harness.ProbeUnknown
 		err := e.record(x, first, nil)
 		for err == nil && x.job != nil {
-			err = e.record(x, nil, fault.Unsupported("no clock"))
+			err = e.record(x, nil, fault.UnsupportedError("no clock"))
 		}
 		e.summarize()
 		if got, _ := e.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {

@@ -41,7 +41,7 @@ func (g *generator) playPrologue() (holds, bypassed bool) {
 		g.Always(1, g.work)
 		return false, false
 	}
-	bypassed = before != nil && g.World().Facts().BytesSent[0] == before[0]
+	bypassed = len(before) > 0 && g.World().Facts().BytesSent[0] == before[0]
 	g.workAfter(0, func(w *worker) { w.holdLong(long.Grant()) })
 	g.workAfter(1, (*worker).contend)
 	return true, bypassed

@@ -83,9 +83,9 @@ func (p *programState) checkReplica(f fault.Fault) error {
 	defer p.mu.Unlock()
 	switch {
 	case f.Effect == fault.KillMain && runtime.GOOS != "linux":
-		return fault.Unsupported("the children of a program can be tracked only on Linux")
+		return fault.UnsupportedError("the children of a program can be tracked only on Linux")
 	case f.Effect == fault.ClockRate:
-		return fault.Unsupported("only the wall clock of an application can be set")
+		return fault.UnsupportedError("only the wall clock of an application can be set")
 	case f.Impact() == fault.Skews && p.wall != nil && p.process != nil:
 		return p.wall.Reaches(p.process.PID())
 	}
