@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -52,7 +53,7 @@ const queriesPerLease = 8
 
 // queryLeases asks the holders about their leases, if that is due. A query may send requests, which would
 // be mistaken for renewals. So a lease is queried only once there has been a fault or a later grant, or
-// if its deadline moves.
+// if its deadline may move.
 func (p *player) queryLeases() {
 	grants, last := 0, time.Duration(0)
 	for _, a := range p.all {
@@ -72,7 +73,8 @@ func (p *player) queryLeases() {
 		if s.Phase != harness.Holding || s.Busy {
 			continue
 		}
-		regularly := p.first.fired() || s.Validity > 0 && !p.fixed()
+		mayMove := !p.fixed() || p.probe.Script == script.Hold // which finds out whether the lease is fixed
+		regularly := p.first.fired() || s.Validity > 0 && mayMove
 		// The grant to a victim that was held up may arrive after a later one.
 		late := p.first.fired() && s.Client == victim && slices.ContainsFunc(p.all, func(b *harness.Acquisition) bool {
 			return b.Status().Client != victim && b.Status().Granted > s.Asked

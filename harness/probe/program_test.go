@@ -39,6 +39,9 @@ func TestMain(m *testing.M) {
 	if quirk == "noisy" {
 		fmt.Println("warning: hello")
 	}
+	if quirk == "renews silently" {
+		lockproof.RunMany(silentRenewer)
+	}
 	var lastAddress atomic.Pointer[string]
 	var failures atomic.Int32
 	newAdapter := func() lockproof.Adapter[string] {
@@ -95,6 +98,58 @@ func TestMain(m *testing.M) {
 		lockproof.Run(newAdapter())
 	}
 	lockproof.RunMany(newAdapter)
+}
+
+// silentRenewer returns a correct lock whose deadline moves. It declares no kind of lease, and reports no renewals.
+func silentRenewer() lockproof.Adapter[string] {
+	var address string
+	var deadlines sync.Map // by lease
+	const validity = 950 * time.Millisecond
+	renew := func(lease string, deadline time.Time) {
+		for {
+			time.Sleep(validity / 5)
+			next := time.Now().Add(validity)
+			if _, err := ask(address, "renew "+lease); err != nil || !deadlines.CompareAndSwap(lease, deadline, next) {
+				return
+			}
+			deadline = next
+		}
+	}
+	return lockproof.Adapter[string]{
+		Connect: func(env lockproof.Env) error {
+			address = env.Address
+			return nil
+		},
+		TryAcquire: func(_ context.Context, call *lockproof.Call) (string, error) {
+			lease, deadline := call.Key+" "+rand.Text(), time.Now().Add(validity)
+			err := takeWithQuirk("", "", "take "+lease, func(words string) (bool, error) { return ask(address, words) })
+			if err == nil {
+				deadlines.Store(lease, deadline)
+				go renew(lease, deadline)
+			}
+			return lease, err
+		},
+		Remaining: func(lease string) time.Duration {
+			deadline, _ := deadlines.Load(lease)
+			return time.Until(deadline.(time.Time))
+		},
+		Release: func(_ context.Context, lease string) error {
+			deadlines.Store(lease, time.Now())
+			_, err := ask(address, "drop "+lease)
+			return err
+		},
+	}
+}
+
+// Its lease used to seem lost in the run that measured it, since nobody asked for its deadline.
+func TestMeasurementSeesDeadlineMove(t *testing.T) {
+	s, _, err := probeProgram(t.Context(), t, "renews silently", probe.Config{Only: []string{"A.acquire"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(s.Seen) > 0 {
+		t.Errorf("seen: %q", s.Seen)
+	}
 }
 
 // wavering returns a test of validity that says yes to all queries of a lease, or to all but the first. Other quirks
@@ -170,11 +225,12 @@ func serveLocks(t *testing.T) string {
 		mu.Lock()
 		defer mu.Unlock()
 		free := time.Now().After(ends[key])
-		if verb == "take" && free {
+		if verb == "take" && free || verb == "renew" && owners[key] == owner {
 			owners[key], ends[key] = owner, time.Now().Add(time.Second)
 		}
 		if verb == "wipe" || verb == "drop" && owners[key] == owner {
 			delete(ends, key)
+			delete(owners, key)
 		}
 		fmt.Fprintln(c, free)
 	}
