@@ -105,7 +105,11 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 // probeApplication is like probeLibrary, for an application.
 func (e *engine) probeApplication(ctx context.Context) error {
 	play := func(s scenario.Scenario) (*harness.Result, error) {
-		return replica.Play(ctx, e.subject.Application, s, e.Backends, e.replicas)
+		r, err := replica.Play(ctx, e.subject.Application, s, e.Backends, e.replicas)
+		if err == nil && s.Probe.HasFault() {
+			e.samples = append(e.samples, r)
+		}
+		return r, err
 	}
 	calm, crash, err := MeasureApplication(ctx, play, e.Scenario)
 	if err != nil {
@@ -123,8 +127,12 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	if err := e.selectEntries(); err != nil {
 		return err
 	}
-	if crash.Outcome.Status == harness.ProbeViolation {
-		e.adopt(crash) // it has waited for longer than any later one will
+	for _, r := range e.samples {
+		// The last crash has waited for longer than any probe will. In an earlier one, the standby may not have been ready.
+		counts := func(s verdict.Symptom) bool { return s.Violates() && (r == crash || s.Kind != verdict.Stuck) }
+		if slices.ContainsFunc(r.Verdict.Symptoms, counts) {
+			e.adopt(r)
+		}
 	}
 	if calm.Outcome.Status == harness.ProbeViolation {
 		e.adopt(calm)

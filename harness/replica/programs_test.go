@@ -224,3 +224,18 @@ func TestFaultAtFormerLeaderIsNotReached(t *testing.T) {
 		t.Errorf("the verdict is %s, though no leader was paused", status)
 	}
 }
+
+// Only in the run that first measures a crash do the replicas ignore the lock.
+func TestOverlapInRepeatedMeasurementCounts(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := subjects.Application{Command: []string{"sh", "-c", "while [ -e {shared}/open ]; do echo tick; sleep 0.1; done; " + flockService}, Work: "tick"}
+	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -ne 2 ] || touch {shared}/open"
+	s, err := run(t, "none", a, "leader/0/crash")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if status, _ := s.Verdict(); status == verdict.OK {
+		t.Error("the verdict is ok, though two replicas have worked at once")
+	}
+}
