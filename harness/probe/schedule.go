@@ -224,6 +224,7 @@ func (e *engine) isNews(g *group) bool {
 // runWhile runs the queue for as long as some entry meets a condition, which must imply that it has a job.
 func (e *engine) runWhile(ctx context.Context, busy func(*entry) bool) error {
 	e.enqueueNew()
+	e.progress() // Config.Found may depend on the size of the plan, and a probe may have failed already
 	for {
 		if err := e.review(); err != nil {
 			return err
