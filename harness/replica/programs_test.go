@@ -81,6 +81,9 @@ func (e elector) run(address, lock string) {
 			renewed = sent
 		}
 	}
+	if e.trusts > lease { // or timeouts and a slow renewal could keep all its work within the lease
+		work()
+	}
 	call("DEL", "XX")
 	for end := time.Now().Add(lease / 2); e.drains && time.Now().Before(end); {
 		work()
@@ -97,6 +100,9 @@ func checkKinds(t *testing.T, s *probe.Summary, want string) {
 	skipIfStalled(t, s)
 	status, why := s.Verdict()
 	if got := violations(s); !strings.HasSuffix(got, want) || want == "" && status != verdict.OK {
+		for _, r := range s.Probes {
+			t.Logf("%s: %v", r.Scenario.Probe.Name(), r.History)
+		}
 		t.Fatalf("got %q, %s %s; want %q; measured %+v", got, status, why, want, s.Profile)
 	}
 }
