@@ -221,3 +221,21 @@ func TestTitleNamesWhatRemains(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeThatPassedByChanceHasNoFollowUps(t *testing.T) {
+	canceled := func(effect fault.Effect) script.Probe {
+		return script.Probe{
+			Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1},
+			Fault: fault.Fault{Effect: effect}, Reaction: script.Cancels,
+		}
+	}
+	e := testEngine()
+	e.adopt(e.resultOf(canceled(fault.DelayRequest)))
+	if n := len(e.parents()); n != 1 {
+		t.Errorf("%d probes are followed up, want 1", n)
+	}
+	e.addFailure(canceled(fault.DelayReply), verdict.Symptom{Kind: verdict.Stuck})
+	if n := len(e.parents()); n != 0 {
+		t.Errorf("%d probes are followed up, although the lock fails if the request is applied", n)
+	}
+}

@@ -23,6 +23,22 @@ func (x *entry) followsUp() bool {
 	return withstood && !x.optional && mayBeFollowed(x.probe)
 }
 
+// parents returns the entries from which further probes are derived.
+func (e *engine) parents() []*entry {
+	return filter(e.entries, func(x *entry) bool { return x.followsUp() && !e.passedByChance(x.probe) })
+}
+
+// passedByChance reports whether the request of p races its cancellation, and the lock is known to fail if the
+// server applies it. The follow-ups of p would show that bug again, under other IDs in every run.
+func (e *engine) passedByChance(p script.Probe) bool {
+	if p.Fault.Effect != fault.DelayRequest || p.Reaction != script.Cancels {
+		return false
+	}
+	p.Fault.Effect = fault.DelayReply
+	applied := e.named[p.Name()]
+	return applied != nil && applied.is(harness.ProbeViolation)
+}
+
 // planContinuations adds every continuation of each situation that a kind of fault has led to. It takes the
 // first probe that did so, or all of them.
 func (e *engine) planContinuations(all bool) {
@@ -32,7 +48,7 @@ func (e *engine) planContinuations(all bool) {
 		// pending is set if a release has failed before it reached the server, where the lease thus lives on.
 		pending bool
 	}
-	for _, x := range filter(e.entries, (*entry).followsUp) {
+	for _, x := range e.parents() {
 		s, p := x.result().Outcome.Situation, x.probe
 		if s == nil {
 			continue
@@ -65,7 +81,7 @@ func (e *engine) planSecondFaults() {
 			e.covered[q.Op] = true
 		}
 	}
-	for _, x := range filter(e.entries, func(x *entry) bool { return x.followsUp() && x.probe.Fault.Impact() != fault.Kills }) {
+	for _, x := range filter(e.parents(), func(x *entry) bool { return x.probe.Fault.Impact() != fault.Kills }) {
 		p, step, count, index := x.probe, x.probe.FindStep(), map[string]int{}, 0
 		span, _ := findStep(x.result(), step.Name)
 		var previous wire.Request
