@@ -278,8 +278,8 @@ var cases = []realBug{
 		fixed:   version{number: "1.3.0", option: "try"},
 		summary: "A client that only tries never takes over from a holder that has died.",
 		reports: []string{"https://github.com/awslabs/amazon-dynamodb-lock-client/issues/44"},
-		want:    []string{".*crash.*/no-fault/(stuck|not-freed)"},
-		only:    []string{"A.acquire+A.crash"},
+		want:    []string{"expiry/no-fault/stuck"},
+		only:    []string{"expiry"},
 	},
 	{
 		id:      "R20",
