@@ -9,7 +9,6 @@ package backend
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/live"
@@ -90,26 +89,6 @@ type Instance interface {
 	Close() error
 }
 
-// Addresses returns the host:port of every server that a client talks to. That is only Address, unless
-// the instance is [Servers].
-func Addresses(i Instance, client int) []string {
-	if several, ok := i.(*Servers); ok {
-		return several.HostPorts
-	}
-	if address := i.Address(client); address != "" {
-		return []string{address}
-	}
-	return nil
-}
-
-// Directory returns the directory that the clients share in place of a server, or "".
-func Directory(i Instance) string {
-	if local, ok := i.(*Servers); ok {
-		return local.Directory
-	}
-	return ""
-}
-
 // Connection is one client's connection to the store.
 type Connection struct {
 	// Store and Baseline are nil if Kind.NoStore is set.
@@ -149,24 +128,6 @@ type Faults struct {
 // Server returns the target of these faults.
 func (f Faults) Server() *live.Server {
 	return &live.Server{Stop: f.Stop, Start: f.Start, Failover: f.Failover, LoseWrites: f.LoseWrites, Clock: f.Clock, Lag: f.Lag}
-}
-
-// Find returns the kind with the given name: one of kinds, or a [Server] if the name has [TCPPrefix].
-func Find(kinds []Kind, name string) (Kind, error) {
-	var names []string
-	for _, k := range kinds {
-		if k.Name == name {
-			return k, nil
-		}
-		names = append(names, k.Name)
-	}
-	if strings.HasPrefix(name, TCPPrefix) {
-		return parseTCP(name)
-	}
-	if len(names) == 0 {
-		return Kind{}, fmt.Errorf("backend %q: no real stores were given", name)
-	}
-	return Kind{}, fmt.Errorf("unknown backend %q; available: %s", name, strings.Join(names, ", "))
 }
 
 // RejectExpiry returns an error if o.Expiry is set. Backends that cannot expire keys call it from

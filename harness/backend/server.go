@@ -128,3 +128,41 @@ func (s *Servers) Close() error {
 	}
 	return s.Stop()
 }
+
+// Addresses returns the host:port of every server that a client talks to. That is only Address, unless
+// the instance is [Servers].
+func Addresses(i Instance, client int) []string {
+	if several, ok := i.(*Servers); ok {
+		return several.HostPorts
+	}
+	if address := i.Address(client); address != "" {
+		return []string{address}
+	}
+	return nil
+}
+
+// Directory returns the directory that the clients share in place of a server, or "".
+func Directory(i Instance) string {
+	if local, ok := i.(*Servers); ok {
+		return local.Directory
+	}
+	return ""
+}
+
+// Find returns the kind with the given name: one of kinds, or a [Server] if the name has [TCPPrefix].
+func Find(kinds []Kind, name string) (Kind, error) {
+	var names []string
+	for _, k := range kinds {
+		if k.Name == name {
+			return k, nil
+		}
+		names = append(names, k.Name)
+	}
+	if strings.HasPrefix(name, TCPPrefix) {
+		return parseTCP(name)
+	}
+	if len(names) == 0 {
+		return Kind{}, fmt.Errorf("backend %q: no real stores were given", name)
+	}
+	return Kind{}, fmt.Errorf("unknown backend %q; available: %s", name, strings.Join(names, ", "))
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -218,4 +219,26 @@ func followsLateRelease(h history.Events, at time.Duration) bool {
 		}
 	}
 	return late
+}
+
+// applicationMechanism is like lockMechanism, for an application.
+func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
+	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite {
+		return mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind}
+	}
+	if s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0) { // every fault shows that
+		return mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind}
+	}
+	m := mechanism{call: cmp.Or(p.Point.Step, p.Script), trigger: disturbanceOf(p.Fault, p.Reaction), symptom: s.Kind}
+	switch f := p.Fault; {
+	case f.Effect == fault.KillMain:
+		m.trigger = orphaned
+	case f.Effect == fault.Terminate:
+		m.trigger = canceledCall
+	case f.Impact() == fault.Pauses:
+		m.trigger = paused
+	case f.Target == fault.Store: // it hits the leader too, and mostly shows what a partition of that does
+		m.call = replica.Leader
+	}
+	return m
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -135,4 +136,79 @@ func (m mechanism) advice(p script.Probe, grade verdict.Grade) string {
 		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
 	}
 	return m.symptom.Describe().Advice
+}
+
+// applicationCause returns the fault of p as the beginning of a title.
+func applicationCause(p script.Probe) string {
+	cause := cmp.Or(p.Fault.Noun(), "a start without any fault")
+	switch {
+	case p.Point.Step == replica.Starting:
+		cause += " at the start"
+	case p.Point.Step == replica.Standby:
+		cause += " in a standby"
+	case p.Fault.Class == fault.WorkRequests:
+		cause += " during the work"
+	case p.Fault.Class == fault.LockRequests:
+		cause += " during a renewal"
+	}
+	if p.Reaction == replica.Terminated {
+		cause = fault.Fault{Effect: fault.Terminate}.Noun() + " during " + cause
+	}
+	return strings.ToUpper(cause[:1]) + cause[1:]
+}
+
+// describeApplication returns the title of an application's finding, and what to do about it.
+func describeApplication(r *harness.Result, s verdict.Symptom) (title, advice string) {
+	p := *r.Scenario.Probe
+	cause := applicationCause(p)
+	unlocked, idle := cause+" lets a replica work without the lock", cause+" leaves nobody working"
+	switch {
+	case s.Kind == verdict.ReplicaFails:
+		return "A replica fails without any fault", "Its output says why. A replica that finds the lock held must wait, or exit as it always does then."
+	case s.Kind == verdict.ShortLease:
+		return "The lease is shorter than --ttl", "Give the application's lease with --ttl, or check the expiry that it sends to the server."
+	case s.Kind == verdict.Overwrite:
+		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
+	case p.Fault.Effect == fault.KillMain:
+		return cause + " leaves its children running",
+			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
+	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
+		return idle, "The lock must expire, and a standby must keep trying. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
+	case s.Kind == verdict.Stuck:
+		return idle, "After an error, a leader must go on with its work, and a standby must keep trying. A replica that cannot must exit, and not keep the lock."
+	case p.Fault.Impact() == fault.BreaksContract:
+		return unlocked, "The server has ended a valid lease. If that is unsafe, use fencing tokens."
+	case s.Kind == verdict.StaleHolder:
+		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
+	case !p.HasFault():
+		return "A replica works without the lock, with no fault", "Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work."
+	case p.Fault.Impact() == fault.Skews:
+		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
+	case p.Fault.Effect == fault.ReplicaLag:
+		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
+	case p.Point.Step == replica.Starting:
+		return cause + " lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."
+	case p.Point.Step == replica.Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
+		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
+	case p.Point.Step == replica.Standby || !ledAtFault(r.History, s):
+		return unlocked, "Start the work only if the server has granted the lock, and its lease or session is still valid. An error or a timeout is no grant."
+	}
+	return unlocked, "Stop all work before the lease ends, counted from the last renewal that succeeded, and as soon as the lock is lost."
+}
+
+// ledAtFault reports whether the process that shows a symptom had worked before the first fault.
+func ledAtFault(h history.Events, s verdict.Symptom) (led bool) {
+	disturbed := false
+	for _, e := range h {
+		switch {
+		case e.Op == history.OpFault:
+			disturbed = true
+		case e.Client != s.Client || e.Time() > s.At:
+		case e.Op == history.OpStart:
+			led = false
+		case e.Op == history.OpWork && !disturbed:
+			led = true
+		}
+	}
+	return led
 }

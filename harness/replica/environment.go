@@ -3,6 +3,8 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -138,4 +140,38 @@ func freePort() string {
 	}
 	defer l.Close()
 	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
+}
+
+// closedVariables returns the variables of all stores, with values that lead to closedAddress.
+func closedVariables(kubeconfigFile string) (variables []string) {
+	e := &environment{values: map[string]string{
+		"address": closedAddress, "host": closedHost, "port": closedPort,
+		"user": "locksim", "password": "locksim", "namespace": "locksim", "kubeconfig": kubeconfigFile,
+	}}
+	for _, kind := range slices.Sorted(maps.Keys(stores)) {
+		e.values["url"] = e.expand(stores[kind].url)
+		for _, variable := range stores[kind].variables {
+			variables = append(variables, e.expand(variable))
+		}
+	}
+	return variables
+}
+
+// CheckEnv returns an error if a passes on a variable of this process that is not set, or one that says where the
+// store of the backend is. The user's value would lead the program past its proxy, to the user's own server.
+func CheckEnv(a *subjects.Application, backendName string) error {
+	for _, name := range a.Env {
+		if strings.Contains(name, "=") {
+			continue
+		}
+		for _, variable := range storeOf(backendName).variables {
+			if strings.HasPrefix(variable, name+"=") && serverPlaceholder.MatchString(variable) {
+				return fmt.Errorf("--env %s would lead the program to your own server; it gets %s without this flag", name, variable)
+			}
+		}
+		if _, ok := os.LookupEnv(name); !ok {
+			return fmt.Errorf("--env %s: no such variable is set; export it, or write NAME=VALUE", name)
+		}
+	}
+	return nil
 }

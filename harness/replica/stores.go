@@ -2,8 +2,6 @@ package replica
 
 import (
 	"encoding/json"
-	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -93,40 +91,6 @@ const (
 	closedHost, closedPort = "127.0.0.1", "1"
 	closedAddress          = closedHost + ":" + closedPort
 )
-
-// closedVariables returns the variables of all stores, with values that lead to closedAddress.
-func closedVariables(kubeconfigFile string) (variables []string) {
-	e := &environment{values: map[string]string{
-		"address": closedAddress, "host": closedHost, "port": closedPort,
-		"user": "locksim", "password": "locksim", "namespace": "locksim", "kubeconfig": kubeconfigFile,
-	}}
-	for _, kind := range slices.Sorted(maps.Keys(stores)) {
-		e.values["url"] = e.expand(stores[kind].url)
-		for _, variable := range stores[kind].variables {
-			variables = append(variables, e.expand(variable))
-		}
-	}
-	return variables
-}
-
-// CheckEnv returns an error if a passes on a variable of this process that is not set, or one that says where the
-// store of the backend is. The user's value would lead the program past its proxy, to the user's own server.
-func CheckEnv(a *subjects.Application, backendName string) error {
-	for _, name := range a.Env {
-		if strings.Contains(name, "=") {
-			continue
-		}
-		for _, variable := range storeOf(backendName).variables {
-			if strings.HasPrefix(variable, name+"=") && serverPlaceholder.MatchString(variable) {
-				return fmt.Errorf("--env %s would lead the program to your own server; it gets %s without this flag", name, variable)
-			}
-		}
-		if _, ok := os.LookupEnv(name); !ok {
-			return fmt.Errorf("--env %s: no such variable is set; export it, or write NAME=VALUE", name)
-		}
-	}
-	return nil
-}
 
 // kubeconfig returns a file whose only cluster is at address if the backend can be one, and otherwise at closedAddress.
 func kubeconfig(backendName, address, namespace string, access subjects.Credentials) []byte {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -39,12 +38,6 @@ func (s Scenario) population(p history.Promises) population {
 		return fleet
 	}
 	return crowd
-}
-
-// Size is the size of a run.
-type Size struct {
-	Clients int `json:"clients"`
-	Locks   int `json:"locks"`
 }
 
 // withCrowd returns s with at least as many clients and locks as its population needs.
@@ -101,18 +94,60 @@ func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime D
 // Backlog returns how long the simulated store needs for one request of every client.
 func (s Scenario) Backlog() time.Duration { return time.Duration(s.Clients) * s.World.ServiceTime.D() }
 
-// drawStalls returns a plan in which all requests of a fleet are held back a few times, or nil if that
-// kind of fault is not wanted. With the backlog that it leaves, a stall is an outage that holders must survive.
-func (s Scenario) drawStalls(p history.Promises) (plan fault.Plan) {
-	if !slices.Contains(s.Kinds, fault.Hold) {
-		return nil
+// copesWithDistance reports whether a random run can have clients that are far from the store.
+func (s Scenario) copesWithDistance(p history.Promises) bool {
+	return p.MaxRoundTrip > 2*sim.MaxRoundTrip && s.Probe == nil
+}
+
+// drawClients draws the clients and the handshake of a run, up to the limits of what the subject
+// promises to cope with. c0 is always the holder whose lease is at risk.
+func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
+	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
+		return nil, 0
 	}
-	r, gap := sim.NewRandom(s.Seed), 4*s.TTL.D()
-	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
-		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
-		for client := range s.Clients {
-			plan = append(plan, fault.Fault{Effect: fault.Hold, Target: client, Trigger: fault.Trigger{Start: at}, Duration: length})
+	r := sim.NewRandom(s.Seed)
+	choose := func(n int) int { return int(r.Choose("world/clients", uint64(n))) }
+	// upTo returns a distance for a round trip of between half and all of limit.
+	upTo := func(limit time.Duration) Duration {
+		return Duration(max(0, limit-sim.MaxRoundTrip-time.Duration(r.Choose("world/clients", uint64(limit/2)+1))))
+	}
+	clients = make([]Client, s.Clients)
+	clients[0].Profile = Lingering
+	if r.Choose("world/uneven", 1000) >= s.Workload.Uneven {
+		return clients[:1], 0
+	}
+	// A client with settings of its own may have a request timeout that is too short for a slow store.
+	switch kind := choose(3); {
+	case kind == 0 && s.Leases == nil:
+		// The others contend now and then, so a store that is slow for all stays below the quiet limit.
+		slowest := max(p.MaxRoundTrip, p.MaxQuietRoundTrip)
+		own, others := upTo(slowest), Duration(0)
+		if choose(3) > 0 {
+			own = upTo(slowest * 3 / 4)
+			others = own
+		}
+		for i := range clients {
+			clients[i] = Client{Distance: others, Profile: Occasional}
+		}
+		clients[0] = Client{Distance: own, Profile: Lingering}
+	case kind == 1 && s.Leases == nil:
+		handshake = maxHandshake/3 + choose(maxHandshake*2/3+1)
+		distance := upTo(p.MaxRoundTrip * tripsPerConnect / time.Duration(handshake))
+		for i := range clients {
+			clients[i].Distance = distance
+		}
+	default:
+		// Crash loops are rarer, because they leave long records that are slow to simulate.
+		near := []Profile{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
+		clients[0].Distance = upTo(p.MaxRoundTrip)
+		for i := 1; i < len(clients); i++ {
+			switch {
+			case i == 1 || near != CrashLooping && choose(len(clients)) == 0:
+				clients[i].Profile = near
+			case choose(2) == 0:
+				clients[i].Distance = upTo(p.MaxRoundTrip >> choose(4))
+			}
 		}
 	}
-	return plan
+	return clients, handshake
 }

@@ -1,21 +1,12 @@
 package scenario
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
-
-// LeaseSettings are one client's settings. The scenario's own settings are their upper bounds.
-type LeaseSettings struct {
-	TTL            Duration `json:"ttl"`
-	RenewEvery     Duration `json:"renew_every"`
-	PollEvery      Duration `json:"poll_every"`
-	RequestTimeout Duration `json:"request_timeout"`
-}
 
 // Settings returns the lease settings of a client.
 func (s Scenario) Settings(client int) subjects.Settings {
@@ -68,37 +59,6 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	full := subject.PromisesFor(s.Settings(client))
 	fixed := func(a, b time.Duration) bool { return a == b && a > 0 && a < history.Forever }
 	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestHold, full.ShortestHold)
-}
-
-// validateSettings returns an error if the subject rejects the settings of a client.
-func (s Scenario) validateSettings(subject subjects.Subject) error {
-	if subject.ValidateSettings == nil {
-		return nil
-	}
-	for client := range max(1, len(s.Leases)) {
-		if err := subject.ValidateSettings(s.Settings(client)); err != nil {
-			return fmt.Errorf("subject %s: %w", subject.Name, err)
-		}
-	}
-	return nil
-}
-
-func (s Scenario) validateLeases() error {
-	if len(s.Leases) != 0 && len(s.Leases) != s.Clients {
-		return fmt.Errorf("leases: %d given for %d clients; there must be one per client, or none", len(s.Leases), s.Clients)
-	}
-	for i, l := range s.Leases {
-		one := s
-		one.TTL, one.RenewEvery, one.PollEvery, one.RequestTimeout = l.TTL, l.RenewEvery, l.PollEvery, l.RequestTimeout
-		if err := one.validateTimes(); err != nil {
-			return fmt.Errorf("leases of c%d: %w", i, err)
-		}
-		if l.TTL > s.TTL || l.PollEvery > s.PollEvery {
-			return fmt.Errorf("leases of c%d: ttl %s and poll interval %s must not exceed the scenario's %s and %s",
-				i, l.TTL, l.PollEvery, s.TTL, s.PollEvery)
-		}
-	}
-	return nil
 }
 
 // Promises returns the promises that subject makes to every client.

@@ -1,12 +1,7 @@
 package scenario
 
 import (
-	"errors"
-	"fmt"
-	"slices"
 	"time"
-
-	"github.com/lockproof/lockproof/fault"
 )
 
 // Prologue is a script that precedes the random workload and faults. A run against a server is too short
@@ -50,70 +45,3 @@ func (o *Prologue) End() time.Duration {
 
 // HoldEnd returns the time at which the long hold ends.
 func (o *Prologue) HoldEnd() time.Duration { return (o.HoldAt + o.HoldFor).D() }
-
-func (s Scenario) validatePrologue() error {
-	switch o := s.Prologue; {
-	case o == nil:
-		return nil
-	case Simulated(s.Backend):
-		return errors.New("prologue: only a run on a real server can have one")
-	case s.Clients < 2:
-		return errors.New("prologue: needs at least 2 clients")
-	case min(o.HoldAt, o.HoldFor, o.ReleaseFor) < 0 || max(o.HoldAt, o.HoldFor, o.ReleaseFor).D() > maxDuration:
-		return fmt.Errorf("prologue: hold_at %s, hold_for %s and release_for %s must be between 0 and 720h", o.HoldAt, o.HoldFor, o.ReleaseFor)
-	}
-	return nil
-}
-
-// withPrologue puts a prologue before the plan of a run against a server. A workload whose holds were
-// made shorter than the default gets none.
-func (s Scenario) withPrologue() Scenario {
-	s.Prologue = nil
-	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 {
-		return s
-	}
-	length := prologueLeases * s.TTL
-	s.Prologue = &Prologue{HoldAt: s.TTL / 2, HoldFor: length, ReleaseFor: releaseLeases * s.TTL}
-	var cut fault.Plan
-	if f, ok := cutOffFault(s.Kinds); ok {
-		f.Start, f.Duration = s.Prologue.HoldEnd(), length.D()
-		cut = fault.Plan{f}
-		s.Prologue.HoldFor += length
-	}
-	s.Plan = slices.Concat(cut, delayed(s.Plan, s.Prologue.End()))
-	return s
-}
-
-// cutOffFault returns a fault, of one of the given kinds, that stops c0 from renewing. Its times are
-// not set.
-func cutOffFault(kinds []fault.Effect) (fault.Fault, bool) {
-	always := fault.Trigger{Chance: 1000}
-	for _, f := range []fault.Fault{
-		{Effect: fault.Partition}, {Effect: fault.PartitionRequests}, {Effect: fault.Hold}, {Effect: fault.LoseRequest, Trigger: always},
-		{Effect: fault.Pause}, {Effect: fault.PartitionReplies}, {Effect: fault.LoseReply, Trigger: always},
-		{Effect: fault.Crash},
-	} {
-		if slices.Contains(kinds, f.Effect) {
-			return f, true
-		}
-	}
-	return fault.Fault{}, false
-}
-
-// delayed returns a copy of plan in which every fault starts d later.
-func delayed(plan fault.Plan, d time.Duration) fault.Plan {
-	plan = slices.Clone(plan)
-	for i := range plan {
-		plan[i].Start += d
-	}
-	return plan
-}
-
-// DelayPrologue returns s with the long hold of its prologue, and all faults, starting d later. s must have
-// a prologue.
-func (s Scenario) DelayPrologue(d time.Duration) Scenario {
-	o := *s.Prologue
-	o.HoldAt += Duration(d)
-	s.Prologue, s.Plan = &o, delayed(s.Plan, d)
-	return s
-}

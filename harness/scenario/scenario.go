@@ -7,21 +7,15 @@
 package scenario
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/script"
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -34,9 +28,6 @@ const BackendSim = "sim"
 
 // Simulated reports whether a backend runs in the simulator. All other backends run in real time.
 func Simulated(backendName string) bool { return backendName == BackendSim }
-
-// Duration is a time.Duration that is encoded in JSON as text, such as "10s".
-type Duration = history.Duration
 
 // Scenario contains everything that a run depends on.
 type Scenario struct {
@@ -144,110 +135,12 @@ func (s Scenario) WithLongHolds() Scenario {
 	return s
 }
 
-// Limits of a scenario. Without minInterval, a retry every nanosecond would make a simulation run forever.
-const (
-	minInterval = time.Millisecond
-	minTTL      = 30 * time.Millisecond
-	maxDuration = 30 * 24 * time.Hour
-)
-
-// Validate returns an error if the scenario is invalid for every subject and backend. It does not look
-// up their names, because a recorded scenario may name ones that are not available.
-func (s Scenario) Validate() error {
-	if s.Schema != Schema {
-		return fmt.Errorf("scenario has schema %q; this version reads %q", s.Schema, Schema)
-	}
-	switch {
-	case s.Subject == "":
-		return errors.New("scenario names no subject")
-	case s.Backend == "":
-		return errors.New("scenario names no backend")
-	case s.Clients < 1 || s.Clients > 256:
-		return fmt.Errorf("clients %d must be between 1 and 256", s.Clients)
-	case s.Locks < 1 || s.Locks > 1024:
-		return fmt.Errorf("locks %d must be between 1 and 1024", s.Locks)
-	}
-	if err := s.validateTimes(); err != nil {
-		return err
-	}
-	if err := cmp.Or(s.validateLeases(), s.Workload.validate(), s.validateVariant(), s.validatePrologue(), s.validateProbe()); err != nil {
-		return err
-	}
-	for _, k := range s.Kinds {
-		if fault.Describe(k).Effect == "" {
-			return fmt.Errorf("kinds: unknown fault %q; available: %v", k, fault.Effects())
-		}
-	}
-	return fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.HealAt()})
-}
-
-func (s Scenario) validateTimes() error {
-	ttl := s.TTL.D()
-	switch {
-	case ttl < minTTL || ttl > 24*time.Hour || ttl%time.Millisecond != 0:
-		return fmt.Errorf("ttl %s must be whole milliseconds between 30ms and 24h", s.TTL)
-	case s.RenewEvery.D() > ttl/3:
-		return fmt.Errorf("ttl %s is shorter than three renewal intervals of %s; the interval must be at least %s and at most ttl/3", s.TTL, s.RenewEvery, minInterval)
-	case s.RenewEvery.D() < minInterval:
-		return fmt.Errorf("renewal interval %s must be at least %s and at most a third of the ttl %s", s.RenewEvery, minInterval, s.TTL)
-	case s.PollEvery.D() < minInterval || s.PollEvery.D() > ttl:
-		return fmt.Errorf("poll interval %s must be at least %s and at most the ttl %s", s.PollEvery, minInterval, s.TTL)
-	case s.RequestTimeout.D() < minInterval || s.RequestTimeout.D() > ttl:
-		return fmt.Errorf("request timeout %s must be at least %s and at most the ttl %s", s.RequestTimeout, minInterval, s.TTL)
-	case s.MaxClockDriftPPM < 1 || s.MaxClockDriftPPM > 500_000:
-		return fmt.Errorf("max clock drift %d ppm must be between 1 and 500000", s.MaxClockDriftPPM)
-	case s.Duration <= 0 || s.Duration.D() > maxDuration:
-		return fmt.Errorf("duration %s must be more than 0 and at most 720h", s.Duration)
-	case s.LivenessTTLs < 3 || s.LivenessTTLs > 1000:
-		return fmt.Errorf("liveness ttls %d must be between 3 and 1000", s.LivenessTTLs)
-	}
-	return nil
-}
-
 // HealAt returns the end of the safety phase, when all faults are healed.
 func (s Scenario) HealAt() time.Duration { return s.Prologue.End() + s.Duration.D() }
 
 // Length returns the duration of a run in true time.
 func (s Scenario) Length() time.Duration {
 	return s.HealAt() + time.Duration(s.LivenessTTLs)*s.TTL.D()
-}
-
-// ValidateFor is like Validate, but also checks that subject is the scenario's and can run it.
-func (s Scenario) ValidateFor(subject subjects.Subject) error {
-	switch {
-	case subject.New == nil && subject.Program == nil && subject.Application == nil:
-		return errors.New("the subject has no New function")
-	case s.Subject != subject.Name:
-		return fmt.Errorf("the scenario is for subject %q, not for %q", s.Subject, subject.Name)
-	}
-	if err := s.Validate(); err != nil {
-		return err
-	}
-	if _, err := s.WithFeatures(subject); err != nil {
-		return err
-	}
-	if err := subject.ValidateContract(s.Promises(subject)); err != nil {
-		return fmt.Errorf("subject %s: %w", subject.Name, err)
-	}
-	if err := s.validateSettings(subject); err != nil {
-		return err
-	}
-	if err := s.validateFaults(subject); err != nil {
-		return err
-	}
-	switch {
-	case subject.UsesOracle && s.Backend != BackendSim:
-		return fmt.Errorf("subject %s needs the simulated store, not backend %s", s.Subject, s.Backend)
-	case subject.Program != nil && Simulated(s.Backend):
-		return fmt.Errorf("subject %s is a program and needs a real server; it cannot run in the simulator", s.Subject)
-	case subject.Program != nil && !s.Processes:
-		return fmt.Errorf("subject %s is a program, but the scenario does not set processes", s.Subject)
-	case subject.Program == nil && s.Processes:
-		return fmt.Errorf("subject %s is not a program, so its clients cannot run as separate processes", s.Subject)
-	case subject.RealServer && Simulated(s.Backend):
-		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
-	}
-	return s.validatePreemption(subject)
 }
 
 // WithFeatures returns subject as it is with the scenario's features.
@@ -261,93 +154,12 @@ func (s Scenario) WithFeatures(subject subjects.Subject) (subjects.Subject, erro
 	return subject.WithFeatures(s.Features)
 }
 
-// Draw returns s with the given seed and everything generated from it: a crowd, the variant, the
-// features, per-client settings, the prologue, and a plan with faults of s.Kinds. If ratePPM is not 0,
-// it is the rate of all clock-rate faults.
-func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
-	s.Seed, s.ClockRatePPM = seed, ratePPM
-	s.Features = nil
-	if subject.DrawFeatures != nil {
-		r := sim.NewRandom(seed)
-		s.Features = subject.DrawFeatures(func(n uint64) uint64 { return r.Choose("features", n) })
-		var err error
-		if subject, err = s.WithFeatures(subject); err != nil {
-			return s, err
-		}
-	}
-	s = s.withCrowd(subject)
-	s.Leases = s.drawLeases(seed)
-	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
-		s.Leases = nil
-	}
-	s.Processes = subject.Program != nil && s.Backend != BackendSim
-	s.Readers = subject.SharedMode && s.Workload.Shared > 0 && sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared
-	s.Data = s.Workload.Data > 0 && sim.NewRandom(seed).Choose("data", 1000) < s.Workload.Data
-	s.World, s.ShrunkFrom = nil, nil
-	s = s.WithVariant(subject)
-	g := fault.GenerateConfig{
-		Effects: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
-		RequestTimeout: s.RequestTimeout.D(), NoClasses: !Simulated(s.Backend), EveryEffect: !Simulated(s.Backend),
-		MaxClockDriftPPM: s.MaxClockDriftPPM, ClockRatePPM: ratePPM,
-	}
-	// On a real backend, requests may be out of sight. They are not if a fault on messages was selected.
-	g.AtTimesOnly = !Simulated(s.Backend) && !slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return fault.Describe(e).OnMessage() })
-	if len(s.Kinds) == 0 {
-		s.Plan = nil
-		return s.withPrologue(), nil
-	}
-	if err := g.Validate(); err != nil {
-		return s, err
-	}
-	s.Plan = s.drawOutages(s.Promises(subject))
-	if s.Plan == nil {
-		s.Plan = fault.Generate(sim.NewRandom(seed), g)
-	}
-	return s.withPrologue(), nil
-}
-
-// Seeded reports whether Draw reproduces s from its seed and the settings that have command-line
-// flags.
-func (s Scenario) Seeded(subject subjects.Subject) bool {
-	drawn, err := Scenario{
-		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, AskedFor: s.AskedFor, TTL: s.TTL, RenewEvery: s.RenewEvery,
-		MaxClockDriftPPM: s.MaxClockDriftPPM, Duration: s.Duration, Workload: s.Workload, Kinds: s.Kinds,
-	}.WithDefaults().Draw(subject, s.Seed, s.ClockRatePPM)
-	return err == nil && reflect.DeepEqual(drawn, s)
-}
-
 // Label returns a name for the run: "seed 7", or "seed 7 (shrunk)" if it was shrunk from that seed.
 func (s Scenario) Label() string {
 	if s.ShrunkFrom != nil {
 		return fmt.Sprintf("seed %d (shrunk)", *s.ShrunkFrom)
 	}
 	return fmt.Sprintf("seed %d", s.Seed)
-}
-
-// Encode returns the contents of a scenario file.
-func (s Scenario) Encode() ([]byte, error) {
-	b, err := json.MarshalIndent(s, "", "  ")
-	return append(b, '\n'), err
-}
-
-// Decode decodes and validates a scenario file.
-func Decode(b []byte) (Scenario, error) {
-	var head struct {
-		Schema string `json:"schema"`
-	}
-	if err := json.Unmarshal(b, &head); err != nil {
-		return Scenario{}, fmt.Errorf("scenario is not valid JSON: %w", err)
-	}
-	if head.Schema != Schema {
-		return Scenario{}, fmt.Errorf("scenario has schema %q; this version reads %q", head.Schema, Schema)
-	}
-	var s Scenario
-	dec := json.NewDecoder(bytes.NewReader(b))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&s); err != nil {
-		return Scenario{}, fmt.Errorf("scenario: %w", err)
-	}
-	return s, s.Validate()
 }
 
 // CommandPrefix begins the name of a subject that is a command on the host.
@@ -369,21 +181,34 @@ func (s Scenario) ImpliesProcesses() bool {
 	return s.StartsCommand() || strings.HasPrefix(s.Subject, LibraryPrefix)
 }
 
-func (s Scenario) validateProbe() error {
-	switch {
-	case s.Probe == nil && s.Application != nil:
-		return errors.New("application: can only be probed")
-	case s.Probe == nil:
-		return nil
-	case s.Application != nil: // package replica knows its scripts
-		return errors.Join(s.Application.Validate(), s.Probe.Profile.Validate())
-	case s.Clients < script.Roles || s.Locks != 2:
-		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)
-	case len(s.Plan) > 0 || s.Prologue != nil:
-		return errors.New("probe: cannot be combined with a plan or a prologue")
+// HasteAt returns when hasty profiles begin: two leases before the faults end. Their many turns would
+// take too long to simulate for a whole run.
+func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
+
+// Size is the size of a run.
+type Size struct {
+	Clients int `json:"clients"`
+	Locks   int `json:"locks"`
+}
+
+// LeaseSettings are one client's settings. The scenario's own settings are their upper bounds.
+type LeaseSettings struct {
+	TTL            Duration `json:"ttl"`
+	RenewEvery     Duration `json:"renew_every"`
+	PollEvery      Duration `json:"poll_every"`
+	RequestTimeout Duration `json:"request_timeout"`
+}
+
+// ChangedWorkload returns the settings that differ from the scenario's default workload.
+func (s Scenario) ChangedWorkload() []WorkloadSetting {
+	defaults := s
+	defaults.Workload = Workload{}
+	defaults = defaults.WithDefaults()
+	var changed []WorkloadSetting
+	for _, setting := range WorkloadSettings() {
+		if setting.Text(&s.Workload) != setting.Text(&defaults.Workload) {
+			changed = append(changed, setting)
+		}
 	}
-	if err := s.Probe.Validate(); err != nil {
-		return fmt.Errorf("probe: %w", err)
-	}
-	return nil
+	return changed
 }

@@ -1,11 +1,7 @@
 package scenario
 
 import (
-	"errors"
-	"fmt"
-
-	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
+	"time"
 )
 
 // Variant selects the behavior of the simulated store and scheduler. Every variant satisfies the
@@ -33,69 +29,20 @@ type Variant struct {
 	ServiceTime Duration `json:"service_time,omitzero"`
 }
 
-// drawVariant draws the variant for the scenario's seed. Each choice has its own stream.
-func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
-	r := sim.NewRandom(s.Seed)
-	v := &Variant{
-		Watch:                  r.Choose("world/watch", 3) != 0,
-		ConflictReturnsCurrent: r.Choose("world/current", 2) == 0,
-		RevisionsPerKey:        r.Choose("world/revisions", 2) == 0,
+// Client returns the description of a client. v may be nil.
+func (v *Variant) Client(client int) Client {
+	if v == nil || client >= len(v.Clients) {
+		return Client{}
 	}
-	if r.Choose("world/retry", 4) == 0 {
-		v.Retry = s.RequestTimeout / Duration(2+r.Choose("world/retry", 4))
-	}
-	if v.Watch && r.Choose("world/lag", 4) == 0 {
-		v.WatchLag = 1 + Duration(r.Choose("world/lag", uint64(s.TTL/4)))
-	}
-	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
-		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
-	}
-	switch p := s.Promises(subject); s.population(p) {
-	case crowd:
-		v.Clients = s.drawCrowd(p, subject.SharedMode)
-	case fleet:
-		v.Clients, v.ServiceTime = s.drawFleet(p)
-	default:
-		v.Clients, v.Handshake = s.drawClients(p)
-	}
-	return v
+	return v.Clients[client]
 }
 
-// WithVariant returns s with World drawn from the seed, if it is nil and the store is simulated.
-func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
-	if s.World == nil && s.Backend == BackendSim {
-		s.World = s.drawVariant(subject)
+// MaxDistance returns the distance of the farthest client. v may be nil.
+func (v *Variant) MaxDistance() (d time.Duration) {
+	if v != nil {
+		for _, p := range v.Clients {
+			d = max(d, p.Distance.D())
+		}
 	}
-	return s
-}
-
-func (s Scenario) validateVariant() error {
-	v := s.World
-	switch {
-	case v == nil:
-		return nil
-	case s.Backend != BackendSim:
-		return errors.New("world: only the simulated store has variants, not backend " + s.Backend)
-	case v.Retry < 0 || v.Retry > s.TTL:
-		return fmt.Errorf("world: sdk_retry %s must be between 0 and the ttl %s", v.Retry, s.TTL)
-	case v.WatchLag < 0 || v.WatchLag > s.TTL:
-		return fmt.Errorf("world: watch_lag %s must be between 0 and the ttl %s", v.WatchLag, s.TTL)
-	case v.WatchLag > 0 && !v.Watch:
-		return fmt.Errorf("world: watch_lag %s needs watch", v.WatchLag)
-	case v.ServiceTime < 0 || v.ServiceTime > s.TTL:
-		return fmt.Errorf("world: service_time %s must be between 0 and the ttl %s", v.ServiceTime, s.TTL)
-	case v.PreemptEvery < 0 || v.PreemptEvery > 1_000_000:
-		return fmt.Errorf("world: preempt_every %d must be between 0 and 1000000", v.PreemptEvery)
-	case v.Handshake < 0 || v.Handshake > maxHandshake:
-		return fmt.Errorf("world: handshake %d must be between 0 and %d", v.Handshake, maxHandshake)
-	}
-	return s.validateClients()
-}
-
-func (s Scenario) validatePreemption(subject subjects.Subject) error {
-	if v := s.World; v != nil && v.PreemptEvery > 0 && !subject.Preemptible {
-		return fmt.Errorf("world: preempt_every %d: %s may hold a mutex while it reads the clock, and would block forever",
-			v.PreemptEvery, s.Subject)
-	}
-	return nil
+	return d
 }

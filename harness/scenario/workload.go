@@ -118,20 +118,6 @@ func WorkloadSettings() []WorkloadSetting {
 	}
 }
 
-// ChangedWorkload returns the settings that differ from the scenario's default workload.
-func (s Scenario) ChangedWorkload() []WorkloadSetting {
-	defaults := s
-	defaults.Workload = Workload{}
-	defaults = defaults.WithDefaults()
-	var changed []WorkloadSetting
-	for _, setting := range WorkloadSettings() {
-		if setting.Text(&s.Workload) != setting.Text(&defaults.Workload) {
-			changed = append(changed, setting)
-		}
-	}
-	return changed
-}
-
 // Kind returns the type of the value, for usage text: "duration" or "percent".
 func (s WorkloadSetting) Kind() string {
 	if s.duration != nil {

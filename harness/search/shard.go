@@ -5,42 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
-
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/linearizability"
 )
-
-// ShardResult is the result of a range of a sweep's seeds, and can be encoded as JSON. Histories are
-// large, so it names runs by seed, and Sweep.Merge simulates the ones it needs again.
-type ShardResult struct {
-	// Hashes has the trace hashes, keyed by the offset from the sweep's first seed.
-	Hashes map[int]uint64 `json:"hashes"`
-	// Stuck lists the seeds whose subject got stuck. Their hashes depend on the host.
-	Stuck []uint64 `json:"stuck,omitempty"`
-	// Failed are the seeds that failed.
-	Failed []uint64 `json:"failed,omitempty"`
-	// Undecided lists the first few seeds with an unknown verdict. UndecidedCount counts all of them.
-	Undecided      []uint64 `json:"undecided,omitempty"`
-	UndecidedCount int      `json:"gave_up,omitempty"`
-
-	Properties []propertyResult         `json:"properties"`
-	Mechanisms []Mechanism              `json:"mechanisms,omitempty"`
-	Coverage   linearizability.Coverage `json:"coverage"`
-	Latencies  Latencies                `json:"latencies"`
-	Counters   harness.Counters         `json:"counters"`
-
-	// runs has, by seed, the runs that a summary may show. They are not part of the JSON.
-	runs map[uint64]*harness.Result
-}
-
-// NewShardResult returns the result of no seeds, to which others can be added. It stores one trace hash
-// per seed, and otherwise grows only with the number of runs that did not pass.
-func NewShardResult() *ShardResult {
-	return &ShardResult{Hashes: map[int]uint64{}, runs: map[uint64]*harness.Result{}}
-}
-
-// Failures returns the first few failing runs of a result from RunShard.
-func (p *ShardResult) Failures() []*harness.Result { return p.runsOf(firstFew(p.Failed)) }
 
 // RunShard runs the given number of seeds, starting at offset from. If ctx ends first, it returns the
 // cause.

@@ -23,9 +23,6 @@ import (
 // a CPU busy.
 const maxStuck = 3
 
-// maxFailures is the maximum number of failing runs that a sweep returns.
-const maxFailures = 5
-
 // Sweep runs one scenario, simulated or live, with the seeds First, First+1 and so on. Each seed gets
 // its own fault plan.
 type Sweep struct {

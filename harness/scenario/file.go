@@ -1,0 +1,33 @@
+package scenario
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+)
+
+// Encode returns the contents of a scenario file.
+func (s Scenario) Encode() ([]byte, error) {
+	b, err := json.MarshalIndent(s, "", "  ")
+	return append(b, '\n'), err
+}
+
+// Decode decodes and validates a scenario file.
+func Decode(b []byte) (Scenario, error) {
+	var head struct {
+		Schema string `json:"schema"`
+	}
+	if err := json.Unmarshal(b, &head); err != nil {
+		return Scenario{}, fmt.Errorf("scenario is not valid JSON: %w", err)
+	}
+	if head.Schema != Schema {
+		return Scenario{}, fmt.Errorf("scenario has schema %q; this version reads %q", head.Schema, Schema)
+	}
+	var s Scenario
+	dec := json.NewDecoder(bytes.NewReader(b))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(&s); err != nil {
+		return Scenario{}, fmt.Errorf("scenario: %w", err)
+	}
+	return s, s.Validate()
+}
