@@ -26,7 +26,8 @@ import (
 const DefaultApplicationTrials = 10
 
 func (c FailoverConfig) validateApplication() error {
-	if len(slices.Concat(c.Faults...)) > 0 || c.Parallel != 0 || c.Duration != 0 || c.RenewEvery != 0 {
+	hasSettings := c.Parallel != 0 || c.Duration != 0 || c.RenewEvery != 0
+	if hasSettings || len(slices.Concat(c.Faults...)) > 0 {
 		return errors.New("an application is measured with its own settings and without further faults; only its failures and trials can be chosen")
 	}
 	return cmp.Or(

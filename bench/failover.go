@@ -138,7 +138,9 @@ func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, f
 	}
 	median := time.Duration(result.Median(t.samples))
 	// A lock may be tied to a connection, and is then free as soon as its holder crashes.
-	if t.stuck > 0 || len(t.samples) > 0 && (median > 2*s.TTL || median < s.TTL/3 && failure == fault.Partition) {
+	tooFast := len(t.samples) > 0 && median < s.TTL/3 && failure == fault.Partition
+	tooSlow := len(t.samples) > 0 && median > 2*s.TTL
+	if t.stuck > 0 || tooFast || tooSlow {
 		b.Notef("%s does not seem to use the ttl that it is given, or adds delays of its own: a failover should take about %s.",
 			s.target.name(), s.TTL)
 	}

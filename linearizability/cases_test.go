@@ -115,7 +115,8 @@ func relabel(h history.Events) history.Events {
 	h = slices.Clone(h)
 	for i := range h {
 		e := &h[i]
-		if e.Client += clients; e.Holder != nil {
+		e.Client += clients
+		if e.Holder != nil {
 			e.Holder = new(*e.Holder + clients)
 		}
 		if e.Lock != "" {

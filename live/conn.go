@@ -143,7 +143,10 @@ func (c *conn) forward(dir Direction, from, to stream) {
 	reader.Go(func() { c.read(dir, from) })
 	defer reader.Wait()
 	for next := c.dequeue(dir); next != nil; next = c.dequeue(dir) {
-		if !c.arrive(dir, next.due) || !c.intercept(dir, next) || !c.deliver(dir, to, next) && !c.abort(dir) {
+		if !c.arrive(dir, next.due) || !c.intercept(dir, next) {
+			break
+		}
+		if !c.deliver(dir, to, next) && !c.abort(dir) {
 			break
 		}
 		if next.end != notEnded {
@@ -320,7 +323,8 @@ func (c *conn) deliver(dir Direction, to stream, next *chunk) bool {
 func (c *conn) draining(dir Direction) bool {
 	c.proxy.mu.Lock()
 	defer c.proxy.mu.Unlock()
-	return dir == Replies && (c.crashed || c.lingers) && !c.drained
+	mayHaveGone := c.crashed || c.lingers
+	return dir == Replies && mayHaveGone && !c.drained
 }
 
 // truncateReply returns the part of a reply to forward, and whether to reset the connection after

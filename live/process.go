@@ -134,7 +134,8 @@ func splitLine(line []byte) (stray []byte, m message) {
 	_ = json.Unmarshal(line, &header) // leaves Type empty unless the line is an object that has one
 	// A logger's JSON may have a type too. With an id or a channel, an unknown one is an error of the adapter.
 	known := []protocol.ResponseType{protocol.OK, protocol.Held, protocol.Lost, protocol.Error, protocol.Renewing, protocol.Renewed}
-	if slices.Contains(known, header.Type) || header.Type != "" && (header.ID != nil || header.Channel != 0) {
+	addressed := header.ID != nil || header.Channel != 0
+	if slices.Contains(known, header.Type) || header.Type != "" && addressed {
 		return nil, message{line, header.Channel}
 	}
 	// A log line may end in JSON of its own, so only a valid response counts after other text.

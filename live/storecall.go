@@ -63,7 +63,8 @@ func logged[T any](f *StoreFaults, id wire.ID, send func(context.Context) (T, er
 
 // isReply reports whether the result err of a call is the store's reply, rather than the lack of one.
 func isReply(ctx context.Context, err error) bool {
-	return err == nil || errors.Is(err, lock.ErrConflict) || errors.Is(err, lock.ErrNotFound) || lock.Definite(err) && ctx.Err() == nil
+	showsRecord := err == nil || errors.Is(err, lock.ErrConflict) || errors.Is(err, lock.ErrNotFound)
+	return showsRecord || lock.Definite(err) && ctx.Err() == nil
 }
 
 // replyText describes a reply. It leaves out the text of errors, which may contain credentials.

@@ -160,7 +160,8 @@ func (c *Client) liveGrants() []*Grant {
 // forgetIfDone removes a grant that will have no more events: it was released, or abandoned and
 // reported lost, and no renewal is in progress. c.mu must be held.
 func (g *Grant) forgetIfDone() {
-	if (g.release.returned || g.abandoned && g.ended) && g.renewal.running == 0 {
+	over := g.release.returned || g.abandoned && g.ended
+	if over && g.renewal.running == 0 {
 		delete(g.c.grants, g.lease)
 	}
 }

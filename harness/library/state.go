@@ -75,7 +75,8 @@ func (p *player) outlived(a *harness.Acquisition) bool {
 // unaware reports whether the holder of a knows of no expiry or loss. If the lock has a loss signal, only that counts.
 func (p *player) unaware(a *harness.Acquisition) bool {
 	s := status(a)
-	return holding(a) && !s.Lost && (!s.Expired || p.probe.Profile.LossSignal)
+	knows := s.Lost || s.Expired && !p.probe.Profile.LossSignal
+	return holding(a) && !knows
 }
 
 // mustSignalLoss reports whether the lock has a loss signal, and another client's grant proves a loss.

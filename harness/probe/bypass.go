@@ -77,7 +77,8 @@ func firstReturn(r *harness.Result, client int) history.Event {
 func takenUnseen(r *harness.Result) bool {
 	try := firstReturn(r, script.Contender)
 	return try.Held && r.Outcome.Status != harness.ProbeViolation && !slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
-		return q.Client == script.Victim && !q.Background && q.Delivered > 0 && int64(q.Delivered) <= try.At
+		arrived := q.Delivered > 0 && int64(q.Delivered) <= try.At
+		return arrived && q.Client == script.Victim && !q.Background
 	})
 }
 

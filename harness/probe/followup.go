@@ -92,7 +92,9 @@ func (e *engine) planSecondFaults() {
 				site = "retry of " + q.Op + " in " + step.Name
 			}
 			previous = q
-			if e.covered[site] || q.Delivered == 0 || q.Opaque || q.Fault != "" || q.Sent < x.result().Firings[0].At {
+			followsFault := q.Sent >= x.result().Firings[0].At && q.Fault == ""
+			canBeHit := q.Delivered > 0 && !q.Opaque
+			if e.covered[site] || !followsFault || !canBeHit {
 				continue
 			}
 			e.covered[site], index = true, index+1

@@ -54,8 +54,10 @@ func (e *engine) measure(ctx context.Context) error {
 		}
 		e.measureUse(results)
 		m, ttl := e.Profile, e.Scenario.TTL
-		if (m.Takeover <= ttl*5/4 || !allStalled(expiries)) && (m.Renewed || !allStalled(ofScript(results, script.Hold))) &&
-			(m.HandOff <= ttl/8 || !allStalled(ofScript(results, script.Waiter))) {
+		slowTakeover := m.Takeover > ttl*5/4 && allStalled(expiries)
+		missedRenewal := !m.Renewed && allStalled(ofScript(results, script.Hold))
+		slowHandOff := m.HandOff > ttl/8 && allStalled(ofScript(results, script.Waiter))
+		if !slowTakeover && !missedRenewal && !slowHandOff {
 			e.Incomplete = e.contradiction()
 			return nil
 		}
@@ -200,8 +202,9 @@ func measureLease(m *history.Profile, r *harness.Result) {
 	lease := r.Outcome.Validity
 	var invoked int64
 	for _, e := range r.History {
+		isTry := e.Client == script.Observer && e.Op == history.OpAcquire
 		switch {
-		case m.Deadline || e.Client != script.Observer || e.Op != history.OpAcquire || e.At > next.At:
+		case m.Deadline || !isTry || e.At > next.At:
 		case e.Phase == history.Invoke:
 			invoked = e.At
 		case e.Held:

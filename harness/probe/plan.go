@@ -184,7 +184,9 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []request
 	aimed := e.Coverage.Requests
 	for i, at := range points {
 		known := slices.ContainsFunc(e.Calls, func(c Call) bool {
-			return onlyNew && c.step.Call == step.Call && slices.Contains(c.Ops, at.Op) || c.step.Name == step.Name && slices.Equal(c.Ops, call.Ops)
+			sameStep := c.step.Name == step.Name && slices.Equal(c.Ops, call.Ops)
+			hasRequest := c.step.Call == step.Call && slices.Contains(c.Ops, at.Op)
+			return sameStep || onlyNew && hasRequest
 		})
 		if !known || i == 0 {
 			e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step, Index: i + 1}}, at, known)

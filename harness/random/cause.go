@@ -96,8 +96,10 @@ func causeAfter(r *harness.Result, writes []sim.Write, took sim.Write) string {
 			return overstayed(r, holder, end)
 		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }): // it may have queued first
 			others, found = append(others, w), CauseEarlyGrant
-		case len(others) == 1 && others[0] == writes[i-1] && releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At):
-			found = CauseOldRelease
+		case len(others) == 1 && others[0] == writes[i-1]:
+			if releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At) {
+				found = CauseOldRelease
+			}
 		}
 	}
 	return found
@@ -122,8 +124,10 @@ func overstayed(r *harness.Result, holder int, end time.Duration) string {
 // may legitimately hand it the lock from a queue.
 func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	return slices.ContainsFunc(h, func(e history.Event) bool {
-		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client == w.Client && e.Lock == w.Key &&
-			e.At >= int64(w.At) && e.At < int64(at)
+		isGrant := e.Op == history.OpAcquire && e.Phase == history.OK
+		ofWriter := e.Client == w.Client && e.Lock == w.Key
+		between := w.At <= e.Time() && e.Time() < at
+		return isGrant && ofWriter && between
 	})
 }
 
@@ -186,7 +190,8 @@ func grantsOf(h history.Events, p *verdict.Property) (first, second int) {
 // lastWrite returns the last write of a client to key from one time to another, or -1.
 func lastWrite(writes []sim.Write, key string, client int, from, to int64) int {
 	for i, w := range slices.Backward(writes) {
-		if w.Key == key && w.Client == client && w.At >= time.Duration(from) && w.At <= time.Duration(to) {
+		between := from <= int64(w.At) && int64(w.At) <= to
+		if between && w.Key == key && w.Client == client {
 			return i
 		}
 	}

@@ -149,7 +149,9 @@ func (s WorkloadSetting) Set(w *Workload, text string) error {
 		return nil
 	}
 	share, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
-	if share != 0 && !strings.HasSuffix(text, "%") || err != nil || !(share >= 0 && share <= 100) {
+	lacksUnit := share != 0 && !strings.HasSuffix(text, "%")
+	inRange := share >= 0 && share <= 100
+	if err != nil || lacksUnit || !inRange {
 		return fmt.Errorf("%q is not a percentage between 0%% and 100%%", text)
 	}
 	permille := math.Round(10 * share)

@@ -89,9 +89,12 @@ func (m *model) hasRoom() bool {
 
 // mayAsk reports whether h can begin an acquire. Idle holders are alike, so A2 and C act only if needed.
 func (m *model) mayAsk(h Holder, shared bool) bool {
+	if shared && !m.Shared {
+		return false
+	}
 	busy := func(h Holder) bool { return m.leases[h].Phase != PhaseIdle }
 	needed := [Holders]bool{A: m.Threads || !busy(A2), A2: m.Threads && busy(A), B: !m.recovering || !m.ended, C: busy(A) && busy(B)}
-	return needed[h] && !busy(h) && m.hasRoom() && (m.Shared || !shared)
+	return needed[h] && !busy(h) && m.hasRoom()
 }
 
 func (m *model) conflicts(shared bool) bool {
@@ -178,13 +181,17 @@ func acquires(shared bool) []verb {
 	}
 	return []verb{{
 		VerbAcquire + suffix, "acquires" + mode, Acquiring,
-		func(m *model, h Holder) bool { return m.mayAsk(h, shared) && m.free(shared) && h != C && !m.recovering },
+		func(m *model, h Holder) bool {
+			sureToSucceed := m.free(shared) && !m.recovering
+			return h != C && m.mayAsk(h, shared) && sureToSucceed
+		},
 		take,
 	}, {
 		// The observer makes the tries of other clients that are refused.
 		VerbTry + suffix, "tries" + mode, Acquiring,
 		func(m *model, h Holder) bool {
-			return m.mayAsk(h, shared) && !m.orphan && (h.Role() == Victim || h == B && m.free(shared))
+			needed := h.Role() == Victim || h == B && m.free(shared)
+			return needed && m.mayAsk(h, shared) && !m.orphan
 		},
 		take,
 	}, {
@@ -246,7 +253,9 @@ func clientVerbs() []verb {
 	}, {
 		VerbAcquireOther, "acquires a second lock", "",
 		func(m *model, h Holder) bool {
-			return h == A && !m.other && !m.recovering && m.hasRoom() && m.count(PhaseIdle) < int(Holders)
+			mayAsk := h == A && !m.other && m.hasRoom()
+			firstInUse := m.count(PhaseIdle) < int(Holders)
+			return mayAsk && firstInUse && !m.recovering
 		},
 		toggle,
 	}, {
@@ -261,8 +270,11 @@ func clientVerbs() []verb {
 		// After a fault, it is the victim's successor that crashes.
 		VerbCrash, "crashes", "",
 		func(m *model, h Holder) bool {
-			mortal := h == A && !m.recovering && m.leases[h].Phase != PhaseIdle || h == B && m.recovering && m.leases[h].Phase == PhaseHolding
-			return mortal && !m.Permanent && !m.ended
+			mayCrash := h == A && m.leases[h].Phase != PhaseIdle
+			if m.recovering {
+				mayCrash = h == B && m.leases[h].Phase == PhaseHolding
+			}
+			return mayCrash && !m.Permanent && !m.ended
 		},
 		func(m *model, h Holder) {
 			m.end(h)

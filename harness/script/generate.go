@@ -274,7 +274,8 @@ var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, Read
 // step returns the step that the last call of s is, or the zero Step if no fault begins there.
 func (s Sequence) step() Step {
 	t, legal := model{Abilities: everything}.last(s)
-	if !legal || t.from.passed || t.from.other || t.from.leases[C].Phase != PhaseIdle {
+	simple := !t.from.passed && !t.from.other && t.from.leases[C].Phase == PhaseIdle
+	if !legal || !simple {
 		return Step{}
 	}
 	own, c := t.from.leases[A], t.call
@@ -285,7 +286,9 @@ func (s Sequence) step() Step {
 	switch {
 	case own.Phase == PhaseWaiting && c.Holder == B && c.Verb() == VerbRelease:
 		return Step{Name: StepHandOff + mode, Call: Acquiring, Repeats: true}
-	case c.Holder != A || c.verb.kind == "" || c.Verb() == VerbPass && own.Phase == PhaseIdle:
+	case c.Holder != A || c.verb.kind == "":
+		return Step{}
+	case c.Verb() == VerbPass && own.Phase == PhaseIdle:
 		return Step{}
 	case c.Verb() == VerbPass && own.Phase == PhaseWaiting:
 		return Step{Name: StepWaiting + mode, Call: Acquiring, Repeats: true, Secondary: true}
@@ -315,7 +318,8 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 	}
 	want := t[0]
 	for i, c := range s {
-		alike := c.verb == want.verb || want.Base() == VerbAcquire && c.Acquires() && c.Shared() == want.Shared()
+		bothAcquire := want.Base() == VerbAcquire && c.Acquires() && c.Shared() == want.Shared()
+		alike := c.verb == want.verb || bothAcquire
 		if !alike {
 			continue
 		}

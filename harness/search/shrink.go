@@ -43,7 +43,8 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 	broken := brokenProperty(r)
 	best := r
 	try := func(s scenario.Scenario) bool {
-		if ctx.Err() != nil || opts.keepFault && len(s.Plan) == 0 || s.ValidateFor(subject) != nil {
+		lacksFault := opts.keepFault && len(s.Plan) == 0
+		if ctx.Err() != nil || lacksFault || s.ValidateFor(subject) != nil {
 			return false
 		}
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))

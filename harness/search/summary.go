@@ -113,15 +113,15 @@ func vacuous(s *Summary) string {
 	endsLeases := s.Seeds > 1 && (s.Base.Workload.Die > 0 || slices.ContainsFunc(s.Base.Kinds, stopsRenewals))
 	enough := !simulated || s.Seeds >= fullCoverageSeeds
 	for _, need := range []struct {
-		what    string
-		missing bool
+		what           string
+		expected, seen bool
 	}{
-		{"lease expired", enough && abandons && c.Expired == 0},
-		{"lock was taken over", (abandons || endsLeases) && c.Takeovers == 0},
-		{"holder was told of a loss", enough && abandons && promises.LossNotice && c.Lost == 0},
-		{"request went unanswered", enough && simulated && losesReplies(s.Base.Kinds) && s.Counters.Indefinite == 0},
+		{"lease expired", enough && abandons, c.Expired > 0},
+		{"lock was taken over", abandons || endsLeases, c.Takeovers > 0},
+		{"holder was told of a loss", enough && abandons && promises.LossNotice, c.Lost > 0},
+		{"request went unanswered", enough && simulated && losesReplies(s.Base.Kinds), s.Counters.Indefinite > 0},
 	} {
-		if need.missing {
+		if need.expected && !need.seen {
 			return fmt.Sprintf("no %s in %d runs", need.what, s.Seeds)
 		}
 	}

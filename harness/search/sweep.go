@@ -190,7 +190,8 @@ func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 
 // validate returns an error if the sweep's seeds or scenarios are invalid.
 func (sw *Sweep) validate() error {
-	if sw.Seeds < 0 || sw.Seeds == 0 && sw.Budget <= 0 && sw.budgetExpired == nil {
+	hasBudget := sw.Budget > 0 || sw.budgetExpired != nil
+	if sw.Seeds < 0 || sw.Seeds == 0 && !hasBudget {
 		return fmt.Errorf("seeds %d must be at least 1", sw.Seeds)
 	}
 	if last := uint64(max(sw.Seeds, 1)) - 1; sw.First > math.MaxUint64-last {
@@ -238,7 +239,8 @@ func (sw *Sweep) newQueue() *seedQueue {
 func (q *seedQueue) take() (n int, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.next == q.limit || q.expired != nil && q.next > 0 && q.next%q.round == 0 && q.expired() {
+	checksBudget := q.expired != nil && q.next > 0 && q.next%q.round == 0
+	if q.next == q.limit || checksBudget && q.expired() {
 		q.closed = true
 	}
 	if q.closed {
