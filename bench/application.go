@@ -44,7 +44,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	s := c.scenario(script.Roles)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
 	c.progress("measuring the application")
-	calm, crash, err := probe.MeasureApplication(ctx, play, s)
+	calm, crash, err := probe.MeasureApplication(ctx, play, s, false)
 	if err != nil {
 		return err
 	}

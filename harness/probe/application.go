@@ -27,7 +27,8 @@ type PlayFunc func(scenario.Scenario) (*harness.Result, error)
 
 // MeasureApplication runs an application without a fault, and returns that run, whose probe has the profile. Unless
 // that run leaves nothing to learn from faults, it also returns one in which the leader crashes. The errors are those of play.
-func MeasureApplication(ctx context.Context, play PlayFunc, s scenario.Scenario) (calm, crash *harness.Result, err error) {
+// If strict is set, a standby must be able to take over as soon as it has started.
+func MeasureApplication(ctx context.Context, play PlayFunc, s scenario.Scenario, strict bool) (calm, crash *harness.Result, err error) {
 	s.Probe = &script.Probe{Script: replica.InTurn}
 	if calm, err = play(s); err != nil {
 		return nil, nil, err
@@ -37,7 +38,7 @@ func MeasureApplication(ctx context.Context, play PlayFunc, s scenario.Scenario)
 	if slices.ContainsFunc(calm.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() && s.Kind != verdict.ReplicaFails }) {
 		return calm, nil, nil
 	}
-	crash, err = measureCrash(ctx, play, s, &calm.Scenario.Probe.Profile)
+	crash, err = measureCrash(ctx, play, s, &calm.Scenario.Probe.Profile, strict)
 	if err != nil && (calm.Outcome.Status != harness.ProbeViolation || ctx.Err() != nil) {
 		return nil, nil, err
 	}
@@ -47,22 +48,42 @@ func MeasureApplication(ctx context.Context, play PlayFunc, s scenario.Scenario)
 // measureCrash returns a run in which the leader crashes, and adds the time of the takeover to m. If there is none, the
 // standby may not have been ready: it may first have to copy the leader's state, for example. So it gets a second run
 // with much more time, and if that helps, it has that time in all probes.
-func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile) (*harness.Result, error) {
+func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*harness.Result, error) {
 	crash, takeover, err := crashLeader(ctx, play, s, *m)
-	if err == nil && takeover == 0 && !m.Work.Job {
+	if err != nil {
+		return nil, err
+	}
+	mayNotBeReady := takeover == 0 && !m.Work.Job && !standbyTookLock(crash)
+	if mayNotBeReady && !strict {
 		later := *m
 		later.Work.Ready = 2 * (m.Work.Ready + history.Duration(history.StartupTime))
 		crash, takeover, err = crashLeader(ctx, play, s, later)
+		if err != nil {
+			return nil, err
+		}
 		if takeover > 0 {
 			*m = later
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
 	m.Takeover, m.Permanent = cmp.Or(takeover, max(s.TTL, m.Lease)), takeover == 0
 	m.Lease = cmp.Or(m.Lease, m.Takeover)
 	return crash, nil
+}
+
+// standbyTookLock reports whether the requests of a run show that the standby was first granted the lock after the leader's crash.
+func standbyTookLock(crash *harness.Result) bool {
+	named := crash.Scenario.Probe.Profile.Work.LockRequests != "" // or a lease may be that of anything else
+	ofLeader := map[string]bool{}
+	for _, q := range crash.Requests {
+		switch {
+		case q.TookEffect() == 0:
+		case q.Client == script.Victim:
+			ofLeader[q.Takes.Name] = q.Takes != wire.Hold{}
+		case ofLeader[q.Takes.Name], named && q.Lease > 0:
+			return len(crash.Firings) > 0 && q.Answered > crash.Firings[0].At
+		}
+	}
+	return false
 }
 
 // crashLeader returns a run in which the leader crashes, and the time of the takeover or 0.
@@ -111,7 +132,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		}
 		return r, err
 	}
-	calm, crash, err := MeasureApplication(ctx, play, e.Scenario)
+	calm, crash, err := MeasureApplication(ctx, play, e.Scenario, e.Strict)
 	if err != nil {
 		return err
 	}
@@ -173,6 +194,9 @@ func (e *engine) noteNoTakeover() {
 
 // noteSlowStandby says so if the probes give a standby more time to get ready than a start should take.
 func (e *engine) noteSlowStandby() {
+	if first := e.samples[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready {
+		e.Seen = append(e.Seen, "no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")
+	}
 	if ready := e.Profile.Work.Ready.D(); ready > history.StartupTime && !e.Profile.Work.Job {
 		e.noteNotTested("a takeover by a standby that has run for less than "+humanize.Duration(ready),
 			"it was not seen to be ready sooner, so an earlier crash of the leader may leave nobody working")

@@ -36,8 +36,10 @@ type elector struct {
 	fragile bool
 	// resumes, if set, is how long after the loss of its lock it works again.
 	resumes time.Duration
-	// copies is for how long a standby needs its leader. If that goes earlier, it never takes over.
+	// copies is for how long a standby needs its leader. If that goes earlier, it never asks for the lock.
 	copies time.Duration
+	// hangs is for how long after its start a standby that is granted the lock does not begin to work.
+	hangs time.Duration
 }
 
 var electors = map[string]func(address, lock string){
@@ -49,6 +51,7 @@ var electors = map[string]func(address, lock string){
 	"fragile":         elector{take: "SET", trusts: lease / 2, fenced: true, fragile: true}.run,
 	"resumes":         elector{take: "SET", trusts: lease / 2, resumes: 6 * lease}.run,
 	"copies":          elector{take: "SET", trusts: lease / 2, copies: 5 * lease}.run,
+	"hangs":           elector{take: "SET", trusts: lease / 2, hangs: 5 * lease}.run,
 }
 
 func (e elector) run(address, lock string) {
@@ -71,8 +74,11 @@ func (e elector) run(address, lock string) {
 	for ; !call(e.take, "NX"); renewed = time.Now() {
 		time.Sleep(2 * lease)
 		waited += 2 * lease
+		if waited < e.copies && !call("EXISTS", "XX") {
+			time.Sleep(time.Hour)
+		}
 	}
-	if 0 < waited && waited < e.copies {
+	if 0 < waited && waited < e.hangs {
 		time.Sleep(time.Hour)
 	}
 	for time.Since(renewed) < e.trusts && len(stop) == 0 {
@@ -149,6 +155,7 @@ func TestLateEffects(t *testing.T) {
 		"fragile": {"leader/3/error-reply", "leader/interrupted/stuck"},
 		"resumes": {"leader/0/partition", "leader/interrupted/late-work"},
 		"copies":  {"leader/0/crash", ""},
+		"hangs":   {"leader/0/crash", "stuck"},
 	}, func(t *testing.T, program string, c test) {
 		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
 		s, err := run(t, backend.TCPPrefix+store, a, c.only)
@@ -159,7 +166,22 @@ func TestLateEffects(t *testing.T) {
 		if said := strings.Contains(fmt.Sprint(s.NotTested), "a standby that has run for less than"); said != (program == "copies") {
 			t.Errorf("not tested: %v", s.NotTested)
 		}
+		if said := strings.Contains(fmt.Sprint(s.Seen), "no takeover"); said != (program == "copies") {
+			t.Errorf("seen: %v", s.Seen)
+		}
 	})
+}
+
+func TestStrictGivesStandbyNoMoreTime(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := subjects.Application{Command: []string{os.Args[0], serviceFlag, "copies", "{address}", "{lock}"}, Work: "tick"}
+	s, err := probe.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a},
+		scenario.Scenario{Backend: backend.TCPPrefix + startStore(t)}, probe.Config{Strict: true, Only: []string{"leader/0/crash"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "stuck")
 }
 
 const flockService = "exec 9>{shared}/lock; flock 9; while :; do echo tick; sleep 0.1 9>&-; done"
