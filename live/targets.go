@@ -112,9 +112,9 @@ const (
 	Denials         Part = "a lock.Store, or a server whose protocol is " + Part(HTTP1)
 	Outages         Part = "a proxy for every client, or a server that can be stopped"
 	ServerRestarts  Part = "a server that can be stopped and started"
-	ServerClock     Part = "a probe, and a server whose clock can be set"
+	ServerClock     Part = "a server whose clock can be set"
 	Failovers       Part = "a server with a replica to fail over to"
-	DetachedReplica Part = "a probe, and a server with a replica that can be detached"
+	DetachedReplica Part = "a server with a replica that can be detached"
 	LaggingReplica  Part = "a server with a replica that can lag"
 )
 

@@ -17,7 +17,7 @@ import (
 type TerminalOptions struct {
 	// Color enables ANSI colors. Leave it off if the output is not a terminal.
 	Color bool
-	// Width is the number of columns; 0 means 80, and the minimum is 72. Commands and
+	// Width is the number of columns; 0 means 80, and the minimum is 72. IDs, commands and
 	// paths are never broken, however long they are.
 	Width int
 	// Verbose prints every finding with a longer story, and the details of every property.
@@ -133,7 +133,9 @@ func (t *terminal) finding(e *entry, withStory bool) {
 		if len(ids) > maxIDs && !t.Verbose {
 			ids = append(ids[:maxIDs-1], fmt.Sprintf("... and %d more", len(ids)-maxIDs+1))
 		}
-		t.wrapped(indent+"id ", ids...)
+		for _, id := range ids {
+			t.unwrapped(indent+"id ", id)
+		}
 		t.unwrapped(indent+"porcupine: ", e.Visualization)
 	}
 	t.unwrapped(indent+"replay: ", e.Replay)
@@ -230,7 +232,7 @@ func (t *terminal) blank() {
 	}
 }
 
-// unwrapped writes a path or command, if there is one, on one line, so that it can be copied.
+// unwrapped writes an ID, a path or a command, if there is one, on one line, so that it can be copied.
 func (t *terminal) unwrapped(head, text string) {
 	if text != "" {
 		t.line(head + humanize.Line(text))

@@ -33,14 +33,15 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 
 // LiveFaultError returns why a random run on a real server cannot inject e into the clients of a subject, or nil.
 func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
+	if e == fault.LostWrite || e == fault.StoreClock {
+		return fault.UnsupportedError("on a real server, only a probe can do that")
+	}
 	inProcess := subject.Program == nil
 	err := live.Lacks{
-		live.OwnClock:        inProcess && subject.RealServer,
-		live.WireProtocol:    inProcess && !subject.RealServer,
-		live.OwnProcess:      inProcess || !live.CanStop,
-		live.Signals:         true,
-		live.DetachedReplica: true,
-		live.ServerClock:     true,
+		live.OwnClock:     inProcess && subject.RealServer,
+		live.WireProtocol: inProcess && !subject.RealServer,
+		live.OwnProcess:   inProcess || !live.CanStop,
+		live.Signals:      true,
 	}.Check(fault.Forms(e)[0])
 	if err != nil || inProcess {
 		return err
