@@ -80,7 +80,7 @@ func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (
 		if !subject.RealServer {
 			return nil, errNeedsStore(s)
 		}
-		store = noStore{}
+		return subjects.CASOnly(noStore{}), nil // the subject makes its own connections
 	}
 	if _, ok := store.(subjects.ConditionalStore); subject.ValueConditions && !ok {
 		return nil, fmt.Errorf("backend %s has no writes that depend on the value, which subject %s needs; the simulator has them", s.Backend, s.Subject)
