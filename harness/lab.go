@@ -48,9 +48,10 @@ const maxStarts = 2
 
 // labKey is what an open backend depends on.
 type labKey struct {
-	backend    string
-	realServer bool
-	ttl        scenario.Duration // 0 if the backend does not use it
+	backend     string
+	realServer  bool
+	expiresKeys bool
+	ttl         scenario.Duration // 0 if the backend does not use it
 }
 
 // A Script is a generator, and what it needs to run.
@@ -257,7 +258,7 @@ func (lab *Lab) takeIdle(at Placement) *stage {
 func (lab *Lab) open(ctx context.Context, s Script) (err error) {
 	lab.opening.Lock()
 	defer lab.opening.Unlock()
-	key := labKey{backend: s.Scenario.Backend, realServer: s.Subject.RealServer}
+	key := labKey{backend: s.Scenario.Backend, realServer: s.Subject.RealServer, expiresKeys: s.Subject.BucketTTL}
 	if s.Subject.BucketTTL || !s.Subject.RealServer {
 		key.ttl = s.Scenario.TTL
 	}

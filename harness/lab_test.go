@@ -106,3 +106,18 @@ func TestInterruptEndsWaits(t *testing.T) {
 		}
 	})
 }
+
+// The memory store cannot expire keys, and says so only when it is opened.
+func TestLabReopensBackendForExpiry(t *testing.T) {
+	lab := harness.Lab{Backends: []backend.Kind{backend.Memory()}}
+	defer lab.Close()
+	s := harness.Script{Subject: reference.Subject(), Scenario: scenario.Scenario{Backend: "memory"}.WithDefaults()}
+	s.Play = func(*harness.Driver) error { return nil }
+	if err := lab.Run(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	s.Subject.BucketTTL = true
+	if err := lab.Run(t.Context(), s); err == nil {
+		t.Error("a subject that needs keys to expire ran on the store of one that does not")
+	}
+}
