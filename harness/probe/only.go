@@ -2,6 +2,7 @@ package probe
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -21,7 +22,7 @@ func (e *engine) selectEntries() error {
 		found, exact := e.lookUp(parentName(name))
 		switch {
 		case len(found) == 0 && e.Incomplete == "": // or the name may be of a step that was not reached
-			return fmt.Errorf("no probe has a name that begins with %s", name)
+			return fmt.Errorf("no probe of this lock has the fault %[1]s, or a name that begins with %[1]s", name)
 		case name != parentName(name) || !exact:
 			e.followed = append(e.followed, name)
 		}
@@ -34,26 +35,37 @@ func (e *engine) selectEntries() error {
 
 // lookUp returns the entries that a name selects, and whether it is the name of one.
 func (e *engine) lookUp(name string) (found []*entry, exact bool) {
+	if x := e.named[name]; x != nil {
+		return []*entry{x}, true
+	}
+	found = filter(e.entries, func(x *entry) bool { return matches(x.probe, name) })
+	if len(found) == 0 {
+		found = e.nearest(name)
+	}
+	return found, false
+}
+
+// nearest returns the entries that stand in for a probe whose request is gone, as it may be after a fix: those with the
+// same fault elsewhere in its step or, if the step has no requests left, its script.
+func (e *engine) nearest(name string) []*entry {
 	step, rest, _ := strings.Cut(name, "/")
 	_, variant, _ := strings.Cut(rest, "/")
-	effect, reaction, _ := strings.Cut(variant, "/")
-	valid := slices.Contains(fault.Effects(), fault.Effect(effect)) && script.Reaction(reaction).Valid()
-	// The request that a name refers to may be gone from a version that has been fixed.
-	for i, selects := range []func(p script.Probe) bool{
-		func(p script.Probe) bool { return p.Name() == name },
-		func(p script.Probe) bool { return matches(p, name) },
-		func(p script.Probe) bool { return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant) },
-		func(p script.Probe) bool { return p.Name() == e.scriptOf[step] && valid },
-	} {
-		found = filter(e.entries, func(x *entry) bool { return selects(x.probe) })
-		if len(found) > 0 && i > 1 {
-			e.note(fmt.Sprintf("this lock has no request for the probe %s, so the nearest ones were run", name))
-		}
-		if len(found) > 0 {
-			return found, i == 0
+	inStep := filter(e.entries, func(x *entry) bool { return x.probe.Point.Step == step })
+	if found := filter(inStep, func(x *entry) bool { return strings.HasSuffix(x.probe.Name(), "/"+variant) }); len(found) > 0 {
+		e.note(fmt.Sprintf("this lock has no request for the probe %s, so the nearest ones were run", name))
+		return found
+	}
+	plain := e.named[e.scriptOf[step]]
+	if plain == nil || slices.ContainsFunc(inStep, func(x *entry) bool { return x.probe.Fault.AtRequest() }) {
+		return nil
+	}
+	for f, reaction := range plain.probe.FindStep().Faults(fault.Trigger{Nth: 1}, e.Scenario.TTL.D()) {
+		if variant == path.Join(string(f.Effect), string(reaction)) {
+			e.noteNotTested(name, "the step has no request to probe, so its script was run without a fault")
+			return []*entry{plain}
 		}
 	}
-	return nil, false
+	return nil
 }
 
 // matches reports whether name begins that of p, or is that of its fault, its reaction or both.

@@ -418,6 +418,15 @@ func TestOnlySelectsByName(t *testing.T) {
 	wantVerdict(t, run(t, toy{}.subject(), watchable, probe.Config{Only: []string{"hold/1/lose-reply"}}), verdict.OK)
 }
 
+// Such a name used to select a script without any fault, which passed.
+func TestOnlyRefusesFaultThatIsNotProbed(t *testing.T) {
+	for _, name := range []string{"release/1/duplicate-request", "release/1/conflict-reply", "waiting/0/latency", "hold/1/crash/brief", "latency"} {
+		if _, err := probe.Run(t.Context(), toy{}.subject(), watchable, probe.Config{Only: []string{name}}); err == nil {
+			t.Errorf("%s was accepted", name)
+		}
+	}
+}
+
 func TestViolationWhileMeasuringIsSeen(t *testing.T) {
 	s := run(t, toy{releaseNothing: true}.subject(), watchable, probe.Config{Only: []string{"once"}})
 	if len(s.Seen) == 0 || !strings.Contains(s.Seen[0], "only to measure") {
