@@ -87,9 +87,7 @@ type Subject struct {
 	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex.
 	// It is empty for a subject that is linked into this program.
 	Digest string
-	// Mutant marks the reference lock with one injected bug. Breaks names the property that the
-	// subject is expected to violate.
-	Mutant bool
+	// Breaks names the property that the subject is expected to violate.
 	Breaks string
 	// Contract declares the kind of lease, and whether the threads of a client share the lock. Harm that
 	// follows from the lock's design is a limitation only if the design is declared here.

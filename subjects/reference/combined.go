@@ -36,7 +36,7 @@ func WallClock() subjects.Subject {
 // skewMutant returns WallClock without the limit on the error of wall clocks.
 func skewMutant() subjects.Subject {
 	s := combine("skew-exceeded", "mutant: takes over by a wall clock that exceeds MaxClockSkew", cron|skewExceeded)
-	s.Mutant, s.Breaks = true, "mutual-exclusion"
+	s.Breaks = "mutual-exclusion"
 	return s
 }
 

@@ -147,7 +147,7 @@ func unsortedMutant() subjects.Subject {
 
 func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
 	s := variant(name, "mutant: "+summary, referencePromises, build)
-	s.Source, s.Mutant, s.Breaks = "lock/, with one rule broken", true, breaks
+	s.Source, s.Breaks = "lock/, with one rule broken", breaks
 	return s
 }
 
