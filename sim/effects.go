@@ -7,17 +7,23 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// effect is how the simulator implements a fault.Effect. It has onMessage, or else apply, onArrival or both.
+// effect is how the simulator implements a fault.Effect. It has onMessage, or else any of the other functions.
 type effect struct {
 	// apply begins (sign +1) or ends (-1) a fault. Faults may overlap, so their state is a sum or a count.
 	apply func(w *World, p *activeFault, sign int)
-	// onMessage acts on a message that the fault has picked. It returns false if the message goes on.
-	onMessage func(w *World, p *activeFault, ev *event) (taken bool)
-	// onArrival gets each request that reaches the store while the fault lasts. It returns false if the store is to serve it.
-	onArrival func(s *server, ev *event) (taken bool)
+	// onMessage acts on a message that the fault has picked.
+	onMessage messageFunc
+	// onArrival gets each request that reaches the store while the fault lasts.
+	onArrival messageFunc
+	// onRequest and onReply get each message between the fault's client and the store while the fault lasts: once when
+	// it is sent, and once when it would arrive.
+	onRequest, onReply messageFunc
 	// needsVersions makes the store keep old versions for the fault's Amount.
 	needsVersions bool
 }
+
+// A messageFunc applies a fault to the request or reply of ev.call. It returns false if the message goes on.
+type messageFunc func(w *World, p *activeFault, ev *event) (taken bool)
 
 // effects are those that the simulator can inject. It refuses all others.
 var effects = map[fault.Effect]effect{
@@ -33,14 +39,11 @@ var effects = map[fault.Effect]effect{
 		n.setRate(0)
 	}),
 
-	fault.Latency: onNode(func(n *Node, p *activeFault, sign int) { n.link.latency.add(p, sign) }),
-	fault.Jitter:  onNode(func(n *Node, p *activeFault, sign int) { n.link.jitter.add(p, sign) }),
-	fault.Partition: onNode(func(n *Node, _ *activeFault, sign int) {
-		n.link.cutRequests += sign
-		n.link.cutReplies += sign
-	}),
-	fault.PartitionRequests: onNode(func(n *Node, _ *activeFault, sign int) { n.link.cutRequests += sign }),
-	fault.PartitionReplies:  onNode(func(n *Node, _ *activeFault, sign int) { n.link.cutReplies += sign }),
+	fault.Latency:           onNode(func(n *Node, p *activeFault, sign int) { n.link.latency.add(p, sign) }),
+	fault.Jitter:            onNode(func(n *Node, p *activeFault, sign int) { n.link.jitter.add(p, sign) }),
+	fault.Partition:         {onRequest: loseRequest, onReply: loseReply},
+	fault.PartitionRequests: {onRequest: loseRequest},
+	fault.PartitionReplies:  {onReply: loseReply},
 	fault.Disconnect:        onNode(func(n *Node, _ *activeFault, sign int) { n.link.disconnects += sign }),
 	fault.Hold:              between(func(n *Node) { n.link.holds++ }, func(n *Node) { n.link.unhold() }),
 
@@ -75,7 +78,7 @@ var effects = map[fault.Effect]effect{
 
 	fault.StoreDown:     {apply: goDown},
 	fault.StoreRestart:  {apply: restart},
-	fault.StoreFailover: {apply: failOver, onArrival: (*server).inFailover},
+	fault.StoreFailover: {apply: failOver, onArrival: inFailover},
 	fault.StaleRead:     {apply: serveStale, needsVersions: true},
 	fault.LostWrite:     {apply: func(w *World, p *activeFault, _ int) { w.store.rollBack(time.Duration(p.Amount)) }, needsVersions: true},
 	fault.ForeignRecord: {apply: func(w *World, p *activeFault, sign int) { w.store.foreign(p, sign) }},
@@ -106,6 +109,16 @@ func instead(take func(*World, *event)) effect {
 		take(w, ev)
 		return true
 	}}
+}
+
+func loseRequest(w *World, _ *activeFault, ev *event) bool {
+	w.lose(ev, &w.counters.LostRequests)
+	return true
+}
+
+func loseReply(w *World, _ *activeFault, ev *event) bool {
+	w.lose(ev, &w.counters.LostReplies)
+	return true
 }
 
 func holdMessage(_ *World, p *activeFault, ev *event) bool {

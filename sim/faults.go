@@ -252,6 +252,10 @@ func (w *World) fire(p *activeFault) {
 	if p.onArrival != nil {
 		w.store.active = append(w.store.active, p)
 	}
+	if p.onRequest != nil || p.onReply != nil {
+		l := &w.nodes[p.Target].link
+		l.active = append(l.active, p)
+	}
 	if p.apply != nil {
 		p.apply(w, p, +1)
 	}
@@ -285,6 +289,10 @@ func (w *World) endFault(p *activeFault) {
 	w.firings[p.firing].Until = w.now
 	if p.onArrival != nil {
 		w.store.active = without(w.store.active, p)
+	}
+	if p.onRequest != nil || p.onReply != nil {
+		l := &w.nodes[p.Target].link
+		l.active = without(l.active, p)
 	}
 	if p.apply != nil && p.Span() != fault.Instant {
 		p.apply(w, p, -1)

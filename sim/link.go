@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -26,8 +27,7 @@ type link struct {
 	latency     byClass
 	jitter      byClass
 	disconnects int
-	cutRequests int
-	cutReplies  int
+	active      []*activeFault // with an effect.onRequest or onReply
 	holds       int
 	held        []*event
 }
@@ -66,15 +66,22 @@ func (w *World) perMille(s *stream, p int64) bool {
 	return p > 0 && w.choose(s, 1000) < uint64(p)
 }
 
+// takesRequest applies the link's active faults to a request, and reports whether one has taken it.
+func (l *link) takesRequest(ev *event) bool {
+	return slices.ContainsFunc(l.active, func(p *activeFault) bool { return p.onRequest != nil && p.onRequest(l.w, p, ev) })
+}
+
+// takesReply is like takesRequest, for a reply.
+func (l *link) takesReply(ev *event) bool {
+	return slices.ContainsFunc(l.active, func(p *activeFault) bool { return p.onReply != nil && p.onReply(l.w, p, ev) })
+}
+
 // request sends the departing request of ev, which becomes its arrival.
 func (l *link) request(ev *event) {
 	w, c := l.w, ev.call
 	switch {
 	case c.kind == opTrip:
-	case w.intercept(ev):
-		return
-	case l.cutRequests > 0:
-		w.lose(ev, &w.counters.LostRequests)
+	case w.intercept(ev), l.takesRequest(ev):
 		return
 	case l.disconnects > 0:
 		w.reset(ev)
@@ -102,8 +109,7 @@ func (w *World) arrive(ev *event) {
 		l.reply(ev)
 		return
 	}
-	if l.cutRequests > 0 {
-		w.lose(ev, &w.counters.LostRequests)
+	if l.takesRequest(ev) {
 		return
 	}
 	if c.logged != 0 && !c.answered {
@@ -118,8 +124,7 @@ func (l *link) reply(ev *event) {
 	if w.intercept(ev) {
 		return
 	}
-	if c.kind != opTrip && l.cutReplies > 0 {
-		w.lose(ev, &w.counters.LostReplies)
+	if c.kind != opTrip && l.takesReply(ev) {
 		return
 	}
 	ev.kind = evReply
@@ -134,8 +139,7 @@ func (l *link) deliver(ev *event) {
 		l.hold(ev)
 		return
 	}
-	if l.cutReplies > 0 && c.kind != opTrip {
-		w.lose(ev, &w.counters.LostReplies)
+	if c.kind != opTrip && l.takesReply(ev) {
 		return
 	}
 	w.freeEvent(ev)

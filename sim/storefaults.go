@@ -32,7 +32,7 @@ func (s *server) admit(ev *event) bool {
 		w.counters.Refused++
 		s.answer(ev, lock.Record{}, errRestart)
 		return false
-	case slices.ContainsFunc(s.active, func(p *activeFault) bool { return p.onArrival(s, ev) }):
+	case slices.ContainsFunc(s.active, func(p *activeFault) bool { return p.onArrival(w, p, ev) }):
 		return false
 	case c.answered && errors.Is(c.err, errDenied):
 		// If permission was denied, it is denied for duplicates of the request too.
@@ -59,8 +59,8 @@ func (s *server) resume() {
 
 // inFailover may or may not apply a request, and never answers: the old leader may have replicated
 // it before it crashed.
-func (s *server) inFailover(ev *event) (taken bool) {
-	w, c := s.w, ev.call
+func inFailover(w *World, _ *activeFault, ev *event) (taken bool) {
+	s, c := w.store, ev.call
 	if w.choose(w.failover, 2) == 0 {
 		w.lose(ev, &w.counters.LostRequests)
 		return true

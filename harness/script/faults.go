@@ -44,7 +44,7 @@ func (r Reaction) Valid() bool {
 func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndLeaves }
 
 // Every effect of package fault is probed with the reaction Stays: at each request if it can fire at one, and at the
-// start of a hold if it can fire at a time. These tables have the exceptions.
+// start of an acquire, a hold and a wait if it can fire at a time. These tables have the exceptions.
 var (
 	unprobed = []fault.Effect{
 		// These are milder or combined forms of effects that are probed. Random runs have them.
@@ -76,13 +76,14 @@ var (
 
 	// inSteps has the reactions at the start of each step.
 	inSteps = map[fault.Effect]map[string][]Reaction{
-		fault.Crash:        {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
-		fault.Partition:    {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
-		fault.Pause:        {StepHold: {Stays, Leaves}, holdShared: {Stays, Leaves}, StepWaiting: {Stays}, VerbDowngrade: {Stays}},
-		fault.ClockOffset:  {StepAcquire: {Stays}, StepHold: {Stays}, StepWaiting: {Stays}},
-		fault.StoreRestart: {StepHold: {Stays, Long}, StepWaiting: {Long}},
-		fault.ReplicaLag:   {StepAcquire: {Stays}},
-		fault.LostWrite:    {StepAcquire: {Stays}},
+		fault.Crash:         {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
+		fault.Partition:     {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
+		fault.Pause:         {StepHold: {Stays, Leaves}, holdShared: {Stays, Leaves}, StepWaiting: {Stays}, VerbDowngrade: {Stays}},
+		fault.StoreFailover: {StepHold: {Stays}},
+		fault.StoreClock:    {StepHold: {Stays}},
+		fault.StoreRestart:  {StepHold: {Stays, Long}, StepWaiting: {Long}},
+		fault.ReplicaLag:    {StepAcquire: {Stays}},
+		fault.LostWrite:     {StepAcquire: {Stays}},
 	}
 )
 
@@ -135,7 +136,7 @@ func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
 		return []Reaction{Stays}
 	case atRequest || info.OnMessage():
 		return nil
-	case inSteps[info.Effect] == nil && s.Name == StepHold:
+	case inSteps[info.Effect] == nil && slices.Contains([]string{StepAcquire, StepHold, StepWaiting}, s.Name):
 		return []Reaction{Stays}
 	}
 	return inSteps[info.Effect][s.Name]

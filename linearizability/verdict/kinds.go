@@ -62,6 +62,7 @@ type Description struct {
 	// Advice says what to do about it. It is empty if that depends on the cause.
 	Advice string
 	// NamesCause reports that Title says what is wrong with the lock, whichever call or fault has shown it.
+	// The ID of such a finding begins with "lock/any".
 	NamesCause bool
 }
 
