@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
@@ -34,6 +35,8 @@ type Coverage struct {
 	// Accesses counts accesses to the resource, Rejected those rejected for a stale token.
 	Accesses int `json:"accesses"`
 	Rejected int `json:"rejected"`
+	// Faults counts the faults that began, by effect. It is nil if there was none.
+	Faults map[fault.Effect]int `json:"faults,omitempty"`
 
 	// Uncontended and ContendedWait are the latencies of successful acquires. An uncontended one
 	// found no holder and no waiter, but may have been delayed by faults or by a dead holder's
@@ -69,6 +72,11 @@ func CoverageOf(p history.Params, h history.Events) Coverage {
 		Rejected:   n[history.OpRead][history.Fail] + n[history.OpWrite][history.Fail],
 	}
 	v.Accesses = v.Rejected + n[history.OpRead][history.OK] + n[history.OpWrite][history.OK]
+	for i := range h {
+		if e := &h[i]; e.Fault != nil && e.Phase == history.Invoke {
+			v.addFaults(e.Fault.Effect, 1)
+		}
+	}
 	for _, l := range x.Locks {
 		v.addWaits(l, &p)
 		if p.Promises.Holders > 1 {
@@ -78,6 +86,13 @@ func CoverageOf(p history.Params, h history.Events) Coverage {
 		}
 	}
 	return v
+}
+
+func (v *Coverage) addFaults(e fault.Effect, n int) {
+	if v.Faults == nil {
+		v.Faults = map[fault.Effect]int{}
+	}
+	v.Faults[e] += n
 }
 
 // addWaits measures the acquires of a lock.
@@ -183,4 +198,7 @@ func (v *Coverage) Add(o Coverage) {
 	v.ContendedWait = append(v.ContendedWait, o.ContendedWait...)
 	v.Failover = append(v.Failover, o.Failover...)
 	v.Handoff = append(v.Handoff, o.Handoff...)
+	for e, n := range o.Faults {
+		v.addFaults(e, n)
+	}
 }

@@ -45,7 +45,7 @@
 //	replays[]     the commands that repeat the first few seeds that did not pass
 //	promised, store_contract_broken, properties[] (verdict.Property)
 //	vacuous       why an ok would prove nothing
-//	coverage      acquires, grants, takeovers and so on (linearizability.Coverage)
+//	coverage      acquires, grants, takeovers, faults and so on (linearizability.Coverage)
 //	throughput    store_ops, unanswered_requests, events, virtual_seconds;
 //	              in wall time: store_ops_per_second, x_real_time; in CPU time:
 //	              core_seconds, store_ops_per_core_second, x_real_time_per_core

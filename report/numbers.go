@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -79,6 +80,13 @@ func (d *randomData) tables(s *search.Summary, traceHash string) []table {
 	more.add("promised", clauses(when(s.Base.TTL > 0, "ttl "+s.Base.TTL.String()), d.Promised))
 	more.add("counts", fmt.Sprintf("acquires %d, not granted %d, renewals %d, releases %d, hand-offs %d, unknown outcomes %d, "+
 		"crashes %d, accesses %d, rejected %d", c.Acquires, c.Failed, c.Renews, c.Releases, c.Handoffs, c.Indefinite, c.Crashes, c.Accesses, c.Rejected))
+	var faults []string
+	for _, e := range slices.Sorted(maps.Keys(c.Faults)) {
+		faults = append(faults, fmt.Sprintf("%s %d", e, c.Faults[e]))
+	}
+	if len(faults) > 0 {
+		more.add("faults", strings.Join(faults, ", "))
+	}
 	if s.Counters.StoreOps > 0 {
 		more.add("throughput", d.speed(s))
 	}
