@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // runShards runs a sweep in shards of the given size, and returns them in reverse order after a JSON
@@ -61,7 +62,8 @@ func TestShardsMergeToSameSummary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(harness.Counters{}, "Wall", "CPUTime")); diff != "" {
+		ignoreTimes := cmpopts.IgnoreFields(harness.Counters{}, "Wall", "CPUTime")
+		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.EquateComparable(wire.Request{}), ignoreTimes); diff != "" {
 			t.Errorf("%s, whole and sharded:\n%s", name, diff)
 		}
 	}
