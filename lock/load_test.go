@@ -202,11 +202,14 @@ func TestLoadRequestsPerGrant(t *testing.T) {
 				clients, s := newLinkedClients(t, c.clients, allCaps[kind], 2*time.Millisecond, lock.Config{})
 				names := permits(c.permits)
 				var granted atomic.Int64
-				var all sync.WaitGroup
+				var all, unserved sync.WaitGroup
 				ctx, stop := context.WithCancel(t.Context())
 				for _, client := range clients {
+					unserved.Add(1)
+					served := sync.OnceFunc(unserved.Done)
 					all.Go(func() {
 						for l, err := client.AcquireAny(ctx, names); err == nil; l, err = client.AcquireAny(ctx, names) {
+							served()
 							granted.Add(1)
 							time.Sleep(c.hold/2 + rand.N(c.hold))
 							mustRelease(t, l)
@@ -220,7 +223,8 @@ func TestLoadRequestsPerGrant(t *testing.T) {
 					}
 					return float64(s.requests.Load()-requests) / float64(granted.Load()-before)
 				}
-				measure(int64(c.clients)) // until the queue has formed
+				unserved.Wait() // until then, clients still compete to join the queue
+				measure(int64(c.clients))
 				s.events.Store(0)
 				if got := measure(50); got > limit {
 					t.Errorf("%.1f requests for a grant, want at most %.0f", got, limit)
