@@ -72,8 +72,9 @@ type measurement struct {
 	samples []*harness.Result
 	// idleOps has the operations that a client sends while it is idle.
 	idleOps map[string]bool
-	// renewals are the requests of a long hold, if a holder repeats any.
-	renewals []wire.Request
+	// laterRenewals has, for each sample of a long hold with renewals, the holder's requests after its first lease.
+	// Earlier ones may be the tail of its acquire.
+	laterRenewals [][]wire.Request
 }
 
 // followUps is what continuations and second faults are planned from.

@@ -132,7 +132,7 @@ func (e *engine) measureExpiry(ctx context.Context, retry int) ([]*harness.Resul
 // measureUse completes the profile from runs of the other scripts.
 func (e *engine) measureUse(results []*harness.Result) {
 	m := &e.Profile
-	e.idleOps = map[string]bool{}
+	e.idleOps, e.laterRenewals = map[string]bool{}, nil
 	for _, r := range ofScript(results, script.Idle) {
 		for _, q := range stepLog(r, script.StepIdle) {
 			e.idleOps[q.Op] = true
@@ -224,7 +224,8 @@ func (e *engine) measureHold(m *history.Profile, r *harness.Result) {
 	if e.contract().Lease == history.Renewed || reports || kept {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {
-			m.RenewEvery, e.renewals = shorter(m.RenewEvery, every), stepRequests(r, script.StepHold)
+			later := filter(stepRequests(r, script.StepHold), func(q wire.Request) bool { return q.Sent > hold.From+e.Scenario.TTL.D() })
+			m.RenewEvery, e.laterRenewals = shorter(m.RenewEvery, every), append(e.laterRenewals, later)
 		}
 		m.Session = m.Session || e.repeatsOnlyIdleOps(stepLog(r, script.StepHold))
 	}

@@ -1,6 +1,7 @@
 package probe_test
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // renewalProbes counts the probes with the given status that target a request of the step hold.
@@ -48,6 +50,30 @@ func TestRenewalLaterThanMeasuredIsProbed(t *testing.T) {
 	}
 	if ok, missed := renewalProbes(s, harness.ProbeOK), renewalProbes(s, harness.ProbeNotReached); ok == 0 || missed > 0 {
 		t.Errorf("%d probes of renewals are ok, and %d not reached", ok, missed)
+	}
+}
+
+// tidyLocker sends one more request just after each acquire has returned.
+type tidyLocker struct {
+	subjects.Locker
+	env subjects.Env
+}
+
+func (l tidyLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+	defer l.env.Runtime.Go(func() { _ = l.env.Store.Remove(context.Background(), "queue") })
+	return l.Locker.Acquire(ctx, name, o)
+}
+
+func TestRequestAfterGrantIsNoLaterRenewal(t *testing.T) {
+	subject := toy{renews: true}.subject()
+	open := subject.New
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		l, err := open(env)
+		return tidyLocker{l, env}, err
+	}
+	s := run(t, subject, watchable, probe.Config{Only: []string{"A.acquire+B.wait+pass/"}})
+	if n := s.Count(harness.ProbeNotReached); n > 0 {
+		t.Errorf("%d probes were not reached; the requests are %v", n, s.Calls)
 	}
 }
 

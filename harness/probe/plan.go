@@ -261,8 +261,9 @@ func (e *engine) points(step script.Step, runs []*harness.Result) (points []requ
 			points = commonPoints(step, sample, sample)
 		}
 	}
-	if step.Name == script.StepHold && runs[0].Scenario.Probe.Calls().Contains(script.Probe{Script: script.Hold}.Calls()) { // a later renewal may differ
-		for _, later := range commonPoints(step, e.renewals, e.renewals) {
+	likeLongHold := step.Name == script.StepHold && runs[0].Scenario.Probe.Calls().Contains(script.Probe{Script: script.Hold}.Calls())
+	if n := len(e.laterRenewals); likeLongHold && n > 0 { // a later renewal may differ
+		for _, later := range commonPoints(step, e.laterRenewals[0], e.laterRenewals[n-1]) {
 			if !slices.ContainsFunc(points, func(known request) bool { return known.Op == later.Op }) {
 				points = append(points, later)
 			}
