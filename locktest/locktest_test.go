@@ -152,7 +152,7 @@ func TestProbeFindings(t *testing.T) {
 	}
 	accept(id[1])
 	_, advice, _ := strings.Cut(child(t, "probes", only), "to accept")
-	accept(regexp.MustCompile(`(?m)^ +\S+/\S+$`).FindAllString(advice, -1)...)
+	accept(append(regexp.MustCompile(`(?m)^ +\S+/\S+$`).FindAllString(advice, -1), id[1])...)
 	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "(accepted)") {
 		t.Errorf("with a baseline:\n%s", out)
 	}
