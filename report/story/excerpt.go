@@ -219,8 +219,11 @@ func (x *excerpt) qualifiers(e *history.Event) string {
 	if slices.Index(x.locks, e.Lock) > 0 {
 		words = append(words, e.Lock)
 	}
-	other := func(s *Span) bool { return s.First.Lock == e.Lock && s.First.Process != e.Process }
 	at := e.Time()
+	other := func(s *Span) bool {
+		next := e.Phase != history.Invoke && s.From == at // in the simulator, a call begins at the instant that the last one returns
+		return !next && s.First.Lock == e.Lock && s.First.Process != e.Process
+	}
 	concurrent := slices.ContainsFunc(slices.Concat(x.during(Hold, e.Client, at), x.during(Call, e.Client, at)), other)
 	if e.Op == history.OpAcquire && concurrent {
 		words = append(words, "another thread")
