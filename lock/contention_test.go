@@ -208,6 +208,24 @@ func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
 	}
 }
 
+// The call can wait for the turn of one dead waiter, but not for the turns of all.
+func TestShortWaitPassesDeadWaiters(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		mem := memory.New()
+		c := newClient(t, mem, config("a"))
+		held := mustAcquire(t, c, "k")
+		dies := func(ctx context.Context, t *testing.T, connect func() (*lock.Client, *link)) {
+			peer, s := connect()
+			time.AfterFunc(time.Second, func() { s.down.Store(true) })
+			_, _ = peer.Acquire(ctx, "k")
+		}
+		startPeers(t, mem, allCaps["neither"], slices.Repeat([]peer{dies}, 12)...)
+		time.Sleep(1100 * time.Millisecond)
+		mustRelease(t, held)
+		mustRelease(t, mustAcquire(t, c, "k", lock.WithWaitLimit(ttl/6)))
+	})
+}
+
 func TestCallWithDeadlineIsGrantedDespiteCrashLoop(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		mem := memory.New()

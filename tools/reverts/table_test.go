@@ -125,7 +125,7 @@ var reverts = []struct {
 		"claim.go", edits{`if !resent`: `$0 || UNDONE`}},
 	{"slow-retries", "TestRenewSurvivesOutage",
 		"renew.go", edits{`c.cfg.TTL/retriesPerLease`: `map[bool]time.Duration{false: $0, true: never}[UNDONE]`}},
-	{"dead-waiters-first", "TestTryIsGrantedDespiteCrashLoop",
+	{"dead-waiters-first", "TestShortWaitPassesDeadWaiters",
 		"attempt.go", edits{`p.turnAt = min(p.turnAt, max(p.secondAt, lastChance))`: `if !UNDONE { $0 }`}},
 	{"holder-not-named-behind-own-write", "TestWaitLimitBehindOwnWriteNamesHolder",
 		"attempt.go", edits{`v.since > a.began`: `$0 && !UNDONE`}},
