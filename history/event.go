@@ -44,6 +44,8 @@ type Event struct {
 	Holder *int `json:"holder,omitzero"`
 	// TTL is the remaining time of a lease, as stated in an answer or a request.
 	TTL time.Duration `json:"ttl,omitzero"`
+	// Delay is how long after At a unit of work took effect at the server, if it is a request.
+	Delay time.Duration `json:"delay,omitzero"`
 	// Value is the number that was read or written.
 	Value int64 `json:"value,omitzero"`
 	// NotBefore is the earliest time at which the operation can have taken effect. For example, a
@@ -149,6 +151,7 @@ func (e *Event) Validate() error {
 		inRange("grant", e.Grant, 0, math.MaxInt32),
 		inRange("token", max(e.Token, e.OldToken), 0, math.MaxInt64),
 		inRange("ttl", e.TTL, -Forever, Forever),
+		inRange("delay", e.Delay, 0, Forever),
 		inRange("value", e.Value, -maxTime, maxTime),
 		inRange("not_before", e.NotBefore, 0, e.At),
 		inRange("not_after", e.NotAfter, 0, maxTime),
@@ -175,6 +178,7 @@ func (e *Event) misplacedField() string {
 	check("old_token", e.OldToken != 0, e.is(okOnly, OpAcquire) && e.Mode == Shared)
 	check("holder", e.Holder != nil, e.is(failOnly, OpAcquire) || e.is(okOnly, OpInspect))
 	check("ttl", e.TTL != 0, e.is(failOnly, OpAcquire) || e.is(anyPhase, OpAsk, OpRequest, OpClaim))
+	check("delay", e.Delay != 0, e.Op == OpWork)
 	check("value", e.Value != 0, e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore))
 	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)
 	check("not_after", e.NotAfter != 0, e.is(infoOnly, OpAcquire, OpRenew, OpRelease) && !e.NotApplied)

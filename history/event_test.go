@@ -62,6 +62,7 @@ func TestValidateOptionalFields(t *testing.T) {
 	for fields, allowed := range map[string]string{
 		"Lock=":                 "crash,close,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
 		"Holder=0":              "acquire fail,inspect ok",
+		"Delay=1":               "work",
 		"NotBefore=1":           "acquire ok,renew ok,ask,lost",
 		"NotAfter=1":            "acquire info,renew info,release info",
 		"Fenced":                "read,write",

@@ -14,7 +14,8 @@ import (
 )
 
 // workHistory parses lines such as "0 work 1 2", in which client 0 works every 100 ms from 1 s to 2 s. The second
-// number of a fault is its end, and that of a request or a claim is its lease.
+// number of a fault is its end, and that of a request or a claim is its lease. "0 write 1 2" is one unit of work
+// that is sent at 1 s, and takes effect at 2 s.
 func workHistory(t *testing.T, text string) (h history.Events, stalls []history.Stall) {
 	t.Helper()
 	for line := range strings.SplitSeq(text, ";") {
@@ -34,6 +35,9 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			for at := from; at <= max(from, to); at += 100 * time.Millisecond {
 				add(history.OpWork, history.Info, at, 0)
 			}
+		case "write":
+			e.Delay = to - from
+			add(history.OpWork, history.Info, from, 0)
 		case "cut", "pause", "delay":
 			e.Fault = historytest.Fault(op+"!", e.Client)
 			add(history.OpFault, history.Invoke, from, 0)
@@ -78,6 +82,9 @@ func TestWork(t *testing.T) {
 		{name: "the pause of an earlier process", history: "0 pause 1 2; 0 start 2.5; 0 work 3 4.5; 1 work 4 6", want: "c0 late-work violation"},
 		{name: "the pause of a standby", history: "1 work 1 9; 0 pause 2 5; 0 work 5.1 9", want: "c0 late-work violation"},
 		{name: "a unit under way in a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6", want: "c0 stale-holder limitation"},
+		{name: "a write arrives after the takeover", history: "0 work 1 2; 0 delay 2 7; 0 write 2.1 7; 1 work 5 9", want: "c0 stale-holder limitation"},
+		{name: "a write arrives before the takeover", history: "0 work 1 2; 0 delay 2 4; 0 write 2.1 4; 1 work 5 9"},
+		{name: "late writes keep their order", history: "0 work 1 2; 0 delay 2 7; 0 write 2.1 7; 1 write 5 7.5; 1 work 7.6 9"},
 		{name: "two units after a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6 6.15", want: "c0 late-work violation"},
 		{name: "two units far apart in a delay", history: "0 work 1 2; 0 delay 2 12; 1 work 5 14; 0 work 6; 0 work 10", want: "c0 late-work violation"},
 		{name: "past its lease", history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9; 1 work 6 9", want: "c0 late-work violation"},

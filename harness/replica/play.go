@@ -151,6 +151,7 @@ func (g *group) record() (*harness.Result, error) {
 	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
 		w.FailsIfHeld = true
 	}
+	c.addDelays(r.History, r.Requests)
 	r.History = append(r.History, c.leaseEvents(r.History, r.Requests)...)
 	call.Sort(r.History)
 	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.isLockRequest(q) && q.Fault == "" })

@@ -32,6 +32,8 @@ type elector struct {
 	drains bool
 	// fenced makes its work a write that the store refuses without the lock.
 	fenced bool
+	// unfenced makes it a write that the store always applies.
+	unfenced bool
 	// fragile makes it give up its work, but not its lock, after one write has failed.
 	fragile bool
 	// resumes, if set, is how long after the loss of its lock it works again.
@@ -48,6 +50,7 @@ var electors = map[string]func(address, lock string){
 	"overstays-known": elector{take: "SET", trusts: 3 * lease / 2}.run,
 	"drains":          elector{take: "SET", trusts: lease / 2, drains: true}.run,
 	"fenced":          elector{take: "SET", trusts: time.Hour, fenced: true}.run,
+	"unfenced":        elector{take: "SET", trusts: lease / 2, unfenced: true}.run,
 	"fragile":         elector{take: "SET", trusts: lease / 2, fenced: true, fragile: true}.run,
 	"resumes":         elector{take: "SET", trusts: lease / 2, resumes: 6 * lease}.run,
 	"copies":          elector{take: "SET", trusts: lease / 2, copies: 5 * lease}.run,
@@ -63,9 +66,12 @@ func (e elector) run(address, lock string) {
 	}
 	failed := false
 	work := func() {
-		if !e.fenced {
+		switch {
+		case e.unfenced:
+			call("APPEND", "tick")
+		case !e.fenced:
 			fmt.Println("tick")
-		} else if !failed {
+		case !failed:
 			failed = !call("FCALL", "tick") && e.fragile
 		}
 		time.Sleep(lease / 20)
@@ -168,6 +174,24 @@ func TestLateEffects(t *testing.T) {
 		}
 		if said := strings.Contains(fmt.Sprint(s.Seen), "no takeover"); said != (program == "copies") {
 			t.Errorf("seen: %v", s.Seen)
+		}
+	})
+}
+
+// The leader stops in time, but its last write is still on its way.
+func TestLateWriteNeedsFence(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	store := startStore(t)
+	sideBySide(t, map[string]int{"unfenced": 1, "fenced": 0}, func(t *testing.T, program string, want int) {
+		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
+		s, err := run(t, backend.TCPPrefix+store, a, "leader/0/hold")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, "")
+		if got := s.Count(harness.ProbeLimitation); got != want {
+			t.Errorf("%d limitations, want %d: %v", got, want, s.Probes[0].History)
 		}
 	})
 }

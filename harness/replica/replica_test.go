@@ -106,7 +106,7 @@ func startStore(t *testing.T) string {
 		defer mu.Unlock()
 		held, takes := time.Now().Before(ends[key]), op == "SET" || op == "TAKE"
 		switch owns := held && owners[key] == owner; {
-		case op == "EXISTS" && held:
+		case op == "APPEND", op == "EXISTS" && held:
 		case takes && held, !takes && !owns:
 			fmt.Fprint(conn, "$-1\r\n")
 			return

@@ -137,6 +137,19 @@ func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request)
 	return slices.DeleteFunc(h, func(e history.Event) bool { return wrong[history.Event{At: e.At, Op: e.Op, Client: e.Client}] })
 }
 
+// addDelays sets the Delay of each unit of work that is a request. In a transaction, that lasts until the commit.
+func (c *classifier) addDelays(h history.Events, requests []wire.Request) {
+	delays := map[history.Event]time.Duration{}
+	for _, q := range requests {
+		if c.attempts(q) {
+			delays[history.Event{At: int64(q.Sent), Op: history.OpWork, Client: q.Client}] = max(q.Sent, q.Delivered, q.TookEffect()) - q.Sent
+		}
+	}
+	for i, e := range h {
+		h[i].Delay = delays[history.Event{At: e.At, Op: e.Op, Client: e.Client}]
+	}
+}
+
 // isLockRequest reports whether q is one of the lock's own requests.
 func (c *classifier) isLockRequest(q wire.Request) bool {
 	return !q.Background && !c.attempts(q) && c.namesLock(q)

@@ -19,6 +19,7 @@ var exclusionRules = []timeline.Rule{
 	{Property: verdict.TokenOrder, Check: tokensRise, AnyRun: true},
 	{Property: verdict.ValidAnswers, Check: noStaleRenewal, AnyRun: true},
 	{Property: verdict.MutualExclusion, Check: noOverwrite},
+	{Property: verdict.MutualExclusion, Check: workArrivesInOrder},
 }
 
 // MutualExclusion asks porcupine whether the holds of each lock are linearizable. If they are not, it
@@ -272,6 +273,28 @@ func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
 	restored := g.Lock.NextTamper(h.From) <= at && !p.IsProbe()
 	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
+}
+
+// workArrivesInOrder checks that the server applies no unit of work after one that another replica has begun later.
+// Its sender cannot take a request back, so only a fence at the server prevents that, and it is a limitation.
+func workArrivesInOrder(p *timeline.Pass) {
+	events := p.Index.Events
+	for i := range events {
+		e := &events[i]
+		if e.Delay <= history.WorkSlack {
+			continue
+		}
+		arrived := e.Time() + e.Delay
+		j := i + slices.IndexFunc(events[i:], func(o history.Event) bool {
+			return o.Op == history.OpWork && o.Client != e.Client && o.Time()+o.Delay < arrived-history.WorkSlack
+		})
+		if j > i {
+			s := verdict.Symptom{Kind: verdict.StaleHolder, Note: "its request is applied after the takeover", Client: e.Client, At: arrived}
+			s.Grade, s.Lacks = verdict.GradeLimitation, lacksCancellation
+			p.Report(s, []int{i, j}, "sent work that the server applied %s after c%d had taken over", workTime(arrived-events[j].Time()), events[j].Client)
+			return
+		}
+	}
 }
 
 // noOverwrite checks that no replica writes the record of a lock during the lease of another.
