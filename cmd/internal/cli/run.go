@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -61,7 +62,9 @@ func signalContext() (ctx context.Context, stop func()) {
 		signals = append(signals, syscall.SIGHUP)
 	}
 	ctx, stop = signal.NotifyContext(context.Background(), signals...)
-	context.AfterFunc(ctx, stop)
+	// timeout(1) sends its signal twice, to the process and to its group. A user is slower than this.
+	const duplicateWithin = 100 * time.Millisecond
+	context.AfterFunc(ctx, func() { time.AfterFunc(duplicateWithin, stop) })
 	return ctx, stop
 }
 
