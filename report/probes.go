@@ -71,6 +71,9 @@ func probesView(s *probe.Summary) *view {
 	if strings.Contains(v.Subject, ":") && s.Library != "" { // a program has a better name than its command
 		v.Title = titleOf(s.Library, v.Backend)
 	}
+	if s.Scenario.Application != nil { // it chooses its own lease
+		v.TTL = s.Profile.Lease.D()
+	}
 	for _, f := range s.Findings {
 		v.Findings = append(v.Findings, entry{Finding: f, unsent: unsent(s.Calls, f)})
 	}

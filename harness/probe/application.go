@@ -70,22 +70,6 @@ func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *hi
 	return crash, nil
 }
 
-// standbyTookLock reports whether the requests of a run show that the standby was first granted the lock after the leader's crash.
-func standbyTookLock(crash *harness.Result) bool {
-	named := crash.Scenario.Probe.Profile.Work.LockRequests != "" // or a lease may be that of anything else
-	ofLeader := map[string]bool{}
-	for _, q := range crash.Requests {
-		switch {
-		case q.TookEffect() == 0:
-		case q.Client == script.Victim:
-			ofLeader[q.Takes.Name] = q.Takes != wire.Hold{}
-		case ofLeader[q.Takes.Name], named && q.Lease > 0:
-			return len(crash.Firings) > 0 && q.Answered > crash.Firings[0].At
-		}
-	}
-	return false
-}
-
 // crashLeader returns a run in which the leader crashes, and the time of the takeover or 0.
 func crashLeader(ctx context.Context, play PlayFunc, s scenario.Scenario, m history.Profile) (*harness.Result, scenario.Duration, error) {
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: m}

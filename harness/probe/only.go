@@ -22,7 +22,7 @@ func (e *engine) selectEntries() error {
 		found, exact := e.lookUp(parentName(name))
 		switch {
 		case len(found) == 0 && e.Incomplete == "": // or the name may be of a step that was not reached
-			return fmt.Errorf("%s selects no probe of this lock, by the beginning of its name or by its fault", name)
+			return fmt.Errorf("%q selects no probe of this lock, by the beginning of its name or by its fault", name)
 		case name != parentName(name) || !exact:
 			e.followed = append(e.followed, name)
 		}

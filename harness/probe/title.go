@@ -172,6 +172,8 @@ func describeApplication(r *harness.Result, s verdict.Symptom) (title, advice st
 	case p.Fault.Effect == fault.KillMain:
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
+	case s.Kind == verdict.Stuck && p.Point.Step == replica.Leader && standbyTookLock(r):
+		return idle, "A standby got the lock, but did not keep working. It must work or give the lock up. If it has to warm up, let it do that first."
 	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
 		return idle, "The lock must expire, and a standby must keep trying. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
 	case s.Kind == verdict.Stuck:
@@ -191,7 +193,7 @@ func describeApplication(r *harness.Result, s verdict.Symptom) (title, advice st
 	case p.Point.Step == replica.Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
 		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
 	case p.Point.Step == replica.Standby || !ledAtFault(r.History, s):
-		return unlocked, "Start the work only if the server has granted the lock, and its lease or session is still valid. An error or a timeout is no grant."
+		return unlocked, "Work only if the server has granted the lock, and only while its lease or session is renewed. An error or a timeout is no grant."
 	}
 	return unlocked, "Stop all work before the lease ends, counted from the last renewal that succeeded, and as soon as the lock is lost."
 }

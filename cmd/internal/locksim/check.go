@@ -118,13 +118,21 @@ func historyPath(path string, r *harness.Result) (file string, folder report.Fol
 		return path, folder, nil
 	}
 	folder = report.FindFolder(path)
-	if _, err := os.Stat(filepath.Join(path, report.SummaryFile)); err == nil && len(folder.Files) == 0 {
-		return "", folder, fmt.Errorf("%s has the summary of many probes; give the folder of one finding, such as %s", path, filepath.Join(path, "1"))
+	if err := checkOneRun(path); err != nil {
+		return "", folder, err
 	}
 	if err := report.ReadRecord(path, r); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", folder, err
 	}
 	return filepath.Join(path, report.HistoryFile), folder, nil
+}
+
+// checkOneRun returns an error if dir is the folder of many probes.
+func checkOneRun(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, report.SummaryFile)); err == nil && len(report.FindFolder(dir).Files) == 0 {
+		return fmt.Errorf("%s has the summary of many probes; give the folder of one finding, such as %s", dir, filepath.Join(dir, "1"))
+	}
+	return nil
 }
 
 // withPath prefixes err with path, unless it is due to an interrupt.

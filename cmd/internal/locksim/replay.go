@@ -75,7 +75,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	}
 	switch {
 	case f.shrink && s.Probe != nil:
-		return errors.New("a probe needs no shrinking: it has at most one fault")
+		return errors.New("a probe needs no shrinking: its run has shrunk it already")
 	case f.shrink && !scenario.Simulated(s.Backend):
 		return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 	}
@@ -167,6 +167,9 @@ func readRecording(ctx context.Context, path string) (scenario.Scenario, *harnes
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		s, err := readScenario(ctx, path)
 		return s, nil, err
+	}
+	if err := checkOneRun(path); err != nil {
+		return scenario.Scenario{}, nil, err
 	}
 	folder, err := report.ReadFolder(path)
 	if err != nil {
