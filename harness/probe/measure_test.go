@@ -60,8 +60,9 @@ type tidyLocker struct {
 }
 
 func (l tidyLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	defer l.env.Runtime.Go(func() { _ = l.env.Store.Remove(context.Background(), "queue") })
-	return l.Locker.Acquire(ctx, name, o)
+	lease, err := l.Locker.Acquire(ctx, name, o)
+	l.env.Runtime.Go(func() { _ = l.env.Store.Remove(context.Background(), "queue") })
+	return lease, err
 }
 
 func TestRequestAfterGrantIsNoLaterRenewal(t *testing.T) {
