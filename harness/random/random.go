@@ -93,7 +93,7 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	switch err := errors.Join(lab.Run(ctx, script), lab.Close()); {
 	case errors.Is(err, sim.ErrStuck) && p.Driver != nil: // a violation, which must not end a sweep
 		p.result = p.Record(0, p.locks, true)
-		p.result.Stuck, p.result.TraceHash = err.Error(), 0
+		p.result.Stuck = err.Error()
 	case err != nil && (ctx.Err() == nil || p.result == nil):
 		return nil, err
 	case err != nil:

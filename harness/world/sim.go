@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/lockproof/lockproof/harness/scenario"
@@ -19,6 +20,7 @@ type Sim struct {
 	log    *wire.Log
 	fail   context.CancelCauseFunc
 	facts  Facts
+	stuck  bool // a task has been abandoned, and may still run
 }
 
 // NewSim returns a simulated world. The scenario must have a variant. stuckAfter is as in sim.Config.
@@ -86,6 +88,7 @@ func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime))
 			w.Fail(context.Cause(ctx))
 		}
 		if err := w.World.Run(w.Now() + step); err != nil {
+			w.stuck = errors.Is(err, sim.ErrStuck)
 			return err
 		}
 	}
@@ -126,13 +129,17 @@ func (w *Sim) Server() string { return "simulated" }
 // Mask implements World.
 func (w *Sim) Mask(text string) string { return redact.String(text) }
 
-// Facts implements World.
+// Facts implements World. If a task is stuck, they lack the counters and the hash, which it may still change.
 func (w *Sim) Facts() Facts {
-	f, counters, plan := w.facts, w.Counters(), w.config.Scenario.Plan
-	f.StoreOps, f.Indefinite, f.Events = int64(counters.StoreOps), int64(counters.Indefinite), int64(counters.Events)
-	f.TraceHash, f.AmbiguousWrites = w.Hash(), w.AmbiguousWrites()
-	if len(plan) > 0 {
+	f := w.facts
+	f.AmbiguousWrites = w.AmbiguousWrites()
+	if len(w.config.Scenario.Plan) > 0 {
 		f.Planned = w.Firings()
+	}
+	if !w.stuck {
+		counters := w.Counters()
+		f.StoreOps, f.Indefinite, f.Events = int64(counters.StoreOps), int64(counters.Indefinite), int64(counters.Events)
+		f.TraceHash = w.Hash()
 	}
 	return f
 }
