@@ -100,7 +100,7 @@ func TestLiveRejectsUnsupportedFaults(t *testing.T) {
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	for line, want := range map[string]string{
 		"0s +1ms hold c0": "a proxy", "0s +1ms store-down store": "a proxy", "0s +1ms pause c0": "a process of its own",
-		"lost-write store 1ms": "a replica", "0s +1ms clock-stop c0": "only the simulator", "lose-reply c0 lock nth=1": "cannot be told",
+		"lost-write store 1ms": "only a probe", "0s +1ms clock-stop c0": "only the simulator", "lose-reply c0 lock nth=1": "cannot be told",
 	} {
 		f, _ := fault.ParseFault(line)
 		kind := f.Effect
