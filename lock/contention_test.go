@@ -168,7 +168,7 @@ func TestSlowStoreGrantsContendedLock(t *testing.T) {
 	for _, roundTrip := range []time.Duration{ttl / 4, ttl * 3 / 10} {
 		run(t, roundTrip.String(), func(t *testing.T) {
 			clients, _ := newLinkedClients(t, 5, allCaps["neither"], roundTrip, lock.Config{TTL: ttl})
-			ctx := within(t, 500*ttl)
+			ctx := within(t, 5000*ttl)
 			var succeeded atomic.Int64
 			var all sync.WaitGroup
 			for _, c := range clients {
@@ -182,8 +182,8 @@ func TestSlowStoreGrantsContendedLock(t *testing.T) {
 				})
 			}
 			all.Wait()
-			if n := succeeded.Load(); n < 100 {
-				t.Errorf("%d calls succeeded in 500 leases, want at least 100", n)
+			if n := succeeded.Load(); n < 1000 {
+				t.Errorf("%d calls succeeded in 5000 leases, want at least 1000", n)
 			}
 		})
 	}
