@@ -265,7 +265,8 @@ func TestFailingJobs(t *testing.T) {
 func TestFaultAtFormerLeaderIsNotReached(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	const resigns = "rmdir {shared}/resign 2>/dev/null && { for i in 1 2 3; do sleep 0.1; echo tick; done; sleep 600; }; "
+	// Lines that a stalled host reads together are one unit of work, and the script waits for three.
+	const resigns = "rmdir {shared}/resign 2>/dev/null && { for i in 1 2 3; do sleep 1; echo tick; done; sleep 600; }; "
 	a := subjects.Application{Command: []string{"sh", "-c", resigns + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -lt 3 ] || mkdir {shared}/resign"
 	s, err := run(t, "none", a, "leader/0/pause")
@@ -274,6 +275,9 @@ func TestFaultAtFormerLeaderIsNotReached(t *testing.T) {
 	}
 	if status, _ := s.Verdict(); status != verdict.Unknown {
 		t.Errorf("the verdict is %s, though no leader was paused", status)
+		for _, f := range s.Findings {
+			t.Logf("%s: %s: %v", f.ID, f.Symptom.Detail, f.Run.History)
+		}
 	}
 }
 
