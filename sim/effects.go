@@ -22,6 +22,12 @@ type effect struct {
 	needsVersions bool
 }
 
+// effectState is what an effect remembers while one fault lasts.
+type effectState struct {
+	key      *entry // where a foreign record was written
+	original lock.Record
+}
+
 // A messageFunc applies a fault to the request or reply of ev.call. It returns false if the message goes on.
 type messageFunc func(w *World, p *activeFault, ev *event) (taken bool)
 

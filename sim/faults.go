@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/lock"
 )
 
 // activeFault is a fault of the plan or of Inject, with its state. Both go through the same steps:
@@ -17,6 +16,7 @@ import (
 type activeFault struct {
 	fault.Fault
 	effect
+	effectState
 	index  int // in World.plan
 	moment fault.Moment
 	// fired is the callback of Inject. It is nil for a fault of the plan.
@@ -28,9 +28,6 @@ type activeFault struct {
 	firing     int    // index in World.firings, or -1 until it has fired
 	ended      bool
 	held       []*event // messages that go on when it ends
-
-	key      *entry // where a foreign record was written
-	original lock.Record
 }
 
 // Check returns an error if f is invalid, or one that wraps errors.ErrUnsupported if the simulator does not implement it.
