@@ -185,7 +185,7 @@ func TestLateWriteNeedsFence(t *testing.T) {
 	store := startStore(t)
 	sideBySide(t, map[string]int{"unfenced": 1, "fenced": 0}, func(t *testing.T, program string, want int) {
 		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
-		s, err := run(t, backend.TCPPrefix+store, a, "leader/0/hold")
+		s, err := run(t, backend.TCPPrefix+store, a, "leader/2/delay-request")
 		if err != nil {
 			t.Fatal(err)
 		}
