@@ -165,7 +165,10 @@ func decodeQueue(value []byte, known ...ticket) (queue, error) {
 			q.tickets = append(q.tickets, known[i])
 		} else if unknown, err := unmarshal(raw, &t); err == nil && t.validate(t.Mode) == nil && t.Number <= math.MaxInt64 {
 			t.TTLMillis = min(t.TTLMillis, maxWaiterTTL.Milliseconds())
-			q.tickets = append(q.tickets, ticket{t.entry(t.Mode, unknown), t.Number, fromMillis(t.NoticeMillis), fromMillis(t.TakeMillis), raw})
+			q.tickets = append(q.tickets, ticket{
+				entry: t.entry(t.Mode, unknown), number: t.Number,
+				notice: fromMillis(t.NoticeMillis), take: fromMillis(t.TakeMillis), stored: raw,
+			})
 		}
 	}
 	return q, nil

@@ -202,7 +202,7 @@ func TestEncodeQueueRoundTrip(t *testing.T) {
 		q := queue{inbox: Revision(rapid.String().Draw(t, "inbox")), unknown: drawUnknown(t)}
 		for _, e := range append(drawEntries(t, 3, Exclusive), drawEntries(t, 3, Shared)...) {
 			e.ttl = min(e.ttl, maxWaiterTTL)
-			q.tickets = append(q.tickets, ticket{e, rapid.Uint64Max(1<<63-1).Draw(t, "number"), drawTurn(t), drawTurn(t), nil})
+			q.tickets = append(q.tickets, ticket{entry: e, number: rapid.Uint64Max(1<<63-1).Draw(t, "number"), notice: drawTurn(t), take: drawTurn(t)})
 		}
 		got, err := decodeQueue(q.encode())
 		if again, _ := decodeQueue(got.encode(), got.tickets...); !reflect.DeepEqual(again, got) {
@@ -222,7 +222,7 @@ const goldenQueue = `{"v":2,"tickets":[{"id":"f00-3","owner":"worker-2","ttl_ms"
 
 func TestEncodeQueueGolden(t *testing.T) {
 	e := entry{id: "f00-3", owner: "worker-2", mode: Exclusive, ttl: 10 * time.Second, seq: 1}
-	q := queue{tickets: []ticket{{e, 42, time.Second, 15*time.Millisecond + 1, nil}}, inbox: "7"}
+	q := queue{tickets: []ticket{{entry: e, number: 42, notice: time.Second, take: 15*time.Millisecond + 1}}, inbox: "7"}
 	if got := string(q.encode()); got != goldenQueue {
 		t.Errorf("got  %s\nwant %s", got, goldenQueue)
 	}

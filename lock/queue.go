@@ -27,7 +27,6 @@ type queue struct {
 	tickets []ticket // in order of arrival
 	inbox   Revision // of the last inbox that was copied into the queue
 	unknown unknownFields
-	movedAt time.Duration // when this client saw another ticket become the first; not stored
 }
 
 // ticket is a waiter's entry in the queue.
@@ -37,13 +36,22 @@ type ticket struct {
 	// Once the lock is open to it, the waiter may need this long to notice that, and to take
 	// it. Together they are its turn.
 	notice, take time.Duration
-	stored       []byte // its encoding, if it was decoded and has not changed since
+	stored       []byte        // its encoding, if it was decoded and has not changed since
+	movedAt      time.Duration // when this client first saw it in its current place; not stored
 }
 
 func (t ticket) turn() time.Duration { return t.notice + t.take }
 
 func indexOf(tickets []ticket, id string) int {
 	return slices.IndexFunc(tickets, func(t ticket) bool { return t.id == id })
+}
+
+// trimExpired returns tickets without the expired ones at the end, behind which nobody waits.
+func trimExpired(tickets []ticket, now time.Duration) []ticket {
+	for len(tickets) > 0 && tickets[len(tickets)-1].expired(now) {
+		tickets = tickets[:len(tickets)-1]
+	}
+	return tickets
 }
 
 // waiting returns the tickets that have neither expired nor been served.
@@ -99,12 +107,15 @@ type position struct {
 // positionOf returns the position of the call with ticket t, which need not be in the queue. An
 // open lock is left to the successor, and then to each ticket ahead for its turn.
 func (r *rules) positionOf(v *view, q queue, t *ticket, now time.Duration) position {
-	p := position{ahead: q.unserved(v.served), openAt: r.excludedUntil(v.state, t.mode)}
-	// Waiters see a ticket expire at different times. To agree on the order, they count it until one of them has removed it.
-	if i := indexOf(p.ahead, t.id); i >= 0 {
-		p.ahead, p.own = p.ahead[:i], &p.ahead[i]
+	p := position{openAt: r.excludedUntil(v.state, t.mode)}
+	// Clients see a ticket expire at different times. To agree on the turns of those behind it, all
+	// count it until a write has removed it, whether or not they have a ticket themselves.
+	turns := q.unserved(v.served)
+	if i := indexOf(turns, t.id); i >= 0 {
+		p.ahead, p.own = turns[:i], &turns[i]
+		turns = p.ahead
 	} else {
-		p.ahead = q.waiting(v.served, now)
+		p.ahead, turns = q.waiting(v.served, now), trimExpired(turns, now)
 	}
 	p.takesOver = slices.ContainsFunc(v.holders, func(h entry) bool { return h.expired(now) })
 	p.clearAt = p.openAt
@@ -112,12 +123,11 @@ func (r *rules) positionOf(v *view, q queue, t *ticket, now time.Duration) posit
 		p.clearAt = max(p.openAt, v.movedAt) + v.successor.turn
 	}
 	p.secondAt = p.clearAt
-	for i, other := range p.ahead {
-		start := max(p.clearAt, v.movedAt, r.excludedUntil(v.state, other.mode))
-		if i == 0 {
-			p.secondAt = max(start, other.seenAt) + other.turn()
-		}
-		p.clearAt = max(start, q.movedAt) + other.turn()
+	if len(p.ahead) > 0 {
+		p.secondAt = r.turnEnd(v, p.ahead[0], max(p.clearAt, p.ahead[0].seenAt))
+	}
+	for _, other := range turns {
+		p.clearAt = r.turnEnd(v, other, max(p.clearAt, other.movedAt))
 	}
 	if len(p.ahead) > 0 && p.openAt > -never { // the waiters may all be too new to see the holders expire
 		p.secondAt = min(p.secondAt, p.openAt+p.ahead[0].turn())
@@ -127,6 +137,11 @@ func (r *rules) positionOf(v *view, q queue, t *ticket, now time.Duration) posit
 		p.turnAt = p.openAt
 	}
 	return p
+}
+
+// turnEnd returns when the turn of t has passed, if it begins no earlier than from.
+func (r *rules) turnEnd(v *view, t ticket, from time.Duration) time.Duration {
+	return max(from, v.movedAt, r.excludedUntil(v.state, t.mode)) + t.turn()
 }
 
 // names reports whether the holder has named the client of t as its successor.

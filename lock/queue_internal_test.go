@@ -94,6 +94,7 @@ func TestQueuePosition(t *testing.T) {
 		{name: "a served ticket is last", queue: "A B", call: "A", served: 1, ahead: "B2", turnAt: 3, servedAfter: 2},
 		{name: "a waiter counts an expired ticket", queue: "A! B", call: "B", ahead: "A!1", turnAt: 3, servedAfter: 2},
 		{name: "a call without a ticket does not", queue: "A!", call: "B", turnAt: -never},
+		{name: "unless somebody waits behind it", queue: "A! B C!", call: "D", ahead: "B2", turnAt: 6, servedAfter: 2},
 		{name: "a reader joins readers", holders: "h", queue: "a B", call: "a", turnAt: -never, servedAfter: 1},
 		{name: "a reader waits for a writer", holders: "h", queue: "A b", call: "b", ahead: "A1", turnAt: 13},
 		{name: "the successor is first", successor: "B", queue: "A B", call: "B", ahead: "A1", turnAt: -never},
@@ -117,7 +118,7 @@ func TestQueuePosition(t *testing.T) {
 // The lock may have been free for long before anybody had to queue.
 func TestQueueTurnBeginsNoEarlierThanItsTicket(t *testing.T) {
 	r, q := rulesFor(&Config{}), parseQueue("A B")
-	q.movedAt = 40
+	q.tickets[0].movedAt = 40
 	if p := r.positionOf(&view{}, q, &q.tickets[1], 40); p.turnAt != 43 {
 		t.Errorf("the second turn begins at %d, want 43", p.turnAt)
 	}

@@ -321,6 +321,36 @@ func TestQueueIsJoinedThroughInbox(t *testing.T) {
 	})
 }
 
+// The distant waiter cannot remove an expired ticket, so it waits for that ticket's turn. Meanwhile a
+// client calls that has seen the lock free for longer than all other turns.
+func TestQueueKeepsPlaceOfWaiterBehindExpiredTicket(t *testing.T) {
+	const (
+		expiring = `{"id":"x","ttl_ms":2000,"number":2,"mode":"exclusive","take_ms":5000}`
+		lasting  = `{"id":"y","ttl_ms":30000,"number":1,"mode":"exclusive","take_ms":100}`
+	)
+	for name, dead := range map[string]string{"first": queueOf(expiring), "second": queueOf(lasting, expiring)} {
+		eachCrowd(t, name, 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
+			mem, brief, late := holder.store.Store, others[0], others[1]
+			put(t, mem, queueKey, dead)
+			far := startAcquire(t.Context(), newClient(t, outrunStore{newLink(mem, holder.store.caps, 100*time.Millisecond)}, config("far")), "k")
+			time.Sleep(time.Second)
+			_, _ = brief.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Millisecond)) // copies the inbox
+			if got := waiters(t, holder.Client); !strings.HasSuffix(got, "far") {
+				t.Fatalf("the queue is %q", got)
+			}
+			mustRelease(t, l)
+			inspect(t, late.Client)
+			time.Sleep(3 * time.Second)
+			next := startAcquire(t.Context(), late.Client, "k")
+			if time.Sleep(ttl); next.ended() || !far.ended() {
+				t.Fatal("the distant waiter was overtaken")
+			}
+			mustRelease(t, far.lease)
+			next.wait(t)
+		})
+	}
+}
+
 // A reader whose renewals keep conflicting takes a ticket. It must not stay when the lease turns out to be lost.
 func TestQueueIsLeftByReaderThatLostItsLease(t *testing.T) {
 	eachStore(t, func(t *testing.T, reader, operator testClient) {

@@ -136,20 +136,22 @@ func (c *Client) readQueue(ctx context.Context, k *local, after time.Duration) e
 
 // observeQueue makes rec, which has just arrived and contains q, the client's view of the queue.
 func (c *Client) observeQueue(k *local, rec Record, q queue) {
-	last, served := k.queueView(), k.view().served
-	known, waiting := last.tickets, q.unserved(served)
-	q.movedAt = last.movedAt
-	if len(waiting) > 0 && indexOf(last.unserved(served), waiting[0].id) != 0 {
-		q.movedAt = c.rt.Now()
-	}
+	last, served, now := k.queueView(), k.view().served, c.rt.Now()
+	was, is := last.unserved(served), q.unserved(served)
+	q.tickets = slices.Clone(q.tickets) // they may be those of last
 	for i := range q.tickets {
-		var before *entry
-		if j := indexOf(known, q.tickets[i].id); j >= 0 {
-			before = &known[j].entry
+		t := &q.tickets[i]
+		t.movedAt = now
+		if j := indexOf(was, t.id); j >= 0 && j == indexOf(is, t.id) {
+			t.movedAt = was[j].movedAt
 		}
-		c.observeEntry(&q.tickets[i].entry, before)
+		var before *entry
+		if j := indexOf(last.tickets, t.id); j >= 0 {
+			before = &last.tickets[j].entry
+		}
+		c.observeEntry(&t.entry, before)
 	}
-	k.queue.Store(&queueView{q, rec.Revision, rec.Value, c.rt.Now()})
+	k.queue.Store(&queueView{q, rec.Revision, rec.Value, now})
 }
 
 // writeQueue tries once to replace the queue record by the result of change, or to delete it if that
@@ -236,7 +238,7 @@ func (k *claim) post(ctx context.Context, p position) bool {
 	}
 	if k.posting.lost == 0 || p.own != nil && p.own.seq == k.ticket.seq { // or this is a retry
 		ttl := min(c.cfg.waiterTTL(), max(k.endsAt-now, 0)+time.Millisecond).Truncate(time.Millisecond)
-		k.ticket = ticket{k.newEntry(k.ticket.id, ttl, k.ticket.seq+1), 0, c.cfg.PollEvery, takeRoundTrips * c.roundTrip(), nil}
+		k.ticket = ticket{entry: k.newEntry(k.ticket.id, ttl, k.ticket.seq+1), notice: c.cfg.PollEvery, take: takeRoundTrips * c.roundTrip()}
 		k.refreshAt, k.posting = now+c.cfg.waiterTTL()/3, races{}
 	}
 	var inbox Record

@@ -93,7 +93,7 @@ class Lock:
         self.lease = Key(self, name, "holders", parse_lease)
         self.queue = Key(self, "lockproof-queue/" + name, "tickets", parse_queue)
         self.inbox = Key(self, "lockproof-inbox/" + name, "tickets", parse_queue)
-        self._moved = None, 0  # what makes the turns begin again, as last seen, and since when
+        self._moved = {}  # what makes each turn begin again, as last seen, and since when
 
     def acquire(self, wait=True, cancel=None, on_lost=None):
         """Returns a Lease, or None if the lock is held and wait is false, or once the Event cancel is set.
@@ -114,12 +114,12 @@ class Lock:
         lease._remove()
         return ticket.leave()
 
-    def _moved_at(self, view, waiting):
-        """Returns when the turns last began again (rule 3)."""
-        state = view.record["token"], view.record["served"], len(view.record["holders"]), [t["id"] for t in waiting[:1]]
-        if state != self._moved[0]:
-            self._moved = state, now()
-        return self._moved[1]
+    def _moved_at(self, view, tickets):
+        """Returns when the turns last began again: that of a successor, and then that of each ticket (rule 3)."""
+        state = view.record["token"], view.record["served"], len(view.record["holders"])
+        places = [state, *((state, i, t["id"]) for i, t in enumerate(tickets))]
+        self._moved = moved = {place: self._moved.get(place, now()) for place in places}
+        return [moved[place] for place in places]
 
     def _watch(self, changes, seconds):
         """Sleeps until the lease record may have changed, for at most seconds."""
@@ -152,16 +152,17 @@ class Ticket:
     def position(self, lease):
         """Returns when the caller may take the lock, how many wait ahead, and the served number for that write (rules 3 and 4, and a successor)."""
         record, waiting = lease.record, self._unserved(lease)
-        if not any(t["id"] == self._id for t in waiting):
-            waiting = self._waiting(lease)
+        moved, *placed = self._lock._moved_at(lease, waiting)
+        while waiting and waiting[-1]["id"] != self._id and now() >= self._queue.expiry[waiting[-1]["id"]]:
+            waiting.pop()
         own = next((i for i, t in enumerate(waiting) if t["id"] == self._id), len(waiting))
-        at, moved = max(lease.expiry.values(), default=-math.inf), self._lock._moved_at(lease, waiting)
+        at = max(lease.expiry.values(), default=-math.inf)
         if record.get("successor") == self._lock.owner:
             return at, 0, record["served"]
         if record.get("successor"):
             at = max(at, moved) + (record.get("successor_ms") or 0) / 1000
-        for t in waiting[:own]:
-            at = max(at, moved) + (t["notice_ms"] + t["take_ms"]) / 1000
+        for t, since in zip(waiting[:own], placed):
+            at = max(at, since) + (t["notice_ms"] + t["take_ms"]) / 1000
         if own and record["holders"]:
             return at, own, record["served"]
         return at, own, max((t["number"] for t in waiting[: own + 1]), default=record["served"])
