@@ -228,6 +228,7 @@ func (p *Process) Kill() {
 		select {
 		case <-p.done: // its ID may have been reused
 		default:
+			p.freeze()
 			p.groups.Store(new(slices.Concat(p.processGroups(), p.findGroups()))) // it may have started more
 		}
 		p.signal(kill)
@@ -242,6 +243,7 @@ func (p *Process) Stop() {
 	defer p.mu.Unlock()
 	p.stops++
 	if p.stops == 1 {
+		p.freeze()
 		p.signal(stop)
 	}
 }

@@ -21,3 +21,5 @@ func (p *Process) signal(s os.Signal) {
 		_ = p.cmd.Process.Signal(s)
 	}
 }
+
+func (p *Process) freeze() {}

@@ -42,3 +42,7 @@ func (p *Process) signal(s syscall.Signal) {
 		_ = syscall.Kill(-group, s)
 	}
 }
+
+// freeze stops the program's own group at once. Finding its other groups takes so long on a busy host that the
+// program would get past the moment of its fault.
+func (p *Process) freeze() { _ = syscall.Kill(-p.PID(), stop) }
