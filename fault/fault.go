@@ -44,19 +44,28 @@ type Trigger struct {
 // Class is a class of requests to the store.
 type Class string
 
-// The classes. The simulator and a lock.Store have the first three, and an application the last two.
+// The classes. The simulator and a lock.Store have the first three, and an application the others.
 const (
 	Reads        Class = "reads"
 	Writes       Class = "writes"
 	Waits        Class = "waits" // for a record to change
 	LockRequests Class = "lock"
 	WorkRequests Class = "work"
+	// ChosenRequests are those that a script picks when the fault is about to fire, perhaps by their replies. Nth counts them in that order.
+	ChosenRequests Class = "chosen"
 )
 
 // AllRequests includes every class.
 const AllRequests Class = ""
 
-func classes() []Class { return []Class{Reads, Writes, Waits, LockRequests, WorkRequests} }
+func classes() []Class {
+	return []Class{Reads, Writes, Waits, LockRequests, WorkRequests, ChosenRequests}
+}
+
+// OfApplication reports whether only the script of an application can tell the requests of c.
+func (c Class) OfApplication() bool {
+	return c == LockRequests || c == WorkRequests || c == ChosenRequests
+}
 
 // Has reports whether c includes the requests of other.
 func (c Class) Has(other Class) bool { return c == AllRequests || c == other }

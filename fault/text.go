@@ -103,7 +103,7 @@ func (f Fault) Ends() string {
 // requests names those that t picks.
 func (t Trigger) requests() string {
 	all := "its " + cmp.Or(string(t.Class), "requests")
-	if t.Class == LockRequests || t.Class == WorkRequests {
+	if t.Class.OfApplication() {
 		all += "'s requests"
 	}
 	switch {

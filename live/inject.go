@@ -39,7 +39,7 @@ func (t Targets) Check(f fault.Fault) error {
 			return err
 		}
 		known := c.storeLogs()
-		if f.Class == fault.LockRequests || f.Class == fault.WorkRequests {
+		if f.Class.OfApplication() {
 			known = t.Classify != nil
 		}
 		if f.Class != fault.AllRequests && (!known || !f.AtRequest()) {

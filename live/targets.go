@@ -13,7 +13,7 @@ import (
 type Targets struct {
 	Clients []Client // in the order of their indices
 	Server  *Server
-	// Classify returns the class of an application's request: fault.LockRequests or fault.WorkRequests. It must not block.
+	// Classify returns the class of an application's request, such as fault.LockRequests. It must not block.
 	Classify func(wire.Request) fault.Class
 	// CutConnections makes a partition that begins at a time act on the proxies of a client whose Store logs its
 	// calls. That tests the store's SDK too, but the log then shows calls as delivered that were not.

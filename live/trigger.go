@@ -57,6 +57,13 @@ func (in *injection) picks(t *tap, id wire.ID) bool {
 	if in.Repeats() {
 		return in.matches(t, id) && (in.Every || t.chooser.perMille(string(in.Effect)+"/"+t.name, in.Chance))
 	}
+	if in.Class == fault.ChosenRequests { // it may have been waiting at the server since before the fault was armed
+		if in.matches(t, id) {
+			in.matched++
+			return in.matched == in.Nth
+		}
+		return false
+	}
 	for in.nth == 0 && in.counted < id {
 		in.counted++
 		if in.matches(t, in.counted) {
@@ -77,7 +84,7 @@ func (in *injection) matches(t *tap, id wire.ID) bool {
 	switch r := t.log.Get(id); {
 	case r.Client != t.client, r.Background, in.Op != "" && r.Op != in.Op:
 		return false
-	case in.Class == fault.LockRequests || in.Class == fault.WorkRequests:
+	case in.Class.OfApplication():
 		return in.targets.Classify(r) == in.Class
 	default:
 		return in.Class.Has(classOf(r.Op))

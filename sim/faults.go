@@ -38,7 +38,7 @@ func Check(f fault.Fault) error {
 	if _, ok := effects[f.Effect]; !ok {
 		return fault.UnsupportedError("the simulator does not implement it")
 	}
-	if f.Class == fault.LockRequests || f.Class == fault.WorkRequests {
+	if f.Class.OfApplication() {
 		return fault.UnsupportedError("only an application has requests of its lock and of its work")
 	}
 	return nil
