@@ -13,6 +13,8 @@ type Contract struct {
 	Lease LeaseKind `json:"lease,omitempty"`
 	// SharedByThreads declares that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`
+	// Delivery is set if the clients are replicas that take turns at tasks.
+	Delivery Delivery `json:"delivery,omitempty"`
 }
 
 // LeaseKind says what ends a grant that is not released. The empty kind is undeclared.
@@ -30,12 +32,12 @@ const (
 	Permanent LeaseKind = "permanent"
 )
 
-// Validate returns an error if the kind of lease is unknown.
+// Validate returns an error if the kind of lease or of delivery is unknown.
 func (c Contract) Validate() error {
 	if !slices.Contains([]LeaseKind{"", Fixed, Renewed, Connection, Permanent}, c.Lease) {
 		return fmt.Errorf("unknown kind of lease %q: must be fixed, renewed, connection or permanent", c.Lease)
 	}
-	return nil
+	return c.Delivery.Validate()
 }
 
 // String describes c in English, as in "a fixed lease that the threads of a client share".

@@ -33,6 +33,8 @@ type Event struct {
 	Failure
 	// Lock is the name of the lock.
 	Lock string `json:"lock,omitzero"`
+	// Task is the ID of the task.
+	Task string `json:"task,omitzero"`
 	// Token is the fencing token of the grant, or of the reported Holder. It is 0 if the lock has none.
 	Token uint64 `json:"token,omitzero"`
 	// Grant numbers the successful acquires of a run from 1. It is set on the ok of the acquire,
@@ -74,7 +76,7 @@ func (e *Event) Earliest() time.Duration { return time.Duration(cmp.Or(e.NotBefo
 //
 //	39.801s c2 acquire ok lock-0 (grant 14)
 func (e Event) String() string {
-	text := fmt.Sprintf("%s c%d %v %v %s", humanize.Exact(e.At), e.Client, e.Op, e.Phase, e.Lock)
+	text := fmt.Sprintf("%s c%d %v %v %s", humanize.Exact(e.At), e.Client, e.Op, e.Phase, cmp.Or(e.Task, e.Lock))
 	switch {
 	case e.Fault != nil:
 		text += e.Fault.String()
@@ -130,6 +132,8 @@ func (e *Event) Validate() error {
 	switch misplaced := e.misplacedField(); {
 	case e.Lock == "" && needs != nothing && !e.Op.OfProbe():
 		return errors.New("lock is missing")
+	case e.Task == "" && e.is(anyPhase, OpSubmit, OpTask):
+		return errors.New("task is missing")
 	case e.Grant == 0 && needsGrant:
 		return fmt.Errorf("%v without a grant", e.Op)
 	case e.Grant != 0 && !needsGrant && e.Op != OpCrash:
@@ -178,6 +182,7 @@ func (e *Event) misplacedField() string {
 	check("old_token", e.OldToken != 0, e.is(okOnly, OpAcquire) && e.Mode == Shared)
 	check("holder", e.Holder != nil, e.is(failOnly, OpAcquire) || e.is(okOnly, OpInspect))
 	check("ttl", e.TTL != 0, e.is(failOnly, OpAcquire) || e.is(anyPhase, OpAsk, OpRequest, OpClaim))
+	check("task", e.Task != "", e.is(anyPhase, OpSubmit, OpTask))
 	check("delay", e.Delay != 0, e.Op == OpWork)
 	check("value", e.Value != 0, e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore))
 	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)

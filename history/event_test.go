@@ -14,13 +14,13 @@ import (
 func validEvents() map[string]history.Event {
 	all := map[string]history.Event{}
 	for ops, phases := range map[string][]history.Phase{
-		"acquire renew release inspect close":     {history.Invoke, history.OK, history.Fail, history.Info},
-		"expire lost resume crash give-up tamper": {history.Info},
-		"fault stall":                           {history.Invoke, history.OK},
-		"extend reenter leave downgrade repeat": {history.Invoke, history.OK, history.Fail, history.Info},
-		"claim exit":                            {history.OK, history.Fail, history.Info},
-		"start request cancel work output skip": {history.Info},
-		"ask load":                              {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
+		"acquire renew release inspect close":          {history.Invoke, history.OK, history.Fail, history.Info},
+		"expire lost resume crash give-up tamper":      {history.Info},
+		"fault stall task drain":                       {history.Invoke, history.OK},
+		"extend reenter leave downgrade repeat":        {history.Invoke, history.OK, history.Fail, history.Info},
+		"claim exit":                                   {history.OK, history.Fail, history.Info},
+		"start request cancel work output submit skip": {history.Info},
+		"ask load": {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
 	} {
 		for _, name := range strings.Fields(ops) {
 			for _, phase := range phases {
@@ -31,6 +31,9 @@ func validEvents() map[string]history.Event {
 				}
 				if e.Op == history.OpFault {
 					e.Fault = historytest.Fault("cut!", 0)
+				}
+				if name == "task" || name == "submit" {
+					e.Task = "t1"
 				}
 				all[name+" "+phase.String()] = e
 			}
@@ -46,7 +49,7 @@ func TestValidatePhasesAndGrants(t *testing.T) {
 			for grant := range int64(2) {
 				e := history.Event{At: 5, Lock: "a", Op: op, Phase: phase, Grant: grant}
 				known, ok := valid[fmt.Sprint(op, " ", phase)]
-				e.Fault = known.Fault
+				e.Fault, e.Task = known.Fault, known.Task
 				if err := e.Validate(); (err == nil) != (ok && (known == e || op == history.OpCrash)) {
 					t.Errorf("%v %v with grant %d: error %v", op, phase, grant, err)
 				}
@@ -62,6 +65,7 @@ func TestValidateOptionalFields(t *testing.T) {
 	for fields, allowed := range map[string]string{
 		"Lock=":                 "crash,close,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
 		"Holder=0":              "acquire fail,inspect ok",
+		"Task=t1":               "submit,task",
 		"Delay=1":               "work",
 		"NotBefore=1":           "acquire ok,renew ok,ask,lost",
 		"NotAfter=1":            "acquire info,renew info,release info",
@@ -133,10 +137,10 @@ func TestEventString(t *testing.T) {
 
 func TestConstantStrings(t *testing.T) {
 	got := fmt.Sprint(history.OpSkip, history.OpSkip+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
-	if want := "skip op(32) info phase(5) exclusive shared held proof(3)"; got != want {
+	if want := "skip op(35) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
 // ofWorld lists the operations of probes that are no calls.
-const ofWorld = "fault stall start request skip work output claim exit"
+const ofWorld = "fault stall start request skip work output claim exit submit task drain"

@@ -87,6 +87,12 @@ const (
 	OpClaim
 	// OpExit records the end of a replica's process: ok for status 0, fail for any other, and info if it was killed.
 	OpExit
+	// OpSubmit (info) records that the load has submitted Task. Its client is 0.
+	OpSubmit
+	// OpTask records that a replica has begun Task (invoke), or is done with it (ok).
+	OpTask
+	// OpDrain (invoke, then ok) is a time without faults in which the load is paused, so that all tasks can finish. Its client is 0.
+	OpDrain
 	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
 	OpSkip
 )
@@ -131,6 +137,9 @@ var ops = [...]struct {
 	OpOutput:    {"output", infoOnly, nothing},
 	OpClaim:     {"claim", anyResult, nothing},
 	OpExit:      {"exit", anyResult, nothing},
+	OpSubmit:    {"submit", infoOnly, nothing},
+	OpTask:      {"task", invokeOrOK, nothing},
+	OpDrain:     {"drain", invokeOrOK, nothing},
 	OpSkip:      {"skip", infoOnly, nothing},
 }
 

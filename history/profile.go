@@ -57,6 +57,8 @@ type Work struct {
 	AmbiguousWork string `json:"ambiguous_work,omitempty"`
 	// LockRequests is a regular expression for the lock's own requests. The empty one stands for all but work.
 	LockRequests string `json:"lock_requests,omitempty"`
+	// Tasks describes an application with tasks. Each that begins counts as a unit of work.
+	Tasks TaskProfile `json:"tasks,omitzero"`
 }
 
 // Traffic says whether a replica sends requests of its lock, and whether it sends others.
@@ -207,6 +209,6 @@ func (w Work) Progress() func(Event) bool {
 			done = done || e.Phase == OK || e.At-first >= int64(w.Once)/2
 		}
 		finished := w.Once > 0 && done && e.is(okOnly, OpExit)
-		return e.Op == OpWork || finished
+		return e.Op == OpWork || e.is(invokeOnly, OpTask) || finished
 	}
 }

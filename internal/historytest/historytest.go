@@ -50,6 +50,8 @@ func Fault(name string, client int) *fault.Fault {
 		"delay!":       {Effect: fault.Latency, Target: client, Amount: 1},
 		"cut!":         {Effect: fault.Partition, Target: client},
 		"pause!":       {Effect: fault.Pause, Target: client},
+		"terminate!":   {Effect: fault.Terminate, Target: client},
+		"restart!":     {Effect: fault.StoreRestart, Target: fault.Store},
 		"skew!":        {Effect: fault.ClockOffset, Target: client, Amount: 1},
 		"outage!":      {Effect: fault.StoreDown, Target: fault.Store},
 		"store-clock!": {Effect: fault.StoreClock, Target: fault.Store, Amount: 1},
@@ -101,7 +103,7 @@ func (s *scriptState) item(process int, words []string) {
 		return
 	}
 	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke,
-		Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Fault: e.Fault, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background}}
+		Lock: e.Lock, Task: e.Task, Mode: e.Mode, Grant: e.Grant, Fault: e.Fault, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background}}
 	switch op {
 	case history.OpStore:
 		invoke.Value = e.Value
@@ -129,12 +131,13 @@ func (s *scriptState) defaults(e history.Event) history.Event {
 	case history.OpAcquire, history.OpRenew, history.OpRelease, history.OpInspect:
 		e.Requests = 1
 	case history.OpExpire, history.OpLost, history.OpResume, history.OpCrash, history.OpGiveUp, history.OpTamper,
-		history.OpStart, history.OpRequest, history.OpCancel, history.OpSkip:
+		history.OpStart, history.OpRequest, history.OpCancel, history.OpSubmit, history.OpSkip:
 		e.Phase = history.Info
 	}
 	switch e.Op {
 	case history.OpAcquire, history.OpInspect, history.OpTamper, history.OpRequest:
-	case history.OpCrash, history.OpClose, history.OpFault, history.OpStall, history.OpStart, history.OpSkip:
+	case history.OpCrash, history.OpClose, history.OpFault, history.OpStall, history.OpStart, history.OpSkip,
+		history.OpExit, history.OpSubmit, history.OpTask, history.OpDrain:
 		e.Lock = ""
 	case history.OpGiveUp:
 		e.Process, e.Lock = s.acquire[e.Client].Process, s.acquire[e.Client].Lock
