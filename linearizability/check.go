@@ -12,15 +12,21 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/liveness"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/safety"
+	"github.com/lockproof/lockproof/linearizability/internal/tasks"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Check checks h against the default invariants and the promises in p. Properties that are undecided when
-// ctx is done are Unknown, and so are all if h is malformed.
+// ctx is done are Unknown, and so are all if h is malformed. A history of tasks has rules and properties of its own.
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken}
 	t, err := load(p, h)
+	if err == nil && p.HasTasks() && ctx.Err() == nil {
+		v.Properties = tasks.Properties()
+		conclude(context.WithoutCancel(ctx), &v, t, tasks.Rules())
+		return v
+	}
 	for _, def := range promises.Properties {
 		property := verdict.Property{Detail: "not checked: the checker was stopped"}
 		switch {

@@ -7,6 +7,7 @@
 //	model              the sequential models of a lock, for porcupine
 //	internal/safety    rules 1 to 3: mutual exclusion, loss notification and lease retention
 //	internal/liveness  rules 4 and 5: progress and termination
+//	internal/tasks     the rules for schedulers and queues, in place of those five
 //	internal/promises  the further properties, such as fairness, most of which only the reference lock promises
 //	verdict            the result
 //

@@ -229,7 +229,9 @@ func find(v *verdict.Verdict, name string) *verdict.Property {
 // skipped returns why the script could not test what it was meant to, unless it stopped at a symptom.
 func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 	for _, e := range t.Index.Events {
-		explains := func(s verdict.Symptom) bool { return s.Kind == verdict.Stuck && int64(s.At) >= e.At }
+		explains := func(s verdict.Symptom) bool {
+			return (s.Kind == verdict.Stuck || s.Kind == verdict.TakesNoTasks) && int64(s.At) >= e.At
+		}
 		if e.Op == history.OpSkip && !slices.ContainsFunc(symptoms, explains) {
 			return cmp.Or(e.Detail, "a part of the script was skipped")
 		}
@@ -238,9 +240,11 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 }
 
 // rank orders symptoms: violations, then those that are undecided, warnings and limitations. Two holders are
-// the gravest, and requests that continue tend to accompany another symptom.
+// the gravest, and requests that continue or a lost task tend to accompany another symptom.
 func rank(s verdict.Symptom) int {
-	rank := map[verdict.SymptomKind]int{verdict.TwoHolders: -1, verdict.LateWork: -1, verdict.RequestsContinue: 1, verdict.ToldLate: 1}[s.Kind]
+	rank := map[verdict.SymptomKind]int{
+		verdict.TwoHolders: -1, verdict.LateWork: -1, verdict.RequestsContinue: 1, verdict.ToldLate: 1, verdict.TaskLost: 1,
+	}[s.Kind]
 	if s.Undecided {
 		return rank + 3
 	}

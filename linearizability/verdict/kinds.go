@@ -55,6 +55,16 @@ const (
 	Overwrite SymptomKind = "overwrite"
 )
 
+// The symptoms of replicas that take turns at tasks.
+const (
+	// RanTwice means that a task began again.
+	RanTwice SymptomKind = "ran-twice"
+	// TaskLost means that a task was submitted or begun, and did not finish.
+	TaskLost SymptomKind = "task-lost"
+	// TakesNoTasks means that a replica began no task, although no other one took them away.
+	TakesNoTasks SymptomKind = "takes-no-tasks"
+)
+
 // A Description has the words with which a finding names a kind of symptom.
 type Description struct {
 	// Title stands by itself, and Effect follows a cause, as in "A late release gives two holders".
@@ -105,4 +115,10 @@ var descriptions = map[SymptomKind]Description{
 		Advice: "Renew only if the lock still names this lease, in one atomic request. Otherwise report the loss."},
 	LostAfterRelease: {Title: "The loss signal comes after a successful release", Effect: "signals a loss after the release", NamesCause: true,
 		Advice: "Stop the renewals before the release, and ignore the result of one that is under way."},
+	RanTwice: {Title: "A task runs twice", Effect: "makes a task run twice",
+		Advice: "Claim a task in one atomic request, run it only if that succeeds, and renew the claim meanwhile. Keep the claim of a periodic job after the work."},
+	TaskLost: {Title: "A task is lost", Effect: "loses a task",
+		Advice: "Keep a task in the store until it is done, and return it to the queue when its claim expires."},
+	TakesNoTasks: {Title: "A replica takes no more tasks", Effect: "stops a replica from taking tasks",
+		Advice: "After an error, reconnect and go on, or exit so that a supervisor starts a new process. Check too that tasks keep coming."},
 }

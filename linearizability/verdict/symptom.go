@@ -23,8 +23,9 @@ type Symptom struct {
 	Declare history.Contract `json:"declare,omitzero"`
 	// Lacks, in a limitation, names what the lock would need to avoid it, such as "a deadline".
 	Lacks string `json:"lacks,omitempty"`
-	// Lock is the name of the lock, if it concerns one.
+	// Lock is the name of the lock, and Task the ID of the task, if it concerns one.
 	Lock string `json:"lock,omitempty"`
+	Task string `json:"task,omitempty"`
 	// Client is the client that it showed at, and At the true time. Often that is the time of one of
 	// the client's events.
 	Client int           `json:"client"`

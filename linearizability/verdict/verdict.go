@@ -102,6 +102,9 @@ const (
 	LeaseRenewed            = "lease-renewed"
 )
 
+// RunsOnce is the name of the safety property of tasks. A history of tasks has only it and Progress.
+const RunsOnce = "runs-once"
+
 // Property is the result for one property.
 type Property struct {
 	Name    string `json:"name"`

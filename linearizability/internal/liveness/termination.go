@@ -13,7 +13,7 @@ import (
 var terminationRules = []timeline.Rule{
 	{Property: verdict.CallReturns, Check: callReturns},
 	{Property: verdict.CallReturns, Check: callSucceeds},
-	{Property: verdict.CallReturns, Check: replicaSucceeds},
+	{Property: verdict.CallReturns, Check: ReplicaSucceeds},
 	{Property: verdict.CallReturns, Check: requestsEnd},
 }
 
@@ -85,15 +85,15 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 	})
 }
 
-// replicaSucceeds checks that no replica exits with an error before the first fault. A program that does so
+// ReplicaSucceeds checks that no replica exits with an error before the first fault. A program that does so
 // whenever the lock is held may, unless it has worked.
-func replicaSucceeds(p *timeline.Pass) {
+func ReplicaSucceeds(p *timeline.Pass) {
 	worked := map[int]bool{} // since its start, by client
 	for i, e := range p.Index.Events {
 		at := e.Time()
 		switch {
-		case e.Op == history.OpStart, e.Op == history.OpWork:
-			worked[e.Client] = e.Op == history.OpWork
+		case e.Op == history.OpStart, e.Op == history.OpWork, e.Op == history.OpTask:
+			worked[e.Client] = e.Op != history.OpStart
 		case e.Op == history.OpExit && e.Phase == history.Info: // it was killed, which is a fault
 			return
 		case e.Op != history.OpExit || len(p.Faults) > 0 && p.Faults[0].From <= at:
