@@ -1,6 +1,7 @@
 package subjects
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -9,8 +10,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Application is an unmodified program of which only one replica may work at a time. Its commands may contain the
-// placeholders of docs/guides/singleton.md, such as {address}.
+// Application is an unmodified program of which only one replica may work at a time, or whose replicas take turns at tasks.
+// Its commands may contain the placeholders of docs/guides/singleton.md, such as {address}.
 type Application struct {
 	// Command is the executable of a replica, and its arguments.
 	Command []string `json:"command"`
@@ -18,8 +19,13 @@ type Application struct {
 	// the store did not refuse, if it matches the request's text or "TEXT -> REPLY".
 	// On Kubernetes it may be empty, which stands for writes other than to Leases, Events and reviews.
 	Work string `json:"work,omitempty"`
+	// Task, if set, takes the place of Work. It matches where a task begins, and the optional Done where it ends. Each
+	// has one group, the task's ID. The default Delivery is history.AtLeastOnce.
+	Task     string           `json:"task,omitempty"`
+	Done     string           `json:"done,omitempty"`
+	Delivery history.Delivery `json:"delivery,omitempty"`
 	// TTL declares how long the program's lease lasts after a request of its lock. If it is 0, the lease is checked
-	// only if those requests state it.
+	// only if those requests state it. With tasks, it is how long that of a dead replica may wait.
 	TTL history.Duration `json:"ttl,omitzero"`
 	// Setup and Load are optional commands for sh. Setup runs before the replicas of each probe start, and Load
 	// beside them, again whenever it exits.
@@ -48,6 +54,28 @@ func (a *Application) Validate() error {
 			name, _, _ := strings.Cut(variable, "=") // the value may be secret
 			return fmt.Errorf("%q is not the name of a variable; --env takes NAME or NAME=VALUE", name)
 		}
+	}
+	return a.validateTasks()
+}
+
+func (a *Application) validateTasks() error {
+	switch {
+	case a.Task != "" && a.Work != "":
+		return errors.New("--work is for a program with a leader, and --task for one whose replicas take turns; give one of them")
+	case a.Task == "" && (a.Done != "" || a.Delivery != ""):
+		return errors.New("--done and --delivery need --task")
+	}
+	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done), a.Delivery.Validate())
+}
+
+func validateTaskPattern(flag, pattern string) error {
+	switch compiled, err := regexp.Compile(pattern); {
+	case err != nil:
+		return fmt.Errorf("%s: %w", flag, err)
+	case pattern != "" && compiled.NumSubexp() == 0:
+		return fmt.Errorf(`%s has no group; put the task's ID in parentheses, as in '^job (\S+)'`, flag)
+	case compiled.NumSubexp() > 1:
+		return fmt.Errorf("%s has %d groups; keep that of the task's ID, and write the others as (?:...)", flag, compiled.NumSubexp())
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ import (
 type PlayFunc func(scenario.Scenario) (*harness.Result, error)
 
 // MeasureApplication runs an application without a fault, and returns that run, whose probe has the profile. Unless
-// that run leaves nothing to learn from faults, it also returns one in which the leader crashes. The errors are those of play.
+// that run leaves nothing to learn from faults, it also returns one in which a replica crashes at work. The errors are those of play.
 // If strict is set, a standby must be able to take over as soon as it has started.
 func MeasureApplication(ctx context.Context, play PlayFunc, s scenario.Scenario, strict bool) (calm, crash *harness.Result, err error) {
 	s.Probe = &script.Probe{Script: replica.InTurn}
@@ -49,6 +49,9 @@ func MeasureApplication(ctx context.Context, play PlayFunc, s scenario.Scenario,
 // standby may not have been ready: it may first have to copy the leader's state, for example. So it gets a second run
 // with much more time, and if that helps, it has that time in all probes.
 func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*harness.Result, error) {
+	if s.Application.Task != "" {
+		return crashWorker(ctx, play, s, m)
+	}
 	crash, takeover, err := crashLeader(ctx, play, s, *m)
 	if err != nil {
 		return nil, err
@@ -83,7 +86,8 @@ func crashLeader(ctx context.Context, play PlayFunc, s scenario.Scenario, m hist
 			return crash, takeover, nil
 		}
 	}
-	return nil, 0, errors.New("the leader kept losing its lock before it could be killed; if the host is busy, give it a longer lease")
+	return nil, 0, errors.New("the leader kept losing its lock before it could be killed. If the replicas take turns, use --task; " +
+		"if the host is busy, give it a longer lease")
 }
 
 // measureTakeover returns the time from the victim's last request, with which its lease began, until a successor got
@@ -109,6 +113,9 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 
 // probeApplication is like probeLibrary, for an application.
 func (e *engine) probeApplication(ctx context.Context) error {
+	if a := e.subject.Application; a.Task != "" && a.TTL == 0 {
+		e.notify("Without --ttl, an interrupted task is given more than a minute to begin again.")
+	}
 	play := func(s scenario.Scenario) (*harness.Result, error) {
 		r, err := replica.Play(ctx, e.subject.Application, s, e.Backends, e.replicas)
 		if err == nil && s.Probe.HasFault() {
@@ -123,12 +130,19 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	e.Profile, e.Server = calm.Scenario.Probe.Profile, calm.Server
 	defer e.noteFailsIfHeld()
 	defer e.noteNoTakeover()
+	plan := e.planLeader
+	if calm.Params.HasTasks() {
+		plan = e.planTasks
+		e.noteUnseenTasks()
+	}
 	if crash == nil {
 		e.adopt(calm)
 		e.Incomplete = "no fault was injected, since the replicas fail without one"
 		return e.runPlan(ctx)
 	}
-	e.planApplication(calm)
+	e.add(script.Probe{Script: replica.InTurn})
+	e.add(script.Probe{Script: replica.Together})
+	plan(calm)
 	if err := e.selectEntries(); err != nil {
 		return err
 	}
@@ -143,8 +157,6 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		e.adopt(calm)
 		e.add(*calm.Scenario.Probe).optional = false
 	}
-	e.noteLease(calm)
-	e.noteSlowStandby()
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
 	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
 	workers := e.workers(harness.Fresh)
@@ -225,20 +237,13 @@ func statesEveryLease(h history.Events) bool {
 // maxStartSites is at how many requests of an application's start faults are injected.
 const maxStartSites = 16
 
-// planApplication lists the probes of an application, given its run without a fault.
-func (e *engine) planApplication(calm *harness.Result) {
-	starting, leading, waiting := splitRequests(calm)
-	work := e.Profile.Work
-	if work.Job {
-		starting = append(starting, leading...)
-	}
+// addSupported plans those probes of an application whose faults can be injected, given its run without a fault.
+func (e *engine) addSupported(calm *harness.Result, probes []script.Probe) {
 	kind, _ := backend.Find(e.Backends, e.Scenario.Backend) // it has been used
 	lacks, _ := world.Lacks(kind, e.subject)                // a fault that it lets pass is refused later
 	parsed := slices.ContainsFunc(calm.Requests, func(q wire.Request) bool { return !q.Opaque })
 	conflicts := slices.ContainsFunc(calm.Requests, func(q wire.Request) bool { return q.Conflicts })
-	e.add(script.Probe{Script: replica.InTurn})
-	e.add(script.Probe{Script: replica.Together})
-	for _, p := range append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting))...) {
+	for _, p := range probes {
 		switch err := lacks.Check(p.Fault); {
 		case err != nil && len(e.Only) == 0:
 			e.unsupported[p.FaultName()] = err.Error()
@@ -248,6 +253,16 @@ func (e *engine) planApplication(calm *harness.Result) {
 			e.add(p)
 		}
 	}
+}
+
+// planLeader lists the probes with a fault for an application with a leader, given its run without one.
+func (e *engine) planLeader(calm *harness.Result) {
+	starting, leading, waiting := splitRequests(calm)
+	work := e.Profile.Work
+	if work.Job {
+		starting = append(starting, leading...)
+	}
+	e.addSupported(calm, append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting))...))
 	if len(calm.Requests) == 0 {
 		e.noteNotTested("races at the start", "without requests to hold back, only chance shows one")
 	} else if !work.Leader.Lock {
@@ -262,6 +277,8 @@ func (e *engine) planApplication(calm *harness.Result) {
 		}
 		e.Calls = append(e.Calls, call)
 	}
+	e.noteLease(calm)
+	e.noteSlowStandby()
 }
 
 // startSites returns a trigger for each of the requests of a start that is probed.

@@ -38,6 +38,8 @@ const (
 	// it runs, and a container rules out orphans.
 	paused   disturbance = "paused"
 	orphaned disturbance = "orphaned"
+	// crashed is for tasks, which a crash and a lost message harm in different ways.
+	crashed disturbance = "crashed"
 	// anyFault is the trigger of a symptom that does not depend on the kind of fault.
 	anyFault disturbance = "any"
 	// afterFault is that of a symptom which needs a continuation. The call is then its name.
@@ -110,6 +112,8 @@ func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 	m := mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind, declare: s.Declare}
 	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
+	case r.Params.HasTasks():
+		return taskMechanism(r, s)
 	case m.undeclared():
 		m.trigger = undeclaredTrigger(s.Declare)
 	case excusable && p.Fault.Impact() == fault.BreaksContract:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -111,6 +112,8 @@ func (e *engine) record(x *entry, r *harness.Result, err error) error {
 	overloaded := e.queue.window.overloaded()
 	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()
 	switch {
+	case errors.Is(err, replica.ErrTakesTurns):
+		return err
 	case unsupported && x.hasEvidence():
 		r = e.unknown(x, r, err)
 	case unsupported:

@@ -86,6 +86,8 @@ func (f *failure) simplifiesTo(to *group) bool {
 		return false
 	case f.rare() || isFollowUp(f.entry.probe): // it does not tell which call is to blame
 		return true
+	case f.mechanism.call == taskCall:
+		return to.mechanism.trigger == noFault || to.mechanism == f.mechanism
 	case to.mechanism.trigger == noFault:
 		lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
 		return to.entry.lane != aloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)

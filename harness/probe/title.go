@@ -22,6 +22,8 @@ func (m mechanism) describe(r *harness.Result, s verdict.Symptom) (title, advice
 		return m.symptom.Describe().Title + ", which only a declaration would allow", declarationAdvice(m.declare)
 	case p.Script == "": // a bare history does not name its script or its fault
 		return m.symptom.Describe().Title, ""
+	case r.Params.HasTasks():
+		return describeTask(r, s)
 	case r.Scenario.Application != nil:
 		return describeApplication(r, s)
 	}
@@ -183,7 +185,8 @@ func describeApplication(r *harness.Result, s verdict.Symptom) (title, advice st
 	case s.Kind == verdict.StaleHolder:
 		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
 	case !p.HasFault():
-		return "A replica works without the lock, with no fault", "Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work."
+		return "A replica works without the lock, with no fault",
+			"Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work. If the replicas share tasks, use --task."
 	case p.Fault.Impact() == fault.Skews:
 		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
 	case p.Fault.Effect == fault.ReplicaLag:

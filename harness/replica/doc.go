@@ -15,4 +15,14 @@
 //	stores.go       the variables by which programs find servers
 //	secrets.go      the secrets in an application's commands
 //	limiter.go      how many probes run side by side
+//	load.go         the command that gives the replicas work
+//	turns.go        whether replicas take turns, and so have no leader
+//
+// An application with tasks has the same group and replicas, and its own probes:
+//
+//	task_probes.go    which probes it has
+//	task_steps.go     when replicas start, and faults begin and end
+//	task_measure.go   what a run without faults says about the program, or about its set-up
+//	task_events.go    which lines and requests begin or end a task
+//	task_requests.go  which requests claim or acknowledge one
 package replica

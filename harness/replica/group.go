@@ -25,6 +25,7 @@ type group struct {
 	replicas []*replica
 	started  func()                       // lets a further probe start
 	command  atomic.Pointer[live.Process] // the set-up or load whose output an error shows
+	load     load
 	scanned  wire.ID
 	awaited  []wire.ID // the requests that have no outcome yet
 	fired    atomic.Bool
@@ -81,10 +82,14 @@ func (g *group) scan() {
 	}
 	g.awaited = slices.DeleteFunc(g.awaited, func(id wire.ID) bool {
 		q := log.Get(id)
-		if q.Outcome() == wire.Unknown {
+		uncommitted := q.Outcome() == wire.Applied && q.TookEffect() == 0
+		switch {
+		case q.Outcome() == wire.Unknown, uncommitted && g.tasks != nil:
 			return false
-		}
-		if g.requests.isWork(q) {
+		case !g.requests.isWork(q):
+		case g.tasks != nil:
+			g.noteTaskRequest(q)
+		default:
 			g.replicas[q.Client].note(history.Event{At: int64(q.Sent), Op: history.OpWork, Phase: history.Info, Detail: q.Text + arrow + q.Reply})
 		}
 		return true

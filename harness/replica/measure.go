@@ -40,6 +40,9 @@ func (g *group) firstRun() {
 			g.stop(g.failure(victim, "the program has stopped working without any fault; give it something to do with --load, or check --work"+reduced))
 		}
 	}
+	if contender.status().units > 0 && !exited() { // they may be taking turns
+		g.until(longestWatch, g.progressed(victim))
+	}
 	if exited() {
 		g.kill(victim)
 		before := contender.status().exits

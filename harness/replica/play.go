@@ -39,10 +39,14 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 		return nil, err
 	}
 	g.started, g.dir = started, dir.Path()
+	classify := g.requests.classOf
+	if g.tasks != nil {
+		classify = chooseRequests(g.probe, g.secrets)
+	}
 	lab := &harness.Lab{Backends: backends}
 	err = lab.Run(ctx, harness.Script{
 		Subject: subjects.Subject{Name: s.Subject, Application: app, RealServer: true}, Scenario: s, Fault: s.Probe.Fault,
-		Boot: g.boot, Classify: g.requests.classOf, Cold: true,
+		Boot: g.boot, Classify: classify, Cold: true,
 		Play: func(d *harness.Driver) (err error) {
 			g.d = d
 			if g.measures() {
@@ -65,16 +69,19 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (g *group, err err
 	switch {
 	case scenario.Simulated(s.Backend):
 		return nil, setupError("an application needs a real server; select one with --backend")
-	case app.Work == "" && s.Backend != kubernetes:
-		return nil, setupError("on this backend, --work must say which lines of output, or which requests, are work")
+	case app.Work == "" && app.Task == "" && s.Backend != kubernetes:
+		return nil, setupError("on this backend, --work must say which lines of output, or which requests, are work; for a scheduler or a queue, use --task")
 	}
 	g = &group{probe: *s.Probe, lease: Params(s).TTL, site: site{app: app, scenario: s, lock: fmt.Sprintf("lock-%09d", rand.IntN(1e9))}}
 	g.secrets, g.advances = secretsOf(app), s.Probe.Profile.Work.Progress()
+	if app.Task != "" {
+		return g, g.trackTasks()
+	}
 	if g.requests, err = newClassifier(app.Work, s.Probe.Profile.Work, g.secrets); err != nil {
 		return nil, err
 	}
 	g.work = g.requests.pattern
-	return g, validate(g.probe)
+	return g, validate(g.probe, Starting, Leader, Standby, Server)
 }
 
 // boot returns the replica of a machine. The world calls it once for each, in their order.
@@ -96,45 +103,42 @@ func (g *group) generate() (*harness.Result, error) {
 	}
 	ctx, cancel := context.WithTimeout(g.d.Context(), 10*firstStartLimit)
 	defer cancel()
-	if err := g.shell(ctx, env, g.app.Setup); err != nil {
+	if err := g.shell(ctx, env, g.app.Setup, func(string) {}); err != nil {
 		return nil, setupError("the set-up command failed: %v%s%s", err, reduced, lastOutput("command", g.command.Load()))
 	}
 	g.command.Store(nil)
 	loading, stopLoad := context.WithCancel(g.d.Context())
-	defer g.d.Go(func() {
-		for g.app.Load != "" && loading.Err() == nil {
-			_ = g.shell(loading, env, g.app.Load) // a fault of the server may make it fail
-			g.d.Sleep(repeatDelay)
-		}
-	})()
+	defer g.d.Go(func() { g.runLoad(loading, env) })()
 	defer stopLoad()
-	if g.measures() {
+	switch {
+	case g.tasks != nil:
+		g.playTasks()
+	case g.measures():
 		g.firstRun()
-	} else {
+	default:
 		g.steps()
 	}
 	return g.record()
 }
 
 // shell runs a command beside the replicas, until it exits or ctx ends.
-func (g *group) shell(ctx context.Context, env *environment, line string) error {
+func (g *group) shell(ctx context.Context, env *environment, line string, onLine func(string)) error {
 	if line == "" {
 		return nil
 	}
 	command, variables := env.command("sh", "-c", line)
-	p, err := live.StartProgram(command, variables, func(string) {})
+	p, err := live.StartProgram(command, variables, onLine)
 	if err != nil {
 		return err
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
 	g.command.CompareAndSwap(nil, p)
-	<-p.Done()
+	g.throttle(p)
 	g.command.Store(p)
 	return p.Result()
 }
 
-// record returns the executor's record, with what the requests say about leases. It keeps the requests of the lock, and
-// those that a fault has hit.
+// record returns the executor's record. It keeps the requests of the lock, and those that a fault has hit.
 func (g *group) record() (*harness.Result, error) {
 	slow := errors.Is(g.stopped, errSlowStart)
 	if g.stopped != nil && !slow && !errors.Is(g.stopped, errStuck) {
@@ -142,18 +146,11 @@ func (g *group) record() (*harness.Result, error) {
 	}
 	g.scan()
 	r, c := g.d.Record(0, nil, false), g.requests
-	r.History = c.withoutFalseWork(r.History, r.Requests)
-	if g.measures() {
-		if err := g.measure(r); err != nil {
+	if g.tasks == nil {
+		if err := g.addLeases(r); err != nil {
 			return nil, err
 		}
 	}
-	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
-		w.FailsIfHeld = true
-	}
-	c.addDelays(r.History, r.Requests)
-	r.History = append(r.History, c.leaseEvents(r.History, r.Requests)...)
-	call.Sort(r.History)
 	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.isLockRequest(q) && q.Fault == "" })
 	r.Scenario.Probe = new(g.probe)
 	p := Params(r.Scenario)
@@ -166,12 +163,34 @@ func (g *group) record() (*harness.Result, error) {
 			r.History = nil // there is nothing to check
 		}
 		r.History = append(r.History, history.Event{At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: errSlowStart.Error()})
-	case g.probe.HasFault() && !g.fired.Load():
+	case g.probe.HasFault() && !g.fired.Load(), missedTask(r):
 		r.Outcome.Status = harness.ProbeNotReached
 	case aimsAtTakeover(g.probe) && !slices.ContainsFunc(g.replicas[script.Contender:], worked):
 		r.Outcome.Status = harness.ProbeNoTakeover
 	}
 	return r, nil
+}
+
+// addLeases completes the history of an application with a leader by what its requests say about work and leases.
+func (g *group) addLeases(r *harness.Result) error {
+	c := g.requests
+	r.History = c.withoutFalseWork(r.History, r.Requests)
+	steady := g.measures() || r.Counters.Stalled < g.lease/3 // or a leader may have been replaced
+	if steady && takesTurns(r.History) {
+		return fmt.Errorf("%w: %w", harness.ErrSetup, ErrTakesTurns)
+	}
+	if g.measures() {
+		if err := g.measure(r); err != nil {
+			return err
+		}
+	}
+	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
+		w.FailsIfHeld = true
+	}
+	c.addDelays(r.History, r.Requests)
+	r.History = append(r.History, c.leaseEvents(r.History, r.Requests)...)
+	call.Sort(r.History)
+	return nil
 }
 
 // Params returns the parameters of the probe of s, apart from those that depend on its run. Its ttl is the lease that the
@@ -180,6 +199,9 @@ func (g *group) record() (*harness.Result, error) {
 func Params(s scenario.Scenario) history.Params {
 	m := s.Probe.Profile
 	ttl, contract := max(s.TTL, m.Takeover), history.Contract{}
+	if a := s.Application; a != nil && a.Task != "" { // a redelivery may take much longer than a lease
+		ttl, contract.Delivery = s.TTL, cmp.Or(a.Delivery, history.AtLeastOnce)
+	}
 	switch {
 	case m.Deadline:
 		ttl, contract.Lease = m.Lease, history.Renewed

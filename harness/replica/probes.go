@@ -127,11 +127,11 @@ func StartProbes(requests []fault.Trigger) (probes []script.Probe) {
 	return probes
 }
 
-// validate returns an error if p is no probe of an application.
-func validate(p script.Probe) error {
+// validate returns an error if p is no probe of an application whose faults begin in the given steps.
+func validate(p script.Probe, steps ...string) error {
 	known := p.Script == InTurn || p.Script == Together
 	if p.HasFault() {
-		known = p.Script == InTurn && slices.Contains([]string{Starting, Leader, Standby, Server}, p.Point.Step)
+		known = p.Script == InTurn && slices.Contains(steps, p.Point.Step)
 	}
 	if !known || p.Fault.Target > script.Victim {
 		return fmt.Errorf("an application has no probe %s", p.Name())

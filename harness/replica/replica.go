@@ -23,6 +23,7 @@ type journal struct {
 	d       *harness.Driver
 	secrets *redact.Redactor
 	work    *regexp.Regexp // matches the lines that are work; nil if none is
+	tasks   *taskTracker   // nil unless the application has tasks
 
 	mu       sync.Mutex // also guards the state of each replica
 	advances func(history.Event) bool
@@ -31,6 +32,8 @@ type journal struct {
 // A state is what a replica has done so far.
 type state struct {
 	units, lines, exits int
+	// failures counts the exits with an error.
+	failures int
 	// started is when its last process did, and asked when it last sent a request of its lock.
 	started, asked time.Duration
 	// progress is the time of its last unit of work, or of its exit if that counts as one.
@@ -127,6 +130,9 @@ func (r *replica) launch(said *lastWords) (*live.Process, error) {
 	var keys redact.KeyFilter
 	p, err := r.host.Start(command, variables, func(line string) {
 		e := history.Event{Op: history.OpOutput, Phase: history.Info, Detail: keys.Line(line)}
+		if r.tasks != nil && r.noteTask(0, line) != "" {
+			return
+		}
 		if r.work != nil && r.work.MatchString(line) {
 			e.Op = history.OpWork
 		}
@@ -146,13 +152,16 @@ func (r *replica) launch(said *lastWords) (*live.Process, error) {
 	return p, nil
 }
 
+// maxLines is how many lines of output are kept of each replica, and of the load.
+const maxLines = 5000
+
 // note adds an event of r to the history, at the current time unless it has one.
 func (r *replica) note(e history.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.At, e.Client = cmp.Or(e.At, int64(r.d.Now())), r.index
 	// A program may print without end. Work that follows so closely adds nothing, nor does its later output.
-	const workEvery, maxLines, maxText = history.WorkSlack / 10, 5000, 200
+	const workEvery, maxText = history.WorkSlack / 10, 200
 	s := &r.state
 	switch e.Op {
 	case history.OpStart:
@@ -169,6 +178,16 @@ func (r *replica) note(e history.Event) {
 		}
 	case history.OpExit:
 		s.exits++
+		if e.Phase == history.Fail {
+			s.failures++
+		}
+	case history.OpTask:
+		if e.Phase == history.Invoke {
+			s.units++
+		}
+	}
+	if r.tasks != nil {
+		r.tasks.log.Add(e)
 	}
 	if r.advances(e) {
 		s.progress = max(s.progress, e.Time())

@@ -35,6 +35,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 4 && os.Args[1] == serviceFlag {
 		service(os.Args[2], os.Args[3], os.Args[4])
 	}
+	if len(os.Args) > 4 && os.Args[1] == workerFlag {
+		worker(os.Args[2], os.Args[3], os.Args[4])
+	}
 	os.Exit(m.Run())
 }
 
@@ -70,12 +73,16 @@ func service(bug, address, lock string) {
 }
 
 func ask(address string, words ...string) (string, error) {
+	return askWithin(lease/4, address, words...)
+}
+
+func askWithin(timeout time.Duration, address string, words ...string) (string, error) {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(lease / 4))
+	_ = conn.SetDeadline(time.Now().Add(timeout))
 	request := fmt.Sprintf("*%d\r\n", len(words))
 	for _, word := range words {
 		request += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)

@@ -46,9 +46,11 @@ func WithoutSecrets(a *subjects.Application) *subjects.Application {
 		}
 		return secrets.String(text)
 	}
-	shown := &subjects.Application{Work: a.Work, TTL: a.TTL, Setup: mask(a.Setup), Load: mask(a.Load)}
-	if secrets.String(a.Work) != a.Work {
-		shown.Work = redact.Mask // a part of it may not be a valid pattern
+	shown := &subjects.Application{Work: a.Work, Task: a.Task, Done: a.Done, Delivery: a.Delivery, TTL: a.TTL, Setup: mask(a.Setup), Load: mask(a.Load)}
+	for _, pattern := range []*string{&shown.Work, &shown.Task, &shown.Done} {
+		if secrets.String(*pattern) != *pattern {
+			*pattern = "(" + redact.Mask + ")" // a part of it may not be a valid pattern
+		}
 	}
 	for _, word := range a.Command {
 		shown.Command = append(shown.Command, mask(word))

@@ -90,9 +90,9 @@ func (g *group) restart(r *replica) {
 	}
 }
 
-// arm injects the probe's fault.
-func (g *group) arm() (end func()) {
-	return g.inject(g.probe.Fault, func() {
+// arm injects the probe's fault, or a variant of it.
+func (g *group) arm(f fault.Fault) (end func()) {
+	return g.inject(f, func() {
 		g.fired.Store(true)
 		g.d.Notify()
 	})
@@ -106,8 +106,13 @@ func (g *group) awaitMoment() {
 		g.until(withMargin(every), func() bool { return g.replicas[script.Victim].status().asked > since })
 		g.wait(every / 10)
 	}
+	g.waitBySeed(g.lease)
+}
+
+// waitBySeed waits for a part of a period, which the seed decides.
+func (g *group) waitBySeed(period time.Duration) {
 	const goldenRatio = 0.618 // spreads consecutive seeds evenly
-	g.wait(time.Duration(float64(g.scenario.Seed)*goldenRatio*float64(g.lease)) % g.lease)
+	g.wait(time.Duration(float64(g.scenario.Seed)*goldenRatio*float64(period)) % period)
 }
 
 // lostLead reports whether a fault that is meant for the leader of a service would hit a replica that has been replaced.
@@ -129,7 +134,7 @@ func (g *group) disturb(standbys []*replica) {
 	if f.Impact() == fault.Kills && !f.AtRequest() {
 		victim.wanted.Store(false)
 	}
-	end := g.arm()
+	end := g.arm(f)
 	defer g.restart(victim)
 	defer end()
 	if f.Effect == fault.KillMain { // what the children do from now on is the program's matter
@@ -157,7 +162,7 @@ func (g *group) disturb(standbys []*replica) {
 
 // disturbStart starts the victim with its fault, and the contender once that has had its effect.
 func (g *group) disturbStart(victim, contender *replica) {
-	measured, f, end := g.probe.Profile.Work, g.probe.Fault, g.arm()
+	measured, f, end := g.probe.Profile.Work, g.probe.Fault, g.arm(g.probe.Fault)
 	defer g.restart(victim)
 	defer end()
 	victim.start()

@@ -60,6 +60,7 @@ ones fail the run. An ID accepts one bug with one symptom.
 		Example: `  locksim probe --subject natslock
   locksim probe --backend redis --subject 'exec:python3 mylock.py'
   locksim probe --backend etcd --work '^tick' -- etcdctl lock {lock} ./job
+  locksim probe --backend redis --task '^begin (\S+)' -- ./scheduler
   locksim probe --subject natslock --only release/
   locksim probe --subject natslock --baseline known.txt --update-baseline`,
 		Args: f.application.Args,

@@ -35,6 +35,11 @@ than that after its last renewal is a violation, and so is work after a release.
 --work matches a request as TEXT and as "TEXT -> REPLY". A write that the store
 refuses is no work.
 
+With --task in place of --work, the replicas take turns, as schedulers and queue
+workers do. Each task must run once, none may be lost, and each replica must go
+on taking tasks. --ttl is then how long the task of a dead replica may wait. If
+--load prints the ID of each task that it has submitted, each must begin.
+
 The program, --setup and --load get an empty HOME and few of your variables,
 such as PATH. --env passes more. This is no sandbox.`
 
@@ -44,6 +49,9 @@ type ApplicationFlags struct{ subjects.Application }
 // Register registers the flags.
 func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Work, "work", "", "a `regexp` for the lines of output, or the requests, that are the program's work")
+	fl.StringVar(&f.Task, "task", "", "like --work, a `regexp` for the beginning of a task; its group is the task's ID")
+	fl.StringVar(&f.Done, "done", "", "like --task, a `regexp` for the end of a task")
+	fl.StringVar((*string)(&f.Delivery), "delivery", "", "the `guarantee` for an interrupted task: at-least-once (default) or at-most-once")
 	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server for the program")
 	fl.StringVar(&f.Load, "load", "", "a shell `command` that gives the program work; it is repeated when it exits")
 	fl.StringArrayVar(&f.Env, "env", nil, "pass the variable `NAME[=VALUE]` to the program, --setup and --load (repeatable)")
@@ -53,12 +61,12 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	f.Command = args
 	changed := cmd.Flags().Changed
-	described := slices.ContainsFunc([]string{"work", "setup", "load", "env"}, changed)
+	described := slices.ContainsFunc([]string{"work", "task", "done", "delivery", "setup", "load", "env"}, changed)
 	switch {
 	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
 		return fmt.Errorf("%s takes no argument, but got %q; a program follows --", cmd.CommandPath(), args[0])
 	case len(args) == 0 && (cmd.ArgsLenAtDash() == 0 || described):
-		return errors.New("--work, --setup, --load and --env describe a program, which must follow --")
+		return errors.New("flags such as --work, --task and --env describe a program, which must follow --")
 	case len(args) > 0 && (changed("subject") || changed("processes")):
 		return errors.New("the program after -- is the subject; drop --subject and --processes")
 	case len(args) > 0 && changed("ttl"): // the default declares nothing
@@ -117,7 +125,7 @@ func StoredApplication(ctx context.Context, a *subjects.Application, backendName
 		}
 		return subjects.Subject{}, fmt.Errorf("the scenario starts %s; allow that with --allow-exec", what)
 	}
-	if strings.Contains(strings.Join(slices.Concat(commands, a.Env), " ")+a.Work, redact.Mask) {
+	if strings.Contains(strings.Join(slices.Concat(commands, a.Env), " ")+a.Work+a.Task+a.Done, redact.Mask) {
 		return subjects.Subject{}, errors.New("a secret was removed from the scenario's command; run locksim probe again, with --only")
 	}
 	return (&ApplicationFlags{*a}).Subject(ctx, backendName)

@@ -1,0 +1,42 @@
+package replica
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+// ErrTakesTurns is wrapped by the set-up error for replicas that have no leader.
+var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so they have no leader. " +
+	"To check that each task runs once, replace --work with --task, whose group matches a task's ID, as in --task '^begin (\\S+)'")
+
+// takesTurns reports whether the work has passed from one replica to another more than once before any fault or exit,
+// and never while the former was still at it.
+func takesTurns(h history.Events) bool {
+	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault || e.Op == history.OpExit }); i >= 0 {
+		h = h[:i]
+	}
+	units := slices.DeleteFunc(slices.Clone(h), func(e history.Event) bool { return e.Op != history.OpWork })
+	var turns []int // the first unit of each but the first
+	var gaps int64  // within turns
+	for i := 1; i < len(units); i++ {
+		if units[i].Client != units[i-1].Client {
+			turns = append(turns, i)
+		} else {
+			gaps += units[i].At - units[i-1].At
+		}
+	}
+	if len(turns) < 2 || gaps == 0 {
+		return false
+	}
+	opening, usualGap := kindOfWork(units[0]), gaps/int64(len(units)-1-len(turns))
+	return !slices.ContainsFunc(turns, func(i int) bool {
+		if kindOfWork(units[1]) != opening { // the work has a beginning and an end
+			return kindOfWork(units[i]) != opening
+		}
+		// Otherwise the former replica must have left out a unit.
+		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == units[i-1].Client })
+		return next >= 0 && units[i+next].At-units[i-1].At < usualGap*4/3
+	})
+}
