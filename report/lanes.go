@@ -20,9 +20,10 @@ const maxTimelines, maxLanes = 8, 30
 // A timeline shows the history of one lock, with a lane for each client. It has only times: the page's style turns
 // them into positions.
 type timeline struct {
-	Lock  string
-	Lanes []lane
-	Notes []string
+	// If Task is set, other tasks are left out.
+	Lock, Task string
+	Lanes      []lane
+	Notes      []string
 	// Drawn is the time that the lanes cover, View the part that is shown at first, and Symptom that of the finding.
 	Drawn, View interval
 	Symptom     *interval
@@ -60,7 +61,7 @@ func timelinesOf(f finding.Finding, limit int) (all []*timeline) {
 	}
 	spans, n := story.Spans(&f.Run.Params, f.Run.History), min(len(locks), maxTimelines)
 	for _, lock := range slices.Sorted(maps.Keys(locks))[:n] {
-		t := &timeline{Lock: lock}
+		t := &timeline{Lock: lock, Task: f.Symptom.Task}
 		t.draw(f, spans, t.frame(f, limit/n))
 		all = append(all, t)
 	}
@@ -71,6 +72,9 @@ func timelinesOf(f finding.Finding, limit int) (all []*timeline) {
 }
 
 func (t *timeline) has(e *history.Event) bool {
+	if e.Task != "" && t.Task != "" {
+		return e.Task == t.Task
+	}
 	return e.Lock == "" || t.Lock == "" || e.Lock == t.Lock
 }
 
@@ -151,6 +155,8 @@ func barOf(s *story.Span, cited bool) shape {
 	switch s.Kind {
 	case story.Fault:
 		bar.Label = string(e.Fault.Effect)
+	case story.Work:
+		bar.Label = clean(e.Task)
 	case story.Hold:
 		bar.Label = fmt.Sprint("grant ", e.Grant) + when(e.Token != 0, fmt.Sprint(", token ", e.Token))
 	}
@@ -162,7 +168,7 @@ func markOf(e *history.Event) string {
 	switch e.Op {
 	case history.OpCrash, history.OpExpire, history.OpLost:
 		return e.Op.String()
-	case history.OpRequest:
+	case history.OpRequest, history.OpSubmit, history.OpTask:
 		return "done"
 	case history.OpAcquire, history.OpRenew, history.OpRelease, history.OpRead, history.OpWrite:
 		return map[history.Phase]string{history.OK: "done", history.Fail: "failed", history.Info: "failed"}[e.Phase]

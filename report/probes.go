@@ -212,6 +212,14 @@ func measuredTable(s *probe.Summary, declared history.Contract) table {
 		return t
 	}
 	takeover := when(!m.Permanent && m.Takeover > 0, "takeover "+show(m.Takeover))
+	if declared.Delivery != "" {
+		length := when(m.Work.Tasks.Ends, "each takes up to "+show(m.Work.Tasks.Length))
+		t.add("tasks", clauses("declared "+string(declared.Delivery), "at most "+show(m.Work.Every)+" apart", length))
+		if m.Takeover > 0 {
+			t.add("crash", "the interrupted task "+cmp.Or(when(m.Permanent, "did not begin again"), "began again after "+show(m.Takeover)))
+		}
+		return t
+	}
 	if a := s.Scenario.Application; a != nil {
 		kind := cmp.Or(when(m.Work.Once > 0, "a job that works only once"), when(m.Work.Job, "a job"), "a service")
 		lease := cmp.Or(when(m.Deadline, show(m.Lease)+", as its requests state"), when(a.TTL > 0, show(a.TTL)+", as --ttl declares"))

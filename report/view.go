@@ -123,6 +123,9 @@ func (e *entry) remarks() []string {
 
 // grounds says why a finding is a limitation: what the lock lacks, and what it declares.
 func (e *entry) grounds() string {
+	if e.Run.Params.HasTasks() { // the advice says it
+		return ""
+	}
 	var parts []string
 	if e.Symptom.Lacks != "" {
 		parts = append(parts, "lacks "+e.Symptom.Lacks)

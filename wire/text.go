@@ -46,6 +46,9 @@ func tidy(s string, limit int) string {
 	}), limit)
 }
 
+// Shorten returns an id as it appears in the text of a request.
+func Shorten(id string) string { return line(tidy(id, maxValue)) }
+
 func mentionsCredential(s string) bool {
 	s = strings.ToLower(s)
 	return strings.Contains(s, "passw") || strings.Contains(s, "secret")

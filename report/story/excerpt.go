@@ -46,6 +46,9 @@ func newExcerpt(f finding.Finding) *excerpt {
 		x.narrow(f)
 	}
 	x.requests = slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !x.hasRequest(&q) })
+	if r.Params.HasTasks() && f.Symptom.Kind != "" {
+		x.followTask(f)
+	}
 	x.short = newAbbreviator(x.locks, x.requests)
 	return x
 }
@@ -58,6 +61,36 @@ func (x *excerpt) narrow(f finding.Finding) {
 		x.locks = x.locks[:1]
 	}
 	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.From > x.to || s.To < x.from || !x.hasLock(s.First.Lock) })
+}
+
+// followTask limits the excerpt to the task of a finding, or else to the replica that has stopped. It keeps the
+// requests that name the task, that a fault has hit, or that are next to an event of the task.
+func (x *excerpt) followTask(f finding.Finding) {
+	const near = 2 * history.WorkSlack
+	first, _ := f.Interval()
+	id := f.Symptom.Task
+	x.from, x.clients = first-near, []int{f.Symptom.Client}
+	for _, i := range x.cited {
+		if e := &x.History[i]; e.Op == history.OpTask {
+			x.clients = appendNew(x.clients, e.Client)
+		}
+	}
+	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.Kind == Work && s.First.Task != id })
+	name := regexp.MustCompile(`\b` + regexp.QuoteMeta(wire.Shorten(id)) + `\b`)
+	x.requests = slices.DeleteFunc(x.requests, func(q wire.Request) bool {
+		switch {
+		case max(q.Sent, q.Answered) < x.from && q.Fault == "":
+			return true
+		case id == "":
+			return q.Client != f.Symptom.Client
+		case q.Fault != "", len(id) > 2 && name.MatchString(q.Text+" "+q.Reply): // a shorter ID may be any number
+			return false
+		}
+		return !slices.ContainsFunc(x.cited, func(i int) bool {
+			e := &x.History[i]
+			return e.Op == history.OpTask && e.Client == q.Client && (q.Answered-e.Time()).Abs() < near
+		})
+	})
 }
 
 func (x *excerpt) hasLock(name string) bool { return name == "" || slices.Contains(x.locks, name) }
@@ -119,7 +152,7 @@ func aimedAt(e *history.Event, q *wire.Request) bool {
 // quietOps are left out unless they are cited: they are frequent, or a request shows them better.
 var quietOps = []history.Op{
 	history.OpAsk, history.OpRead, history.OpWrite, history.OpLoad, history.OpStore, history.OpInspect,
-	history.OpRequest, history.OpClaim, history.OpStall, history.OpSkip,
+	history.OpRequest, history.OpClaim, history.OpStall, history.OpSkip, history.OpDrain,
 }
 
 // hasEvent reports whether an event that is not cited belongs to the excerpt. span is its call or fault, or nil.
@@ -129,6 +162,8 @@ func (x *excerpt) hasEvent(e *history.Event, span *Span) bool {
 		return false
 	case e.Fault != nil:
 		return span != nil && x.hasFault(e)
+	case e.Task != "" && len(x.cited) > 0: // the checker cites all that concerns its task
+		return false
 	case at < x.from, !x.hasLock(e.Lock), slices.Contains(quietOps, e.Op):
 		return false
 	}

@@ -44,7 +44,12 @@ func Spans(p *history.Params, h history.Events) (all []*Span) {
 		})
 		if kind := begunBy(e); kind != "" {
 			s := &Span{Kind: kind, Client: client, From: at, To: end, First: e}
-			all, open[client] = append(all, s), append(open[client], s)
+			all = append(all, s)
+			if kind == Work && p.HasTasks() && !p.Profile.Work.Tasks.Ends {
+				s.Last, s.To = e, at
+			} else {
+				open[client] = append(open[client], s)
+			}
 		}
 	}
 	if p.Profile == nil {
@@ -67,7 +72,8 @@ func End(p *history.Params, h history.Events) time.Duration {
 
 // ClientOf returns the client that an event concerns, or fault.Store.
 func ClientOf(e *history.Event) int {
-	if e.Op == history.OpTamper || e.Fault != nil && e.Fault.Target == fault.Store {
+	ofServer := e.Fault != nil && e.Fault.Target == fault.Store
+	if ofServer || e.Op == history.OpTamper || e.Op == history.OpSubmit {
 		return fault.Store
 	}
 	return e.Client
@@ -86,6 +92,8 @@ func begunBy(e *history.Event) SpanKind {
 		return ""
 	case e.Fault != nil:
 		return Fault
+	case e.Op == history.OpTask:
+		return Work
 	case calls[e.Op].name != "":
 		return Call
 	}
@@ -100,6 +108,8 @@ func (s *Span) endsWith(e *history.Event) bool {
 		return returns && e.Fault != nil && *e.Fault == *s.First.Fault
 	case s.Kind == Down:
 		return e.Op == history.OpStart
+	case s.Kind == Work:
+		return e.Op == history.OpExit || returns && e.Task == s.First.Task
 	case e.Op == history.OpCrash:
 		return true
 	case s.Kind == Hold:

@@ -59,6 +59,12 @@ func Describe(e *history.Event) string {
 		return cmp.Or(e.Detail, e.Fault.Ends(), string(e.Fault.Effect)+" ends")
 	case e.Op == history.OpStart, e.Op == history.OpExit:
 		return cmp.Or(e.Detail, e.Op.String()+"s")
+	case e.Op == history.OpSubmit:
+		return "gets task " + e.Task + " from the load"
+	case e.Op == history.OpTask && e.Phase == history.Invoke:
+		return "begins task " + e.Task
+	case e.Op == history.OpTask:
+		return "is done with task " + e.Task
 	case e.Op == history.OpGiveUp && e.TimedOut:
 		text = "reaches its wait limit"
 	case calls[e.Op].name != "":
