@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // DefaultApplicationTrials bounds a median. Each trial of an application needs new processes.
@@ -53,12 +54,19 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	}
 	b.Server = calm.Server
 	failures, m := c.Failures, calm.Scenario.Probe.Profile
+	step, add := replica.Leader, (*tally).addGap
+	if calm.Params.HasTasks() {
+		if m.Permanent {
+			return errors.New("no task began again after a crash, so there is no failover; see locksim probe")
+		}
+		step, add = replica.Work, (*tally).addRedelivery
+	}
 	if len(failures) == 0 {
 		failures = []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 	}
 	for i, failure := range failures {
 		c.progress("%d of %d: %s", i+1, len(failures), failure)
-		s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: failure}, Profile: m}
+		s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: step}, Fault: fault.Fault{Effect: failure}, Profile: m}
 		var t tally
 		var all sync.WaitGroup
 		errs, room := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials)), make(chan struct{}, limiter.Workers(s))
@@ -71,7 +79,8 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 				r, err := play(s)
 				errs[trial] = err
 				if err == nil {
-					t.addGap(ctx, r)
+					t.addVerdict(ctx, r)
+					add(&t, r)
 				}
 			})
 		}
@@ -86,15 +95,35 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	return nil
 }
 
-// addGap adds the time from the victim's last unit of work until its successor's first.
-func (t *tally) addGap(ctx context.Context, r *harness.Result) {
+// addVerdict adds the length of a trial, and whether it did any work twice.
+func (t *tally) addVerdict(ctx context.Context, r *harness.Result) {
 	v := linearizability.Check(ctx, r.Params, r.History)
+	twice := func(s verdict.Symptom) bool {
+		return s.Violates() && (s.Kind == verdict.LateWork || s.Kind == verdict.RanTwice)
+	}
 	t.update(func() {
 		t.timed, t.stalled = t.timed+r.Params.End, t.stalled+r.Counters.Stalled
-		if slices.ContainsFunc(v.Symptoms, func(s verdict.Symptom) bool { return s.Kind == verdict.LateWork && s.Violates() }) {
+		if slices.ContainsFunc(v.Symptoms, twice) {
 			t.overlaps++
 		}
 	})
+}
+
+// addRedelivery adds the time from the failure until the interrupted task began again, or else was done after all.
+func (t *tally) addRedelivery(r *harness.Result) {
+	switch task, wait := replica.Redelivery(r); {
+	case task == nil:
+	case wait > 0:
+		t.add(wait)
+	case task.Runs[0].To != history.Forever:
+		t.add(task.Runs[0].To - r.Firings[0].At)
+	default:
+		t.addStuck(r.Params.End - r.Firings[0].At)
+	}
+}
+
+// addGap adds the time from the victim's last unit of work until its successor's first.
+func (t *tally) addGap(r *harness.Result) {
 	var last int64
 	advances := r.Params.Profile.Work.Progress()
 	for _, e := range r.History {
@@ -109,10 +138,14 @@ func (t *tally) addGap(ctx context.Context, r *harness.Result) {
 	t.addStuck(r.Params.TTL)
 }
 
-func gapAnswer(cells []result.Cell) string {
+func gapAnswer(a *subjects.Application, cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""
 	}
 	failure := cells[0].Label(result.FailureLabel)
-	return fmt.Sprintf("Gap in the work (%s): %s.", failure, curve(cells, result.FailureLabel, failure))
+	what := "Gap in the work"
+	if a.Task != "" {
+		what = "Wait of an interrupted task"
+	}
+	return fmt.Sprintf("%s (%s): %s.", what, failure, curve(cells, result.FailureLabel, failure))
 }
