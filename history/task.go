@@ -33,6 +33,8 @@ type TaskProfile struct {
 	// Loaded reports that a load submits tasks. If it prints their IDs, Submits is a regular expression for those lines.
 	Loaded  bool   `json:"loaded,omitempty"`
 	Submits string `json:"submits,omitempty"`
+	// Ignored is a line of the load that Submits does not match, although it may name a task.
+	Ignored string `json:"ignored,omitempty"`
 	// Claim and Ack have a line for each kind of request that a replica sends just before a task, and just after it.
 	Claim string `json:"claim,omitempty"`
 	Ack   string `json:"ack,omitempty"`

@@ -212,9 +212,10 @@ func measuredTable(s *probe.Summary, declared history.Contract) table {
 		return t
 	}
 	takeover := when(!m.Permanent && m.Takeover > 0, "takeover "+show(m.Takeover))
-	if declared.Delivery != "" {
+	if a := s.Scenario.Application; declared.Delivery != "" || a != nil && a.Task != "" {
+		t.Title = "measured"
 		length := when(m.Work.Tasks.Ends, "each takes up to "+show(m.Work.Tasks.Length))
-		t.add("tasks", clauses("declared "+string(declared.Delivery), "at most "+show(m.Work.Every)+" apart", length))
+		t.add("tasks", clauses(string(declared.Delivery), "at most "+show(m.Work.Every)+" apart", length))
 		if m.Takeover > 0 {
 			t.add("crash", "the interrupted task "+cmp.Or(when(m.Permanent, "did not begin again"), "began again after "+show(m.Takeover)))
 		}

@@ -113,8 +113,8 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 
 // probeApplication is like probeLibrary, for an application.
 func (e *engine) probeApplication(ctx context.Context) error {
-	if a := e.subject.Application; a.Task != "" && a.TTL == 0 {
-		e.notify("Without --ttl, an interrupted task is given more than a minute to begin again.")
+	if e.subject.Application.Task != "" {
+		e.notify("The measurement takes half a minute, or up to two if a crash loses a task.")
 	}
 	play := func(s scenario.Scenario) (*harness.Result, error) {
 		r, err := replica.Play(ctx, e.subject.Application, s, e.Backends, e.replicas)

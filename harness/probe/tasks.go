@@ -49,6 +49,9 @@ func (e *engine) planTasks(calm *harness.Result) {
 		}
 		e.Calls = append(e.Calls, call)
 	}
+	if declared := e.subject.Application.TTL; declared > 0 && e.Profile.Takeover > 2*declared {
+		e.note("an interrupted task waited for more than twice the --ttl, so the time limits count from that")
+	}
 	if replica.TooShort(m) {
 		e.noteNotTested("faults during a task", "the tasks are over too soon; let each take 0.3s")
 	}
@@ -62,6 +65,9 @@ func (e *engine) noteUnseenTasks() {
 	}
 	if m.Submits == "" {
 		e.noteNotTested("whether every task begins", "that needs a --load that prints the ID of each task on a line; an ID must contain a digit")
+	}
+	if m.Ignored != "" {
+		e.noteNotTested(fmt.Sprintf("any task that --load names in a line such as %.80q", m.Ignored), "only lines that match "+m.Submits+" count")
 	}
 }
 
@@ -105,6 +111,9 @@ func describeTask(r *harness.Result, s verdict.Symptom) (title, advice string) {
 		if f.Impact() != fault.Skews {
 			cause += taskMoments[r.Scenario.Probe.Point.Step]
 		}
+		if replica.StaysDown(*r.Scenario.Probe) {
+			cause += ", with no restart,"
+		}
 		title = strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
 	}
 	switch delivery := r.Params.Contract.Delivery; {
@@ -119,7 +128,7 @@ func describeTask(r *harness.Result, s verdict.Symptom) (title, advice string) {
 	case s.Kind == verdict.TaskLost && f.Effect != "" && delivery == history.AtLeastOnce:
 		return title, words.Advice + " If that only takes longer, give its time with --ttl. If tasks may be lost, use --delivery at-most-once."
 	case s.Kind == verdict.TaskLost:
-		return title, "Check that the task does not fail, and that --load prints an ID only after it has submitted that task."
+		return title, "Check that the task does not fail, and that --load prints an ID only after it has submitted that task, and nothing else that looks like one."
 	}
 	return title, words.Advice
 }

@@ -15,12 +15,22 @@ import (
 
 // A load is the state of the command that gives the replicas work. The mutex of the journal guards it.
 type load struct {
-	// submits matches the lines that name a task. Until that is known, the first run keeps them all in printed.
+	// submits matches the lines that name a task. It is learned from printed, which has the first lines.
 	submits *regexp.Regexp
 	printed history.Events
 	// last is when it last submitted a task.
 	last   time.Duration
 	paused bool
+}
+
+// ignored returns the last line that has a digit, and that l.submits does not match, or "".
+func (l *load) ignored() string {
+	for _, line := range slices.Backward(l.printed) {
+		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
+			return line.Detail
+		}
+	}
+	return ""
 }
 
 // pollInterval is how often a condition is tested that looks at all tasks.
@@ -81,10 +91,11 @@ func (g *group) pauseLoad() (resume func()) {
 func (g *group) readLoad(line string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	e := history.Event{At: int64(g.d.Now()), Detail: strings.TrimSpace(line)}
+	e := history.Event{At: int64(g.d.Now()), Detail: g.secrets.String(strings.TrimSpace(line))}
 	if g.load.submits != nil {
 		g.noteSubmission(e)
-	} else if len(g.load.printed) < maxLines {
+	}
+	if len(g.load.printed) < maxLines {
 		g.load.printed = append(g.load.printed, e)
 	}
 }

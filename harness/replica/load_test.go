@@ -30,6 +30,9 @@ func TestSubmitPattern(t *testing.T) {
 				got = append(got, pattern.FindStringSubmatch(line.Detail)[1])
 			}
 		}
+		if l := (load{submits: pattern, printed: lines}); pattern != nil && l.ignored() == "" {
+			t.Errorf("%s: no line is said to be ignored", c.output)
+		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %q by %v, want %q", c.output, got, pattern, c.want)
 		}

@@ -176,7 +176,7 @@ func (g *group) addLeases(r *harness.Result) error {
 	c := g.requests
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	steady := g.measures() || r.Counters.Stalled < g.lease/3 // or a leader may have been replaced
-	if steady && takesTurns(r.History) {
+	if steady && takesTurns(r.History, r.Requests) {
 		return fmt.Errorf("%w: %w", harness.ErrSetup, ErrTakesTurns)
 	}
 	if g.measures() {

@@ -43,7 +43,7 @@ func (g *group) measureTasks() (m history.Work) {
 	defer g.mu.Unlock()
 	m.AmbiguousWork, m.Tasks = g.secrets.String(g.requests.learned()), history.TaskProfile{Ends: g.app.Done != "", Loaded: g.app.Load != ""}
 	if g.load.submits != nil {
-		m.Tasks.Submits = g.load.submits.String()
+		m.Tasks.Submits, m.Tasks.Ignored = g.load.submits.String(), g.load.ignored()
 	}
 	var runs []*history.TaskRun
 	for _, t := range g.tasks.log.Tasks {

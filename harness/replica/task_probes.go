@@ -59,12 +59,17 @@ func probesAtTime(f fault.Fault, step string, lease time.Duration) []script.Prob
 	switch {
 	case f.Effect == fault.ClockOffset: // more would move a schedule beyond the end of the probe
 		p.Fault.Amount, other.Fault.Amount = int64(2*lease), int64(-2*lease)
-	case breaksConnections(f):
+	case breaksConnections(f), f.Effect == fault.Crash && step == Work:
 		other.Reaction = script.Long
 	default:
 		return []script.Probe{p}
 	}
 	return []script.Probe{p, other}
+}
+
+// StaysDown reports whether the victim of p crashes, and the other replicas must finish its task without it.
+func StaysDown(p script.Probe) bool {
+	return p.Fault.Effect == fault.Crash && p.Reaction == script.Long
 }
 
 // probeAtRequest returns the probe of an effect at one request of a claim or an acknowledgment.

@@ -164,7 +164,9 @@ func (g *group) disturbTask() {
 		g.wait(lasts)
 	}
 	end()
-	g.restart(victim)
+	if !StaysDown(g.probe) {
+		g.restart(victim)
+	}
 	if m.Takeover == 0 && g.app.TTL == 0 { // this run measures how long the others must watch for a second run
 		g.poll(g.params().TaskTimeout(), func(l *history.TaskLog) bool {
 			t := l.Interrupted(victim.index, struck)
@@ -180,15 +182,17 @@ func (g *group) strike() (victim *replica, end func()) {
 	f, m := g.probe.Fault, g.probe.Profile.Work
 	for range sampleTasks {
 		victim = g.nextTaker(g.replicas...)
-		if f.Impact() == fault.Skews || f.Target == fault.Store {
+		switch {
+		case f.Impact() == fault.Skews:
 			victim = g.replicas[script.Victim]
-		} else {
-			f.Target = victim.index
-		}
-		if g.probe.Point.Step == Idle {
+			g.until(sampleTasks*m.Every.D(), g.progressed(victim)) // so that a job has a process
+		case g.probe.Point.Step == Idle:
 			resume := g.pauseLoad()
 			g.awaitIdle(victim)
 			resume()
+		}
+		if f.Target != fault.Store {
+			f.Target = victim.index
 		}
 		if f.Impact() == fault.Kills && !f.AtRequest() {
 			victim.wanted.Store(false)
@@ -234,7 +238,8 @@ func (g *group) drain() {
 
 // tryEachAlone checks that each replica still takes tasks. If some do not get their turn, it kills the others.
 func (g *group) tryEachAlone() {
-	since, left := g.d.Now(), slices.Clone(g.replicas)
+	since := g.d.Now()
+	left := slices.DeleteFunc(slices.Clone(g.replicas), func(r *replica) bool { return !r.wanted.Load() })
 	took := func(r *replica) bool { return r.status().progress > since }
 	for g.stopped == nil && g.d.Err() == nil {
 		for range 2 * len(left) {

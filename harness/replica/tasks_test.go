@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -38,13 +39,18 @@ func worker(bug, address, queue string) {
 		}
 		time.Sleep(taskLength)
 	}
-	take := cmp.Or(map[string]string{"peeks": "PEEK", "pops": "POP"}[bug], "CLAIM")
+	take := cmp.Or(map[string]string{"peeks": "PEEK", "pops": "POP", "remembers": "POP"}[bug], "CLAIM")
+	note := filepath.Join(os.Getenv("LOCKSIM_DIR"), "task")
+	if id, err := os.ReadFile(note); err == nil && bug == "remembers" {
+		fmt.Printf("begin %s\nend %[1]s\n", id)
+	}
 	for ; ; time.Sleep(taskLength / 10) {
 		reply, err := askWithin(time.Minute, address, take, queue, "next")
 		if err != nil && bug == "gives-up" {
 			time.Sleep(time.Hour)
 		}
 		if id, ok := strings.CutPrefix(reply, "+"); ok {
+			_ = os.WriteFile(note, []byte(id), 0o600)
 			fmt.Println("begin", id)
 			time.Sleep(taskLength)
 			fmt.Println("end", id)
@@ -133,9 +139,10 @@ func TestTasksUnderFaults(t *testing.T) {
 		only, want string
 	}
 	sideBySide(t, map[string]test{
-		"correct":              {"none", "", "together,work/0/crash,work/0/pause,idle/0/disconnect,claim/1,ack/1", ""},
+		"correct":              {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/disconnect,claim/1,ack/1", ""},
 		"not at most once":     {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
 		"loses a reply":        {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
+		"needs a restart":      {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
 		"may lose":             {"pops", history.AtMostOnce, "claim/1/reset-reply,work/0/crash", ""},
 		"hidden by the others": {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
 	}, func(t *testing.T, _ string, c test) {

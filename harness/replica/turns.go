@@ -3,8 +3,10 @@ package replica
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // ErrTakesTurns is wrapped by the set-up error for replicas that have no leader.
@@ -13,7 +15,7 @@ var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so 
 
 // takesTurns reports whether the work has passed from one replica to another more than once before any fault or exit,
 // and never while the former was still at it.
-func takesTurns(h history.Events) bool {
+func takesTurns(h history.Events, requests []wire.Request) bool {
 	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault || e.Op == history.OpExit }); i >= 0 {
 		h = h[:i]
 	}
@@ -31,12 +33,30 @@ func takesTurns(h history.Events) bool {
 		return false
 	}
 	opening, usualGap := kindOfWork(units[0]), gaps/int64(len(units)-1-len(turns))
-	return !slices.ContainsFunc(turns, func(i int) bool {
-		if kindOfWork(units[1]) != opening { // the work has a beginning and an end
-			return kindOfWork(units[i]) != opening
+	intrudes := func(i int) bool {
+		former, unit := units[i-1], units[i]
+		switch last := lastAnswered(requests, former.Client, unit.Time()); {
+		case lastAnswered(requests, unit.Client, unit.Time()).Outcome() == wire.Refused:
+			return true
+		case last.TookEffect() > former.Time() && (last.Deletes != nil || last.Releases != wire.Hold{}):
+			return false
+		case kindOfWork(units[1]) != opening: // the work has a beginning and an end
+			return kindOfWork(unit) != opening
 		}
 		// Otherwise the former replica must have left out a unit.
-		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == units[i-1].Client })
-		return next >= 0 && units[i+next].At-units[i-1].At < usualGap*4/3
-	})
+		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == former.Client })
+		return next >= 0 && units[i+next].At-former.At < usualGap*4/3
+	}
+	return !slices.ContainsFunc(turns, intrudes)
+}
+
+// lastAnswered returns the last request of a client that had its reply by a time, or the zero Request.
+func lastAnswered(requests []wire.Request, client int, at time.Duration) wire.Request {
+	for _, q := range slices.Backward(requests) {
+		answered := 0 < q.Answered && q.Answered <= at
+		if answered && q.Client == client && !q.Background {
+			return q
+		}
+	}
+	return wire.Request{}
 }

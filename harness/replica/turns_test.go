@@ -5,9 +5,11 @@ import (
 	"unicode"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Each character is one instant: a and b are units of work of two replicas, A and B units of another kind, and ! a fault.
+// At - the replica that worked last deletes the lock, and at ? the second one is refused.
 func TestTakesTurns(t *testing.T) {
 	for work, want := range map[string]bool{
 		"a.a.a.a.a.a":       false,
@@ -19,12 +21,21 @@ func TestTakesTurns(t *testing.T) {
 		"a.a.a!b.a.b.b.a":   false,
 		"aA..aAbBaAbB":      true,
 		"a...Aa.b.AaB":      false,
+		"a-..a-b-a-b-":      true,
+		"aA..aA?bBaA":       false,
 	} {
 		var h history.Events
+		var requests []wire.Request
 		for i, c := range work {
 			e := history.Event{At: int64(100 * i), Op: history.OpWork, Client: int(unicode.ToLower(c) - 'a'), Detail: "begins"}
 			switch {
 			case c == '.':
+				continue
+			case c == '-':
+				requests = append(requests, wire.Request{Client: h[len(h)-1].Client, Deletes: new(wire.Deletion), Reply: "1", Delivered: e.Time(), Answered: e.Time()})
+				continue
+			case c == '?':
+				requests = append(requests, wire.Request{Client: 1, Reply: "error 55P03", Delivered: e.Time(), Answered: e.Time()})
 				continue
 			case c == '!':
 				e.Op = history.OpFault
@@ -33,7 +44,7 @@ func TestTakesTurns(t *testing.T) {
 			}
 			h = append(h, e)
 		}
-		if got := takesTurns(h); got != want {
+		if got := takesTurns(h, requests); got != want {
 			t.Errorf("%s: got %v", work, got)
 		}
 	}
