@@ -70,6 +70,8 @@ var modules = []requirements{
 	{"examples/leaderelection", []string{module, "k8s.io/", "github.com/go-logr/logr"}, nil, "it uses an unmodified client library",
 		"it models a user's repository"},
 	{"examples/singleton", []string{module, module + "/backends/redis", "github.com/redis/"}, nil, "a user of one store gets one SDK", "it models a user's repository"},
+	{"examples/tasks/asynq", []string{"github.com/hibiken/asynq"}, nil, "a queue as it is", "it models a user's repository"},
+	{"examples/tasks/river", []string{"github.com/riverqueue/", "github.com/jackc/pgx/v5"}, nil, "a queue as it is", "it models a user's repository"},
 	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it models a user's repository"},
 }
 
@@ -136,7 +138,8 @@ func TestEveryModuleIsChecked(t *testing.T) {
 		if used != (r.outside == "") {
 			t.Errorf("%s: used by go.work: %v; the rule says why not: %q", r.dir, used, r.outside)
 		}
-		_, noScript := os.Stat("../../tests/e2e/scripts/testdata/" + r.dir + ".txtar")
+		example, _, _ := strings.Cut(strings.TrimPrefix(r.dir, "examples/"), "/")
+		_, noScript := os.Stat("../../tests/e2e/scripts/testdata/examples/" + example + ".txtar")
 		if !used && noScript != nil && !strings.Contains(string(check), r.dir) {
 			t.Errorf("%s is not in the workspace, has no script in tests/e2e/scripts, and .ci/run does not name it", r.dir)
 		}
