@@ -35,7 +35,7 @@ type Frame struct {
 type Conn struct {
 	log            *Log
 	client, server int
-	name           string // as the owner of locks
+	number         int64 // as in Request.Connection
 
 	mu       sync.Mutex
 	decoder  decoder // nil until the protocol is recognized
@@ -109,7 +109,7 @@ const (
 
 // NewConn returns the Conn for a new connection between a client and a server.
 func (l *Log) NewConn(client, server int) *Conn {
-	return &Conn{log: l, client: client, server: server, name: "connection " + strconv.FormatInt(l.conns.Add(1), 10)}
+	return &Conn{log: l, client: client, server: server, number: l.conns.Add(1)}
 }
 
 // FromClient returns the frames that b completes, and buffers the rest. It does not retain b. A nil b
@@ -322,9 +322,10 @@ func (c *Conn) tell(r Request) ID {
 	r.Client, r.Server, r.Op, r.Text = c.client, c.server, line(r.Op), line(r.Text)
 	for _, h := range []*Hold{&r.Takes, &r.Releases} {
 		if h.Owner == thisConnection {
-			h.Owner = c.name
+			h.Owner = "connection " + strconv.FormatInt(c.number, 10)
 		}
 	}
+	r.Connection = c.number
 	return c.log.Sent(r)
 }
 

@@ -21,6 +21,8 @@ type Request struct {
 	Client int `json:"client"`
 	// Server is the index of the server, if there are several.
 	Server int `json:"server,omitempty"`
+	// Connection numbers the connections of a log from 1. It is 0 for a call of a store.
+	Connection int64 `json:"connection,omitempty"`
 	// Op names the operation, such as "SETNX", "UPDATE" or "PutItem". It does not depend on keys,
 	// values or ids, so it identifies the same request in another run. For an unknown protocol it is
 	// "write", so such a request is known only by its position.

@@ -34,7 +34,7 @@ func Play(ctx context.Context, lab *harness.Lab, subject subjects.Subject, s sce
 		at = harness.Fresh
 	}
 	// Runs that show the victim's requests need a new one, like those with a fault.
-	disturbs := p.probe.HasFault() || p.probe.Calls().EndsClient()
+	disturbs := p.probe.HasFault() || p.probe.Calls().Disturbs()
 	keeps := !disturbs && !measures && at != harness.Fresh
 	var r *harness.Result
 	play := func(d *harness.Driver) error {

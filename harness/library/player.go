@@ -35,6 +35,8 @@ type player struct {
 	inFaultStep bool
 	// crashed is set once the victim has crashed, and cold until its new process has taken a turn.
 	crashed, cold bool
+	// wasBusy is set once whileBusy has delayed a request of the victim.
+	wasBusy bool
 
 	steps     []harness.StepSpan
 	situation *script.Situation

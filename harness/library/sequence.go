@@ -41,9 +41,14 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 			p.makeCall(c)
 			p.awaitNext()
 		}
-		if i == len(s)-1 && last.Name != "" {
+		switch {
+		case c.Verb() == script.VerbBusy: // it is played with the next call
+			continue
+		case i > 0 && s[i-1].Verb() == script.VerbBusy:
+			p.whileBusy(func() { p.makeCall(c) })
+		case i == len(s)-1 && last.Name != "":
 			p.faultStep(last.Name, call)
-		} else {
+		default:
 			call()
 		}
 		if !last.StaysArmed {
@@ -75,7 +80,8 @@ func (p *player) makeCall(c script.Call) {
 		p.release(a)
 		p.letWaitersErr()
 	case script.VerbRenew:
-		if p.fixed() && p.current(a) { // a renewal that directly follows the grant cannot show that it extends the lease
+		// A renewal that directly follows the grant cannot show that it extends the lease. But no client is busy for that long.
+		if p.fixed() && p.current(a) && !p.wasBusy {
 			p.sleep(p.Lease / 2)
 		}
 		p.call(history.OpExtend, a)

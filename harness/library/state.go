@@ -98,10 +98,11 @@ func (p *player) hit(client int) bool {
 
 // scope returns how closely the faults so far concern the clients of the acquires.
 func (p *player) scope(set []*harness.Acquisition) history.FaultScope {
+	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
-	case slices.ContainsFunc(set, func(a *harness.Acquisition) bool { return p.hit(status(a).Client) }):
+	case slices.ContainsFunc(set, func(a *harness.Acquisition) bool { return concerned(status(a).Client) }):
 		return history.ThisClient
-	case p.hit(victim):
+	case concerned(victim):
 		return history.OtherClient
 	}
 	return history.NoFault

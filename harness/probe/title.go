@@ -3,6 +3,7 @@ package probe
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
@@ -50,7 +51,7 @@ func (m mechanism) title(p script.Probe) string {
 	switch {
 	case titles[m.kind()] != "":
 		return titles[m.kind()]
-	case m.symptom == verdict.Blocked:
+	case m.symptom == verdict.Blocked && p.HasFault():
 		cause = "a brief fault " + placeOf(p)
 	case m.trigger == anyFault:
 		return words.Title
@@ -100,6 +101,7 @@ var causes = map[string]string{
 	script.VerbLeave:        "an inner release",
 	script.VerbAcquireOther: "holding a second lock",
 	script.VerbReleaseOther: "releasing a second lock",
+	script.VerbBusy:         "a call in flight on another lock",
 	script.VerbClose:        "closing a client",
 }
 
@@ -127,6 +129,8 @@ func (m mechanism) advice(p script.Probe, grade verdict.Grade) string {
 	switch {
 	case refused && len(calls) > 0 && optional[calls[len(calls)-1].Verb()] != "":
 		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.", optional[calls[len(calls)-1].Verb()])
+	case !p.HasFault() && slices.Contains(calls.Features(), script.VerbBusy):
+		return "A busy pool hands out another connection. If the lock belongs to a connection, keep that out of the pool from the acquire to the release."
 	case grade != verdict.GradeLimitation:
 	case m.symptom == verdict.Stuck && m.call == lockCall:
 		return "Provide a way for an operator to free the lock."

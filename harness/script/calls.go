@@ -62,6 +62,8 @@ type model struct {
 	leases [Holders]Lease
 	// other is set while A holds the second lock.
 	other bool
+	// busy is set if A makes its next call while its client has another in flight.
+	busy bool
 	// orphan is set while the lease of a crashed holder may last.
 	orphan bool
 	// A sequence lets time pass once, and ends a client once.
@@ -158,6 +160,7 @@ const (
 	VerbPass         = "pass"
 	VerbAcquireOther = "acquire-other"
 	VerbReleaseOther = "release-other"
+	VerbBusy         = "busy"
 	VerbClose        = "close"
 	VerbCrash        = "crash"
 
@@ -262,6 +265,14 @@ func clientVerbs() []verb {
 		VerbReleaseOther, "releases the second lock", "",
 		func(m *model, h Holder) bool { return h == A && m.other },
 		toggle,
+	}, {
+		// The delay that keeps the client busy is a fault, and must not hit the poll of a waiter.
+		VerbBusy, "has a call in flight on another lock", "",
+		func(m *model, h Holder) bool {
+			undisturbed := !m.passed && !m.ended && !m.recovering
+			return h == A && undisturbed && m.count(PhaseWaiting) == 0
+		},
+		func(m *model, _ Holder) { m.busy = true },
 	}, {
 		VerbClose, "closes its client", Releasing,
 		func(m *model, h Holder) bool { return m.Closes && m.has(h) && !m.ended },

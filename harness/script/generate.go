@@ -31,6 +31,12 @@ func (c Call) Shared() bool { return c.Base() != c.Verb() }
 // Acquires reports whether c begins an acquire of the first lock.
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
+// suitsBusy reports whether c can follow VerbBusy: it is a call of A on the first lock.
+func (c Call) suitsBusy() bool {
+	onLock := c.verb.kind != "" && c.Verb() != VerbPass && c.Verb() != VerbClose
+	return c.Holder == A && onLock
+}
+
 func (c Call) String() string {
 	if c.Verb() == VerbPass {
 		return VerbPass
@@ -103,9 +109,10 @@ func calls(name string) Sequence {
 
 // after returns the state after a call, and whether that is legal.
 func (m model) after(c Call) (_ model, legal bool) {
-	if !c.verb.legal(&m, c.Holder) {
+	if !c.verb.legal(&m, c.Holder) || m.busy && !c.suitsBusy() {
 		return m, false
 	}
+	m.busy = false
 	c.verb.apply(&m, c.Holder)
 	m.wake()
 	return m, true
@@ -167,10 +174,10 @@ func (s Sequence) mirror() Sequence {
 	return s
 }
 
-// redundant reports whether another script does the same as s: its mirror image, or, as the ending holds a
-// renewed lease anyway, s without its last call.
+// redundant reports whether another script does the same as s: its mirror image, or s without its last call. The
+// ending holds a renewed lease anyway, and VerbBusy only affects the next call.
 func (m model) redundant(s Sequence) bool {
-	if s[len(s)-1].Verb() == VerbPass && !m.Fixed {
+	if last := s[len(s)-1].Verb(); last == VerbBusy || last == VerbPass && !m.Fixed {
 		return true
 	}
 	_, mirrored := m.last(s.mirror())
@@ -275,7 +282,7 @@ var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, Read
 func (s Sequence) step() Step {
 	t, legal := model{Abilities: everything}.last(s)
 	simple := !t.from.passed && !t.from.other && t.from.leases[C].Phase == PhaseIdle
-	if !legal || !simple {
+	if !legal || !simple || s.has(VerbBusy) {
 		return Step{}
 	}
 	own, c := t.from.leases[A], t.call
@@ -361,7 +368,10 @@ func (s Sequence) Features() (features []string) {
 	return features
 }
 
-// EndsClient reports whether s crashes or closes a client.
-func (s Sequence) EndsClient() bool {
-	return slices.ContainsFunc(s, func(c Call) bool { return c.Verb() == VerbCrash || c.Verb() == VerbClose })
+// Disturbs reports whether s crashes or closes a client, or delays its request.
+func (s Sequence) Disturbs() bool { return s.has(VerbCrash, VerbClose, VerbBusy) }
+
+// has reports whether s has a call with one of the verbs.
+func (s Sequence) has(verbs ...string) bool {
+	return slices.ContainsFunc(s, func(c Call) bool { return slices.Contains(verbs, c.Verb()) })
 }

@@ -78,6 +78,9 @@ func TestGenerateIsExhaustive(t *testing.T) {
 				if !a.Fixed && s[n-1].Verb() == VerbPass { // the ending does that
 					s = s[:n-1]
 				}
+				if len(s) > 0 && s[len(s)-1].Verb() == VerbBusy { // no call follows that it could affect
+					continue
+				}
 				if !generated[s.String()] && !generated[s.mirror().String()] {
 					t.Errorf("%+v: %s is missing", a, s)
 				}
@@ -230,7 +233,7 @@ func TestContains(t *testing.T) {
 	}
 }
 
-func TestFeaturesAndEndsClient(t *testing.T) {
+func TestFeaturesAndDisturbs(t *testing.T) {
 	for name, want := range map[string][2]bool{
 		"A.try+B.wait+pass+A.release": {true, false},
 		"A.acquire+A.crash":           {false, true},
@@ -238,8 +241,8 @@ func TestFeaturesAndEndsClient(t *testing.T) {
 		"A.acquire+A2.try":            {false, false},
 		"A.acquire-shared":            {false, false},
 	} {
-		if s := calls(name); [2]bool{s.Features() == nil, s.EndsClient()} != want {
-			t.Errorf("%s: Features is %q and EndsClient %v, want %v", s, s.Features(), s.EndsClient(), want)
+		if s := calls(name); [2]bool{s.Features() == nil, s.Disturbs()} != want {
+			t.Errorf("%s: Features is %q and Disturbs %v, want %v", s, s.Features(), s.Disturbs(), want)
 		}
 	}
 }

@@ -293,6 +293,7 @@ func (x *excerpt) sentNothing(call *Span) bool {
 func (x *excerpt) requestLines() (lines []*Line) {
 	several := slices.ContainsFunc(x.requests, func(q wire.Request) bool { return q.Server > 0 })
 	hasCalls := slices.ContainsFunc(x.spans, func(s *Span) bool { return s.Kind == Call })
+	connections := x.connections()
 	for _, q := range x.requests {
 		if q.Answered > x.to {
 			q.Answered = 0
@@ -314,11 +315,26 @@ func (x *excerpt) requestLines() (lines []*Line) {
 		} else if len(open) == 0 && hasCalls && len(x.during(Call, q.Client, q.Sent-1)) == 0 {
 			l.Notes = []string{"in background"}
 		}
+		if own := connections[q.Client]; len(own) > 1 {
+			l.Notes = append(l.Notes, fmt.Sprint("connection ", slices.Index(own, q.Connection)+1))
+		}
 		if q.Answered > 0 || q.Fault != "" || x.to-q.Sent > x.slow { // or else it is merely on its way
 			lines = append(lines, x.follow(l, &q)...)
 		}
 	}
 	return lines
+}
+
+// connections returns the connections of each client in the order of their use, if the lock ends with its connection.
+func (x *excerpt) connections() map[int][]int64 {
+	if m := x.Params.Profile; m == nil || !m.Tied(x.Params.TTL) || !m.Renewed {
+		return nil
+	}
+	used := map[int][]int64{}
+	for _, q := range x.requests {
+		used[q.Client] = appendNew(used[q.Client], q.Connection)
+	}
+	return used
 }
 
 // follow completes the line of a request with what became of it. A delayed request or reply gets a second line.
