@@ -33,6 +33,8 @@ type Outcome struct {
 	Reason string `json:"reason,omitempty"`
 	// Validity is how long the first grant was valid for its holder, or 0 if the lock has no deadline.
 	Validity time.Duration `json:"validity_ns,omitempty"`
+	// ContenderLacksDeadline reports that the contender was granted a lease without a deadline.
+	ContenderLacksDeadline bool `json:"-"`
 	// Manual and Closes are as in history.Profile, for the first grant.
 	Manual, Closes bool `json:"-"`
 	// Situation is the state in which the fault left the clients, if a continuation can follow.

@@ -34,6 +34,8 @@ type Profile struct {
 	Deadline   bool `json:"deadline,omitempty"`
 	LossSignal bool `json:"loss_signal,omitempty"`
 	Tokens     bool `json:"tokens,omitempty"`
+	// OtherLacksDeadline reports that the clients c1, c3 and so on run another subject, which has no deadline.
+	OtherLacksDeadline bool `json:"other_lacks_deadline,omitempty"`
 	// Work is set if the clients are replicas of an application. Deadline then reports that its requests state Lease.
 	Work Work `json:"work,omitzero"`
 }
@@ -85,6 +87,11 @@ const maxProfileTime = 720 * time.Hour
 // Validate returns an error if a duration is out of range.
 func (m Profile) Validate() error {
 	return checkDurations("profile:", reflect.ValueOf(m), maxProfileTime)
+}
+
+// HasDeadline reports whether the leases of the client with an index are known to have a deadline.
+func (m Profile) HasDeadline(client int) bool {
+	return m.Deadline && (client%2 == 0 || !m.OtherLacksDeadline)
 }
 
 // Tied reports whether the lock ends with its holder's connection or process, and not by expiry.

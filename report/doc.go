@@ -24,6 +24,7 @@
 // Most fields are absent if they are empty or false.
 //
 //	schema, subject, backend, server, ttl_ns, wall_seconds
+//	other_subject that of the clients c1, c3 and so on, if there are two subjects
 //	exit_code     what the command exits with: 0, 1, 2 or 3
 //	errors[]      other errors, such as an output that could not be written
 //	verdict       "ok", "violation" or "unknown"; message says it in a sentence
@@ -35,6 +36,7 @@
 //	              grade: "violation", "warning" or "limitation";
 //	              accepted, unconfirmed: if so, a violation does not fail the run;
 //	              symptom (verdict.Symptom), clients[];
+//	              subjects[]: that of c0, c1 and so on, if there are two;
 //	              run: the seed or probe of the story; it was seen in shown of runs;
 //	              probes[]: all that showed it; earlier[]: probes that it may need
 //

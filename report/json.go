@@ -37,6 +37,7 @@ type jsonFinding struct {
 	Advice      string          `json:"advice,omitempty"`
 	Symptom     verdict.Symptom `json:"symptom"`
 	Clients     []int           `json:"clients,omitempty"`
+	Subjects    []string        `json:"subjects,omitempty"`
 	Run         string          `json:"run,omitempty"`
 	Shown       int             `json:"shown"`
 	Runs        int             `json:"runs"`
@@ -75,7 +76,7 @@ func (v *view) json() jsonResult {
 		f := jsonFinding{
 			ID: e.ID, Also: e.Also, Title: e.Title, Grade: e.Grade, Accepted: e.Accepted, Unconfirmed: e.Unconfirmed, Advice: e.Advice,
 			Symptom: cleanSymptoms(e.Symptom)[0], Clients: e.Clients(), Run: runName(e.Run), Shown: e.Shown, Runs: e.Runs,
-			Earlier: e.Earlier, Story: t.lines, Replay: e.Replay,
+			Earlier: e.Earlier, Story: t.lines, Replay: e.Replay, Subjects: subjectsByClient(e.Run.Scenario),
 		}
 		for _, p := range e.Probes {
 			f.Probes = append(f.Probes, p.Scenario.Probe.Name())

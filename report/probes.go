@@ -66,9 +66,11 @@ func probesView(s *probe.Summary) *view {
 	status, reason := s.Verdict()
 	v := &view{Title: titleOf(s.Scenario.Subject, s.Scenario.Backend), Probes: s.Probes, overview: overview{
 		Subject: s.Scenario.Subject, Backend: s.Scenario.Backend, Server: s.Server, Verdict: status, Interrupted: s.Interrupted,
-		Notes: s.Notes, TTL: s.Scenario.TTL.D(), TraceHash: probesHash(s), WallSeconds: rounded(s.Wall.Seconds()),
+		Other: s.Scenario.OtherSubject, Notes: s.Notes, TTL: s.Scenario.TTL.D(), TraceHash: probesHash(s), WallSeconds: rounded(s.Wall.Seconds()),
 	}}
-	if strings.Contains(v.Subject, ":") && s.Library != "" { // a program has a better name than its command
+	if v.Other != "" {
+		v.Title = titleOf(v.Subject+" (c0) with "+v.Other+" (c1)", v.Backend)
+	} else if strings.Contains(v.Subject, ":") && s.Library != "" { // a program has a better name than its command
 		v.Title = titleOf(s.Library, v.Backend)
 	}
 	if s.Scenario.Application != nil { // it chooses its own lease

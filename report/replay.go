@@ -23,6 +23,7 @@ func ReplayLine(s scenario.Scenario) string {
 			words = append(words, flag+" "+humanize.ShellQuote(value))
 		}
 	}
+	add(s.OtherSubject != "", "--subject", s.OtherSubject)
 	words = append(words, "--backend "+humanize.ShellQuote(s.Backend))
 	if s.Processes && !s.ImpliesProcesses() {
 		words = append(words, "--processes")

@@ -30,7 +30,8 @@ func seedsView(s *search.Summary) *view {
 		Subject: cmp.Or(s.Base.Subject, "recorded history"), Backend: s.Base.Backend, Verdict: s.Verdict, Interrupted: s.Interrupted,
 		Warnings: seedWarnings(s), TTL: s.Base.TTL.D(), TraceHash: hexHash(s.HashOfHashes), WallSeconds: rounded(s.Counters.Wall.Seconds()),
 	}}
-	v.Title = titleOf(v.Subject, v.Backend)
+	v.Other = s.Base.OtherSubject
+	v.Title = titleOf(v.Subject+when(v.Other != "", " with "+v.Other), v.Backend)
 	if s.Sample != nil && s.Sample.Server != "" && !scenario.Simulated(v.Backend) {
 		v.Server = s.Sample.Server
 		v.Title += " (" + v.Server + ")"

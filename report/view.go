@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/report/story"
 )
 
 // A view is what every format shows of a section, whatever was run.
@@ -37,6 +38,7 @@ type view struct {
 // overview has the fields that every result has in JSON.
 type overview struct {
 	Subject     string         `json:"subject"`
+	Other       string         `json:"other_subject,omitempty"`
 	Backend     string         `json:"backend"`
 	Server      string         `json:"server,omitempty"`
 	Verdict     verdict.Status `json:"verdict"`
@@ -114,11 +116,31 @@ func (e *entry) Label() string {
 
 // remarks returns the sentences that follow the story.
 func (e *entry) remarks() []string {
-	all := []string{e.unsent, e.grounds()}
+	all := []string{whoRunsWhat(e.Run.Scenario), e.unsent, e.grounds()}
 	if len(e.Accompanying) > 0 {
 		all = append(all, "also broken: "+joinWords(e.Accompanying))
 	}
 	return slices.DeleteFunc(all, func(s string) bool { return s == "" })
+}
+
+// subjectsByClient returns the subject of each client, or nil if all have the same.
+func subjectsByClient(s scenario.Scenario) []string {
+	if s.OtherSubject == "" {
+		return nil
+	}
+	return slices.Repeat(s.Subjects(), s.Clients)[:s.Clients]
+}
+
+// whoRunsWhat names the clients of each of two subjects. For one subject it returns "".
+func whoRunsWhat(s scenario.Scenario) string {
+	clients := map[string][]string{}
+	for i, subject := range subjectsByClient(s) {
+		clients[subject] = append(clients[subject], story.Name(i))
+	}
+	runs := func(subject string) string {
+		return when(clients[subject] != nil, subject+" runs in "+joinWords(clients[subject]))
+	}
+	return clauses(runs(s.Subject), runs(s.OtherSubject))
 }
 
 // grounds says why a finding is a limitation: what the lock lacks, and what it declares.

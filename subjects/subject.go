@@ -84,7 +84,7 @@ type Subject struct {
 	// Summary is a one-line description. Source says where the protocol was published.
 	Summary string
 	Source  string
-	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex.
+	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex, or one for each member.
 	// It is empty for a subject that is linked into this program.
 	Digest string
 	// Breaks names the property that the subject is expected to violate.
@@ -137,6 +137,16 @@ type Subject struct {
 	// Application is set if the subject is an unmodified program, which can only be probed. New is not used.
 	Application *Application
 	New         func(Env) (Locker, error)
+	// Members is set if the clients alternate between two subjects. The other fields then say what those have in common.
+	Members []Subject
+}
+
+// ForClient returns the subject that the client with an index runs: one of the members, or else s.
+func (s Subject) ForClient(client int) Subject {
+	if len(s.Members) == 0 {
+		return s
+	}
+	return s.Members[client%len(s.Members)]
 }
 
 // Program is a lock that speaks the subject protocol (docs/reference/subject-protocol.md).

@@ -26,6 +26,8 @@ func granted(a *harness.Acquisition) bool  { return status(a).Granted > 0 }
 func released(a *harness.Acquisition) bool { return status(a).Released > 0 && a.Err() == nil }
 func shared(a *harness.Acquisition) bool   { return status(a).Shared }
 
+func lacksDeadline(a *harness.Acquisition) bool { return granted(a) && status(a).Validity == 0 }
+
 func some(is func(*harness.Acquisition) bool, set []*harness.Acquisition) bool {
 	return slices.ContainsFunc(set, is)
 }

@@ -26,6 +26,9 @@ const baselineHeader = `# Known findings of locksim probe, which do not fail a r
 // findingID matches a Finding.ID. The slash tells a baseline from a file that was named by mistake.
 var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+(:\S*)?$`)
 
+// swappedSuffix ends the IDs of a run with Config.Swapped.
+const swappedSuffix = ":swapped"
+
 // ReadBaseline returns the IDs in a baseline file, for Config.Accepted. The file has one Finding.ID
 // per line. Empty lines are ignored, and so is everything from a # to the end of its line.
 func ReadBaseline(path string) ([]string, error) {
@@ -90,7 +93,8 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 // some of the probes were run.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
-		return slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
+		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped
+		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {

@@ -23,6 +23,9 @@ type Config struct {
 	Strict bool
 	// Accepted lists the IDs of known findings.
 	Accepted []string
+	// Swapped marks the second run of two subjects, in which they have changed places. Its IDs end in ":swapped", so that
+	// a known bug of one subject does not hide the same bug in the other.
+	Swapped bool
 	// Exhaustive also runs the probes that contain a script with two holders, as a baseline needs. It is implied
 	// by Accepted.
 	Exhaustive bool

@@ -25,6 +25,9 @@ func (e *engine) regroup() (groups []*group, decisive []*failure) {
 	})
 	for _, g := range identified {
 		g.ids = []string{e.id(g.failure)}
+		if e.Swapped {
+			g.ids[0] += swappedSuffix
+		}
 		g.accepted = g.symptom.Violates() && slices.Contains(e.Accepted, g.ids[0])
 	}
 	slices.SortStableFunc(identified, func(a, b *group) int { return rank(a.rare()) - rank(b.rare()) })

@@ -89,10 +89,10 @@ func (e *engine) place(ctx context.Context) error {
 const cannotShare = "clients of this adapter cannot share a process, which is slower: "
 
 // discoverLossSignal notices a loss signal that the subject did not declare, and then starts the probes
-// over in which it should have been given.
+// over in which it should have been given. The signal of one subject says nothing about another.
 func (e *engine) discoverLossSignal() {
 	told := func(x *entry) bool { return len(x.runs) > 0 && signalsLoss(x.result().History) }
-	if e.Profile.LossSignal || !slices.ContainsFunc(e.entries, told) {
+	if e.Profile.LossSignal || e.Scenario.OtherSubject != "" || !slices.ContainsFunc(e.entries, told) {
 		return
 	}
 	e.Profile.LossSignal, e.outdated = true, true

@@ -145,6 +145,9 @@ func (e *engine) measureUse(results []*harness.Result) {
 		if s, ok := findStep(r, script.StepHandOff); ok {
 			m.HandOff = shorter(m.HandOff, s.To-s.From)
 		}
+		if e.Scenario.OtherSubject != "" && r.Outcome.ContenderLacksDeadline {
+			m.OtherLacksDeadline = true
+		}
 	}
 	m.SharedByThreads = e.contract().SharedByThreads || slices.ContainsFunc(results, showsSharing)
 	m.LossSignal = e.subject.LossSignal || e.Scenario.Promises(e.subject).LossNotice

@@ -30,7 +30,7 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *harness.Result
 	if r.Interrupted || r.Stuck != "" {
 		return nil
 	}
-	if _, err := registry.Find(s.Subject); err == nil {
+	if _, err := registry.Find(s.Subject); err == nil && !s.ImpliesProcesses() {
 		return nil // a built-in subject has no adapter
 	}
 	var unsafe []string

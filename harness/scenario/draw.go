@@ -60,7 +60,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 func (s Scenario) Seeded(subject subjects.Subject) bool {
 	drawn, err := Scenario{
 		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, AskedFor: s.AskedFor, TTL: s.TTL, RenewEvery: s.RenewEvery,
-		MaxClockDriftPPM: s.MaxClockDriftPPM, Duration: s.Duration, Workload: s.Workload, Kinds: s.Kinds,
+		MaxClockDriftPPM: s.MaxClockDriftPPM, Duration: s.Duration, Workload: s.Workload, Kinds: s.Kinds, OtherSubject: s.OtherSubject,
 	}.WithDefaults().Draw(subject, s.Seed, s.ClockRatePPM)
 	return err == nil && reflect.DeepEqual(drawn, s)
 }

@@ -33,10 +33,12 @@ func Simulated(backendName string) bool { return backendName == BackendSim }
 type Scenario struct {
 	Schema  string `json:"schema"`
 	Subject string `json:"subject"`
-	Backend string `json:"backend"`
-	Seed    uint64 `json:"seed"`
-	Clients int    `json:"clients"`
-	Locks   int    `json:"locks"`
+	// OtherSubject, if set, takes the place of Subject in the clients c1, c3 and so on.
+	OtherSubject string `json:"other_subject,omitempty"`
+	Backend      string `json:"backend"`
+	Seed         uint64 `json:"seed"`
+	Clients      int    `json:"clients"`
+	Locks        int    `json:"locks"`
 	// AskedFor has the numbers of clients and locks before Draw raised them for a crowd, or is nil.
 	AskedFor *Size `json:"asked_for,omitempty"`
 	// Processes reports whether each client runs in its own process, against a server.
@@ -162,6 +164,18 @@ func (s Scenario) Label() string {
 	return fmt.Sprintf("seed %d", s.Seed)
 }
 
+// Subjects returns the names of the one or two subjects.
+func (s Scenario) Subjects() []string {
+	if s.OtherSubject == "" {
+		return []string{s.Subject}
+	}
+	return []string{s.Subject, s.OtherSubject}
+}
+
+func (s Scenario) hasSubject(prefix string) bool {
+	return strings.HasPrefix(s.Subject, prefix) || strings.HasPrefix(s.OtherSubject, prefix)
+}
+
 // CommandPrefix begins the name of a subject that is a command on the host.
 const CommandPrefix = "exec:"
 
@@ -170,7 +184,7 @@ const ApplicationPrefix = "app:"
 
 // StartsCommand reports whether running the scenario executes a command that it names.
 func (s Scenario) StartsCommand() bool {
-	return strings.HasPrefix(s.Subject, CommandPrefix) || s.Application != nil
+	return s.hasSubject(CommandPrefix) || s.Application != nil
 }
 
 // LibraryPrefix begins the name of a subject that is a third-party library linked into the commands.
@@ -178,7 +192,7 @@ const LibraryPrefix = "lib:"
 
 // ImpliesProcesses reports whether the subject's name says that each client is a process.
 func (s Scenario) ImpliesProcesses() bool {
-	return s.StartsCommand() || strings.HasPrefix(s.Subject, LibraryPrefix)
+	return s.StartsCommand() || s.hasSubject(LibraryPrefix)
 }
 
 // HasteAt returns when hasty profiles begin: two leases before the faults end. Their many turns would

@@ -72,6 +72,8 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 		return errors.New("the subject has no New function")
 	case s.Subject != subject.Name:
 		return fmt.Errorf("the scenario is for subject %q, not for %q", s.Subject, subject.Name)
+	case cmp.Or(s.OtherSubject, s.Subject) != subject.ForClient(1).Name:
+		return fmt.Errorf("the scenario's other subject is %q, not %q", s.OtherSubject, subject.ForClient(1).Name)
 	}
 	if err := s.Validate(); err != nil {
 		return err
@@ -79,11 +81,11 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	if _, err := s.WithFeatures(subject); err != nil {
 		return err
 	}
-	if err := subject.ValidateContract(s.Promises(subject)); err != nil {
-		return fmt.Errorf("subject %s: %w", subject.Name, err)
-	}
 	if err := s.validateSettings(subject); err != nil {
 		return err
+	}
+	if err := subject.ValidateContract(s.Promises(subject)); err != nil {
+		return fmt.Errorf("subject %s: %w", subject.Name, err)
 	}
 	if err := s.validateFaults(subject); err != nil {
 		return err

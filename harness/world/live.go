@@ -30,8 +30,10 @@ type Live struct {
 // NewLive returns a world on the server. If shared is set, its clients share processes with those of other such worlds;
 // the subject must then be a program with protocol.CanHostMany. NewLive fails if a fault of the plan cannot be injected.
 func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, err error) {
-	if p := c.Subject.Program; p != nil && p.DescribeErr != nil && p.DescribeErr() != nil {
-		return nil, p.DescribeErr()
+	for i := range c.Scenario.Clients {
+		if p := c.Subject.ForClient(i).Program; p != nil && p.DescribeErr != nil && p.DescribeErr() != nil {
+			return nil, p.DescribeErr()
+		}
 	}
 	l := &Live{server: s, liveRun: &liveRun{
 		Config: c, instance: s.instance, namespace: s.namespace, secrets: s.secrets, choices: live.NewSyncChooser(sim.NewRandom(c.Scenario.Seed)),
@@ -81,7 +83,7 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 	if l.Subject.Program != nil {
 		// All programs use the host's monotonic clock, so that the times that they report are comparable.
 		clock = live.ClockConfig{Now: cmp.Or(uptime, clock.Now), Wall: time.Duration(l.started.UnixNano())}
-		s.program.described, s.program.lane.client = l.Subject.Program, i
+		s.program.described, s.program.lane.client = l.Subject.ForClient(i).Program, i
 		s.program.fakeClock = slices.Contains(l.Skewed, i) || skewsWall(l.Scenario.Plan, i)
 	}
 	if l.Subject.Program != nil || l.Subject.Application != nil {

@@ -55,7 +55,7 @@ func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { retur
 
 // Open implements Machine.
 func (in *incarnation) Open(env subjects.Env) (subjects.Locker, error) {
-	described := in.slot.run.Subject.Program
+	described := in.slot.program.described
 	if described == nil {
 		return in.slot.run.Subject.New(env)
 	}

@@ -115,14 +115,15 @@ func (p *pool) join(l *liveRun, want lane) (*seat, error) {
 
 func (p *pool) start(l *liveRun, lane lane) (_ *sharedProcess, err error) {
 	h := &sharedProcess{lane: lane}
+	program := l.Subject.ForClient(lane.client).Program
 	var env []string
-	if lane.fakeClock && !l.Subject.Program.SetsWallClock() {
+	if lane.fakeClock && !program.SetsWallClock() {
 		if h.wall, err = faketime.New(); err != nil {
 			return nil, err
 		}
 		env = h.wall.Env()
 	}
-	process, err := live.StartProcess(l.Subject.Program.Command, env...)
+	process, err := live.StartProcess(program.Command, env...)
 	if err != nil {
 		h.closeClock()
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -261,7 +262,7 @@ func folderName(s scenario.Scenario) string {
 	if s.Probe != nil {
 		return safeName(probeFolderName(s) + "-" + s.Probe.Name())
 	}
-	name := safeName(s.Subject + "-" + s.Backend)
+	name := safeName(strings.Join(s.Subjects(), "-") + "-" + s.Backend)
 	if s.ShrunkFrom != nil {
 		return fmt.Sprintf("%s-%d-shrunk", name, *s.ShrunkFrom)
 	}

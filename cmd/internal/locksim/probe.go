@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/harness/finding"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
@@ -27,7 +28,8 @@ import (
 
 // probeFlags are the flags of locksim probe.
 type probeFlags struct {
-	subject, backend string
+	subjectFlags
+	backend          string
 	ttl, budget      time.Duration
 	processes        bool
 	strict, failFast bool
@@ -53,6 +55,9 @@ API lacks, such as a paused holder without a deadline that outlives its lease.
 A warning is a brief fault that costs a lease or blocks the lock. Both are
 reported, but do not fail the run.
 
+With --subject given twice, the clients alternate between the two, as in a
+rolling upgrade. All probes then run twice, so that faults hit each subject.
+
 A baseline lists the IDs of known findings, one per line, so that only new
 ones fail the run. An ID accepts one bug with one symptom.
 
@@ -67,7 +72,7 @@ ones fail the run. An ID accepts one bug with one symptom.
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	registerSubject(fl, &f.subject)
+	f.registerSubject(fl)
 	fl.StringVar(&f.backend, "backend", scenario.BackendSim, backendUsage)
 	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
 	registerProcesses(fl, &f.processes)
@@ -124,7 +129,7 @@ func (f *probeFlags) config() (c probe.Config, err error) {
 }
 
 func (f *probeFlags) run(cmd *cobra.Command) error {
-	if err := cmp.Or(cli.Positive(cmd, "ttl"), f.validate()); err != nil {
+	if err := cmp.Or(cli.Positive(cmd, "ttl"), f.parseSubjects(), f.validate()); err != nil {
 		return err
 	}
 	var application subjects.Subject
@@ -133,42 +138,61 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 		application, err = f.application.Subject(cmd.Context(), f.backend)
 		f.subject = application.Name
 	}
-	if err := cmp.Or(err, lookup.CheckLinked(cmd.Context(), f.subject, f.backend)); err != nil { // before any file is opened
+	if err := cmp.Or(err, f.checkLinked(cmd.Context(), f.backend)); err != nil { // before any file is opened
 		return err
 	}
 	c, err := f.config()
 	if err != nil {
 		return err
 	}
-	inputs := append(lookup.SubjectFiles(f.subject), f.application.Command...)
+	inputs := append(subjectFiles(f.subject, f.other), f.application.Command...)
 	out, err := f.output.open(cmd, append(inputs, f.baseline)...)
 	if err != nil {
 		return err
 	}
 	defer out.close()
-	summary, err := f.probe(cmd.Context(), application, c, out)
+	first, err := f.probe(cmd.Context(), application, c, out)
 	if err != nil {
 		return out.finishEarly(cmd.Context(), f.subject, f.backend, err)
+	}
+	stopped := first.Probes.Interrupted || f.failFast && slices.ContainsFunc(first.Probes.Findings, finding.Finding.Fails)
+	if f.other == "" || stopped {
+		return out.finish([]report.Section{first})
+	}
+	return out.finish([]report.Section{first, f.probeSwapped(cmd.Context(), c, out)})
+}
+
+// probeSwapped probes two subjects with the second as the victim. An error is part of the section, so that the
+// first run is reported anyway.
+func (f *probeFlags) probeSwapped(ctx context.Context, c probe.Config, out *output) report.Section {
+	f.subject, f.other, c.Swapped = f.other, f.subject, true
+	fmt.Fprintln(out.stderr, "probing: again, with", cli.Line(f.subject), "as the victim")
+	section, err := f.probe(ctx, subjects.Subject{}, c, out)
+	if err != nil {
+		section.NotRun = &report.NotRun{Subject: f.subject, Backend: f.backend, Err: err, Interrupted: cli.Interrupted(ctx, err)}
+	}
+	return section
+}
+
+// probe probes an application, or the subjects of the flags if that is the zero value, and updates the baseline.
+func (f *probeFlags) probe(ctx context.Context, subject subjects.Subject, c probe.Config, out *output) (_ report.Section, err error) {
+	s := scenario.Scenario{Subject: f.subject, OtherSubject: f.other, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
+	if subject.Application == nil {
+		s.Processes = f.processes || s.ImpliesProcesses()
+		if subject, err = lookup.Subjects(ctx, s, lookup.Trusted); err != nil {
+			return report.Section{}, err
+		}
+	}
+	c.Budget /= time.Duration(len(s.Subjects()))
+	summary, err := runProbes(ctx, subject, s, c, out)
+	if err != nil {
+		return report.Section{}, err
 	}
 	summary.NoteStale(c)
 	if f.updateBaseline {
 		f.update(summary, out)
 	}
-	return out.finish([]report.Section{{Probes: summary}})
-}
-
-// probe probes application, or the subject of the flags if that is the zero value.
-func (f *probeFlags) probe(ctx context.Context, application subjects.Subject, c probe.Config, out *output) (*probe.Summary, error) {
-	s := scenario.Scenario{Subject: f.subject, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
-	if application.Application != nil {
-		return runProbes(ctx, application, s, c, out)
-	}
-	s.Processes = f.processes || s.ImpliesProcesses()
-	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, lookup.Trusted)
-	if err != nil {
-		return nil, err
-	}
-	return runProbes(ctx, subject, s, c, out)
+	return report.Section{Probes: summary, NotTested: world.Unshared(subject, summary.Scenario.Settings(0))}, nil
 }
 
 // update adds the new violations to the baseline, unless the run was interrupted.
@@ -240,6 +264,7 @@ func (o *output) tell(bar *progressBar, f finding.Finding) {
 // in a command, to keep replay lines short.
 func probeFolderName(s scenario.Scenario) string {
 	words := strings.Fields(strings.TrimPrefix(strings.TrimPrefix(s.Subject, scenario.CommandPrefix), scenario.ApplicationPrefix))
+	words = append(words, strings.Fields(strings.TrimPrefix(s.OtherSubject, scenario.CommandPrefix))...)
 	for i, word := range words {
 		words[i] = strings.TrimSuffix(filepath.Base(word), filepath.Ext(word))
 	}

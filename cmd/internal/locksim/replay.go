@@ -83,7 +83,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return inputError(path, err)
 	}
-	out, err := f.output.open(cmd, append(lookup.SubjectFiles(s.Subject), path)...)
+	out, err := f.output.open(cmd, append(subjectFiles(s.Subject, s.OtherSubject), path)...)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ import (
 
 // runFlags are the flags of locksim run.
 type runFlags struct {
-	subject   string
+	subjectFlags
 	backend   string
 	faults    string
 	clockRate string
@@ -95,7 +95,7 @@ draws the first seed, and prints it with the command that repeats the run.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	registerSubject(fl, &f.subject)
+	f.registerSubject(fl)
 	fl.StringVar(&f.backend, "backend", "", backendUsage)
 	f.registerSettings(fl)
 	f.seed.register(fl, "first seed; without --seeds or --budget, the only one")
@@ -125,11 +125,6 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 
 const backendUsage = "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none"
 
-func registerSubject(fl *pflag.FlagSet, subject *string) {
-	fl.StringVar(subject, "subject", "reference",
-		"lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND)")
-}
-
 func registerProcesses(fl *pflag.FlagSet, processes *bool) {
 	fl.BoolVar(processes, "processes", false, "on a real server, run each client as a process, which can be paused and killed")
 }
@@ -142,13 +137,13 @@ func registerWorkers(fl *pflag.FlagSet, workers *int) {
 }
 
 func (f *runFlags) run(cmd *cobra.Command) error {
-	if err := f.validate(cmd); err != nil {
+	if err := cmp.Or(f.parseSubjects(), f.validate(cmd)); err != nil {
 		return err
 	}
-	if err := lookup.CheckLinked(cmd.Context(), f.subject, f.backend); err != nil { // before any file is opened
+	if err := f.checkLinked(cmd.Context(), f.backend); err != nil { // before any file is opened
 		return err
 	}
-	out, err := f.output.open(cmd, lookup.SubjectFiles(f.subject)...)
+	out, err := f.output.open(cmd, subjectFiles(f.subject, f.other)...)
 	if err != nil {
 		return err
 	}
@@ -172,7 +167,7 @@ func (f *runFlags) runScenario(ctx context.Context, out *output) error {
 	if err != nil {
 		return err
 	}
-	if err := protectInputs(&out.files, append(lookup.SubjectFiles(s.Subject), f.scenario)...); err != nil {
+	if err := protectInputs(&out.files, append(subjectFiles(s.Subject, s.OtherSubject), f.scenario)...); err != nil {
 		return err
 	}
 	subject, err := scenarioSubject(ctx, s, lookup.Trust(f.allowExec))
@@ -197,7 +192,7 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
 	if err != nil {
 		return err
 	}
-	sections := []report.Section{{Summary: simulated}}
+	sections := []report.Section{{Summary: simulated, NotTested: world.Unshared(sweep.Subject, sweep.Base.Settings(0))}}
 	changed := cmd.Flags().Changed
 	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
 	if simOnly || simulated.Interrupted {
@@ -253,6 +248,9 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 	if f.processes && (f.backend == "" || scenario.Simulated(f.backend)) {
 		return errProcessesNeedServer
 	}
+	if f.other != "" && f.clients < 2 {
+		return errors.New("two subjects need at least 2 --clients")
+	}
 	if changed("budget") && changed("seeds") {
 		return errors.New("--budget and --seeds cannot be combined")
 	}
@@ -285,7 +283,7 @@ func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error
 		return scenario.Scenario{}, 0, fmt.Errorf("--max-clock-drift: %w", err)
 	}
 	s := scenario.Scenario{
-		Subject: f.subject, Backend: backend, Clients: f.clients, Locks: f.locks, TTL: scenario.Duration(f.ttl),
+		Subject: f.subject, OtherSubject: f.other, Backend: backend, Clients: f.clients, Locks: f.locks, TTL: scenario.Duration(f.ttl),
 		RenewEvery: scenario.Duration(f.renew), Duration: scenario.Duration(f.duration), MaxClockDriftPPM: drift, Kinds: kinds,
 	}
 	if drift <= 0 {
@@ -301,7 +299,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 	if err != nil {
 		return sweep, err
 	}
-	subject, err := lookup.Subject(cmd.Context(), f.subject, s.Backend, false, lookup.Trusted)
+	subject, err := lookup.Subjects(cmd.Context(), s, lookup.Trusted)
 	if err != nil {
 		return sweep, err
 	}
@@ -388,7 +386,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	s.TTL = cmp.Or(s.TTL, scenario.Duration(liveDefaultTTL))
 	s.Duration = cmp.Or(s.Duration, scenario.Duration(liveDefaultDuration))
 	s.Processes = f.processes || s.ImpliesProcesses()
-	subject, err := lookup.Subject(cmd.Context(), s.Subject, backend, s.Processes, lookup.Trusted)
+	subject, err := lookup.Subjects(cmd.Context(), s, lookup.Trusted)
 	if err != nil {
 		return section, err
 	}
@@ -397,11 +395,11 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if err != nil {
 		return section, err
 	}
-	section.NotTested = untestedKinds(omitted, subject)
 	s = f.withWorkload(s)
 	if err := s.ValidateFor(subject); err != nil {
 		return section, err
 	}
+	section.NotTested = append(untestedKinds(omitted, subject), world.Unshared(subject, s.Settings(0))...)
 	f.seed.announce(cmd, out)
 	section.Summary, err = f.runLiveSeeds(cmd, out, subject, s, rate)
 	return section, err

@@ -2,6 +2,7 @@ package locksim
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/pflag"
 
@@ -9,6 +10,45 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
 )
+
+// subjectFlags is the flag --subject, which may be given twice.
+type subjectFlags struct {
+	given []string
+	// subject and other are set by parseSubjects. other is "" if there is only one.
+	subject, other string
+}
+
+func (f *subjectFlags) registerSubject(fl *pflag.FlagSet) {
+	fl.StringArrayVar(&f.given, "subject", []string{"reference"},
+		"lock under test: a `name` from locksim list, or a program that speaks the subject protocol (exec:COMMAND); if given twice, the clients alternate")
+	fl.Lookup("subject").DefValue = `"reference"`
+}
+
+func (f *subjectFlags) parseSubjects() error {
+	switch f.subject = f.given[0]; {
+	case len(f.given) == 1:
+		return nil
+	case len(f.given) > 2:
+		return fmt.Errorf("--subject is given %d times, and a run takes one or two; test them in pairs", len(f.given))
+	case f.given[1] == f.subject || f.given[1] == "":
+		return fmt.Errorf("the second --subject is %q and must name another lock", f.given[1])
+	}
+	f.other = f.given[1]
+	return nil
+}
+
+// checkLinked is lookup.CheckLinked for both subjects.
+func (f *subjectFlags) checkLinked(ctx context.Context, backend string) error {
+	if err := lookup.CheckLinked(ctx, f.subject, backend); err != nil || f.other == "" {
+		return err
+	}
+	return lookup.CheckLinked(ctx, f.other, backend)
+}
+
+// subjectFiles is lookup.SubjectFiles for two subjects, of which the other may be "".
+func subjectFiles(subject, other string) []string {
+	return append(lookup.SubjectFiles(subject), lookup.SubjectFiles(other)...)
+}
 
 // registerAllowExec registers the flag that lets a scenario file start a program.
 func registerAllowExec(fl *pflag.FlagSet, allow *bool) {
@@ -24,7 +64,7 @@ func scenarioSubject(ctx context.Context, s scenario.Scenario, t lookup.Trust) (
 	if s.Application != nil {
 		return lookup.StoredApplication(ctx, s.Application, s.Backend, t)
 	}
-	subject, err := lookup.Subject(ctx, s.Subject, s.Backend, s.Processes, t)
+	subject, err := lookup.Subjects(ctx, s, t)
 	if err != nil {
 		return subject, err
 	}

@@ -50,6 +50,19 @@ func Subject(ctx context.Context, name, backend string, processes bool, t Trust)
 	return processSubject(s, backend)
 }
 
+// Subjects is like Subject, for the one or two subjects of a scenario.
+func Subjects(ctx context.Context, s scenario.Scenario, t Trust) (subjects.Subject, error) {
+	first, err := Subject(ctx, s.Subject, s.Backend, s.Processes, t)
+	if err != nil || s.OtherSubject == "" {
+		return first, err
+	}
+	other, err := Subject(ctx, s.OtherSubject, s.Backend, s.Processes, t)
+	if err != nil {
+		return other, err
+	}
+	return world.Pair(first, other)
+}
+
 // commandSubject starts the program of an exec:COMMAND subject. This is the only place
 // where a command runs text as a program, so trust is enforced here.
 func commandSubject(ctx context.Context, name, backend string, t Trust) (s subjects.Subject, err error) {

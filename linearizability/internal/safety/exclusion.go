@@ -122,7 +122,7 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
 	case p.IsApplication():
 		return min(p.ServerFault(h), workUnderWay(p, h))
-	case p.Profile.Deadline:
+	case p.Profile.HasDeadline(h.Client):
 		return p.ServerFault(h)
 	}
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
