@@ -303,6 +303,9 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; End=5120; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "(stale-holder)"},
 	{"fixed; End=5121; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "stuck (stale-holder)"},
 	{"fixed; End=9000; acquire c0 0-1 shared; acquire c1 2-3 shared; release c1 4-5; acquire c2 6-", ""},
+	// A later grant does not make up for the time before it was asked for.
+	{"renewed; End=5000; acquire c0 0-; acquire c1 4020-4030", ""},
+	{"renewed; End=5000; acquire c0 0-; acquire c1 4021-4030", "stuck"},
 	// Tries that follow each other are one waiter.
 	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4019-4020 fail Held Try", "not-freed"},
 	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4020-4021 fail Held Try", "stuck not-freed"},

@@ -73,7 +73,7 @@ func waiterGranted(p *timeline.Pass) {
 // checkStuck applies the liveness timeout to a demand, and reports whether that was exceeded.
 func checkStuck(p *timeline.Pass, d *demand) bool {
 	k := d.last
-	for _, at := range p.TimesToCheck(d.Span) {
+	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d)) {
 		free, isFree := freeSince(p, k.Lock, at)
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
 			continue
@@ -89,6 +89,17 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 		}
 	}
 	return false
+}
+
+// passedAt returns when the successful acquires began late in a demand. Their holds must not hide for how long
+// the lock was stuck until then.
+func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
+	for _, h := range p.HoldsOf(d.last.Lock) {
+		if at := h.Acquire.From; d.From+p.LivenessTimeout(history.NoFault) < at && at < d.To {
+			times = append(times, at)
+		}
+	}
+	return times
 }
 
 func checkBlocked(p *timeline.Pass, d *demand) {
