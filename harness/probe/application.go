@@ -76,8 +76,11 @@ func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *hi
 // crashLeader returns a run in which the leader crashes, and the time of the takeover or 0.
 func crashLeader(ctx context.Context, play PlayFunc, s scenario.Scenario, m history.Profile) (*harness.Result, scenario.Duration, error) {
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: m}
-	for range attempts {
+	for attempt := range attempts {
 		crash, err := play(s)
+		if errors.Is(err, world.ErrOpen) && attempt < attempts-1 {
+			continue
+		}
 		if err != nil {
 			return nil, 0, err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -103,7 +104,7 @@ func (e *engine) retries(x *entry) bool {
 	return !last(x) || len(filter(e.entries, last)) <= e.workers(harness.Reused)
 }
 
-// maxFailedStarts is the number of runs in a row whose clients may fail to start. After that, the rest would too.
+// maxFailedStarts is the number of runs in a row whose clients or server may fail to start. After that, the rest would too.
 const maxFailedStarts = 20
 
 // record adds the results of a job to its entry. It returns an error only if that concerns the whole run.
@@ -127,9 +128,9 @@ func (e *engine) record(x *entry, r *harness.Result, err error) error {
 			x.suspect = r
 			e.failedStarts++
 		}
-		if e.failedStarts >= maxFailedStarts {
-			return err
-		}
+	case errors.Is(err, world.ErrOpen): // an earlier server has started, and the lock is not to blame
+		r = e.unknown(x, r, err)
+		e.failedStarts++
 	case isProgramError(err):
 		e.noteFirst("a process of the adapter failed during ", x.probe.Name()+", and its probes were repeated: "+err.Error())
 		r = e.unknown(x, r, err)
@@ -137,6 +138,9 @@ func (e *engine) record(x *entry, r *harness.Result, err error) error {
 		return err
 	default:
 		e.failedStarts = 0
+	}
+	if e.failedStarts >= maxFailedStarts {
+		return err
 	}
 	if len(x.runs) == 0 && !x.optional {
 		e.state.Done++

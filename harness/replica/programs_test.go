@@ -3,12 +3,14 @@
 package replica_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -229,6 +231,27 @@ func TestSlowStartCostsOneRun(t *testing.T) {
 	a := subjects.Application{Command: []string{"sh", "-c", "[ -e {shared}/slow ] && sleep 600; " + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; case $(wc -l <runs) in 3) touch {shared}/slow;; [4-9]) sleep 25;; esac"
 	s, err := run(t, "none", a, "leader/0/terminate")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "")
+}
+
+// Each run has a server of its own. Those of the first crash and of the first probe do not come up.
+func TestSlowServerCostsOneRun(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	var starts atomic.Int32
+	kind := backend.None()
+	kind.Open = func(ctx context.Context, o backend.Options) (backend.Instance, error) {
+		if n := starts.Add(1); n == 2 || n == 4 {
+			return nil, context.DeadlineExceeded
+		}
+		return backend.None().Open(ctx, o)
+	}
+	a := &subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}
+	s, err := probe.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a},
+		scenario.Scenario{Backend: kind.Name}, probe.Config{Backends: []backend.Kind{kind}, Only: []string{"leader/0/terminate"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,6 +25,9 @@ type Server struct {
 	closing sync.WaitGroup
 }
 
+// ErrOpen is wrapped by the error for a backend that could not be opened, as when its server does not start in time.
+var ErrOpen = errors.New("cannot open backend")
+
 // OpenServer opens the scenario's backend, which must be one of kinds, with a new namespace. The caller must call Close.
 func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenario, kinds []backend.Kind) (*Server, error) {
 	k, err := backend.Find(kinds, s.Backend)
@@ -46,7 +49,7 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	}
 	server := &Server{kind: k, namespace: o.Namespace, secrets: redact.FromProcess()}
 	if server.instance, err = k.Open(ctx, o); err != nil {
-		return nil, server.MaskError(fmt.Errorf("backend %s: %w", s.Backend, err))
+		return nil, server.MaskError(fmt.Errorf("%w %s: %w", ErrOpen, s.Backend, err))
 	}
 	if subject.RealServer && server.instance.Address(0) == "" && backend.Directory(server.instance) == "" {
 		err := fmt.Errorf("backend %s has no network address for a proxy, which subject %s needs because it uses its own client library", s.Backend, s.Subject)
