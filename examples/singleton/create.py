@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Gives Kubernetes' own controllers work, as "kubectl create" would: one node, or pods or replicasets without end."""
 
-import base64
 import http.client
 import json
 import os
@@ -11,8 +10,8 @@ import time
 
 with open(os.environ["KUBECONFIG"]) as file:  # locksim writes it as JSON
     kubeconfig = json.load(file)
-roots = base64.b64decode(kubeconfig["clusters"][0]["cluster"]["certificate-authority-data"]).decode()
-server = http.client.HTTPSConnection(os.environ["LOCKSIM_ADDRESS"], timeout=10, context=ssl.create_default_context(cadata=roots))
+roots = kubeconfig["clusters"][0]["cluster"]["certificate-authority"]
+server = http.client.HTTPSConnection(os.environ["LOCKSIM_ADDRESS"], timeout=10, context=ssl.create_default_context(cafile=roots))
 headers = {"Authorization": "Bearer " + kubeconfig["users"][0]["user"]["token"], "Content-Type": "application/json"}
 
 

@@ -33,6 +33,8 @@ const reduced = "\nnote: commands get a reduced environment and an empty HOME" +
 type environment struct {
 	values    map[string]string // of the placeholders, by name
 	variables []string          // of two with the same name, the later one counts
+	// ports has the values of {free-port} in the last command, and variablePorts those in --env and then PORT.
+	ports, variablePorts []string
 }
 
 // A site is what the environments of one probe have in common.
@@ -71,8 +73,14 @@ func (s *site) newEnvironment(name string, via subjects.Server) (*environment, e
 			e.variables = append(e.variables, variable+"="+s.proxied(os.Getenv(variable), addresses))
 		}
 	}
-	config := kubeconfig(s.scenario.Backend, address, via.Namespace, access)
-	return e, errors.Join(os.MkdirAll(home, 0o700), os.Mkdir(dir, 0o700), os.WriteFile(e.values["kubeconfig"], config, 0o600))
+	e.variablePorts = slices.Concat(e.ports[1:], e.ports[:1])
+	caFile := filepath.Join(dir, "ca.crt")
+	config := kubeconfig(s.scenario.Backend, address, via.Namespace, caFile, access)
+	err := errors.Join(os.MkdirAll(home, 0o700), os.Mkdir(dir, 0o700), os.WriteFile(e.values["kubeconfig"], config, 0o600))
+	if err == nil && access.PEM != nil {
+		err = os.WriteFile(caFile, []byte(access.PEM.Roots), 0o600)
+	}
+	return e, err
 }
 
 // ownVariables are set on every backend. An HTTP proxy, from --env or a .env file, must not get the requests for ours.
@@ -109,7 +117,8 @@ func (s *site) proxiedVariables(addresses []string) (variables []string) {
 func (e *environment) expand(text string) string {
 	return placeholder.ReplaceAllStringFunc(text, func(match string) string {
 		if match == "{free-port}" {
-			return freePort()
+			e.ports = append(e.ports, freePort())
+			return e.ports[len(e.ports)-1]
 		}
 		if value, ok := e.values[match[1:len(match)-1]]; ok {
 			return value
@@ -120,7 +129,7 @@ func (e *environment) expand(text string) string {
 
 // command returns the words of a command with their placeholders replaced, and the variables for it.
 func (e *environment) command(words ...string) (command, variables []string) {
-	variables = e.variables
+	variables, e.ports = e.variables, nil
 	line := strings.Join(words, " ") // a word may be a script
 	if strings.Contains(line, "etcdctl") && strings.Contains(line, "--endpoints") {
 		// It refuses to get its endpoints twice.
@@ -130,6 +139,15 @@ func (e *environment) command(words ...string) (command, variables []string) {
 		command = append(command, e.expand(word))
 	}
 	return command, variables
+}
+
+// writePorts writes the ports of the last command, and then those of the variables, to the files port-1, port-2 and so on in
+// {dir}. A placeholder could not tell them to a load that keeps running, since each start gets new ones.
+func (e *environment) writePorts() (err error) {
+	for i, port := range slices.Concat(e.ports, e.variablePorts) {
+		err = errors.Join(err, os.WriteFile(filepath.Join(e.values["dir"], fmt.Sprint("port-", i+1)), []byte(port+"\n"), 0o600))
+	}
+	return err
 }
 
 // freePort returns a port on which nothing listens now, or 0, which asks a program to choose one.

@@ -17,10 +17,11 @@ import (
 )
 
 // environmentOf returns the variables that a replica of a gets on a backend. The
-// variable FILES lists its home, and KUBECONFIG_TEXT has that file.
+// variable FILES lists its home, and KUBECONFIG_TEXT has that file. GIVEN has the ports in its
+// command, and PORTS those in its files.
 func environmentOf(t *testing.T, backendName string, a subjects.Application) map[string]string {
 	file := filepath.Join(t.TempDir(), "env")
-	script := `FILES=$(ls -A "$HOME" 2>&1) KUBECONFIG_TEXT=$(cat "$KUBECONFIG") env >` + file + "; echo EADDRINUSE; false"
+	script := `GIVEN="{free-port} {free-port}" PORTS=$(cat {shared}/{name}/port-* | xargs) FILES=$(ls -A "$HOME" 2>&1) KUBECONFIG_TEXT=$(cat "$KUBECONFIG") env >` + file + "; echo EADDRINUSE; false"
 	a.Command, a.Work = []string{"sh", "-c", script}, "tick"
 	server, err := backend.Find(nil, backend.TCPPrefix+startStore(t))
 	if err != nil {
@@ -99,6 +100,11 @@ func TestEnvPassesVariables(t *testing.T) {
 	wantVariables(t, env, map[string]string{
 		"MINE": "{name}", "DATABASE_URL": "postgres://staging", "REDIS_URL": "redis://" + env["LOCKSIM_ADDRESS"] + "/5", "NATS_URL": "", "A": "b=c",
 	})
+}
+
+func TestFreePortsAreInFiles(t *testing.T) {
+	env := environmentOf(t, "redis", subjects.Application{Env: []string{"ADMIN={free-port}"}})
+	wantVariables(t, env, map[string]string{"PORTS": env["GIVEN"] + " " + env["ADMIN"] + " " + env["PORT"]})
 }
 
 func TestEnvIsStoredWithoutSecrets(t *testing.T) {

@@ -126,6 +126,9 @@ func (r *replica) launch(said *lastWords) (*live.Process, error) {
 		return nil, nil
 	}
 	command, variables := r.env.command(r.command...)
+	if err := r.env.writePorts(); err != nil {
+		return nil, err
+	}
 	r.note(history.Event{Op: history.OpStart, Phase: history.Info, Detail: "starts"})
 	var keys redact.KeyFilter
 	p, err := r.host.Start(command, variables, func(line string) {

@@ -55,9 +55,9 @@ var stores = map[string]store{
 		url: "https://{address}", variables: []string{"KUBECONFIG={kubeconfig}", "KUBERNETES_MASTER={url}"},
 		settings: []string{"POD_NAMESPACE={namespace}"},
 	},
-	"mariadb": {url: "mysql://{user}@{address}/{namespace}", variables: with(
+	"mariadb": {url: "mysql://{user}:{password}@{address}/{namespace}", variables: with(
 		slices.Concat(sqlVariables, named("MYSQL", "MARIADB")), "MYSQL_TCP_PORT={port}", "MYSQL_UNIX_PORT="+os.DevNull,
-	)},
+	), settings: []string{"MYSQL_USER={user}", "MYSQL_PASSWORD={password}", "MYSQL_PWD={password}"}},
 	"mongodb": {url: "mongodb://{address}/?directConnection=true", variables: named("MONGODB", "MONGO")},
 	"nats":    {url: "nats://{address}", variables: named("NATS")},
 	"postgres": {
@@ -93,12 +93,13 @@ const (
 )
 
 // kubeconfig returns a file whose only cluster is at address if the backend can be one, and otherwise at closedAddress.
-func kubeconfig(backendName, address, namespace string, access subjects.Credentials) []byte {
+// It names caFile for the server's roots: some clients cannot read them inline, and client-go refuses to get both.
+func kubeconfig(backendName, address, namespace, caFile string, access subjects.Credentials) []byte {
 	type object = map[string]any
 	cluster := object{"server": "http://" + closedAddress}
 	switch {
 	case access.PEM != nil:
-		cluster = object{"server": "https://" + address, "certificate-authority-data": []byte(access.PEM.Roots)}
+		cluster = object{"server": "https://" + address, "certificate-authority": caFile}
 	case strings.HasPrefix(backendName, kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
 		cluster = object{"server": "http://" + address}
 	}
