@@ -327,7 +327,7 @@ func (x *excerpt) requestLines() (lines []*Line) {
 
 // connections returns the connections of each client in the order of their use, if the lock ends with its connection.
 func (x *excerpt) connections() map[int][]int64 {
-	if m := x.Params.Profile; m == nil || !m.Tied(x.Params.TTL) || !m.Renewed {
+	if m := x.Params.Profile; m == nil || m.Takeover == 0 || !m.Tied(x.Params.TTL) {
 		return nil
 	}
 	used := map[int][]int64{}

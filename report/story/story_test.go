@@ -188,3 +188,14 @@ func TestClientResumesBeforeItsNextRequest(t *testing.T) {
 	r.event(0, history.OpFault, history.OK).Fault = &fault.Fault{Effect: fault.Pause}
 	r.want(t, 10, `resumes.*\nc0 PEXPIRE`)
 }
+
+func TestConnectionsAreNumberedIfTheyOwnTheLock(t *testing.T) {
+	r := newProbe()
+	r.request(0, "LOCK a", "1").Connection = 7
+	r.request(1, "LOCK a", "0").Connection = 8
+	r.request(0, "UNLOCK a", "0").Connection = 9
+	r.Params.Profile.Takeover = history.Duration(time.Second)
+	r.want(t, 10, "!connection")
+	r.Params.Profile.Takeover = history.Duration(time.Millisecond)
+	r.want(t, 10, "c0 LOCK.*connection 1", "c0 UNLOCK.*connection 2", "!c1 .*connection")
+}
