@@ -2,10 +2,12 @@ package probe_test
 
 import (
 	"context"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/world"
@@ -86,5 +88,24 @@ func TestPairListsWhatOnlyOneHas(t *testing.T) {
 	both, _ := pair(t, toy{}.subject(), toy{reentrant: true}.subject())
 	if got := world.Unshared(both, subjects.Settings{}); len(got) != 1 || !strings.HasPrefix(got[0], "the reentry of other") {
 		t.Errorf("got %q", got)
+	}
+}
+
+// The first run of a probe has shared processes, and its repetition new ones.
+func TestPairOfProgramsStartsBoth(t *testing.T) {
+	slow.Test(t)
+	address := serveLocks(t)
+	program := func(quirk string) subjects.Subject {
+		s, err := world.Command(t.Context(), quirk, os.Args[0], "adapter", quirk, address, t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	both, s := pair(t, program("none"), program("grants all"))
+	s.Backend, s.World = backend.TCPPrefix+address, nil
+	found := run(t, both, s, probe.Config{Only: []string{"A.acquire+B.wait"}}).Findings
+	if len(found) == 0 || found[0].Symptom.Kind != verdict.TwoHolders || found[0].Shown < 2 {
+		t.Errorf("found %+v", found)
 	}
 }

@@ -27,6 +27,8 @@ func (m mechanism) describe(r *harness.Result, s verdict.Symptom) (title, advice
 		return describeTask(r, s)
 	case r.Scenario.Application != nil:
 		return describeApplication(r, s)
+	case r.Scenario.OtherSubject != "" && !p.HasFault() && s.Violates():
+		return m.title(p), "If each subject passes alone, they disagree on the protocol: compare the keys, values and expiries in their requests."
 	}
 	return m.title(p), m.advice(p, s.Grade)
 }

@@ -2,7 +2,9 @@ package locksim
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/pflag"
 
@@ -25,12 +27,15 @@ func (f *subjectFlags) registerSubject(fl *pflag.FlagSet) {
 }
 
 func (f *subjectFlags) parseSubjects() error {
-	switch f.subject = f.given[0]; {
+	f.subject = f.given[0]
+	switch {
+	case slices.Contains(f.given, ""):
+		return errors.New("--subject is empty; give it a value, or omit it")
 	case len(f.given) == 1:
 		return nil
 	case len(f.given) > 2:
 		return fmt.Errorf("--subject is given %d times, and a run takes one or two; test them in pairs", len(f.given))
-	case f.given[1] == f.subject || f.given[1] == "":
+	case f.given[1] == f.subject:
 		return fmt.Errorf("the second --subject is %q and must name another lock", f.given[1])
 	}
 	f.other = f.given[1]

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/harness/scenario"
 )
 
 func TestSplitWords(t *testing.T) {
@@ -34,5 +36,12 @@ func TestSubjectDigestCoversScript(t *testing.T) {
 	}
 	if first, changed, again := digest("a"), digest("b"), digest("a"); first == changed || first != again {
 		t.Errorf("digests %s, %s, %s; want only the second to differ", first, changed, again)
+	}
+}
+
+func TestOtherSubjectNeedsTrust(t *testing.T) {
+	s := scenario.Scenario{Subject: "reference", OtherSubject: "exec:true", Backend: "nats"}
+	if _, err := Subjects(t.Context(), s, Untrusted); err == nil || !strings.Contains(err.Error(), "--allow-exec") || !s.StartsCommand() {
+		t.Errorf("got %v", err)
 	}
 }
