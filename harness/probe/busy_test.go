@@ -84,3 +84,8 @@ func TestBusyClientGetsAnotherConnection(t *testing.T) {
 		}
 	}
 }
+
+// By itself, A.busy would make no call, and pass.
+func TestBusyAloneSelectsByPrefix(t *testing.T) {
+	wantVerdict(t, run(t, pooled(4, false), watchable, probe.Config{Only: []string{"A.busy"}}), verdict.Violation)
+}

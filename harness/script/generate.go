@@ -136,10 +136,10 @@ func (m model) last(s Sequence) (t transition, legal bool) {
 	return t, legal
 }
 
-// Legal reports whether a lock with the given abilities has all calls of s, in their states.
+// Legal reports whether a lock with the given abilities has all calls of s, in their states. A call must follow VerbBusy.
 func (s Sequence) Legal(a Abilities) bool {
-	_, legal := model{Abilities: a}.last(s)
-	return legal
+	t, legal := model{Abilities: a}.last(s)
+	return legal && t.call.Verb() != VerbBusy
 }
 
 // all yields the legal sequences of n calls from m.
