@@ -3,6 +3,7 @@ package probe
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -19,8 +21,12 @@ import (
 // crashWorker returns a run in which a replica crashes during a task, and adds to m how long that task had to wait.
 func crashWorker(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile) (crash *harness.Result, err error) {
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Work}, Fault: fault.Fault{Effect: fault.Crash}, Profile: *m}
-	for range attempts {
-		if crash, err = play(s); err != nil {
+	for attempt := range attempts {
+		crash, err = play(s)
+		if errors.Is(err, world.ErrOpen) && attempt < attempts-1 {
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 		judge(ctx, crash)
