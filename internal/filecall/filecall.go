@@ -1,0 +1,36 @@
+// Package filecall stops a program and its descendants at their system calls on the files of one directory, so
+// that each call can be logged, held or made to fail. It needs Linux 5.3 on amd64 or arm64, and no privileges.
+//
+// A seccomp filter selects the calls, and ptrace(2) stops the thread that makes one. The other threads go on.
+// Signals stay pending while a thread is stopped, so a call that is held does not fail with EINTR.
+//
+// Mapped memory and the calls of 32-bit programs are not seen. A traced program cannot use io_uring,
+// trace its own children, or gain privileges from a set-user-ID file.
+package filecall
+
+// A Handler is called for each call, on a goroutine of its own. The program's thread is held until the handler
+// returns. If that has not called Run, the call fails with EIO.
+type Handler func(*Call)
+
+// A Call is a system call that the kernel has not yet executed.
+type Call struct {
+	// Op names the operation, such as "unlink", whichever variant of the system call was used.
+	Op string
+	// Args has the paths, relative to the directory, and the flags that matter to a lock.
+	Args []string
+	// Data is the beginning of what the call writes.
+	Data string
+	// Gone is closed if the thread is killed during the call.
+	Gone <-chan struct{}
+	// Run executes the call and waits for its result, which the program does not get yet. ok is false if the
+	// thread was killed. It may be called once.
+	Run func() (r Result, ok bool)
+}
+
+// A Result is the outcome of a Call.
+type Result struct {
+	// Errno is the name of the error, such as "EEXIST", or empty.
+	Errno string
+	// Data is the beginning of what the call has read. It is nil for a call that does not read.
+	Data []byte
+}

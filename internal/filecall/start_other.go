@@ -1,0 +1,14 @@
+//go:build !linux || !(amd64 || arm64)
+
+package filecall
+
+import (
+	"errors"
+	"os/exec"
+)
+
+// Available returns why programs cannot be traced on this system.
+func Available() error { return errors.New("tracing needs Linux on amd64 or arm64") }
+
+// Start returns the error of Available.
+func Start(*exec.Cmd, string, Handler, func(error)) error { return Available() }
