@@ -21,8 +21,8 @@
 // be suspended, so Monotonic equals Now.
 //
 // Network faults act on bytes in a proxy on the loopback interface. [Proxy] describes partitions
-// and holds, and how they differ from packet loss below TCP. Faults at requests fire in the Store or in
-// the proxies, whichever logs the client's requests.
+// and holds, and how they differ from packet loss below TCP. Faults at requests fire in the Store, in
+// the proxies or in [Files], whichever logs the client's requests.
 //
 // # Guarantees
 //

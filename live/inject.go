@@ -77,6 +77,9 @@ func (t Targets) Inject(f fault.Fault, fired func()) (end func() error, err erro
 		fired = func() {}
 	}
 	in := &injection{Fault: f, effect: effects[f.Effect], targets: t, fired: fired, ended: make(chan struct{})}
+	if f.Effect == fault.Hold && t.Clients[f.Target].Files != nil { // there is no stream to hold, so each call waits
+		in.holds, in.Trigger = true, fault.Trigger{Moment: fault.Sent, Chance: 1000}
+	}
 	end = sync.OnceValue(in.end)
 	if err := in.start(); err != nil {
 		return nil, end() // which reports it too

@@ -58,6 +58,11 @@ const (
 
 // StartProcess starts a program, with env added to its environment. The caller must call Close or Kill.
 func StartProcess(command []string, env ...string) (*Process, error) {
+	return (*Files)(nil).StartProcess(command, env...)
+}
+
+// StartProcess is like the function [StartProcess], and traces the program's calls.
+func (f *Files) StartProcess(command []string, env ...string) (*Process, error) {
 	if len(command) == 0 {
 		return nil, errors.New("live: no command")
 	}
@@ -74,7 +79,7 @@ func StartProcess(command []string, env ...string) (*Process, error) {
 	p.stdin, p.stdout, p.lines = in, out, protocol.NewLineReader(out)
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.output, exitTimeout
 	setProcessGroup(p.cmd)
-	err = child.Start(p.cmd, func(err error) {
+	err = f.start(p.cmd, func(err error) {
 		p.result = err
 		close(p.done)
 	})

@@ -25,6 +25,11 @@ var escape = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
 // goroutine. Once the program has exited, its descendants are killed, and Done is closed after the last line. The
 // caller must call Kill.
 func StartProgram(command, env []string, onLine func(string)) (*Process, error) {
+	return (*Files)(nil).StartProgram(command, env, onLine)
+}
+
+// StartProgram is like the function [StartProgram], and traces the program's calls.
+func (f *Files) StartProgram(command, env []string, onLine func(string)) (*Process, error) {
 	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{}), mark: child.Mark(1<<30 + rand.Uint32N(1<<30))}
 	p.cmd.Env = slices.Concat(env, []string{p.mark.Variable()})
 	setProcessGroup(p.cmd)
@@ -42,7 +47,7 @@ func StartProgram(command, env []string, onLine func(string)) (*Process, error) 
 	started := make(chan struct{})
 	defer close(started)
 	var unguard func()
-	err = child.Start(p.cmd, func(err error) {
+	err = f.start(p.cmd, func(err error) {
 		<-started
 		p.result = err
 		for p.spares() && len(p.mark.Processes()) > 0 {

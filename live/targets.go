@@ -26,6 +26,7 @@ type Client struct {
 	// Proxies has one proxy for each server. A network fault affects all of them.
 	Proxies []*Proxy
 	Store   *StoreFaults
+	Files   *Files
 	// Stop and Continue pause and resume the client's process. They are nil for in-process clients.
 	Stop, Continue func()
 	// Crash kills the client, Terminate sends it SIGTERM, and KillMain kills it but not its children. Restart
@@ -35,10 +36,13 @@ type Client struct {
 
 func (c Client) storeLogs() bool { return c.Store != nil && c.Store.log != nil }
 
-// taps returns where the client's requests are logged: at its store, or at each of its proxies.
+// taps returns where the client's requests are logged: at its store, at its files, or at each of its proxies.
 func (c Client) taps() (taps []*tap) {
 	if c.storeLogs() {
 		return []*tap{&c.Store.tap}
+	}
+	if c.Files != nil {
+		return []*tap{&c.Files.tap}
 	}
 	for _, p := range c.Proxies {
 		if p.tap.log != nil {
@@ -106,6 +110,7 @@ const (
 	Signals         Part = "an application to send signals to"
 	Proxies         Part = "a proxy between the client and the store"
 	Link            Part = "a proxy, or a store that logs its calls"
+	Gate            Part = "a proxy, or a program whose file calls are traced"
 	RequestLog      Part = "a proxy or store that logs the client's requests"
 	WireProtocol    Part = "a client that speaks the server's protocol itself"
 	Duplicates      Part = "a lock.Store, or a server whose protocol is " + Part(HTTP1) + " or " + Part(NATS)
@@ -136,8 +141,9 @@ func (t Targets) lacks(c Client) Lacks {
 		Signals:         c.Terminate == nil || c.KillMain == nil || c.Restart == nil,
 		Proxies:         direct,
 		Link:            direct && !c.storeLogs(),
+		Gate:            direct && c.Files == nil,
 		RequestLog:      len(c.taps()) == 0,
-		WireProtocol:    c.storeLogs(),
+		WireProtocol:    c.storeLogs() || c.Files != nil,
 		Duplicates:      !c.storeLogs() && !protocol.Repeats(),
 		Denials:         !c.storeLogs() && protocol != HTTP1,
 		Outages:         direct && unstoppable,

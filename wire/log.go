@@ -39,6 +39,10 @@ type Request struct {
 	Deletes *Deletion `json:"-"`
 	// Opaque reports that the protocol is unknown or encrypted.
 	Opaque bool `json:"opaque,omitempty"`
+	// File reports that the request is a system call on a file, and Infallible that not even a broken disk keeps
+	// it from taking effect.
+	File       bool `json:"-"`
+	Infallible bool `json:"-"`
 	// Conflicts reports that the request can get its protocol's error for contention; see [Conn.Conflict].
 	Conflicts bool `json:"-"`
 	// Background reports that the request only sets up or maintains its connection: a handshake, a

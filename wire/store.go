@@ -54,3 +54,28 @@ func recordText(value []byte) string {
 	}
 	return ": " + text
 }
+
+// FileCall returns the request for a client's system call on a file. args are its paths and flags, and data is
+// what it writes, if anything.
+func FileCall(client int, op string, args []string, data string) Request {
+	text := op + " " + tidy(strings.Join(args, " "), maxPart)
+	if data != "" {
+		text += " " + value(data, maxValue)
+	}
+	r := Request{Client: client, Op: op, Text: line(text), File: true, Infallible: op == "close" || op == "unlock"}
+	if op == "flock" || op == "fcntl" {
+		r.Takes.Name = args[0]
+	}
+	return r
+}
+
+// FileReply describes the result of a system call. errno is the name of its error, if any, and data is nil unless it reads.
+func FileReply(errno string, data []byte) string {
+	switch {
+	case errno != "":
+		return "error " + errno
+	case data != nil:
+		return line(value(string(data), maxValue))
+	}
+	return "OK"
+}
