@@ -16,6 +16,8 @@ type Profile struct {
 	// between its requests, or 0 if it sends none.
 	Renewed    bool     `json:"renewed,omitempty"`
 	RenewEvery Duration `json:"renew_every,omitzero"`
+	// Files reports that the requests of a library are system calls on files, so it has no connection to lose.
+	Files bool `json:"files,omitempty"`
 	// Session reports that a holder repeats only requests that an idle client sends too. Its leases then
 	// end with a session that is older than they are.
 	Session bool `json:"session,omitempty"`

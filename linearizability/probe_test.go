@@ -34,7 +34,7 @@ func probeHistory(text string) (history.Params, history.Events) {
 	p.TTL, p.RequestTimeout, p.PollEvery, p.End, p.Strict = lease.D(), 160*ms, 100*ms, p.End*ms, has("strict")
 	p.Profile = &history.Profile{
 		Lease: lease, Takeover: lease, HandOff: history.Duration(10 * ms), Renewed: has("renewed"), Session: has("session"),
-		Deadline: has("deadline"), LossSignal: has("signal"), Permanent: has("permanent"),
+		Deadline: has("deadline"), LossSignal: has("signal"), Permanent: has("permanent"), Files: has("files"),
 	}
 	for word, kind := range map[string]history.LeaseKind{"tied": history.Connection, "permanent": history.Permanent} {
 		if has(word) {
@@ -107,6 +107,7 @@ var probeCases = []struct{ history, want string }{
 	{"renewed session; cut! c0 0-400; acquire c0 1919-1920; acquire c1 1922-1930", "(stale-holder)"},
 	{"renewed session; cut! c0 0-400; acquire c0 1920-1921; acquire c1 1923-1930", "two-holders"},
 	{"renewed tied; acquire c0 0-1; cut! c0 10-20; acquire c1 2-11", "(stale-holder)"},
+	{"renewed tied files; acquire c0 0-1; cut! c0 10-20; acquire c1 2-11", "two-holders"},
 	{"renewed tied; acquire c0 0-1; delay! c0 10-20; acquire c1 2-11", "two-holders"},
 	{"renewed; acquire c0 0-1; stall c-1 600-934; acquire c1 2-1500", "two-holders?"},
 	{"renewed; acquire c0 0-1; stall c-1 600-933; acquire c1 2-1500", "two-holders"},

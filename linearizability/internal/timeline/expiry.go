@@ -29,7 +29,9 @@ func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	case history.Renewed:
 		return p.missedRenewal(h)
 	case history.Connection:
-		return p.lostConnection(h)
+		if !p.Profile.Files {
+			return p.lostConnection(h)
+		}
 	}
 	return index.Never
 }
