@@ -121,8 +121,20 @@ func (d *Driver) Note(e history.Event) { d.calls.Note(e) }
 // NewLock returns a lock name that no script has used on the server. All have the same length.
 func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.names.Add(1)) }
 
-// SendsRequests reports whether the lock has a server, and its requests are logged.
-func (d *Driver) SendsRequests() bool { return d.world.Requests() != nil }
+// HasServer reports whether the lock has a server, and its requests are logged.
+func (d *Driver) HasServer() bool { return d.world.Requests() != nil && !d.TracesFiles() }
+
+// TracesFiles reports whether the clients' system calls on their shared directory are logged as requests.
+func (d *Driver) TracesFiles() bool {
+	l, ok := d.world.(*world.Live)
+	return ok && l.TracesFiles()
+}
+
+// SendsRequests reports whether the lock has a server, or was seen to make file calls. It may do neither, and
+// use a semaphore of the kernel, for example.
+func (d *Driver) SendsRequests() bool {
+	return d.HasServer() || d.TracesFiles() && d.world.Requests().Last() > 0
+}
 
 // Log returns all requests that the clients have sent since a time.
 func (d *Driver) Log(since time.Duration) []wire.Request {

@@ -39,7 +39,7 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 		}
 		d.Note(history.Event{Op: history.OpStart, Phase: history.Info, Client: clients[i]})
 	}
-	if d.SendsRequests() && slices.ContainsFunc(clients, func(client int) bool { return len(d.Requests(client, from)) == 0 }) {
+	if d.HasServer() && slices.ContainsFunc(clients, func(client int) bool { return len(d.Requests(client, from)) == 0 }) {
 		return fmt.Errorf("%w: %w", ErrSetup, ErrBypassed)
 	}
 	return nil

@@ -9,12 +9,15 @@ import (
 
 	"github.com/lockproof/lockproof/backends/file"
 	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // File returns the backend that stores locks in a temporary directory.
 func File() Kind {
 	return Kind{
-		Name: "file", Summary: "a store of local files, in a temporary directory", Faults: InProcessFaults, Open: openFile,
+		Name: "file", Summary: "a store of local files, in a temporary directory", Faults: InProcessFaults,
+		Open: openFile, Attach: attachFile,
 	}
 }
 
@@ -34,7 +37,15 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 		}
 	}
 	dial := func(context.Context, string) (*Connection, error) { return connectFile(locks, baseline) }
-	return &Servers{Description: "files in a temporary directory", Dial: dial, Stop: temp.Remove}, nil
+	return &Servers{Description: "files in a temporary directory", Directory: locks, Dial: dial, Stop: temp.Remove}, nil
+}
+
+func attachFile(_ context.Context, s subjects.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {
+	store, err := file.Open(s.Directory, file.Config{AllowVolatile: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	return store, func() { _ = store.Close() }, nil
 }
 
 // connectFile opens the directories as another process would. A memory file system is fine for temporary

@@ -7,7 +7,8 @@ import (
 )
 
 // None returns the backend without a server, for locks among the processes of one host. The clients
-// share a temporary directory (subjects.Server.Directory). Only process and clock faults apply.
+// share a temporary directory (subjects.Server.Directory). Where a program can be traced, its system
+// calls on that directory are its requests. Otherwise only process and clock faults apply.
 func None() Kind {
 	return Kind{
 		Name: "none", Summary: "no server: the clients share a temporary directory",

@@ -105,7 +105,7 @@ func (p *player) result(stuck bool) *harness.Result {
 	if own := p.of[victim]; len(own) > 0 && !stuck {
 		s := own[0].Status()
 		r.Outcome.Validity, r.Outcome.Manual, r.Outcome.Closes = s.Validity, s.Renewable, s.Closable
-		r.Bypassed = p.SendsRequests() && own[0].Granted() && len(p.requests(victim, p.began)) == 0
+		r.Bypassed = p.HasServer() && own[0].Granted() && len(p.requests(victim, p.began)) == 0
 		r.Outcome.ContenderLacksDeadline = some(lacksDeadline, p.of[contender])
 	}
 	if p.first.missed() || p.second.missed() {

@@ -266,9 +266,8 @@ func (e *engine) planLeader(calm *harness.Result) {
 		starting = append(starting, leading...)
 	}
 	e.addSupported(calm, append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting))...))
-	if len(calm.Requests) == 0 {
-		e.noteNotTested("races at the start", "without requests to hold back, only chance shows one")
-	} else if !work.Leader.Lock {
+	e.noteNoRequests(calm, "{shared}")
+	if len(calm.Requests) > 0 && !work.Leader.Lock {
 		e.noteNotTested("faults at renewals", "the leader was not seen to send any")
 	}
 	for i, requests := range [][]wire.Request{starting, leading, waiting} {
@@ -286,14 +285,16 @@ func (e *engine) planLeader(calm *harness.Result) {
 
 // startSites returns a trigger for each of the requests of a start that is probed.
 func (e *engine) startSites(requests []wire.Request) (sites []fault.Trigger) {
-	seen := map[string]int{}
+	seen, texts := map[string]int{}, map[string]int{}
 	for _, q := range requests {
 		seen[q.Op]++
 		if len(sites) == maxStartSites {
 			e.noteNotTested("faults at later requests of the start", fmt.Sprintf("only %d are probed", len(sites)))
 			break
 		}
-		if q.Answered > 0 && seen[q.Op] <= maxRepeats {
+		texts[q.Text]++
+		novel := seen[q.Op] <= maxRepeats || q.File && texts[q.Text] == 1 // all files have the same few operations
+		if q.Answered > 0 && novel {
 			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -90,4 +91,24 @@ func overtakenUnseen(r *harness.Result) (from, to time.Duration, ok bool) {
 		return 0, 0, false
 	}
 	return r.Firings[0].At, time.Duration(rival.At), own.At > rival.At
+}
+
+// usesFiles reports whether the requests of a run are system calls on files.
+func usesFiles(r *harness.Result) bool {
+	return slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.File })
+}
+
+// noteNoRequests lists the races of a lock as not tested if a run without faults has no requests. Such a lock has no
+// server, and its file calls were not seen. dir is the name by which the user knows the shared directory.
+func (e *engine) noteNoRequests(r *harness.Result, dir string) {
+	if len(r.Requests) > 0 || e.simulated() {
+		return
+	}
+	why := "the lock uses no file in " + dir
+	if e.subject.Program == nil && e.subject.Application == nil {
+		why = "the lock is not in a program of its own"
+	} else if err := filecall.Available(); err != nil {
+		why = err.Error()
+	}
+	e.noteNotTested("faults at file calls", why+", so only chance shows a race")
 }

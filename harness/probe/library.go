@@ -69,7 +69,7 @@ func (e *engine) place(ctx context.Context) error {
 	second, hasServer, started := s, false, false
 	second.Play = func(*harness.Driver) error { return nil }
 	s.Play = func(d *harness.Driver) error {
-		started, hasServer = true, d.SendsRequests()
+		started, hasServer = true, d.HasServer()
 		return errors.Join(e.lab.Run(ctx, second), d.WarmUp(0, script.Victim, script.Contender, script.Observer))
 	}
 	switch err := e.lab.Run(ctx, s); {

@@ -150,6 +150,7 @@ func (e *engine) measureUse(results []*harness.Result) {
 		}
 	}
 	m.SharedByThreads = e.contract().SharedByThreads || slices.ContainsFunc(results, showsSharing)
+	m.Files = slices.ContainsFunc(results, usesFiles)
 	m.LossSignal = e.subject.LossSignal || e.Scenario.Promises(e.subject).LossNotice
 }
 

@@ -49,7 +49,7 @@ func (e *engine) planScripts() (sites []string) {
 }
 
 // plan measures the lock, records the requests of the scripts without faults, and lists the probes. It returns the
-// requests of a plain acquire, unless they vary.
+// requests of a plain acquire, unless they vary or pass through no proxy.
 func (e *engine) plan(ctx context.Context) (acquire []request, err error) {
 	if err := e.measure(ctx); err != nil {
 		return nil, err
@@ -66,10 +66,11 @@ func (e *engine) plan(ctx context.Context) (acquire []request, err error) {
 		return nil, err
 	}
 	e.noteProfile()
+	e.noteNoRequests(runs[0], "env.directory")
 	e.noteUnnamedRequests(runs)
 	e.noteRefusedCalls(runs)
 	for i, name := range sites {
-		if points, complete := e.planStep(name, ofScript(runs, name)); i == 0 && complete {
+		if points, complete := e.planStep(name, ofScript(runs, name)); i == 0 && complete && !e.Profile.Files {
 			acquire = points
 		}
 	}
@@ -181,6 +182,9 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []request
 		call.Ops = append(call.Ops, q.Op)
 	}
 	onlyNew := step.Secondary || !first && step.Repeats
+	if e.Profile.Files && step.Name == script.StepAcquire {
+		onlyNew = false // a takeover may remove a stale file by the operation with which any acquire removes a temporary one
+	}
 	aimed := e.Coverage.Requests
 	for i, at := range points {
 		known := slices.ContainsFunc(e.Calls, func(c Call) bool {
@@ -238,6 +242,9 @@ func (e *engine) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, sc
 		for f, reaction := range step.Faults(q.trigger(), e.Profile.Timing(e.Scenario.TTL.D()).Period) {
 			unanswered := f.FiresAt() == fault.Applied && q.Answered == 0
 			if unanswered || f.Effect.NeedsProtocol() && !q.Conflicts {
+				continue
+			}
+			if fault.Describe(f.Effect).Answers && q.Infallible {
 				continue
 			}
 			if fault.Describe(f.Effect).Answers && q.Opaque {

@@ -39,6 +39,9 @@ func TestMain(m *testing.M) {
 	if quirk == "noisy" {
 		fmt.Println("warning: hello")
 	}
+	if a, ok := fileLocks[quirk]; ok {
+		lockproof.Run(a)
+	}
 	if quirk == "renews silently" {
 		lockproof.RunMany(silentRenewer)
 	}

@@ -52,8 +52,8 @@ func (s *site) newEnvironment(name string, via subjects.Server) (*environment, e
 	host, port, _ := net.SplitHostPort(address) // both are empty without a server
 	e := &environment{values: map[string]string{
 		"address": address, "addresses": strings.Join(addresses, ","), "host": host, "port": port, "user": access.User,
-		"password": access.Password, "lock": s.lock, "namespace": via.Namespace, "name": name, "dir": dir, "shared": s.dir,
-		"kubeconfig": filepath.Join(dir, "kubeconfig"),
+		"password": access.Password, "lock": s.lock, "namespace": via.Namespace, "name": name, "dir": dir,
+		"shared": cmp.Or(via.Directory, s.dir), "kubeconfig": filepath.Join(dir, "kubeconfig"),
 	}}
 	tested := storeOf(s.scenario.Backend)
 	e.values["url"] = e.expand(cmp.Or(tested.url, backend.TCPPrefix+"{address}"))

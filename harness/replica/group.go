@@ -209,7 +209,7 @@ func (g *group) awaitReady(replicas ...*replica) {
 // lines them up, so the history has no fault for it, which would excuse their failures.
 func (g *group) startHeld(ready func() bool, replicas ...*replica) {
 	for _, r := range replicas {
-		if g.d.SendsRequests() {
+		if g.d.HasServer() || g.d.TracesFiles() {
 			release, err := g.d.World().Inject(fault.Fault{Effect: fault.Hold, Target: r.index}, nil)
 			if err != nil {
 				g.stop(err)
@@ -219,7 +219,11 @@ func (g *group) startHeld(ready func() bool, replicas ...*replica) {
 		}
 		r.start()
 	}
-	missing := func(r *replica) bool { return r.unconnected() && r.status().exits == 0 }
+	firstCall := g.d.Timer(2*g.probe.Profile.Work.Startup.D() + g.lease) // a program need not make any file call
+	missing := func(r *replica) bool {
+		noCall := g.d.TracesFiles() && firstCall() > 0 && len(g.d.Requests(r.index, 0)) == 0
+		return (noCall || r.unconnected()) && r.status().exits == 0
+	}
 	for left := g.d.Timer(g.startLimit()); left() > 0 && g.d.Sleep(20*time.Millisecond); { // a connection is no event
 		g.scan()
 		if ready() && !slices.ContainsFunc(replicas, missing) {

@@ -32,7 +32,7 @@ func (g *group) firstRun() {
 	g.until(longestWatch, func() bool {
 		waits := queued || contender.status().asked > since
 		steady := waits && victim.status().asked > since
-		return !g.d.SendsRequests() || exited() || steady
+		return !g.d.HasServer() || exited() || steady
 	})
 	for range firstUnits { // a load may have run out, or the pattern match only at the start
 		working := g.progressed(victim, contender)
@@ -135,6 +135,8 @@ var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RE
 // One request is enough if it asks for a lease, and if that is refused, it outweighs all heartbeats.
 func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 	switch {
+	case len(requests) > 0 && requests[0].File: // a lock may consist of several files
+		return ""
 	case slices.ContainsFunc(requests, func(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }):
 		return `^(get|create|update|patch|delete) leases `
 	case slices.ContainsFunc(polls, func(q wire.Request) bool { return isKeptWaiting(q) && lockFunction.MatchString(q.Text) }):

@@ -204,8 +204,8 @@ func (r *replica) note(e history.Event) {
 func (r *replica) status() state {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.d.SendsRequests() {
-		r.state.asked = r.state.started
+	if !r.d.HasServer() {
+		r.state.asked = max(r.state.asked, r.state.started)
 	}
 	return r.state
 }
@@ -227,7 +227,7 @@ func (r *replica) runs() bool {
 }
 
 // unconnected reports whether r has a proxy, and has not used it.
-func (r *replica) unconnected() bool { return r.d.SendsRequests() && !r.host.Connected() }
+func (r *replica) unconnected() bool { return r.d.HasServer() && !r.host.Connected() }
 
 func setupError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", harness.ErrSetup, fmt.Sprintf(format, args...))

@@ -65,7 +65,7 @@ func (c *classifier) attempts(q wire.Request) bool {
 		isLock := oldLock.MatchString(q.Op) && c.ofLock.String() != "" && c.namesLock(q)
 		return kubernetesWrite.MatchString(q.Op) && !notWork.MatchString(q.Op) && !isLock
 	}
-	if q.Background {
+	if q.Background || q.File { // a lock file is often named after the work
 		return false
 	}
 	return c.request.MatchString(q.Text) || c.pattern.MatchString(q.Text) || c.matchesReply(q)

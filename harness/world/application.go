@@ -35,7 +35,7 @@ func (in *incarnation) Start(command, env []string, onLine func(string)) (*live.
 	}
 	p.mu.Lock() // the program's first request may fire a fault
 	defer p.mu.Unlock()
-	process, err := live.StartProgram(command, env, onLine)
+	process, err := in.slot.files.StartProgram(command, env, onLine)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,10 @@ func (in *incarnation) Connected() bool {
 // Direct implements Host.
 func (in *incarnation) Direct() subjects.Server {
 	s := in.slot
-	return subjects.Server{Addresses: backend.Addresses(s.run.instance, s.index), Namespace: s.run.namespace, Credentials: s.access}
+	return subjects.Server{
+		Addresses: backend.Addresses(s.run.instance, s.index), Directory: backend.Directory(s.run.instance),
+		Namespace: s.run.namespace, Credentials: s.access,
+	}
 }
 
 // replicaTarget is like target, for a Host.
@@ -65,7 +68,7 @@ func (s *slot) replicaTarget() live.Client {
 			}
 		}
 	}
-	c := live.Client{Proxies: s.proxies, Clock: &s.program, Terminate: signal((*live.Process).Terminate), Restart: func() {}}
+	c := live.Client{Proxies: s.proxies, Files: s.files, Clock: &s.program, Terminate: signal((*live.Process).Terminate), Restart: func() {}}
 	c.KillMain = signal(func(p *live.Process) { _ = p.Orphan() }) // checkReplica has ruled out its error
 	c.Crash = func() {
 		s.current.client.Crash() // the machine never changes

@@ -7,6 +7,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -33,14 +34,30 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
 	direct, own := !slices.Contains(listed, fault.Partition), External(subject)
+	unseen := direct && !traceable(subject)
 	return live.Lacks{
 		live.Proxies:        direct,
 		live.Outages:        direct,
 		live.Link:           direct && own,
-		live.RequestLog:     direct && own,
+		live.Gate:           unseen,
+		live.RequestLog:     unseen && own,
+		live.WireProtocol:   direct && own,
 		live.Duplicates:     own && !k.Protocol.Repeats(),
 		live.Denials:        own && k.Protocol != live.HTTP1,
 		live.ServerRestarts: k.Restarts == nil || !k.Restarts(),
 		live.Failovers:      !slices.Contains(listed, fault.StoreFailover),
 	}, err
+}
+
+// traceable reports whether the file calls of a subject can be traced on this host.
+func traceable(s subjects.Subject) bool {
+	return (s.Program != nil || s.Application != nil) && filecall.Available() == nil
+}
+
+// tracesFiles reports whether the requests of the run are the calls on its directory. Tracing slows a program down,
+// so a benchmark or a random run does without, unless its faults need it.
+func (l *liveRun) tracesFiles() bool {
+	atCalls := func(f fault.Fault) bool { return f.AtRequest() || f.Effect == fault.Hold }
+	needed := l.Scenario.Probe != nil || slices.ContainsFunc(l.Scenario.Plan, atCalls)
+	return needed && backend.Directory(l.instance) != "" && traceable(l.Subject)
 }

@@ -43,7 +43,7 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	l.stalls = stall.New(l.started)
 	l.stalls.WatchHost()
-	if s.instance.Address(0) != "" || !External(c.Subject) {
+	if s.instance.Address(0) != "" || !External(c.Subject) || l.tracesFiles() {
 		l.log = wire.NewLog(l.Now, c.OnRequest)
 	}
 	l.targets = live.Targets{Server: s.instance.Faults().Server(), Classify: c.Classify, CutConnections: len(c.Scenario.Plan) > 0}
@@ -111,6 +111,9 @@ func (l *Live) addProxies(s *slot) error {
 	} else {
 		s.faults.LogTo(l.log, s.index)
 	}
+	if l.tracesFiles() {
+		s.files = live.NewFiles(backend.Directory(l.instance), config)
+	}
 	for server, address := range addresses {
 		config.Server = server
 		if server > 0 {
@@ -150,7 +153,7 @@ func (s *slot) fetchCredentials(ctx context.Context) error {
 
 // target returns the parts of the client that faults act on.
 func (s *slot) target() live.Client {
-	c := live.Client{Proxies: s.proxies, Store: s.faults, Crash: func() { s.crash(nil) }}
+	c := live.Client{Proxies: s.proxies, Store: s.faults, Files: s.files, Crash: func() { s.crash(nil) }}
 	c.Restart = func() { s.run.background.Go(s.restart) } // connecting is slow, and other faults must not wait for it
 	switch subject := s.run.Subject; {
 	case subject.Application != nil:
@@ -228,6 +231,9 @@ func (l *Live) Inject(f fault.Fault, fired func()) (end func() error, err error)
 
 // Requests implements World.
 func (l *Live) Requests() *wire.Log { return l.log }
+
+// TracesFiles reports whether the requests are the clients' system calls on their shared directory.
+func (l *Live) TracesFiles() bool { return l.slots[0].files != nil }
 
 // Facts implements World.
 func (l *Live) Facts() (f Facts) {

@@ -66,7 +66,7 @@ func (in *incarnation) Open(env subjects.Env) (subjects.Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	process, err := live.StartProcess(described.Command, clockEnv...)
+	process, err := in.slot.files.StartProcess(described.Command, clockEnv...)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ type slot struct {
 	clock   *live.Clock
 	faults  *live.StoreFaults
 	proxies []*live.Proxy // one for each server; none if there is no network
+	files   *live.Files   // nil unless file calls are traced
 	// parked is set while the client waits for the next Live.Run.
 	parked bool
 	// For a subject that is a program: its process state, its credentials for the server, and the pool if it

@@ -29,7 +29,7 @@ type World interface {
 	// Inject starts or arms a fault, which lasts until end is called. fired is called when it begins, and must
 	// not block. If the world has no such fault, the error wraps errors.ErrUnsupported.
 	Inject(f fault.Fault, fired func()) (end func() error, err error)
-	// Requests returns the log of the clients' requests, or nil if they have no server or are not logged.
+	// Requests returns the log of the clients' requests, or nil if they are not logged.
 	Requests() *wire.Log
 	// Stalled returns for how long the host has failed to run the harness or a client since a time.
 	Stalled(since time.Duration) time.Duration

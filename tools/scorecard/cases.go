@@ -172,8 +172,8 @@ var cases = []realBug{
 		fixed:   version{number: "3.0.4"},
 		summary: "Release unlinks the file, so two clients can lock two files of the same name.",
 		reports: []string{"https://github.com/tox-dev/filelock/issues/27"},
-		want:    []string{"burst/no-fault/two-holders"},
-		only:    []string{"burst"},
+		want:    []string{"release/late/two-holders"},
+		only:    []string{"release/2/delay-request"},
 	},
 	{
 		id:      "R11",

@@ -82,7 +82,7 @@ var nodeLocks = []lock{
 		docs:    "https://github.com/moxystudio/node-proper-lockfile#usage",
 		bugs: []bug{{
 			Title:    "Two processes can both take over a stale lock",
-			Findings: []string{"takeover-burst/no-fault/two-holders"},
+			Findings: []string{"(acquire/late|takeover-burst/no-fault)/two-holders"},
 			Cause: "`acquireLock` finds the directory stale, removes it and creates it again, in separate steps. " +
 				"A second process that has also found it stale can remove the new one. It takes a crash, and two tries at nearly the same time.",
 			Script: "takeover_race.mjs",
