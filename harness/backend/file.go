@@ -37,7 +37,7 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 		}
 	}
 	dial := func(context.Context, string) (*Connection, error) { return connectFile(locks, baseline) }
-	return &Servers{Description: "files in a temporary directory", Directory: locks, Dial: dial, Stop: temp.Remove}, nil
+	return &Servers{Description: "files in a temporary directory", Directory: temp.Path(), Dial: dial, Stop: temp.Remove}, nil
 }
 
 func attachFile(_ context.Context, s subjects.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {

@@ -88,7 +88,7 @@ type Servers struct {
 	Description string
 	// HostPorts has the address of each server that a client talks to. It is empty without a network.
 	HostPorts []string
-	// Directory is shared by the clients in place of a server, if it is not empty.
+	// Directory, if set, takes the place of a server. The clients of each world share a new directory in it.
 	Directory string
 	// Dial implements Connect. If it is nil, a Connection has only Access.
 	Dial   func(ctx context.Context, via string) (*Connection, error)

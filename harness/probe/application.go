@@ -146,6 +146,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	e.add(script.Probe{Script: replica.InTurn})
 	e.add(script.Probe{Script: replica.Together})
 	plan(calm)
+	e.noteNoRequests(calm, "{shared}")
 	if err := e.selectEntries(); err != nil {
 		return err
 	}
@@ -266,7 +267,6 @@ func (e *engine) planLeader(calm *harness.Result) {
 		starting = append(starting, leading...)
 	}
 	e.addSupported(calm, append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting))...))
-	e.noteNoRequests(calm, "{shared}")
 	if len(calm.Requests) > 0 && !work.Leader.Lock {
 		e.noteNotTested("faults at renewals", "the leader was not seen to send any")
 	}

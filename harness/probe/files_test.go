@@ -2,6 +2,7 @@ package probe_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -88,6 +89,23 @@ func TestFileCallsShowRaceOfApplication(t *testing.T) {
 	wantVerdict(t, s, verdict.Violation)
 	if s.Incomplete != "" {
 		t.Error(s.Incomplete)
+	}
+}
+
+// A lock may have one file for all names. Probes that ran side by side in one directory would block each other.
+func TestFileCallsOfProbesAreApart(t *testing.T) {
+	needTracing(t)
+	lab := &harness.Lab{Backends: []backend.Kind{backend.None()}}
+	defer lab.Close()
+	dirs, booted := map[string]bool{}, errors.New("booted")
+	s := harness.Script{Subject: fileLock(t, "pid link"), Scenario: scenario.Scenario{Subject: "exec:test", Backend: "none"}.WithDefaults(), Cold: true}
+	s.Play = func(*harness.Driver) error { return nil }
+	s.Boot = func(m world.Machine) (world.Client, error) {
+		dirs[m.Env().Server.Directory] = true
+		return nil, booted
+	}
+	if err := errors.Join(lab.Run(t.Context(), s), lab.Run(t.Context(), s)); len(dirs) != 2 {
+		t.Errorf("two worlds have the directories %v: %v", dirs, err)
 	}
 }
 

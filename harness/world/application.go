@@ -54,7 +54,7 @@ func (in *incarnation) Connected() bool {
 func (in *incarnation) Direct() subjects.Server {
 	s := in.slot
 	return subjects.Server{
-		Addresses: backend.Addresses(s.run.instance, s.index), Directory: backend.Directory(s.run.instance),
+		Addresses: backend.Addresses(s.run.instance, s.index), Directory: s.run.directory,
 		Namespace: s.run.namespace, Credentials: s.access,
 	}
 }

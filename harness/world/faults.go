@@ -59,5 +59,5 @@ func traceable(s subjects.Subject) bool {
 func (l *liveRun) tracesFiles() bool {
 	atCalls := func(f fault.Fault) bool { return f.AtRequest() || f.Effect == fault.Hold }
 	needed := l.Scenario.Probe != nil || slices.ContainsFunc(l.Scenario.Plan, atCalls)
-	return needed && backend.Directory(l.instance) != "" && traceable(l.Subject)
+	return needed && l.directory != "" && traceable(l.Subject)
 }

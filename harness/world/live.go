@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -38,6 +39,12 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	l := &Live{server: s, liveRun: &liveRun{
 		Config: c, instance: s.instance, namespace: s.namespace, secrets: s.secrets, choices: live.NewSyncChooser(sim.NewRandom(c.Scenario.Seed)),
 	}}
+	// Worlds run side by side, and a client that is held up may have locked its whole directory.
+	if parent := backend.Directory(s.instance); parent != "" && External(c.Subject) {
+		if l.directory, err = os.MkdirTemp(parent, ""); err != nil {
+			return nil, err
+		}
+	}
 	l.started = time.Now()
 	uptime, _ := protocol.Monotonic()
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -112,7 +119,7 @@ func (l *Live) addProxies(s *slot) error {
 		s.faults.LogTo(l.log, s.index)
 	}
 	if l.tracesFiles() {
-		s.files = live.NewFiles(backend.Directory(l.instance), config)
+		s.files = live.NewFiles(l.directory, config)
 	}
 	for server, address := range addresses {
 		config.Server = server

@@ -18,6 +18,7 @@ type liveRun struct {
 	Config
 	instance  backend.Instance
 	namespace string           // holds the run's data
+	directory string           // is shared by the clients in place of a server, or empty
 	secrets   *redact.Redactor // for messages from the server, its client library and the subject
 	choices   *live.SyncChooser
 	started   time.Time

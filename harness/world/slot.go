@@ -98,7 +98,7 @@ func (in *incarnation) openEndpoints(access subjects.Credentials) error {
 		termination.HTTP1 = l.replicaFault().AtRequest()
 	}
 	s := &in.server
-	*s = subjects.Server{Directory: backend.Directory(l.instance), Namespace: l.namespace, Lifetime: in.runtime.Context(), Credentials: access}
+	*s = subjects.Server{Directory: l.directory, Namespace: l.namespace, Lifetime: in.runtime.Context(), Credentials: access}
 	for _, p := range in.slot.proxies {
 		endpoint, err := p.NewTLSEndpoint(termination)
 		if err != nil {

@@ -82,6 +82,7 @@ func TestLockHandOff(t *testing.T) {
 			}
 			if k.Attach != nil {
 				server := subjects.Server{Address: proxied(t, opened.Address(2)), Namespace: "lockproof-target-test", Credentials: access}
+				server.Directory = backend.Directory(opened) + "/locks" // of the file store
 				store, closeStore, err := k.Attach(t.Context(), server, backend.Options{})
 				if err != nil {
 					t.Fatal(err)

@@ -134,7 +134,7 @@ func (s *server) init(r protocol.Request) protocol.Response {
 	}
 	if r.Server != nil {
 		s.env.Server = subjects.Server{
-			Address: r.Server.Address, Namespace: r.Server.Namespace,
+			Address: r.Server.Address, Directory: r.Server.Directory, Namespace: r.Server.Namespace,
 			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, PEM: r.Server.TLS},
 		}
 	}
