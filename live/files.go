@@ -37,6 +37,7 @@ func (f *Files) serve(c *filecall.Call) {
 	case muted:
 		return
 	case answered:
+		c.Fail()
 		log.Replied(id, wire.FileReply("EIO", nil))
 	default:
 		log.Delivered(id)
@@ -57,20 +58,10 @@ func (f *Files) intercept(c *filecall.Call, id wire.ID, dir Direction) fate {
 	outcome := passed
 	for _, in := range f.tap.reach(id, dir, func(in *injection) bool { return in.fate != answered || !f.tap.log.Get(id).Infallible }) {
 		waits := in.holds || in.fate == muted // the thread must not outrun the signal that kills it
-		if waits && !survives(c, in.ended) {
+		if waits && !c.Hold(in.ended) {
 			return muted
 		}
 		outcome = max(outcome, in.fate)
 	}
 	return outcome
-}
-
-// survives waits until end is closed. It returns false if the thread of c is killed first.
-func survives(c *filecall.Call, end <-chan struct{}) bool {
-	select {
-	case <-end:
-		return true
-	case <-c.Gone:
-		return false
-	}
 }

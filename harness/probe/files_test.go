@@ -99,6 +99,7 @@ func TestFileCallsOfProbesAreApart(t *testing.T) {
 	defer lab.Close()
 	dirs, booted := map[string]bool{}, errors.New("booted")
 	s := harness.Script{Subject: fileLock(t, "pid link"), Scenario: scenario.Scenario{Subject: "exec:test", Backend: "none"}.WithDefaults(), Cold: true}
+	s.Scenario.Processes = true
 	s.Play = func(*harness.Driver) error { return nil }
 	s.Boot = func(m world.Machine) (world.Client, error) {
 		dirs[m.Env().Server.Directory] = true

@@ -8,8 +8,7 @@
 // trace its own children, or gain privileges from a set-user-ID file.
 package filecall
 
-// A Handler is called for each call, on a goroutine of its own. The program's thread is held until the handler
-// returns. If that has not called Run, the call fails with EIO.
+// A Handler is called for each call, which goes on once it has returned. It may block only in Hold and Run.
 type Handler func(*Call)
 
 // A Call is a system call that the kernel has not yet executed.
@@ -20,8 +19,10 @@ type Call struct {
 	Args []string
 	// Data is the beginning of what the call writes.
 	Data string
-	// Gone is closed if the thread is killed during the call.
-	Gone <-chan struct{}
+	// Hold keeps the thread stopped until end is closed. It returns false if the thread is killed first.
+	Hold func(end <-chan struct{}) bool
+	// Fail, in place of Run, makes the call return EIO without any effect.
+	Fail func()
 	// Run executes the call and waits for its result, which the program does not get yet. ok is false if the
 	// thread was killed. It may be called once.
 	Run func() (r Result, ok bool)

@@ -96,7 +96,7 @@ func TestCallsAreDecoded(t *testing.T) {
 
 func TestFailedCallHasNoEffect(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "mkdir")
-	err := trace(t, cmd, func(*Call) {})
+	err := trace(t, cmd, func(c *Call) { c.Fail() })
 	if _, missing := os.Stat(cmd.Dir + "/dir/a"); fmt.Sprint(err) != "exit status 5" || missing == nil {
 		t.Errorf("the program ended with %v, and stat with %v", err, missing)
 	}
@@ -107,9 +107,9 @@ func TestHeldCallLetsOtherThreadsGoOn(t *testing.T) {
 	err := trace(t, exec.Command(os.Args[0], "threads"), func(c *Call) {
 		if c.Args[0] == "a" {
 			close(held)
-			<-done
+			c.Hold(done)
 		} else {
-			<-held
+			c.Hold(held)
 			defer close(done)
 		}
 		c.Run()
@@ -135,10 +135,10 @@ func TestHeldCallIsNotInterrupted(t *testing.T) {
 }
 
 func TestHeldCallEndsWithItsProcess(t *testing.T) {
-	cmd, ran := exec.Command(os.Args[0], "mkdir"), make(chan bool)
+	cmd, ran := exec.Command(os.Args[0], "mkdir"), make(chan bool, 1)
 	err := trace(t, cmd, func(c *Call) {
 		_ = cmd.Process.Kill()
-		<-c.Gone
+		c.Hold(make(chan struct{}))
 		_, ok := c.Run()
 		ran <- ok
 	})

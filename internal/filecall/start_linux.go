@@ -56,7 +56,7 @@ func Start(cmd *exec.Cmd, dir string, handle Handler, ended func(error)) error {
 	ours, theirs := os.NewFile(uintptr(pair[0]), "launcher"), os.NewFile(uintptr(pair[1]), "tracer")
 	defer ours.Close()
 	viaLauncher(cmd, theirs)
-	t := &tracer{dir: dir, handle: handle, calls: map[int]*activeCall{}, orders: make(chan func()), exited: make(chan unix.WaitStatus, 1)}
+	t := &tracer{dir: dir, handle: handle, calls: map[thread]*activeCall{}, exited: make(chan unix.WaitStatus, 1)}
 	attached := make(chan error)
 	go t.run(cmd, attached)
 	err = <-attached

@@ -3,7 +3,9 @@
 package filecall
 
 import (
+	"cmp"
 	"errors"
+	"iter"
 	"os"
 	"os/exec"
 	"runtime"
@@ -13,30 +15,27 @@ import (
 )
 
 // A tracer follows the threads of one program and its descendants. The kernel takes requests for them only from the
-// thread that has attached, so handlers send it orders.
+// thread that has attached. Handlers are coroutines of that thread, since waking another is slow on a busy host.
 type tracer struct {
 	dir    string
 	handle Handler
-	orders chan func()
 	exited chan unix.WaitStatus // gets that of the program; has room for it
-
-	// Used only by the goroutine of run.
-	calls map[int]*activeCall // by thread
-	owed  int                 // the number of handlers whose next order is awaited
+	calls  map[thread]*activeCall
 }
 
 // An activeCall is a Call whose handler has not returned.
 type activeCall struct {
-	*decoder
-	gone      chan struct{}
-	result    chan Result // has room for one; closed if there is none
-	executing bool
+	// next continues the handler until it waits: for the end of a hold, or with nil for the result. stop tells it
+	// that its thread has gone.
+	next      func() (heldUntil <-chan struct{}, waits bool)
+	stop      func()
+	heldUntil <-chan struct{}
 }
 
 const traceOptions = unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_EXITKILL |
 	unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACEVFORK | unix.PTRACE_O_TRACEEXEC
 
-// run starts cmd, reports whether it could attach, and then serves it until no thread and no handler is left.
+// run starts cmd, reports whether it could attach, and then serves it until no thread is left.
 func (t *tracer) run(cmd *exec.Cmd, attached chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -56,7 +55,7 @@ func (t *tracer) run(cmd *exec.Cmd, attached chan<- error) {
 			t.stopped(thread(id), status)
 			continue
 		}
-		t.abandon(id)
+		t.abandon(thread(id))
 		if id == program {
 			t.exited <- status
 			program = 0 // a descendant may get its ID
@@ -68,19 +67,20 @@ func (t *tracer) run(cmd *exec.Cmd, attached chan<- error) {
 // less often the longer they are quiet.
 const minPoll, maxPoll = 100 * time.Microsecond, 10 * time.Millisecond
 
-// wait carries out orders until a thread stops or exits, and returns its ID. That is negative if nothing is left to do.
+// wait returns the ID of the next thread that stops or exits, or a negative one if none is left.
 func (t *tracer) wait() (id int, status unix.WaitStatus) {
 	// These flags select what this thread traces, and leave all other children to their own exec.Cmd.
 	const traced = unix.WCLONE | unix.WNOTHREAD
-	for poll := time.Duration(0); t.owed > 0; poll = min(max(2*poll, minPoll), maxPoll) {
-		select {
-		case order := <-t.orders:
-			t.owed--
-			order()
-		case <-time.After(poll):
-		}
-		if id, _ = unix.Wait4(-1, &status, traced|unix.WNOHANG, nil); id > 0 {
+	poll := minPoll
+	for hold := t.release(); hold != nil; hold = t.release() {
+		id, _ = unix.Wait4(-1, &status, traced|unix.WNOHANG, nil)
+		if id > 0 {
 			return id, status
+		}
+		select {
+		case <-hold:
+		case <-time.After(poll):
+			poll = min(2*poll, maxPoll)
 		}
 	}
 	for {
@@ -97,14 +97,11 @@ func (t *tracer) stopped(th thread, status unix.WaitStatus) {
 	case event == unix.PTRACE_EVENT_SECCOMP:
 		t.enter(th)
 	case signal == afterCall:
-		c := t.calls[int(th)]
-		c.executing = false
-		t.owed++
-		c.result <- c.decodeResult()
+		t.advance(th)
 	case event == unix.PTRACE_EVENT_STOP && signal != unix.SIGTRAP:
 		_ = th.control(unix.PTRACE_LISTEN, 0) // the process is paused until SIGCONT
 	case event == unix.PTRACE_EVENT_EXEC:
-		t.abandon(int(th)) // another thread may have replaced the main one, whose exit is then not reported
+		t.abandon(th) // another thread may have replaced the main one, whose exit is then not reported
 		th.resume(0)
 	case event != 0:
 		th.resume(0)
@@ -120,58 +117,50 @@ func (t *tracer) enter(th thread) {
 		th.resume(0)
 		return
 	}
-	c := &activeCall{decoder: d, gone: make(chan struct{}), result: make(chan Result, 1)}
-	t.calls[int(th)] = c
-	t.owed++
-	go t.serve(c)
+	c := new(activeCall)
+	c.next, c.stop = iter.Pull(func(yield func(<-chan struct{}) bool) {
+		d.call.Hold = yield
+		d.call.Fail = func() { th.skipCall(unix.EIO) }
+		d.call.Run = func() (Result, bool) {
+			ok := yield(nil)
+			return d.decodeResult(), ok
+		}
+		t.handle(&d.call)
+	})
+	t.calls[th] = c
+	t.advance(th)
 }
 
-// serve calls the handler, and turns what that does into orders.
-func (t *tracer) serve(c *activeCall) {
-	call, ran := c.call, false
-	call.Gone = c.gone
-	call.Run = func() (Result, bool) {
-		ran = true
-		t.orders <- func() { t.execute(c) }
-		r, ok := <-c.result
-		return r, ok
+// advance continues the handler of a thread's call.
+func (t *tracer) advance(th thread) {
+	c, waits := t.calls[th], false
+	c.heldUntil, waits = c.next()
+	switch {
+	case !waits:
+		delete(t.calls, th)
+		th.resume(0)
+	case c.heldUntil == nil:
+		_ = th.control(unix.PTRACE_SYSCALL, 0) // it stops again after the call
 	}
-	t.handle(&call)
-	t.orders <- func() { t.finish(c, ran) }
 }
 
-// execute lets the kernel execute c, and stop its thread again afterwards.
-func (t *tracer) execute(c *activeCall) {
-	if t.calls[int(c.thread)] != c {
-		t.owed++ // its handler goes on at once
-		return
+// release continues the calls whose holds have ended. It returns the end of some remaining hold, or nil.
+func (t *tracer) release() (remaining <-chan struct{}) {
+	for th, c := range t.calls {
+		select {
+		case <-c.heldUntil:
+			t.advance(th)
+		default:
+		}
+		remaining = cmp.Or(remaining, c.heldUntil)
 	}
-	c.executing = true
-	_ = c.thread.control(unix.PTRACE_SYSCALL, 0)
-}
-
-// finish lets c return to the program.
-func (t *tracer) finish(c *activeCall, ran bool) {
-	if t.calls[int(c.thread)] != c {
-		return
-	}
-	delete(t.calls, int(c.thread))
-	if !ran {
-		c.thread.skipCall(unix.EIO)
-	}
-	c.thread.resume(0)
+	return remaining
 }
 
 // abandon ends the call of a thread that has gone, if it was in one.
-func (t *tracer) abandon(id int) {
-	c := t.calls[id]
-	if c == nil {
-		return
-	}
-	delete(t.calls, id)
-	close(c.gone)
-	close(c.result)
-	if c.executing {
-		t.owed++
+func (t *tracer) abandon(th thread) {
+	if c := t.calls[th]; c != nil {
+		delete(t.calls, th)
+		c.stop()
 	}
 }
