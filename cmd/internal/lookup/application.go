@@ -30,7 +30,7 @@ KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
   {lock} {namespace} {shared}     names and a directory that the replicas share
   {name} {dir} {free-port}        its own name, directory and port
 
---load finds the first {free-port} of each replica in {shared}/*/port-1.
+--load finds the first {free-port} of each replica in {dir}/../*/port-1.
 
 --ttl declares the program's lease, unless its requests state one. Work later
 than that after its last renewal is a violation, and so is work after a release.
