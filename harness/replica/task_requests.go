@@ -35,7 +35,7 @@ func (k *requestKinds) of(q wire.Request) string {
 	arguments := scriptText.ReplaceAllString(strings.TrimPrefix(q.Text, q.Op), "")
 	kind := strings.Replace(q.Op, "EVALSHA", "EVAL", 1) + ": " + outline(k.secrets.String(arguments))
 	if k.withReply && (q.Outcome() == wire.Refused || emptyReply.MatchString(q.Reply)) {
-		kind += arrow + "nothing"
+		kind += foundNothing
 	}
 	switch q.Op {
 	case "BEGIN", "MULTI":
@@ -52,6 +52,9 @@ func (k *requestKinds) of(q wire.Request) string {
 
 // scriptText matches what the log shows of a script, which it knows only if a replica has loaded it.
 var scriptText = regexp.MustCompile(`^ \(.*\)`)
+
+// foundNothing ends the kind of a request whose reply has no task.
+const foundNothing = arrow + "nothing"
 
 // emptyReply matches the usual ways to say that there is no task.
 var emptyReply = regexp.MustCompile(`^\[*(nil\b|0\b|\]|no rows)|\b[A-Z]+ 0(;|$)|^SELECT 1 \((NULL|f)\b`)
@@ -100,7 +103,8 @@ func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request,
 }
 
 // closeRequests returns the kinds of requests that a replica sends close to most runs, the closest first. distance is
-// negative for a request on the wrong side of a run. Polls are close to everything, and are told by their number.
+// negative for a request on the wrong side of a run. Polls in vain are close to everything, and are told by their number.
+// One that succeeds about once for each task counts at any distance: that is how a scheduler finds what is due.
 func closeRequests(requests []wire.Request, runs []*history.TaskRun, kinds *requestKinds, distance func(wire.Request, *history.TaskRun) time.Duration) []string {
 	const reach, maxPerRun = 5 * history.WorkSlack, 2
 	byKind := map[string][]wire.Request{}
@@ -124,7 +128,8 @@ func closeRequests(requests []wire.Request, runs []*history.TaskRun, kinds *requ
 			}
 		}
 		slices.Sort(closest)
-		if d := closest[len(closest)*2/3]; d < reach {
+		findsTasks := byKind[kind+foundNothing] != nil && len(alike) > len(runs)/2
+		if d := closest[len(closest)*2/3]; d < reach || findsTasks {
 			usual[kind] = d
 		}
 	}

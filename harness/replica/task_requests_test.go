@@ -25,13 +25,15 @@ func TestTaskRequestsAreMeasured(t *testing.T) {
 		send(300, "EVALSHA 12ab", []string{"(pop (one) set) jobs", "jobs"}[i%2], []string{"[name mail]", "[delay 0]"}[i%2])
 		runs = append(runs, &history.TaskRun{Process: new(history.Process), From: at(310), To: at(600)})
 		send(400, "EXPIRE", fmt.Sprint("job:", i+1), "1")
+		send(450, "ZRANGE", "due", "[]")
+		send(500, "ZRANGE", "due", "[mail]")
 		send(601, "MULTI", "", "OK")
 		send(602, "DEL", fmt.Sprint("job:", i+1), "QUEUED")
 		send(603, "EXEC", "", "[1]")
 	}
 	g, m := &group{journal: journal{secrets: redact.FromProcess()}}, history.TaskProfile{Ends: true}
 	g.measureRequests(&m, requests, runs)
-	if m.Claim != "EVAL 12ab: jobs" || m.Ack != "EXEC: , after DEL: job:#" {
+	if m.Claim != "ZRANGE: due\nEVAL 12ab: jobs" || m.Ack != "EXEC: , after DEL: job:#" {
 		t.Errorf("got the claim %q and the acknowledgment %q", m.Claim, m.Ack)
 	}
 }
