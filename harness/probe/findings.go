@@ -49,7 +49,7 @@ func (g *group) gravity() []int {
 
 // attachSideEffects lists a violation with a graver one that it accompanies. It keeps its own IDs.
 func attachSideEffects(groups []*group) []*group {
-	for _, g := range filter(groups, func(g *group) bool { return g.isBug() && !showsOverlap(g.symptom) }) {
+	for _, g := range filter(groups, func(g *group) bool { return g.isBug() && mayBeSideEffect(g.symptom) }) {
 		i := slices.IndexFunc(groups, func(graver *group) bool {
 			other := graver != g && graver.isBug()
 			return other && graver.accepted == g.accepted && g.accompanies(graver)
@@ -60,6 +60,11 @@ func attachSideEffects(groups []*group) []*group {
 		}
 	}
 	return groups
+}
+
+// mayBeSideEffect reports whether another symptom can explain s.
+func mayBeSideEffect(s verdict.Symptom) bool {
+	return !showsOverlap(s) && s.Kind != verdict.RanTwice && s.Kind != verdict.TakesNoTasks
 }
 
 // accompanies reports whether g has shrunk to the same probe as graver, or never shows without it.

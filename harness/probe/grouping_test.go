@@ -44,6 +44,7 @@ func drawSymptom(t *rapid.T) verdict.Symptom {
 	s := verdict.Symptom{Client: rapid.IntRange(0, 1).Draw(t, "client"), At: 1, Kind: rapid.SampledFrom([]verdict.SymptomKind{
 		verdict.TwoHolders, verdict.LeaseLost, verdict.Stuck, verdict.NotFreed, verdict.CallFails, verdict.CallHangs,
 		verdict.NeverTold, verdict.ToldLate, verdict.ExpiredGrant, verdict.LateWork, verdict.Overwrite,
+		verdict.RanTwice, verdict.TaskLost, verdict.TakesNoTasks,
 	}).Draw(t, "kind")}
 	switch rapid.IntRange(0, 7).Draw(t, "grade") {
 	case 0:
@@ -105,7 +106,8 @@ func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
 			for _, symptom := range r.Verdict.Symptoms {
 				if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
 					named := slices.ContainsFunc(f.IDs(), func(id string) bool { return namesSymptom(id, symptom.Kind) })
-					led := !showsOverlap(symptom) || f.Symptom.Kind == symptom.Kind
+					grave := showsOverlap(symptom) || symptom.Kind == verdict.RanTwice || symptom.Kind == verdict.TakesNoTasks
+					led := !grave || f.Symptom.Kind == symptom.Kind
 					alike := f.Grade == symptom.Grade && f.Symptom.Declare == symptom.Declare
 					shows := named && slices.Contains(f.Probes, r)
 					return shows && led && alike

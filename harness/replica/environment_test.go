@@ -21,7 +21,7 @@ import (
 // command, and PORTS those in its files.
 func environmentOf(t *testing.T, backendName string, a subjects.Application) map[string]string {
 	file := filepath.Join(t.TempDir(), "env")
-	script := `GIVEN="{free-port} {free-port}" PORTS=$(cat {shared}/{name}/port-* | xargs) FILES=$(ls -A "$HOME" 2>&1) KUBECONFIG_TEXT=$(cat "$KUBECONFIG") env >` + file + "; echo EADDRINUSE; false"
+	script := `GIVEN="{free-port} {free-port}" PORTS=$(cat {dir}/../{name}/port-* | xargs) FILES=$(ls -A "$HOME" 2>&1) KUBECONFIG_TEXT=$(cat "$KUBECONFIG") env >` + file + "; echo EADDRINUSE; false"
 	a.Command, a.Work = []string{"sh", "-c", script}, "tick"
 	server, err := backend.Find(nil, backend.TCPPrefix+startStore(t))
 	if err != nil {
