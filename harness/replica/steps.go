@@ -176,6 +176,9 @@ func (g *group) disturbStart(victim, contender *replica) {
 		g.startHeld(hit, contender)
 		works := g.progressed(contender)
 		g.d.Until(g.lease/4, func() bool { return g.until(0, works) })
+		if g.d.TracesFiles() { // a script may start a process for each of its calls
+			g.until(measured.Startup.D(), works)
+		}
 		return
 	case f.AtRequest():
 		g.until(g.startLimit(), hit)
