@@ -61,6 +61,9 @@ func (e *engine) planTasks(calm *harness.Result) {
 	if replica.TooShort(m) {
 		e.noteNotTested("faults during a task", "the tasks are over too soon; let each take 0.3s")
 	}
+	if !e.Profile.Permanent && m.Ends && m.Length < e.Profile.Takeover {
+		e.noteNotTested("a task that outlasts its lease", "if yours can, do a second run with such a task")
+	}
 }
 
 // noteUnseenTasks says what cannot be checked because the ends or the submissions of tasks are not seen.

@@ -137,7 +137,7 @@ func submitPattern(lines history.Events, tasks []*history.Task) *regexp.Regexp {
 				continue
 			}
 			for _, p := range patterns {
-				if m := p.FindStringSubmatch(line.Detail); m != nil && m[1] == t.ID {
+				if m := p.FindStringSubmatch(line.Detail); len(m) > 1 && m[1] == t.ID {
 					return p
 				}
 			}

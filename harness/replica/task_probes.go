@@ -17,6 +17,10 @@ const (
 	Ack   = "ack"
 )
 
+// resets is the reaction in which a partition begins with a reset of all connections. The replica's next ones are accepted
+// and later reset without an answer, as by a load balancer that has no server.
+const resets script.Reaction = "resets"
+
 // taskEffects has the effects of each step at a replica, the simplest first. Each probe needs three new processes, so
 // of the effects that look alike to a replica there is one. Only its reply shows that a request is a claim.
 var taskEffects = map[string][]fault.Effect{
@@ -61,6 +65,8 @@ func probesAtTime(f fault.Fault, step string, lease time.Duration) []script.Prob
 		p.Fault.Amount, other.Fault.Amount = int64(2*lease), int64(-2*lease)
 	case breaksConnections(f), f.Effect == fault.Crash && step == Work:
 		other.Reaction = script.Long
+	case f.Effect == fault.Partition && step == Idle:
+		other.Reaction = resets
 	default:
 		return []script.Probe{p}
 	}

@@ -156,6 +156,9 @@ func (g *group) disturbTask() {
 		g.wait(g.params().TaskMargin())
 		g.until(history.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.runs() }) // a supervisor's grace period
 		g.kill(victim)
+	case g.probe.Reaction == resets:
+		g.inject(fault.Fault{Effect: fault.Disconnect, Target: victim.index}, nil)()
+		g.wait(lasts)
 	case g.probe.Reaction == script.Long: // for longer than most clients retry
 		g.wait(history.StartupTime + 2*m.Work.Every.D())
 	case breaksConnections(f):

@@ -139,7 +139,7 @@ func TestTasksUnderFaults(t *testing.T) {
 		only, want string
 	}
 	sideBySide(t, map[string]test{
-		"correct":              {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/disconnect,claim/1,ack/1", ""},
+		"correct":              {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
 		"not at most once":     {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
 		"loses a reply":        {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
 		"needs a restart":      {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
