@@ -165,6 +165,9 @@ func (g *group) record() (*harness.Result, error) {
 		r.History = append(r.History, history.Event{At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: errSlowStart.Error()})
 	case g.probe.HasFault() && !g.fired.Load(), missedTask(r):
 		r.Outcome.Status = harness.ProbeNotReached
+	case history.StallHidesOverlap(&p, r.History):
+		const why = "the host stalled so much that two replicas may only have seemed to work in turn"
+		r.History = append(r.History, history.Event{At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: why})
 	case aimsAtTakeover(g.probe) && !slices.ContainsFunc(g.replicas[script.Contender:], worked):
 		r.Outcome.Status = harness.ProbeNoTakeover
 	}
