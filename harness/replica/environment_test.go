@@ -113,7 +113,7 @@ func TestEnvIsStoredWithoutSecrets(t *testing.T) {
 		Env: append([]string{"API_TOKEN=hunter10", "C_URL=redis://:hunter11@db/1", "B_TOKEN=hunter12{name}"}, kept...), Work: "^hunter10",
 	})
 	want := append([]string{"API_TOKEN", "C_URL=redis://:xxxxx@db/1", "B_TOKEN=xxxxx"}, kept...)
-	if !slices.Equal(a.Env, want) || a.Work != "xxxxx" {
+	if !slices.Equal(a.Env, want) || a.Work != "(xxxxx)" {
 		t.Errorf("got %q and %q", a.Env, a.Work)
 	}
 }
