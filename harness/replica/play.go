@@ -178,8 +178,10 @@ func (g *group) record() (*harness.Result, error) {
 func (g *group) addLeases(r *harness.Result) error {
 	c := g.requests
 	r.History = c.withoutFalseWork(r.History, r.Requests)
-	steady := g.measures() || r.Counters.Stalled < g.lease/3 // or a leader may have been replaced
-	if steady && takesTurns(r.History, r.Requests) {
+	steady := r.Counters.Stalled < g.lease/3 // or a leader may have been replaced
+	turns := (steady || g.measures()) && takesTurns(r.History, r.Requests)
+	filled := steady && g.probe.HasFault() && fillsIn(*g.params(), r.History)
+	if turns || filled {
 		return fmt.Errorf("%w: %w", harness.ErrSetup, ErrTakesTurns)
 	}
 	if g.measures() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/wire"
 )
@@ -48,6 +49,28 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 		return next >= 0 && units[i+next].At-former.At < usualGap*4/3
 	}
 	return !slices.ContainsFunc(turns, intrudes)
+}
+
+// fillsIn reports whether another replica has done just the units that the victim left out, in a gap too short for a takeover.
+// One worker may win every task until a fault holds it up, and the checker would take that for an overlap.
+func fillsIn(p history.Params, h history.Events) (fills bool) {
+	usual := p.Profile.Work.Every.D()
+	if p.Profile.Work.Job || usual < p.TTL/2 { // a leader works several times in a lease
+		return false
+	}
+	for _, w := range history.WorkIntervals(&p, h) {
+		for i := 1; i < len(w.Units); i++ {
+			from, to := w.Units[i-1], w.Units[i]
+			if !slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpWork && from < e.Time() && e.Time() < to }) {
+				continue
+			}
+			if w.Client != script.Victim || to-from < usual*3/2 { // both are at work
+				return false
+			}
+			fills = true
+		}
+	}
+	return fills
 }
 
 // lastAnswered returns the last request of a client that had its reply by a time, or the zero Request.

@@ -49,3 +49,18 @@ func TestTakesTurns(t *testing.T) {
 		}
 	}
 }
+
+func TestFillsIn(t *testing.T) {
+	p := history.Params{TTL: 2, Profile: &history.Profile{Work: history.Work{Every: 200}}}
+	for work, want := range map[string]bool{"a.a.b.a.a": true, "a.a.b.b.b.a": false, "a.a.b.aba": false, "a.a...a": false, "b.b.a.b.b": false} {
+		var h history.Events
+		for i, c := range work {
+			if c != '.' {
+				h = append(h, history.Event{At: int64(100 * i), Op: history.OpWork, Client: int(c - 'a')})
+			}
+		}
+		if got := fillsIn(p, h); got != want {
+			t.Errorf("%s: got %v", work, got)
+		}
+	}
+}
