@@ -172,7 +172,7 @@ func (s *Store) closeFiles() error {
 }
 
 // Get returns the current version of key, or [lock.ErrNotFound]. It reads one file
-// and takes no lock; ctx is checked only before the read.
+// and takes no lock.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.get(ctx, key)
 	return s.place.Read("get", key, record, err)
@@ -186,7 +186,7 @@ func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
 		return lock.Record{}, err
 	}
 	defer s.running.Done()
-	return s.read(key)
+	return s.readUntil(ctx, key)
 }
 
 // CompareAndSwap writes value if key's current revision is old; "" means that

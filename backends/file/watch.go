@@ -37,7 +37,7 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 	w := s.watch.join(fileName(key))
 	defer s.watch.leave(w)
 	for {
-		record, err := s.read(key)
+		record, err := s.readUntil(ctx, key)
 		if err != nil || record.Revision != after {
 			return record, err
 		}

@@ -18,10 +18,11 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// step is one step of a write, for Store.hook.
+// step is one step of a call, for Store.hook.
 type step string
 
 const (
+	stepRead    step = "read"     // a record
 	stepCreate  step = "create"   // the temporary file
 	stepWrite   step = "write"    // to the temporary file
 	stepSync    step = "sync"     // the temporary file
@@ -50,15 +51,11 @@ var errAbandoned = errors.New("abandoned")
 // transact runs change under the flock. change must call commit just before its
 // first visible step, and stop if commit fails.
 //
-// change runs in a goroutine because fsync cannot be interrupted. If ctx is done,
+// change runs in a goroutine because a file call cannot be interrupted. If ctx is done,
 // transact returns while the goroutine finishes and releases the flock. Close waits
 // for it.
 func (s *Store) transact(ctx context.Context, change func(commit func() error) (lock.Revision, error)) (lock.Revision, error) {
 	if err := s.begin(); err != nil {
-		return "", err
-	}
-	if err := s.acquire(ctx); err != nil {
-		s.running.Done()
 		return "", err
 	}
 	type result struct {
@@ -69,6 +66,10 @@ func (s *Store) transact(ctx context.Context, change func(commit func() error) (
 	done := make(chan result, 1)
 	go func() {
 		defer s.running.Done()
+		if err := s.acquire(ctx); err != nil {
+			done <- result{err: err}
+			return
+		}
 		revision, err := change(func() error {
 			if !phase.CompareAndSwap(undecided, committing) {
 				return errAbandoned
@@ -93,6 +94,24 @@ func (s *Store) transact(ctx context.Context, change func(commit func() error) (
 		return o.revision, o.err
 	default:
 		return "", fmt.Errorf("the write is still in progress and may be applied: %w", lock.CauseOf(ctx))
+	}
+}
+
+// readUntil is like read, but returns when ctx is done, even if the disk hangs. The
+// caller must have called begin.
+func (s *Store) readUntil(ctx context.Context, key string) (lock.Record, error) {
+	var record lock.Record
+	done := make(chan error, 1)
+	s.running.Go(func() {
+		var err error
+		record, err = s.read(key)
+		done <- err
+	})
+	select {
+	case err := <-done:
+		return record, err
+	case <-ctx.Done():
+		return lock.Record{}, outcome.CheckContext(ctx)
 	}
 }
 
@@ -152,6 +171,9 @@ func (s *Store) readFloor() (uint64, error) {
 func (s *Store) read(key string) (lock.Record, error) {
 	if err := s.checkDir(); err != nil {
 		return lock.Record{}, err
+	}
+	if err := s.at(stepRead); err != nil {
+		return lock.Record{}, notApplied(err)
 	}
 	name := fileName(key)
 	data, err := s.readFile(name)

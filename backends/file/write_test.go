@@ -218,3 +218,25 @@ func TestUnsafeFileSystemsAreDetected(t *testing.T) {
 		t.Error("want ErrRefused that names the setting, got", err)
 	}
 }
+
+func TestCancelWhileDiskHangs(t *testing.T) {
+	s := openTest(t, t.TempDir())
+	reached, resume := make(chan struct{}), make(chan struct{})
+	defer close(resume)
+	s.hook = func(step) error {
+		reached <- struct{}{}
+		<-resume
+		return nil
+	}
+	wait := func(ctx context.Context, key string) (lock.Record, error) { return s.Wait(ctx, key, "") }
+	for _, read := range []func(context.Context, string) (lock.Record, error){s.Get, wait} {
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			<-reached
+			cancel()
+		}()
+		if _, err := read(ctx, "k"); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v, want the context's error", err)
+		}
+	}
+}
