@@ -76,21 +76,34 @@ func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *hi
 // crashLeader returns a run in which the leader crashes, and the time of the takeover or 0.
 func crashLeader(ctx context.Context, play PlayFunc, s scenario.Scenario, m history.Profile) (*harness.Result, scenario.Duration, error) {
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: m}
-	for attempt := range attempts {
-		crash, err := play(s)
-		if errors.Is(err, world.ErrOpen) && attempt < attempts-1 {
+	var takeover scenario.Duration
+	var crashed bool
+	crash, err := playCrash(ctx, play, s, func(r *harness.Result) bool {
+		takeover, crashed = measureTakeover(m.Work, r.History)
+		return crashed
+	})
+	if err == nil && !crashed {
+		err = errors.New("the leader kept losing its lock before it could be killed. If the replicas take turns, use --task; " +
+			"if the host is busy, give it a longer lease")
+	}
+	return crash, takeover, err
+}
+
+// playCrash plays and checks s until its server starts and its crash hits, or the attempts are used up. It returns the last run.
+func playCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, hit func(*harness.Result) bool) (r *harness.Result, err error) {
+	for range attempts {
+		if r, err = play(s); errors.Is(err, world.ErrOpen) {
 			continue
 		}
 		if err != nil {
-			return nil, 0, err
+			return nil, err
 		}
-		judge(ctx, crash)
-		if takeover, crashed := measureTakeover(m.Work, crash.History); crashed {
-			return crash, takeover, nil
+		judge(ctx, r)
+		if hit(r) {
+			break
 		}
 	}
-	return nil, 0, errors.New("the leader kept losing its lock before it could be killed. If the replicas take turns, use --task; " +
-		"if the host is busy, give it a longer lease")
+	return r, err
 }
 
 // measureTakeover returns the time from the victim's last request, with which its lease began, until a successor got

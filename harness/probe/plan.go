@@ -188,7 +188,8 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []request
 	aimed := e.Coverage.Requests
 	for i, at := range points {
 		known := slices.ContainsFunc(e.Calls, func(c Call) bool {
-			sameStep := c.step.Name == step.Name && slices.Equal(c.Ops, call.Ops)
+			sameOps := slices.Equal(c.Ops, call.Ops) || at.File && sameFileCalls(c.Ops, call.Ops)
+			sameStep := c.step.Name == step.Name && sameOps
 			hasRequest := c.step.Call == step.Call && slices.Contains(c.Ops, at.Op)
 			return sameStep || onlyNew && hasRequest
 		})
@@ -203,7 +204,7 @@ func (e *engine) planStep(name string, runs []*harness.Result) (points []request
 		e.Calls = append(e.Calls, call)
 	}
 	if !complete && !step.Repeats && e.Coverage.Requests > aimed {
-		e.note(fmt.Sprintf("the requests of the step %s vary; only those that always occur were probed", call.Step))
+		e.noteNotTested(call.Step, "no fault was injected at the requests that occur only now and then")
 	}
 	return points, complete
 }
@@ -245,6 +246,9 @@ func (e *engine) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, sc
 				continue
 			}
 			if fault.Describe(f.Effect).Answers && q.Infallible {
+				continue
+			}
+			if q.File && isPassive(q.Op) && !hitsPassiveCalls(f.Effect) {
 				continue
 			}
 			if fault.Describe(f.Effect).Answers && q.Opaque {

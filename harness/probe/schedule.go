@@ -120,6 +120,9 @@ func (e *engine) record(x *entry, r *harness.Result, err error) error {
 	case unsupported:
 		e.unsupported[cmp.Or(string(x.probe.Second.Fault.Effect), x.probe.FaultName())] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
 		e.skip(x)
+		for _, alike := range filter(e.entries, e.cannotInject) { // so that they leave the count at once
+			e.queue.hurry(alike.job)
+		}
 		return nil
 	case errors.Is(err, harness.ErrSetup) && !e.simulated():
 		err = fmt.Errorf("a new client failed, although the lock worked at first; if the host is busy, try a longer ttl: %w", err)

@@ -3,7 +3,6 @@ package probe
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,26 +12,16 @@ import (
 	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
-	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // crashWorker returns a run in which a replica crashes during a task, and adds to m how long that task had to wait.
-func crashWorker(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile) (crash *harness.Result, err error) {
+func crashWorker(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile) (*harness.Result, error) {
 	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Work}, Fault: fault.Fault{Effect: fault.Crash}, Profile: *m}
-	for attempt := range attempts {
-		crash, err = play(s)
-		if errors.Is(err, world.ErrOpen) && attempt < attempts-1 {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		judge(ctx, crash)
-		if crash.Outcome.Status != harness.ProbeNotReached {
-			break
-		}
+	crash, err := playCrash(ctx, play, s, func(r *harness.Result) bool { return r.Outcome.Status != harness.ProbeNotReached })
+	if err != nil {
+		return nil, err
 	}
 	_, wait := replica.Redelivery(crash)
 	m.Takeover, m.Permanent = cmp.Or(history.Duration(wait), s.TTL), wait == 0
