@@ -280,6 +280,9 @@ func (e *engine) planLeader(calm *harness.Result) {
 		starting = append(starting, leading...)
 	}
 	e.addSupported(calm, append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting))...))
+	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
+	takeover := slices.DeleteFunc(takeoverRequests(e.samples[len(e.samples)-1]), onlyWaits)
+	e.addSupported(calm, replica.TakeoverProbes(e.startSites(takeover)))
 	if len(calm.Requests) > 0 && !work.Leader.Lock {
 		e.noteNotTested("faults at renewals", "the leader was not seen to send any")
 	}
@@ -312,6 +315,26 @@ func (e *engine) startSites(requests []wire.Request) (sites []fault.Trigger) {
 		}
 	}
 	return sites
+}
+
+func hasOp(requests []wire.Request, op string) bool {
+	return slices.ContainsFunc(requests, func(q wire.Request) bool { return q.Op == op })
+}
+
+// takeoverRequests returns the distinct requests of the contender between the leader's crash and its own first work.
+func takeoverRequests(crash *harness.Result) (requests []wire.Request) {
+	works := slices.IndexFunc(crash.History, func(e history.Event) bool { return e.Op == history.OpWork && e.Client == script.Contender })
+	if works < 0 || len(crash.Firings) == 0 {
+		return nil
+	}
+	seen := map[string]bool{}
+	for _, q := range crash.Requests {
+		between := crash.Firings[0].At < q.Sent && q.Sent < crash.History[works].Time()
+		if between && q.Client == script.Contender && !seen[q.Text] {
+			seen[q.Text], requests = true, append(requests, q)
+		}
+	}
+	return requests
 }
 
 // splitRequests returns the requests of the victim's first process before and after its first unit of work, and those

@@ -92,6 +92,15 @@ func TestFileCallsShowRaceOfApplication(t *testing.T) {
 	}
 }
 
+// The link is made atomically, so only two replicas that both remove a stale one can overlap.
+func TestFileCallsShowRaceOfApplicationsTakeover(t *testing.T) {
+	needTracing(t)
+	const program = `cd {shared}; until ln -s $$ lock; do kill -0 "$(readlink lock)" && sleep 0.3 || rm lock; done
+		while :; do echo tick; sleep 0.1; done`
+	a := &subjects.Application{Command: []string{"sh", "-c", program}, Work: "tick"}
+	wantVerdict(t, probeFiles(t, subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a}, "cuts-in"), verdict.Violation)
+}
+
 // A lock may have one file for all names. Probes that ran side by side in one directory would block each other.
 func TestFileCallsOfProbesAreApart(t *testing.T) {
 	needTracing(t)

@@ -152,6 +152,8 @@ func applicationCause(p script.Probe) string {
 	switch {
 	case p.Point.Step == replica.Starting:
 		cause += " at the start"
+	case p.Point.Step == replica.Takeover:
+		cause += " in a takeover"
 	case p.Point.Step == replica.Standby:
 		cause += " in a standby"
 	case p.Fault.Class == fault.WorkRequests:
@@ -197,6 +199,8 @@ func describeApplication(r *harness.Result, s verdict.Symptom) (title, advice st
 		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
 	case p.Fault.Effect == fault.ReplicaLag:
 		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
+	case p.Point.Step == replica.Takeover:
+		return cause + " lets two replicas work", "Replace a stale lock in one atomic request, which fails if another replica has done so first."
 	case p.Point.Step == replica.Starting:
 		return cause + " lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."
 	case p.Point.Step == replica.Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):

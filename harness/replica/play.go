@@ -81,7 +81,7 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (g *group, err err
 		return nil, err
 	}
 	g.work = g.requests.pattern
-	return g, validate(g.probe, Starting, Leader, Standby, Server)
+	return g, validate(g.probe, Starting, Takeover, Leader, Standby, Server)
 }
 
 // boot returns the replica of a machine. The world calls it once for each, in their order.

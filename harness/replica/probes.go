@@ -22,6 +22,7 @@ const (
 // The steps of InTurn, by what their fault hits: the server, or the victim in some role.
 const (
 	Starting = "starting"
+	Takeover = "takeover" // like Starting, but a dead leader has left its lock behind
 	Leader   = "leader"
 	Standby  = "standby"
 	Server   = "server"
@@ -123,6 +124,17 @@ func StartProbes(requests []fault.Trigger) (probes []script.Probe) {
 		add(i+1, fault.ResetReply, t, script.Stays)
 		t.Moment = fault.Applied
 		add(i+1, fault.Crash, t, script.Stays)
+	}
+	return probes
+}
+
+// TakeoverProbes returns the probes of a replica that is overtaken at one of the requests with which it takes a stale lock.
+func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
+	for _, p := range StartProbes(requests) {
+		if p.Reaction == script.CutsIn {
+			p.Point.Step = Takeover
+			probes = append(probes, p)
+		}
 	}
 	return probes
 }

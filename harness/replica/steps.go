@@ -21,6 +21,11 @@ func (g *group) steps() {
 		g.lineUp(victim, contender)
 		g.wait(g.takeoverLimit())
 		g.watch()
+	case g.probe.Point.Step == Takeover:
+		g.lead(g.replicas[script.Observer])
+		g.kill(g.replicas[script.Observer])
+		g.wait(withMargin(g.probe.Profile.Takeover.D()))
+		fallthrough
 	case g.probe.Point.Step == Starting:
 		g.disturbStart(victim, contender)
 		g.watch(victim)
@@ -174,11 +179,7 @@ func (g *group) disturbStart(victim, contender *replica) {
 	switch {
 	case g.probe.Reaction == script.CutsIn: // too briefly to cost the victim a lease that it has
 		g.startHeld(hit, contender)
-		works := g.progressed(contender)
-		g.d.Until(g.lease/4, func() bool { return g.until(0, works) })
-		if g.d.TracesFiles() { // a script may start a process for each of its calls
-			g.until(measured.Startup.D(), works)
-		}
+		g.awaitAttempt(contender)
 		return
 	case f.AtRequest():
 		g.until(g.startLimit(), hit)
@@ -195,5 +196,27 @@ func (g *group) disturbStart(victim, contender *replica) {
 		g.wait(g.lease / 3)
 	case worked(): // it has kept the contender out, though it never reached the server
 		g.stop(g.failure(victim, bypassed))
+	}
+}
+
+// awaitAttempt waits until r works, or has had the time for one attempt to get the lock. A script may start a process for
+// each of its file calls, so each new kind of call gives it that time again.
+func (g *group) awaitAttempt(r *replica) {
+	works, seen := g.progressed(r), map[string]bool{}
+	if !g.d.TracesFiles() {
+		g.d.Until(g.lease/4, func() bool { return g.until(0, works) })
+		return
+	}
+	advances := func() bool {
+		known := len(seen)
+		for _, q := range g.d.Requests(r.index, 0) {
+			seen[q.Op] = true
+		}
+		return works() || len(seen) > known
+	}
+	for g.until(g.lease/4+g.probe.Profile.Work.Startup.D(), advances) {
+		if works() {
+			return
+		}
 	}
 }
