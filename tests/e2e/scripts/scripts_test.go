@@ -36,7 +36,7 @@ func TestScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	bin := t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "./cmd/locksim", "./cmd/lockproof-full")
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "./cmd/locksim", "./cmd/lockbench", "./cmd/lockproof-full")
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
