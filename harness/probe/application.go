@@ -279,7 +279,7 @@ func (e *engine) planLeader(calm *harness.Result) {
 	if work.Job {
 		starting = append(starting, leading...)
 	}
-	e.addSupported(calm, append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting))...))
+	e.addSupported(calm, append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting), work.Job)...))
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
 	takeover := slices.DeleteFunc(takeoverRequests(e.samples[len(e.samples)-1]), onlyWaits)
 	e.addSupported(calm, replica.TakeoverProbes(e.startSites(takeover)))

@@ -79,26 +79,26 @@ func TestFileCallsShowRaceOfTakeover(t *testing.T) {
 	wantVerdict(t, probeFiles(t, fileLock(t, "pid link"), "A.acquire+A.crash+A.acquire/3/delay-request"), verdict.Violation)
 }
 
-// The name of the file matches the pattern of work, which must not make a standby's calls work.
 func TestFileCallsShowRaceOfApplication(t *testing.T) {
 	needTracing(t)
-	const program = `cd {shared}; while [ -e tick ] && read -r p <tick && kill -0 $p; do sleep 0.3; done; echo $$ >tick
-		while :; do echo tick; sleep 0.1; done`
-	a := &subjects.Application{Command: []string{"sh", "-c", program}, Work: "tick"}
-	s := probeFiles(t, subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a}, "cuts-in")
-	wantVerdict(t, s, verdict.Violation)
-	if s.Incomplete != "" {
-		t.Error(s.Incomplete)
+	const serve = "; while :; do echo tick; sleep 0.1; done"
+	for only, program := range map[string]string{
+		// The name of the file matches the pattern of work, which must not make a standby's calls work.
+		"cuts-in": `while [ -e tick ] && read -r p <tick && kill -0 $p; do sleep 0.3; done; echo $$ >tick` + serve,
+		// The link is made atomically, but two replicas may both remove a stale one.
+		"takeover/": `until ln -s $$ lock; do kill -0 "$(readlink lock)" && sleep 0.3 || rm lock; done` + serve,
+		// A job may lock a file that another has removed.
+		"cuts-in-and-leaves": `exec 9>lock; flock -n 9 || exit 0; echo tick; sleep 0.5; echo tick; rm -f lock`,
+	} {
+		t.Run(only, func(t *testing.T) {
+			a := &subjects.Application{Command: []string{"sh", "-c", "cd {shared}; " + program}, Work: "tick"}
+			s := probeFiles(t, subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a}, only)
+			wantVerdict(t, s, verdict.Violation)
+			if s.Incomplete != "" {
+				t.Error(s.Incomplete)
+			}
+		})
 	}
-}
-
-// The link is made atomically, so only two replicas that both remove a stale one can overlap.
-func TestFileCallsShowRaceOfApplicationsTakeover(t *testing.T) {
-	needTracing(t)
-	const program = `cd {shared}; until ln -s $$ lock; do kill -0 "$(readlink lock)" && sleep 0.3 || rm lock; done
-		while :; do echo tick; sleep 0.1; done`
-	a := &subjects.Application{Command: []string{"sh", "-c", program}, Work: "tick"}
-	wantVerdict(t, probeFiles(t, subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a}, "cuts-in"), verdict.Violation)
 }
 
 // A lock may have one file for all names. Probes that ran side by side in one directory would block each other.

@@ -112,8 +112,8 @@ func breaksConnections(f fault.Fault) bool {
 }
 
 // StartProbes returns the probes of a replica that starts. It is cut off, or at one of the given requests of its lock it
-// is overtaken, crashes, or misses the reply.
-func StartProbes(requests []fault.Trigger) (probes []script.Probe) {
+// is overtaken, crashes, or misses the reply. A job is also overtaken by a whole run of another.
+func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
 		probes = append(probes, script.Probe{Script: InTurn, Point: script.Point{Step: Starting, Index: index}, Fault: f, Reaction: r})
@@ -121,6 +121,9 @@ func StartProbes(requests []fault.Trigger) (probes []script.Probe) {
 	add(0, fault.Partition, fault.Trigger{}, script.Stays)
 	for i, t := range requests {
 		add(i+1, fault.DelayRequest, t, script.CutsIn)
+		if job {
+			add(i+1, fault.DelayRequest, t, script.CutsInAndLeaves)
+		}
 		add(i+1, fault.ResetReply, t, script.Stays)
 		t.Moment = fault.Applied
 		add(i+1, fault.Crash, t, script.Stays)
@@ -130,7 +133,7 @@ func StartProbes(requests []fault.Trigger) (probes []script.Probe) {
 
 // TakeoverProbes returns the probes of a replica that is overtaken at one of the requests with which it takes a stale lock.
 func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
-	for _, p := range StartProbes(requests) {
+	for _, p := range StartProbes(requests, false) {
 		if p.Reaction == script.CutsIn {
 			p.Point.Step = Takeover
 			probes = append(probes, p)

@@ -13,7 +13,7 @@ import (
 
 func TestProbesAreWholeProduct(t *testing.T) {
 	both, names := history.Traffic{Lock: true, Work: true}, map[string]bool{}
-	for _, p := range append(Probes(history.Work{Leader: both, Standby: both}, time.Second), StartProbes([]fault.Trigger{{Nth: 1}})...) {
+	for _, p := range append(Probes(history.Work{Leader: both, Standby: both}, time.Second), StartProbes([]fault.Trigger{{Nth: 1}}, true)...) {
 		if err := errors.Join(validate(p, Starting, Leader, Standby, Server), p.Fault.Validate()); err != nil || names[p.Name()] {
 			t.Errorf("%s is invalid or repeated: %v", p.Name(), err)
 		}

@@ -177,9 +177,13 @@ func (g *group) disturbStart(victim, contender *replica) {
 		return g.fired.Load() || victim.status().exits > 0 || leads
 	}
 	switch {
-	case g.probe.Reaction == script.CutsIn: // too briefly to cost the victim a lease that it has
+	case g.probe.Reaction == script.CutsIn, g.probe.Reaction == script.CutsInAndLeaves: // too briefly to cost the victim a lease that it has
 		g.startHeld(hit, contender)
 		g.awaitAttempt(contender)
+		if g.probe.Reaction.ContenderLeaves() && contender.status().units > 0 { // so the victim has no lease
+			g.until(g.workLimit(), func() bool { return contender.status().exits > 0 })
+			g.until(g.workLimit(), g.progressed(contender))
+		}
 		return
 	case f.AtRequest():
 		g.until(g.startLimit(), hit)
