@@ -40,7 +40,7 @@ func TestPairWithDifferentKeysHasTwoHolders(t *testing.T) {
 		l, err := v1.New(env)
 		return prefixed{l}, err
 	}
-	c := probe.Config{Only: []string{"A.acquire+B.wait"}}
+	c := probe.Config{Only: []string{"A.acquire"}} // in which the other subject makes no call
 	wantVerdict(t, run(t, v2, watchable, c), verdict.OK)
 	both, s := pair(t, v1, v2)
 	if got := ids(run(t, both, s, c), false); !slices.ContainsFunc(got, func(id string) bool { return strings.HasSuffix(id, "/two-holders") }) {

@@ -81,6 +81,10 @@ func (e *engine) plan(ctx context.Context) (acquire []request, err error) {
 	if x := e.named[script.Crashed]; x != nil && e.Profile.Permanent {
 		x.optional = false
 	}
+	// Only the contender runs the other of two subjects, and many probes do not use it.
+	if x := e.named["B.acquire+A.try"]; x != nil && e.Scenario.OtherSubject != "" {
+		x.optional = false
+	}
 	e.adoptSamples(ctx, runs)
 	return acquire, nil
 }

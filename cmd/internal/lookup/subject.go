@@ -151,7 +151,7 @@ func processSubject(s subjects.Subject, backendName string) (subjects.Subject, e
 		return s, err
 	}
 	if kind.Attach == nil {
-		return s, fmt.Errorf("--processes: backend %s has no server that other processes could connect to", backendName)
+		return s, fmt.Errorf("%s cannot run in processes: backend %s has no server that other processes could connect to", s.Name, backendName)
 	}
 	command, err := clientcmd.Line(backendName, s.Name)
 	if err != nil {
