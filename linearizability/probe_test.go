@@ -225,6 +225,7 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; outage! c0 0-10; acquire c1 10011-10012; lost c1 11000", "lease-lost"},
 	{"deadline; acquire c1 0-2000; expire c1 2000", "expired-grant"},
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant?"},
+	{"deadline; request! c1 1050; request! c1 1999; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant?"},
 	{"deadline; request! c1 1999; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant"},
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; delay! c0 0-1990", ""},
 	{"deadline; request! c1 1749; request! c1 1995; acquire c1 0-2000; expire c1 2000; delay! c0 0-1990", ""},

@@ -35,7 +35,9 @@ func leaseRetained(p *timeline.Pass) {
 }
 
 func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
-	asked := max(h.Acquire.From, p.LastRequest(h.Client, h.From).Time())
+	// An attempt may take several requests, and its lease counts from the first.
+	last := p.LastRequest(h.Client, h.From).Time()
+	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
 	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, p.Lease/3)
 	if p.Exempts(heldUp, index.ExemptDisturbed) {
