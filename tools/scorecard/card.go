@@ -102,11 +102,11 @@ func load(root string, locks []lock) (*card, error) {
 	c := &card{}
 	for _, l := range locks {
 		r := &row{
-			ID: l.id, Title: l.title, Package: l.library.name, Version: l.version.number, Language: l.library.registry.language,
-			Backend: l.library.backend, Adapter: l.adapterPath(), Application: l.application != "",
-			Usage: l.usage, Docs: l.docs, Bugs: l.bugs,
+			ID: l.ID, Title: l.Title, Package: l.Library.Name, Version: l.Version.Number, Language: l.Library.Registry.language,
+			Backend: l.Library.Backend, Adapter: l.adapterPath(), Application: l.Application != "",
+			Usage: l.Usage, Docs: l.Docs, Bugs: l.Bugs,
 		}
-		o, err := readRow(filepath.Join(root, rowsDir, l.id+".json"))
+		o, err := readRow(filepath.Join(root, rowsDir, l.ID+".json"))
 		if err != nil {
 			return nil, err
 		}
@@ -154,25 +154,25 @@ func (r *row) has(step string) bool {
 
 func (l lock) digest(root string) (_ string, err error) {
 	var adapter []byte
-	if l.subject == "" {
+	if l.Subject == "" {
 		adapter, err = os.ReadFile(filepath.Join(root, l.adapterPath()))
 	}
-	sum := sha256.Sum256(fmt.Appendln(adapter, l.subject, l.library.name, l.library.requires,
-		l.library.backend, l.version, l.version.requires, l.ttl))
+	sum := sha256.Sum256(fmt.Appendln(adapter, l.Subject, l.Library.Name, l.Library.Requires,
+		l.Library.Backend, l.Version, l.Version.Requires, l.TTL))
 	return hex.EncodeToString(sum[:8]), err
 }
 
 // adapterPath returns the place of the lock's adapter in the repository.
 func (l lock) adapterPath() string {
 	switch {
-	case l.application != "":
+	case l.Application != "":
 		return applicationScript
-	case l.subject == "":
-		return l.library.adapterFile()
-	case l.subject == "reference":
+	case l.Subject == "":
+		return l.Library.adapterFile()
+	case l.Subject == "reference":
 		return "subjects/reference"
-	case l.library.backend == simulator:
-		return "subjects/models/" + l.subject + ".go"
+	case l.Library.Backend == simulator:
+		return "subjects/models/" + l.Subject + ".go"
 	}
 	return "testbed/libraries"
 }

@@ -93,6 +93,16 @@ var (
 	}
 )
 
+// UnmarshalText sets r to the registry that a YAML file names.
+func (r *registry) UnmarshalText(name []byte) error {
+	known := map[string]*registry{"pypi": pyPI, "npm": npm, "maven": maven, "go": goModules, "program": programs}[string(name)]
+	if known == nil {
+		return fmt.Errorf("unknown registry %q; the registries are pypi, npm, maven, go and program", name)
+	}
+	*r = *known
+	return nil
+}
+
 // fetchJars copies artifacts, given as group:name:version, and their dependencies to dir/lib.
 func fetchJars(ctx context.Context, dir string, artifacts []string) error {
 	var pom strings.Builder
@@ -113,8 +123,8 @@ func fetchJars(ctx context.Context, dir string, artifacts []string) error {
 
 // fetch installs a version of a library, unless that has been done, and returns its directory.
 func (w *workspace) fetch(ctx context.Context, l library, v version) (string, error) {
-	r, dir := l.registry, filepath.Join(w.cache, l.adapter+"-"+v.number)
-	packages := slices.Concat([]string{l.name + r.pin + v.number}, l.requires, v.requires)
+	r, dir := l.Registry, filepath.Join(w.cache, l.Adapter+"-"+v.Number)
+	packages := slices.Concat([]string{l.Name + r.pin + v.Number}, l.Requires, v.Requires)
 	return dir, unlessDone(filepath.Join(dir, ".fetched"), fmt.Sprintln(packages), func() error {
 		fmt.Fprintf(os.Stderr, "installing %s\n", filepath.Base(dir))
 		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
@@ -134,8 +144,8 @@ func (w *workspace) install(ctx context.Context, l library, v version) (string, 
 	if err := w.build(ctx, l, v, dir); err != nil {
 		return "", err
 	}
-	words, err := l.registry.command(ctx, dir)
-	return execSubject(append(words, strings.Fields(v.option)...)), err
+	words, err := l.Registry.command(ctx, dir)
+	return execSubject(append(words, strings.Fields(v.Option)...)), err
 }
 
 // runScript runs a program of one source file with a version of a library, and returns its standard
@@ -153,19 +163,19 @@ func (w *workspace) runScript(ctx context.Context, l library, v version, file st
 	if err := os.WriteFile(filepath.Join(dir, name), source, 0o644); err != nil {
 		return "", err
 	}
-	return output(ctx, dir, slices.Concat([]string{"env"}, env, l.registry.script, []string{name})...)
+	return output(ctx, dir, slices.Concat([]string{"env"}, env, l.Registry.script, []string{name})...)
 }
 
 // adapterFile returns the path of a library's adapter, relative to the repository.
 func (l library) adapterFile() string {
-	return path.Join("adapters", "libraries", l.adapter, l.registry.adapter)
+	return path.Join("adapters", "libraries", l.Adapter, l.Registry.adapter)
 }
 
 // build copies the kit and the adapter to dir, and compiles them.
 func (w *workspace) build(ctx context.Context, l library, v version, dir string) error {
-	r, build := l.registry, l.registry.build
-	if v.standIn != "" {
-		build = append(slices.Clip(build), filepath.Join(w.root, filepath.Dir(l.adapterFile()), v.standIn))
+	r, build := l.Registry, l.Registry.build
+	if v.StandIn != "" {
+		build = append(slices.Clip(build), filepath.Join(w.root, filepath.Dir(l.adapterFile()), v.StandIn))
 	}
 	kit, err1 := os.ReadFile(filepath.Join(w.root, "adapters", r.kit))
 	adapter, err2 := os.ReadFile(filepath.Join(w.root, l.adapterFile()))

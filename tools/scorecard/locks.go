@@ -1,47 +1,58 @@
 package main
 
 import (
-	"slices"
+	"bytes"
+	"embed"
+	"fmt"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// applicationScript installs and probes the applications.
+	applicationScript = "examples/singleton/run.sh"
+	// simulator is the backend of the models.
+	simulator = "sim"
 )
 
 // A library is a published lock library.
 type library struct {
-	adapter  string // its directory in adapters/libraries
-	registry *registry
-	name     string   // in the registry
-	requires []string // pinned packages that every version is installed with
-	backend  string   // a value of --backend
+	Adapter  string // its directory in adapters/libraries
+	Registry *registry
+	Name     string   // in the registry
+	Requires []string // pinned packages that every version is installed with
+	Backend  string   // a value of --backend
 }
 
 // A version is a release of a library, and a way to use it.
 type version struct {
-	number   string
-	option   string   // arguments of the adapter
-	requires []string // pinned packages that only this version needs
-	standIn  string   // a Java file beside the adapter that replaces a class which no longer loads
+	Number   string
+	Option   string   // arguments of the adapter
+	Requires []string // pinned packages that only this version needs
+	StandIn  string   `yaml:"stand_in"` // a Java file beside the adapter that replaces a class which no longer loads
 }
 
-func (v version) String() string { return strings.TrimSpace(v.number + " " + v.option) }
+func (v version) String() string { return strings.TrimSpace(v.Number + " " + v.Option) }
 
 // A lock is a version of a library, or a subject of the commands, as it is tested.
 type lock struct {
-	id      string
-	title   string
-	library library
-	version version
-	// subject is the value of --subject for a lock that is linked into the commands. Its library is
+	ID      string
+	Title   string
+	Library library
+	Version version
+	// Subject is the value of --subject for a lock that is linked into the commands. Its library is
 	// installed only for the scripts.
-	subject string
-	// application is the name of an unmodified program in examples/singleton/run.sh, which has no adapter.
-	application string
-	// ttl is the value of --ttl for the probes, if the library or its server cannot have the default.
-	ttl string
-	// only has the values of --only, if not all probes are run.
-	only []string
-	// usage says how the adapter uses the library, and docs is the URL of the advice that it follows.
-	usage, docs string
-	bugs        []bug
+	Subject string
+	// Application is the name of an unmodified program in examples/singleton/run.sh, which has no adapter.
+	Application string
+	// TTL is the value of --ttl for the probes, if the library or its server cannot have the default.
+	TTL string
+	// Only has the values of --only, if not all probes are run.
+	Only []string
+	// Usage says how the adapter uses the library, and Docs is the URL of the advice that it follows.
+	Usage, Docs string
+	Bugs        []bug
 }
 
 // A bug is the cause of one or more violations. Text may have `code` in backquotes.
@@ -70,18 +81,36 @@ const (
 	undocumented status = "undocumented" // we found it in neither
 )
 
-var locks = slices.Concat(javaLocks, pythonLocks, nodeLocks, goLocks, referenceLocks(), applications, modelLocks)
+//go:embed rows/*.yaml cases.yaml
+var definitions embed.FS
 
-// referenceLocks returns the rows of package lock.
-func referenceLocks() []lock {
-	var rows []lock
-	for _, backend := range []string{"dynamodb", "kubernetes", "nats"} {
-		rows = append(rows, lock{
-			id: "lockproof-" + backend, title: "Lockproof", subject: "reference",
-			library: library{registry: goModules, backend: backend},
-			version: version{number: "unreleased"},
-			usage:   "The reference lock with its defaults. Unlike the other rows it declares promises, which add checks.",
-		})
+// allLocks returns the rows of the scorecard, in order.
+func allLocks() []lock {
+	return mustRead[lock]("rows/java", "rows/python", "rows/node", "rows/go", "rows/reference", "rows/applications", "rows/models")
+}
+
+func allCases() []realBug { return mustRead[realBug]("cases") }
+
+// mustRead joins the lists in the named files of definitions. It panics if a file is invalid.
+func mustRead[T any](names ...string) (all []T) {
+	for _, name := range names {
+		text, err := definitions.ReadFile(name + ".yaml")
+		if err != nil {
+			panic(err)
+		}
+		list, err := decodeList[T](text)
+		if err != nil {
+			panic(fmt.Errorf("%s.yaml: %w", name, err))
+		}
+		all = append(all, list...)
 	}
-	return rows
+	return all
+}
+
+// decodeList decodes a YAML list. An unknown key is an error.
+func decodeList[T any](text []byte) (list []T, err error) {
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true)
+	err = decoder.Decode(&list)
+	return list, err
 }

@@ -27,10 +27,10 @@
 // without what provokes the bug, and then with it. If only the second shows the bug, its last two lines begin
 // with "control:" and "reproduced:", and say what was seen.
 //
-// The rows are defined in locks_*.go. A new one needs an adapter in adapters/libraries, and a bug with a
+// The rows are defined in rows/*.yaml. A new one needs an adapter in adapters/libraries, and a bug with a
 // script and a report for each cause of a violation.
 //
-// With -real-bugs it probes the cases of cases.go instead: bugs that people reported, each in a version
+// With -real-bugs it probes the cases of cases.yaml instead: bugs that people reported, each in a version
 // that has it and in one that does not. It prints a page like results/real-bugs.md. That takes hours,
 // or half an hour with -quick, and some cases need libfaketime.
 //
@@ -85,7 +85,7 @@ func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error 
 			return fmt.Errorf("unknown step %q; the steps are probe, confirm and bench", name)
 		}
 	}
-	selected, err := choose(locks, ids, func(l lock) string { return l.id })
+	selected, err := choose(allLocks(), ids, func(l lock) string { return l.ID })
 	if err != nil {
 		return err
 	}
@@ -98,15 +98,15 @@ func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error 
 			}
 		}
 	}
-	card, err := load(w.root, locks)
+	card, err := load(w.root, allLocks())
 	if err != nil {
 		return err
 	}
 	for _, l := range selected {
-		r := card.row(l.id)
-		fmt.Printf("%s: %s\n", l.id, r.Verdict())
+		r := card.row(l.ID)
+		fmt.Printf("%s: %s\n", l.ID, r.Verdict())
 		for _, f := range r.Unconfirmed() {
-			problems = append(problems, fmt.Errorf("%s: %w: no script confirms %s", l.id, errUnexpected, f.ID))
+			problems = append(problems, fmt.Errorf("%s: %w: no script confirms %s", l.ID, errUnexpected, f.ID))
 		}
 	}
 	return errors.Join(append(problems, card.save(w.root))...)
@@ -114,25 +114,25 @@ func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error 
 
 // runStep runs a step of a row and saves its result. Unless again is set, it skips a step that has one.
 func (w *workspace) runStep(ctx context.Context, l lock, name string, again bool) error {
-	before, err := load(w.root, locks)
+	before, err := load(w.root, allLocks())
 	if err != nil {
 		return err
 	}
-	r := before.row(l.id)
+	r := before.row(l.ID)
 	r.begin()
 	if r.has(name) && !again {
 		return nil
 	}
-	fmt.Fprintf(os.Stderr, "%s: %s\n", l.id, name)
+	fmt.Fprintf(os.Stderr, "%s: %s\n", l.ID, name)
 	failure := steps[name](w, ctx, l, r)
 	if failure != nil {
-		failure = fmt.Errorf("%s: %s: %w", l.id, name, failure)
+		failure = fmt.Errorf("%s: %s: %w", l.ID, name, failure)
 	}
-	after, err := load(w.root, locks) // another run may have saved other rows meanwhile
+	after, err := load(w.root, allLocks()) // another run may have saved other rows meanwhile
 	if err != nil || ctx.Err() != nil {
 		return err
 	}
-	*after.row(l.id) = *r
+	*after.row(l.ID) = *r
 	return errors.Join(failure, after.save(w.root))
 }
 

@@ -46,7 +46,7 @@ func (w *workspace) command(ctx context.Context, l lock, name string, arguments 
 	if err != nil {
 		return nil, err
 	}
-	folder := filepath.Join(w.cache, "runs", l.id+"-"+arguments[0])
+	folder := filepath.Join(w.cache, "runs", l.ID+"-"+arguments[0])
 	if err := os.RemoveAll(folder); err != nil {
 		return nil, err
 	}
@@ -62,17 +62,17 @@ func (w *workspace) commandLine(ctx context.Context, l lock, name string, argume
 	if err != nil {
 		return nil, err
 	}
-	subject := l.subject
+	subject := l.Subject
 	switch {
-	case l.application != "":
+	case l.Application != "":
 		_, err = w.program(ctx, "lockrun")
-		return slices.Concat([]string{"env", w.path(), filepath.Join(w.root, applicationScript), l.application}, arguments[1:]), err
+		return slices.Concat([]string{"env", w.path(), filepath.Join(w.root, applicationScript), l.Application}, arguments[1:]), err
 	case subject == "":
-		subject, err = w.install(ctx, l.library, l.version)
-	case !scenario.Simulated(l.library.backend):
+		subject, err = w.install(ctx, l.Library, l.Version)
+	case !scenario.Simulated(l.Library.Backend):
 		_, err = w.program(ctx, "lockproof-full") // has the built-in locks and their stores
 	}
-	return slices.Concat([]string{program}, arguments, []string{"--backend", l.library.backend, "--subject", subject}), err
+	return slices.Concat([]string{program}, arguments, []string{"--backend", l.Library.Backend, "--subject", subject}), err
 }
 
 func (w *workspace) probeRow(ctx context.Context, l lock, r *row) (err error) {
@@ -83,10 +83,10 @@ func (w *workspace) probeRow(ctx context.Context, l lock, r *row) (err error) {
 // probe runs locksim probe on a lock.
 func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 	arguments := []string{"probe"}
-	if l.ttl != "" {
-		arguments = append(arguments, "--ttl", l.ttl)
+	if l.TTL != "" {
+		arguments = append(arguments, "--ttl", l.TTL)
 	}
-	for _, name := range l.only {
+	for _, name := range l.Only {
 		arguments = append(arguments, "--only", name)
 	}
 	text, failure := w.command(ctx, l, "locksim", arguments...)
@@ -94,8 +94,8 @@ func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 	if err != nil {
 		return nil, errors.Join(err, failure)
 	}
-	if strings.HasPrefix(l.subject, "lib:") && !strings.HasSuffix(p.Library, " "+l.version.number) {
-		return nil, fmt.Errorf("the row is for %s, but the commands have %s", l.version.number, p.Library)
+	if strings.HasPrefix(l.Subject, "lib:") && !strings.HasSuffix(p.Library, " "+l.Version.Number) {
+		return nil, fmt.Errorf("the row is for %s, but the commands have %s", l.Version.Number, p.Library)
 	}
 	p.stamp = w.stamp()
 	return p, nil
@@ -170,8 +170,8 @@ func (w *workspace) benchmark(ctx context.Context, l lock, arguments []string) (
 func (w *workspace) confirm(ctx context.Context, l lock, r *row) error {
 	r.Reproduced = map[string]string{}
 	var problems []error
-	for _, b := range l.bugs {
-		text, err := w.script(ctx, l, filepath.Join(w.root, scriptPath(l.id, b)))
+	for _, b := range l.Bugs {
+		text, err := w.script(ctx, l, filepath.Join(w.root, scriptPath(l.ID, b)))
 		if seen, ok := reproduced(text); ok && err == nil {
 			r.Reproduced[b.Script] = seen
 		} else {
@@ -199,7 +199,7 @@ func reproduced(text string) (seen string, ok bool) {
 func (w *workspace) script(ctx context.Context, l lock, file string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
 	defer cancel()
-	kind, err := backend.Find(testbed.All(), l.library.backend)
+	kind, err := backend.Find(testbed.All(), l.Library.Backend)
 	if err != nil {
 		return "", err
 	}
@@ -215,5 +215,5 @@ func (w *workspace) script(ctx context.Context, l lock, file string) (string, er
 	defer connection.Close()
 	a := connection.Access
 	env := []string{"SERVER=" + server.Address(0), "SERVER_USER=" + a.User, "SERVER_PASSWORD=" + a.Password, "SERVER_TOKEN=" + a.Token, w.path()}
-	return w.runScript(ctx, l.library, l.version, file, env)
+	return w.runScript(ctx, l.Library, l.Version, file, env)
 }

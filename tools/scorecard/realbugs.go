@@ -11,6 +11,27 @@ import (
 	"strings"
 )
 
+// A realBug is a bug of a library, with a version that has it and one that does not. Fixed is zero if there
+// is none.
+type realBug struct {
+	ID            string
+	Library       library
+	Broken, Fixed version
+	Summary       string
+	Reports       []string // URLs; none if the bug has not been reported
+	// Want has a pattern for the kind of each finding that is this bug. It is empty if the probes miss it.
+	// The findings must be violations, or with Warning at least warnings.
+	Want    []string
+	Warning bool
+	// Only has values of --only that show it, and TTL is as in lock.
+	Only []string
+	TTL  string
+	// Others explains other findings, by kind, from the library's source.
+	Others map[string]string
+	// First is the result of the first run, for a case that was chosen to test the probes. It is never updated.
+	First string
+}
+
 // A caseResult has the probes of both versions of a real bug. They are nil if err is not.
 type caseResult struct {
 	realBug
@@ -21,7 +42,7 @@ type caseResult struct {
 // runCases probes the cases with the given IDs, and prints their page. It also writes it to out, unless
 // that is empty. If quick is set, the broken versions too get only the probes that show their bugs.
 func (w *workspace) runCases(ctx context.Context, ids []string, out string, quick bool) error {
-	selected, err := choose(cases, ids, func(b realBug) string { return b.id })
+	selected, err := choose(allCases(), ids, func(b realBug) string { return b.ID })
 	if err != nil {
 		return err
 	}
@@ -45,9 +66,9 @@ func (w *workspace) runCases(ctx context.Context, ids []string, out string, quic
 
 // locks returns the broken version, and the fixed one if there is one.
 func (b realBug) locks() []lock {
-	versions := []lock{{id: b.id + "-broken", library: b.library, version: b.broken, ttl: b.ttl}}
-	if b.fixed.number != "" {
-		versions = append(versions, lock{id: b.id + "-fixed", library: b.library, version: b.fixed, ttl: b.ttl, only: b.only})
+	versions := []lock{{ID: b.ID + "-broken", Library: b.Library, Version: b.Broken, TTL: b.TTL}}
+	if b.Fixed.Number != "" {
+		versions = append(versions, lock{ID: b.ID + "-fixed", Library: b.Library, Version: b.Fixed, TTL: b.TTL, Only: b.Only})
 	}
 	return versions
 }
@@ -58,14 +79,14 @@ func (w *workspace) runCase(ctx context.Context, b realBug, quick bool) caseResu
 	runs := [2]*probeResult{1: {}} // a version that does not exist has no findings
 	for i, l := range b.locks() {
 		if quick {
-			l.only = b.only
+			l.Only = b.Only
 		}
 		p, err := w.probe(ctx, l)
 		if err == nil {
 			err = p.undecided()
 		}
 		if err != nil {
-			return caseResult{realBug: b, err: fmt.Errorf("%s: %w", l.id, err)}
+			return caseResult{realBug: b, err: fmt.Errorf("%s: %w", l.ID, err)}
 		}
 		runs[i] = p
 	}
@@ -82,7 +103,7 @@ func (p *probeResult) undecided() error {
 
 // counts reports whether a finding is grave enough to be the bug.
 func (b realBug) counts(f finding) bool {
-	return f.violates() || f.Warning && b.warning
+	return f.violates() || f.Warning && b.Warning
 }
 
 // check returns an error unless the broken version has every expected finding, and the fixed one none.
@@ -91,13 +112,13 @@ func (r caseResult) check() error {
 		return r.err
 	}
 	var problems []error
-	for _, id := range r.want {
+	for _, id := range r.Want {
 		shows := func(f finding) bool { return r.counts(f) && f.has(id) }
 		if !slices.ContainsFunc(r.inBroken.Findings, shows) {
-			problems = append(problems, fmt.Errorf("%s: %w: %s is not in the broken version", r.id, errUnexpected, id))
+			problems = append(problems, fmt.Errorf("%s: %w: %s is not in the broken version", r.ID, errUnexpected, id))
 		}
 		if slices.ContainsFunc(r.inFixed.Findings, shows) {
-			problems = append(problems, fmt.Errorf("%s: %w: %s is in the fixed version", r.id, errUnexpected, id))
+			problems = append(problems, fmt.Errorf("%s: %w: %s is in the fixed version", r.ID, errUnexpected, id))
 		}
 	}
 	return errors.Join(problems...)
@@ -123,18 +144,18 @@ func casesPage(results []caseResult, s stamp, quick bool) string {
 	}
 	fmt.Fprintf(&table, casesHeader, command, s.Date, s.Commit, runtime.NumCPU(), scope)
 	for _, r := range results {
-		fmt.Fprintf(&table, "| %s | %s | %s | %s | ", r.id, r.library.adapter, r.broken, cmp.Or(r.fixed.String(), "none"))
+		fmt.Fprintf(&table, "| %s | %s | %s | %s | ", r.ID, r.Library.Adapter, r.Broken, cmp.Or(r.Fixed.String(), "none"))
 		if r.err != nil {
 			table.WriteString("| **not run** |\n")
 			continue
 		}
 		verdict := "found in the broken version alone"
 		switch {
-		case len(r.want) == 0:
+		case len(r.Want) == 0:
 			verdict = "**missed**"
 		case r.check() != nil:
 			verdict = "**not as expected**"
-		case r.fixed.number == "":
+		case r.Fixed.Number == "":
 			verdict = "found"
 		}
 		fmt.Fprintf(&table, "%.0f | %s |\n", r.inBroken.Seconds, verdict)
@@ -145,20 +166,20 @@ func casesPage(results []caseResult, s stamp, quick bool) string {
 
 // writeSection describes a case, with all findings of both versions and what was not tested.
 func (r caseResult) writeSection(b *strings.Builder) {
-	fmt.Fprintf(b, "\n## %s: %s (%s), backend %s\n\n", r.id, r.library.name, r.library.registry.name, r.library.backend)
-	fmt.Fprintln(b, r.summary)
-	if len(r.reports) > 0 {
-		fmt.Fprintf(b, "\nReported in <%s>.\n", strings.Join(r.reports, "> and <"))
+	fmt.Fprintf(b, "\n## %s: %s (%s), backend %s\n\n", r.ID, r.Library.Name, r.Library.Registry.name, r.Library.Backend)
+	fmt.Fprintln(b, r.Summary)
+	if len(r.Reports) > 0 {
+		fmt.Fprintf(b, "\nReported in <%s>.\n", strings.Join(r.Reports, "> and <"))
 	}
-	flags := "--only " + strings.Join(r.only, " --only ")
-	if r.ttl != "" {
-		flags += " --ttl " + r.ttl
+	flags := "--only " + strings.Join(r.Only, " --only ")
+	if r.TTL != "" {
+		flags += " --ttl " + r.TTL
 	}
 	fmt.Fprintf(b, "\nShown by `%s`.\n", flags)
-	if r.first != "" {
-		fmt.Fprintf(b, "\nBefore any change: %s\n", r.first)
+	if r.First != "" {
+		fmt.Fprintf(b, "\nBefore any change: %s\n", r.First)
 	}
-	fmt.Fprintf(b, "\n| finding | probe in %s | probe in %s | cause |\n| --- | --- | --- | --- |\n", r.broken, cmp.Or(r.fixed.String(), "no fixed version"))
+	fmt.Fprintf(b, "\n| finding | probe in %s | probe in %s | cause |\n| --- | --- | --- | --- |\n", r.Broken, cmp.Or(r.Fixed.String(), "no fixed version"))
 	var listed []string
 	for _, f := range slices.Concat(r.inBroken.Findings, r.inFixed.Findings) {
 		for i, kind := range f.kinds() {
@@ -166,17 +187,17 @@ func (r caseResult) writeSection(b *strings.Builder) {
 				continue
 			}
 			listed = append(listed, kind)
-			cause, title := cmp.Or(r.others[kind], "not examined"), f.Title
-			if r.counts(f) && slices.ContainsFunc(r.want, func(pattern string) bool { return matches(pattern, kind) }) {
+			cause, title := cmp.Or(r.Others[kind], "not examined"), f.Title
+			if r.counts(f) && slices.ContainsFunc(r.Want, func(pattern string) bool { return matches(pattern, kind) }) {
 				cause = "**the reported bug**"
-			} else if f.Limitation && r.others[kind] == "" {
+			} else if f.Limitation && r.Others[kind] == "" {
 				cause = "[by design](../docs/guides/probe.md#results)"
 			}
 			if i > 0 {
 				title = "part of the finding above"
 			}
 			inFixed := "-"
-			if r.fixed.number != "" {
+			if r.Fixed.Number != "" {
 				inFixed = r.inFixed.foundBy(kind)
 			}
 			fmt.Fprintf(b, "| `%s`: %s | %s | %s | %s |\n", kind, title, r.inBroken.foundBy(kind), inFixed, cause)

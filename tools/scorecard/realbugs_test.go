@@ -24,7 +24,7 @@ func TestCaseCheck(t *testing.T) {
 		"a is not in the broken version": {runWith("c"), runWith("c")},
 		"a is in the fixed version":      {runWith("a", "b"), runWith("a")},
 	} {
-		err := caseResult{realBug: realBug{want: []string{"a", "b"}}, inBroken: runs[0], inFixed: runs[1]}.check()
+		err := caseResult{realBug: realBug{Want: []string{"a", "b"}}, inBroken: runs[0], inFixed: runs[1]}.check()
 		if errors.Is(err, errUnexpected) != (want != "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -44,7 +44,7 @@ func TestCaseNeedsPatternAndGrade(t *testing.T) {
 		{finding{ID: id, Warning: true}, true, true},
 		{finding{ID: id, Limitation: true}, true, false},
 	} {
-		b := realBug{want: []string{".*downgrade/no-fault/stuck"}, warning: c.warning}
+		b := realBug{Want: []string{".*downgrade/no-fault/stuck"}, Warning: c.warning}
 		err := caseResult{realBug: b, inBroken: &probeResult{Findings: []finding{c.f}}, inFixed: runWith()}.check()
 		if (err == nil) != c.ok {
 			t.Errorf("%+v: got error %v", c, err)
@@ -53,12 +53,12 @@ func TestCaseNeedsPatternAndGrade(t *testing.T) {
 }
 
 func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
-	found := caseResult{realBug: cases[0], inBroken: runWith("a", "b"), inFixed: runWith("b", "c")}
-	found.want, found.others = []string{"a"}, map[string]string{"b": "it is real"}
-	missed := caseResult{realBug: cases[1], inBroken: runWith(), inFixed: runWith()}
-	missed.want = nil
-	notRun := caseResult{realBug: cases[2], err: errors.New("no Java")}
-	lost := caseResult{realBug: cases[4], inBroken: runWith(), inFixed: runWith()}
+	found := caseResult{realBug: allCases()[0], inBroken: runWith("a", "b"), inFixed: runWith("b", "c")}
+	found.Want, found.Others = []string{"a"}, map[string]string{"b": "it is real"}
+	missed := caseResult{realBug: allCases()[1], inBroken: runWith(), inFixed: runWith()}
+	missed.Want = nil
+	notRun := caseResult{realBug: allCases()[2], err: errors.New("no Java")}
+	lost := caseResult{realBug: allCases()[4], inBroken: runWith(), inFixed: runWith()}
 	page := casesPage([]caseResult{found, missed, notRun, lost}, stamp{}, false)
 	for _, want := range []string{
 		"| R1 | redis-py | 2.10.6 | 3.0.1 | 12 | found in the broken version alone |",
@@ -74,7 +74,7 @@ func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
 }
 
 func TestCaseWithoutFix(t *testing.T) {
-	r := caseResult{realBug: realBug{id: "R0", library: redisson, broken: version{number: "1"}, want: []string{"a"}}, inBroken: runWith("a"), inFixed: runWith()}
+	r := caseResult{realBug: realBug{ID: "R0", Library: allCases()[0].Library, Broken: version{Number: "1"}, Want: []string{"a"}}, inBroken: runWith("a"), inFixed: runWith()}
 	page := casesPage([]caseResult{r}, stamp{}, false)
 	if len(r.locks()) != 1 || !strings.Contains(page, "| 1 | none | 12 | found |") || !strings.Contains(page, "| `probe-of-a` | - |") || strings.Contains(page, "Reported in") {
 		t.Errorf("%d versions are probed for:\n%s", len(r.locks()), page)
@@ -90,17 +90,17 @@ func TestCaseNeedsVerdict(t *testing.T) {
 }
 
 func TestCasesAreComplete(t *testing.T) {
-	for i, b := range cases {
-		if b.id != fmt.Sprint("R", i+1) || len(b.only) == 0 || len(b.reports) == 0 && b.fixed.number != "" || b.broken.String() == b.fixed.String() {
+	for i, b := range allCases() {
+		if b.ID != fmt.Sprint("R", i+1) || len(b.Only) == 0 || len(b.Reports) == 0 && b.Fixed.Number != "" || b.Broken.String() == b.Fixed.String() {
 			t.Errorf("case %d is out of order, or lacks its probes, a report or a fixed version: %+v", i+1, b)
 		}
-		for _, pattern := range b.want {
+		for _, pattern := range b.Want {
 			if matches(pattern, "") {
-				t.Errorf("%s: %q matches nothing in particular", b.id, pattern)
+				t.Errorf("%s: %q matches nothing in particular", b.ID, pattern)
 			}
 		}
-		if _, err := os.Stat(filepath.Join(root, b.library.adapterFile())); err != nil {
-			t.Errorf("%s: %v", b.id, err)
+		if _, err := os.Stat(filepath.Join(root, b.Library.adapterFile())); err != nil {
+			t.Errorf("%s: %v", b.ID, err)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 const root = "../.."
 
 func TestPagesMatchResults(t *testing.T) {
-	c, err := load(root, locks)
+	c, err := load(root, allLocks())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,18 +35,30 @@ func TestPagesMatchResults(t *testing.T) {
 }
 
 func TestBugsHaveEvidence(t *testing.T) {
-	for _, l := range locks {
-		for _, b := range l.bugs {
-			script, err := os.ReadFile(filepath.Join(root, scriptPath(l.id, b)))
+	for _, l := range allLocks() {
+		for _, b := range l.Bugs {
+			script, err := os.ReadFile(filepath.Join(root, scriptPath(l.ID, b)))
 			if err != nil || strings.Contains(strings.ToLower(string(script)), "lockproof") {
-				t.Errorf("%s: %s must exist, and use the library alone (%v)", l.id, b.Script, err)
+				t.Errorf("%s: %s must exist, and use the library alone (%v)", l.ID, b.Script, err)
 			}
 			if b.Status != undocumented && b.Source == "" {
-				t.Errorf("%s: %q is %s, but has no source", l.id, b.Title, b.Status)
+				t.Errorf("%s: %q is %s, but has no source", l.ID, b.Title, b.Status)
 			}
 			if _, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report)); err != nil {
-				t.Errorf("%s: %q has no report: %v", l.id, b.Title, err)
+				t.Errorf("%s: %q has no report: %v", l.ID, b.Title, err)
 			}
+		}
+	}
+}
+
+func TestDefinitionsAreDecodedStrictly(t *testing.T) {
+	for text, ok := range map[string]bool{
+		"- library: {registry: npm}":  true,
+		"- library: {registry: cpan}": false,
+		"- bugs: [{finding: [a]}]":    false,
+	} {
+		if _, err := decodeList[lock]([]byte(text)); (err == nil) != ok {
+			t.Errorf("%s: got error %v", text, err)
 		}
 	}
 }
@@ -85,7 +97,7 @@ func TestFoldedKindsAreNotConfirmed(t *testing.T) {
 }
 
 func TestHeadlineLeavesOutModels(t *testing.T) {
-	c, err := load(root, modelLocks)
+	c, err := load(root, mustRead[lock]("rows/models"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,17 +120,17 @@ func TestHeadlineCountsALibraryOnce(t *testing.T) {
 }
 
 func TestLoadDropsResultsOfAnotherVersion(t *testing.T) {
-	newer := locks[0]
-	newer.version.number += ".1"
-	c, err := load(root, []lock{newer, locks[1]})
+	newer := allLocks()[0]
+	newer.Version.Number += ".1"
+	c, err := load(root, []lock{newer, allLocks()[1]})
 	if err != nil || c.Rows[0].Probe != nil || c.Rows[0].Acquire != nil || c.Rows[1].Probe == nil {
 		t.Errorf("got %+v, %v", c, err)
 	}
 }
 
 func TestChangedAdapterIsMeasuredAgain(t *testing.T) {
-	changed := locks[0]
-	changed.version.option = "changed"
+	changed := allLocks()[0]
+	changed.Version.Option = "changed"
 	c, err := load(root, []lock{changed})
 	if err != nil {
 		t.Fatal(err)

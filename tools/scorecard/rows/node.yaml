@@ -1,0 +1,161 @@
+# Libraries for Node.js.
+
+- id: redis-semaphore
+  title: redis-semaphore
+  library:
+    adapter: redis-semaphore
+    registry: npm
+    name: redis-semaphore
+    requires: &ioredis
+      - ioredis@6.2.0
+      - '@ioredis/commands@2.4.0'
+      - debug@4.4.3
+      - denque@2.1.0
+      - ms@2.1.3
+      - redis-errors@1.2.0
+      - standard-as-callback@2.1.0
+    backend: redis
+  version: {number: 5.8.0, option: wait}
+  usage: '`Mutex` on ioredis, with automatic refresh and its own waiting. The holder stops when `onLockLost` is called.'
+  docs: https://github.com/swarthy/redis-semaphore#example-with-lost-lock-handling
+  bugs:
+    - title: A holder that is cut off is not told that it has lost the lock
+      findings: [renewal/any/(never-told|told-late)]
+      cause: >-
+        `onLockLost` is called only when Redis answers a refresh with a refusal. While a refresh has no answer,
+        `_processRefresh` skips the next ones, and nothing compares the time with `lockTimeout`. It takes a partition
+        without a reset that lasts longer than the lease.
+      script: silent_partition.mjs
+      status: undocumented
+      note: >-
+        The README promises the callback only when a refresh detects the loss, but does not warn of this case. In issue
+        199, about a refresh that times out, the maintainer calls connection errors out of scope, and advises the
+        `error` event of ioredis. In our test that fired only with `socketTimeout`, which is off by default.
+      report: redis-semaphore-silent-partition.md
+
+- id: redlock
+  title: redlock
+  library:
+    adapter: redlock-node
+    registry: npm
+    name: redlock
+    requires: *ioredis
+    backend: redis-quorum
+  version:
+    number: 4.2.0
+    requires: [bluebird@3.7.2]
+  usage: >-
+    `Redlock` on ioredis and three independent servers, with its default retries. Nothing extends the lock, and its
+    README describes no deadline. Version 5 has only betas.
+  docs: https://www.npmjs.com/package/redlock/v/4.2.0
+  bugs:
+    - title: While one server of three is down, nobody acquires a free lock
+      cause: >-
+        `_lock` waits for every server's reply, with no timeout, and ioredis queues a command until it has reconnected.
+        `enableOfflineQueue: false` helps if the server is down, but not if it is silent. The probes judge progress only
+        after a fault has ended.
+      script: one_server_down.mjs
+      status: reported
+      source: https://github.com/mike-marcacci/node-redlock/issues/262
+      note: That issue is about version 5. The README says that redlock does not care if a minority of servers fail.
+      report: redlock-one-server-down.md
+
+- id: etcd3
+  title: etcd3
+  library:
+    adapter: etcd3
+    registry: npm
+    name: etcd3
+    # It also needs @grpc/proto-loader 0.7, which npm installs below it. That series ended with 0.7.15.
+    requires:
+      - '@grpc/grpc-js@1.14.7'
+      - '@grpc/proto-loader@0.8.1'
+      - '@js-sdsl/ordered-map@4.4.2'
+      - '@protobufjs/aspromise@1.1.2'
+      - '@protobufjs/base64@1.1.2'
+      - '@protobufjs/codegen@2.0.5'
+      - '@protobufjs/eventemitter@1.1.1'
+      - '@protobufjs/fetch@1.1.1'
+      - '@protobufjs/float@1.0.2'
+      - '@protobufjs/path@1.1.2'
+      - '@protobufjs/pool@1.1.0'
+      - '@protobufjs/utf8@1.1.2'
+      - '@types/node@26.6.12'
+      - ansi-regex@5.0.1
+      - ansi-styles@4.3.0
+      - bignumber.js@9.3.1
+      - cliui@8.0.1
+      - cockatiel@3.2.1
+      - color-convert@2.0.1
+      - color-name@1.1.4
+      - emoji-regex@8.0.0
+      - escalade@3.2.0
+      - get-caller-file@2.0.5
+      - is-fullwidth-code-point@3.0.0
+      - lodash.camelcase@4.3.0
+      - long@5.3.2
+      - protobufjs@7.6.6
+      - require-directory@2.1.1
+      - string-width@4.2.3
+      - strip-ansi@6.0.1
+      - undici-types@8.9.0
+      - wrap-ansi@7.0.0
+      - y18n@5.0.8
+      - yargs@17.7.3
+      - yargs-parser@21.1.1
+    backend: etcd
+  version: {number: 1.1.2}
+  ttl: 2s # the server's minimum
+  usage: >-
+    An `Election` for each lock, with one campaign for each acquire. A try resigns when it sees another leader. The
+    leader stops when its campaign reports an error. Failover takes about 2s with one lock. With many, canceled watches
+    open the client's circuit breaker for 5s.
+  docs: https://microsoft.github.io/etcd3/classes/election.html
+  bugs:
+    - title: After a lost reply, a candidate waits for itself and blocks all others
+      findings: [acquire/interrupted/stuck]
+      cause: >-
+        When the client repeats the transaction that created its key, `Campaign.start` waits for all keys older than the
+        reply's revision, and not older than its own. If anything was written to etcd in between, that includes its own
+        key, whose lease it keeps renewing.
+      script: waits_for_itself.mjs
+      status: undocumented
+      note: >-
+        Not in the documentation of Election, or the issues that a search for elections found. Issue 158, which is
+        closed, has elections without a leader after a restart of etcd; we could not tell whether the cause is the same.
+      report: etcd3-waits-for-itself.md
+
+- id: proper-lockfile
+  title: proper-lockfile
+  library:
+    adapter: proper-lockfile
+    registry: npm
+    name: proper-lockfile
+    requires: [graceful-fs@4.2.11, retry@0.12.0, signal-exit@3.0.7]
+    backend: none
+  version: {number: 4.1.2}
+  ttl: 5s # the least that its README allows
+  usage: A lock directory whose time is updated in the background. The holder stops when `onCompromised` is called.
+  docs: https://github.com/moxystudio/node-proper-lockfile#usage
+  bugs:
+    - title: Two processes can both take over a stale lock
+      findings: [(acquire/late|takeover-burst/no-fault)/two-holders]
+      cause: >-
+        `acquireLock` finds the directory stale, removes it and creates it again, in separate steps. A second process
+        that has also found it stale can remove the new one. It takes a crash, and two tries at nearly the same time.
+      script: takeover_race.mjs
+      status: reported
+      source: https://github.com/moxystudio/node-proper-lockfile/issues/121
+      note: The issue was open in the copy that we read.
+      report: proper-lockfile-takeover-race.md
+    - title: A process whose clock is ahead takes a lock that is held
+      findings: [lock/clock/two-holders]
+      cause: >-
+        `isLockStale` compares the time that the holder wrote with the contender's own clock. It takes a clock that is
+        ahead by more than `stale` minus `update`, which is 5 s by default. The holder is told at its next update.
+      script: clock_skew.mjs
+      status: undocumented
+      note: >-
+        The README offers locking between machines, and does not mention clocks. A search of the issues found no report
+        of two holders; in pull request 6 the maintainer says that a clock should only be changed gradually.
+      report: proper-lockfile-clock-skew.md
