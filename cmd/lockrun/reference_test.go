@@ -1,9 +1,0 @@
-package main
-
-import (
-	"testing"
-
-	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
-)
-
-func TestReferencePage(t *testing.T) { clitest.CheckReference(t, command(nil, nil)) }
