@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -203,14 +202,14 @@ func (r *row) Warnings() []finding {
 
 // Violations returns the violations that a bug caused.
 func (r *row) Violations(b bug) []finding {
-	return r.findings(func(f finding) bool { return f.violates() && slices.ContainsFunc(b.Findings, f.has) })
+	return r.findings(func(f finding) bool { return f.violates() && slices.ContainsFunc(f.kinds(), b.shows) })
 }
 
 // FoundAs returns the IDs of the violations that a bug caused. One that was folded into another has its own.
 func (r *row) FoundAs(b bug) (ids []string) {
 	for _, f := range r.Violations(b) {
 		all := append([]string{f.ID}, f.Also...)
-		ids = append(ids, all[slices.IndexFunc(f.kinds(), b.names)])
+		ids = append(ids, all[slices.IndexFunc(f.kinds(), b.shows)])
 	}
 	return ids
 }
@@ -246,36 +245,36 @@ func (r *row) InModel() []finding {
 	return r.findings(func(f finding) bool { return r.Model() && f.violates() })
 }
 
-// Unconfirmed returns the violations of a library that no confirmed bug explains.
-func (r *row) Unconfirmed() []finding {
+// An unconfirmed is a kind of violation that no script has shown. It may have a known cause or a new one, or be false.
+type unconfirmed struct {
+	Kind string
+	// In is the finding that has the kind. Folded reports that the title and the probe of In are those of another kind.
+	In     finding
+	Folded bool
+}
+
+// Unconfirmed returns the kinds of violations that no confirmed bug lists, also those that were folded into other findings.
+func (r *row) Unconfirmed() (all []unconfirmed) {
 	if r.Model() {
 		return nil
 	}
-	confirmed := r.Confirmed()
-	return r.findings(func(f finding) bool {
-		explained := slices.ContainsFunc(confirmed, func(b bug) bool { return slices.ContainsFunc(b.Findings, f.has) })
-		return f.violates() && !explained
-	})
-}
-
-// Folded returns the kinds that the probes have folded into a confirmed violation, and that no bug names. They
-// may have another cause, or be false.
-func (r *row) Folded() (kinds []string) {
+	var seen []string
 	for _, b := range r.Confirmed() {
-		for _, f := range r.Violations(b) {
-			kinds = append(kinds, f.kinds()...)
+		seen = append(seen, b.Findings...)
+	}
+	for _, f := range r.findings(finding.violates) {
+		for i, kind := range f.kinds() {
+			if !slices.Contains(seen, kind) {
+				seen = append(seen, kind)
+				all = append(all, unconfirmed{Kind: kind, In: f, Folded: i > 0})
+			}
 		}
 	}
-	slices.Sort(kinds)
-	return slices.DeleteFunc(slices.Compact(kinds), func(kind string) bool {
-		return slices.ContainsFunc(r.Bugs, func(b bug) bool { return b.names(kind) })
-	})
+	return all
 }
 
-// names reports whether b causes findings of a kind.
-func (b bug) names(kind string) bool {
-	return slices.ContainsFunc(b.Findings, func(pattern string) bool { return matches(pattern, kind) })
-}
+// shows reports whether the script of b demonstrates a kind of violation.
+func (b bug) shows(kind string) bool { return slices.Contains(b.Findings, kind) }
 
 // kinds returns the kind of f, such as "release/late/two-holders", and of the findings folded into it.
 func (f finding) kinds() (all []string) {
@@ -284,17 +283,6 @@ func (f finding) kinds() (all []string) {
 		all = append(all, kind)
 	}
 	return all
-}
-
-// has reports whether a pattern matches one of the kinds of f.
-func (f finding) has(pattern string) bool {
-	return slices.ContainsFunc(f.kinds(), func(kind string) bool { return matches(pattern, kind) })
-}
-
-// matches reports whether a regular expression matches all of a kind. Findings are named after their shortest
-// script, so a pattern should name only the calls that a bug needs.
-func matches(pattern, kind string) bool {
-	return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(kind)
 }
 
 func (f finding) violates() bool { return !f.Limitation && !f.Warning }

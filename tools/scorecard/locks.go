@@ -58,8 +58,8 @@ type lock struct {
 // A bug is the cause of one or more violations. Text may have `code` in backquotes.
 type bug struct {
 	Title string `json:"title"`
-	// Findings are patterns for the kinds of the violations that it causes. A bug that no probe reports as a
-	// violation has none. It is counted separately.
+	// Findings are the exact kinds of the violations that Script demonstrates. If the probes report none of
+	// them, the bug is counted as missed.
 	Findings []string `json:"findings,omitempty"`
 	Cause    string   `json:"cause"`
 	// Script is a file in confirm/ID.

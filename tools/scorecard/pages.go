@@ -97,41 +97,6 @@ func (c *card) Headline() string {
 	return text + "."
 }
 
-// A group has the rows of one store.
-type group struct {
-	Store string
-	// Passed names the locks that passed, and Failed the others, with their number of bugs.
-	Passed, Failed []string
-}
-
-// ByStore groups the rows of libraries and applications.
-func (c *card) ByStore() []*group {
-	groups := map[string]*group{}
-	for _, r := range c.Rows {
-		if r.Model() {
-			continue
-		}
-		if groups[r.Store()] == nil {
-			groups[r.Store()] = &group{Store: r.Store()}
-		}
-		g := groups[r.Store()]
-		if r.Passed() {
-			g.Passed = append(g.Passed, r.Title)
-		} else if bugs := r.Shown(); len(bugs) > 0 {
-			remark := ", documented"
-			if slices.ContainsFunc(bugs, func(b bug) bool { return b.Status != documented }) {
-				remark = ""
-			}
-			g.Failed = append(g.Failed, fmt.Sprintf("%s (%d%s)", r.Title, len(bugs), remark))
-		} else {
-			g.Failed = append(g.Failed, fmt.Sprintf("%s (%s)", r.Title, r.Verdict()))
-		}
-	}
-	return slices.SortedFunc(maps.Values(groups), func(a, b *group) int {
-		return strings.Compare(strings.ToLower(a.Store), strings.ToLower(b.Store))
-	})
-}
-
 // Method returns the paragraphs that say how to read the card.
 func (*card) Method() []string {
 	return []string{
@@ -142,6 +107,10 @@ func (*card) Method() []string {
 			"Violations are counted by cause, and only if a script without Lockproof shows the same harm, and its control does not. " +
 			"Documented means that the authors warn of it, reported that their issue tracker has it, and undocumented that we found it in neither. " +
 			"A bug that is missed by probes was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
+		"The kind of a finding names a call, a class of faults and the harm, as in `release/late/two-holders`. " +
+			"A finding is attributed to a bug only if the bug's script demonstrates that kind. " +
+			"Every other kind is counted as unconfirmed, even if the probes have grouped it with a confirmed finding. " +
+			"An unconfirmed finding may have a listed cause or a new one, or be false.",
 		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
 			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
@@ -211,7 +180,7 @@ func (r *row) Verdict() string {
 		}
 	}
 	if n := len(r.Unconfirmed()); n > 0 {
-		parts = append(parts, fmt.Sprint(n, " not confirmed"))
+		parts = append(parts, fmt.Sprint(n, " unconfirmed"))
 	}
 	if n := len(r.InModel()); n > 0 {
 		parts = append(parts, humanize.Counted(n, "finding"))
@@ -219,7 +188,7 @@ func (r *row) Verdict() string {
 	if n := len(r.Missed()); n > 0 {
 		parts = append(parts, fmt.Sprint(n, " missed by probes"))
 	}
-	if n := len(r.Bugs) - len(r.Shown()); n > 0 && len(r.Unconfirmed()) == 0 {
+	if n := len(r.Bugs) - len(r.Shown()); n > 0 {
 		parts = append(parts, fmt.Sprint(n, " not reproduced"))
 	}
 	if r.overlaps() > 0 {

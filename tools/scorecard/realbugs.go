@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -227,4 +228,15 @@ func (p *probeResult) foundBy(kind string) string {
 		return "`" + f.Probe + "` (limitation)"
 	}
 	return "`" + f.Probe + "`"
+}
+
+// has reports whether a pattern matches one of the kinds of f.
+func (f finding) has(pattern string) bool {
+	return slices.ContainsFunc(f.kinds(), func(kind string) bool { return matches(pattern, kind) })
+}
+
+// matches reports whether a regular expression matches all of a kind. Findings are named after their shortest
+// script, so a pattern should name only the calls that a bug needs.
+func matches(pattern, kind string) bool {
+	return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(kind)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"html"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -28,8 +29,14 @@ func TestPagesMatchResults(t *testing.T) {
 		}
 	}
 	for _, r := range c.Rows {
-		if r.Probe == nil || len(r.Unconfirmed()) > 0 || len(r.Shown()) < len(r.Bugs) {
+		if r.Probe == nil || len(r.Shown()) < len(r.Bugs) {
 			t.Errorf("%s: violations: %s", r.ID, r.Verdict())
+		}
+		for _, u := range r.Unconfirmed() {
+			if !strings.Contains(string(files["results/scorecard.md"]), "**Unconfirmed:** `"+u.Kind) ||
+				!strings.Contains(html.UnescapeString(string(files["results/scorecard.html"])), "Unconfirmed:</b> <code>"+u.Kind) {
+				t.Errorf("%s: a page does not show %s as unconfirmed", r.ID, u.Kind)
+			}
 		}
 	}
 }
@@ -40,6 +47,11 @@ func TestBugsHaveEvidence(t *testing.T) {
 			script, err := os.ReadFile(filepath.Join(root, scriptPath(l.ID, b)))
 			if err != nil || strings.Contains(strings.ToLower(string(script)), "lockproof") {
 				t.Errorf("%s: %s must exist, and use the library alone (%v)", l.ID, b.Script, err)
+			}
+			for _, kind := range b.Findings {
+				if strings.Count(kind, "/") != 2 || strings.ContainsAny(kind, `*|(\:`) {
+					t.Errorf("%s: %q is not the exact kind of a finding", l.ID, kind)
+				}
 			}
 			if b.Status != undocumented && b.Source == "" {
 				t.Errorf("%s: %q is %s, but has no source", l.ID, b.Title, b.Status)
@@ -68,19 +80,40 @@ func TestVerdict(t *testing.T) {
 	both := []bug{{Findings: []string{"a", "b"}, Script: "s", Status: reported}}
 	seen := map[string]string{"s": "two holders"}
 	for want, r := range map[string]row{
-		"not run":                     {},
-		"none":                        {Probe: &probeResult{Verdict: "ok", Findings: violation.Findings[2:]}},
-		"1 not reproduced":            {Probe: &probeResult{Verdict: "ok"}, Bugs: both},
-		"1 missed by probes":          {Probe: &probeResult{Verdict: "ok"}, Bugs: both, Reproduced: seen},
-		"unknown":                     {Probe: &probeResult{Verdict: "unknown"}},
-		"two holders in a benchmark":  {Probe: &probeResult{Verdict: "ok"}, Failover: &timing{Overlaps: 1}},
-		"2 findings":                  {Probe: violation, Backend: simulator},
-		"2 not confirmed":             {Probe: violation, Bugs: both},
-		"1 reported":                  {Probe: violation, Bugs: both, Reproduced: seen},
-		"1 reported, 1 not confirmed": {Probe: violation, Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, Reproduced: seen},
+		"not run":                         {},
+		"none":                            {Probe: &probeResult{Verdict: "ok", Findings: violation.Findings[2:]}},
+		"1 not reproduced":                {Probe: &probeResult{Verdict: "ok"}, Bugs: both},
+		"1 missed by probes":              {Probe: &probeResult{Verdict: "ok"}, Bugs: both, Reproduced: seen},
+		"unknown":                         {Probe: &probeResult{Verdict: "unknown"}},
+		"two holders in a benchmark":      {Probe: &probeResult{Verdict: "ok"}, Failover: &timing{Overlaps: 1}},
+		"2 findings":                      {Probe: violation, Backend: simulator},
+		"2 unconfirmed, 1 not reproduced": {Probe: violation, Bugs: both},
+		"1 reported":                      {Probe: violation, Bugs: both, Reproduced: seen},
+		"1 reported, 1 unconfirmed":       {Probe: violation, Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, Reproduced: seen},
 	} {
 		if got := r.Verdict(); got != want || r.Passed() != (want == "none") {
 			t.Errorf("got %q, passed %v; want %q", got, r.Passed(), want)
+		}
+	}
+}
+
+func TestOnlyExactKindsAreConfirmed(t *testing.T) {
+	for _, c := range []struct {
+		listed string
+		found  finding
+		want   string
+	}{
+		{"A.try+pass/no-fault/stuck", finding{ID: "A.try+pass/no-fault/stuck:1"}, "1 reported"},
+		{".*/stuck", finding{ID: "acquire/late/stuck"}, "1 unconfirmed, 1 missed by probes"},
+		{"a", finding{ID: "a:1", Also: []string{"b:2", "b:3"}}, "1 reported, 1 unconfirmed"},
+		{"b", finding{ID: "a:1", Also: []string{"b:2"}}, "1 reported, 1 unconfirmed"},
+	} {
+		r := row{
+			Probe: &probeResult{Findings: []finding{c.found}},
+			Bugs:  []bug{{Findings: []string{c.listed}, Script: "s", Status: reported}}, Reproduced: map[string]string{"s": "stuck"},
+		}
+		if got := r.Verdict(); got != c.want {
+			t.Errorf("%s and %v: got %q, want %q", c.listed, c.found.kinds(), got, c.want)
 		}
 	}
 }
@@ -91,8 +124,12 @@ func TestFoldedKindsAreNotConfirmed(t *testing.T) {
 		Probe: &probeResult{Findings: []finding{{ID: "a:1", Also: []string{"b:2", "c:3", "c:4"}}}},
 		Bugs:  []bug{b}, Reproduced: map[string]string{"s": "two holders"},
 	}
-	if diff := cmp.Diff([][]string{{"b:2"}, {"a", "c"}}, [][]string{r.FoundAs(b), r.Folded()}); diff != "" {
-		t.Errorf("found as, and folded (-want +got):\n%s", diff)
+	var kinds []string
+	for _, u := range r.Unconfirmed() {
+		kinds = append(kinds, u.Kind)
+	}
+	if diff := cmp.Diff([][]string{{"b:2"}, {"a", "c"}}, [][]string{r.FoundAs(b), kinds}); diff != "" {
+		t.Errorf("found as, and unconfirmed (-want +got):\n%s", diff)
 	}
 }
 

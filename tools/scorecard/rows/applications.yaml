@@ -11,7 +11,7 @@
   docs: https://github.com/kubernetes-client/python/tree/master/kubernetes/base/leaderelection
   bugs:
     - title: A leader whose renewal gets no answer is never told to stop
-      findings: [leader/(interrupted|late)/late-work]
+      findings: [leader/interrupted/late-work]
       cause: >-
         `LeaseLock` sends its requests with no timeout, and `renew_loop` looks at `renew_deadline` only between them.
         While one hangs, `onstopped_leading` is not called, and another candidate takes the Lease.
@@ -42,7 +42,7 @@
   docs: https://github.com/etcd-io/etcd/blob/main/etcdctl/README.md#lock-options-lockname-command-arg1-arg2-
   bugs:
     - title: The command runs on after the lock is lost
-      findings: [leader/(interrupted|paused|late)/late-work]
+      findings: [leader/interrupted/late-work]
       cause: >-
         With a command, `lockUntilSignal` waits only for that to end, and does not watch its session. After an outage or
         a pause that is longer than `--ttl`, the command runs beside that of the next holder for as long as it likes.
@@ -56,7 +56,7 @@
         3.7.5.
       report: etcdctl-command-goes-on.md
     - title: A waiter whose session has expired starts its command without the lock (fixed since)
-      findings: [standby/(interrupted|paused|late)/late-work]
+      findings: [standby/paused/late-work]
       cause: '`Mutex.Lock` returns when all older keys are gone, and does not check that its own key still exists.'
       script: expired_waiter.py
       status: reported
@@ -87,7 +87,7 @@
   docs: https://developer.hashicorp.com/consul/commands/lock
   bugs:
     - title: The child runs on while Consul does not answer
-      findings: [leader/(interrupted|late)/late-work]
+      findings: [leader/interrupted/late-work]
       cause: >-
         Only a blocking query with no timeout watches the lock, and failed renewals of the session are ignored. If
         packets are dropped, the child runs beside that of the next holder, although the documentation says that it is
@@ -133,7 +133,7 @@
         a pause of more than 15 s. client-go v0.38.0 stops at once only with its new option `Recovery`.
       report: kubernetes-paused-leader.md
     - title: A leader whose Lease requests hang binds pods for 2 s after its lease
-      findings: [leader/(interrupted|late)/late-work]
+      findings: [leader/interrupted/late-work]
       cause: >-
         It gives up 12 s after its last renewal, but client-go then tries to release the Lease before it stops the work.
         That request hangs or is retried for another 5 s, and the lease is 15 s.

@@ -16,7 +16,7 @@
   docs: https://pkg.go.dev/k8s.io/client-go/tools/leaderelection
   bugs:
     - title: A leader that lost its Lease takes it back, and is never told
-      findings: [renewal/any/never-told, B\.release\+pass/after-fault/stuck]
+      findings: [renewal/any/never-told]
       cause: >-
         `renew` calls `tryAcquireOrRenew`, which also acquires a Lease that another leader has held and released
         meanwhile, so the leader's context is not canceled. It takes a pause of the leader, or a delay of the reply to
@@ -100,6 +100,7 @@
         issues found no report. Pull request 5199 expects a session to recover by locking again.
       report: etcd-mutex-orphan-key.md
     - title: A late Unlock deletes the next lock of the same session
+      findings: [release/late/two-holders]
       cause: '`Unlock` deletes the session''s key without comparing its revision.'
       script: stale_unlock.go
       status: reported
@@ -132,7 +133,7 @@
   docs: https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock
   bugs:
     - title: A holder that is cut off is not told that it has lost the lock
-      findings: [renewal/any/(never-told|told-late)]
+      findings: [renewal/any/told-late]
       cause: >-
         Only `monitorLock` closes the channel, when its blocking query returns. That query has no timeout, and `Lock`
         ignores the result of `RenewPeriodic`. If packets are dropped without a reset, the holder goes on until TCP

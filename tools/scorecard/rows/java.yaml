@@ -10,19 +10,18 @@
   docs: https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md
   bugs:
     - title: An interrupted acquire leaves a lock that is renewed for ever
-      findings: [(acquire|reentry|downgrade)/canceled/stuck, release/(late|interrupted)/stuck]
+      findings: [acquire/canceled/stuck]
       cause: >-
         If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire.
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as
-        the client lives. An interrupted reentry likewise leaves one hold too many. A finding that names a release is a
-        waiter that was interrupted just as the release woke it.
+        the client lives.
       script: ../redisson/InterruptedLock.java
       status: reported
       source: https://github.com/redisson/redisson/issues/7272
       note: Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.
       report: redisson-interrupted-lock.md
     - title: One silent connection lets a lock that is taken over another expire
-      findings: [A2\.try.*/after-fault/lease-lost, retry/any/lease-lost]
+      findings: [retry/any/lease-lost]
       cause: >-
         One `RenewalTask` renews all exclusive locks of a client, and starts a round only when the last has ended. A
         renewal is retried on the same connection, so this happens with the default settings. A reset stalls the round
@@ -40,19 +39,18 @@
   docs: https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock
   bugs:
     - title: An interrupted acquire leaves a lock that is renewed for ever
-      findings: [(acquire|reentry|downgrade)/canceled/stuck, release/(late|interrupted)/stuck]
+      findings: [acquire/canceled/stuck]
       cause: >-
         If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire.
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as
-        the client lives. An interrupted reentry likewise leaves one hold too many. A finding that names a release is a
-        waiter that was interrupted just as the release woke it.
+        the client lives.
       script: ../redisson/InterruptedLock.java
       status: reported
       source: https://github.com/redisson/redisson/issues/7272
       note: Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.
       report: redisson-interrupted-lock.md
     - title: Releasing a read lock stops the renewal of the write lock
-      findings: [.*read-in-write.*/no-fault/(lease-lost|two-holders)]
+      findings: [A.acquire+A.read-in-write+A.leave/no-fault/lease-lost, A.acquire+A.read-in-write+A.leave/no-fault/two-holders]
       cause: >-
         `RedissonReadLock.cancelExpirationRenewal` also cancels the watchdog for exclusive locks of that name and
         thread. If a writer takes and releases the read lock, its write lock expires. No fault is needed.
@@ -129,7 +127,7 @@
   docs: https://docs.spring.io/spring-integration/reference/redis.html#redis-lock-registry
   bugs:
     - title: After a failed unlock, the lock is renewed for ever
-      findings: [release/(interrupted|canceled)/stuck]
+      findings: [release/interrupted/stuck]
       cause: >-
         `removeLockKey` stops the renewal only if it has deleted the key, but `unlock` gives up the local lock in any
         case. After a connection error a second `unlock` is refused, and the renewal keeps other processes out until
@@ -141,6 +139,7 @@
         renewal found. Issue 10446 is another bug in `stopRenew`.
       report: spring-integration-failed-unlock.md
     - title: An unlock that timed out deletes the registry's next lease
+      findings: [release/late/two-holders]
       cause: >-
         `obtainLock` stores the registry's `clientId` for every lease, and the unlock script compares only that. A
         request that arrives after its call has timed out deletes a lock that the registry has taken since.
@@ -161,7 +160,7 @@
   docs: https://curator.apache.org/docs/recipes-shared-reentrant-lock
   bugs:
     - title: A thread can reenter a lock that it has lost
-      findings: [A\.reenter/after-fault/two-holders]
+      findings: [A.reenter/after-fault/two-holders]
       cause: >-
         `InterProcessMutex.internalLock` counts a reentry in memory, and the end of a session does not reset the count.
         After `LOST`, an `acquire` by the same thread succeeds although another client holds the lock. A thread that

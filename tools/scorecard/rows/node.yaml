@@ -20,7 +20,7 @@
   docs: https://github.com/swarthy/redis-semaphore#example-with-lost-lock-handling
   bugs:
     - title: A holder that is cut off is not told that it has lost the lock
-      findings: [renewal/any/(never-told|told-late)]
+      findings: [renewal/any/told-late]
       cause: >-
         `onLockLost` is called only when Redis answers a refresh with a refusal. While a refresh has no answer,
         `_processRefresh` skips the next ones, and nothing compares the time with `lockTimeout`. It takes a partition
@@ -139,7 +139,7 @@
   docs: https://github.com/moxystudio/node-proper-lockfile#usage
   bugs:
     - title: Two processes can both take over a stale lock
-      findings: [(acquire/late|takeover-burst/no-fault)/two-holders]
+      findings: [takeover-burst/no-fault/two-holders]
       cause: >-
         `acquireLock` finds the directory stale, removes it and creates it again, in separate steps. A second process
         that has also found it stale can remove the new one. It takes a crash, and two tries at nearly the same time.

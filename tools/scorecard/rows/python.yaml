@@ -19,7 +19,7 @@
   docs: https://kazoo.readthedocs.io/en/latest/api/recipe/lock.html
   bugs:
     - title: A failed try can leave its node, which blocks the lock
-      findings: [acquire/late/stuck, acquire/interrupted/stuck]
+      findings: [acquire/interrupted/stuck]
       cause: >-
         An acquire that does not get the lock deletes its node in `_best_effort_cleanup`, which tries once and ignores a
         lost connection. If the session survives, the node stays and blocks all others until that session ends.
@@ -45,7 +45,7 @@
   docs: https://pypi.org/project/nats-semaphore/
   bugs:
     - title: One failed renewal ends all renewals
-      findings: [renewal/interrupted/two-holders, retry/any/two-holders]
+      findings: [renewal/interrupted/two-holders]
       cause: >-
         `_auto_renew` catches errors outside its loop. After one renewal has timed out it logs that and sends no other,
         so the key expires under a holder that can reach the server. The timeout is 5 s, which with the default lease,
@@ -57,7 +57,7 @@
         GitHub's issues found none of this project.
       report: nats-semaphore-one-error.md
     - title: With the default memory storage, a context fails every acquire after the server restarts
-      findings: [(acquire|renewal)/server/stuck]
+      findings: [acquire/server/stuck, renewal/server/stuck]
       cause: >-
         By default the bucket is in memory, so a restart removes it. A context provisions it only on first use, and from
         then on raises `NotFoundError`, until somebody uses a new context. The script deletes the bucket in place of a
@@ -69,7 +69,7 @@
         of a copy of GitHub's issues found none of this project.
       report: nats-semaphore-lost-bucket.md
     - title: Before Python 3.12, a bug in asyncio can make an acquire miss its timeout
-      findings: [lock/any/call-hangs, .*/no-fault/call-hangs]
+      findings: [lock/any/call-hangs]
       cause: >-
         The timeout cancels the acquire once, and `asyncio.wait_for` in nats-py drops a cancellation that comes together
         with a reply. The acquire then waits until it gets the slot. The script provokes it with short timeouts and a
@@ -193,7 +193,7 @@
   docs: https://github.com/awslabs/git-remote-s3#concurrent-writes
   bugs:
     - title: A late release deletes the next holder's lock
-      findings: [release/(late|interrupted)/two-holders]
+      findings: [release/late/two-holders]
       cause: >-
         `release_lock` deletes the object without a condition. If the request arrives after the lock has gone stale and
         was taken over, it frees the new holder's lock for a third client.
@@ -204,7 +204,7 @@
         searched a copy of the issues; pull requests 44 and 67 are the nearest.
       report: git-remote-s3-late-release.md
     - title: Two clients can both take over a stale lock
-      findings: [acquire/(late|interrupted)/two-holders, takeover-burst/no-fault/two-holders]
+      findings: [acquire/late/two-holders, takeover-burst/no-fault/two-holders]
       cause: >-
         `acquire_lock` reads the lock's age and then deletes it without a condition. If another client takes it over in
         between, that client's new lock is deleted, and both hold it.
