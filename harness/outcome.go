@@ -35,6 +35,8 @@ type Outcome struct {
 	Validity time.Duration `json:"validity_ns,omitempty"`
 	// ContenderLacksDeadline reports that the contender was granted a lease without a deadline.
 	ContenderLacksDeadline bool `json:"-"`
+	// StandbyTookLock reports that the standby of an application was granted the lock after the leader's fault.
+	StandbyTookLock bool `json:"standby_took_lock,omitempty"`
 	// Manual and Closes are as in history.Profile, for the first grant.
 	Manual, Closes bool `json:"-"`
 	// Situation is the state in which the fault left the clients, if a continuation can follow.

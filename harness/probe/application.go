@@ -56,7 +56,7 @@ func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *hi
 	if err != nil {
 		return nil, err
 	}
-	mayNotBeReady := takeover == 0 && !m.Work.Job && !standbyTookLock(crash)
+	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
 	if mayNotBeReady && !strict {
 		later := *m
 		later.Work.Ready = 2 * (m.Work.Ready + history.Duration(history.StartupTime))
@@ -133,11 +133,11 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		e.notify("The measurement takes half a minute, or up to two if a crash loses a task.")
 	}
 	play := func(s scenario.Scenario) (*harness.Result, error) {
-		r, err := replica.Play(ctx, e.subject.Application, s, e.Backends, e.replicas)
-		if err == nil && s.Probe.HasFault() {
-			e.samples = append(e.samples, r)
+		r := e.player(s, assignment{Samples: 1})(ctx)
+		if r.err == nil && s.Probe.HasFault() {
+			e.samples = append(e.samples, r.result)
 		}
-		return r, err
+		return r.result, r.err
 	}
 	calm, crash, err := MeasureApplication(ctx, play, e.Scenario, e.Strict)
 	if err != nil {
@@ -177,7 +177,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
 	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
 	workers := e.workers(harness.Fresh)
-	e.queue.window.size, e.queue.window.first = float64(workers), float64(workers) // the Limiter admits probes by the host's load
+	e.queue.window.startAt(workers)
 	waves := time.Duration((len(e.selected())+workers-1)/workers + 1)
 	e.notify(fmt.Sprintf("%s will take about %s on an idle host, and several times that on a busy one. A shorter lease saves time.",
 		humanize.Counted(len(e.selected()), "probe"), (waves * each).Round(10*time.Second)))

@@ -2,7 +2,7 @@ package probe
 
 import (
 	"context"
-	"runtime"
+	"crypto/sha256"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +19,8 @@ import (
 type Config struct {
 	// Backends must contain the scenario's backend, unless that is scenario.BackendSim.
 	Backends []backend.Kind
+	// Remote, if set, plays the probes. Run then starts no server, and only plans and checks them.
+	Remote Remote
 	// Strict makes every limitation and warning a violation.
 	Strict bool
 	// Accepted lists the IDs of known findings.
@@ -66,6 +68,8 @@ type engine struct {
 	tally
 	queue     queue
 	placement harness.Placement // of a probe's first run
+	// delegated counts the jobs for the Remote, by the hash of their assignment.
+	delegated map[[sha256.Size]byte]int
 	// began is the start of the run. After deadline, if that is set, no new probe starts.
 	began, deadline time.Time
 }
@@ -108,9 +112,14 @@ const simulations = 16
 func newEngine(l labs, s scenario.Scenario, c Config) *engine {
 	e := &engine{Config: c, Summary: Summary{Scenario: s}, labs: l, catalog: newCatalog(), placement: harness.Reused, began: time.Now()}
 	e.covered, e.parts, e.announced = map[any]bool{}, map[*entry][]*entry{}, map[*failure]string{}
-	e.queue.window = newWindow(runtime.GOMAXPROCS(0), new(cpuMeter).load)
-	if e.simulated() {
-		e.queue = queue{window: window{size: simulations}, inOrder: true}
+	e.delegated = map[[sha256.Size]byte]int{}
+	switch {
+	case e.simulated():
+		e.queue.window.size, e.queue.inOrder = simulations, true
+	case c.Remote != nil:
+		e.queue.remote = c.Remote
+	default:
+		e.queue.host = newHost()
 	}
 	return e
 }
@@ -170,30 +179,31 @@ func (e *engine) progress() {
 	}
 }
 
-// maxMemory is how many bytes the processes of clients that do not share one may use together.
-const maxMemory = 1500 << 20
-
-// workers returns how many probes run side by side. Those without processes of their own are limited by the
-// rate at which the Lab starts them.
+// workers returns how many probes run side by side.
 func (e *engine) workers(at harness.Placement) int {
-	switch {
-	case e.simulated():
-		return simulations
-	case e.replicas != nil:
-		return e.replicas.Workers(e.Scenario)
-	case at == harness.Shared || e.subject.Program == nil:
-		return maxWorkers
+	if e.Remote != nil {
+		return e.Remote.Capacity()
 	}
-	n := workersPerCPU * runtime.GOMAXPROCS(0) * int(max(1, e.Profile.Takeover.D()/time.Second))
-	return min(n, maxWorkers, int(max(1, maxMemory/max(1, e.lab.Memory()*script.Roles))))
+	return e.labs.workers(e.scenarioOf(script.Probe{}), at)
 }
 
-// newJob returns a job in the main lane that plays p, and passes its results to done.
-func (e *engine) newJob(p script.Probe, at harness.Placement, measures bool, done func(*harness.Result, error) error) *job {
-	s := e.scenarioOf(p)
+// player returns a function that plays and checks the probe of s as a says, here or on a worker.
+func (e *engine) player(s scenario.Scenario, a assignment) func(context.Context) report {
+	if e.Remote != nil {
+		a.Subject, a.Probe = s.Subject, *s.Probe
+		return e.delegate(s, a)
+	}
+	return func(ctx context.Context) report {
+		r, err := e.play(ctx, s, a)
+		return report{result: r, err: err}
+	}
+}
+
+// newJob returns a job that passes its results to done.
+func (e *engine) newJob(a assignment, done func(*harness.Result, error) error) *job {
+	s := e.scenarioOf(a.Probe)
 	return &job{
-		limit: e.workers(at),
-		play:  func(ctx context.Context) (*harness.Result, error) { return e.play(ctx, s, at, measures) },
+		assignment: a, limit: e.limit(s, a), play: e.player(s, a),
 		done: func(r *harness.Result, err error) error {
 			if r != nil && r.Outcome.Stray != "" {
 				e.noteFirst("the adapter's standard output has lines that are no messages, such as: ", r.Outcome.Stray)
@@ -209,7 +219,8 @@ func (e *engine) playEach(ctx context.Context, probes []script.Probe, retry int)
 	results, left := make([]*harness.Result, len(probes)), len(probes)
 	abandoned := false // the caller has had an error, and may go on regardless
 	for i, p := range probes {
-		j := e.newJob(p, e.placement, true, func(r *harness.Result, err error) error {
+		a := assignment{Probe: p, Placement: e.placement, Retries: 2 * retry, Samples: len(probes)}
+		j := e.newJob(a, func(r *harness.Result, err error) error {
 			results[i] = r
 			left--
 			if abandoned {
@@ -217,8 +228,7 @@ func (e *engine) playEach(ctx context.Context, probes []script.Probe, retry int)
 			}
 			return err
 		})
-		j.order, j.blocks = []int{-1, i}, true
-		j.limit, j.retries = max(1, min(len(probes), j.limit/2)), 2*retry
+		j.order = []int{-1, i}
 		e.queue.push(j)
 	}
 	for left > 0 {

@@ -44,14 +44,16 @@ func (l labs) close() error {
 }
 
 // play runs and checks the probe of s. With an error, the result is of what happened until then, or nil.
-func (l labs) play(ctx context.Context, s scenario.Scenario, at harness.Placement, measures bool) (r *harness.Result, err error) {
+func (l labs) play(ctx context.Context, s scenario.Scenario, a assignment) (r *harness.Result, err error) {
 	switch {
+	case a.TriesSharing && l.subject.Program != nil:
+		err = l.trySharing(ctx, s)
 	case l.replicas != nil:
 		r, err = replica.Play(ctx, l.subject.Application, s, l.lab.Backends, l.replicas)
 	case l.serverLab != nil && disturbsServer(*s.Probe):
-		r, err = library.Play(ctx, l.serverLab, l.subject, s, at, measures)
+		r, err = library.Play(ctx, l.serverLab, l.subject, s, a.Placement, a.Samples > 0)
 	default:
-		r, err = library.Play(ctx, l.lab, l.subject, s, at, measures)
+		r, err = library.Play(ctx, l.lab, l.subject, s, a.Placement, a.Samples > 0)
 	}
 	if r != nil {
 		judge(ctx, r)

@@ -58,31 +58,22 @@ func (e *engine) probeLibrary(ctx context.Context) error {
 	return nil
 }
 
-// place lets the clients share processes if the program can. That is tested: a client must still use its own
-// proxy after the next one has connected. Without a server, only the end of a process is a crash.
+// place lets the clients share processes if the program can.
 func (e *engine) place(ctx context.Context) error {
 	p := e.subject.Program
 	if p == nil || e.simulated() || !slices.Contains(p.Can, protocol.CanHostMany) {
 		return nil
 	}
-	s := harness.Script{Subject: e.subject, Scenario: e.scenarioOf(script.Probe{Script: script.Once}), Placement: harness.Shared}
-	second, hasServer, started := s, false, false
-	second.Play = func(*harness.Driver) error { return nil }
-	s.Play = func(d *harness.Driver) error {
-		started, hasServer = true, d.HasServer()
-		return errors.Join(e.lab.Run(ctx, second), d.WarmUp(0, script.Victim, script.Contender, script.Observer))
-	}
-	switch err := e.lab.Run(ctx, s); {
-	case err == nil && hasServer:
+	try := e.player(e.scenarioOf(script.Probe{Script: script.Once}), assignment{TriesSharing: true})
+	switch err := try(ctx).err; {
+	case err == nil:
 		e.placement = harness.Shared
-		return nil
-	case !started && errors.Is(err, harness.ErrSetup):
+	case errors.Is(err, harness.ErrSetup):
 		return err
-	case err != nil && ctx.Err() == nil:
+	case !errors.Is(err, errNoServer) && ctx.Err() == nil:
 		reason, _, _ := strings.Cut(err.Error(), "\n")
 		e.note(cannotShare + reason)
 	}
-	e.lab.StopIdle()
 	return ctx.Err()
 }
 

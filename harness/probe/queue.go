@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"runtime"
 	"slices"
 
 	"github.com/lockproof/lockproof/harness"
@@ -20,41 +21,54 @@ const (
 	lanes
 )
 
-// A job is one run of a probe.
-type job struct {
-	// order is its place in the queue, for slices.Compare.
-	order []int
-	// At most limit jobs of its lane run side by side.
-	lane  lane
-	limit int
-	// retries counts the earlier runs that decided nothing. Each halves the number of jobs that it may run beside.
-	retries int
-	// blocks keeps the jobs behind it from starting first.
-	blocks bool
-	// avoidsOverload keeps it from starting during an overload.
-	avoidsOverload bool
-	// wanted, if set, is asked just before the job starts, and may drop it.
-	wanted func() bool
-	// play runs on a goroutine of its own. done gets its results on the queue's goroutine.
-	play func(context.Context) (*harness.Result, error)
-	done func(*harness.Result, error) error
+// A host decides which jobs may run side by side on this machine. It is not safe for concurrent use.
+type host struct {
+	window  window
+	running [lanes]int
+}
+
+func newHost() host { return host{window: newWindow(runtime.GOMAXPROCS(0), new(cpuMeter).load)} }
+
+// admits reports whether a may run beside the running jobs, if its lane takes limit of them.
+func (h *host) admits(a assignment, limit int) bool {
+	all, confirms := h.window.open, a.Placement == harness.Fresh
+	switch {
+	case h.running[a.Lane] >= limit, confirms && h.window.overloaded():
+		return false
+	case a.Retries > 0 && all >= max(1, limit>>a.Retries):
+		return false
+	case a.Lane == aloneLane:
+		return h.running[aloneLane] == all
+	}
+	return h.running[aloneLane] == 0
+}
+
+func (h *host) enter(l lane) {
+	h.running[l]++
+	h.window.enter()
+}
+
+// leave ends a job. r is nil if it has no result.
+func (h *host) leave(l lane, r *harness.Result) {
+	h.running[l]--
+	h.window.leave(r)
 }
 
 // A completion has the results of a job.
 type completion struct {
 	*job
-	result *harness.Result
-	err    error
+	report
 }
 
 // A queue runs jobs side by side, as many as the host can take. It is not safe for concurrent use.
 type queue struct {
-	window window
+	host
+	// remote, if set, takes the place of the host. Each of its workers has a host of its own.
+	remote Remote
 	// inOrder makes jobs complete in the order of their start, so that a simulation always has the same result.
 	inOrder bool
 
 	waiting []*job // sorted by order
-	running [lanes]int
 	// completions has a channel for each running job. Unless inOrder is set, they are all the same.
 	completions []chan completion
 }
@@ -74,10 +88,13 @@ func (q *queue) hurry(j *job) {
 
 // step starts the jobs that have room, and waits for one to complete.
 func (q *queue) step(ctx context.Context) error {
+	if q.remote != nil {
+		q.window.size = float64(q.remote.Capacity())
+	}
 	for i := 0; i < len(q.waiting) && q.window.hasRoom() && ctx.Err() == nil; {
 		j := q.waiting[i]
-		if !q.admits(j) {
-			if j.blocks {
+		if q.remote == nil && !q.admits(j.assignment, j.limit) {
+			if j.Samples > 0 { // no other job may get ahead of a measurement
 				break
 			}
 			i++
@@ -93,26 +110,14 @@ func (q *queue) step(ctx context.Context) error {
 	}
 	c := <-q.completions[0]
 	q.completions = q.completions[1:]
-	q.running[c.lane]--
-	defer q.window.leave(c.result)
+	defer q.leave(c.Lane, c.result)
+	if c.overloaded {
+		q.window.suspect = 1 // until it leaves
+	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return c.done(c.result, c.err)
-}
-
-// admits reports whether j may run beside the running jobs.
-func (q *queue) admits(j *job) bool {
-	all := len(q.completions)
-	switch {
-	case q.running[j.lane] >= j.limit, j.avoidsOverload && q.window.overloaded():
-		return false
-	case j.retries > 0 && all >= max(1, j.limit>>j.retries):
-		return false
-	case j.lane == aloneLane:
-		return q.running[aloneLane] == all
-	}
-	return q.running[aloneLane] == 0
 }
 
 func (q *queue) start(ctx context.Context, j *job) {
@@ -123,12 +128,8 @@ func (q *queue) start(ctx context.Context, j *job) {
 		completed = q.completions[0]
 	}
 	q.completions = append(q.completions, completed)
-	q.running[j.lane]++
-	q.window.enter()
-	go func() {
-		r, err := j.play(ctx)
-		completed <- completion{j, r, err}
-	}()
+	q.enter(j.Lane)
+	go func() { completed <- completion{j, j.play(ctx)} }()
 }
 
 // clear drops the waiting jobs, waits for the running ones, and ignores their results.

@@ -100,19 +100,3 @@ func distinct[T comparable](all []T) []T {
 }
 
 func isUndecided(s verdict.Symptom) bool { return s.Undecided }
-
-// standbyTookLock reports whether the requests of a run show that the standby was first granted the lock after the leader's fault.
-func standbyTookLock(r *harness.Result) bool {
-	named := r.Scenario.Probe.Profile.Work.LockRequests != "" // or a lease may be that of anything else
-	ofLeader := map[string]bool{}
-	for _, q := range r.Requests {
-		switch {
-		case q.TookEffect() == 0:
-		case q.Client == script.Victim:
-			ofLeader[q.Takes.Name] = q.Takes != wire.Hold{}
-		case ofLeader[q.Takes.Name], named && q.Lease > 0:
-			return len(r.Firings) > 0 && q.Answered > r.Firings[0].At
-		}
-	}
-	return false
-}

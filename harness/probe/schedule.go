@@ -44,18 +44,18 @@ func (e *engine) enqueue(x *entry) {
 	case x.lane >= longLane:
 		part = slowProbes
 	}
-	j := e.newJob(x.probe, at, false, func(r *harness.Result, err error) error { return e.record(x, r, err) })
+	a := assignment{Probe: x.probe, Placement: at, Retries: retries}
 	switch {
 	case x.lane == aloneLane:
-		j.lane, part = aloneLane, lastRuns
+		a.Lane, part = aloneLane, lastRuns
 	case x.lane == serverLane:
-		j.lane, j.limit = serverLane, 1
+		a.Lane = serverLane
 	case x.lane == processLane && e.placement == harness.Shared, at == harness.Fresh && e.replicas == nil:
-		j.lane, j.limit = processLane, e.workers(harness.Reused)
+		a.Lane = processLane
 	}
-	j.order, j.retries, j.wanted = append([]int{part}, x.order...), retries, func() bool { return e.stillWanted(x) }
-	x.job, j.avoidsOverload = j, at == harness.Fresh
-	e.queue.push(j)
+	x.job = e.newJob(a, func(r *harness.Result, err error) error { return e.record(x, r, err) })
+	x.job.order, x.job.wanted = append([]int{part}, x.order...), func() bool { return e.stillWanted(x) }
+	e.queue.push(x.job)
 }
 
 // enqueueNew adds the selected probes to the queue that have no result yet, and counts them all.

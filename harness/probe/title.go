@@ -182,7 +182,7 @@ func describeApplication(r *harness.Result, s verdict.Symptom) (title, advice st
 	case p.Fault.Effect == fault.KillMain:
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
-	case s.Kind == verdict.Stuck && p.Point.Step == replica.Leader && standbyTookLock(r):
+	case s.Kind == verdict.Stuck && p.Point.Step == replica.Leader && r.Outcome.StandbyTookLock:
 		return idle, "A standby got the lock, but did not keep working. It must work or give the lock up. If it has to warm up, let it do that first."
 	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
 		return idle, "The lock must expire, and a standby must keep trying. If a takeover only needs longer, configure a shorter lease and retry interval for the test."

@@ -48,6 +48,13 @@ func (w *window) widen() {
 	}
 }
 
+// startAt raises the first size of the window, for the probes of an application. Their Limiter admits them by the host's load.
+func (w *window) startAt(size int) {
+	if n := float64(size); n > w.first {
+		w.size, w.first = n, n
+	}
+}
+
 // hasRoom reports whether a further probe may start.
 func (w *window) hasRoom() bool { return w.open < int(w.size) }
 

@@ -29,14 +29,15 @@ type Limiter struct {
 // maxMemory is how many bytes the servers and replicas of all probes may use together.
 const maxMemory = 6 << 30
 
-// Workers returns how many probes of s may run side by side, once one has run. On a server that is named by its address,
+// Workers returns how many probes of s may run side by side. That is 1 until one has run. On a server that is named by its address,
 // they would take each other's work, unless each has a lock of its own.
 func (l *Limiter) Workers(s scenario.Scenario) int {
 	const perCPU = 16 // they mostly wait
-	if strings.HasPrefix(s.Backend, backend.TCPPrefix) && !strings.Contains(strings.Join(s.Application.Command, " "), "{lock}") {
+	collide := strings.HasPrefix(s.Backend, backend.TCPPrefix) && !strings.Contains(strings.Join(s.Application.Command, " "), "{lock}")
+	if collide || l.memory.Load() == 0 {
 		return 1
 	}
-	return int(max(1, min(uint64(perCPU*runtime.GOMAXPROCS(0)), maxMemory/max(1, l.memory.Load()))))
+	return int(max(1, min(uint64(perCPU*runtime.GOMAXPROCS(0)), maxMemory/l.memory.Load())))
 }
 
 // admit waits until a further probe may start. That calls started once its replicas run, and done at its end. Two for
@@ -59,4 +60,4 @@ func (l *Limiter) admit(ctx context.Context) (started, done func()) {
 }
 
 // weigh takes the memory of all child processes for that of one probe.
-func (l *Limiter) weigh() { l.memory.Store(child.Memory(child.Tree(os.Getpid())[1:])) }
+func (l *Limiter) weigh() { l.memory.Store(max(1, child.Memory(child.Tree(os.Getpid())[1:]))) }

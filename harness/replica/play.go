@@ -49,7 +49,7 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 		Boot: g.boot, Classify: classify, Cold: true,
 		Play: func(d *harness.Driver) (err error) {
 			g.d = d
-			if g.measures() {
+			if l.memory.Load() == 0 {
 				defer l.weigh()
 			}
 			r, err = g.generate()
@@ -153,6 +153,7 @@ func (g *group) record() (*harness.Result, error) {
 	}
 	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.isLockRequest(q) && q.Fault == "" })
 	r.Scenario.Probe = new(g.probe)
+	r.Outcome.StandbyTookLock = standbyTookLock(r)
 	p := Params(r.Scenario)
 	p.End, p.Stalls = r.Params.End, r.Params.Stalls
 	r.Params, r.Counters.Wall = p, p.End

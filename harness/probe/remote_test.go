@@ -1,0 +1,119 @@
+package probe
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/subjects/program"
+	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// memoryRemote is a Remote with one worker.
+type memoryRemote struct {
+	worker  *Worker
+	results sync.Map
+}
+
+func (m *memoryRemote) Capacity() int { return 1 }
+
+func (m *memoryRemote) Do(ctx context.Context, key string, job []byte) ([]byte, error) {
+	if stored, ok := m.results.Load(key); ok {
+		return stored.([]byte), nil
+	}
+	result, err := m.worker.Play(ctx, job, func() {})
+	m.results.Store(key, result)
+	return result, err
+}
+
+func TestRemoteRunEqualsLocalAndResumes(t *testing.T) {
+	subject, err := registry.Find("natslock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := func(remote Remote) (lines []string) {
+		s, err := Run(t.Context(), subject, scenario.Scenario{}, Config{Only: []string{"release/"}, Remote: remote})
+		if err != nil || len(s.Findings) == 0 {
+			t.Fatalf("no finding: %v", err)
+		}
+		for _, r := range s.Probes {
+			lines = append(lines, fmt.Sprint(r.Scenario.Probe.Name(), r.Outcome.Status, r.Verdict.Symptoms, r.History, r.Firings))
+		}
+		return append(lines, baselineOf(s)...)
+	}
+	want, remote := run(nil), &memoryRemote{worker: NewWorker()}
+	remote.worker.Add(subject, scenario.Scenario{}, nil)
+	if !reflect.DeepEqual(run(remote), want) {
+		t.Error("the worker's results differ")
+	}
+	remote.worker = NewWorker() // which refuses every job
+	if !reflect.DeepEqual(run(remote), want) {
+		t.Error("the stored results differ")
+	}
+}
+
+type keyRecorder struct {
+	Remote
+	keys map[string]bool
+}
+
+func (k keyRecorder) Do(_ context.Context, key string, _ []byte) ([]byte, error) {
+	k.keys[key] = true
+	return nil, nil
+}
+
+func TestRemoteRepetitionIsPlayedAgain(t *testing.T) {
+	e, remote := testEngine(), keyRecorder{keys: map[string]bool{}}
+	e.Remote = remote
+	for range 2 {
+		if r := e.player(e.scenarioOf(script.Probe{Script: script.Once}), assignment{})(t.Context()); r.err == nil {
+			t.Error("an empty result was accepted")
+		}
+	}
+	if len(remote.keys) != 2 {
+		t.Errorf("two runs have the keys %v", remote.keys)
+	}
+}
+
+func TestWorkerRefusesOtherSubject(t *testing.T) {
+	_, err := NewWorker().Play(t.Context(), []byte(`{"Subject": "exec:true"}`), nil)
+	if err == nil || !strings.Contains(err.Error(), "not the subject of this worker") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestReportKeepsErrorsAndDropsSecrets(t *testing.T) {
+	const secret = "s3cret-of-the-worker"
+	redact.FromProcess().Add(secret)
+	sent := report{overloaded: true, err: errors.Join(harness.ErrSetup, &program.Error{Reason: errors.New(secret)})}
+	sent.result = &harness.Result{
+		Params: history.Params{Profile: new(history.Profile)}, Outcome: &harness.Outcome{Stray: secret, Situation: new(script.Situation)},
+		Requests: []wire.Request{{Text: secret, Reply: secret, Takes: wire.Hold{Name: secret}}},
+		History:  history.Events{{Op: history.OpAcquire, Phase: history.Fail, Holder: new(0)}},
+	}
+	data, err := sent.encode()
+	if err != nil || bytes.Contains(data, []byte(secret)) {
+		t.Fatalf("%v: %q", err, data)
+	}
+	got, err := decodeReport(data, assignment{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(got.err, harness.ErrSetup) || !isProgramError(got.err) || errors.Is(got.err, errors.ErrUnsupported) {
+		t.Errorf("the error is %#v", got.err)
+	}
+	if !got.overloaded || got.result.Outcome.Situation == nil || got.result.History[0].Holder == nil {
+		t.Errorf("something was lost: %+v", got)
+	}
+}
