@@ -25,6 +25,7 @@ spec:
       containers:
         - name: locksim
           image: registry.example.com/locksim
+          # For probes: [sweep, start, --name, nightly, --probe, --backend, redis, --subject, "exec:/mylock"]
           args: [sweep, start, --name, nightly, --seeds, "1000000"]
           # NATS_URL and the credentials.
           envFrom:

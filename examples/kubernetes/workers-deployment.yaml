@@ -19,6 +19,7 @@ spec:
       containers:
         - name: locksim
           image: registry.example.com/locksim
+          # For probes: [sweep, worker, --name, nightly, --probe, --backend, redis, --subject, "exec:/mylock"]
           args: [sweep, worker, --name, nightly]
           envFrom:
             - secretRef: {name: lockproof-nats}

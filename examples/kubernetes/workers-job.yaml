@@ -11,7 +11,7 @@ spec:
   backoffLimitPerIndex: 6
   podFailurePolicy:
     rules:
-      # Drained and preempted nodes do not count as failures. The seeds go to another worker.
+      # Drained and preempted nodes do not count as failures. Their work goes to another worker.
       - action: Ignore
         onPodConditions:
           - {type: DisruptionTarget, status: "True"}
@@ -25,6 +25,7 @@ spec:
       containers:
         - name: locksim
           image: registry.example.com/locksim
+          # For probes: [sweep, worker, --name, nightly, --probe, --backend, redis, --subject, "exec:/mylock"]
           args: [sweep, worker, --name, nightly]
           envFrom:
             - secretRef: {name: lockproof-nats}

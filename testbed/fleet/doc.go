@@ -1,18 +1,16 @@
-// Package fleet distributes a simulator sweep over any number of processes, using NATS
-// JetStream as the work queue and the result store.
+// Package fleet distributes the jobs of a sweep over any number of processes, using NATS JetStream as the work queue
+// and the result store. A job is a range of simulated seeds or a probe, and is known by a key.
 //
-//	stream lockproof-queue-NAME        one message per range of seeds without a result
+//	stream lockproof-queue-NAME        one message per job without a result
 //	stream lockproof-sweep-NAME        one message per result; the Spec is in its metadata
-//	object store lockproof-runs-NAME   run folders of failed seeds
+//	object store lockproof-runs-NAME   run folders of failed seeds, and results too large for a message
 //
-// A worker takes a range, stores its result, and only then acknowledges the message:
+// A [Worker] takes a job, stores its result, and only then acknowledges the message:
 //
-//	queue ── range ──► worker ── result, if there is none yet ──► sweep
+//	queue ─── job ───► worker ── result, if there is none yet ──► sweep
 //	  ▲                  │
 //	  └── acknowledged ──┘
 //
-// A crash at any point therefore leaves the range in the queue, its result in the sweep,
-// or both. The server rejects a second result for a range, and the worker compares it with
-// the first: the simulator is deterministic, so two trace hashes for one seed are an error.
-// The coordinator has no state outside these streams.
+// A crash at any point therefore leaves the job in the queue, its result in the sweep, or both. The [Coordinator] has no
+// state outside these streams: after a restart it asks for the same keys, and finds their results.
 package fleet

@@ -1,10 +1,13 @@
 package fleet
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
+	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -87,10 +90,16 @@ func testBuild(t *testing.T, run search.Sweep) Build {
 	return b
 }
 
+func seedWorker(t *testing.T, s *Sweep, name string, run search.Sweep) *Worker {
+	w := &Worker{Sweep: s, Name: name, Log: func(line string) { t.Log(line) }}
+	w.RunSeeds(run)
+	return w
+}
+
 // startWorker runs a worker until the sweep is over.
 func startWorker(t *testing.T, s *Sweep, run search.Sweep) <-chan error {
 	t.Helper()
-	w := &Worker{Sweep: s, Name: "worker", Run: run, Log: func(line string) { t.Log(line) }}
+	w := seedWorker(t, s, "worker", run)
 	build := testBuild(t, run)
 	done := make(chan error, 1)
 	go func() { done <- w.Work(t.Context(), build) }() // ends with the sweep; the caller waits
@@ -116,13 +125,13 @@ func wantComplete(t *testing.T, run search.Sweep, merged *search.ShardResult) {
 func TestDuplicateResultCountsOnce(t *testing.T) {
 	run := shortSweep(t, reference.Name, 10)
 	s := startSweep(t, connect(t), run, Config{})
-	early := &Worker{Sweep: s, Name: "early", Run: run}
-	r, err := early.run(t.Context(), 1)
+	early := seedWorker(t, s, "early", run)
+	r, err := early.Run(t.Context(), []byte("1"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := early.store(t.Context(), 1, r); err != nil {
+		if err := early.store(t.Context(), s.Spec.rangeKey(1), r); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -137,17 +146,19 @@ func TestDuplicateResultCountsOnce(t *testing.T) {
 func TestHashMismatchAbortsSweep(t *testing.T) {
 	run := shortSweep(t, reference.Name, 8)
 	s := startSweep(t, connect(t), run, Config{})
-	w := &Worker{Sweep: s, Name: "first", Run: run}
-	r, err := w.run(t.Context(), 1)
+	w := seedWorker(t, s, "first", run)
+	r, err := w.Run(t.Context(), []byte("1"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.store(t.Context(), 1, r); err != nil {
+	if err := w.store(t.Context(), s.Spec.rangeKey(1), r); err != nil {
 		t.Fatal(err)
 	}
-	r.Shard.Hashes[6]++
+	changed, _ := decodeRange(r)
+	changed.Shard.Hashes[6]++
+	r, _ = json.Marshal(changed)
 	w.Name = "second"
-	err = w.store(t.Context(), 1, r)
+	err = w.store(t.Context(), s.Spec.rangeKey(1), r)
 	if err == nil || !strings.Contains(err.Error(), "seed 7 ") || !strings.Contains(err.Error(), "on first") {
 		t.Fatalf("seed 7 has two hashes, and the error is %v", err)
 	}
@@ -171,7 +182,7 @@ func TestIncompatibleBuildIsRejected(t *testing.T) {
 		{Version: "v2", Fingerprint: same.Fingerprint}: "v2",
 		{Version: "v1", Fingerprint: "0"}:              "another build of v1",
 	} {
-		if err := (&Worker{Sweep: s, Run: run}).Work(t.Context(), build); err == nil || !strings.Contains(err.Error(), want) {
+		if err := (&Worker{Sweep: s}).Work(t.Context(), build); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a worker of %s: %v", build, err)
 		}
 		if _, err := Start(t.Context(), conn, "test", NewSpec(run, build, 4), Config{}); err == nil || !strings.Contains(err.Error(), want) {
@@ -248,26 +259,19 @@ func TestFullObjectStoreDropsOnlyRunFolders(t *testing.T) {
 func TestQueueIsRefilledAfterMessageLoss(t *testing.T) {
 	run := shortSweep(t, reference.Name, 12)
 	s := startSweep(t, connect(t), run, Config{})
-	ctx, cancel := context.WithCancel(t.Context())
-	c := Collector{Sweep: s, OnProgress: func(Progress) { cancel() }}
-	if _, err := c.Collect(ctx); !errors.Is(err, context.Canceled) {
-		t.Fatalf("an interrupted coordinator: %v", err)
-	}
-	queue, err := s.js.Stream(t.Context(), queuePrefix+s.Name)
+	queue, err := s.consumer(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	var done <-chan error
-	c.OnProgress = func(Progress) {
-		if done != nil {
-			return
+	done := make(chan error)
+	go func() {
+		m, err := queue.Next()
+		if err == nil {
+			err = errors.Join(m.Ack(), s.purge(t.Context(), queuePrefix))
 		}
-		if err := queue.Purge(t.Context()); err != nil {
-			t.Error(err)
-		}
-		done = startWorker(t, s, run)
-	}
-	merged, err := c.Collect(t.Context())
+		done <- errors.Join(err, <-startWorker(t, s, run))
+	}()
+	merged, err := (&Collector{Sweep: s}).Collect(t.Context())
 	if err := errors.Join(err, <-done); err != nil {
 		t.Fatal(err)
 	}
@@ -281,7 +285,7 @@ func TestMaxDeliveriesAbortsSweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.js.Publish(t.Context(), queueSubject(s.Name, strconv.Itoa(0)), nil); err != nil {
+	if _, err := s.js.Publish(t.Context(), queueSubject(s.Name, s.Spec.rangeKey(0)), []byte("0")); err != nil {
 		t.Fatal(err)
 	}
 	for range maxDeliveries {
@@ -294,7 +298,7 @@ func TestMaxDeliveriesAbortsSweep(t *testing.T) {
 		}
 	}
 	var aborted *AbortError
-	if err := <-startWorker(t, s, run); !errors.As(err, &aborted) || !strings.Contains(aborted.Reason, "seeds 1-4 were started") {
+	if err := <-startWorker(t, s, run); !errors.As(err, &aborted) || !strings.Contains(aborted.Reason, "seeds-1-4 was started") {
 		t.Errorf("the worker ends with %v", err)
 	}
 }
@@ -302,8 +306,8 @@ func TestMaxDeliveriesAbortsSweep(t *testing.T) {
 func TestRemoveStopsWorkers(t *testing.T) {
 	conn, run := connect(t), shortSweep(t, reference.Name, 4)
 	s := startSweep(t, conn, run, Config{})
-	late := &Worker{Sweep: s, Name: "late", Run: run}
-	r, err := late.run(t.Context(), 0)
+	late := seedWorker(t, s, "late", run)
+	r, err := late.Run(t.Context(), []byte("0"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -314,7 +318,7 @@ func TestRemoveStopsWorkers(t *testing.T) {
 	if err := <-done; err != nil && !errors.Is(err, ErrNoSweep) {
 		t.Error(err)
 	}
-	if err := late.store(t.Context(), 0, r); !errors.Is(err, jetstream.ErrStreamNotFound) {
+	if err := late.store(t.Context(), s.Spec.rangeKey(0), r); !errors.Is(err, ErrNoSweep) {
 		t.Errorf("a result that comes late: %v", err)
 	}
 	if names, err := List(t.Context(), conn); err != nil || len(names) > 0 {
@@ -337,18 +341,54 @@ func TestResultRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := compress(result{Worker: "w", Shard: p, Dropped: 1})
+	data, err := json.Marshal(rangeResult{Shard: p, Dropped: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := decodeResult(&jetstream.RawStreamMsg{Data: data})
+	got, err := decodeRange(data)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(p, got.Shard, cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(search.ShardResult{})); diff != "" {
 		t.Error(diff)
 	}
-	if _, err := decodeResult(&jetstream.RawStreamMsg{Data: data[:len(data)/2]}); err == nil {
+	if _, err := decodeRange(data[:len(data)/2]); err == nil {
 		t.Error("a truncated result was decoded")
+	}
+}
+
+// The results are random, and too large for a message.
+func TestProbesResumeButStartOverOnceEnded(t *testing.T) {
+	conn := connect(t)
+	do := func(interrupt bool) (result []byte) {
+		s, err := Start(t.Context(), conn, "test", NewProbeSpec("lock", Build{}), Config{WorkerTimeout: time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		w := &Worker{Sweep: s, Name: "worker", Run: func(context.Context, []byte, func()) ([]byte, error) {
+			return io.ReadAll(io.LimitReader(rand.Reader, conn.MaxPayload()))
+		}}
+		done := make(chan error)
+		go func() { done <- w.Work(ctx, Build{}) }()
+		err = s.Coordinate(ctx, func(c *Coordinator) (err error) {
+			result, err = c.Do(ctx, "key", nil)
+			if interrupt {
+				cancel()
+			}
+			return err
+		})
+		if worked := <-done; err != nil || interrupt != (worked != nil) {
+			t.Fatalf("coordinator: %v; worker: %v", err, worked)
+		}
+		return result
+	}
+	first := do(true)
+	if !bytes.Equal(do(false), first) {
+		t.Error("an interrupted sweep has lost its result")
+	}
+	if bytes.Equal(do(false), first) {
+		t.Error("a sweep that had ended has reused its result")
 	}
 }

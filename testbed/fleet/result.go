@@ -1,80 +1,57 @@
 package fleet
 
 import (
-	"archive/tar"
 	"bytes"
 	"compress/gzip"
 	"context"
-	"encoding/json"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
+	"io"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
-	"github.com/lockproof/lockproof/internal/tempdir"
-	"github.com/lockproof/lockproof/report"
 )
 
-// result is the message that a worker stores for a range.
-type result struct {
-	Worker string              `json:"worker"`
-	Shard  *search.ShardResult `json:"part"`
-	// Dropped is the number of run folders that could not be stored.
-	Dropped int `json:"not_kept,omitempty"`
+// Result is what a worker has stored for a job.
+type Result struct {
+	Worker string
+	Data   []byte
 }
 
-// compress returns v as compressed JSON.
-func compress(v any) ([]byte, error) {
+// The headers of a result. If it names an object, that has its data.
+const workerHeader, objectHeader = "Lockproof-Worker", "Lockproof-Object"
+
+// storeResult stores r unless the job already has a result, and reports whether it did. onError is as in publishOnce.
+func (s *Sweep) storeResult(ctx context.Context, onError func(error), key string, r Result) (stored bool, err error) {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
-	if err := errors.Join(json.NewEncoder(z).Encode(v), z.Close()); err != nil {
-		return nil, err
-	}
-	return b.Bytes(), nil
-}
-
-func decompress(b []byte, v any) error {
-	z, err := resultfile.Gunzip(bytes.NewReader(b))
-	if err != nil {
-		return err
-	}
-	return json.NewDecoder(z).Decode(v)
-}
-
-func decodeResult(m *jetstream.RawStreamMsg) (*result, error) {
-	r := new(result)
-	err := decompress(m.Data, r)
-	if err == nil && r.Shard == nil {
-		err = errors.New("missing field \"part\"")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("decode result message %d: %w", m.Sequence, err)
-	}
-	return r, nil
-}
-
-// publishOnce publishes v unless the subject already has a message, and reports whether it did.
-// onError, if set, is called with the first transient error.
-func (s *Sweep) publishOnce(ctx context.Context, onError func(error), subject string, v any) (stored bool, err error) {
-	data, err := compress(v)
-	if err != nil {
+	_, err = z.Write(r.Data)
+	if err := errors.Join(err, z.Close()); err != nil {
 		return false, err
 	}
-	if limit := s.js.Conn().MaxPayload(); int64(len(data)) > limit {
-		return false, fmt.Errorf("result of %d bytes exceeds the server's limit of %d; start the sweep with a smaller --range", len(data), limit)
+	m := &natsgo.Msg{Subject: resultSubject(s.Name, key), Header: natsgo.Header{workerHeader: {r.Worker}}, Data: b.Bytes()}
+	if int64(b.Len()) > s.js.Conn().MaxPayload()/2 {
+		name := key + "-" + rand.Text()
+		if err := s.putObject(ctx, name, m.Data); err != nil {
+			return false, fmt.Errorf("store a result of %d bytes, which counts against --runs-mb: %w", b.Len(), err)
+		}
+		m.Header.Set(objectHeader, name)
+		m.Data = nil
 	}
+	return s.publishOnce(ctx, onError, m)
+}
+
+// publishOnce publishes m unless its subject already has a message, and reports whether it did.
+// onError, if set, is called with the first transient error.
+func (s *Sweep) publishOnce(ctx context.Context, onError func(error), m *natsgo.Msg) (stored bool, err error) {
 	_, err = retry(ctx, func(ctx context.Context) (*jetstream.PubAck, error) {
-		ack, err := s.js.PublishMsg(ctx, &natsgo.Msg{Subject: subject, Data: data}, jetstream.WithExpectLastSequencePerSubject(0))
+		ack, err := s.js.PublishMsg(ctx, m, jetstream.WithExpectLastSequencePerSubject(0))
 		if errors.Is(err, jetstream.ErrNoStreamResponse) { // the server is starting, or the sweep was removed
-			if _, gone := s.results.Info(ctx); errors.Is(gone, jetstream.ErrStreamNotFound) {
+			if _, gone := s.js.Stream(ctx, sweepPrefix+s.Name); errors.Is(gone, jetstream.ErrStreamNotFound) {
 				return nil, gone
 			}
 		}
@@ -90,13 +67,26 @@ func (s *Sweep) publishOnce(ctx context.Context, onError func(error), subject st
 	return err == nil, err
 }
 
-// resultOf returns the stored result of a range, or nil.
-func (s *Sweep) resultOf(ctx context.Context, n int) (*result, error) {
-	m, err := s.lastMessage(ctx, resultSubject(s.Name, strconv.Itoa(n)))
+// resultOf returns the stored result of a job, or nil.
+func (s *Sweep) resultOf(ctx context.Context, key string) (*Result, error) {
+	m, err := s.lastMessage(ctx, resultSubject(s.Name, key))
 	if m == nil || err != nil {
 		return nil, err
 	}
-	return decodeResult(m)
+	if name := m.Header.Get(objectHeader); name != "" {
+		if m.Data, err = s.getObject(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	r := &Result{Worker: m.Header.Get(workerHeader)}
+	z, err := resultfile.Gunzip(bytes.NewReader(m.Data))
+	if err == nil {
+		r.Data, err = io.ReadAll(z)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("decode the result of %s: %w", key, err)
+	}
+	return r, nil
 }
 
 // lastMessage returns the message for a subject in the result stream, or nil.
@@ -110,54 +100,46 @@ func (s *Sweep) lastMessage(ctx context.Context, subject string) (m *jetstream.R
 	return m, err
 }
 
-// abort ends the sweep for all workers and coordinators.
-func (s *Sweep) abort(ctx context.Context, worker, reason string) error {
-	_, err := s.publishOnce(ctx, nil, abortSubject(s.Name), AbortError{worker, redact.String(reason)})
+// end ends the sweep for all workers and coordinators. A reason makes that an error.
+func (s *Sweep) end(ctx context.Context, worker, reason string) error {
+	m := &natsgo.Msg{Subject: endSubject(s.Name), Header: natsgo.Header{workerHeader: {worker}}, Data: []byte(redact.String(reason))}
+	_, err := s.publishOnce(ctx, nil, m)
 	return err
 }
 
-// AbortError reports that a worker ended the sweep before it was complete. It is also the message that
-// ends the sweep; that has no Reason if too many runs were stuck.
+// ended reports whether the sweep is over. If it was aborted, it also returns an *AbortError.
+func (s *Sweep) ended(ctx context.Context) (bool, error) {
+	m, err := s.lastMessage(ctx, endSubject(s.Name))
+	if m != nil && len(m.Data) > 0 {
+		return true, &AbortError{m.Header.Get(workerHeader), string(m.Data)}
+	}
+	return m != nil, wrapError(s.Name, err)
+}
+
+// AbortError reports that a worker ended the sweep before it was complete.
 type AbortError struct{ Worker, Reason string }
 
 func (e *AbortError) Error() string {
 	return fmt.Sprintf("%s aborted the sweep: %s", e.Worker, e.Reason)
 }
 
-func decodeAbort(m *jetstream.RawStreamMsg) error {
-	var e AbortError
-	if err := decompress(m.Data, &e); err != nil {
-		return fmt.Errorf("decode abort message: %w", err)
-	}
-	if e.Reason == "" {
-		return nil
-	}
-	return &e
-}
-
-// storeRun stores the run folder of a failed seed as seed-N.tar.gz.
-func (s *Sweep) storeRun(ctx context.Context, r *harness.Result) (err error) {
-	dir, err := tempdir.New("sweep")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, dir.Remove()) }()
-	name := fmt.Sprintf("seed-%d", r.Scenario.Seed)
-	if _, err := report.WriteFolder(filepath.Join(dir.Path(), name), report.Section{Result: r}); err != nil {
-		return err
-	}
-	var packed bytes.Buffer
-	z := gzip.NewWriter(&packed)
-	archive := tar.NewWriter(z)
-	if err := errors.Join(archive.AddFS(os.DirFS(dir.Path())), archive.Close(), z.Close()); err != nil {
-		return err
-	}
+func (s *Sweep) putObject(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	store, err := s.js.ObjectStore(ctx, runsPrefix+s.Name)
 	if err != nil {
 		return err
 	}
-	_, err = store.Put(ctx, jetstream.ObjectMeta{Name: name + ".tar.gz"}, &packed)
+	_, err = store.PutBytes(ctx, name, data)
 	return err
+}
+
+func (s *Sweep) getObject(ctx context.Context, name string) ([]byte, error) {
+	return retry(ctx, func(ctx context.Context) ([]byte, error) {
+		store, err := s.js.ObjectStore(ctx, runsPrefix+s.Name)
+		if err != nil {
+			return nil, err
+		}
+		return store.GetBytes(ctx, name)
+	})
 }

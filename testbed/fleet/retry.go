@@ -50,7 +50,7 @@ func isTransient(err error) bool {
 	}
 	for _, final := range []error{
 		natsgo.ErrConnectionClosed, natsgo.ErrMaxPayload, natsgo.ErrBadSubject, natsgo.ErrAuthorization, natsgo.ErrPermissionViolation,
-		jetstream.ErrMsgNotFound, jetstream.ErrStreamNotFound, jetstream.ErrConsumerNotFound,
+		jetstream.ErrMsgNotFound, jetstream.ErrStreamNotFound, jetstream.ErrConsumerNotFound, jetstream.ErrBucketNotFound, jetstream.ErrObjectNotFound,
 	} {
 		if errors.Is(err, final) {
 			return false

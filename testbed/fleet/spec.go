@@ -15,15 +15,17 @@ import (
 )
 
 // specSchema identifies the format of a sweep's metadata and messages.
-const specSchema = "lockproof.sweep/v2"
+const specSchema = "lockproof.sweep/v3"
 
-// Spec defines what a sweep runs. Sweeps with equal Specs have equal results.
+// Spec defines what a sweep runs. Sweeps of seeds with equal Specs have equal results.
 type Spec struct {
 	Schema string `json:"schema"`
 	// Build identifies the program that started the sweep.
 	Build Build `json:"build"`
+	// Probes describes the subject of a sweep of probes, which has none of the fields below. It is only ever compared and shown.
+	Probes string `json:"probes,omitempty"`
 	// Base, First, Seeds and ClockRatePPM are copied from the sweep passed to NewSpec.
-	Base         scenario.Scenario `json:"base"`
+	Base         scenario.Scenario `json:"base,omitzero"`
 	First        uint64            `json:"first"`
 	Seeds        int               `json:"seeds"`
 	ClockRatePPM int64             `json:"clock_rate_ppm,omitempty"`
@@ -33,7 +35,12 @@ type Spec struct {
 
 // NewSpec returns the Spec of a sweep that is run by build in ranges of size seeds.
 func NewSpec(sweep search.Sweep, build Build, size int) Spec {
-	return Spec{specSchema, build, sweep.Base, sweep.First, sweep.Seeds, sweep.ClockRatePPM, size}
+	return Spec{specSchema, build, "", sweep.Base, sweep.First, sweep.Seeds, sweep.ClockRatePPM, size}
+}
+
+// NewProbeSpec returns the Spec of a sweep of probes, given a text that identifies their subject.
+func NewProbeSpec(subject string, build Build) Spec {
+	return Spec{Schema: specSchema, Build: build, Probes: subject}
 }
 
 // Sweep returns the sweep to run. The caller must add the subject, which a Spec only names.
@@ -76,11 +83,11 @@ func decodeSpec(text string) (s Spec, err error) {
 		return s, fmt.Errorf("it was started by another version of locksim, %s, with schema %q; this version reads %q",
 			head.Build, head.Schema, specSchema)
 	}
-	if err := json.Unmarshal([]byte(text), &s); err != nil {
+	if err := json.Unmarshal([]byte(text), &s); err != nil || s.Probes != "" {
 		return s, err
 	}
 	if !scenario.Simulated(s.Base.Backend) {
-		return s, fmt.Errorf("it names %q on the real server %q, but a sweep runs only in the simulator", s.Base.Subject, s.Base.Backend)
+		return s, fmt.Errorf("it names %q on the real server %q, but seeds run only in the simulator", s.Base.Subject, s.Base.Backend)
 	}
 	if s.Seeds < 1 || s.Range < 1 {
 		return s, fmt.Errorf("invalid size: %d seeds in ranges of %d", s.Seeds, s.Range)
@@ -95,11 +102,11 @@ type Build struct {
 	// Binary is a hash of the executable. A coordinator reuses results only if it matches;
 	// a worker's may differ.
 	Binary string `json:"binary"`
-	// Fingerprint is a hash of the sweep's first runs. It detects a platform that simulates differently.
+	// Fingerprint is a hash of the sweep's first runs. It detects a platform that simulates differently. Probes have none.
 	Fingerprint string `json:"probe"`
 }
 
-func (b Build) String() string { return b.Version + " (" + b.Fingerprint + ")" }
+func (b Build) String() string { return b.Version }
 
 // fingerprintRuns is the number of runs in a fingerprint.
 const fingerprintRuns = 8

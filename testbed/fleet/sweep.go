@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -37,23 +36,24 @@ type Sweep struct {
 
 // Config holds the settings of a sweep that do not affect its result.
 type Config struct {
-	// WorkerTimeout is how long a worker may be silent before its range is redelivered.
+	// WorkerTimeout is how long a worker may be silent before its job is redelivered.
 	WorkerTimeout time.Duration
 	// MaxRunBytes limits the total size of the stored run folders.
 	MaxRunBytes int64
 }
 
 // Start creates a sweep, or resumes the one with that name. It is idempotent, so it can be
-// called again after a crash of this process or the server.
+// called again after a crash of this process or the server. A sweep of probes that has ended starts
+// over, since its subject may have changed in ways that no Spec shows.
 func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg Config) (*Sweep, error) {
-	js, err := jetstream.New(conn, jetstream.WithPublishAsyncTimeout(requestTimeout))
+	js, err := jetstream.New(conn)
 	if err != nil {
 		return nil, err
 	}
 	s, err := open(ctx, js, name)
 	if errors.Is(err, ErrNoSweep) {
 		_, err = js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), abortSubject(name)},
+			Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), endSubject(name)},
 			Metadata:    map[string]string{specKey: string(spec.encode())},
 			Description: "results of locksim sweep",
 		})
@@ -74,14 +74,65 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg C
 	if !s.Spec.equal(spec) {
 		return nil, fmt.Errorf("sweep %s %w: it has other settings", name, ErrIncompatible)
 	}
-	return s, wrapError(name, s.createQueue(ctx, cfg))
+	if err := s.createQueue(ctx, cfg); err != nil || spec.Probes == "" {
+		return s, wrapError(name, err)
+	}
+	if ended, err := s.ended(ctx); !ended {
+		return s, err
+	}
+	// The results go last, because they include the mark of the end.
+	for _, prefix := range []string{queuePrefix, "OBJ_" + runsPrefix, sweepPrefix} {
+		if err := s.purge(ctx, prefix); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// purge deletes messages from the sweep's stream with a prefix.
+func (s *Sweep) purge(ctx context.Context, prefix string, options ...jetstream.StreamPurgeOpt) error {
+	_, err := retry(ctx, func(ctx context.Context) (jetstream.Stream, error) {
+		stream, err := s.js.Stream(ctx, prefix+s.Name)
+		if err != nil {
+			return nil, err
+		}
+		return stream, stream.Purge(ctx, options...)
+	})
+	return wrapError(s.Name, err)
+}
+
+// consumer returns the consumer that all workers share, with its current state as CachedInfo.
+func (s *Sweep) consumer(ctx context.Context) (queue jetstream.Consumer, err error) {
+	queue, err = retry(ctx, func(ctx context.Context) (jetstream.Consumer, error) {
+		return s.js.Consumer(ctx, queuePrefix+s.Name, consumerName)
+	})
+	return queue, wrapError(s.Name, err)
+}
+
+// Count returns the number of jobs that have a result, and of those that workers have taken. If the sweep was aborted,
+// the error is an *AbortError.
+func (s *Sweep) Count(ctx context.Context) (done, inFlight int, err error) {
+	queue, err := s.consumer(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	results, err := retry(ctx, func(ctx context.Context) (jetstream.Stream, error) { return s.js.Stream(ctx, sweepPrefix+s.Name) })
+	if err != nil {
+		return 0, 0, wrapError(s.Name, err)
+	}
+	done = int(results.CachedInfo().State.Msgs)
+	ended, err := s.ended(ctx)
+	if ended {
+		return done - 1, 0, err
+	}
+	return done, queue.CachedInfo().NumAckPending, err
 }
 
 // createQueue creates the work queue, its consumer and the object store.
 func (s *Sweep) createQueue(ctx context.Context, cfg Config) error {
 	queue, err := s.js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{
 		Name: queuePrefix + s.Name, Subjects: []string{queueSubject(s.Name, "*")}, Retention: jetstream.WorkQueuePolicy,
-		Description: "ranges of seeds of locksim sweep that have no result yet",
+		Description: "jobs of locksim sweep that have no result yet",
 	})
 	if err != nil {
 		return err
@@ -194,17 +245,9 @@ func wrapError(name string, err error) error {
 	return fmt.Errorf("nats: %w", err)
 }
 
-func queueSubject(name, n string) string  { return "lockproof.queue." + name + "." + n }
-func resultSubject(name, n string) string { return "lockproof.sweep." + name + ".result." + n }
+func queueSubject(name, key string) string  { return "lockproof.queue." + name + "." + key }
+func resultSubject(name, key string) string { return "lockproof.sweep." + name + ".result." + key }
+func endSubject(name string) string         { return "lockproof.sweep." + name + ".end" }
 
-// abortSubject returns the subject of the AbortError.
-func abortSubject(name string) string { return "lockproof.sweep." + name + ".end" }
-
-// rangeOf returns the range whose number ends a subject.
-func (s *Sweep) rangeOf(subject string) (int, error) {
-	n, err := strconv.Atoi(subject[strings.LastIndexByte(subject, '.')+1:])
-	if err != nil || n < 0 || n >= s.Spec.numRanges() {
-		return 0, fmt.Errorf("sweep %s: message %s does not name a valid range", s.Name, subject)
-	}
-	return n, nil
-}
+// noticeSubject is where a worker announces the key of a result. No stream keeps these messages.
+func noticeSubject(name string) string { return "lockproof.sweep." + name + ".notice" }

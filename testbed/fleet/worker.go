@@ -1,40 +1,47 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/lockproof/lockproof/harness/search"
 )
 
-// fetchTimeout is how long a worker waits for a range before it checks whether the sweep is over.
+// fetchTimeout bounds one request for a job.
 const fetchTimeout = 2 * time.Second
 
-// maxDeliveries limits how often a range is started. Without it, a range that crashes its
+// maxDeliveries limits how often a job is started. Without it, a job that crashes its
 // worker would kill all workers in turn.
 const maxDeliveries = 20
 
-// Worker runs ranges of a sweep.
+// Worker runs the jobs of a sweep.
 type Worker struct {
 	Sweep *Sweep
 	// Name identifies the worker in messages.
 	Name string
-	// Run is the result of Spec.Sweep, with the subject and the backends added.
-	Run search.Sweep
+	// Run returns the result of a job. An error aborts the sweep. The worker takes a further job when Run returns or, if
+	// it has room for several, when it calls started.
+	Run func(ctx context.Context, job []byte, started func()) ([]byte, error)
+	// Prefetch is how many more jobs the worker takes while one has not started.
+	Prefetch int
+	// Compare, if set, is called if a job has been run twice. An error aborts the sweep.
+	Compare func(a, b Result) error
 	// Log receives non-fatal errors.
 	Log func(line string)
 
 	timeout time.Duration
 }
 
-// Work runs ranges until none are left. build must identify this program.
+// errOver stops a worker whose sweep is complete, aborted or removed.
+var errOver = errors.New("the sweep is over")
+
+// Work runs jobs until the sweep is over. build must identify this program. If this worker aborts the sweep, the error is an *AbortError.
 func (w *Worker) Work(ctx context.Context, build Build) error {
 	s := w.Sweep
 	if err := s.Spec.Build.checkCompatible(build); err != nil {
@@ -45,95 +52,104 @@ func (w *Worker) Work(ctx context.Context, build Build) error {
 		return err
 	}
 	w.timeout = queue.CachedInfo().Config.AckWait
-	for {
-		m, err := fetch(ctx, queue)
-		if err == nil && m != nil {
-			err = w.process(ctx, m)
-		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if err != nil {
-			return err
-		}
-		if finished, err := w.finished(ctx); finished || err != nil {
-			return err
-		}
+	switch err := w.serve(ctx, queue); {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, errOver):
+		return nil
+	case errors.Is(err, ErrNoSweep):
+		w.Log("the sweep was removed")
+		return nil
+	case errors.Is(err, natsgo.ErrConnectionClosed):
+		return err
+	default:
+		return w.abort(ctx, err)
 	}
 }
 
-// fetch returns the next range, or nil if none is available or the connection is down.
-func fetch(ctx context.Context, queue jetstream.Consumer) (jetstream.Msg, error) {
+// serve takes jobs until one fails or the sweep is over, and returns the reason.
+func (w *Worker) serve(ctx context.Context, queue jetstream.Consumer) error {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	tasks.Go(func() { stop(w.awaitEnd(ctx)) })
+	unstarted := make(chan struct{}, 1+w.Prefetch)
+	for ctx.Err() == nil {
+		unstarted <- struct{}{}
+		started := sync.OnceFunc(func() { <-unstarted })
+		m := fetch(ctx, queue)
+		if m == nil {
+			started()
+			continue
+		}
+		tasks.Go(func() {
+			defer started()
+			if err := w.process(ctx, m, started); err != nil {
+				stop(err)
+				_ = m.Nak() // redeliver now instead of after the timeout
+			}
+		})
+	}
+	return context.Cause(ctx)
+}
+
+// fetch returns the next job, or nil if none is available or the connection is down.
+func fetch(ctx context.Context, queue jetstream.Consumer) jetstream.Msg {
+	if ctx.Err() != nil {
+		return nil
+	}
 	waiting, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	m, err := queue.Next(jetstream.FetchContext(waiting))
-	switch {
-	case err == nil:
-		return m, nil
-	case errors.Is(err, jetstream.ErrConsumerDeleted):
-		return nil, nil // the sweep was removed; finished detects that
-	}
-	return nil, sleep(ctx, retryInterval)
-}
-
-// finished reports whether the sweep is complete, aborted or removed.
-func (w *Worker) finished(ctx context.Context) (bool, error) {
-	s := w.Sweep
-	info, err := s.info(ctx)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		w.Log("the sweep was removed")
-		return true, nil
-	}
-	if err != nil || info.State.Msgs >= uint64(s.Spec.numRanges()) {
-		return err == nil, wrapError(s.Name, err)
-	}
-	m, err := s.lastMessage(ctx, abortSubject(s.Name))
-	return m != nil, wrapError(s.Name, err)
-}
-
-// process runs the range in m, stores its result, and then acknowledges m.
-func (w *Worker) process(ctx context.Context, m jetstream.Msg) error {
-	n, err := w.Sweep.rangeOf(m.Subject())
 	if err != nil {
-		return err
-	}
-	done, err := w.Sweep.resultOf(ctx, n)
-	switch {
-	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil // the sweep was removed; finished detects that
-	case err != nil:
-		return wrapError(w.Sweep.Name, err)
-	case done != nil:
-		_ = m.Ack() // the first ack was lost or never sent; if this one is lost, m is redelivered
+		_ = sleep(waiting, retryInterval) // awaitEnd notices an error that lasts
 		return nil
 	}
-	if meta, err := m.Metadata(); err == nil && meta.NumDelivered > maxDeliveries {
-		return w.abort(ctx, fmt.Errorf("%s were started %d times and never finished", w.describe(n), maxDeliveries))
+	return m
+}
+
+// awaitEnd returns errOver once the sweep has ended, or the error that keeps it from knowing.
+func (w *Worker) awaitEnd(ctx context.Context) error {
+	for {
+		ended, err := w.Sweep.ended(ctx)
+		if ended {
+			return errOver
+		}
+		if err := cmp.Or(err, sleep(ctx, pollInterval)); err != nil {
+			return err
+		}
 	}
-	stopHeartbeat := w.heartbeat(ctx, m)
-	r, err := w.run(ctx, n)
-	if err == nil {
-		err = w.store(ctx, n, r)
+}
+
+// process runs the job in m unless it has a result, stores that, and then acknowledges m.
+func (w *Worker) process(ctx context.Context, m jetstream.Msg, started func()) error {
+	defer w.heartbeat(ctx, m)()
+	s := w.Sweep
+	key := strings.TrimPrefix(m.Subject(), queueSubject(s.Name, ""))
+	earlier, err := s.resultOf(ctx, key)
+	if err != nil {
+		return wrapError(s.Name, err)
 	}
-	stopHeartbeat()
-	switch {
-	case ctx.Err() != nil:
-		_ = m.Nak() // redeliver now instead of after the timeout
-		return context.Cause(ctx)
-	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil
-	case errors.Is(err, natsgo.ErrConnectionClosed):
-		return wrapError(w.Sweep.Name, err)
-	case err != nil:
-		return w.abort(ctx, err)
+	if earlier == nil {
+		if meta, err := m.Metadata(); err == nil && meta.NumDelivered > maxDeliveries {
+			return fmt.Errorf("the job %s was started %d times and never finished", key, maxDeliveries)
+		}
+		data, err := w.Run(ctx, m.Data(), started)
+		if err != nil {
+			return err
+		}
+		if err := w.store(ctx, key, data); err != nil {
+			return err
+		}
 	}
-	_ = m.Ack()
+	_ = s.js.Conn().Publish(noticeSubject(s.Name), []byte(key)) // if this is lost, the coordinator looks once the queue is empty
+	_ = m.Ack()                                                 // if this is lost, m is redelivered
 	return nil
 }
 
 // abort ends the sweep with an error that every other worker would hit too.
 func (w *Worker) abort(ctx context.Context, err error) error {
-	if failed := w.Sweep.abort(ctx, w.Name, err.Error()); failed != nil {
+	if failed := w.Sweep.end(ctx, w.Name, err.Error()); failed != nil {
 		return errors.Join(err, failed)
 	}
 	return &AbortError{w.Name, err.Error()}
@@ -145,7 +161,7 @@ func (w *Worker) heartbeat(ctx context.Context, m jetstream.Msg) (stop func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for sleep(ctx, w.timeout/4) == nil {
-			_ = m.InProgress() // if heartbeats are lost, another worker runs the range too
+			_ = m.InProgress() // if heartbeats are lost, another worker runs the job too
 		}
 	})
 	return func() {
@@ -154,45 +170,16 @@ func (w *Worker) heartbeat(ctx context.Context, m jetstream.Msg) (stop func()) {
 	}
 }
 
-func (w *Worker) run(ctx context.Context, n int) (*result, error) {
-	from, seeds := w.Sweep.Spec.seeds(n)
-	p, err := w.Run.RunShard(ctx, from, seeds)
-	if err != nil {
-		return nil, err
+// store stores the result of a job. If there is one already, that counts.
+func (w *Worker) store(ctx context.Context, key string, data []byte) error {
+	s, r := w.Sweep, Result{w.Name, data}
+	stored, err := s.storeResult(ctx, func(err error) { w.Log("retrying to store the result of " + key + ": " + err.Error()) }, key, r)
+	if stored || err != nil || w.Compare == nil {
+		return wrapError(s.Name, err)
 	}
-	r := &result{Worker: w.Name, Shard: p}
-	for _, run := range p.Failures() {
-		if err := w.Sweep.storeRun(ctx, run); err != nil { // usually for lack of space; its seed recreates it
-			r.Dropped++
-			w.Log(fmt.Sprintf("the run folder of seed %d was not stored: %v", run.Scenario.Seed, err))
-		}
-	}
-	return r, nil
-}
-
-// store stores the result of a range. If there is one already, the two must agree.
-func (w *Worker) store(ctx context.Context, n int, r *result) error {
-	s := w.Sweep
-	stored, err := s.publishOnce(ctx, func(err error) {
-		w.Log("retrying to store the result of " + w.describe(n) + ": " + err.Error())
-	}, resultSubject(s.Name, strconv.Itoa(n)), r)
-	if stored || err != nil {
-		return err
-	}
-	other, err := s.resultOf(ctx, n)
+	other, err := s.resultOf(ctx, key)
 	if other == nil || err != nil {
-		return err
+		return wrapError(s.Name, err)
 	}
-	if seed, hash, otherHash, differs := r.Shard.Differs(other.Shard, s.Spec.First); differs {
-		return fmt.Errorf("seed %d has the trace hash %016x on %s and %016x on %s: the simulation is not deterministic",
-			seed, hash, w.Name, otherHash, other.Worker)
-	}
-	return nil
-}
-
-// describe formats the seeds of range n.
-func (w *Worker) describe(n int) string {
-	from, seeds := w.Sweep.Spec.seeds(n)
-	first := w.Sweep.Spec.First + uint64(from)
-	return fmt.Sprintf("seeds %d-%d", first, first+uint64(seeds-1))
+	return w.Compare(r, *other)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
@@ -71,7 +72,13 @@ ones fail the run. An ID accepts one bug with one symptom.
 		Args: f.application.Args,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	fl := cmd.Flags()
+	f.register(cmd.Flags())
+	registerCompletions(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("only", cobra.NoFileCompletions)
+	return cmd
+}
+
+func (f *probeFlags) register(fl *pflag.FlagSet) {
 	f.registerSubject(fl)
 	fl.StringVar(&f.backend, "backend", scenario.BackendSim, backendUsage)
 	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
@@ -86,9 +93,6 @@ ones fail the run. An ID accepts one bug with one symptom.
 	f.output.register(fl)
 	fl.Lookup("out").Usage = "run folder to write (default runs/SUBJECT-BACKEND-probe)"
 	fl.Lookup("verbose").Usage = "print every step of each finding, and the probes that were not reached"
-	registerCompletions(cmd)
-	_ = cmd.RegisterFlagCompletionFunc("only", cobra.NoFileCompletions)
-	return cmd
 }
 
 func (f *probeFlags) validate() error {
@@ -129,37 +133,68 @@ func (f *probeFlags) config() (c probe.Config, err error) {
 }
 
 func (f *probeFlags) run(cmd *cobra.Command) error {
-	if err := cmp.Or(cli.Positive(cmd, "ttl"), f.parseSubjects(), f.validate()); err != nil {
-		return err
-	}
-	var application subjects.Subject
-	var err error
-	if f.application.Given() {
-		application, err = f.application.Subject(cmd.Context(), f.backend)
-		f.subject = application.Name
-	}
-	if err := cmp.Or(err, f.checkLinked(cmd.Context(), f.backend)); err != nil { // before any file is opened
-		return err
-	}
-	c, err := f.config()
-	if err != nil {
-		return err
-	}
-	inputs := append(subjectFiles(f.subject, f.other), f.application.Command...)
-	out, err := f.output.open(cmd, append(inputs, f.baseline)...)
+	c, out, err := f.open(cmd)
 	if err != nil {
 		return err
 	}
 	defer out.close()
-	first, err := f.probe(cmd.Context(), application, c, out)
+	return f.probeAll(cmd.Context(), c, out)
+}
+
+// prepare checks the flags, and sets the names of the subjects.
+func (f *probeFlags) prepare(cmd *cobra.Command) error {
+	if err := cmp.Or(cli.Positive(cmd, "ttl"), f.parseSubjects(), f.validate()); err != nil {
+		return err
+	}
+	if !f.application.Given() {
+		return f.checkLinked(cmd.Context(), f.backend)
+	}
+	application, err := f.lookUp(cmd.Context())
+	f.subject = application.Name
+	return err
+}
+
+// open calls prepare, reads the baseline, and opens the result files. Those must not be among the inputs.
+func (f *probeFlags) open(cmd *cobra.Command, inputs ...string) (c probe.Config, out *output, err error) {
+	if err := f.prepare(cmd); err != nil { // before any file is opened
+		return c, nil, err
+	}
+	if c, err = f.config(); err != nil {
+		return c, nil, err
+	}
+	out, err = f.output.open(cmd, slices.Concat(inputs, f.files(), []string{f.baseline})...)
+	return c, out, err
+}
+
+// files returns the paths that may make up the subject.
+func (f *probeFlags) files() []string {
+	return append(subjectFiles(f.subject, f.other), f.application.Command...)
+}
+
+func (f *probeFlags) scenario() scenario.Scenario {
+	s := scenario.Scenario{Subject: f.subject, OtherSubject: f.other, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
+	s.Processes = f.processes || s.ImpliesProcesses()
+	return s
+}
+
+func (f *probeFlags) lookUp(ctx context.Context) (subjects.Subject, error) {
+	if f.application.Given() {
+		return f.application.Subject(ctx, f.backend)
+	}
+	return lookup.Subjects(ctx, f.scenario(), lookup.Trusted)
+}
+
+// probeAll probes with each subject as the victim, and reports the result.
+func (f *probeFlags) probeAll(ctx context.Context, c probe.Config, out *output) error {
+	first, err := f.probe(ctx, c, out)
 	if err != nil {
-		return out.finishEarly(cmd.Context(), f.subject, f.backend, err)
+		return out.finishEarly(ctx, f.subject, f.backend, err)
 	}
 	stopped := first.Probes.Interrupted || f.failFast && slices.ContainsFunc(first.Probes.Findings, finding.Finding.Fails)
 	if f.other == "" || stopped {
 		return out.finish([]report.Section{first})
 	}
-	return out.finish([]report.Section{first, f.probeSwapped(cmd.Context(), c, out)})
+	return out.finish([]report.Section{first, f.probeSwapped(ctx, c, out)})
 }
 
 // probeSwapped probes two subjects with the second as the victim. An error is part of the section, so that the
@@ -167,22 +202,20 @@ func (f *probeFlags) run(cmd *cobra.Command) error {
 func (f *probeFlags) probeSwapped(ctx context.Context, c probe.Config, out *output) report.Section {
 	f.subject, f.other, c.Swapped = f.other, f.subject, true
 	fmt.Fprintln(out.stderr, "probing: again, with", cli.Line(f.subject), "as the victim")
-	section, err := f.probe(ctx, subjects.Subject{}, c, out)
+	section, err := f.probe(ctx, c, out)
 	if err != nil {
 		section.NotRun = &report.NotRun{Subject: f.subject, Backend: f.backend, Err: err, Interrupted: cli.Interrupted(ctx, err)}
 	}
 	return section
 }
 
-// probe probes an application, or the subjects of the flags if that is the zero value, and updates the baseline.
-func (f *probeFlags) probe(ctx context.Context, subject subjects.Subject, c probe.Config, out *output) (_ report.Section, err error) {
-	s := scenario.Scenario{Subject: f.subject, OtherSubject: f.other, Backend: f.backend, TTL: scenario.Duration(f.ttl)}
-	if subject.Application == nil {
-		s.Processes = f.processes || s.ImpliesProcesses()
-		if subject, err = lookup.Subjects(ctx, s, lookup.Trusted); err != nil {
-			return report.Section{}, err
-		}
+// probe runs the probes, and updates the baseline.
+func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (report.Section, error) {
+	subject, err := f.lookUp(ctx)
+	if err != nil {
+		return report.Section{}, err
 	}
+	s := f.scenario()
 	c.Budget /= time.Duration(len(s.Subjects()))
 	summary, err := runProbes(ctx, subject, s, c, out)
 	if err != nil {

@@ -217,7 +217,7 @@ func sectionOf(r *harness.Result) report.Section {
 
 // validate checks each flag and then their combination.
 func (f *runFlags) validate(cmd *cobra.Command) error {
-	if err := cli.Positive(cmd, "ttl", "renew", "duration", "budget", "seeds", "clients", "locks", "workers", "range", "runs-mb"); err != nil {
+	if err := cli.Positive(cmd, "ttl", "renew", "duration", "budget", "seeds", "clients", "locks", "workers"); err != nil {
 		return err
 	}
 	if f.workers > maxWorkers {

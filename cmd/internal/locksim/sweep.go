@@ -1,17 +1,18 @@
 package locksim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
@@ -25,15 +26,16 @@ import (
 func sweepCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sweep",
-		Short: "Distribute many seeds over processes and hosts",
-		Long: `Sweep spreads the seeds of one large run over worker processes, on any number
-of hosts, through a NATS server with JetStream. Each seed counts exactly once,
-even if processes are killed or restarted, and the result equals that of
-locksim run.
+		Short: "Distribute seeds or probes over processes and hosts",
+		Long: `Sweep spreads the seeds of locksim run, or with --probe the probes of locksim
+probe, over worker processes on any number of hosts. They meet on a NATS server
+with JetStream. Each seed or probe counts exactly once, even if processes are
+killed or restarted.
 
 The server is given by --server or NATS_URL, and credentials are read from the
 environment as by the nats command. Without a server, start embeds one.`,
 		Example: `  locksim sweep start --local 4
+  locksim sweep start --local 2 --probe --backend redis --subject exec:./mylock
   locksim sweep start --server nats://host --name nightly --seeds 1000000
   locksim sweep worker --server nats://host --name nightly`,
 		Args: cli.Args(),
@@ -46,6 +48,7 @@ environment as by the nats command. Without a server, start embeds one.`,
 // sweepStartFlags are the flags of locksim sweep start.
 type sweepStartFlags struct {
 	runFlags
+	probes        sweepProbeFlags
 	server        sweepServerFlags
 	name          string
 	local         int
@@ -71,14 +74,21 @@ locksim run. If it is interrupted or killed, the same command resumes the sweep.
 A finished sweep is reported again until locksim sweep stop removes it.
 
 With --seed random, each start draws a new sweep, and prints the command that
-resumes it.`,
+resumes it.
+
+With --probe it takes the arguments of locksim probe, and reports like that. The
+workers play the probes on servers of their own, and start checks the histories.
+A finished sweep of probes is not reused: the same command runs it again.`,
 		Example: "  locksim sweep start --local 4 --seeds 100000",
-		Args:    cli.Args(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
 	}
-	fl := cmd.Flags()
-	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list")
-	f.registerSettings(fl)
+	f.probes.addTo(cmd, []string{"subject", "ttl", "out", "json", "junit", "verbose"},
+		[]string{"faults", "clock-rate", "clients", "locks", "renew", "duration", "max-clock-drift", "workers", "workload", "seed", "seeds", "range"})
+	fl, settings := cmd.Flags(), pflag.NewFlagSet("settings", pflag.ContinueOnError)
+	f.registerSettings(settings)
+	fl.AddFlagSet(settings) // all but --ttl, which it has
+	fl.Lookup("ttl").DefValue, fl.Lookup("ttl").Usage = "10s; 1s with --probe", "lease duration"
+	fl.Lookup("out").Usage, fl.Lookup("verbose").Usage = "run folder to write (default one in runs/)", "print all details"
 	workers := fl.Lookup("workers")
 	f.workers, workers.DefValue, workers.Usage = 1, "1", "number of parallel simulations in each worker of --local"
 	f.seed.register(fl, "first seed")
@@ -87,44 +97,54 @@ resumes it.`,
 	f.server.register(fl)
 	fl.IntVar(&f.local, "local", 0, "number of workers to start on this host")
 	fl.IntVar(&f.rangeSize, "range", sweepDefaultRange, "number of seeds that a worker takes at a time")
-	fl.DurationVar(&f.workerTimeout, "worker-timeout", sweepDefaultWorkerTimeout, "how long a worker may be silent before its seeds are reassigned")
+	fl.DurationVar(&f.workerTimeout, "worker-timeout", sweepDefaultWorkerTimeout, "how long a worker may be silent before its work is reassigned")
 	fl.IntVar(&f.runsMB, "runs-mb", sweepDefaultRunsMB, "server space for the run folders of failed seeds, in MB")
-	f.output.register(fl)
 	registerCompletions(cmd)
 	return cmd
 }
 
-// prepare validates the flags and returns the sweep that they describe.
+func (f *sweepStartFlags) start(cmd *cobra.Command) error {
+	switch err := cli.Positive(cmd, "range", "runs-mb"); {
+	case err != nil:
+		return err
+	case f.local < 0 || f.local > maxWorkers:
+		return fmt.Errorf("--local is %d and must be between 0 and %d", f.local, maxWorkers)
+	case f.workerTimeout < time.Second:
+		return fmt.Errorf("--worker-timeout is %s and must be at least 1s", f.workerTimeout)
+	}
+	if err := fleet.ValidateName(f.name); err != nil && f.name != "" {
+		return fmt.Errorf("--name: %w", err)
+	}
+	if f.probes.enabled {
+		return f.startProbes(cmd)
+	}
+	return f.startSeeds(cmd)
+}
+
+// prepare validates the flags and returns the sweep of seeds that they describe.
 func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep search.Sweep, err error) {
-	if err := f.validate(cmd); err != nil {
+	f.subjectFlags, f.output = f.probes.subjectFlags, f.probes.output
+	if cmd.Flags().Changed("ttl") {
+		f.ttl = f.probes.ttl
+	}
+	if err := cmp.Or(f.parseSubjects(), f.validate(cmd)); err != nil {
 		return sweep, err
 	}
 	if strings.HasPrefix(f.subject, scenario.CommandPrefix) {
-		return sweep, fmt.Errorf("%s needs a real server, but a sweep runs in the simulator; use locksim run --backend", f.subject)
-	}
-	switch {
-	case f.local < 0 || f.local > maxWorkers:
-		return sweep, fmt.Errorf("--local is %d and must be between 0 and %d", f.local, maxWorkers)
-	case f.workerTimeout < time.Second:
-		return sweep, fmt.Errorf("--worker-timeout is %s and must be at least 1s", f.workerTimeout)
-	}
-	if f.name != "" {
-		if err := fleet.ValidateName(f.name); err != nil {
-			return sweep, fmt.Errorf("--name: %w", err)
-		}
+		return sweep, fmt.Errorf("%s needs a real server, but seeds run in the simulator; use --probe and --backend", f.subject)
 	}
 	sweep, err = f.sweep(cmd)
 	sweep.Seeds = f.seeds // unlike in run, --seed alone does not mean one seed
 	return sweep, err
 }
 
-func (f *sweepStartFlags) start(cmd *cobra.Command) error {
+func (f *sweepStartFlags) startSeeds(cmd *cobra.Command) error {
 	ctx := cmd.Context()
 	sweep, err := f.prepare(cmd)
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, filepath.Join(f.server.dir, portFile), filepath.Join(f.server.dir, tokenFile))
+	out, err := f.output.open(cmd, f.server.files()...)
 	if err != nil {
 		return err
 	}
@@ -135,68 +155,21 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 		return err
 	}
 	spec := fleet.NewSpec(sweep, build, f.rangeSize)
-	server, err := f.server.connect(ctx, createServer)
-	if err != nil {
+	f.name = cmp.Or(f.name, defaultSweepName(f.subject, spec))
+	view, found := newSweepView(out, sweep), search.NewShardResult()
+	var created time.Time
+	err = f.serve(ctx, spec, []string{"--workers", strconv.Itoa(f.workers)}, view, func(ctx context.Context, remote *fleet.Sweep) (err error) {
+		c := fleet.Collector{Sweep: remote, OnProgress: view.update, OnResult: view.printFailures}
+		created = remote.Created
+		found, err = c.Collect(ctx)
 		return err
-	}
-	defer server.close()
-	if server.borrowed {
-		return fmt.Errorf("another locksim sweep start is running in %s; wait for it, or use another --dir", f.server.dir)
-	}
-	if f.name == "" {
-		f.name = invalidNameChars.ReplaceAllString(f.subject, "-") + "-" + spec.ShortHash()
-	}
-	remote, err := fleet.Start(ctx, server.conn, f.name, spec, fleet.Config{WorkerTimeout: f.workerTimeout, MaxRunBytes: int64(f.runsMB) << 20})
-	if errors.Is(err, fleet.ErrIncompatible) {
-		return fmt.Errorf("%w; remove it with locksim sweep stop --name %s, or use another --name", err, f.name)
-	}
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out.stderr, "sweep %s; add a worker with: locksim sweep worker --name %s%s\n", remote.Name, remote.Name, server.flags)
-	return f.collect(ctx, out, sweep, remote, server)
-}
-
-// localBuild identifies the code that runs a sweep in this process.
-func localBuild(ctx context.Context, sweep search.Sweep) (fleet.Build, error) {
-	id, err := cli.Identify()
-	if err != nil {
-		return fleet.Build{}, err
-	}
-	return fleet.NewBuild(ctx, sweep, id.Source, id.Binary)
-}
-
-// invalidNameChars matches the characters to replace in a default sweep name.
-var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_]+`)
-
-// collect waits for the workers and reports the summary. After an error, it reports the partial results.
-func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search.Sweep, remote *fleet.Sweep, server *sweepServer) error {
-	working, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	view := newSweepView(out, sweep)
-	workers, err := startSweepWorkers(working, f.local, f.workers, server, remote.Name, view, cancel)
-	if err != nil {
-		view.bar.done()
-		return err
-	}
-	c := fleet.Collector{Sweep: remote, OnProgress: view.update, OnResult: view.printFailures}
-	found, err := c.Collect(working)
+	})
 	view.bar.done()
-	cancel(nil)
-	workers.running.Wait()
-	if server.embedded != nil {
-		c.WaitForWorkers(ctx)
-	}
 	if err != nil && len(found.Hashes) == 0 {
 		return out.finishEarly(ctx, f.subject, scenario.BackendSim, err)
 	}
-	switch {
-	case cli.Interrupted(ctx, err) && f.seed.drawn:
-		fmt.Fprintf(out.stderr, "locksim: run the command with --seed %d to resume this sweep\n", f.seed.first)
-	case cli.Interrupted(ctx, err):
-		fmt.Fprintln(out.stderr, "locksim: run the same command to resume this sweep")
-	case err != nil:
-		out.addError(err)
+	if !cli.Interrupted(ctx, err) {
+		out.addError(err) // beside the partial results
 	}
 	if n := view.last.Dropped; n > 0 {
 		fmt.Fprintf(out.stderr, "locksim: there was no space on the server for %s; raise --runs-mb, or rerun the seeds\n",
@@ -208,8 +181,63 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search
 	if err != nil {
 		return err
 	}
-	s.Counters.Wall = view.last.Last.Sub(remote.Created)
+	s.Counters.Wall = max(0, view.last.Last.Sub(created))
 	return out.finish([]report.Section{{Summary: s}})
+}
+
+// serve starts or resumes a sweep, starts the workers of --local with the given arguments, and calls coordinate.
+// The context of that ends if one of those workers fails.
+func (f *sweepStartFlags) serve(ctx context.Context, spec fleet.Spec, args []string, stderr io.Writer, coordinate func(context.Context, *fleet.Sweep) error) error {
+	server, err := f.server.connect(ctx, createServer)
+	if err != nil {
+		return err
+	}
+	defer server.close()
+	if server.borrowed {
+		return fmt.Errorf("another locksim sweep start is running in %s; wait for it, or use another --dir", f.server.dir)
+	}
+	remote, err := fleet.Start(ctx, server.conn, f.name, spec, fleet.Config{WorkerTimeout: f.workerTimeout, MaxRunBytes: int64(f.runsMB) << 20})
+	if errors.Is(err, fleet.ErrIncompatible) {
+		return fmt.Errorf("%w; remove it with locksim sweep stop --name %s, or use another --name", err, f.name)
+	}
+	if err != nil {
+		return err
+	}
+	if f.probes.enabled {
+		server.flags += " --probe, and the same arguments of locksim probe"
+	}
+	fmt.Fprintf(stderr, "sweep %s; add a worker with: locksim sweep worker --name %[1]s%s\n", f.name, server.flags)
+	working, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	workers, err := startSweepWorkers(working, f.local, server, append([]string{"--name", f.name}, args...), stderr, cancel)
+	if err != nil {
+		return err
+	}
+	err = coordinate(working, remote)
+	cancel(nil)
+	workers.running.Wait()
+	switch {
+	case ctx.Err() != nil && f.seed.drawn:
+		fmt.Fprintf(stderr, "locksim: run the command with --seed %d to resume this sweep\n", f.seed.first)
+	case ctx.Err() != nil:
+		fmt.Fprintln(stderr, "locksim: run the same command to resume this sweep")
+	case server.embedded != nil:
+		remote.WaitForWorkers(ctx)
+	}
+	return err
+}
+
+// localBuild identifies the code that runs a sweep in this process.
+func localBuild(ctx context.Context, sweep search.Sweep) (fleet.Build, error) {
+	id, err := cli.Identify()
+	if err != nil {
+		return fleet.Build{}, err
+	}
+	return fleet.NewBuild(ctx, sweep, id.Source, id.Binary)
+}
+
+func defaultSweepName(subject string, spec fleet.Spec) string {
+	return safeName(subject + "-" + spec.ShortHash())
 }
 
 // sweepWorkerFlags are the flags of locksim sweep worker.
@@ -218,17 +246,21 @@ type sweepWorkerFlags struct {
 	name    string
 	workers int
 	child   bool
+	probes  sweepProbeFlags
 }
 
 func sweepWorkerCommand() *cobra.Command {
 	var f sweepWorkerFlags
 	cmd := &cobra.Command{
 		Use:   "worker",
-		Short: "Run seeds of a sweep until it is finished",
+		Short: "Run seeds or probes of a sweep until it is finished",
 		Long: `Worker joins a sweep created by locksim sweep start. It must be the same build
-of locksim. It may be killed at any time; its seeds then go to another worker.`,
+of locksim. It may be killed at any time; its work then goes to another worker.
+
+For a sweep of probes, give it --probe and the same arguments of locksim probe.
+It runs only the program on its own command line, and refuses a sweep for
+another program, backend or ttl.`,
 		Example: "  locksim sweep worker --server nats://host --name nightly",
-		Args:    cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !f.child {
 				return f.work(cmd.Context(), cmd)
@@ -248,6 +280,7 @@ of locksim. It may be killed at any time; its seeds then go to another worker.`,
 	fl.StringVar(&f.name, "name", "", "name of the sweep; optional if the server has only one")
 	f.server.register(fl)
 	registerWorkers(fl, &f.workers)
+	f.probes.addTo(cmd, nil, []string{"workers"})
 	fl.BoolVar(&f.child, "child", false, "exit when standard input is closed")
 	_ = fl.MarkHidden("child") // fails only for a flag that does not exist
 	return cmd
@@ -256,6 +289,9 @@ of locksim. It may be killed at any time; its seeds then go to another worker.`,
 func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	if f.workers < 1 || f.workers > maxWorkers {
 		return fmt.Errorf("--workers is %d and must be between 1 and %d", f.workers, maxWorkers)
+	}
+	if err := f.probes.prepare(cmd); err != nil {
+		return err
 	}
 	server, err := f.server.connect(ctx, joinServer)
 	if err != nil {
@@ -266,8 +302,22 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	host, _ := os.Hostname() // it only labels messages
+	w := &fleet.Worker{Sweep: remote, Name: cmp.Or(host, "worker") + "-" + strconv.Itoa(os.Getpid())}
+	w.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }
+	joined := func() {
+		if !f.child {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s joined sweep %s\n", w.Name, remote.Name)
+		}
+	}
+	switch {
+	case f.probes.enabled:
+		return f.probes.work(ctx, w, joined)
+	case remote.Spec.Probes != "":
+		return fmt.Errorf("sweep %s probes %s; a worker must name that subject itself, with --probe and the same arguments", remote.Name, remote.Spec.Probes)
+	}
 	sweep := remote.Spec.Sweep()
-	if sweep.Subject, err = lookup.Subject(ctx, sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {
+	if sweep.Subject, err = lookup.Subjects(ctx, sweep.Base, lookup.Untrusted); err != nil {
 		return fmt.Errorf("sweep %s: %w", remote.Name, err)
 	}
 	sweep.Workers = f.workers
@@ -276,15 +326,8 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	host, err := os.Hostname()
-	if err != nil {
-		host = "worker"
-	}
-	name := host + "-" + strconv.Itoa(os.Getpid())
-	if !f.child {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s joined sweep %s\n", name, remote.Name)
-	}
-	w := fleet.Worker{Sweep: remote, Name: name, Run: sweep, Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }}
+	w.RunSeeds(sweep)
+	joined()
 	return w.Work(ctx, build)
 }
 

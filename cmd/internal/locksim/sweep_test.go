@@ -148,3 +148,28 @@ func TestSweepServerRequiresToken(t *testing.T) {
 	}
 	<-back // the worker has read the new token
 }
+
+func TestSweepOfProbesEqualsOneProcess(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("NATS_URL", "")
+	t.Setenv(commandVariable, "1")
+	const args = " --subject natslock --only release/ --ttl 2s --out run"
+	code, got, stderr := locksim(strings.Fields("sweep start --local 2 --probe" + args)...)
+	t.Chdir(t.TempDir())
+	if _, want, _ := locksim(strings.Fields("probe" + args)...); code != exitViolation || got != want {
+		t.Errorf("exit code %d\n%s%s\nwant:\n%s", code, stderr, got, want)
+	}
+}
+
+func TestSweepWorkerRefusesOtherSubject(t *testing.T) {
+	t.Chdir(t.TempDir())
+	spec := fleet.NewProbeSpec("exec:touch started", fleet.Build{})
+	if _, err := fleet.Start(t.Context(), embeddedServer(t).conn, "other", spec, fleet.Config{}); err != nil {
+		t.Fatal(err)
+	}
+	wantRejected(t, "must name that subject itself", "sweep", "worker", "--dir", "sweeps")
+	wantRejected(t, "this worker is for natslock", "sweep", "worker", "--dir", "sweeps", "--probe", "--subject", "natslock")
+	if _, err := os.Stat("started"); err == nil {
+		t.Error("the command was run")
+	}
+}

@@ -5,6 +5,7 @@ package locksim
 import (
 	"context"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -218,5 +219,39 @@ func TestSweepKubernetesManifests(t *testing.T) {
 		if code := p.code(t); code != exitOK {
 			t.Errorf("%s: exit code %d\n%s\n%s", name, code, &p.stdout, &p.stderr)
 		}
+	}
+}
+
+func TestSweepOfProbesSurvivesKills(t *testing.T) {
+	slow.Test(t)
+	const subject = " --subject natslock"
+	dir := t.TempDir()
+	shared := " --probe --name fire --dir " + dir + subject
+	begin, work := strings.Fields("sweep start --worker-timeout 1s"+shared), strings.Fields("sweep worker"+shared)
+	waitForProbes := func(want int) {
+		for done, deadline := 0, time.Now().Add(time.Minute); done < want; pollPause() {
+			_, stdout, stderr := locksim("sweep", "status", "--dir", dir)
+			if _, err := fmt.Sscanf(stdout, "fire: %d", &done); err != nil || time.Now().After(deadline) {
+				t.Fatal(stdout, stderr)
+			}
+		}
+	}
+	t.Setenv("NATS_URL", "")
+	coordinator := start(t, begin...)
+	coordinator.waitForStderr(t, "sweep fire")
+	first := start(t, work...)
+	waitForProbes(20)
+	kill(t, first)
+	second := start(t, work...)
+	second.waitForStderr(t, "joined")
+	waitForProbes(150)
+	kill(t, coordinator) // and its server
+	coordinator, alone := start(t, begin...), start(t, strings.Fields("probe"+subject)...)
+	coordinator.waitForStderr(t, "resuming with")
+	if coordinator.code(t) != alone.code(t) || coordinator.stdout.String() != alone.stdout.String() {
+		t.Errorf("sweep:\n%s%s\none process:\n%s", &coordinator.stderr, &coordinator.stdout, &alone.stdout)
+	}
+	if code := second.code(t); code != exitOK {
+		t.Errorf("the worker has the exit code %d: %s", code, &second.stderr)
 	}
 }

@@ -37,6 +37,11 @@ func (f *sweepServerFlags) register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.dir, "dir", defaultSweepDir, "data directory of the embedded server")
 }
 
+// files returns the files of the embedded server that no result may overwrite.
+func (f *sweepServerFlags) files() []string {
+	return []string{filepath.Join(f.dir, portFile), filepath.Join(f.dir, tokenFile)}
+}
+
 // sweepConnectOptions returns options for a connection that survives a server restart. It
 // gives up after about five minutes, so that workers exit if the server is gone for good.
 func sweepConnectOptions() []nats.Option {
@@ -184,12 +189,12 @@ type sweepWorkers struct {
 
 // startSweepWorkers starts n worker processes that run until ctx is done. A worker that is
 // killed is replaced. If one exits with an error, fail is called.
-func startSweepWorkers(ctx context.Context, n, parallel int, server *sweepServer, sweep string, stderr io.Writer, fail context.CancelCauseFunc) (*sweepWorkers, error) {
-	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child", "--name", sweep,
-		"--workers", strconv.Itoa(parallel)}, url: server.url, stderr: stderr, fail: fail}
+func startSweepWorkers(ctx context.Context, n int, server *sweepServer, args []string, stderr io.Writer, fail context.CancelCauseFunc) (*sweepWorkers, error) {
+	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child"}, url: server.url, stderr: stderr, fail: fail}
 	if server.dir != "" {
 		w.args = append(w.args, "--dir", server.dir)
 	}
+	w.args = append(w.args, args...)
 	for range n {
 		if err := w.start(); err != nil {
 			fail(err)

@@ -43,7 +43,7 @@ func newSweepView(out *output, sweep search.Sweep) *sweepView {
 	return &sweepView{out: out, sweep: sweep, bar: out.progress("sweep", int64(sweep.Seeds)), before: -1, seen: map[string]bool{}}
 }
 
-// update is called after each poll of the server.
+// update is called with the stored results, and after each new one.
 func (v *sweepView) update(p fleet.Progress) {
 	now := time.Now()
 	if v.before < 0 {
@@ -95,6 +95,14 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 	if err != nil {
 		return err
 	}
+	if remote.Spec.Probes != "" {
+		done, inFlight, err := remote.Count(cmd.Context())
+		if err != nil {
+			return fmt.Errorf("sweep %s: %w", name, err)
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "%s: %s played, %d in flight\n  %s\n", name, humanize.Counted(done, "probe"), inFlight, humanize.Line(remote.Spec.Probes))
+		return nil
+	}
 	var failed []uint64
 	c := fleet.Collector{Sweep: remote, OnResult: func(shard *search.ShardResult) { failed = append(failed, shard.Failed...) }}
 	p, err := c.Status(cmd.Context())
@@ -106,7 +114,7 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 		humanize.Counted(int64(remote.Spec.Seeds), "seed"),
 		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.InFlight), "range"))
 	sweep := remote.Spec.Sweep()
-	if sweep.Subject, err = lookup.Subject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, lookup.Untrusted); err != nil {
+	if sweep.Subject, err = lookup.Subjects(cmd.Context(), sweep.Base, lookup.Untrusted); err != nil {
 		return err
 	}
 	for _, seed := range failed[:min(len(failed), maxListed)] {

@@ -79,12 +79,12 @@ func commandSubject(ctx context.Context, name, backend string, t Trust) (s subje
 		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
 	}
 	s, err = world.Command(ctx, name, words...)
-	s.Digest = digestFiles(SubjectFiles(name))
+	s.Digest = DigestFiles(SubjectFiles(name))
 	return s, err
 }
 
-// digestFiles returns a hash of the contents of those paths that are readable files.
-func digestFiles(paths []string) string {
+// DigestFiles returns a hash of the contents of those paths that are readable files.
+func DigestFiles(paths []string) string {
 	h := sha256.New()
 	for _, path := range paths {
 		if digest, err := resultfile.Digest(path, cli.MaxProgramSize); err == nil {

@@ -32,7 +32,7 @@ func TestSubjectDigestCoversScript(t *testing.T) {
 		if err := os.WriteFile("lock.py", []byte(script), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return digestFiles(SubjectFiles("exec:interpreter -u lock.py " + os.DevNull))
+		return DigestFiles(SubjectFiles("exec:interpreter -u lock.py " + os.DevNull))
 	}
 	if first, changed, again := digest("a"), digest("b"), digest("a"); first == changed || first != again {
 		t.Errorf("digests %s, %s, %s; want only the second to differ", first, changed, again)

@@ -1,0 +1,166 @@
+package locksim
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/testbed/fleet"
+)
+
+// sweepProbeFlags are --probe, and the arguments of locksim probe that it adds to a command of a sweep.
+type sweepProbeFlags struct {
+	probeFlags
+	enabled bool
+	set     *pflag.FlagSet
+}
+
+// addTo adds the flags to cmd. Those named in common are also valid without --probe, and those of cmd in seedsOnly only without it.
+func (f *sweepProbeFlags) addTo(cmd *cobra.Command, common, seedsOnly []string) {
+	f.set = pflag.NewFlagSet("probe", pflag.ContinueOnError)
+	f.register(f.set)
+	f.set.VisitAll(func(flag *pflag.Flag) { flag.Hidden = !slices.Contains(common, flag.Name) })
+	cmd.Flags().AddFlagSet(f.set)
+	cmd.Flags().BoolVar(&f.enabled, "probe", false, "run probes in place of seeds; takes the arguments of locksim probe")
+	cmd.Args = func(cmd *cobra.Command, args []string) (err error) {
+		cmd.Flags().Visit(func(flag *pflag.Flag) {
+			if f.enabled && slices.Contains(seedsOnly, flag.Name) {
+				err = fmt.Errorf("--%s is for seeds, and cannot be combined with --probe", flag.Name)
+			} else if !f.enabled && flag.Hidden && f.set.Lookup(flag.Name) != nil {
+				err = fmt.Errorf("--%s needs --probe", flag.Name)
+			}
+		})
+		switch {
+		case !f.enabled:
+			return cmp.Or(err, cli.Args()(cmd, args))
+		case strings.HasPrefix(f.backend, backend.TCPPrefix):
+			return errors.New("each worker starts servers of its own, so --backend must be a name from locksim list")
+		}
+		return cmp.Or(err, f.application.Args(cmd, args))
+	}
+}
+
+// arguments returns the arguments with which a worker has the same subject.
+func (f *sweepProbeFlags) arguments() []string {
+	args := []string{"--probe"}
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		values := []string{flag.Value.String()}
+		if list, repeated := flag.Value.(pflag.SliceValue); repeated {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			if flag.Changed {
+				args = append(args, "--"+flag.Name+"="+value)
+			}
+		}
+	})
+	if f.application.Given() {
+		args = slices.Concat(args, []string{"--"}, f.application.Command)
+	}
+	return args
+}
+
+// spec returns what the coordinator and the workers must agree on: the subject with its files, the backend and the lease.
+func (f *sweepProbeFlags) spec() (fleet.Spec, error) {
+	id, err := cli.Identify()
+	if err != nil {
+		return fleet.Spec{}, err
+	}
+	s := f.scenario()
+	text := fmt.Sprintf("%s on %s, ttl %s", strings.Join(s.Subjects(), " with "), s.Backend, s.TTL)
+	if f.processes {
+		text += ", in processes"
+	}
+	if f.application.Given() {
+		settings, err := json.Marshal(replica.WithoutSecrets(&f.application.Application))
+		if err != nil {
+			return fleet.Spec{}, err
+		}
+		text += ", " + string(settings)
+	}
+	if files := f.files(); len(files) > 0 {
+		text += fmt.Sprintf(", hash of its files %.12s", lookup.DigestFiles(files))
+	}
+	return fleet.NewProbeSpec(text, fleet.Build{Version: id.Source, Binary: id.Binary}), nil
+}
+
+// useOwnServers clears the variables that name servers of the user's. Workers that shared one would take each other's
+// locks, and NATS_URL names the server of the sweep itself.
+func useOwnServers() (err error) {
+	for _, server := range lookup.Servers() {
+		if server.Variable != "" {
+			err = errors.Join(err, os.Unsetenv(server.Variable))
+		}
+	}
+	return err
+}
+
+// startProbes is locksim sweep start --probe.
+func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
+	p := &f.probes
+	c, out, err := p.open(cmd, f.server.files()...)
+	if err != nil {
+		return err
+	}
+	defer out.close()
+	spec, err := p.spec()
+	if err != nil {
+		return err
+	}
+	f.name = cmp.Or(f.name, defaultSweepName(probeFolderName(p.scenario()), spec))
+	return f.serve(cmd.Context(), spec, p.arguments(), out.stderr, func(ctx context.Context, remote *fleet.Sweep) error {
+		done, _, err := remote.Count(ctx)
+		if err := cmp.Or(err, useOwnServers()); err != nil {
+			return err
+		}
+		if done > 0 {
+			fmt.Fprintf(out.stderr, "resuming with %s; if the program has changed since, first run: locksim sweep stop --name %s\n",
+				humanize.Counted(done, "stored result"), f.name)
+		}
+		return remote.Coordinate(ctx, func(workers *fleet.Coordinator) error {
+			c.Remote = workers
+			return p.probeAll(cmd.Context(), c, out)
+		})
+	})
+}
+
+// probePrefetch lets a worker go on while some probes wait for a server or a process of their own.
+const probePrefetch = 8
+
+// work has w play probes, if its sweep is for the subject of the flags.
+func (f *sweepProbeFlags) work(ctx context.Context, w *fleet.Worker, joined func()) (err error) {
+	own, err := f.spec()
+	if err := cmp.Or(err, useOwnServers()); err != nil {
+		return err
+	}
+	if theirs := w.Sweep.Spec.Probes; theirs != own.Probes {
+		return fmt.Errorf("sweep %s is for %s; this worker is for %s", w.Sweep.Name, cmp.Or(theirs, "simulated seeds"), own.Probes)
+	}
+	player := probe.NewWorker()
+	defer func() { err = errors.Join(err, player.Close()) }()
+	for range f.given { // each of two subjects is the victim in turn
+		subject, err := f.lookUp(ctx)
+		if err != nil {
+			return err
+		}
+		player.Add(subject, f.scenario(), lookup.Live())
+		f.subject, f.other = f.other, f.subject
+	}
+	w.Run, w.Prefetch = player.Play, probePrefetch
+	joined()
+	return w.Work(ctx, own.Build)
+}
