@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Reproduces findings without locksim: confirm.py CASE.
+"""Reproduces findings without locksim: confirm.py CASE...
 
-A case runs without its fault, as a control, and then with it. run.sh must have installed the queue.
+A case runs without its fault, as a control, and then with it.
+Use the Python of a virtual environment that has the queue's requirements.txt.
 REDIS_URL names a scratch server without TLS, whose database is ERASED. Clock cases need libfaketime.
 """
 import glob
@@ -18,7 +19,6 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 HERE = Path(__file__).resolve().parent
-CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "lockproof/tasks"
 PATIENCE = 40  # seconds, many times each lease
 FLUSH = 'redis-cli -u "$REDIS_URL" flushdb'
 QUEUES = {  # the server's variable, and the commands for setup, load and work
@@ -64,7 +64,7 @@ class Run(ExitStack):
     def start(self, queue, faulty):
         variable, setup, load, self.work = QUEUES[queue]
         self.faulty, self.trap, self.workers = faulty, None, []
-        self.env = dict(os.environ, PATH=f"{CACHE / queue}/bin:{os.environ['PATH']}", PYTHONPATH=str(HERE / queue),
+        self.env = dict(os.environ, PATH=f"{Path(sys.executable).parent}:{os.environ['PATH']}", PYTHONPATH=str(HERE / queue),
                         PYTHONDONTWRITEBYTECODE="1", PYTHONUNBUFFERED="")
         subprocess.run(setup, shell=True, env=self.env, stdout=sys.stderr, check=True)
         url, listener = urlsplit(os.environ[variable]), socket.create_server(("127.0.0.1", 0))
@@ -155,10 +155,16 @@ def attempt(faulty, queue, check, *fault):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or sys.argv[1] not in CASES:
+    names = sys.argv[1:]
+    if not names or not set(names) <= set(CASES):
         sys.exit(f"{__doc__}\nCases: {', '.join(CASES)}")
-    control_failed, control = attempt(False, *CASES[sys.argv[1]])
-    failed, result = attempt(True, *CASES[sys.argv[1]])
-    reproduced = failed and not control_failed
-    print(f"{'reproduced' if reproduced else 'not reproduced'}: {result}; without the fault, {control}")
-    sys.exit(not reproduced)
+    controls, results = [], []
+    for name in names:
+        control_failed, control = attempt(False, *CASES[name])
+        failed, result = attempt(True, *CASES[name])
+        if control_failed or not failed:
+            sys.exit(f"not reproduced: in {name}, {result}; without the fault, {control}")
+        controls.append(control)
+        results.append(result)
+    print("control: without the fault,", "; ".join(controls))
+    print("reproduced:", "; ".join(results))

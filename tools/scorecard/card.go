@@ -156,14 +156,31 @@ func (l lock) digest(root string) (_ string, err error) {
 	if l.Subject == "" {
 		adapter, err = os.ReadFile(filepath.Join(root, l.adapterPath()))
 	}
+	if l.Queue && err == nil {
+		adapter, err = appendFiles(adapter, filepath.Join(root, filepath.Dir(queueScript), l.Application))
+	}
 	sum := sha256.Sum256(fmt.Appendln(adapter, l.Subject, l.Library.Name, l.Library.Requires,
 		l.Library.Backend, l.Version, l.Version.Requires, l.TTL))
 	return hex.EncodeToString(sum[:8]), err
 }
 
+// appendFiles appends the contents of the files in dir to data.
+func appendFiles(data []byte, dir string) ([]byte, error) {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if e.Type().IsRegular() {
+			text, failure := os.ReadFile(filepath.Join(dir, e.Name()))
+			data, err = append(data, text...), errors.Join(err, failure)
+		}
+	}
+	return data, err
+}
+
 // adapterPath returns the place of the lock's adapter in the repository.
 func (l lock) adapterPath() string {
 	switch {
+	case l.Queue:
+		return queueScript
 	case l.Application != "":
 		return applicationScript
 	case l.Subject == "":
@@ -219,8 +236,11 @@ func (r *row) Confirmed() []bug {
 	return slices.DeleteFunc(slices.Clone(r.Bugs), func(b bug) bool { return r.Reproduced[b.Script] == "" || len(r.Violations(b)) == 0 })
 }
 
-// Missed returns the bugs that only their script has shown.
+// Missed returns the bugs that only their script has shown. Probes that were not run have missed nothing.
 func (r *row) Missed() []bug {
+	if r.Probe == nil {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(r.Bugs), func(b bug) bool { return r.Reproduced[b.Script] == "" || len(r.Violations(b)) > 0 })
 }
 

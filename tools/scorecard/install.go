@@ -71,7 +71,7 @@ var (
 			}, nil
 		},
 	}
-	// programs has the applications, which examples/singleton/run.sh installs.
+	// programs has the applications and queues, which applicationScript and queueScript install.
 	programs = &registry{
 		script: []string{"python3"},
 		fetch:  func(context.Context, string, []string) error { return nil },

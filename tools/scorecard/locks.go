@@ -12,6 +12,9 @@ import (
 const (
 	// applicationScript installs and probes the applications.
 	applicationScript = "examples/singleton/run.sh"
+	// queueScript does the same for the schedulers and queues, and queueCases reproduces most of their bugs.
+	queueScript = "examples/tasks/run.sh"
+	queueCases  = "examples/tasks/confirm.py"
 	// simulator is the backend of the models.
 	simulator = "sim"
 )
@@ -46,6 +49,8 @@ type lock struct {
 	Subject string
 	// Application is the name of an unmodified program in examples/singleton/run.sh, which has no adapter.
 	Application string
+	// Queue reports that Application is a scheduler or queue, and is in examples/tasks/run.sh instead.
+	Queue bool
 	// TTL is the value of --ttl for the probes, if the library or its server cannot have the default.
 	TTL string
 	// Only has the values of --only, if not all probes are run.
@@ -62,7 +67,7 @@ type bug struct {
 	// them, the bug is counted as missed.
 	Findings []string `json:"findings,omitempty"`
 	Cause    string   `json:"cause"`
-	// Script is a file in confirm/ID.
+	// Script is a file in confirm/ID, or "confirm.py" followed by names of cases in queueCases.
 	Script string `json:"script"`
 	// Status says whether the library's authors know it. Source is the URL of the page or the issue
 	// where they do, and Note what it says, or where we have looked.
@@ -86,7 +91,7 @@ var definitions embed.FS
 
 // allLocks returns the rows of the scorecard, in order.
 func allLocks() []lock {
-	return mustRead[lock]("rows/java", "rows/python", "rows/node", "rows/go", "rows/reference", "rows/applications", "rows/models")
+	return mustRead[lock]("rows/java", "rows/python", "rows/node", "rows/go", "rows/reference", "rows/applications", "rows/queues", "rows/models")
 }
 
 func allCases() []realBug { return mustRead[realBug]("cases") }

@@ -1,4 +1,4 @@
-// Command scorecard tests published lock libraries, applications, the reference lock and the models of four
+// Command scorecard tests published lock libraries, applications, queues, the reference lock and the models of four
 // protocols. It writes results/scorecard.{md,html}, the rows in results/scorecard/, and the summary in the README.
 // Run it in the repository:
 //
@@ -8,7 +8,7 @@
 //	go run ./tools/scorecard -steps ''        measure nothing, and write the pages again
 //
 // Each step is saved when it ends, so an interrupted run can be resumed. To measure everything again, which
-// takes about three hours on two idle cores, first remove results/scorecard/.
+// takes about three hours on two idle cores without the queues, first remove results/scorecard/.
 //
 // The steps are:
 //

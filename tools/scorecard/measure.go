@@ -64,6 +64,8 @@ func (w *workspace) commandLine(ctx context.Context, l lock, name string, argume
 	}
 	subject := l.Subject
 	switch {
+	case l.Queue:
+		return slices.Concat([]string{"env", w.path(), filepath.Join(w.root, queueScript), l.Application}, arguments[1:]), nil
 	case l.Application != "":
 		_, err = w.program(ctx, "lockrun")
 		return slices.Concat([]string{"env", w.path(), filepath.Join(w.root, applicationScript), l.Application}, arguments[1:]), err
@@ -171,7 +173,7 @@ func (w *workspace) confirm(ctx context.Context, l lock, r *row) error {
 	r.Reproduced = map[string]string{}
 	var problems []error
 	for _, b := range l.Bugs {
-		text, err := w.script(ctx, l, filepath.Join(w.root, scriptPath(l.ID, b)))
+		text, err := w.script(ctx, l, b)
 		if seen, ok := reproduced(text); ok && err == nil {
 			r.Reproduced[b.Script] = seen
 		} else {
@@ -181,7 +183,12 @@ func (w *workspace) confirm(ctx context.Context, l lock, r *row) error {
 	return errors.Join(problems...)
 }
 
-func scriptPath(id string, b bug) string { return "tools/scorecard/confirm/" + id + "/" + b.Script }
+func scriptPath(id string, b bug) string {
+	if strings.HasPrefix(b.Script, "confirm.py ") {
+		return queueCases
+	}
+	return "tools/scorecard/confirm/" + id + "/" + b.Script
+}
 
 // reproduction matches the last two lines of a script whose bug showed, and whose control did not show it.
 var reproduction = regexp.MustCompile(`(?:^|\n)control: +(.+?)\.?\nreproduced: +(.+?)\.?\s*$`)
@@ -195,8 +202,8 @@ func reproduced(text string) (seen string, ok bool) {
 	return m[2] + ". Control: " + m[1] + ".", true
 }
 
-// script runs a script on a new server.
-func (w *workspace) script(ctx context.Context, l lock, file string) (string, error) {
+// script runs the script of a bug on a new server.
+func (w *workspace) script(ctx context.Context, l lock, b bug) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
 	defer cancel()
 	kind, err := backend.Find(testbed.All(), l.Library.Backend)
@@ -215,5 +222,23 @@ func (w *workspace) script(ctx context.Context, l lock, file string) (string, er
 	defer connection.Close()
 	a := connection.Access
 	env := []string{"SERVER=" + server.Address(0), "SERVER_USER=" + a.User, "SERVER_PASSWORD=" + a.Password, "SERVER_TOKEN=" + a.Token, w.path()}
-	return w.runScript(ctx, l.Library, l.Version, file, env)
+	file := filepath.Join(w.root, scriptPath(l.ID, b))
+	if !l.Queue {
+		return w.runScript(ctx, l.Library, l.Version, file, env)
+	}
+	python, err := w.installQueue(ctx, l)
+	if err != nil {
+		return "", err
+	}
+	env = append(env, "REDIS_URL=redis://"+server.Address(0))
+	return output(ctx, "", slices.Concat([]string{"env"}, env, []string{python, file}, strings.Fields(b.Script)[1:])...)
+}
+
+// installQueue installs a queue for Python, and returns the interpreter of its virtual environment.
+func (w *workspace) installQueue(ctx context.Context, l lock) (string, error) {
+	words, err := w.commandLine(ctx, l, "locksim", []string{"probe", "--help"}) // queueScript installs before it starts locksim
+	if err == nil {
+		_, err = output(ctx, "", words...)
+	}
+	return filepath.Join(filepath.Dir(w.cache), "tasks", l.Application, "bin", "python3"), err
 }

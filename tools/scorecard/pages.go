@@ -114,6 +114,8 @@ func (*card) Method() []string {
 		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
 			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
+		"A scheduler or queue is probed as an application, through a worker in `examples/tasks`. It is not counted among the libraries. " +
+			"Its violations are tasks that are lost or repeated, and workers that stop taking tasks.",
 		"A model is our own implementation of a published protocol, probed in the simulator. It is not counted among the libraries. " +
 			"Its violations are counted by finding, so several may have one cause, and no script confirms them with the library.",
 		"Acquire is the median time to acquire a free lock (`lockbench " + strings.Join(acquireArguments, " ") + "`). " +

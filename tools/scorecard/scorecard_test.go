@@ -29,6 +29,9 @@ func TestPagesMatchResults(t *testing.T) {
 		}
 	}
 	for _, r := range c.Rows {
+		if r.Adapter == queueScript && r.Probe == nil {
+			continue // the pages show it as not run
+		}
 		if r.Probe == nil || len(r.Shown()) < len(r.Bugs) {
 			t.Errorf("%s: violations: %s", r.ID, r.Verdict())
 		}
@@ -59,6 +62,15 @@ func TestBugsHaveEvidence(t *testing.T) {
 			if _, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report)); err != nil {
 				t.Errorf("%s: %q has no report: %v", l.ID, b.Title, err)
 			}
+		}
+	}
+}
+
+func TestQueuesHaveTheVersionsOfTheirExamples(t *testing.T) {
+	for _, l := range mustRead[lock]("rows/queues") {
+		example, err := appendFiles(nil, filepath.Join(root, filepath.Dir(queueScript), l.Application))
+		if err != nil || !strings.Contains(string(example), l.Version.Number) {
+			t.Errorf("%s: the example does not pin version %s (%v)", l.ID, l.Version.Number, err)
 		}
 	}
 }
@@ -133,8 +145,8 @@ func TestFoldedKindsAreNotConfirmed(t *testing.T) {
 	}
 }
 
-func TestHeadlineLeavesOutModels(t *testing.T) {
-	c, err := load(root, mustRead[lock]("rows/models"))
+func TestHeadlineLeavesOutModelsAndQueues(t *testing.T) {
+	c, err := load(root, mustRead[lock]("rows/models", "rows/queues"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,162 @@
+# Schedulers and queues. The versions must be those that examples/tasks/run.sh installs.
+
+- id: arq
+  title: arq
+  library: {registry: program, backend: redis}
+  version: {number: 0.28.0}
+  application: arq
+  queue: true
+  usage: A task queue for Python, tested for delivery at least once. The example has no cron job.
+  bugs:
+    - title: A worker that was paused makes a unique cron job run twice
+      cause: >-
+        `run_cron` queues every run that the worker has missed, even if another worker has finished it. Only the job's
+        in-progress key holds the copy back, and that key expires after 60 s.
+      script: late_cron.py
+      status: reported
+      source: https://github.com/python-arq/arq/issues/196
+      note: The issue describes a late worker that queues a finished job again, and proposes the 60 s as a fix.
+      report: arq-late-cron.md
+
+- id: asynq
+  title: Asynq
+  library: {registry: program, backend: redis}
+  version: {number: v0.26.0}
+  application: asynq
+  queue: true
+  usage: A task queue for Go, tested for delivery at least once.
+
+- id: bullmq
+  title: BullMQ
+  library: {registry: program, backend: redis}
+  version: {number: 6.9.0}
+  application: bullmq
+  queue: true
+  usage: A task queue for Node.js, tested for delivery at least once.
+
+- id: celery
+  title: Celery
+  library: {registry: program, backend: redis}
+  version: {number: 5.7.0}
+  application: celery
+  queue: true
+  usage: >-
+    A task queue for Python, tested for delivery at least once. Tasks are acknowledged late, and the visibility timeout
+    is 3 s.
+  bugs:
+    - title: After a failed acknowledgment, a worker takes no more tasks
+      findings: [task/interrupted/takes-no-tasks]
+      cause: >-
+        If an acknowledgment fails, the task's prefetch slot is never freed. A worker with one slot stays alive, but
+        fetches nothing.
+      script: confirm.py celery-ack-reset celery-ack-timeout
+      status: undocumented
+      note: >-
+        Issues 8030 and 8091 have the same symptom after a reconnection; we could not tell whether the cause is the
+        same. The documentation was not searched.
+      report: celery-failed-ack.md
+    - title: A fault while a task is fetched loses the task, despite acks_late
+      findings: [task/interrupted/task-lost, task/crashed/task-lost]
+      cause: >-
+        `BRPOP` removes a task from the queue before a second request records it as unacknowledged. After a lost reply
+        or a crash in between, Redis has no copy.
+      script: confirm.py celery-claim-reset celery-claim-crash
+      status: reported
+      source: https://github.com/celery/celery/issues/4354
+      note: That issue describes the loss of a reply to `BRPOP` during a shutdown.
+      report: celery-lost-claim.md
+    - title: Clock skew between workers repeats tasks
+      findings: [task/clock/ran-twice]
+      cause: >-
+        The visibility timeout compares the clock of the worker that fetched a task with the clock of the worker that
+        restores it. The example has a timeout of 3 s; the default needs far more skew.
+      script: confirm.py celery-clock
+      status: undocumented
+      note: A search of a copy of the issues found no report. The documentation was not searched.
+      report: celery-clock-skew.md
+
+- id: db-scheduler
+  title: db-scheduler
+  library: {registry: program, backend: postgres}
+  version: {number: 16.12.0}
+  application: db-scheduler
+  queue: true
+  usage: A scheduler for Java, tested for delivery at least once.
+
+- id: dramatiq
+  title: Dramatiq
+  library: {registry: program, backend: redis}
+  version: {number: 2.2.1}
+  application: dramatiq
+  queue: true
+  usage: A task queue for Python, tested for delivery at least once. The heartbeat timeout is 3 s.
+  bugs:
+    - title: A lost reply to a fetch strands the task for as long as the worker lives
+      findings: [task/interrupted/task-lost]
+      cause: >-
+        The fetch assigns a message to the worker on the server. If the reply is lost, the worker does not know of the
+        message, and its heartbeats keep others from requeuing it.
+      script: confirm.py dramatiq-claim-reset
+      status: undocumented
+      note: A search of a copy of the issues found no report. The documentation was not searched.
+      report: dramatiq-lost-fetch.md
+    - title: Clock skew between workers repeats tasks
+      findings: [task/clock/ran-twice]
+      cause: >-
+        Heartbeats are written and compared by the workers' own clocks, so a worker whose clock is ahead requeues the
+        messages of live workers. The example has a timeout of 3 s; the default needs far more skew.
+      script: confirm.py dramatiq-clock
+      status: undocumented
+      note: A search of a copy of the issues found no report. The documentation was not searched.
+      report: dramatiq-clock-skew.md
+
+- id: graphile-worker
+  title: Graphile Worker
+  library: {registry: program, backend: postgres}
+  version: {number: 0.18.0}
+  application: graphile-worker
+  queue: true
+  usage: >-
+    A task queue for Node.js, tested for delivery at most once. Jobs get one attempt, because a dead worker's job stays
+    locked for 4 hours.
+
+- id: huey
+  title: Huey
+  library: {registry: program, backend: redis}
+  version: {number: 3.6.0}
+  application: huey
+  queue: true
+  usage: A task queue for Python, tested for delivery at most once.
+
+- id: pg-boss
+  title: pg-boss
+  library: {registry: program, backend: postgres}
+  version: {number: 12.40.0}
+  application: pg-boss
+  queue: true
+  usage: A task queue for Node.js, tested for delivery at least once.
+
+- id: procrastinate
+  title: Procrastinate
+  library: {registry: program, backend: postgres}
+  version: {number: 3.10.0}
+  application: procrastinate
+  queue: true
+  usage: A task queue for Python, tested for delivery at least once. A periodic task retries the jobs of dead workers.
+
+- id: river
+  title: River
+  library: {registry: program, backend: postgres}
+  version: {number: v0.51.3}
+  application: river
+  queue: true
+  usage: A task queue for Go, tested for delivery at least once.
+
+- id: rq
+  title: RQ
+  library: {registry: program, backend: redis}
+  version: {number: 3.1.0}
+  application: rq
+  queue: true
+  usage: >-
+    A task queue for Python, tested for delivery at least once. Jobs have retries, without which an abandoned job fails.
