@@ -85,6 +85,8 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; request! c0 0; acquire c0 0-2000; acquire c1 2001-2299", "two-holders"},
 	{"fixed; request! c0 0; acquire c0 0-2000; acquire c1 2001-2300", "(stale-holder)"},
 	{"fixed; delay! c0 1-1500; acquire c1 2-1000 Token=2; acquire c0 0-1501 Token=1", "(stale-holder)"},
+	{"fixed; late! c0 1-1500; request! c0 3; acquire c0 2-1499; acquire c1 1510-1511", "(stale-holder)"},
+	{"fixed; late! c0 1-1500; request! c0 1200; request! c0 1498; acquire c0 2-1499; acquire c1 1510-1511", "two-holders"},
 	{"fixed; delay! c0 1-1500; acquire c1 2-800; acquire c0 0-1501", "two-holders"},
 	{"fixed; acquire c0 0-1; extend! c0 500-501; acquire c1 2-1399", "two-holders"},
 	{"fixed; acquire c0 0-1; extend! c0 500-501; acquire c1 2-1400", "(stale-holder)"},
@@ -574,14 +576,15 @@ func TestProbeExemptionsAreCounted(t *testing.T) {
 // Only a symptom that no stall can cause is final without a repetition.
 func TestProbeSymptomsOfTiming(t *testing.T) {
 	for text, want := range map[string]bool{
-		"renewed; acquire c0 0-1; acquire c1 2-899":           false,
-		"renewed; acquire c0 0-1; acquire c1 2-901":           true,
-		"renewed deadline; acquire c0 0-1; acquire c1 2-1500": false,
-		"renewed; acquire c0 0-1; lost c0 20":                 true,
-		"fixed; End=4021; acquire c0 0-":                      true,
-		"fixed; acquire c0 0-772; cut! c0 1-251":              true,
-		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 20":    true,
-		"fixed; acquire c1 0-1; acquire c0 2-3 fail Held":     false,
+		"renewed; acquire c0 0-1; acquire c1 2-899":                     false,
+		"renewed; acquire c0 0-1; acquire c1 2-901":                     true,
+		"renewed deadline; acquire c0 0-1; acquire c1 2-1500":           false,
+		"renewed; acquire c0 0-1; lost c0 20":                           true,
+		"fixed; End=4021; acquire c0 0-":                                true,
+		"deadline; request! c1 1999; acquire c1 0-2000; expire c1 2000": true,
+		"fixed; acquire c0 0-772; cut! c0 1-251":                        true,
+		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 20":              true,
+		"fixed; acquire c1 0-1; acquire c0 2-3 fail Held":               false,
 	} {
 		p, h := probeHistory(text)
 		if got := Check(t.Context(), p, h).Symptoms; len(got) != 1 || got[0].Timing != want {

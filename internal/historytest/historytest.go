@@ -48,6 +48,7 @@ func Parse(text string) (history.Params, history.Events) {
 func Fault(name string, client int) *fault.Fault {
 	return map[string]*fault.Fault{
 		"delay!":       {Effect: fault.Latency, Target: client, Amount: 1},
+		"late!":        {Effect: fault.DelayRequest, Target: client, Trigger: fault.Trigger{Nth: 1}},
 		"cut!":         {Effect: fault.Partition, Target: client},
 		"pause!":       {Effect: fault.Pause, Target: client},
 		"terminate!":   {Effect: fault.Terminate, Target: client},

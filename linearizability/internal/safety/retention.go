@@ -44,6 +44,7 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
+	s.Timing = true // the client may have been held up between reading its clock and sending its request
 	p.Report(s, []int{h.Began, h.Ended},
 		"waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
 }

@@ -48,7 +48,9 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 		start = max(start-t.Lease/2, lastRequest(start))
 	}
 	for _, f := range t.Faults {
-		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) {
+		// A delayed request of an earlier call is like a fault of another client: it counts only if the acquire waited for it.
+		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
+		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
 			start = min(start, f.From)
 		} else if len(t.requests) > 0 && t.Blocked(h, f) {
 			start = min(start, lastRequest(f.To-t.RequestTimeout/2))
