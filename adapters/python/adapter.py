@@ -19,7 +19,7 @@ class MyLock(lockproof.Adapter):
             raise ValueError("this lock needs --backend none")
 
     def try_acquire(self, call):
-        # EDIT 2: try once to acquire call.key, for self.env.ttl seconds. Return None if it is held.
+        # EDIT 2: try once to acquire call.key, for self.env.ttl seconds (a float). Return None if it is held.
         # If the lease expires and nothing renews it, add call.valid_for(self.env.ttl).
         file = open(os.path.join(self.env.directory, call.key), "a")
         try:
