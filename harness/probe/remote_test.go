@@ -11,10 +11,13 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/wire"
@@ -53,7 +56,9 @@ func TestRemoteRunEqualsLocalAndResumes(t *testing.T) {
 		return append(lines, baselineOf(s)...)
 	}
 	want, remote := run(nil), &memoryRemote{worker: NewWorker()}
-	remote.worker.Add(subject, scenario.Scenario{}, nil)
+	if err := remote.worker.Add(t.Context(), subject, scenario.Scenario{}, nil); err != nil {
+		t.Fatal(err)
+	}
 	if !reflect.DeepEqual(run(remote), want) {
 		t.Error("the worker's results differ")
 	}
@@ -116,4 +121,25 @@ func TestReportKeepsErrorsAndDropsSecrets(t *testing.T) {
 	if !got.overloaded || got.result.Outcome.Situation == nil || got.result.History[0].Holder == nil {
 		t.Errorf("something was lost: %+v", got)
 	}
+}
+
+func TestWorkerNeedsItsServer(t *testing.T) {
+	missing := backend.None()
+	missing.Open = func(context.Context, backend.Options) (backend.Instance, error) {
+		return nil, errors.New("not installed")
+	}
+	subject := subjects.Subject{Name: "app:true", Application: new(subjects.Application)}
+	if err := NewWorker().Add(t.Context(), subject, scenario.Scenario{Backend: missing.Name}, []backend.Kind{missing}); !errors.Is(err, world.ErrOpen) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func FuzzDecodeReport(f *testing.F) {
+	valid, _ := report{result: testEngine().resultOf(script.Probe{}), err: harness.ErrSetup}.encode()
+	f.Add(valid)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if r, err := decodeReport(data, assignment{}); err == nil && r.result == nil && r.err == nil {
+			t.Error("a report has neither a result nor an error")
+		}
+	})
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -32,10 +34,21 @@ func NewWorker() *Worker {
 	return w
 }
 
-// Add lets w play the probes of a Run with the same arguments. It must not be called after Play.
-func (w *Worker) Add(subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) {
+// Add lets w play the probes of a Run with the same arguments. It fails if the server does not start on this host, where
+// every probe would then fail. It must not be called after Play.
+func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) error {
 	s = baseScenario(subject, s)
 	w.labs[subject.Name], w.bases[subject.Name] = newLabs(subject, s.Backend, backends), s
+	if scenario.Simulated(s.Backend) {
+		return nil
+	}
+	subject.RealServer = subject.RealServer || subject.Application != nil
+	s.Probe = &script.Probe{Script: script.Once}
+	server, err := world.OpenServer(ctx, subject, s, backends)
+	if err != nil {
+		return err
+	}
+	return server.Close()
 }
 
 // Play waits until the host has room for a job of [Remote.Do], calls started, and plays it. An error of the probe is part of

@@ -13,6 +13,9 @@ import (
 // pollInterval is how often coordinators and workers read the state of a sweep.
 const pollInterval = 250 * time.Millisecond
 
+// specHeader has the hash of the Spec in each job. A worker may have missed that its sweep was replaced.
+const specHeader = "Lockproof-Spec"
+
 // A Coordinator has jobs done by the workers of a sweep. It is safe for concurrent use.
 type Coordinator struct {
 	sweep *Sweep
@@ -62,7 +65,7 @@ func (c *Coordinator) Do(ctx context.Context, key string, job []byte) ([]byte, e
 			return r.Data, nil
 		}
 		if err == nil {
-			_, err = s.publishOnce(ctx, nil, &natsgo.Msg{Subject: queueSubject(s.Name, key), Data: job})
+			_, err = s.publishOnce(ctx, nil, &natsgo.Msg{Subject: queueSubject(s.Name, key), Header: natsgo.Header{specHeader: {s.Spec.ShortHash()}}, Data: job})
 		}
 		if err != nil {
 			return nil, wrapError(s.Name, err)

@@ -55,7 +55,8 @@ func (s *Sweep) publishOnce(ctx context.Context, onError func(error), m *natsgo.
 				return nil, gone
 			}
 		}
-		if err != nil && isTransient(err) && onError != nil {
+		retries := err != nil && isTransient(err) && !errors.Is(err, context.Canceled)
+		if retries && onError != nil {
 			onError(err)
 			onError = nil
 		}

@@ -62,6 +62,9 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg C
 		}
 		s, err = open(ctx, js, name)
 	}
+	if err == nil && s.Spec.Probes != "" {
+		err = s.startOverIfEnded(ctx, spec)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -74,19 +77,26 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg C
 	if !s.Spec.equal(spec) {
 		return nil, fmt.Errorf("sweep %s %w: it has other settings", name, ErrIncompatible)
 	}
-	if err := s.createQueue(ctx, cfg); err != nil || spec.Probes == "" {
-		return s, wrapError(name, err)
-	}
+	return s, wrapError(name, s.createQueue(ctx, cfg))
+}
+
+// startOverIfEnded empties a sweep that has ended, and gives it a new Spec.
+func (s *Sweep) startOverIfEnded(ctx context.Context, spec Spec) error {
 	if ended, err := s.ended(ctx); !ended {
-		return s, err
+		return err
+	}
+	config := s.results.CachedInfo().Config
+	s.Spec, config.Metadata[specKey] = spec, string(spec.encode())
+	if _, err := s.js.UpdateStream(ctx, config); err != nil {
+		return wrapError(s.Name, err)
 	}
 	// The results go last, because they include the mark of the end.
 	for _, prefix := range []string{queuePrefix, "OBJ_" + runsPrefix, sweepPrefix} {
 		if err := s.purge(ctx, prefix); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return s, nil
+	return nil
 }
 
 // purge deletes messages from the sweep's stream with a prefix.
@@ -233,7 +243,7 @@ func wrapError(name string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return fmt.Errorf("%w: %s", ErrNoSweep, name)
+		return fmt.Errorf("%w: %s was never started, or was stopped", ErrNoSweep, name)
 	case errors.Is(err, jetstream.ErrJetStreamNotEnabled), errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount),
 		errors.Is(err, natsgo.ErrNoResponders):
 		return fmt.Errorf("the server has no JetStream for this user: %w", err)

@@ -51,6 +51,9 @@ func (w *Worker) Work(ctx context.Context, build Build) error {
 	if err != nil {
 		return err
 	}
+	if ended, _ := s.ended(ctx); ended && s.Spec.Probes != "" { // so that a supervisor tries again, as if there were no sweep yet
+		return fmt.Errorf("sweep %s has ended; run locksim sweep start first", s.Name)
+	}
 	w.timeout = queue.CachedInfo().Config.AckWait
 	switch err := w.serve(ctx, queue); {
 	case ctx.Err() != nil:
@@ -125,6 +128,9 @@ func (w *Worker) awaitEnd(ctx context.Context) error {
 func (w *Worker) process(ctx context.Context, m jetstream.Msg, started func()) error {
 	defer w.heartbeat(ctx, m)()
 	s := w.Sweep
+	if m.Headers().Get(specHeader) != s.Spec.ShortHash() {
+		return ErrNoSweep
+	}
 	key := strings.TrimPrefix(m.Subject(), queueSubject(s.Name, ""))
 	earlier, err := s.resultOf(ctx, key)
 	if err != nil {

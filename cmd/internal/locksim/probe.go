@@ -39,6 +39,8 @@ type probeFlags struct {
 	only             []string
 	application      lookup.ApplicationFlags
 	output           outputFlags
+	// notes are added to each summary.
+	notes []string
 }
 
 func probeCommand() *cobra.Command {
@@ -168,7 +170,8 @@ func (f *probeFlags) open(cmd *cobra.Command, inputs ...string) (c probe.Config,
 
 // files returns the paths that may make up the subject.
 func (f *probeFlags) files() []string {
-	return append(subjectFiles(f.subject, f.other), f.application.Command...)
+	a := f.application
+	return slices.Concat(subjectFiles(f.subject, f.other), a.Command, strings.Fields(a.Setup), strings.Fields(a.Load))
 }
 
 func (f *probeFlags) scenario() scenario.Scenario {
@@ -222,6 +225,7 @@ func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (re
 		return report.Section{}, err
 	}
 	summary.NoteStale(c)
+	summary.Notes = append(summary.Notes, f.notes...)
 	if f.updateBaseline {
 		f.update(summary, out)
 	}

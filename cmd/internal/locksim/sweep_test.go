@@ -149,6 +149,11 @@ func TestSweepServerRequiresToken(t *testing.T) {
 	<-back // the worker has read the new token
 }
 
+// withoutNotes returns a printed report up to its notes, which say whether it is of a sweep.
+func withoutNotes(text string) string {
+	return regexp.MustCompile(`(?m)^(notes$|report: )`).Split(text, 2)[0]
+}
+
 func TestSweepOfProbesEqualsOneProcess(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("NATS_URL", "")
@@ -156,7 +161,7 @@ func TestSweepOfProbesEqualsOneProcess(t *testing.T) {
 	const args = " --subject natslock --only release/ --ttl 2s --out run"
 	code, got, stderr := locksim(strings.Fields("sweep start --local 2 --probe" + args)...)
 	t.Chdir(t.TempDir())
-	if _, want, _ := locksim(strings.Fields("probe" + args)...); code != exitViolation || got != want {
+	if _, want, _ := locksim(strings.Fields("probe" + args)...); code != exitViolation || withoutNotes(got) != withoutNotes(want) {
 		t.Errorf("exit code %d\n%s%s\nwant:\n%s", code, stderr, got, want)
 	}
 }

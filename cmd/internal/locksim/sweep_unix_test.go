@@ -248,7 +248,7 @@ func TestSweepOfProbesSurvivesKills(t *testing.T) {
 	kill(t, coordinator) // and its server
 	coordinator, alone := start(t, begin...), start(t, strings.Fields("probe"+subject)...)
 	coordinator.waitForStderr(t, "resuming with")
-	if coordinator.code(t) != alone.code(t) || coordinator.stdout.String() != alone.stdout.String() {
+	if coordinator.code(t) != alone.code(t) || withoutNotes(coordinator.stdout.String()) != withoutNotes(alone.stdout.String()) {
 		t.Errorf("sweep:\n%s%s\none process:\n%s", &coordinator.stderr, &coordinator.stdout, &alone.stdout)
 	}
 	if code := second.code(t); code != exitOK {

@@ -117,6 +117,9 @@ func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
+	if _, err := p.lookUp(cmd.Context()); err != nil { // before a command with a password is stored on the server
+		return err
+	}
 	spec, err := p.spec()
 	if err != nil {
 		return err
@@ -127,7 +130,9 @@ func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 		if err := cmp.Or(err, useOwnServers()); err != nil {
 			return err
 		}
+		p.notes = []string{"the workers of a sweep played the probes, with the libraries that are installed on their machines"}
 		if done > 0 {
+			p.notes = append(p.notes, "the sweep was resumed with "+humanize.Counted(done, "stored result"))
 			fmt.Fprintf(out.stderr, "resuming with %s; if the program has changed since, first run: locksim sweep stop --name %s\n",
 				humanize.Counted(done, "stored result"), f.name)
 		}
@@ -157,7 +162,9 @@ func (f *sweepProbeFlags) work(ctx context.Context, w *fleet.Worker, joined func
 		if err != nil {
 			return err
 		}
-		player.Add(subject, f.scenario(), lookup.Live())
+		if err := player.Add(ctx, subject, f.scenario(), lookup.Live()); err != nil {
+			return err
+		}
 		f.subject, f.other = f.other, f.subject
 	}
 	w.Run, w.Prefetch = player.Play, probePrefetch

@@ -205,23 +205,25 @@ func startSweepWorkers(ctx context.Context, n int, server *sweepServer, args []s
 	return w, nil
 }
 
+// workerGrace is how long a worker may take to stop its servers, before it is killed.
+const workerGrace = 30 * time.Second
+
 func (w *sweepWorkers) start() error {
 	self, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("--local: %w", err)
 	}
-	cmd := exec.Command(self, w.args...)
+	cmd := exec.CommandContext(w.ctx, self, w.args...)
 	cmd.Env = append(os.Environ(), "NATS_URL="+w.url) // not an argument: ps would show its password
 	cmd.Stderr = w.stderr
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		return fmt.Errorf("--local: %w", err)
 	}
-	release := context.AfterFunc(w.ctx, func() { _ = input.Close() })
+	cmd.Cancel, cmd.WaitDelay = input.Close, workerGrace
 	w.running.Add(1)
 	err = child.Start(cmd, func(err error) {
 		defer w.running.Done()
-		release()
 		var exit *exec.ExitError
 		switch {
 		case err == nil || w.ctx.Err() != nil:
@@ -235,7 +237,6 @@ func (w *sweepWorkers) start() error {
 		}
 	})
 	if err != nil {
-		release()
 		w.running.Done()
 		return fmt.Errorf("--local: %w", err)
 	}
