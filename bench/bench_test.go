@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -22,7 +23,7 @@ func TestMain(m *testing.M) {
 		serveProgram(os.Args[1] == programArgument+"timed")
 		return
 	}
-	os.Exit(m.Run())
+	slow.Main(m)
 }
 
 func builtIn(t *testing.T, name string) subjects.Subject {

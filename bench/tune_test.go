@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -31,12 +32,13 @@ func marked(t *testing.T, r *result.Result, remark string) result.Cell {
 func value(c result.Cell, name string) time.Duration { return time.Duration(c.Value(name)) }
 
 func TestTuneAdvice(t *testing.T) {
-	for _, c := range []struct {
+	cases := []struct {
 		needs  result.Needs
 		ttls   []time.Duration
 		answer string
 	}{
 		{result.Needs{}, nil, "Use ttl 8s, renew every 2.67s:"}, // 9 s with its drift and margin is 3 ms too long
+		{result.Needs{MaxFailover: 100 * ms}, nil, "No setting that was tried fails over within 100ms. The nearest is ttl 2s,"},
 		{result.Needs{MaxFailover: 15 * s, Survive: 5 * s}, nil, "Use ttl 13s, renew every 4.33s:"},
 		{result.Needs{Survive: 20 * s}, nil, "Use ttl 3"},
 		{result.Needs{Survive: 4 * s}, []time.Duration{30 * s, 5 * s, 10 * s}, "Use ttl 10s,"},
@@ -44,8 +46,8 @@ func TestTuneAdvice(t *testing.T) {
 		{result.Needs{MaxFailover: 15 * s, Survive: 9 * s}, nil, "Use ttl 13s, renew every 1.3s:"},
 		{result.Needs{MaxFailover: 15 * s, Survive: 14 * s}, nil, "No setting that was tried fails over within 15s and survives an outage of 14s. The nearest is ttl 13s,"},
 		{result.Needs{MaxFailover: 950 * ms}, nil, "Use ttl 800ms,"},
-		{result.Needs{MaxFailover: 100 * ms}, nil, "No setting that was tried fails over within 100ms. The nearest is ttl 2s,"},
-	} {
+	}
+	for _, c := range slow.Size(cases[:2], cases) {
 		r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: c.needs, TTLs: c.ttls}))
 		if !strings.HasPrefix(r.Answer, c.answer) || r.Failed != strings.HasPrefix(c.answer, "No") || r.Incomplete {
 			t.Errorf("%+v: failed %v: %s\nwant %s", c.needs, r.Failed, r.Answer, c.answer)
@@ -205,8 +207,9 @@ func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
 
 // On a slow host, renewals at the first, short ttl come later than they were asked for.
 func TestTuneGoesOnAfterSlowRenewals(t *testing.T) {
-	slow := variant(t, "slow", func(c *subjects.Settings) { c.RenewEvery = max(c.RenewEvery, 400*ms) }, nil)
-	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(slow), Needs: result.Needs{MaxFailover: 15 * s, Survive: 9 * s}}))
+	slow.Test(t)
+	subject := variant(t, "slow", func(c *subjects.Settings) { c.RenewEvery = max(c.RenewEvery, 400*ms) }, nil)
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(subject), Needs: result.Needs{MaxFailover: 15 * s, Survive: 9 * s}}))
 	wantText(t, r.Answer, "Use ttl 13s, renew every 1.3s:")
 }
 
@@ -242,6 +245,7 @@ func TestTuneFindsSkewThatBreaks(t *testing.T) {
 }
 
 func TestTuneRejectsIgnoredTTL(t *testing.T) {
+	slow.Test(t)
 	for _, own := range []time.Duration{s, 3 * s, 6 * s, 10 * s, 15 * s, time.Minute} {
 		r, err := bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(fixedTTL(t, own))})
 		if err == nil || !strings.Contains(err.Error(), "ignores the ttl") || strings.Contains(r.Answer, "Use") {
@@ -267,6 +271,7 @@ func TestTuneWarnsOfTwoHolders(t *testing.T) {
 }
 
 func TestTuneWithHighLatency(t *testing.T) {
+	slow.Test(t)
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Network: fault.Plan{{Effect: fault.Latency, Amount: int64(400 * ms)}}, Needs: result.Needs{MaxFailover: 40 * s}}))
 	wantText(t, r.Answer, "Use ttl 3")
 }

@@ -167,8 +167,9 @@ func TestPlantedViolations(t *testing.T) {
 }
 
 func TestPlantedViolationsUnderAllSafetyPromises(t *testing.T) {
+	slow.Test(t)
 	all := safetyPromises()
-	for seed := range len(all) * slow.Size(1, 10) {
+	for seed := range len(all) * 10 {
 		rapid.Custom(func(t *rapid.T) planting { return genPlanting(t, all[seed%len(all)]) }).Example(seed).verify(t)
 	}
 }

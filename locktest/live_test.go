@@ -75,6 +75,7 @@ func (grantNone) Acquire(_ context.Context, name string, _ subjects.Options) (su
 }
 
 func TestLiveFailureReport(t *testing.T) {
+	t.Parallel()
 	out := child(t, "live-broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/all", "1. mutual-exclusion", "in-process memory store",
@@ -104,13 +105,20 @@ func TestProgramWithFixedPlan(t *testing.T) {
 }
 
 func TestLiveErrors(t *testing.T) {
+	t.Parallel()
 	for role, want := range map[string]string{
 		"live-refused":      "fault pause cannot be injected: it needs a client with a process of its own",
 		"library-simulated": "subject grantAll needs a real server",
 		"live-idle":         "FAIL",
 	} {
-		if out := child(t, role); !strings.Contains(out, want) {
-			t.Errorf("%s: %q is missing in\n%s", role, want, out)
-		}
+		t.Run(role, func(t *testing.T) {
+			// This child waits for 20 seconds. CI enables no slow tests of this package under -race.
+			if role == "live-idle" && !slow.Race {
+				slow.Test(t)
+			}
+			if out := child(t, role); !strings.Contains(out, want) {
+				t.Errorf("%q is missing in\n%s", want, out)
+			}
+		})
 	}
 }

@@ -165,6 +165,7 @@ func TestPassListsUncheckedPromises(t *testing.T) {
 }
 
 func TestVacuousOrInvalidTestFails(t *testing.T) {
+	t.Parallel()
 	if out := child(t, "vacuous"); !strings.Contains(out, "proves nothing: ") {
 		t.Error(out)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -41,7 +42,8 @@ func neverExpiring(t toy, kind history.LeaseKind) subjects.Subject {
 }
 
 func TestLockThatNeverExpiresMustDeclareIt(t *testing.T) {
-	for _, kind := range []history.LeaseKind{"", history.Fixed, history.Renewed, history.Connection} {
+	leases := []history.LeaseKind{"", history.Fixed, history.Renewed, history.Connection}
+	for _, kind := range slow.Size(leases[:2], leases) {
 		subject := neverExpiring(toy{renews: kind == history.Renewed}, kind)
 		s := run(t, subject, watchable, only(script.Once)) // the expiry counts even if it is not selected
 		stuck := violation(t, s, script.Crashed, verdict.Stuck)
@@ -58,12 +60,12 @@ func TestPermanentLeaseIsALimitation(t *testing.T) {
 	promised := neverExpiring(toy{}, "")
 	promised.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
 	for _, subject := range []subjects.Subject{neverExpiring(toy{}, history.Permanent), promised} {
-		s := run(t, subject, watchable, probe.Config{})
+		s := run(t, subject, watchable, allOr(script.Hold, "acquire/1/crash", "acquire/1/reset"))
 		if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/stuck"}) {
 			t.Errorf("limitations %q", ids(s, true))
 		}
 	}
-	wantVerdict(t, run(t, neverExpiring(toy{errorIsSuccess: true}, history.Permanent), watchable, probe.Config{}), verdict.Violation)
+	wantVerdict(t, run(t, neverExpiring(toy{errorIsSuccess: true}, history.Permanent), watchable, allOr("acquire/1/reset")), verdict.Violation)
 }
 
 func TestLeaseDeclaredPermanentMustNotExpire(t *testing.T) {

@@ -42,6 +42,15 @@ func run(t *testing.T, subject subjects.Subject, s scenario.Scenario, c probe.Co
 	return summary
 }
 
+// allOr selects all probes if slow tests are enabled, and otherwise the named ones.
+func allOr(names ...string) probe.Config { return slow.Size(only(names...), probe.Config{}) }
+
+// sample names a few probes of each step, for the quick tests of correct locks.
+var sample = []string{
+	script.Hold, "A.acquire+B.wait", "acquire/1/lose-reply", "acquire/1/pause",
+	"hold/0/partition", "hold/0/pause", "waiting/0/partition", "release/1/delay-request",
+}
+
 func builtIn(t *testing.T, name string) subjects.Subject {
 	t.Helper()
 	subject, err := registry.Find(name)
@@ -95,7 +104,7 @@ func TestCorrectLocksPass(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			config := probe.Config{}
+			config := allOr(sample...)
 			if c.toy.sharedByThreads {
 				config.Only = []string{"threads"}
 			}
@@ -116,6 +125,23 @@ func TestCorrectLocksPass(t *testing.T) {
 				t.Errorf("lease %s and takeover %s, with a ttl of %s", m.Lease, m.Takeover, ttl)
 			}
 		})
+	}
+}
+
+// showing returns the names of a few probes that show the findings of a kind.
+func showing(kind string) []string {
+	if name, _, ok := strings.Cut(kind, "/no-fault/"); ok {
+		return []string{name}
+	}
+	switch step, _, _ := strings.Cut(kind, "/"); step {
+	case "acquire":
+		return []string{"acquire/1/reset", "wait/1/reset"}
+	case "release":
+		return []string{"release/1/reset-request", "release/2/delay-request", "hold/0/partition/l"}
+	case "second-fault":
+		return []string{"hold/2/delay-reply/brief/then/1/partition/tries"}
+	default:
+		return []string{"hold/0/partition", "hold/0/partition/l", "release/2/lose-reply", script.Crashed}
 	}
 }
 
@@ -160,8 +186,11 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 	} {
 		t.Run(c.id, func(t *testing.T) {
 			t.Parallel()
-			subject := c.toy.subject()
-			s := run(t, subject, watchable, probe.Config{})
+			subject, names := c.toy.subject(), showing(c.id)
+			if c.probe != "" {
+				names = append(names, c.probe)
+			}
+			s := run(t, subject, watchable, allOr(names...))
 			wantVerdict(t, s, verdict.Violation)
 			i := slices.IndexFunc(s.Findings, func(f finding.Finding) bool {
 				return slices.Contains(kinds(f), c.id) && f.Grade == verdict.GradeViolation
@@ -303,7 +332,7 @@ func TestReferencePasses(t *testing.T) {
 	}
 	for _, name := range names {
 		for seed := range seeds {
-			s := run(t, builtIn(t, name), scenario.Scenario{Seed: seed}, probe.Config{})
+			s := run(t, builtIn(t, name), scenario.Scenario{Seed: seed}, allOr(sample...))
 			if wantVerdict(t, s, verdict.OK); len(s.Findings) > 0 {
 				t.Errorf("%s, seed %d: %q", name, seed, ids(s, true))
 			}
@@ -314,6 +343,7 @@ func TestReferencePasses(t *testing.T) {
 // The try of this subject writes to the record, so one that only the run without faults makes would add a
 // conflict to the release there.
 func TestPlannedRequestsAreReached(t *testing.T) {
+	slow.Test(t)
 	s := run(t, builtIn(t, "reference/several"), scenario.Scenario{Seed: 2}, probe.Config{Only: []string{"release-shared/"}})
 	if n := s.Count(harness.ProbeNotReached); n > 0 {
 		t.Errorf("%d of %d probes were not reached", n, len(s.Probes))
@@ -325,7 +355,7 @@ func TestDowngradeMustNotLetGo(t *testing.T) {
 	for name, want := range map[string]bool{"reference/downgrade": false, "downgrade-lets-go": true} {
 		subject := builtIn(t, name)
 		subject.Promises = nil
-		found := ids(run(t, subject, watchable, probe.Config{Only: []string{"downgrade/"}}), false)
+		found := ids(run(t, subject, watchable, only(slow.Size("downgrade/1/delay-request/leaves", "downgrade/"))), false)
 		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(verdict.TwoHolders)) })
 		if gap != want {
 			t.Errorf("%s: found %q", name, found)
@@ -380,7 +410,7 @@ func kinds(f finding.Finding) (all []string) {
 // All these bugs are of the kind release/late/two-holders.
 func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
 	toys := []toy{{readThenRemove: true}, {releaseAnyLease: true}, {ownerIsClient: true}}
-	only := []string{"release/", "hold/0/"}
+	only := slow.Size([]string{"release/1/delay-request", "release/2/delay-request", "hold/0/partition/l"}, []string{"release/", "hold/0/"})
 	for i, known := range toys {
 		var accepted []string
 		for _, f := range run(t, known.subject(), watchable, probe.Config{Only: only}).Findings {
@@ -451,7 +481,7 @@ func TestCheckAgreesWithReplay(t *testing.T) {
 	}
 	for _, name := range names {
 		subject := builtIn(t, name)
-		for _, r := range run(t, subject, scenario.Scenario{}, probe.Config{}).Probes {
+		for _, r := range run(t, subject, scenario.Scenario{}, allOr(sample...)).Probes {
 			var file bytes.Buffer
 			if err := history.Write(&file, r.Params, r.History); err != nil {
 				t.Fatal(err)
@@ -471,7 +501,7 @@ func TestCheckAgreesWithReplay(t *testing.T) {
 
 // Both bugs give two holders, and are shown as one finding.
 func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
-	known, c := toy{renews: true, noDeadline: true, renewsOnce: true}, probe.Config{Only: []string{"hold", "release/"}}
+	known, c := toy{renews: true, noDeadline: true, renewsOnce: true}, probe.Config{Only: []string{"hold", slow.Size("release/2/delay-request", "release/")}}
 	for _, f := range run(t, known.subject(), watchable, c).Findings {
 		c.Accepted = append(append(c.Accepted, f.ID), f.Also...)
 	}
@@ -488,7 +518,7 @@ func TestFailingCallHidesNoTwoHolders(t *testing.T) {
 	}
 	wantVerdict(t, run(t, lock.subject(), watchable, c), verdict.OK)
 	lock.freesAfterFailure = true
-	for _, c := range []probe.Config{c, {}} {
+	for _, c := range []probe.Config{c, allOr(c.Only...)} {
 		s := run(t, lock.subject(), watchable, c)
 		if f := s.Findings[0]; !f.Fails() || f.Symptom.Kind != verdict.TwoHolders {
 			t.Errorf("with the baseline %q, found %q", c.Accepted, ids(s, false))

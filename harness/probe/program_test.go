@@ -32,7 +32,7 @@ import (
 // are its quirk, the server's own address, and a directory in which it leaves a file named after its process.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 5 || os.Args[1] != "adapter" {
-		os.Exit(m.Run())
+		slow.Main(m)
 	}
 	quirk, direct := os.Args[2], os.Args[3]
 	_ = os.WriteFile(filepath.Join(os.Args[4], fmt.Sprint(os.Getpid())), nil, 0o600)

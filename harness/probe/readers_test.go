@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -116,7 +115,7 @@ func TestReadWriteLocks(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
-			got := ids(run(t, toy.subject(), watchable, probe.Config{}), false)
+			got := ids(run(t, toy.subject(), watchable, allOr("release-one/2/reset-reply", "A.acquire-shared+pass+B.acquire-shared", "acquire-shared/1/reset-request")), false)
 			if want == "" && len(got) > 0 || want != "" && !slices.Contains(got, want) {
 				t.Errorf("violations %q", got)
 			}

@@ -128,7 +128,7 @@ func TestDeterminismOfFullRuns(t *testing.T) {
 
 func TestSeedsDiffer(t *testing.T) {
 	hashes := map[uint64]uint64{}
-	for seed := range uint64(50) {
+	for seed := range slow.Size[uint64](5, 50) {
 		h := recordOnly(t, fixture.Draw(t, fixture.Short(t, reference.Name, "all"), seed)).TraceHash
 		if other, ok := hashes[h]; ok {
 			t.Errorf("seeds %d and %d have the same trace hash", seed, other)

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -28,7 +29,7 @@ const programVariable = "LOCKPROOF_TEST_PROGRAM"
 func TestMain(m *testing.M) {
 	switch os.Getenv(programVariable) {
 	case "":
-		os.Exit(m.Run())
+		slow.Main(m)
 	case "library":
 		lockproof.Run(libraryAdapter())
 	case "expiring":

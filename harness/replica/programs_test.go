@@ -122,6 +122,7 @@ func checkKinds(t *testing.T, s *probe.Summary, want string) {
 }
 
 func TestLeaseEnds(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	store := startStore(t)
 	type test struct {
@@ -213,6 +214,7 @@ func TestStrictGivesStandbyNoMoreTime(t *testing.T) {
 const flockService = "exec 9>{shared}/lock; flock 9; while :; do echo tick; sleep 0.1 9>&-; done"
 
 func TestProbeWithoutTakeoverSaysSo(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}, "leader/0/crash", "leader/0/pause")
 	if err != nil {
@@ -259,6 +261,7 @@ func TestSlowServerCostsOneRun(t *testing.T) {
 }
 
 func TestFailingJobs(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	const work = " {shared}/lock sh -c 'echo tick; sleep 1; echo tick'"
 	sideBySide(t, map[string]string{

@@ -308,6 +308,7 @@ func TestDetachedProcessesEnd(t *testing.T) {
 
 // A password may be a word of the lock's name. The lock's requests must be found all the same.
 func TestSecretInLockName(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	command := []string{"env", "MY_PASSWORD=swordfish", os.Args[0], serviceFlag, "never-stops", "{address}", "swordfish:{lock}"}
 	a := subjects.Application{Command: command, Work: "^tick"}

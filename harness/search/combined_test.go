@@ -29,7 +29,7 @@ func TestCombinedPassesAllFaults(t *testing.T) {
 
 func TestCombinedReplaysFromFile(t *testing.T) {
 	for seed := range uint64(5) {
-		s := fixture.Draw(t, fixture.Short(t, "reference/combined", "all"), seed)
+		s := fixture.Draw(t, light(fixture.Short(t, "reference/combined", "all")), seed)
 		file, err := s.Encode()
 		if err != nil {
 			t.Fatal(err)
@@ -64,7 +64,7 @@ func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
 		}
 		return s, err
 	}
-	s := fixture.Draw(t, fixture.Short(t, subject.Name, "none"), 1)
+	s := fixture.Draw(t, light(fixture.Short(t, subject.Name, "none")), 1)
 	s.Features = []string{"owner", "adopt", "panics"}
 	r, err := random.Run(t.Context(), subject, s)
 	if err != nil {
@@ -85,7 +85,7 @@ func TestWallClockTakeover(t *testing.T) {
 		"skew-exceeded":        {verdict.MutualExclusion: violation, verdict.TokenOrder: ok, verdict.ProtectedEffectFenced: ok},
 	} {
 		t.Run(subject, func(t *testing.T) {
-			base := fixture.Default(t, subject, "clock,crash")
+			base := light(fixture.Default(t, subject, "clock,crash"))
 			s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(20, fixture.Count(20, 50)), Workers: 2})
 			for name, status := range want {
 				if p := property(t, s, name); p.Verdict != status {

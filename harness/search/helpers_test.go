@@ -8,8 +8,20 @@ import (
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/random"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
+
+func TestMain(m *testing.M) { slow.Main(m) }
+
+// light returns s without crowds and uneven clients, unless slow tests are enabled. Runs
+// that have them take much longer to simulate.
+func light(s scenario.Scenario) scenario.Scenario {
+	if !slow.Enabled() {
+		s.Workload.Crowd, s.Workload.Uneven = 0, 0
+	}
+	return s
+}
 
 // sweep runs s, by default with the subject that it names, and fails the test on an error.
 func sweep(t testing.TB, s Sweep) *Summary {

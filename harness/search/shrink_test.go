@@ -84,7 +84,7 @@ func TestShrinkKeepsViolation(t *testing.T) {
 }
 
 func TestShrinkIgnoresPassingRun(t *testing.T) {
-	r := simulated(t, fixture.Draw(t, fixture.Short(t, reference.Name, "none"), 1))
+	r := simulated(t, fixture.Draw(t, light(fixture.Short(t, reference.Name, "none")), 1))
 	small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
 	if err != nil || small != r {
 		t.Errorf("%v, another result: %v", err, small != r)

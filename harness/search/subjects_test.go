@@ -120,7 +120,7 @@ func TestEveryBrokenLockIsCaught(t *testing.T) {
 func TestExcessiveClockDriftBreaksExclusionNotFencing(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	s := sweep(t, Sweep{
-		Base: fixture.Default(t, reference.Name, "clock-rate"), First: first, Seeds: max(20, fixture.Count(60, 50)), ClockRatePPM: 50_000, Workers: 2,
+		Base: light(fixture.Default(t, reference.Name, "clock-rate")), First: first, Seeds: max(20, fixture.Count(60, 50)), ClockRatePPM: 50_000, Workers: 2,
 	})
 	if p := property(t, s, verdict.MutualExclusion); p.Verdict != verdict.Violation {
 		t.Errorf("5%% clock drift: mutual-exclusion is %s: %s", p.Verdict, p.Detail)
@@ -143,7 +143,7 @@ func TestLostWriteIsBlamedOnStore(t *testing.T) {
 	if os.Getenv(fixture.LongVariable) == "" {
 		first += 40
 	}
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "lost-write"), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: light(fixture.Default(t, reference.Name, "lost-write")), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
 	if s.Verdict != verdict.Violation || len(s.Failures) == 0 {
 		t.Fatalf("the verdict is %s: a store that loses writes breaks any lock", s.Verdict)
 	}
@@ -152,7 +152,7 @@ func TestLostWriteIsBlamedOnStore(t *testing.T) {
 			t.Errorf("seed %d blames the lock, not the store", f.Scenario.Seed)
 		}
 	}
-	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: first, Seeds: 10})
+	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: first, Seeds: 10})
 	if honest.Sample.Verdict.StoreContractBroken {
 		t.Error("StoreContractBroken is set, but the faults of \"all\" keep the contract")
 	}

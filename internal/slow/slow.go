@@ -5,6 +5,7 @@ package slow
 
 import (
 	"os"
+	"runtime"
 	"testing"
 )
 
@@ -42,4 +43,15 @@ func Size[T any](quick, full T) T {
 		return full
 	}
 	return quick
+}
+
+// Main runs the tests of a package that simulates or checks many runs, and exits. Such
+// tests have a small heap and allocate quickly, so Main keeps an unused block on the heap,
+// which makes garbage collection less frequent. Unlike a higher GOGC, the block adds little
+// to a large heap.
+func Main(m *testing.M) {
+	ballast := make([]byte, 64<<20)
+	code := m.Run()
+	runtime.KeepAlive(ballast)
+	os.Exit(code)
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -28,6 +29,8 @@ type entry struct {
 	grade string
 	rules string // "GRADE:RULE" for each rule that fails, sorted and separated by spaces
 }
+
+func TestMain(m *testing.M) { slow.Main(m) }
 
 func TestVerdicts(t *testing.T) {
 	for _, e := range readEntries(t) {

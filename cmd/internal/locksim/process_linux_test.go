@@ -111,7 +111,7 @@ func TestTerminalColors(t *testing.T) {
 func TestWriteErrorKeepsVerdict(t *testing.T) {
 	t.Chdir(t.TempDir())
 	good, bad := quickRun(), quickRun("--subject", "natslock", "--seed", "2", "--faults", "none", "--duration", "2m")
-	vacuous := []string{"run", "--seeds", "60", "--clients", "2", "--locks", "1024", "--duration", "1s", "--faults", "none"}
+	vacuous := strings.Fields("run --seeds 10 --clients 2 --locks 1024 --duration 1s --faults none --workload parallel=0,abandon=0,uneven=0")
 	write(t, "file", "")
 	for _, c := range []struct {
 		name string
