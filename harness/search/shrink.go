@@ -41,6 +41,9 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, op
 		return r, nil // every failing run would leak a goroutine
 	}
 	broken := brokenProperty(r)
+	if broken == "" {
+		return r, nil
+	}
 	best := r
 	try := func(s scenario.Scenario) bool {
 		lacksFault := opts.keepFault && len(s.Plan) == 0
