@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/fleet"
 	"github.com/lockproof/lockproof/testbed/local"
 )
@@ -49,7 +50,8 @@ func TestSweepWithEmbeddedServer(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("NATS_URL", "")
 	t.Setenv(commandVariable, "1") // its workers are this test binary
-	args := []string{"--subject", "no-drift-margin", "--seeds", "60", "--duration", "30s"}
+	seeds := slow.Size("16", "60")
+	args := []string{"--subject", "no-drift-margin", "--seeds", seeds, "--duration", "30s"}
 	code, _, stderr := locksim(append([]string{"sweep", "start", "--local", "2", "--range", "7", "--json", "sweep.json"}, args...)...)
 	if want, _, _ := locksim(append([]string{"run", "--json", "run.json"}, args...)...); code != want {
 		t.Fatalf("exit code %d, and %d of a run\n%s", code, want, stderr)
@@ -59,7 +61,7 @@ func TestSweepWithEmbeddedServer(t *testing.T) {
 	}
 	code, stdout, stderr := locksim("sweep", "status")
 	name, _, _ := strings.Cut(stdout, ":")
-	if code != exitOK || !strings.Contains(stdout, "60 of 60 seeds") {
+	if code != exitOK || !strings.Contains(stdout, seeds+" of "+seeds+" seeds") {
 		t.Fatalf("status: exit code %d\n%s%s", code, stdout, stderr)
 	}
 	if code, _, stderr := locksim("sweep", "stop", "--name", name); code != exitOK {
