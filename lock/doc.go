@@ -42,9 +42,12 @@
 // If the store loses an acknowledged write, a token can repeat, and the lock can have
 // two holders for up to one TTL.
 //
-// A waiter that dies or is cut off delays the others by its turn, about Config.PollEvery, and loses
-// its place. A call that cannot wait for all such turns passes the queue after one. If calls
-// join and leave the queue faster than once per round trip, a distant one may not keep its place.
+// A waiter that dies or is cut off delays the next grant by its turn, about Config.PollEvery, and loses
+// its place. While readers hold the lock, a dead reader delays each new one in this way, until a client
+// has seen its ticket expire. A call that cannot wait for all such turns passes the queue after one.
+//
+// A live waiter loses its place if it cannot write the queue for a TTL, or for 30 seconds if that is
+// less. This can happen to a distant client whose writes keep losing to those of nearer ones.
 //
 // A client takes over from a dead holder once it has observed no heartbeat for a TTL.
 // Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.
