@@ -104,7 +104,8 @@ func (s *server) handle(r protocol.Request) {
 	s.mu.Lock()
 	h, cancel := s.leases[r.Lease], s.calls[r.ID].cancel
 	s.mu.Unlock()
-	if h == nil && (r.Type == protocol.Check || r.Type == protocol.Renew || r.Type == protocol.Release) {
+	needsLease := r.Type == protocol.Check || r.Type == protocol.Renew || r.Type == protocol.Release
+	if needsLease && h == nil {
 		s.reply(r, protocol.Response{Type: protocol.Lost, At: s.now()})
 		return
 	}
