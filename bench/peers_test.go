@@ -59,3 +59,12 @@ func TestOverloadedFiguresAreNotTheAnswer(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestOverloadedTrialRefutesNothing(t *testing.T) {
+	for stalled, unknown := range map[time.Duration]bool{0: false, time.Second: true} {
+		tuner := tuner{benchmark: newBenchmark(result.Tune, Target{}), lastRound: tally{timed: 2 * time.Second, stalled: stalled}}
+		if answer := tuner.reject("No advice."); tuner.Incomplete != unknown || tuner.Failed == unknown {
+			t.Errorf("stalled for %v: %q, incomplete %v, failed %v", stalled, answer, tuner.Incomplete, tuner.Failed)
+		}
+	}
+}

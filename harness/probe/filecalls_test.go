@@ -18,3 +18,11 @@ func TestSameFileCalls(t *testing.T) {
 		}
 	}
 }
+
+func TestCoverageNamesLimitOfFileCalls(t *testing.T) {
+	for _, files := range []bool{false, true} {
+		if text := (Coverage{Depth: 3, Files: files}).String(); strings.Contains(text, "file calls that change nothing") != files {
+			t.Errorf("with Files %v: %q", files, text)
+		}
+	}
+}
