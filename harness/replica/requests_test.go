@@ -259,3 +259,20 @@ func TestAmbiguousWorkWithASecretIsWork(t *testing.T) {
 		t.Error("it is no work in a later run")
 	}
 }
+
+// A pattern for lines of output, such as "begin 7", must not find a task in each transaction.
+func TestStartOfTransactionIsNoWork(t *testing.T) {
+	for line, want := range map[string]bool{
+		"0 BEGIN -> BEGIN": false,
+		"0 Begin isolation level serializable -> BEGIN":           false,
+		"0 BEGIN READ ONLY; -> BEGIN":                             false,
+		"0 START TRANSACTION -> START TRANSACTION":                false,
+		"0 BEGIN WORK; INSERT INTO runs VALUES (7) -> INSERT 0 1": true,
+		"0 start job-7 -> +OK":                                    true,
+	} {
+		w := converse(`(?i)^(?:begin|start) (\S+)`, line)
+		if got := w.isWork(w.log.Get(w.log.Last())); got != want {
+			t.Errorf("%s: got %v", line, got)
+		}
+	}
+}

@@ -22,6 +22,9 @@ var (
 	oldLock         = regexp.MustCompile(`^\w+ (configmaps|endpoints)$`)
 )
 
+// transactionStart matches an SQL request that only begins a transaction.
+var transactionStart = regexp.MustCompile(`(?i)^(begin|start)( (work|transaction|isolation|read|deferrable|not)( [^;]*)?)?;?$`)
+
 // arrow separates a request from its reply, as in a report.
 const arrow = " -> "
 
@@ -65,7 +68,8 @@ func (c *classifier) attempts(q wire.Request) bool {
 		isLock := oldLock.MatchString(q.Op) && c.ofLock.String() != "" && c.namesLock(q)
 		return kubernetesWrite.MatchString(q.Op) && !notWork.MatchString(q.Op) && !isLock
 	}
-	if q.Background || q.File { // a lock file is often named after the work
+	// These match by accident: a lock file is often named after the work, and a line of output often starts with "begin".
+	if q.Background || q.File || transactionStart.MatchString(q.Text) {
 		return false
 	}
 	return c.request.MatchString(q.Text) || c.pattern.MatchString(q.Text) || c.matchesReply(q)

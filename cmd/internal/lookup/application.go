@@ -35,7 +35,7 @@ KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
 --ttl declares the program's lease, unless its requests state one. Work later
 than that after its last renewal is a violation, and so is work after a release.
 --work matches a request as TEXT and as "TEXT -> REPLY". A write that the store
-refuses is no work.
+refuses is no work, and neither is the start of an SQL transaction.
 
 With --task in place of --work, the replicas take turns, as schedulers and queue
 workers do. Each task must run once, none may be lost, and each replica must go
