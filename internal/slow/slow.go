@@ -7,10 +7,15 @@ import (
 	"os"
 	"runtime"
 	"testing"
+	"time"
 )
 
 // Variable is the name of the environment variable that enables slow tests.
 const Variable = "LOCKPROOF_FULL"
+
+// Timeout is how long a test waits for another process before it concludes that the process hangs.
+// It is no measure of speed: beside other tests, a command may get a tenth of a CPU.
+const Timeout = 10 * time.Minute
 
 // Enabled reports whether slow tests run: LOCKPROOF_FULL is neither empty nor 0.
 func Enabled() bool {

@@ -39,7 +39,7 @@ func TestSignalInterruptsBenchmark(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			temp, work := t.TempDir(), t.TempDir()
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), slow.Timeout)
 			defer cancel()
 			var stdout, stderr bytes.Buffer
 			cmd := exec.CommandContext(ctx, os.Args[0], append(c.args, "--json", "result.json")...)
@@ -77,7 +77,7 @@ func TestSignalInterruptsBenchmark(t *testing.T) {
 // the first samples.
 func waitForClients(t *testing.T, temp string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); pollPause() {
+	for deadline := time.Now().Add(slow.Timeout); time.Now().Before(deadline); pollPause() {
 		if found, _ := filepath.Glob(filepath.Join(temp, "*", "jetstream", "*", "streams", "*", "msgs", "*")); len(found) > 0 {
 			for range 200 {
 				pollPause()
@@ -85,7 +85,7 @@ func waitForClients(t *testing.T, temp string) {
 			return
 		}
 	}
-	t.Fatal("no server was started within a minute")
+	t.Fatal("no server was started")
 }
 
 // checkInterrupted checks the partial result. On a slow machine there may be none.

@@ -31,9 +31,9 @@ type process struct {
 // waitForStderr waits until the process has written text to standard error.
 func (p *process) waitForStderr(t *testing.T, text string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(p.stderr.String(), text); pollPause() {
+	for deadline := time.Now().Add(slow.Timeout); !strings.Contains(p.stderr.String(), text); pollPause() {
 		if time.Now().After(deadline) {
-			t.Fatalf("no %q on standard error within a minute:\n%s", text, &p.stderr)
+			t.Fatalf("no %q on standard error:\n%s", text, &p.stderr)
 		}
 	}
 }
@@ -49,7 +49,7 @@ func start(t *testing.T, args ...string) *process {
 
 func prepare(t *testing.T, args ...string) *process {
 	t.Helper()
-	return prepareFor(t, 2*time.Minute, args...)
+	return prepareFor(t, slow.Timeout, args...)
 }
 
 // prepareFor is like prepare, but the process is killed after limit.
@@ -101,7 +101,7 @@ func (p *process) wantNothingLeft(t *testing.T) {
 // for the clients to start.
 func (p *process) waitForClients(t *testing.T) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(slow.Timeout); time.Now().Before(deadline); {
 		if found, _ := filepath.Glob(filepath.Join(p.temp, "*", "jetstream", "*", "streams", "*", "msgs", "*")); len(found) > 0 {
 			for range 50 {
 				pollPause()
@@ -110,7 +110,7 @@ func (p *process) waitForClients(t *testing.T) {
 		}
 		pollPause()
 	}
-	t.Fatal("no server started within a minute")
+	t.Fatal("no server started")
 }
 
 // waitForSimulation waits until the process has used a second of CPU time, far more than it needs
@@ -118,7 +118,7 @@ func (p *process) waitForClients(t *testing.T) {
 func (p *process) waitForSimulation(t *testing.T) {
 	t.Helper()
 	const utime, ticksPerSecond = 11, 100 // counted from the field after the name; see proc_pid_stat(5)
-	for began := time.Now(); time.Since(began) < time.Minute; pollPause() {
+	for began := time.Now(); time.Since(began) < slow.Timeout; pollPause() {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 		if err != nil {
 			if time.Since(began) > 3*time.Second {
@@ -131,7 +131,7 @@ func (p *process) waitForSimulation(t *testing.T) {
 			return
 		}
 	}
-	t.Fatalf("no simulation ran within a minute:\n%s", &p.stderr)
+	t.Fatalf("no simulation ran:\n%s", &p.stderr)
 }
 
 // pollPause lets the other process run.

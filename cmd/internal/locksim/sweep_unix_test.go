@@ -93,7 +93,7 @@ func kill(t *testing.T, p *process) {
 func TestSweepSurvivesKills(t *testing.T) {
 	slow.Test(t)
 	seeds := *sweepSeeds
-	limit := max(2*time.Minute, time.Duration(seeds)*250*time.Millisecond)
+	limit := max(slow.Timeout, time.Duration(seeds)*250*time.Millisecond)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	s := &sweepCluster{dir: t.TempDir(), timeout: limit, ctx: ctx}
@@ -207,9 +207,9 @@ func TestSweepKubernetesManifests(t *testing.T) {
 	defer authServer.Shutdown()
 	t.Setenv("NATS_USER", "ann")
 	t.Setenv("NATS_PASSWORD", "S3CRET")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), slow.Timeout)
 	defer cancel()
-	s := &sweepCluster{url: "nats://" + authServer.Addr().String(), ctx: ctx, timeout: time.Minute}
+	s := &sweepCluster{url: "nats://" + authServer.Addr().String(), ctx: ctx, timeout: slow.Timeout}
 	processes := map[string]*process{"sweep.yaml": s.start(t, append(manifestArgs(t, "sweep.yaml"), "--seeds", "60", "--range", "10", "--duration", "10s")...)}
 	s.waitForSeeds(t, "nightly", 0)
 	for _, name := range []string{"workers-job.yaml", "workers-deployment.yaml"} {
@@ -229,7 +229,7 @@ func TestSweepOfProbesSurvivesKills(t *testing.T) {
 	shared := " --probe --name fire --dir " + dir + subject
 	begin, work := strings.Fields("sweep start --worker-timeout 1s"+shared), strings.Fields("sweep worker"+shared)
 	waitForProbes := func(want int) {
-		for done, deadline := 0, time.Now().Add(time.Minute); done < want; pollPause() {
+		for done, deadline := 0, time.Now().Add(slow.Timeout); done < want; pollPause() {
 			_, stdout, stderr := locksim("sweep", "status", "--dir", dir)
 			if _, err := fmt.Sscanf(stdout, "fire: %d", &done); err != nil || time.Now().After(deadline) {
 				t.Fatal(stdout, stderr)
