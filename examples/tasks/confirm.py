@@ -25,6 +25,8 @@ QUEUES = {  # the server's variable, and the commands for setup, load and work
     "celery": ("REDIS_URL", FLUSH, "python3 -m tasks",
                "celery -q -A tasks worker -n w$$ -c 1 --without-mingle --without-gossip --without-heartbeat"),
     "dramatiq": ("REDIS_URL", FLUSH, "python3 -m tasks", "dramatiq tasks --processes 1 --threads 1"),
+    "rq": ("REDIS_URL", FLUSH, "python3 -m tasks",
+           'rq worker -q --url "$REDIS_URL" --worker-ttl 16 --job-monitoring-interval 1 --maintenance-interval 5'),
 }
 
 
@@ -147,6 +149,7 @@ CASES = {  # the queue, the check, and its fault
     "celery-clock": ("celery", repeats, "-10"),
     "dramatiq-claim-reset": ("dramatiq", loses, rb'"actor_name"'),
     "dramatiq-clock": ("dramatiq", repeats, "+10"),
+    "rq-clock": ("rq", repeats, "-150"),
 }
 
 

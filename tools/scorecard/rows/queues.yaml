@@ -160,3 +160,13 @@
   queue: true
   usage: >-
     A task queue for Python, tested for delivery at least once. Jobs have retries, without which an abandoned job fails.
+  bugs:
+    - title: Clock skew between workers repeats tasks
+      findings: [task/clock/ran-twice]
+      cause: >-
+        A worker computes the expiry of a started job from its own clock, and `StartedJobRegistry.cleanup` compares it
+        with the clock of another worker. The skew must exceed a minute.
+      script: confirm.py rq-clock
+      status: undocumented
+      note: A search of a copy of the issues found no report. The documentation was not searched.
+      report: rq-clock-skew.md
