@@ -88,7 +88,6 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 
 // measureRequests sets the requests of a claim and of an acknowledgment in m.
 func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*history.TaskRun) {
-	const readDelay = history.WorkSlack / 10 // by which a line may seem to follow the next request
 	claim := closeRequests(requests, runs, &requestKinds{secrets: g.secrets, withReply: true}, func(q wire.Request, r *history.TaskRun) time.Duration {
 		return r.From - q.Answered
 	})
@@ -97,7 +96,10 @@ func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request,
 		if !m.Ends { // the task may be short
 			return q.Sent - r.From
 		}
-		return q.Sent - max(r.From, r.To-readDelay)
+		if q.Sent < max(r.From, r.To-history.WorkSlack) {
+			return -1
+		}
+		return (q.Sent - r.To).Abs() // the end may have been recorded after the request that followed it
 	})
 	m.Claim, m.Ack = strings.Join(claim, "\n"), strings.Join(ack, "\n")
 }

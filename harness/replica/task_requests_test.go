@@ -32,8 +32,13 @@ func TestTaskRequestsAreMeasured(t *testing.T) {
 		send(603, "EXEC", "", "[1]")
 	}
 	g, m := &group{journal: journal{secrets: redact.FromProcess()}}, history.TaskProfile{Ends: true}
-	g.measureRequests(&m, requests, runs)
-	if m.Claim != "ZRANGE: due\nEVAL 12ab: jobs" || m.Ack != "EXEC: , after DEL: job:#" {
-		t.Errorf("got the claim %q and the acknowledgment %q", m.Claim, m.Ack)
+	for _, late := range []time.Duration{0, history.WorkSlack / 2} {
+		for _, r := range runs {
+			r.To += late
+		}
+		g.measureRequests(&m, requests, runs)
+		if m.Claim != "ZRANGE: due\nEVAL 12ab: jobs" || m.Ack != "EXEC: , after DEL: job:#" {
+			t.Errorf("with ends recorded %v late, got the claim %q and the acknowledgment %q", late, m.Claim, m.Ack)
+		}
 	}
 }
