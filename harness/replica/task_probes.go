@@ -35,14 +35,14 @@ func TaskProbes(p history.Params) (probes []script.Probe) {
 	lease := p.Profile.Timing(p.TTL).Period.Round(time.Millisecond)
 	for _, step := range []string{Work, Idle} {
 		for _, effect := range taskEffects[step] {
-			probes = append(probes, probesAtTime(fault.Fault{Effect: effect}, step, lease)...)
+			probes = append(probes, probesAtTime(fault.Fault{Effect: effect}, script.Point{Step: step}, lease)...)
 		}
 	}
 	for _, effect := range fault.Effects() {
 		info := fault.Describe(effect)
 		f := fault.Fault{Effect: effect, Target: fault.Store, Amount: amount(info, lease)}
 		if info.OnStore() && live.Lacks(nil).Check(f) == nil {
-			probes = append(probes, probesAtTime(f, Server, lease)...)
+			probes = append(probes, probesAtTime(f, script.Point{Step: Server}, lease)...)
 		}
 	}
 	for _, step := range []string{Claim, Ack} {
@@ -52,20 +52,23 @@ func TaskProbes(p history.Params) (probes []script.Probe) {
 			}
 		}
 	}
+	if p.Profile.Work.Tasks.Ack != "" { // see delayNextAck
+		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, script.Point{Step: Ack, Index: 1}, lease)...)
+	}
 	return probes
 }
 
 // probesAtTime returns the probes of a fault that begins between requests.
-func probesAtTime(f fault.Fault, step string, lease time.Duration) []script.Probe {
+func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
 	f.Every = fault.Describe(f.Effect).OnMessage()
-	p := script.Probe{Script: InTurn, Point: script.Point{Step: step}, Fault: f}
+	p := script.Probe{Script: InTurn, Point: at, Fault: f}
 	other := p
 	switch {
 	case f.Effect == fault.ClockOffset: // more would move a schedule beyond the end of the probe
 		p.Fault.Amount, other.Fault.Amount = int64(2*lease), int64(-2*lease)
-	case breaksConnections(f), f.Effect == fault.Crash && step == Work:
+	case breaksConnections(f), f.Effect == fault.Crash && at.Step == Work:
 		other.Reaction = script.Long
-	case f.Effect == fault.Partition && step == Idle:
+	case f.Effect == fault.Partition && at.Step == Idle:
 		other.Reaction = resets
 	default:
 		return []script.Probe{p}

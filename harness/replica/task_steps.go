@@ -83,6 +83,12 @@ func (g *group) startOthers(every time.Duration) {
 		r.start()
 	}
 	g.awaitAsking(g.params().TaskTimeout(), g.replicas[1:])
+	// Without a server, awaitAsking returns at once. A call on a shared file or a task then shows that a replica is ready.
+	starting := func(r *replica) bool {
+		s := r.status()
+		return s.asked <= s.started && s.units+s.exits == 0
+	}
+	g.until(history.StartupTime+g.probe.Profile.Work.Startup.D(), func() bool { return !slices.ContainsFunc(g.replicas[1:], starting) })
 }
 
 // nextTaker waits until one of some replicas begins a task, and returns it. If none does, the script stops.
@@ -120,13 +126,18 @@ func (g *group) poll(limit time.Duration, done func(*history.TaskLog) bool) bool
 	return true
 }
 
+// races is how often a probe repeats a brief delay. Each time, a rival has some chance to come in time.
+const races = 5
+
+// briefDelay returns the length of a delay that is too short to excuse a second run.
+func (g *group) briefDelay() time.Duration { return min(g.lease/5, time.Second/2) }
+
 // disturbTask injects the fault of the probe, and ends it.
 func (g *group) disturbTask() {
-	const races = 5 // in each, a rival has some chance to come in time
 	if g.probe.Reaction == script.Brief {
 		for range races {
 			_, end := g.strike()
-			g.d.Sleep(min(g.lease/5, time.Second/2))
+			g.d.Sleep(g.briefDelay())
 			end()
 		}
 		return
@@ -148,6 +159,10 @@ func (g *group) disturbTask() {
 	case g.probe.Reaction == resets:
 		g.inject(fault.Fault{Effect: fault.Disconnect, Target: victim.index}, nil)()
 		g.wait(lasts)
+	case f.Impact() == fault.Skews && g.probe.Point.Step == Ack:
+		for range races {
+			g.delayNextAck()
+		}
 	case g.probe.Reaction == script.Long: // for longer than most clients retry
 		g.wait(history.StartupTime + 2*m.Work.Every.D())
 	case breaksConnections(f):
@@ -164,6 +179,21 @@ func (g *group) disturbTask() {
 			t := l.Interrupted(victim.index, struck)
 			return t == nil || t.Done || len(t.Runs) > 1
 		})
+	}
+}
+
+// delayNextAck briefly delays the next acknowledgment of any replica. A wrong clock may do harm only if one replica looks
+// for expired claims while another has a task, and short tasks can fall between those checks every time.
+func (g *group) delayNextAck() {
+	f, m := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault, g.probe.Profile.Work
+	g.fired.Store(false)
+	for _, r := range g.replicas {
+		f.Target = r.index
+		end := g.arm(f)
+		defer end()
+	}
+	if g.until(withMargin(m.Every.D()+m.Tasks.Length.D()), g.fired.Load) {
+		g.d.Sleep(g.briefDelay())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/replica"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/report/story"
 	"github.com/lockproof/lockproof/subjects"
@@ -156,6 +159,31 @@ func TestTasksUnderFaults(t *testing.T) {
 		if len(s.Findings) == 0 || s.Profile.Permanent != (c.bug == "pops") {
 			t.Errorf("no task was interrupted, or the profile is wrong: %+v", s.Profile)
 		}
+	})
+}
+
+func TestWrongClockMeetsShortTasks(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	_, noPython := exec.LookPath("python3")
+	_, noFaketime := faketime.Library()
+	if err := errors.Join(noPython, noFaketime, filecall.Available()); err != nil {
+		t.Skip(err)
+	}
+	program, err := filepath.Abs("testdata/sweeper.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sideBySide(t, map[string]string{"time": "task/clock/ran-twice", "monotonic": ""}, func(t *testing.T, clock, want string) {
+		a := workers("")
+		a.Command = []string{"python3", program, clock, "{shared}"}
+		// The load lets no backlog build up, so a worker is free to look at the claims.
+		a.Load = "while i=$((i+1)); do : >{shared}/job-$i; echo job-$i; while sleep 0.5; [ -e {shared}/job-$i ]; do :; done; done"
+		s, err := run(t, "none", a, "ack/1/clock-ahead", "ack/1/clock-behind")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, want)
 	})
 }
 
