@@ -139,10 +139,11 @@
   docs: https://github.com/moxystudio/node-proper-lockfile#usage
   bugs:
     - title: Two processes can both take over a stale lock
-      findings: [takeover-burst/no-fault/two-holders]
+      findings: [takeover-burst/no-fault/two-holders, acquire/late/two-holders, lock/undeclared-sharing/two-holders]
       cause: >-
         `acquireLock` finds the directory stale, removes it and creates it again, in separate steps. A second process
         that has also found it stale can remove the new one. It takes a crash, and two tries at nearly the same time.
+        The two tries can also come from one process.
       script: takeover_race.mjs
       status: reported
       source: https://github.com/moxystudio/node-proper-lockfile/issues/121
@@ -159,3 +160,38 @@
         The README offers locking between machines, and does not mention clocks. A search of the issues found no report
         of two holders; in pull request 6 the maintainer says that a clock should only be changed gradually.
       report: proper-lockfile-clock-skew.md
+    - title: A late release removes the next holder's lock
+      findings:
+        - release/late/two-holders
+        - A.release/after-fault/two-holders
+        - A.release+pass/after-fault/lease-lost
+      cause: >-
+        `unlock` removes the directory, whoever created it. It takes an `rmdir`, or a reply to `mkdir`, that is held up
+        until the lock is stale and has been taken over. A third process can then acquire it before the holder is told.
+      script: late_release.mjs
+      status: undocumented
+      note: >-
+        The README warns only of a lock that is removed by hand. A search of the issues found no report; issue 121 is
+        about the same `rmdir` in a takeover.
+      report: proper-lockfile-late-release.md
+    - title: A late update ends the next holder's lock, and the old holder is not told
+      findings: [renewal/late/lease-lost, renewal/any/never-told, renewal/any/told-late]
+      cause: >-
+        `updateLock` checks the time with `stat` and sets it with `utimes`, and accepts a success however late it is.
+        After a takeover between the two, the new directory has the old holder's time. It takes a delay there of more
+        than `stale` minus `update`, which is 5 s by default.
+      script: late_update.mjs
+      status: undocumented
+      note: >-
+        The README says that updates which take too long are detected. A search of the issues found no report; pull
+        request 74 lets a late holder continue on purpose, if the time is still its own.
+      report: proper-lockfile-late-update.md
+    - title: A lock is reported as compromised after a successful release
+      findings: [lock/any/lost-after-release]
+      cause: >-
+        `updateLock` checks for a release after `utimes`, but not after `stat`. If a release overtakes that `stat`, the
+        directory is missing and `onCompromised` is called, which by default throws an uncaught exception.
+      script: compromised_after_release.mjs
+      status: undocumented
+      note: The README does not mention it, and a search of the issues found no report.
+      report: proper-lockfile-compromised-after-release.md
