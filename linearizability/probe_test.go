@@ -63,6 +63,9 @@ func probeHistory(text string) (history.Params, history.Events) {
 	return p, h
 }
 
+// replaced begins a history in which c1 takes the lock while its holder c0 is cut off.
+const replaced = "acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; "
+
 // probeCases has both sides of each bound and exemption. A limitation is in parentheses, a warning in
 // brackets, and a symptom that is undecided ends with "?". A lone "?" is an unknown verdict without a symptom.
 var probeCases = []struct{ history, want string }{
@@ -179,6 +182,14 @@ var probeCases = []struct{ history, want string }{
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
 		"lost c0 1003 NotBefore=1; reenter! c0 1011-1012; resume c0 1013; pause! c0 1100-2200; acquire c2 1101-2100; release c2 2101-2102",
 		"never-told told-late (stale-holder)"},
+	// An answer after such a reentry is about the new lease, and an answer before it about the old one.
+	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1", "(stale-holder)"},
+	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012 fail; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
+	{"renewed; " + replaced + "release c1 1015-1016; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
+	{"renewed; " + replaced + "release c1 1005-1006; ask c0 1008 NotBefore=1007 TTL=1; reenter! c0 1011-1012; " +
+		"ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
+	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; acquire c2 1013-1014; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
+	{"renewed deadline; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
 	// A holder that waits for its reentry cannot ask. That excuses no silence before or after.
 	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2-3000 fail; acquire c1 4-1000; lost c0 4000", "(stale-holder)"},
 	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2-3000 fail; acquire c1 4-1000; lost c0 4001", "told-late (stale-holder)"},

@@ -65,7 +65,7 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*ind
 func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	for _, h := range p.Holds[lock] {
 		if !p.Exempts(h.ExpiredWhenGranted(), index.ExemptMayHaveExpired) {
-			holds = append(holds, h)
+			holds = append(holds, splitAtReentry(p, h)...)
 		}
 		implied := *h
 		implied.Token = 0
@@ -81,6 +81,23 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	}
 	slices.SortStableFunc(holds, func(a, b *index.Hold) int { return cmp.Compare(a.From, b.From) })
 	return holds
+}
+
+// splitAtReentry returns h, in two parts if a reentry may have taken a new lease after the first had expired. A later
+// answer "valid" is about the new lease, and does not claim that the lock was held all along.
+func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
+	k := h.Grant.LastSuccess(history.OpReenter, min(h.Confirmed, h.To))
+	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
+		return []*index.Hold{h}
+	}
+	before, after := *h, *h
+	before.To, before.Confirmed, after.From = k.To, 0, k.To
+	for i := h.Began; i < k.Ended; i++ {
+		if e := &p.Index.Events[i]; e.Op == history.OpAsk && e.Grant == h.Grant.ID && e.TTL > 0 {
+			before.Confirmed, before.Confirmation = e.Earliest(), i
+		}
+	}
+	return []*index.Hold{&before, &after}
 }
 
 // endedBefore reports whether h is the last hold of its grant, and was known to be over when k began.

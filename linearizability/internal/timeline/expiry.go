@@ -70,7 +70,9 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 		} else {
 			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
 		}
-		takesOver := func(o *index.Hold) bool { return o != h && o.From > i.From && p.Running(i.To, o.From) <= 2*p.Expiry }
+		takesOver := func(o *index.Hold) bool {
+			return o.Began != h.Began && o.From > i.From && p.Running(i.To, o.From) <= 2*p.Expiry
+		}
 		if h.Acquire.From < reach.To && reach.From <= h.Known && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
 			first = min(first, expiry)
 		}
