@@ -10,7 +10,7 @@
   docs: https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md
   bugs:
     - title: An interrupted acquire leaves a lock that is renewed for ever
-      findings: [acquire/canceled/stuck]
+      findings: [acquire/canceled/stuck, acquire/canceled/requests-continue]
       cause: >-
         If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire.
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as
@@ -39,7 +39,7 @@
   docs: https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock
   bugs:
     - title: An interrupted acquire leaves a lock that is renewed for ever
-      findings: [acquire/canceled/stuck]
+      findings: [acquire/canceled/stuck, acquire/canceled/requests-continue]
       cause: >-
         If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire.
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as
