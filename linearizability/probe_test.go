@@ -190,6 +190,11 @@ var probeCases = []struct{ history, want string }{
 		"ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
 	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; acquire c2 1013-1014; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
 	{"renewed deadline; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
+	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1; request! c0 0", "two-holders"},
+	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1; " +
+		"reenter! c0 1031-1032; ask c0 1041 NotBefore=1040 TTL=1", "(stale-holder)"},
+	{"fixed; acquire c0 0-1 Token=2; acquire c1 3-1000 Token=2; release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1",
+		"stale-token (stale-holder)"},
 	// A holder that waits for its reentry cannot ask. That excuses no silence before or after.
 	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2-3000 fail; acquire c1 4-1000; lost c0 4000", "(stale-holder)"},
 	{"renewed signal; End=9000; acquire c0 0-1; cut! c0 3-1010; reenter! c0 2-3000 fail; acquire c1 4-1000; lost c0 4001", "told-late (stale-holder)"},

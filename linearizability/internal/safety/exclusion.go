@@ -83,11 +83,14 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	return holds
 }
 
-// splitAtReentry returns h, in two parts if a reentry may have taken a new lease after the first had expired. A later
+// splitAtReentry returns h, split wherever a reentry may have taken a new lease after the first had expired. A later
 // answer "valid" is about the new lease, and does not claim that the lock was held all along.
 func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
-	k := h.Grant.LastSuccess(history.OpReenter, min(h.Confirmed, h.To))
+	k := h.Grant.LastSuccess(history.OpReenter, min(h.Confirmed, h.To-1))
 	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
+		return []*index.Hold{h}
+	}
+	if last := p.LastRequest(h.Client, k.To); last.Op == history.OpRequest && last.Time() < k.From { // it did not ask the server
 		return []*index.Hold{h}
 	}
 	before, after := *h, *h
@@ -97,7 +100,7 @@ func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 			before.Confirmed, before.Confirmation = e.Earliest(), i
 		}
 	}
-	return []*index.Hold{&before, &after}
+	return append(splitAtReentry(p, &before), &after)
 }
 
 // endedBefore reports whether h is the last hold of its grant, and was known to be over when k began.
@@ -230,6 +233,9 @@ func tokensRise(p *timeline.Pass) {
 	for lock, holds := range p.Holds {
 		l, before := p.Index.Locks[lock], len(p.Symptoms)
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.ExpiredWhenGranted() })
+		for i, h := range holds {
+			holds[i] = splitAtReentry(p, h)[0] // the token of a later lease is unknown
+		}
 		for epoch := range len(l.Tampered) + 1 {
 			checkTokens(p, slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return !l.InEpoch(h.Grant, epoch) }), "")
 		}
