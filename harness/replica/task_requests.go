@@ -88,27 +88,27 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 
 // measureRequests sets the requests of a claim and of an acknowledgment in m.
 func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*history.TaskRun) {
-	claim := closeRequests(requests, runs, &requestKinds{secrets: g.secrets, withReply: true}, func(q wire.Request, r *history.TaskRun) time.Duration {
+	const reach = 5 * history.WorkSlack
+	const readDelay = history.WorkSlack // by which a line may seem to follow the next request
+	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: g.secrets, withReply: true}, func(q wire.Request, r *history.TaskRun) time.Duration {
 		return r.From - q.Answered
 	})
 	slices.Reverse(claim)
-	ack := closeRequests(requests, runs, &requestKinds{secrets: g.secrets}, func(q wire.Request, r *history.TaskRun) time.Duration {
+	ack := closeRequests(requests, runs, readDelay+reach, &requestKinds{secrets: g.secrets}, func(q wire.Request, r *history.TaskRun) time.Duration {
 		if !m.Ends { // the task may be short
 			return q.Sent - r.From
 		}
-		if q.Sent < max(r.From, r.To-history.WorkSlack) {
-			return -1
-		}
-		return (q.Sent - r.To).Abs() // the end may have been recorded after the request that followed it
+		return q.Sent - max(r.From, r.To-readDelay)
 	})
 	m.Claim, m.Ack = strings.Join(claim, "\n"), strings.Join(ack, "\n")
 }
 
-// closeRequests returns the kinds of requests that a replica sends close to most runs, the closest first. distance is
+// closeRequests returns the kinds of requests that a replica sends within reach of most runs, the closest first. distance is
 // negative for a request on the wrong side of a run. Polls in vain are close to everything, and are told by their number.
 // One that succeeds about once for each task counts at any distance: that is how a scheduler finds what is due.
-func closeRequests(requests []wire.Request, runs []*history.TaskRun, kinds *requestKinds, distance func(wire.Request, *history.TaskRun) time.Duration) []string {
-	const reach, maxPerRun = 5 * history.WorkSlack, 2
+func closeRequests(requests []wire.Request, runs []*history.TaskRun, reach time.Duration, kinds *requestKinds,
+	distance func(wire.Request, *history.TaskRun) time.Duration) []string {
+	const maxPerRun = 2
 	byKind := map[string][]wire.Request{}
 	for _, q := range requests {
 		if !q.Background && q.Answered > 0 {

@@ -160,9 +160,11 @@ func (g *group) disturbTask() {
 		g.inject(fault.Fault{Effect: fault.Disconnect, Target: victim.index}, nil)()
 		g.wait(lasts)
 	case f.Impact() == fault.Skews && g.probe.Point.Step == Ack:
+		delayed := false
 		for range races {
-			g.delayNextAck()
+			delayed = g.delayNextAck() || delayed
 		}
+		g.fired.Store(delayed)
 	case g.probe.Reaction == script.Long: // for longer than most clients retry
 		g.wait(history.StartupTime + 2*m.Work.Every.D())
 	case breaksConnections(f):
@@ -182,9 +184,10 @@ func (g *group) disturbTask() {
 	}
 }
 
-// delayNextAck briefly delays the next acknowledgment of any replica. A wrong clock may do harm only if one replica looks
-// for expired claims while another has a task, and short tasks can fall between those checks every time.
-func (g *group) delayNextAck() {
+// delayNextAck briefly delays the next acknowledgment of any replica, and reports whether there was one. A wrong
+// clock may do harm only if one replica looks for expired claims while another has a task, and short tasks can fall
+// between those checks every time.
+func (g *group) delayNextAck() bool {
 	f, m := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault, g.probe.Profile.Work
 	g.fired.Store(false)
 	for _, r := range g.replicas {
@@ -195,6 +198,7 @@ func (g *group) delayNextAck() {
 	if g.until(withMargin(m.Every.D()+m.Tasks.Length.D()), g.fired.Load) {
 		g.d.Sleep(g.briefDelay())
 	}
+	return g.fired.Load()
 }
 
 // strike injects the fault at its moment, and waits until it has fired. Replicas may share the tasks unevenly, so the
