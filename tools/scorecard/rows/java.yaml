@@ -160,7 +160,7 @@
   docs: https://curator.apache.org/docs/recipes-shared-reentrant-lock
   bugs:
     - title: A thread can reenter a lock that it has lost
-      findings: [A.reenter/after-fault/two-holders]
+      findings: [A.reenter/after-fault/two-holders, A2.try+A.reenter/after-fault/two-holders]
       cause: >-
         `InterProcessMutex.internalLock` counts a reentry in memory, and the end of a session does not reset the count.
         After `LOST`, an `acquire` by the same thread succeeds although another client holds the lock. A thread that
