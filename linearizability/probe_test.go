@@ -218,6 +218,8 @@ var probeCases = []struct{ history, want string }{
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101; release c1 1101-1102", ""},
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000 Lock=b; reenter! c0 1100-1101", ""},
 	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000 shared; reenter! c0 1100-1101", "two-holders"},
+	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000 shared; reenter! c0 1100-1101 shared", ""},
+	{"deadline; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101 shared", "two-holders"},
 	{"deadline; acquire c0 0-1 shared; expire c0 990; acquire c1 2-1000 shared; reenter! c0 1100-1101", ""},
 	{"deadline; Holders=2; acquire c0 0-1; expire c0 990; acquire c1 2-1000; reenter! c0 1100-1101", ""},
 	{"fixed; acquire c0 0-1; acquire c1 2-1000; lost c0 1100; reenter! c0 1100-1101", "two-holders"},

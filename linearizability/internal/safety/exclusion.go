@@ -76,6 +76,9 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
 			implied.Acquire, implied.From, implied.To, implied.Confirmed = k.Span, k.To, k.From, k.From
 			implied.Began, implied.Confirmation = k.Ended, k.Ended
+			if k.Mode == history.Shared { // a read lock inside a write lock
+				implied.Mode = history.Shared
+			}
 			holds = append(holds, &implied)
 		}
 	}
