@@ -29,9 +29,6 @@ func TestPagesMatchResults(t *testing.T) {
 		}
 	}
 	for _, r := range c.Rows {
-		if r.Adapter == queueScript && r.Probe == nil {
-			continue // the pages show it as not run
-		}
 		if r.Probe == nil || len(r.Shown()) < len(r.Bugs) {
 			t.Errorf("%s: violations: %s", r.ID, r.Verdict())
 		}
