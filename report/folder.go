@@ -21,8 +21,11 @@ import (
 // ErrOtherRun reports that a folder holds another run or unrelated files, and was left unchanged.
 var ErrOtherRun = errors.New("folder is in use")
 
+// undecidedFolder has the record of the first undecided probe, within the folder of a lock's probes.
+const undecidedFolder = "undecided"
+
 // WriteFolder writes the run folder of a section: the record of its sample, or a numbered folder for each finding of
-// its probes, and then the section in each format.
+// its probes and one for the first undecided probe, and then the section in each format.
 //
 // It works atomically, by renaming a temporary directory to dir. If the disk is full, the folder has the files that
 // fit, and Missing names the others. On error there is no folder, and the error names the path that could not be
@@ -62,21 +65,35 @@ func (s *Section) fill(temp string) error {
 		if e.Folder == "" || e.Folder == "." {
 			continue
 		}
-		sub := Section{Result: e.Run, Rerun: s.Rerun, Folder: Folder{Dir: filepath.Join(f.Dir, e.Folder)}}
-		if err := os.Mkdir(filepath.Join(temp, e.Folder), 0o755); err != nil {
-			return withoutPath(err)
-		}
-		if err := sub.fill(filepath.Join(temp, e.Folder)); err != nil {
+		if err := s.fillSubfolder(temp, e.Folder, e.Run); err != nil {
 			return err
 		}
-		for _, name := range sub.Folder.Files {
-			f.Files = append(f.Files, filepath.Join(e.Folder, name))
-		}
-		if sub.Folder.Missing != nil {
-			f.Missing = errors.Join(f.Missing, fmt.Errorf("finding %d: %w", e.Number, sub.Folder.Missing))
+	}
+	if r := s.undecidedProbe(); r != nil {
+		if err := s.fillSubfolder(temp, undecidedFolder, r); err != nil {
+			return err
 		}
 	}
 	f.add(temp, ReportFile, func(w io.Writer) error { return HTML(w, *s) })
+	return nil
+}
+
+// fillSubfolder writes the record and the page of one probe into a new folder in temp.
+func (s *Section) fillSubfolder(temp, name string, r *harness.Result) error {
+	f := &s.Folder
+	sub := Section{Result: r, Rerun: s.Rerun, Folder: Folder{Dir: filepath.Join(f.Dir, name)}}
+	if err := os.Mkdir(filepath.Join(temp, name), 0o755); err != nil {
+		return withoutPath(err)
+	}
+	if err := sub.fill(filepath.Join(temp, name)); err != nil {
+		return err
+	}
+	for _, file := range sub.Folder.Files {
+		f.Files = append(f.Files, filepath.Join(name, file))
+	}
+	if sub.Folder.Missing != nil {
+		f.Missing = errors.Join(f.Missing, fmt.Errorf("folder %s: %w", name, sub.Folder.Missing))
+	}
 	return nil
 }
 

@@ -356,6 +356,24 @@ func TestProbeFolder(t *testing.T) {
 	}
 }
 
+func TestFolderRecordsUndecidedProbe(t *testing.T) {
+	s, seenOnce := probeSummary(), lateRelease()
+	seenOnce.Outcome.Status, seenOnce.Outcome.Reason = harness.ProbeUnknown, "in 1 of 3 runs, two clients held the lock"
+	s.Probes, s.Findings = []*harness.Result{s.Probes[0], seenOnce}, nil
+	t.Chdir(t.TempDir())
+	f, err := WriteFolder("run", Section{Probes: s})
+	if err != nil || f.Missing != nil {
+		t.Fatal(err, f.Missing)
+	}
+	dir := filepath.Join("run", "undecided")
+	if r, err := ReadFolder(dir); err != nil || len(r.History) != len(seenOnce.History) {
+		t.Errorf("%s lacks the history: %v", dir, err)
+	}
+	if text := terminalText(t, TerminalOptions{}, Section{Probes: s, Folder: f}); !strings.Contains(text, dir) {
+		t.Errorf("the report does not name %s:\n%s", dir, text)
+	}
+}
+
 func probePageText(t *testing.T, s *probe.Summary) string {
 	t.Helper()
 	var b strings.Builder

@@ -65,6 +65,18 @@ func (s Section) Sample() *harness.Result {
 	return append(slices.Concat(s.Summary.Failures, s.Summary.Undecided), s.Summary.Sample)[0]
 }
 
+// undecidedProbe returns the first undecided probe of a lock if it has a history, and otherwise nil. What that
+// probe saw may never happen again, so the section's folder records it.
+func (s Section) undecidedProbe() *harness.Result {
+	if s.Probes == nil {
+		return nil
+	}
+	if r := s.Probes.Undecided(); r != nil && len(r.History) > 0 {
+		return r
+	}
+	return nil
+}
+
 func (s Section) view() *view {
 	v := &view{Outcome: "nothing was run"}
 	switch {
@@ -72,6 +84,9 @@ func (s Section) view() *view {
 		v = s.NotRun.view()
 	case s.Probes != nil:
 		v = probesView(s.Probes)
+		if record := s.Folder.path(undecidedFolder, HistoryFile); record != "" {
+			v.Notes = slices.Concat(v.Notes, []string{"the first undecided probe is recorded in " + filepath.Dir(record)})
+		}
 	case s.Summary != nil:
 		v = seedsView(s.Summary)
 		for _, r := range slices.Concat(s.Summary.Failures, s.Summary.Undecided) {

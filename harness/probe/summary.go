@@ -135,12 +135,13 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	case slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Unconfirmed }):
 		return verdict.Unknown, "a finding is unconfirmed"
 	}
+	if r := s.Undecided(); r != nil {
+		count := humanize.Counted(s.Count(harness.ProbeUnknown), "probe")
+		return verdict.Unknown, fmt.Sprintf("%s undecided; %s: %s", count, r.Scenario.Probe.Name(), r.Outcome.Reason)
+	}
 	reached := map[script.Point]bool{}
 	for _, r := range s.Probes {
 		p := r.Scenario.Probe
-		if r.Outcome.Status == harness.ProbeUnknown && !doubtsOnlyWarnings(r.Verdict) {
-			return verdict.Unknown, fmt.Sprintf("%s undecided; %s: %s", humanize.Counted(s.Count(harness.ProbeUnknown), "probe"), p.Name(), r.Outcome.Reason)
-		}
 		reached[p.Point] = reached[p.Point] || p.HasSecond() || r.Outcome.Status != harness.ProbeNotReached
 	}
 	for _, r := range s.Probes {
@@ -152,6 +153,16 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 		return verdict.Unknown, "no probe could be run"
 	}
 	return verdict.OK, ""
+}
+
+// Undecided returns the first unknown probe that keeps the verdict from being OK, or nil.
+func (s *Summary) Undecided() *harness.Result {
+	for _, r := range s.Probes {
+		if r.Outcome.Status == harness.ProbeUnknown && !doubtsOnlyWarnings(r.Verdict) {
+			return r
+		}
+	}
+	return nil
 }
 
 // doubtsOnlyWarnings reports whether an unknown probe has a warning at worst, which would not fail the run either.
