@@ -63,6 +63,8 @@ func TestTasks(t *testing.T) {
 		"never begins":               {"Ends=0;" + submitted + drain, lost},
 		"never begins, at most once": {atMostOnce + submitted + "cut! c0 5-8;" + drain, lost},
 		"dropped on its way":         {atMostOnce + submitted + "cut! c0 5-18;" + drain, mayBeLost},
+		"dropped in a brief delay":   {atMostOnce + submitted + "delay! c0 19-21;" + drain, lost},
+		"dropped in a long delay":    {atMostOnce + submitted + "delay! c0 19-31;" + drain, mayBeLost},
 		"submitted to no server":     {submitted + "restart! c0 10-30;" + drain, ""},
 		"submitted before a restart": {submitted + "restart! c0 20-30;" + drain, lost},
 		"lost by the server":         {submitted + "lost-write! c0 10-30;" + drain, mayBeLost},

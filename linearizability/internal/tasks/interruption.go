@@ -30,7 +30,7 @@ func interrupted(p *timeline.Pass, t *history.Task, r *history.TaskRun, before t
 	}
 	return stalled(p, has.From, has.To) || slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		switch {
-		case !f.Hits(r.Process.Client), f.Impact() == fault.Skews, f.Impact() == fault.Delays && p.IsBrief(f):
+		case !f.Hits(r.Process.Client), harmless(p, f):
 			return false
 		case f.Impact() == fault.Kills: // it does nothing to the next process
 			return has.Overlaps(f.From, f.From)
@@ -39,6 +39,11 @@ func interrupted(p *timeline.Pass, t *history.Task, r *history.TaskRun, before t
 		}
 		return f.Overlaps(has.From, has.To)
 	})
+}
+
+// harmless reports whether a correct queue neither repeats nor loses a task because of f.
+func harmless(p *timeline.Pass, f timeline.Fault) bool {
+	return f.Impact() == fault.Skews || f.Impact() == fault.Delays && p.IsBrief(f)
 }
 
 // stalled reports whether the host stalled between two times, for long enough to act as a pause.
@@ -57,10 +62,15 @@ func mayBeDropped(p *timeline.Pass, t *history.Task, before time.Duration) bool 
 	if len(t.Runs) > 0 {
 		return interrupted(p, t, t.Runs[0], before)
 	}
-	return stalled(p, t.Known, t.Known+p.TaskMargin()) || slices.ContainsFunc(p.Index.Events, func(e history.Event) bool {
-		disturbs := e.Op == history.OpFault && e.Fault.Impact() != fault.Skews
-		return disturbs && t.Known-p.TaskMargin() <= e.Time() && e.Time() < before
-	})
+	for i, e := range p.Index.Events {
+		if e.Op != history.OpFault || e.Time() < t.Known-p.TaskMargin() || e.Time() >= before {
+			continue
+		}
+		if !slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return (f.Began == i || f.Ended == i) && harmless(p, f) }) {
+			return true
+		}
+	}
+	return stalled(p, t.Known, t.Known+p.TaskMargin())
 }
 
 // serverFailed reports whether the server broke its guarantees between two times.
