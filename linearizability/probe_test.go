@@ -113,6 +113,8 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; outage! c2 10-1600; acquire c1 2-1700", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; cut! c0 10-420; acquire c1 2-3460", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; cut! c0 10-420; acquire c1 2-3461", "two-holders"},
+	{"renewed; cut! c0 1-420; acquire c0 0-421; acquire c1 5000-5001; release c1 5002-5003; cut! c0 6000-7010; " +
+		"acquire c2 6001-7000; release c2 7005-7006; reenter! c0 7011-7012; ask c0 7021 NotBefore=7020 TTL=1", "two-holders"},
 	{"renewed; acquire c0 0-1; cut! c0 10-420; acquire c1 2-1000; release c1 1001-1002; acquire c2 5000-5001", "(stale-holder)"},
 	{"renewed; cut! c0 0-300; acquire c0 301-302; acquire c1 303-1400", "two-holders"},
 	{"renewed session; cut! c0 0-400; acquire c0 1919-1920; acquire c1 1922-1930", "(stale-holder)"},
@@ -189,6 +191,11 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; " + replaced + "release c1 1005-1006; ask c0 1008 NotBefore=1007 TTL=1; reenter! c0 1011-1012; " +
 		"ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
 	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; acquire c2 1013-1014; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
+	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012 shared; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
+	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1013; request! c0 1012; reenter! c0 1015-1016; " +
+		"ask c0 1021 NotBefore=1020 TTL=1", "(stale-holder)"},
+	{"renewed; acquire c0 0-1 shared; cut! c0 2-1010; acquire c1 3-1000; release c1 1005-1006; reenter! c0 1011-1012 shared; " +
+		"ask c0 1021 NotBefore=1020 TTL=1", "(stale-holder)"},
 	{"renewed deadline; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1", "two-holders"},
 	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1; request! c0 0", "two-holders"},
 	{"renewed; " + replaced + "release c1 1005-1006; reenter! c0 1011-1012; ask c0 1021 NotBefore=1020 TTL=1; " +

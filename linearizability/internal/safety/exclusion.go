@@ -89,11 +89,8 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 // splitAtReentry returns h, split wherever a reentry may have taken a new lease after the first had expired. A later
 // answer "valid" is about the new lease, and does not claim that the lock was held all along.
 func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
-	k := h.Grant.LastSuccess(history.OpReenter, min(h.Confirmed, h.To-1))
+	k := lastRetake(p, h, min(h.Confirmed, h.To-1))
 	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
-		return []*index.Hold{h}
-	}
-	if last := p.LastRequest(h.Client, k.To); last.Op == history.OpRequest && last.Time() < k.From { // it did not ask the server
 		return []*index.Hold{h}
 	}
 	before, after := *h, *h
@@ -104,6 +101,19 @@ func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 		}
 	}
 	return append(splitAtReentry(p, &before), &after)
+}
+
+// lastRetake returns the last reentry up to a time that may have asked the server for a lease in the mode of h, or nil.
+func lastRetake(p *timeline.Pass, h *index.Hold, by time.Duration) *index.Call {
+	for _, k := range slices.Backward(h.Grant.CallsOf(history.OpReenter)) {
+		last := p.LastRequest(h.Client, k.To)
+		local := last.Op == history.OpRequest && last.Time() < k.From
+		weaker := k.Mode == history.Shared && h.Mode != history.Shared
+		if k.Succeeded() && k.To <= by && !local && !weaker {
+			return k
+		}
+	}
+	return nil
 }
 
 // endedBefore reports whether h is the last hold of its grant, and was known to be over when k began.
