@@ -20,12 +20,14 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/report/story"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
 )
 
 const (
@@ -184,7 +186,21 @@ func TestWrongClockMeetsShortTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkKinds(t, s, want)
+		for _, r := range s.Probes {
+			checkAllReadyAtFault(t, r)
+		}
 	})
+}
+
+// checkAllReadyAtFault checks that each replica had sent a request when the first fault of a probe began.
+func checkAllReadyAtFault(t *testing.T, r *harness.Result) {
+	t.Helper()
+	for client := range script.Roles {
+		early := func(q wire.Request) bool { return q.Client == client && q.Sent <= r.Firings[0].At }
+		if len(r.Firings) == 0 || !slices.ContainsFunc(r.Requests, early) {
+			t.Errorf("%s: no fault, or c%d was still starting", r.Scenario.Probe.Name(), client)
+		}
+	}
 }
 
 func TestTasksInRequests(t *testing.T) {
