@@ -19,9 +19,6 @@ import (
 func (m mechanism) describe(r *harness.Result, s verdict.Symptom) (title, advice string) {
 	p := *r.Scenario.Probe
 	switch {
-	case m.declare.SharedByThreads && p.Script != "" && p.Script != script.Threads && !p.Profile.SharedByThreads:
-		return m.symptom.Describe().Title + ", with two threads of one client",
-			"Threads excluded each other in the probe " + script.Threads + ", so look for a race or for state that they share."
 	case m.undeclared():
 		return m.symptom.Describe().Title + ", which only a declaration would allow", declarationAdvice(m.declare)
 	case p.Script == "": // a bare history does not name its script or its fault
