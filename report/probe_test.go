@@ -359,7 +359,8 @@ func TestProbeFolder(t *testing.T) {
 func TestFolderRecordsUndecidedProbe(t *testing.T) {
 	s, seenOnce := probeSummary(), lateRelease()
 	seenOnce.Outcome.Status, seenOnce.Outcome.Reason = harness.ProbeUnknown, "in 1 of 3 runs, two clients held the lock"
-	s.Probes, s.Findings = []*harness.Result{s.Probes[0], seenOnce}, nil
+	neverStarted := &harness.Result{Scenario: s.Probes[0].Scenario, Outcome: &harness.Outcome{Status: harness.ProbeUnknown}}
+	s.Probes, s.Findings = []*harness.Result{s.Probes[0], neverStarted, seenOnce}, nil
 	t.Chdir(t.TempDir())
 	f, err := WriteFolder("run", Section{Probes: s})
 	if err != nil || f.Missing != nil {

@@ -65,14 +65,16 @@ func (s Section) Sample() *harness.Result {
 	return append(slices.Concat(s.Summary.Failures, s.Summary.Undecided), s.Summary.Sample)[0]
 }
 
-// undecidedProbe returns the first undecided probe of a lock if it has a history, and otherwise nil. What that
+// undecidedProbe returns the first undecided probe of a lock that has a history, or nil. What that
 // probe saw may never happen again, so the section's folder records it.
 func (s Section) undecidedProbe() *harness.Result {
 	if s.Probes == nil {
 		return nil
 	}
-	if r := s.Probes.Undecided(); r != nil && len(r.History) > 0 {
-		return r
+	for _, r := range s.Probes.Undecided() {
+		if len(r.History) > 0 {
+			return r
+		}
 	}
 	return nil
 }
@@ -84,8 +86,9 @@ func (s Section) view() *view {
 		v = s.NotRun.view()
 	case s.Probes != nil:
 		v = probesView(s.Probes)
-		if record := s.Folder.path(undecidedFolder, HistoryFile); record != "" {
-			v.Notes = slices.Concat(v.Notes, []string{"the first undecided probe is recorded in " + filepath.Dir(record)})
+		if r, record := s.undecidedProbe(), s.Folder.path(undecidedFolder, HistoryFile); r != nil && record != "" {
+			note := "the undecided probe " + r.Scenario.Probe.Name() + " is recorded in " + filepath.Dir(record)
+			v.Notes = append(slices.Clone(v.Notes), note)
 		}
 	case s.Summary != nil:
 		v = seedsView(s.Summary)

@@ -135,8 +135,8 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	case slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Unconfirmed }):
 		return verdict.Unknown, "a finding is unconfirmed"
 	}
-	if r := s.Undecided(); r != nil {
-		count := humanize.Counted(s.Count(harness.ProbeUnknown), "probe")
+	if undecided := s.Undecided(); len(undecided) > 0 {
+		r, count := undecided[0], humanize.Counted(s.Count(harness.ProbeUnknown), "probe")
 		return verdict.Unknown, fmt.Sprintf("%s undecided; %s: %s", count, r.Scenario.Probe.Name(), r.Outcome.Reason)
 	}
 	reached := map[script.Point]bool{}
@@ -155,14 +155,11 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	return verdict.OK, ""
 }
 
-// Undecided returns the first unknown probe that keeps the verdict from being OK, or nil.
-func (s *Summary) Undecided() *harness.Result {
-	for _, r := range s.Probes {
-		if r.Outcome.Status == harness.ProbeUnknown && !doubtsOnlyWarnings(r.Verdict) {
-			return r
-		}
-	}
-	return nil
+// Undecided returns the unknown probes that keep the verdict from being OK.
+func (s *Summary) Undecided() []*harness.Result {
+	return filter(s.Probes, func(r *harness.Result) bool {
+		return r.Outcome.Status == harness.ProbeUnknown && !doubtsOnlyWarnings(r.Verdict)
+	})
 }
 
 // doubtsOnlyWarnings reports whether an unknown probe has a warning at worst, which would not fail the run either.
