@@ -90,11 +90,13 @@ func TestSharingByThreadsMustBeDeclared(t *testing.T) {
 
 // The declaration would hide a race in a lock whose threads otherwise exclude each other.
 func TestRaceOfThreadsIsNotBlamedOnTheDeclaration(t *testing.T) {
-	symptom := verdict.Symptom{Kind: verdict.TwoHolders, Declare: history.Contract{SharedByThreads: true}}
+	subject := toy{sharedByThreads: true}.subject()
+	subject.Contract.SharedByThreads = false
+	r := run(t, subject, watchable, only(script.Threads)).Probes[0]
 	for _, shared := range []bool{false, true} {
-		r := harness.Result{Outcome: &harness.Outcome{}, Verdict: verdict.Verdict{Symptoms: []verdict.Symptom{symptom}}}
-		r.Scenario.Probe = &script.Probe{Script: "A.acquire+A2.wait", Profile: history.Profile{SharedByThreads: shared}}
-		if advice := probe.Findings(&r)[0].Advice; strings.Contains(advice, "shared_by_threads") != shared {
+		r.Scenario.Probe.Script, r.Scenario.Probe.Profile.SharedByThreads = "A.acquire+A2.wait", shared
+		probe.Check(t.Context(), r)
+		if advice := probe.Findings(r)[0].Advice; strings.Contains(advice, "shared_by_threads") != shared {
 			t.Errorf("sharing was measured: %t; the advice is %q", shared, advice)
 		}
 	}

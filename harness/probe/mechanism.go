@@ -110,9 +110,6 @@ func inReuse(r *harness.Result, s verdict.Symptom) bool {
 func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 	p := r.Scenario.Probe
 	m := mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind, declare: s.Declare}
-	if !mayShareByDesign(p) {
-		m.declare.SharedByThreads = false
-	}
 	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
 	case r.Params.HasTasks():
@@ -128,12 +125,6 @@ func mechanismOf(r *harness.Result, s verdict.Symptom) mechanism {
 		return lockMechanism(r, s)
 	}
 	return m
-}
-
-// mayShareByDesign reports whether two threads that hold the lock in p may be meant to. If the script Threads did not
-// show that, they have met a bug, which a declaration would hide. A bare history names no script.
-func mayShareByDesign(p *script.Probe) bool {
-	return p.Profile.SharedByThreads || p.Script == script.Threads || p.Script == ""
 }
 
 // undeclaredTrigger returns the trigger of the symptoms that c would allow, such as "undeclared-fixed".

@@ -19,6 +19,11 @@ import (
 func judge(ctx context.Context, r *harness.Result) {
 	v, o := &r.Verdict, r.Outcome
 	*v = linearizability.Check(context.WithoutCancel(ctx), r.Params, r.History)
+	if !mayShareByDesign(r.Scenario.Probe) {
+		for i := range v.Symptoms {
+			v.Symptoms[i].Declare.SharedByThreads = false
+		}
+	}
 	switch {
 	case v.Verdict == verdict.Violation:
 		o.Status = harness.ProbeViolation
@@ -35,6 +40,12 @@ func judge(ctx context.Context, r *harness.Result) {
 	case o.Status != harness.ProbeNoTakeover:
 		o.Status = harness.ProbeOK
 	}
+}
+
+// mayShareByDesign reports whether two threads that hold the lock in p may be meant to. If the script Threads did not
+// show that, they have met a bug, which a declaration would hide. A bare history names no script.
+func mayShareByDesign(p *script.Probe) bool {
+	return p.Profile.SharedByThreads || p.Script == script.Threads || p.Script == ""
 }
 
 // stalled reports whether the host stalled for a third of some lease in a run.
