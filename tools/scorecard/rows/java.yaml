@@ -37,8 +37,6 @@
   version: {number: 4.8.0, option: read-write}
   usage: >-
     `RReadWriteLock`, used like the `RLock` above. A writer may also take the read lock, and downgrade to it.
-    In the run of commit 8634f0ac, both unconfirmed findings of two holders are false: the holders were readers.
-    The checker has since been corrected.
   docs: https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock
   bugs:
     - title: An interrupted acquire leaves a lock that is renewed for ever
