@@ -141,7 +141,10 @@ func firestoreClient(t testing.TB, via string) *vkit.Client {
 	if via == "" {
 		via = shared(t, "firestore").Address()
 	}
-	conn, err := grpc.NewClient("passthrough:///"+via, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	// To size a dynamic window, gRPC sends a ping after a reply. A proxy that is to cut the next reply may cut the answer
+	// to that ping instead, and the next request then succeeds on a new connection.
+	noPings := grpc.WithStaticStreamWindowSize(1 << 20)
+	conn, err := grpc.NewClient("passthrough:///"+via, grpc.WithTransportCredentials(insecure.NewCredentials()), noPings)
 	if err != nil {
 		t.Fatal(err)
 	}
