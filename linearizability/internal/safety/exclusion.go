@@ -106,10 +106,13 @@ func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 // lastRetake returns the last reentry up to a time that may have asked the server for a lease in the mode of h, or nil.
 func lastRetake(p *timeline.Pass, h *index.Hold, by time.Duration) *index.Call {
 	for _, k := range slices.Backward(h.Grant.CallsOf(history.OpReenter)) {
+		if !k.Succeeded() || k.To > by {
+			continue
+		}
 		last := p.LastRequest(h.Client, k.To)
 		local := last.Op == history.OpRequest && last.Time() < k.From
 		weaker := k.Mode == history.Shared && h.Mode != history.Shared
-		if k.Succeeded() && k.To <= by && !local && !weaker {
+		if !local && !weaker {
 			return k
 		}
 	}
