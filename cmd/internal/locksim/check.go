@@ -129,10 +129,19 @@ func historyPath(path string, r *harness.Result) (file string, folder report.Fol
 
 // checkOneRun returns an error if dir is the folder of many probes.
 func checkOneRun(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, report.SummaryFile)); err == nil && len(report.FindFolder(dir).Files) == 0 {
-		return fmt.Errorf("%s has the summary of many probes; give the folder of one finding, such as %s", dir, filepath.Join(dir, "1"))
+	_, err := os.Stat(filepath.Join(dir, report.SummaryFile))
+	if onlySummary := err == nil && len(report.FindFolder(dir).Files) == 0; !onlySummary {
+		return nil
 	}
-	return nil
+	recorded, err := fs.Glob(os.DirFS(dir), "*/"+report.ScenarioFile)
+	if err != nil {
+		return err
+	}
+	if len(recorded) == 0 {
+		return fmt.Errorf("%s has only the summary of its probes; none of them was recorded", dir)
+	}
+	first := filepath.Join(dir, filepath.Dir(recorded[0]))
+	return fmt.Errorf("%s has the summary of many probes; give the folder of one probe, such as %s", dir, first)
 }
 
 // eventNumber matches the zero-based event indexes in validation errors.
