@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/script"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // react plays what the clients do while the fault lasts, and ends the fault.
@@ -23,6 +24,8 @@ func (p *player) react() {
 		p.settle()
 	case script.Overlaps:
 		p.overlap()
+	case script.Retries:
+		p.retry()
 	case script.Cancels:
 		p.cancel(p.Lease / 3)
 	case script.CancelsEarly:
@@ -171,6 +174,18 @@ func (p *player) overlap() {
 	}
 	p.heal()
 	p.settle()
+}
+
+// retry is like contend, but a victim whose acquire has failed first tries again. If it takes over what the failed
+// call has written, its lease must last as long as any other. The pause makes the difference large enough to show.
+func (p *player) retry() {
+	p.settle()
+	p.release(p.of[contender]...)
+	if !some(open, p.of[victim]) {
+		p.sleep(p.Lease / 3)
+		p.finish(p.startAs(script.A, subjects.Options{Try: true, Shared: shared(p.holders[script.A])}))
+	}
+	p.contend()
 }
 
 // interrupt cancels the victim's calls, and does not wait for them.

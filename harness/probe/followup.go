@@ -14,7 +14,7 @@ import (
 // mayBeFollowed reports whether p has one fault, which needs no process or server of its own.
 func mayBeFollowed(p script.Probe) bool {
 	single := p.Point.Step != "" && !isFollowUp(p)
-	return single && p.Reaction != script.Overlaps && !needsOwn(p)
+	return single && !p.Reaction.VictimGoesOn() && !needsOwn(p)
 }
 
 // followsUp reports whether further probes are derived from x, since the lock has withstood its fault.
@@ -101,7 +101,7 @@ func (e *engine) planSecondFaults() {
 			planned := len(e.entries)
 			for f, r := range e.faultsAt(step, request{q, count[q.Op]}) {
 				p.Second = script.Second{Index: index, Fault: f, Reaction: r}
-				plain := !r.ContenderLeaves() && r != script.Overlaps
+				plain := !r.ContenderLeaves() && !r.VictimGoesOn()
 				if plain && !needsOwn(script.Probe{Fault: f}) && e.selectsFollowUp(p) {
 					e.add(p)
 				}

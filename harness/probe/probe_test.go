@@ -48,7 +48,7 @@ func allOr(names ...string) probe.Config { return slow.Size(only(names...), prob
 
 // sample names a few probes of each step, for the quick tests of correct locks.
 var sample = []string{
-	script.Hold, "A.acquire+B.wait", "acquire/1/lose-reply", "acquire/1/pause",
+	script.Hold, "A.acquire+B.wait", "acquire/1/lose-reply", "acquire/1/reset-reply/retries", "acquire/1/pause",
 	"hold/0/partition", "hold/0/pause", "waiting/0/partition", "release/1/delay-request",
 }
 
@@ -96,6 +96,8 @@ func TestCorrectLocksPass(t *testing.T) {
 		"renewed, no deadline":  {toy{renews: true, noDeadline: true}, stale},
 		"loss signal":           {toy{renews: true, noDeadline: true, signals: true}, stale},
 		"session":               {toy{renews: true, signals: true, session: true}, nil},
+		"adoption":              {toy{adopts: true}, nil},
+		"adoption, no deadline": {toy{adopts: true, noDeadline: true}, stale},
 		"pings":                 {toy{renews: true, pings: true}, nil},
 		"session, no deadline":  {toy{renews: true, signals: true, session: true, noDeadline: true}, stale},
 		"manual":                {toy{manual: true}, nil},
@@ -175,6 +177,8 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{watches: true, watchesTooLate: true}, "acquire/late/missed-release", "wait/2/delay-request/cuts-in-and-leaves"},
 		{toy{hangsAfterError: true}, "release/interrupted/call-hangs", ""},
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
+		{toy{adopts: true, adoptionOnlyReads: true}, "acquire/interrupted/two-holders", "acquire/1/reset-reply/retries"},
+		{toy{adopts: true, adoptionOnlyReads: true, noDeadline: true}, "acquire/interrupted/two-holders", "acquire/1/reset-reply/retries"},
 		{toy{reentrant: true, innerReleaseFrees: true}, "A.acquire+A.reenter/no-fault/two-holders", ""},
 		{toy{renews: true, noDeadline: true, renewsOnce: true}, "A.acquire/no-fault/two-holders", ""},
 		{toy{manual: true, renewalOnlyReads: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},

@@ -24,6 +24,7 @@ type toy struct {
 	session                                                 bool // with renews: leases end with a session, which has its own heartbeat
 	pings                                                   bool // a client reads an unrelated key now and then
 	retries                                                 bool // with renews: a renewal is sent three times, as after conflicts on a slow host
+	adopts                                                  bool // after a failed acquire, the next one takes over the record that it may have left
 	// refusals, if set, counts the refused writes of all clients. A holder then renews after each.
 	refusals *atomic.Int64
 	// Bugs:
@@ -65,6 +66,7 @@ type toy struct {
 	releaseHangs       bool  // except for a client's first
 	failsIfOwn         bool  // an acquire fails with an error if its client holds the lock
 	freesAfterFailure  bool  // with failsIfOwn: the next acquire of another lock then frees that one
+	adoptionOnlyReads  bool  // with adopts: the record keeps its old expiry
 	// Set-up errors:
 	unreachable, releaseFails bool
 	failsAfterWrite           bool          // the acquire leaves its record
@@ -104,6 +106,8 @@ type toyClient struct {
 	failed atomic.Int64           // when a renewal last failed
 	// inTheWay is the lease that made an acquire fail, with failsIfOwn.
 	inTheWay atomic.Pointer[toyLease]
+	// orphan is the lease of the last acquire that failed, with adopts.
+	orphan atomic.Pointer[toyLease]
 }
 
 type toyLease struct {
@@ -277,6 +281,33 @@ func (l *toyLease) create(ctx context.Context) error {
 		l.value = fmt.Appendf(nil, "%d %s", c.env.Wall()+c.env.Settings.TTL/10, c.id)
 	}
 	_, err := c.env.Store.CompareAndSwap(ctx, l.name, expired, l.value)
+	switch {
+	case !c.adopts || err == nil:
+	case errors.Is(err, lock.ErrConflict):
+		return l.adopt()
+	default:
+		c.orphan.Store(l)
+	}
+	return err
+}
+
+// adopt takes over the record of a failed acquire. It returns lock.ErrConflict if there is none.
+func (l *toyLease) adopt() error {
+	orphan := l.c.orphan.Swap(nil)
+	if orphan == nil || orphan.name != l.name {
+		return lock.ErrConflict
+	}
+	err := orphan.ifOurs(func(ctx context.Context, r lock.Record) error {
+		if l.c.adoptionOnlyReads {
+			l.value = orphan.value
+			return nil
+		}
+		_, err := l.c.env.Store.CompareAndSwap(ctx, l.name, r.Revision, l.value)
+		return err
+	}, false)
+	if errors.Is(err, lock.ErrLost) {
+		return lock.ErrConflict
+	}
 	return err
 }
 
