@@ -176,13 +176,13 @@ func (p *player) overlap() {
 	p.settle()
 }
 
-// retry is like contend, but a victim whose acquire has failed first tries again. If it takes over what the failed
-// call has written, its lease must last as long as any other. The pause makes the difference large enough to show.
+// retry is like contend, but a victim whose call has failed first tries the lock. If it takes over what that
+// call has left behind, its lease must last as long as any other. The pause makes the difference large enough to show.
 func (p *player) retry() {
 	p.settle()
 	p.release(p.of[contender]...)
 	if !some(open, p.of[victim]) {
-		p.sleep(p.Lease / 3)
+		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Lease/3 - p.Now())
 		p.finish(p.startAs(script.A, subjects.Options{Try: true, Shared: shared(p.holders[script.A])}))
 	}
 	p.contend()

@@ -14,7 +14,7 @@ import (
 // mayBeFollowed reports whether p has one fault, which needs no process or server of its own.
 func mayBeFollowed(p script.Probe) bool {
 	single := p.Point.Step != "" && !isFollowUp(p)
-	return single && !p.Reaction.VictimGoesOn() && !needsOwn(p)
+	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
 // followsUp reports whether further probes are derived from x, since the lock has withstood its fault.
@@ -23,9 +23,13 @@ func (x *entry) followsUp() bool {
 	return withstood && !x.optional && mayBeFollowed(x.probe)
 }
 
-// parents returns the entries from which further probes are derived.
+// parents returns the entries from which further probes are derived. Only the first to reach a situation or a request
+// is followed up there. Those with a retry come last, since that call may have cleared what the fault left behind.
 func (e *engine) parents() []*entry {
-	return filter(e.entries, func(x *entry) bool { return x.followsUp() && !e.passedByChance(x.probe) })
+	all := filter(e.entries, func(x *entry) bool { return x.followsUp() && !e.passedByChance(x.probe) })
+	retries := func(x *entry) bool { return x.probe.Reaction == script.Retries }
+	last := filter(all, retries)
+	return append(slices.DeleteFunc(all, retries), last...)
 }
 
 // passedByChance reports whether the request of p races its cancellation, and the lock is known to fail if the
@@ -101,7 +105,7 @@ func (e *engine) planSecondFaults() {
 			planned := len(e.entries)
 			for f, r := range e.faultsAt(step, request{q, count[q.Op]}) {
 				p.Second = script.Second{Index: index, Fault: f, Reaction: r}
-				plain := !r.ContenderLeaves() && !r.VictimGoesOn()
+				plain := !r.ContenderLeaves() && r != script.Overlaps && r != script.Retries
 				if plain && !needsOwn(script.Probe{Fault: f}) && e.selectsFollowUp(p) {
 					e.add(p)
 				}

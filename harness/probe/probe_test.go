@@ -645,3 +645,11 @@ func TestShrinkingRunsProbesThatWereNotSelected(t *testing.T) {
 		t.Errorf("violations %q", ids(s, false))
 	}
 }
+
+func TestCleanupAfterAFailedReleaseGetsASecondFault(t *testing.T) {
+	s := run(t, toy{cleansUpInAcquire: true}.subject(), watchable, allOr("release/"))
+	wantVerdict(t, s, verdict.Violation)
+	if got, want := ids(s, false), "second-fault/late/two-holders"; !slices.Contains(got, want) {
+		t.Errorf("found %q, want %s", got, want)
+	}
+}

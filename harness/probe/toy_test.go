@@ -67,6 +67,7 @@ type toy struct {
 	failsIfOwn         bool  // an acquire fails with an error if its client holds the lock
 	freesAfterFailure  bool  // with failsIfOwn: the next acquire of another lock then frees that one
 	adoptionOnlyReads  bool  // with adopts: the record keeps its old expiry
+	cleansUpInAcquire  bool  // after a failed release, the next acquire reads the record and then removes it
 	// Set-up errors:
 	unreachable, releaseFails bool
 	failsAfterWrite           bool          // the acquire leaves its record
@@ -106,7 +107,7 @@ type toyClient struct {
 	failed atomic.Int64           // when a renewal last failed
 	// inTheWay is the lease that made an acquire fail, with failsIfOwn.
 	inTheWay atomic.Pointer[toyLease]
-	// orphan is the lease of the last acquire that failed, with adopts.
+	// orphan is the lease of the last call that failed, with adopts or cleansUpInAcquire.
 	orphan atomic.Pointer[toyLease]
 }
 
@@ -270,6 +271,10 @@ func (c *toyClient) checkOwn(name string) error {
 // create writes the record, unless the lock is held.
 func (l *toyLease) create(ctx context.Context) error {
 	c := l.c
+	if old := c.orphan.Load(); c.cleansUpInAcquire && old != nil {
+		c.orphan.Store(nil)
+		_ = old.ifOurs(func(ctx context.Context, _ lock.Record) error { return c.env.Store.Remove(ctx, old.name) }, false)
+	}
 	var expired lock.Revision
 	if c.shortLease { // the store has one expiry for all keys, so the record has its own
 		var until time.Duration
@@ -516,6 +521,8 @@ func (l *toyLease) Release(ctx context.Context) error {
 	case err == nil || errors.Is(err, lock.ErrLost):
 	case c.hangsAfterError:
 		return c.env.Runtime.Sleep(ctx, time.Hour)
+	case c.cleansUpInAcquire:
+		c.orphan.Store(l)
 	case c.cleansUpLate:
 		c.env.Runtime.Go(func() {
 			if c.env.Runtime.Sleep(context.Background(), c.env.Settings.TTL/2) == nil {

@@ -27,7 +27,7 @@ const (
 	Releases Reaction = "releases"
 	// Overlaps means that the victim makes its next call while the request is in flight.
 	Overlaps Reaction = "overlaps"
-	// Retries means that the victim tries again after its acquire has failed, before what that has written expires.
+	// Retries means that the victim tries the lock after its call has failed, before what that has left behind expires.
 	Retries Reaction = "retries"
 	// Cancels means that the victim cancels its call. With CancelsEarly, the fault ends before the request times out.
 	Cancels      Reaction = "cancels"
@@ -44,9 +44,6 @@ func (r Reaction) Valid() bool {
 
 // ContenderLeaves reports whether the contender releases the lock before the fault ends.
 func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndLeaves }
-
-// VictimGoesOn reports whether the victim makes its next call before the contender asks for the lock.
-func (r Reaction) VictimGoesOn() bool { return r == Overlaps || r == Retries }
 
 // Every effect of package fault is probed with the reaction Stays: at each request if it can fire at one, and at the
 // start of an acquire, a hold and a wait if it can fire at a time. These tables have the exceptions.
@@ -76,6 +73,8 @@ var (
 		fault.DelayRequest: {Stays, Leaves, Overlaps, Cancels, CutsIn, CutsInAndLeaves},
 		fault.DelayReply:   {Stays, Leaves, CancelsEarly, Cancels},
 		fault.LoseRequest:  {Stays, CancelsEarly},
+		fault.ResetRequest: {Stays, Retries},
+		fault.ResetReply:   {Stays, Retries},
 		fault.RetryReply:   {},
 	}
 
@@ -135,8 +134,6 @@ func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
 		requests = inRenewals
 	}
 	switch {
-	case atRequest && s.Call == Acquiring && info.Effect == fault.ResetReply: // it fails at once, though it was applied
-		return []Reaction{Stays, Retries}
 	case atRequest && requests[info.Effect] != nil:
 		return requests[info.Effect]
 	case atRequest && (info.OnMessage() || info.Moments != nil):
