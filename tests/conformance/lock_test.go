@@ -136,9 +136,11 @@ func testSemaphore(t *testing.T, opened backend.Instance) {
 }
 
 // newQuietClient returns a client whose turn in a queue lasts for as long as a busy host may need.
+// A waiter keeps its place only if it notices the release within its turn, and a watch that starts late
+// or misses an event may need 7 seconds for that; see backends/internal/watch.
 func newQuietClient(t *testing.T, opened backend.Instance, i int) *lock.Client {
 	t.Helper()
-	return storetest.Client(t, connectStore(t, opened, i, ""), fmt.Sprint("c", i), lock.Config{TTL: quietTTL, PollEvery: 5 * time.Second})
+	return storetest.Client(t, connectStore(t, opened, i, ""), fmt.Sprint("c", i), lock.Config{TTL: quietTTL, PollEvery: 10 * time.Second})
 }
 
 // serveInOrder lets clients wait for any of the names, and then releases held. It checks that they
