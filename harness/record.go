@@ -112,9 +112,20 @@ func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 	if stuck {
 		r.Params.End += time.Hour // so that the open calls are overdue
 	}
-	r.History = append(r.History, requestEvents(r.Requests, locks)...)
+	events := requestEvents(r.Requests, locks)
 	if !d.simulated() {
-		r.History = append(r.History, serverStalls(r, world.External(d.subject))...)
+		events = append(events, serverStalls(r, world.External(d.subject))...)
+	}
+	r.AddEvents(events)
+}
+
+// AddEvents merges events that were derived from r.Requests into r.History. It omits those after the end of
+// the run: clients go on while a run is recorded, so the requests can reach further than the history.
+func (r *Result) AddEvents(events history.Events) {
+	for _, e := range events {
+		if e.Time() <= r.Params.End {
+			r.History = append(r.History, e)
+		}
 	}
 	call.Sort(r.History)
 }
@@ -139,7 +150,7 @@ func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 func serverStalls(r *Result, library bool) (h history.Events) {
 	timeout, last := r.Params.RequestTimeout, time.Duration(0)
 	for i, q := range r.Requests {
-		from, to := max(q.Delivered, last), q.Answered
+		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
 		if to == 0 && !library {
 			to = min(q.Delivered+timeout+1, r.Params.End)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/call"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/script"
 	"github.com/lockproof/lockproof/harness/world"
@@ -194,8 +193,7 @@ func (g *group) addLeases(r *harness.Result) error {
 		w.FailsIfHeld = true
 	}
 	c.addDelays(r.History, r.Requests)
-	r.History = append(r.History, c.leaseEvents(r.History, r.Requests)...)
-	call.Sort(r.History)
+	r.AddEvents(c.leaseEvents(r.History, r.Requests))
 	return nil
 }
 
