@@ -83,6 +83,16 @@
         Not in the README, the Javadoc, or the issues that a search for heartbeats found. Pull request 116 fixes related
         races; its description does not name this one.
       report: dynamodb-lock-client-late-heartbeat.md
+    - title: After a failed release, the next lease is reported lost although it was released
+      findings: [lock/any/lost-after-release]
+      cause: >-
+        A failed release leaves its session monitor running. When that monitor fires, it unregisters whichever monitor
+        the client has for that key. If that belongs to a new lease, releasing the new lease no longer stops it.
+      script: OldMonitor.java
+      status: reported
+      source: https://github.com/awslabs/amazon-dynamodb-lock-client/pull/116
+      note: That pull request is merged, and describes a fix for this cause. We have not tested it.
+      report: dynamodb-lock-client-old-monitor.md
 
 - id: shedlock
   title: ShedLock
