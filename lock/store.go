@@ -79,6 +79,32 @@ type Lister interface {
 	List(ctx context.Context, prefix string) ([]string, error)
 }
 
+// Scanner is implemented by a Store that can read a directory. Only Config.Fair needs it.
+//
+// The directory of a key is the part up to and including its last slash. A key without a
+// slash is in no directory.
+type Scanner interface {
+	// Scan returns the records in dir, which must end in a slash, by their whole keys. It omits
+	// subdirectories, and its cost must not depend on the store's other keys.
+	//
+	// The result has every key that exists for the whole call, and none that is absent for the
+	// whole call. Each record is one that Get could have returned during the call. Together they
+	// need not be a snapshot.
+	Scan(ctx context.Context, dir string) (map[string]Record, error)
+
+	// CanScan returns nil if Scan works with the way that the store was set up. Otherwise the
+	// error tells the user what to change. It sends no request.
+	CanScan() error
+}
+
+// CanScan returns nil if store is a Scanner whose Scan works. Otherwise the error says why not.
+func CanScan(store Store) error {
+	if s, ok := store.(Scanner); ok {
+		return s.CanScan()
+	}
+	return fmt.Errorf("%T does not implement lock.Scanner", store)
+}
+
 // Capabilities lists the optional features that a store declares.
 type Capabilities struct {
 	// Watch means that the store implements Watcher and reports changes without polling.
