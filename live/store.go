@@ -17,6 +17,7 @@ import (
 var (
 	_ subjects.RawStore = (*Store)(nil)
 	_ lock.Watcher      = (*Store)(nil)
+	_ lock.Scanner      = (*Store)(nil)
 	_ lock.Capable      = (*Store)(nil)
 
 	errThrottled = fmt.Errorf("live: throttled: %w", lock.ErrUnavailable)
@@ -73,7 +74,7 @@ func (f *StoreFaults) Counts() StoreCounts {
 }
 
 // Store wraps a real store for one incarnation of a client, and injects that client's faults. Wait
-// fails if the inner store cannot watch.
+// fails if the inner store cannot watch, and Scan if it cannot scan.
 //
 // A call whose request or reply is lost blocks until its context ends or the client is
 // killed.
@@ -145,6 +146,16 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 		return s.inner.Get(ctx, key)
 	})
 }
+
+// Scan implements lock.Scanner.
+func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	return do(ctx, s, call{method: methodScan, key: dir}, func(ctx context.Context) (map[string]lock.Record, error) {
+		return subjects.Scan(ctx, s.inner, dir)
+	})
+}
+
+// CanScan implements lock.Scanner.
+func (s *Store) CanScan() error { return lock.CanScan(s.inner) }
 
 // CompareAndSwap implements lock.Store.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {

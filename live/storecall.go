@@ -3,6 +3,8 @@ package live
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -13,6 +15,7 @@ import (
 // The methods of a store that do not write.
 const (
 	methodGet  = "Get"
+	methodScan = "Scan"
 	methodWait = "Wait"
 )
 
@@ -29,7 +32,7 @@ type call struct {
 // classOf returns the class of a store's method.
 func classOf(method string) fault.Class {
 	switch method {
-	case methodGet:
+	case methodGet, methodScan:
 		return fault.Reads
 	case methodWait:
 		return fault.Waits
@@ -78,6 +81,9 @@ func replyText(answer any, err error) string {
 		return "unavailable"
 	case err != nil:
 		return "refused"
+	}
+	if records, ok := answer.(map[string]lock.Record); ok {
+		return wire.ScanReply(slices.Collect(maps.Keys(records)))
 	}
 	record, _ := answer.(lock.Record)
 	if revision, ok := answer.(lock.Revision); ok {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -23,9 +24,10 @@ const (
 	opWait
 	opTrip
 	opPutIf
+	opScan
 )
 
-var opNames = [...]string{"", "get", "cas", "delete", "put", "remove", "wait", "trip", "put-if"}
+var opNames = [...]string{"", "get", "cas", "delete", "put", "remove", "wait", "trip", "put-if", "scan"}
 
 func (k opKind) String() string { return opNames[k] }
 
@@ -42,7 +44,7 @@ const (
 
 func (k opKind) class() opClass {
 	switch k {
-	case opGet:
+	case opGet, opScan:
 		return classRead
 	case opWait:
 		return classWait
@@ -85,14 +87,15 @@ type call struct {
 	arguments
 	wait *entry // where it is registered, for a Wait
 
-	record lock.Record // Value belongs to the store and is copied for the client
+	record lock.Record   // Value belongs to the store and is copied for the client
+	found  []keyedRecord // the result of a Scan, whose values are copied too
 	err    error
 }
 
 // arguments are what a call asks the store to do.
 type arguments struct {
 	kind  opKind
-	key   string
+	key   string // or the directory of a Scan
 	old   lock.Revision
 	value []byte                    // the world's own copy
 	cond  func(current []byte) bool // of a PutIf
@@ -136,6 +139,7 @@ type ClientStore struct{ node *Node }
 var (
 	_ lock.Store   = (*ClientStore)(nil)
 	_ lock.Watcher = (*ClientStore)(nil)
+	_ lock.Scanner = (*ClientStore)(nil)
 	_ lock.Capable = (*ClientStore)(nil)
 )
 
@@ -150,6 +154,25 @@ func (s *ClientStore) Capabilities() lock.Capabilities {
 func (s *ClientStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	return s.do(ctx, arguments{kind: opGet, key: key})
 }
+
+// Scan implements lock.Scanner. StoreConfig.ScanSpread says whether it is a snapshot.
+func (s *ClientStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if !strings.HasSuffix(dir, "/") {
+		return nil, fmt.Errorf("sim: scan %s: a directory must end in a slash: %w", dir, lock.ErrRefused)
+	}
+	c, err := s.exchange(ctx, arguments{kind: opScan, key: dir})
+	if err != nil {
+		return nil, err
+	}
+	records := make(map[string]lock.Record, len(c.found))
+	for _, x := range c.found {
+		records[x.key] = lock.Record{Value: bytes.Clone(x.Value), Revision: x.Revision}
+	}
+	return records, nil
+}
+
+// CanScan implements lock.Scanner. It returns nil.
+func (s *ClientStore) CanScan() error { return nil }
 
 // CompareAndSwap implements lock.Store.
 func (s *ClientStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
@@ -195,17 +218,27 @@ func (s *ClientStore) Wait(ctx context.Context, key string, after lock.Revision)
 	return s.do(ctx, arguments{kind: opWait, key: key, old: after})
 }
 
+// do makes a call whose result is one record.
 func (s *ClientStore) do(ctx context.Context, a arguments) (lock.Record, error) {
+	c, err := s.exchange(ctx, a)
+	if err != nil {
+		return lock.Record{}, err
+	}
+	return lock.Record{Value: bytes.Clone(c.record.Value), Revision: c.record.Revision}, nil
+}
+
+// exchange sends a request and waits for its reply.
+func (s *ClientStore) exchange(ctx context.Context, a arguments) (*call, error) {
 	n, kind, key := s.node, a.kind, a.key
 	t := n.running(ctx, "a store call")
 	w := n.w
 	if key == "" {
-		return lock.Record{}, fmt.Errorf("sim: %s: empty key: %w", kind, lock.ErrRefused)
+		return nil, fmt.Errorf("sim: %s: empty key: %w", kind, lock.ErrRefused)
 	}
 	w.counters.StoreOps++
 	if n.connect(ctx) != nil || ctx.Err() != nil {
 		w.counters.Unsent++
-		return lock.Record{}, fmt.Errorf("sim: %s %s not sent: %w: %w", kind, key, lock.ErrUnavailable, lock.CauseOf(ctx))
+		return nil, fmt.Errorf("sim: %s %s not sent: %w: %w", kind, key, lock.ErrUnavailable, lock.CauseOf(ctx))
 	}
 	a.value = bytes.Clone(a.value)
 	c := n.send(ctx, t, a)
@@ -215,18 +248,17 @@ func (s *ClientStore) do(ctx context.Context, a arguments) (lock.Record, error) 
 		c = nil
 	}
 	if c == nil {
-		if kind == opGet || kind == opWait {
+		if kind.class() != classWrite {
 			w.counters.Unanswered++
 		} else {
 			w.counters.Indefinite++
 		}
-		return lock.Record{}, &noAnswerError{kind: kind, key: key, cause: lock.CauseOf(ctx)}
+		return nil, &noAnswerError{kind: kind, key: key, cause: lock.CauseOf(ctx)}
 	}
-	r, err := c.record, c.err
+	err := c.err
 	if c.tries > 0 && (errors.Is(err, lock.ErrUnavailable) || errors.Is(err, lock.ErrRefused)) {
 		// This attempt was not applied, but an earlier one may have been.
 		err = &noAnswerError{kind: kind, key: key, cause: err}
 	}
-	r.Value = bytes.Clone(r.Value)
-	return r, err
+	return c, err
 }

@@ -19,7 +19,7 @@ func (c *call) request() wire.Request {
 func (c *call) method() string {
 	methods := [...]string{
 		opGet: "Get", opCAS: "CompareAndSwap", opDelete: "Delete", opPut: "Put", opRemove: "Remove", opWait: "Wait",
-		opPutIf: "PutIf",
+		opPutIf: "PutIf", opScan: "Scan",
 	}
 	return methods[c.kind]
 }
@@ -37,6 +37,12 @@ func (c *call) replyText() string {
 		return "refused"
 	case c.err != nil:
 		return "connection reset"
+	case c.kind == opScan:
+		keys := make([]string, len(c.found))
+		for i, x := range c.found {
+			keys[i] = x.key
+		}
+		return wire.ScanReply(keys)
 	}
 	return wire.StoreReply(string(c.record.Revision), c.record.Value)
 }

@@ -18,10 +18,11 @@ import (
 // copy.
 type server struct {
 	w       *World
-	keys    map[string]*entry // looked up, never ranged over
-	entries []*entry          // in the order of their first use
-	counter uint64            // revision of the last write
-	backlog []*event          // with a ServiceTime: the request in service, then those that wait
+	keys    map[string]*entry     // looked up, never ranged over
+	entries []*entry              // in the order of their first use
+	dirs    map[string]*directory // looked up, never ranged over
+	counter uint64                // revision of the last write
+	backlog []*event              // with a ServiceTime: the request in service, then those that wait
 
 	down       int
 	restarting int
@@ -35,11 +36,13 @@ type server struct {
 // entry is one key. It stays when the key is deleted.
 type entry struct {
 	state
-	key      string
-	hash     uint64
-	waiters  []*call
-	expiry   *event    // set if the bucket has a TTL and the key exists
-	versions []version // oldest first, if the plan needs them
+	key       string
+	hash      uint64
+	listed    bool // in its directory
+	changedAt time.Duration
+	waiters   []*call
+	expiry    *event    // set if the bucket has a TTL and the key exists
+	versions  []version // oldest first, if the plan needs them
 	// undone are the revisions that fault.LostWrite took back, and that may be given again.
 	undone []lock.Revision
 }
@@ -60,7 +63,8 @@ type version struct {
 }
 
 func newServer(w *World) *server {
-	s := &server{w: w, keys: make(map[string]*entry), brokenAt: -1, retention: w.config.Store.WatchLag}
+	s := &server{w: w, keys: make(map[string]*entry), dirs: make(map[string]*directory), brokenAt: -1}
+	s.retention = max(w.config.Store.WatchLag, w.config.Store.ScanSpread)
 	for _, f := range w.config.Plan {
 		if effects[f.Effect].needsVersions {
 			s.retention = max(s.retention, time.Duration(f.Amount))
@@ -143,6 +147,11 @@ func (s *server) apply(c *call, e *entry) (lock.Record, error) {
 	switch c.kind {
 	case opGet:
 		return s.read(e)
+	case opScan:
+		if !c.answered {
+			c.found = s.scan(c)
+		}
+		return lock.Record{}, nil
 	case opWait:
 		return s.readCached(c, e)
 	case opPut:
@@ -248,6 +257,8 @@ func (k opKind) writeKind() WriteKind {
 
 // changed is called after every change of e. It saves the version if needed and notifies watchers.
 func (s *server) changed(e *entry) {
+	e.changedAt = s.w.now
+	s.list(e)
 	if s.retention > 0 {
 		s.saveVersion(e)
 	}

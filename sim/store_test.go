@@ -110,6 +110,13 @@ func (s bridged) Get(ctx context.Context, key string) (r lock.Record, err error)
 	return r, err
 }
 
+func (s bridged) Scan(ctx context.Context, dir string) (records map[string]lock.Record, err error) {
+	s.do(s.n, func() { records, err = s.n.Store().Scan(noDeadline{ctx}, dir) })
+	return records, err
+}
+
+func (s bridged) CanScan() error { return s.n.Store().CanScan() }
+
 func (s bridged) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (rev lock.Revision, err error) {
 	s.do(s.n, func() { rev, err = s.n.Store().CompareAndSwap(noDeadline{ctx}, key, old, value) })
 	return rev, err

@@ -63,7 +63,7 @@ func inFailover(w *World, _ *activeFault, ev *event) (taken bool) {
 		w.lose(ev, &w.counters.LostRequests)
 		return true
 	}
-	if c.kind != opWait && c.kind != opGet {
+	if c.kind != opWait && c.kind.class() != classRead {
 		e := s.entry(c.key)
 		_, _ = s.apply(c, e) // the reply is lost
 		w.mix(e.hash + s.counter)

@@ -82,6 +82,9 @@ type StoreConfig struct {
 	// has already changed, as lock.Watcher allows. If it is 0, a Wait gets the current record at
 	// once.
 	WatchLag time.Duration
+	// ScanSpread bounds the time between the moments at which a Scan reads its keys, as
+	// lock.Scanner allows. None is before the request was sent. If it is 0, a Scan is a snapshot.
+	ScanSpread time.Duration
 	// ServiceTime is how long the store works on each request. It serves the oldest first,
 	// even those whose caller has given up. If it is 0, the store is infinitely fast.
 	ServiceTime time.Duration
@@ -108,7 +111,7 @@ func (c *Config) validate() error {
 	}{
 		{"Latency.Departure", c.Latency.Departure}, {"StuckAfter", c.StuckAfter}, {"Store.BucketTTL", c.Store.BucketTTL},
 		{"Store.Retry", c.Store.Retry}, {"Store.WatchLag", c.Store.WatchLag}, {"Store.ServiceTime", c.Store.ServiceTime},
-		{"PreemptEvery", time.Duration(c.PreemptEvery)},
+		{"Store.ScanSpread", c.Store.ScanSpread}, {"PreemptEvery", time.Duration(c.PreemptEvery)},
 	} {
 		if d.value < 0 {
 			return fmt.Errorf("sim: %s %v must not be negative", d.name, d.value)
@@ -152,7 +155,7 @@ type World struct {
 type streams struct {
 	schedule, latency, departure, jitter *stream
 	chance, failover                     *stream
-	stale, waking, watching              *stream
+	stale, waking, watching, scanning    *stream
 	tampering, preempting, timingOut     *stream
 }
 
@@ -202,6 +205,7 @@ func New(c Config) (*World, error) {
 		stale:      named("stale"),     // how old is a stale read?
 		waking:     named("wake"),      // lateness of a sleep after a suspend
 		watching:   named("watch"),     // StoreConfig.WatchLag
+		scanning:   named("scan"),      // StoreConfig.ScanSpread
 		tampering:  named("tamper"),    // which record is tampered with?
 		preempting: named("preempt"),   // Config.PreemptEvery
 		timingOut:  named("timeout"),   // after a pause, does the reply or the timeout come first?

@@ -35,6 +35,14 @@ func PutIf(ctx context.Context, store RawStore, key string, value []byte, cond f
 	return c.PutIf(ctx, key, value, cond)
 }
 
+// Scan calls store.Scan. If the store cannot scan, the error wraps lock.ErrRefused.
+func Scan(ctx context.Context, store lock.Store, dir string) (map[string]lock.Record, error) {
+	if err := lock.CanScan(store); err != nil {
+		return nil, fmt.Errorf("%w: %w", err, lock.ErrRefused)
+	}
+	return store.(lock.Scanner).Scan(ctx, dir)
+}
+
 // CASOnly adapts store to RawStore. Its Put and Remove always fail with lock.ErrRefused.
 func CASOnly(store lock.Store) RawStore { return casOnly{store} }
 
@@ -53,6 +61,14 @@ func (c casOnly) Wait(ctx context.Context, key string, after lock.Revision) (loc
 	}
 	return w.Wait(ctx, key, after)
 }
+
+// Scan implements lock.Scanner.
+func (c casOnly) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	return Scan(ctx, c.Store, dir)
+}
+
+// CanScan implements lock.Scanner.
+func (c casOnly) CanScan() error { return lock.CanScan(c.Store) }
 
 // Put implements RawStore.
 func (c casOnly) Put(context.Context, string, []byte) (lock.Revision, error) {

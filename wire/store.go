@@ -3,6 +3,7 @@ package wire
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/redact"
@@ -32,11 +33,24 @@ func StoreReply(revision string, value []byte) string {
 	return "revision " + revision + recordText(value)
 }
 
+// ScanReply describes the reply to a successful Scan by the keys that it found, without their directory.
+func ScanReply(keys []string) string {
+	if len(keys) == 0 {
+		return "no keys"
+	}
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = key[strings.LastIndexByte(key, '/')+1:]
+	}
+	slices.Sort(names)
+	return "keys" + recordText([]byte(strings.Join(names, " ")))
+}
+
 // recordID matches a random id in a record. Its first eight digits are enough to print.
 var recordID = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
 
 // maxRecordText is the number of characters of a record that are logged. That is enough for a holder
-// and a few waiters.
+// and a few readers.
 const maxRecordText = 600
 
 // recordText returns ": " and the start of a record on one line, or "" if it is empty.

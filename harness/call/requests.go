@@ -81,14 +81,11 @@ type countingStore struct {
 }
 
 // count counts a request that is about to be sent, and returns the counter for its result. That is
-// nil if ctx has none, or if the request is for a queue and so says nothing about the outcome of its call.
-func (s countingStore) count(ctx context.Context, key string) *requestCounter {
+// nil if ctx has none.
+func (s countingStore) count(ctx context.Context) *requestCounter {
 	n := counterOf(ctx)
 	if n != nil {
 		n.Add(1)
-	}
-	if lock.IsAdvisory(key) {
-		return nil
 	}
 	return n
 }
@@ -126,15 +123,26 @@ func (s countingStore) Capabilities() lock.Capabilities { return lock.Capabiliti
 
 // Get implements lock.Store.
 func (s countingStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	n := s.count(ctx, key)
+	n := s.count(ctx)
 	rec, err := s.RawStore.Get(ctx, key)
 	s.observe(n, err)
 	return rec, err
 }
 
+// Scan implements lock.Scanner.
+func (s countingStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	n := s.count(ctx)
+	records, err := subjects.Scan(ctx, s.RawStore, dir)
+	s.observe(n, err)
+	return records, err
+}
+
+// CanScan implements lock.Scanner.
+func (s countingStore) CanScan() error { return lock.CanScan(s.RawStore) }
+
 // CompareAndSwap implements lock.Store.
 func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	n := s.count(ctx, key)
+	n := s.count(ctx)
 	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
 	s.observe(n, err)
 	if n == nil {
@@ -150,7 +158,7 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 
 // Delete implements lock.Store.
 func (s countingStore) Delete(ctx context.Context, key string, old lock.Revision) error {
-	n := s.count(ctx, key)
+	n := s.count(ctx)
 	err := s.RawStore.Delete(ctx, key, old)
 	s.observe(n, err)
 	return err
@@ -158,7 +166,7 @@ func (s countingStore) Delete(ctx context.Context, key string, old lock.Revision
 
 // Put implements subjects.RawStore.
 func (s countingStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
-	n := s.count(ctx, key)
+	n := s.count(ctx)
 	rev, err := s.RawStore.Put(ctx, key, value)
 	s.observe(n, err)
 	n.observeWrite(err)
@@ -167,7 +175,7 @@ func (s countingStore) Put(ctx context.Context, key string, value []byte) (lock.
 
 // PutIf implements subjects.ConditionalStore if the wrapped store does.
 func (s countingStore) PutIf(ctx context.Context, key string, value []byte, holds func(current []byte) bool) (lock.Revision, error) {
-	n := s.count(ctx, key)
+	n := s.count(ctx)
 	rev, err := subjects.PutIf(ctx, s.RawStore, key, value, holds)
 	s.observe(n, err)
 	n.observeWrite(err)
@@ -176,7 +184,7 @@ func (s countingStore) PutIf(ctx context.Context, key string, value []byte, hold
 
 // Remove implements subjects.RawStore.
 func (s countingStore) Remove(ctx context.Context, key string) error {
-	n := s.count(ctx, key)
+	n := s.count(ctx)
 	err := s.RawStore.Remove(ctx, key)
 	s.observe(n, err)
 	return err

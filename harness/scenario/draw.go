@@ -87,6 +87,9 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	if v.Watch && r.Choose("world/lag", 4) == 0 {
 		v.WatchLag = 1 + Duration(r.Choose("world/lag", uint64(s.TTL/4)))
 	}
+	if r.Choose("world/scan", 2) == 0 {
+		v.ScanSpread = s.TTL / 4
+	}
 	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
 		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
 	}

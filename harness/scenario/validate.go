@@ -176,6 +176,8 @@ func (s Scenario) validateVariant() error {
 		return fmt.Errorf("world: sdk_retry %s must be between 0 and the ttl %s", v.Retry, s.TTL)
 	case v.WatchLag < 0 || v.WatchLag > s.TTL:
 		return fmt.Errorf("world: watch_lag %s must be between 0 and the ttl %s", v.WatchLag, s.TTL)
+	case v.ScanSpread < 0 || v.ScanSpread > s.TTL:
+		return fmt.Errorf("world: scan_spread %s must be between 0 and the ttl %s", v.ScanSpread, s.TTL)
 	case v.WatchLag > 0 && !v.Watch:
 		return fmt.Errorf("world: watch_lag %s needs watch", v.WatchLag)
 	case v.ServiceTime < 0 || v.ServiceTime > s.TTL:

@@ -5,7 +5,7 @@ import (
 )
 
 // Variant selects the behavior of the simulated store and scheduler. Every variant satisfies the
-// contracts of lock.Store and lock.Watcher, so a lock must work with all of them.
+// contracts of lock.Store, lock.Watcher and lock.Scanner, so a lock must work with all of them.
 type Variant struct {
 	// Watch enables watches.
 	Watch bool `json:"watch"`
@@ -19,6 +19,9 @@ type Variant struct {
 	// WatchLag bounds both the delay of a watch and the age of the record it returns. If zero, a watch
 	// returns the current record at once.
 	WatchLag Duration `json:"watch_lag"`
+	// ScanSpread bounds the time between the moments at which a scan reads its keys. If zero, a scan is a
+	// snapshot.
+	ScanSpread Duration `json:"scan_spread,omitzero"`
 	// PreemptEvery, if not zero, preempts a task at about one in that many clock reads.
 	PreemptEvery int `json:"preempt_every"`
 	// Clients describes the first clients. The others are near the store and have no profile.

@@ -152,6 +152,7 @@ func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 		func(v *scenario.Variant) { v.Clients = v.Clients[:min(len(v.Clients), s.Clients)] },
 		func(v *scenario.Variant) { v.PreemptEvery = 0 },
 		func(v *scenario.Variant) { v.WatchLag = 0 },
+		func(v *scenario.Variant) { v.ScanSpread = 0 },
 		func(v *scenario.Variant) { v.Retry = 0 },
 		func(v *scenario.Variant) { v.RevisionsPerKey = false },
 		func(v *scenario.Variant) { v.ConflictReturnsCurrent = false },

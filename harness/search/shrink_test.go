@@ -103,7 +103,7 @@ func TestShrinkInterrupted(t *testing.T) {
 
 func TestShrinkVariant(t *testing.T) {
 	s := fixture.Default(t, reference.Name, "none")
-	s.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
+	s.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, ScanSpread: 4, PreemptEvery: 3}
 	s.World.Handshake, s.World.Clients = 4, []scenario.Client{{Distance: 5, Profile: scenario.Busy}}
 	before := fmt.Sprint(*s.World)
 	var best scenario.Variant

@@ -55,7 +55,7 @@ func variantConfig(v *scenario.Variant) sim.Config {
 		PreemptEvery: v.PreemptEvery, Latency: latency,
 		Store: sim.StoreConfig{
 			Watch: v.Watch, ConflictReturnsCurrent: v.ConflictReturnsCurrent, RevisionsPerKey: v.RevisionsPerKey,
-			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(), ServiceTime: v.ServiceTime.D(),
+			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(), ScanSpread: v.ScanSpread.D(), ServiceTime: v.ServiceTime.D(),
 		},
 	}
 }

@@ -118,7 +118,7 @@ func (x *excerpt) hasRequest(q *wire.Request) bool {
 	case x.hasClient(q.Client):
 		return true
 	}
-	harmless := q.Op == "Get" || q.Op == "Wait" || slices.Contains([]string{"conflict", "refused", "unavailable"}, q.Reply)
+	harmless := slices.Contains([]string{"Get", "Scan", "Wait"}, q.Op) || slices.Contains([]string{"conflict", "refused", "unavailable"}, q.Reply)
 	return !harmless && q.Delivered > 0 && q.Delivered <= x.to
 }
 
