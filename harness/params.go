@@ -39,6 +39,8 @@ func (r *Result) allowForFaults() {
 			p.Paused = append(p.Paused, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until + lateAfterSuspend})
 		case fault.LostWrite:
 			p.LostWrites = append(p.LostWrites, x.Until)
+		case fault.Refuse:
+			p.Denials = append(p.Denials, intervalOf(x.Fault, x.At, x.Until))
 		}
 	}
 }
@@ -64,7 +66,9 @@ func (r *Result) allowForVariant() {
 	if v.PreemptEvery > 0 {
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
-	if s.Probe != nil || p.Promises.MaxRoundTrip == 0 && p.Promises.WaitRoundTrips == 0 {
+	promised := &p.Promises
+	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
+	if s.Probe != nil || promised.MaxRoundTrip == 0 && !countsTrips {
 		return
 	}
 	for i := range s.Clients {
@@ -99,10 +103,7 @@ func (r *Result) setDisturbed(external bool) {
 func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval) {
 	for _, x := range r.Firings {
 		f := x.Fault
-		i := history.Interval{Client: f.Target, From: x.At, To: x.Until + extension}
-		if f.Target == fault.Store {
-			i.Client = history.AllClients
-		}
+		i := intervalOf(f, x.At, x.Until+extension)
 		switch f.Effect {
 		case fault.ClockOffset, fault.ClockJump, fault.StoreClock:
 			continue
@@ -116,6 +117,14 @@ func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval
 		all = append(all, i)
 	}
 	return all
+}
+
+// intervalOf returns an interval of the clients that f affects.
+func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
+	if f.Target == fault.Store {
+		return history.Interval{Client: history.AllClients, From: from, To: to}
+	}
+	return history.Interval{Client: f.Target, From: from, To: to}
 }
 
 // untilConnected returns p.Disturbed for a library that makes its own connections. Such a library has
@@ -155,8 +164,8 @@ func (r *Result) dropUncheckable() {
 	p, s := &r.Params.Promises, r.Scenario
 	r.Unchecked = map[string]string{}
 	late := s.World != nil && (s.World.WatchLag > 0 || s.World.PreemptEvery > 0)
-	if p.FairAfter > 0 && late {
-		p.FairAfter, p.FairPerClient = 0, p.FairPerClient && p.WaitGrants > 0
+	if p.FairAfter > 0 && late && !p.StrictOrder {
+		p.FairAfter = 0
 		r.Unchecked[verdict.Fairness] = "in this world a waiter may learn late of a free lock"
 	}
 	if p.Recovery > 0 && slices.ContainsFunc(s.Plan.Uncovered(s.MaxClockDriftPPM), outsideRecovery) {

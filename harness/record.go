@@ -2,6 +2,7 @@ package harness
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -65,11 +66,16 @@ func (d *Driver) noteFacts(facts world.Facts, locks []string) {
 		d.Note(end)
 	}
 	for _, x := range facts.Tampered {
-		// The subject may add a prefix to the name of a lock.
-		if i := slices.IndexFunc(locks, func(name string) bool { return strings.HasSuffix(x.Key, name) }); i >= 0 {
+		if i := slices.IndexFunc(locks, func(name string) bool { return isKeyOf(x.Key, name) }); i >= 0 {
 			d.Note(history.Event{At: int64(max(1, x.At)), Op: history.OpTamper, Phase: history.Info, Lock: locks[i]})
 		}
 	}
+}
+
+// isKeyOf reports whether key belongs to the lock called name, to which the subject may have added a prefix.
+// It may be the lock's record, or a key in a directory that is named after the lock, such as a waiter's or a reader's.
+func isKeyOf(key, name string) bool {
+	return strings.HasSuffix(key, name) || strings.Contains(key, url.PathEscape(name)+"/")
 }
 
 // countFrom makes the times of r's requests and faults count from since. A fault that is still active lasts until end.

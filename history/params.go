@@ -75,6 +75,9 @@ type Network struct {
 	// Outages lists every interval in which a request may have failed or taken longer, including the
 	// time to reconnect; Client may be AllClients.
 	Outages []Interval `json:"outages,omitzero"`
+	// Denials lists the intervals in which the store may have refused a client's requests with a
+	// non-retryable error. The client may then have been unable to undo a write.
+	Denials []Interval `json:"denials,omitzero"`
 	// Reconnect is how much longer a request takes that has to open a connection.
 	Reconnect time.Duration `json:"reconnect,omitzero"`
 }
@@ -118,7 +121,7 @@ func (p *Params) Validate() error {
 	for _, i := range p.Paused {
 		err = cmp.Or(err, inRange("paused client", i.Client, 0, MaxClients-1))
 	}
-	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages) {
+	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages, p.Denials) {
 		err = cmp.Or(err, inRange("client", i.Client, AllClients, MaxClients-1), checkOrder("interval", i.From, i.To))
 	}
 	for _, s := range p.Stalls {

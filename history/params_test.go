@@ -14,10 +14,11 @@ import (
 
 const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
 	StoreContractBroken Holders=1 ShortestLease=11 ShortestHold=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
-	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient Reserves RenewalOff FencedOnly
+	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 StrictOrder Reserves RenewalOff FencedOnly
 	Reconnect=5 HandOff=22 Exact Recovery=24; lost-writes c-1 13-13; lost-writes c-1 14-14;
 	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12;
-	MaxRoundTrip=25 MaxQuietRoundTrip=26 MaxOutage=27 WaitRoundTrips=28; round-trip c0 15; outage c-1 16-17`
+	MaxRoundTrip=25 MaxQuietRoundTrip=26 MaxOutage=27 WaitRoundTrips=28; round-trip c0 15; outage c-1 16-17;
+	TryRoundTrips=29 HandOffRoundTrips=30 Withdraws=31 DeadWaiters=32 RevivesReaders RevivesWriters; denied c1 18-19`
 
 func TestParamsJSON(t *testing.T) {
 	want, _ := historytest.Parse(fullParams)
@@ -126,8 +127,9 @@ func TestValidateParams(t *testing.T) {
 	}
 	for fields, hi := range map[string]int64{
 		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestHold CallLimit RenewEvery HandOff FairAfter Recovery": 1 << 60,
-		"Clients Holders WaitGrants": 1 << 20,
-		"MaxClockDriftPPM":           999_999, "LivenessTTLs": 1_000_000, "Release": 2,
+		"Clients Holders WaitGrants WaitRoundTrips TryRoundTrips HandOffRoundTrips":                                                          1 << 20,
+		"Withdraws DeadWaiters": 1 << 60,
+		"MaxClockDriftPPM":      999_999, "LivenessTTLs": 1_000_000, "Release": 2,
 	} {
 		for _, field := range strings.Fields(fields) {
 			checkRange(t, field+"=#", 0, hi, check)
@@ -135,9 +137,8 @@ func TestValidateParams(t *testing.T) {
 	}
 	checkRange(t, "LivenessTTLs=2 TTL=#", 0, 1<<59, check)
 	checkRange(t, "FencedOnly ShortestLease=#", 1, 1<<60, check)
-	checkRange(t, "FairPerClient FairAfter=#", 1, 1<<60, check)
-	checkRange(t, "FairPerClient WaitGrants=#", 1, 1<<20, check)
-	checkRange(t, "WaitRoundTrips=#", 0, 1<<20, check)
+	checkRange(t, "StrictOrder WaitRoundTrips=1 FairAfter=#", 1, 1<<60, check)
+	checkRange(t, "StrictOrder FairAfter=1 WaitRoundTrips=#", 1, 1<<20, check)
 	for _, field := range []string{"MaxQuietRoundTrip", "MaxOutage"} {
 		checkRange(t, field+"=1 MaxRoundTrip=#", 1, 1<<60, check)
 		checkRange(t, "MaxRoundTrip=1 "+field+"=#", 0, 1<<60, check)
@@ -145,7 +146,7 @@ func TestValidateParams(t *testing.T) {
 	checkRange(t, "FencedOnly Tokens Holders=#", 0, 1, check)
 	checkRange(t, "paused c0 0-0; paused c# 1-2", 0, 1<<20-1, check)
 	checkRange(t, "disturbed c0 0-0; disturbed c# 1-2", -1, 1<<20-1, check)
-	for _, kind := range []string{"paused", "disturbed", "outage", "stall"} {
+	for _, kind := range []string{"paused", "disturbed", "outage", "denied", "stall"} {
 		checkRange(t, kind+" c0 0-0;"+kind+" c0 5-#", 5, 1<<60, check)
 	}
 	for _, p := range []history.Params{{Paused: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}},
@@ -171,7 +172,8 @@ func TestPromisesString(t *testing.T) {
 		"GrantsFree RenewalOff Exact":                and + "a free lock is not refused, leases without renewal, exact answers about leases",
 		"CallLimit=1 RenewEvery=1":                   and + "calls that return within 1ns, a renewal every 1ns",
 		"WaitGrants=1 FairAfter=1":                   and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
-		"FairAfter=1 FairPerClient":                  and + "no waiter overtaken by one that arrived 1ns later, one place in that order per client",
+		"FairAfter=1 StrictOrder":                    and + "no waiter overtaken by one that arrived 1ns later, not even by a try or a takeover",
+		"Withdraws=1 RevivesReaders":                 and + "failed acquires withdrawn for up to 1ns, readers that a late request may revive",
 		"MaxRoundTrip=1 MaxOutage=2":                 and + "leases kept at a round trip of 1ns, or through an outage of 2ns",
 		"Recovery=1":                                 and + "recovery from a lost write within 1ns",
 		"HandOff=1":                                  and + "hand-off to a waiter within 1ns",

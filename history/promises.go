@@ -64,11 +64,15 @@ type Promises struct {
 	// CallLimit is the maximum duration of a release, renewal or close, and of an acquire after
 	// its caller gave up. 0 means no limit.
 	CallLimit time.Duration `json:"call_limit,omitzero"`
+	// TryRoundTrips limits an undisturbed acquire that does not wait to one poll and this many round
+	// trips of every client, each of which may get to the store first. It needs CallLimit. 0 means no limit.
+	TryRoundTrips int `json:"try_round_trips,omitzero"`
 	// RenewEvery is the maximum interval between a running client's renewals of an automatically
 	// renewed lease. 0 means no limit.
 	RenewEvery time.Duration `json:"renew_every,omitzero"`
 	Resilience
 	Fairness
+	Cleanup
 	// Replicated promises that the lock is granted only once a replica of the server has the grant, so that a
 	// failover does not lose it. Only probes check it.
 	Replicated bool `json:"replicated,omitzero"`
@@ -84,6 +88,9 @@ type Promises struct {
 	// HandOff is the maximum time an undisturbed client waits for a free lock, measured from the
 	// release or from when another client abandoned its acquire. 0 means no limit.
 	HandOff time.Duration `json:"hand_off,omitzero"`
+	// HandOffRoundTrips extends HandOff by this many round trips of the slowest client, which may
+	// be next in line.
+	HandOffRoundTrips int `json:"hand_off_round_trips,omitzero"`
 	// Exact promises that refused acquires and inspects report the holder, its token and an upper
 	// bound on its remaining lease, and that a lease reports its remaining validity. Without it,
 	// these may be missing or rounded.
@@ -97,8 +104,8 @@ type Promises struct {
 // Resilience has the promises about the networks in which a holder keeps its lease.
 type Resilience struct {
 	// MaxRoundTrip promises that a running holder keeps an automatically renewed lease if its round
-	// trip to the store takes at most this long, whatever other clients do. The round trips of
-	// readers add up. 0 means that a lease may expire at any time.
+	// trip to the store takes at most this long, whatever other clients do. 0 means that a
+	// lease may expire at any time.
 	MaxRoundTrip time.Duration `json:"max_round_trip,omitzero"`
 	// MaxQuietRoundTrip, if greater, replaces MaxRoundTrip while nobody else wants the lock and
 	// there is no outage.
@@ -113,21 +120,42 @@ type Fairness struct {
 	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
 	// absence of faults. 0 means no limit.
 	WaitGrants int `json:"wait_grants,omitzero"`
-	// WaitRoundTrips is how many round trips of every client, one after the other, an undisturbed acquire
-	// may need to take its place among the waiters. WaitGrants and FairAfter apply after that. One that
-	// does not wait returns by then, or one poll later. 0 means that they apply at once, and no limit for a try.
+	// WaitRoundTrips is how many of its own round trips an undisturbed acquire may need to take its
+	// place among the waiters, or to leave it. The other promises of order apply from then on.
 	WaitRoundTrips int `json:"wait_round_trips,omitzero"`
-	// FairAfter promises that an undisturbed waiter is not overtaken by an acquire that began at
-	// least this much later. 0 means no fairness.
+	// FairAfter promises that after a release, an undisturbed waiter is not overtaken by a blocking
+	// acquire that began at least this much later. 0 means no fairness.
 	FairAfter time.Duration `json:"fair_after,omitzero"`
-	// FairPerClient weakens FairAfter and WaitGrants, one of which it requires, for a lock that
-	// queues the blocking acquires of each client locally. An acquire takes its place among other
-	// clients only once the client's earlier blocking acquires of that lock have returned, and the
-	// exclusive leases granted to them have ended. It is still not overtaken by its own client.
-	FairPerClient bool `json:"fair_per_client,omitzero"`
-	// Reserves weakens GrantsFree and Exact: a free lock may be refused, without naming a holder, while it is
-	// the turn of a waiter. Its queue is only advice, so it weakens FairAfter too: a disturbed client may overtake.
+	// StrictOrder promises that an undisturbed waiter is not overtaken by any acquire that began
+	// after it had its place, unless both are readers. That includes tries, takeovers and disturbed
+	// clients. It requires WaitRoundTrips, and FairAfter for histories in which round trips are unknown.
+	StrictOrder bool `json:"strict_order,omitzero"`
+	// Reserves weakens GrantsFree and Exact: a free lock may be refused, without naming a holder,
+	// while another acquire is next in line.
 	Reserves bool `json:"reserves,omitzero"`
+}
+
+// Cleanup says what an acquire may leave behind in the store, where it delays others.
+type Cleanup struct {
+	// Withdraws promises that a failed acquire undoes its writes, including one that is still on its
+	// way, and keeps trying for this long. If its client recovers from a fault in that time, HandOff and
+	// GrantsFree apply. 0 means that a disturbed acquire may block the lock until somebody takes it over.
+	Withdraws time.Duration `json:"withdraws,omitzero"`
+	// DeadWaiters extends HandOff while a waiter that crashed or was disturbed may still have its place.
+	DeadWaiters time.Duration `json:"dead_waiters,omitzero"`
+	// RevivesReaders and RevivesWriters are for a lock that deletes the key of such a holder. No client can
+	// stop a late or repeated request from creating that key again. So a disturbed acquire in that
+	// mode, whatever its result, may block the lock until somebody takes it over.
+	RevivesReaders bool `json:"revives_readers,omitzero"`
+	RevivesWriters bool `json:"revives_writers,omitzero"`
+}
+
+// Revives reports whether a late request may bring back a holder in the given mode.
+func (c Cleanup) Revives(mode Mode) bool {
+	if mode == Shared {
+		return c.RevivesReaders
+	}
+	return c.RevivesWriters
 }
 
 var releaseProofNames = [...]string{"nothing", "gone", "held"}
@@ -159,8 +187,8 @@ func (p *Promises) Validate() error {
 		return errors.New("promises: fenced_only needs tokens or a shortest_lease")
 	case p.FencedOnly && p.Holders > 1:
 		return errors.New("promises: fenced_only needs a lock with one holder")
-	case p.FairPerClient && p.FairAfter == 0 && p.WaitGrants == 0:
-		return errors.New("promises: fair_per_client needs fair_after or wait_grants")
+	case p.StrictOrder && (p.FairAfter == 0 || p.WaitRoundTrips == 0):
+		return errors.New("promises: strict_order needs fair_after and wait_round_trips")
 	case p.MaxRoundTrip == 0 && max(p.MaxQuietRoundTrip, p.MaxOutage) > 0:
 		return errors.New("promises: max_quiet_round_trip and max_outage need max_round_trip")
 	}
@@ -169,6 +197,8 @@ func (p *Promises) Validate() error {
 		inRange("promises: holders", p.Holders, 0, MaxClients),
 		inRange("promises: wait_grants", p.WaitGrants, 0, MaxClients),
 		inRange("promises: wait_round_trips", p.WaitRoundTrips, 0, MaxClients),
+		inRange("promises: try_round_trips", p.TryRoundTrips, 0, MaxClients),
+		inRange("promises: hand_off_round_trips", p.HandOffRoundTrips, 0, MaxClients),
 		inRange("promises: release", p.Release, ReleaseProvesNothing, ReleaseProvesHeld),
 	)
 }
@@ -227,15 +257,21 @@ func (p Promises) String() string {
 	add(p.Reserves, "unless it is reserved for a waiter")
 	add(p.RenewalOff, "leases without renewal")
 	add(p.CallLimit > 0, "calls that return within %s", humanize.Time(int64(p.CallLimit)))
+	add(p.TryRoundTrips > 0, "tries within %s of every client", humanize.Counted(p.TryRoundTrips, "round trip"))
 	add(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
 	add(p.MaxRoundTrip > 0, "leases kept at a round trip of %s", humanize.Time(int64(p.MaxRoundTrip)))
 	add(p.MaxQuietRoundTrip > 0, "or of %s without contention", humanize.Time(int64(p.MaxQuietRoundTrip)))
 	add(p.MaxOutage > 0, "or through an outage of %s", humanize.Time(int64(p.MaxOutage)))
 	add(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
-	add(p.WaitRoundTrips > 0, "a place in the queue within %s of every client", humanize.Counted(p.WaitRoundTrips, "round trip"))
+	add(p.WaitRoundTrips > 0, "a place in the queue within %s", humanize.Counted(p.WaitRoundTrips, "round trip"))
 	add(p.FairAfter > 0, "no waiter overtaken by one that arrived %s later", humanize.Time(int64(p.FairAfter)))
-	add(p.FairPerClient, "one place in that order per client")
+	add(p.StrictOrder, "not even by a try or a takeover")
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
+	add(p.HandOffRoundTrips > 0, "plus %s", humanize.Counted(p.HandOffRoundTrips, "round trip"))
+	add(p.DeadWaiters > 0, "plus %s behind dead waiters", humanize.Time(int64(p.DeadWaiters)))
+	add(p.Withdraws > 0, "failed acquires withdrawn for up to %s", humanize.Time(int64(p.Withdraws)))
+	add(p.RevivesReaders, "readers that a late request may revive")
+	add(p.RevivesWriters, "writers that a late request may revive")
 	add(p.Replicated, "no grant before a replica has it")
 	add(p.Exact, "exact answers about leases")
 	add(p.Recovery > 0, "recovery from a lost write within %s", humanize.Time(int64(p.Recovery)))

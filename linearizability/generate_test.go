@@ -389,6 +389,15 @@ func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises
 	strong.WaitGrants, weak.WaitGrants = int(limit), int(slack)
 	limit, slack = bound("fair after", genTTL)
 	strong.FairAfter, weak.FairAfter = time.Duration(limit), time.Duration(slack)
+	strong.StrictOrder, weak.StrictOrder = flag("strict order")
+	strong.StrictOrder = strong.StrictOrder && strong.FairAfter > 0
+	weak.StrictOrder = weak.StrictOrder && weak.FairAfter > 0
+	strong.WaitRoundTrips, weak.WaitRoundTrips = 1, 1 // StrictOrder requires it
+	limit, slack = bound("hand-off", genTTL)
+	strong.HandOff, weak.HandOff = time.Duration(limit), time.Duration(slack)
+	strong.Withdraws = time.Duration(rapid.Int64Range(0, 4*genTTL).Draw(t, "withdraws"))
+	weak.Withdraws = time.Duration(rapid.Int64Range(0, int64(strong.Withdraws)).Draw(t, "withdraws less"))
+	weak.RevivesWriters, strong.RevivesWriters = flag("revives writers") // this one weakens the others
 	limit, slack = bound("recovery", genTTL)
 	strong.Recovery, weak.Recovery = time.Duration(limit), time.Duration(slack)
 	return strong, weak

@@ -251,12 +251,6 @@ type Renewer interface {
 	Renew(ctx context.Context) error
 }
 
-// Transferrer is a Lease that can be handed off to a named successor.
-type Transferrer interface {
-	// ReleaseTo releases the lock like Release. If owner is waiting, it becomes the next holder.
-	ReleaseTo(ctx context.Context, owner string) error
-}
-
 // Downgrader is an exclusive Lease that can be converted to a shared one, with no other writer in
 // between.
 type Downgrader interface {

@@ -35,7 +35,7 @@ func (t *Thread) Do(ctx context.Context, s Step) (*Grant, error) {
 		if g.inner != nil {
 			_, innerErr = t.change(ctx, Step{Op: history.OpLeave, Grant: g})
 		}
-		return nil, cmp.Or(t.release(ctx, g, s.Successor), innerErr)
+		return nil, cmp.Or(t.release(ctx, g), innerErr)
 	case history.OpExtend, history.OpReenter, history.OpLeave, history.OpDowngrade, history.OpRepeat:
 		return t.change(ctx, s)
 	case history.OpRead:

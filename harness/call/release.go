@@ -53,9 +53,8 @@ func (g *Grant) recordRelease(phase history.Phase, detail string, requests int32
 	g.c.record(e)
 }
 
-// release releases g, and names the next holder if successor is set. A grant that the client's close has
-// released is released again, which is not recorded.
-func (t *Thread) release(ctx context.Context, g *Grant, successor string) (err error) {
+// release releases g. A grant that the client's close has released is released again, which is not recorded.
+func (t *Thread) release(ctx context.Context, g *Grant) error {
 	c := t.c
 	recorded := g.beginRelease(g.event.Process)
 	if !recorded && c.Crashed() {
@@ -63,11 +62,7 @@ func (t *Thread) release(ctx context.Context, g *Grant, successor string) (err e
 	}
 	ctx, requests := c.run.health.countRequests(ctx)
 	start := c.run.now()
-	if l, ok := g.lease.(subjects.Transferrer); ok && successor != "" {
-		err = l.ReleaseTo(ctx, successor)
-	} else {
-		err = g.lease.Release(ctx)
-	}
+	err := g.lease.Release(ctx)
 	end := c.run.now()
 	switch {
 	case !recorded:

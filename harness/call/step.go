@@ -29,8 +29,6 @@ type Step struct {
 	GiveUpAfter time.Duration
 	// Body, if set, makes an acquire use the lock's Do method, which runs Body and then releases the lock.
 	Body func(*Grant)
-	// Successor, if set, is the owner that a release names as the next holder.
-	Successor string
 	// Downtime is how long the process is down after a crash, or after a close with which its role ends.
 	Downtime time.Duration
 	// Began, if set, is called when an acquire or a call on Grant begins. Any goroutine may then cancel the call.

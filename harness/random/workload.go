@@ -9,7 +9,6 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/call"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/world"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -213,14 +212,9 @@ func (w *worker) acquire(i int, o subjects.Options) *call.Grant {
 	return w.do(s)
 }
 
-// release releases g, and may name the next holder.
 func (w *worker) release(g *call.Grant) {
 	_ = g.Refresh(w.ctx) // a process that is paused releases nothing
-	s := call.Step{Op: history.OpRelease, Grant: g}
-	if _, ok := g.Lease().(subjects.Transferrer); ok && w.chance("transfer", w.workload.Transfer) {
-		s.Successor = world.OwnerName(int(w.client.Choose("transfer/to", uint64(w.scenario.Clients))))
-	}
-	w.do(s)
+	w.do(call.Step{Op: history.OpRelease, Grant: g})
 }
 
 func (w *worker) close() {

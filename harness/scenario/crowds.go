@@ -69,7 +69,7 @@ func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	readers := mayRead && s.Workload.Shared > 0 && choose(2) == 0
 	most := Client{Profile: profile(Lingering, Occasional, Hurried), Reader: readers}
 	if choose(2) == 0 {
-		most.Distance = distance(2 * p.MaxRoundTrip / time.Duration(s.Clients)) // the round trips of readers add up
+		most.Distance = distance(p.MaxRoundTrip / 4)
 	}
 	clients := slices.Repeat([]Client{most}, s.Clients)
 	clients[0] = Client{max(most.Distance, distance(p.MaxRoundTrip/4)), profile(Lingering, Hurried), readers && choose(2) == 0}

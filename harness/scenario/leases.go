@@ -85,20 +85,39 @@ func commonPromises(a, b history.Promises) history.Promises {
 	} {
 		*both.a = *both.a && both.b
 	}
-	a.FencedOnly, a.Reserves = a.FencedOnly || b.FencedOnly, a.Reserves || b.Reserves
+	a.FencedOnly = a.FencedOnly || b.FencedOnly
 	a.CallLimit = looser(a.CallLimit, b.CallLimit)
 	a.RenewEvery = looser(a.RenewEvery, b.RenewEvery)
 	a.HandOff = looser(a.HandOff, b.HandOff)
-	a.FairAfter = looser(a.FairAfter, b.FairAfter)
 	a.Recovery = looser(a.Recovery, b.Recovery)
 	a.MaxRoundTrip, a.MaxOutage = min(a.MaxRoundTrip, b.MaxRoundTrip), min(a.MaxOutage, b.MaxOutage)
 	a.MaxQuietRoundTrip = min(a.MaxQuietRoundTrip, b.MaxQuietRoundTrip)
-	a.WaitGrants, a.WaitRoundTrips = looser(a.WaitGrants, b.WaitGrants), max(a.WaitRoundTrips, b.WaitRoundTrips)
-	a.FairPerClient = a.FairPerClient || b.FairPerClient
-	if a.FairAfter == 0 && a.WaitGrants == 0 {
-		a.FairPerClient, a.WaitRoundTrips = false, 0
+	a.TryRoundTrips = looser(a.TryRoundTrips, b.TryRoundTrips)
+	a.Fairness = commonFairness(a.Fairness, b.Fairness)
+	a.Withdraws = min(a.Withdraws, b.Withdraws)
+	a.RevivesReaders = a.RevivesReaders || b.RevivesReaders
+	a.RevivesWriters = a.RevivesWriters || b.RevivesWriters
+	a.HandOffRoundTrips = max(a.HandOffRoundTrips, b.HandOffRoundTrips)
+	a.DeadWaiters = max(a.DeadWaiters, b.DeadWaiters)
+	if a.HandOff == 0 { // there is nothing to extend
+		a.HandOffRoundTrips = 0
+		a.DeadWaiters = 0
 	}
 	return a
+}
+
+// commonFairness returns the order that both a and b promise.
+func commonFairness(a, b history.Fairness) history.Fairness {
+	common := history.Fairness{
+		WaitGrants:  looser(a.WaitGrants, b.WaitGrants),
+		FairAfter:   looser(a.FairAfter, b.FairAfter),
+		StrictOrder: a.StrictOrder && b.StrictOrder,
+		Reserves:    a.Reserves || b.Reserves,
+	}
+	if common.FairAfter > 0 || common.WaitGrants > 0 {
+		common.WaitRoundTrips = max(a.WaitRoundTrips, b.WaitRoundTrips)
+	}
+	return common
 }
 
 // looser returns the larger of two limits, where 0 means no limit.

@@ -93,6 +93,12 @@ func TestCommonPromises(t *testing.T) {
 	if got := scenario.CommonPromises(all, history.Promises{Fairness: history.Fairness{Reserves: true}}); !got.Reserves {
 		t.Error("Reserves was lost")
 	}
+	all.RevivesReaders = false
+	all.RevivesWriters = false
+	revives := history.Promises{Cleanup: history.Cleanup{RevivesReaders: true, RevivesWriters: true}}
+	if got := scenario.CommonPromises(all, revives); got != revives {
+		t.Errorf("common to all and a lock that revives holders is %+v", got)
+	}
 	all.Holders = 0 // and more holders
 	if got := scenario.CommonPromises(history.Promises{Holders: 2}, history.Promises{Holders: 3}); got.Holders != 3 {
 		t.Errorf("two holders and three: %d", got.Holders)

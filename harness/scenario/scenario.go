@@ -118,7 +118,7 @@ func (s Scenario) WithDefaults() Scenario {
 		s.Workload = Workload{
 			HoldMax: Duration(ttl), ThinkMax: Duration(ttl / 2), EffectEvery: Duration(ttl / 8),
 			Try: 150, GiveUp: 100, WaitLimit: 100, Abandon: 100, Ask: 1000, Renew: 30, Another: 50,
-			Do: 100, Inspect: 50, Close: 20, Parallel: 250, Spread: 500, Shared: 250, Data: 250, Transfer: 250, Downgrade: 500,
+			Do: 100, Inspect: 50, Close: 20, Parallel: 250, Spread: 500, Shared: 250, Data: 250, Downgrade: 500,
 			Uneven: 400, Crowd: 50,
 		}
 		if slices.Contains(s.Kinds, fault.Crash) {

@@ -50,8 +50,6 @@ type Workload struct {
 	Shared uint64 `json:"shared_permille,omitempty"`
 	// Data is the probability that a run uses the lock's data (Scenario.Data).
 	Data uint64 `json:"data_permille,omitempty"`
-	// Transfer is the probability that a release names the next holder.
-	Transfer uint64 `json:"transfer_permille,omitempty"`
 	// Downgrade is the probability that a writer downgrades to a reader before it releases.
 	Downgrade uint64 `json:"downgrade_permille,omitempty"`
 	// EffectEvery is how often a holder reads and writes the resource.
@@ -107,7 +105,6 @@ func WorkloadSettings() []WorkloadSetting {
 		{"crowd", "share of simulated runs with 8 to 32 clients, or on a busy store", nil, func(w *Workload) *uint64 { return &w.Crowd }},
 		{"shared", "share of runs in which half of the acquires are shared", nil, func(w *Workload) *uint64 { return &w.Shared }},
 		{"data", "share of runs whose holders use the data stored with the lock", nil, func(w *Workload) *uint64 { return &w.Data }},
-		{"transfer", "share of releases that name the next holder", nil, func(w *Workload) *uint64 { return &w.Transfer }},
 		{"downgrade", "share of writers that downgrade to readers, if the lock supports it", nil, func(w *Workload) *uint64 { return &w.Downgrade }},
 	}
 }

@@ -195,10 +195,7 @@ func (f features) promises(s subjects.Settings) history.Promises {
 	}
 	// A waiter is passed on purpose, or queues twice, or its process has more than one local queue.
 	if f.has(successor | acquireAll | panics | electionRun | campaign | syncLocker) {
-		p.FairAfter, p.FairPerClient, p.WaitGrants, p.WaitRoundTrips = 0, false, 0, 0
-	}
-	if f.has(shortLived) && f.has(wallClock) { // each call has a client of its own
-		p.FairPerClient = false
+		p.FairAfter, p.WaitGrants, p.WaitRoundTrips = 0, 0, 0
 	}
 	extend(acquireAll, &p.HandOff, p.HandOff)
 	extend(acquireAll|adopt|forceRelease|electionRun, &p.CallLimit, 2*p.CallLimit) // several steps, each with its own limit

@@ -32,7 +32,6 @@ type coreLease interface {
 	subjects.Lease
 	subjects.Renewer
 	subjects.ValidityChecker
-	subjects.Transferrer
 }
 
 // expose returns l with only those optional methods that apply to it. It fails if Close has

@@ -44,7 +44,7 @@ func referencePromises(s subjects.Settings) history.Promises {
 	// A call reads, loses the lock twice and the queue twice, each time with a read, and then uses the inbox,
 	// which has to be copied. Each other client may get there first. It then waits behind at most 64 others.
 	p.WaitRoundTrips, p.WaitGrants = 12, 64
-	p.FairAfter, p.FairPerClient = s.PollEvery, true
+	p.FairAfter = s.PollEvery
 	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = s.TTL/10, s.TTL*2/5, s.TTL/2
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
 	p.Exact, p.Reserves = true, true

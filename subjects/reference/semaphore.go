@@ -25,7 +25,7 @@ func Semaphore() subjects.Subject {
 func semaphorePromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Holders, p.Tokens, p.Exact = semaphoreHolders, false, false
-	p.HandOff, p.FairAfter, p.FairPerClient = 0, 0, false
+	p.HandOff, p.FairAfter = 0, 0
 	p.WaitGrants, p.WaitRoundTrips = 0, 0
 	p.MaxQuietRoundTrip = 0 // it withdraws from the other permits before it returns
 	p.Recovery = 0          // the history does not show external changes to all of its records

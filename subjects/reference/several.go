@@ -24,7 +24,7 @@ func Several() subjects.Subject {
 func severalPromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Tokens, p.Exact, p.RenewEvery, p.FairAfter = false, false, 0, 0
-	p.FairPerClient, p.WaitGrants, p.WaitRoundTrips = false, 0, 0
+	p.WaitGrants, p.WaitRoundTrips = 0, 0
 	p.MaxQuietRoundTrip = 0 // the first lease must last until the second lock is acquired
 	p.Recovery = 0          // the history does not show external changes to all of its records
 	p.CallLimit, p.HandOff = 2*p.CallLimit, 2*p.HandOff

@@ -28,6 +28,9 @@ type Call struct {
 	// GiveUpEvent is the event from which an acquire has to return: its give-up, or else the last
 	// close of its client.
 	GiveUpEvent int
+	// Revived means that this is no call of the history. It stands for the late requests of a disturbed
+	// acquire, which may take effect whatever that acquire returned. See history.Cleanup.
+	Revived bool
 
 	process int
 	settled time.Duration // the last time at which it may take effect

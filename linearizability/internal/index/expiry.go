@@ -19,6 +19,7 @@ func (x *Index) deriveExpiries(p *history.Params) {
 	slices.SortFunc(disturbances, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 	for _, l := range x.Locks {
 		x.findDamage(l)
+		x.addRevivals(l, p, disturbances)
 		x.settle(l, p, disturbances)
 		for _, g := range l.Grants {
 			g.Expiry = min(Never, g.Extended+lease)
@@ -32,6 +33,24 @@ func (x *Index) deriveExpiries(p *history.Params) {
 		}
 		if !p.Promises.NoRetake {
 			x.findRetakes(l, &p.Promises)
+		}
+	}
+}
+
+// addRevivals adds an attempt with an unknown outcome for each acquire that a late request may revive.
+func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.Interval) {
+	for _, k := range l.Acquires {
+		if !p.Promises.Revives(k.Mode) || !k.Returned() {
+			continue
+		}
+		disturbed := slices.ContainsFunc(disturbances, func(d history.Interval) bool {
+			return (d.Client == history.AllClients || d.Client == k.Client) && d.From <= k.To && d.To >= k.From
+		})
+		if disturbed || len(p.Disturbed) == 0 && k.From < p.HealAt {
+			late := *k
+			late.Revived = true
+			late.Result = &history.Event{At: k.Result.At, Client: k.Client, Op: k.Op, Phase: history.Info}
+			l.Attempts = append(l.Attempts, &late)
 		}
 	}
 }

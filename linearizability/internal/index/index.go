@@ -42,6 +42,7 @@ type Lock struct {
 	// Acquires has all acquires, in the order of their invokes.
 	Acquires []*Call
 	// Attempts are the acquires that failed or are in doubt, and the inspects that reported a holder.
+	// They are followed by those that are Revived.
 	Attempts []*Call
 	// Tampered lists the times at which the record was modified externally.
 	Tampered []time.Duration

@@ -39,10 +39,12 @@ func (x *checker) disturbances(p *history.Params) []history.Interval {
 
 // undisturbed reports whether none of the intervals affects the client in [from, to].
 func undisturbed(intervals []history.Interval, client int, from, to time.Duration) bool {
-	return !slices.ContainsFunc(intervals, func(l history.Interval) bool {
-		affects := l.Client == history.AllClients || l.Client == client
-		return affects && l.From <= to && l.To >= from
-	})
+	return !slices.ContainsFunc(intervals, func(i history.Interval) bool { return affects(i, client, from, to) })
+}
+
+// affects reports whether an interval applies to the client at some time in [from, to].
+func affects(i history.Interval, client int, from, to time.Duration) bool {
+	return (i.Client == history.AllClients || i.Client == client) && i.From <= to && i.To >= from
 }
 
 // countDisturbed returns the number of clients disturbed in [from, to].
@@ -54,6 +56,14 @@ func countDisturbed(intervals []history.Interval, from, to time.Duration) int {
 		}
 	}
 	return len(clients)
+}
+
+// roundTrips returns how long n requests in a row may take if each takes roundTrip, and the first has to connect.
+func roundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration {
+	if n == 0 {
+		return 0
+	}
+	return time.Duration(min(float64(n)*float64(roundTrip)+float64(p.Reconnect), float64(history.Forever)))
 }
 
 // unmeasured returns ExemptNotMeasured if the duration of a wait proves nothing. A call has no

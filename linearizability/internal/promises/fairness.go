@@ -1,6 +1,7 @@
 package promises
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -11,8 +12,7 @@ import (
 )
 
 // starvation checks that no client waits while more than WaitGrants grants go to other clients,
-// once faults have healed and it has had the time to join the queue. With
-// FairPerClient, a wait counts from when it is first in its client's local queue.
+// once faults have healed and it has had the time to join the queue.
 func (x *checker) starvation(p *history.Params) verdict.Property {
 	limit := p.Promises.WaitGrants
 	if limit == 0 {
@@ -21,15 +21,13 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 	if p.Promises.WaitRoundTrips > 0 && len(p.RoundTrips) == 0 {
 		return notApplicable("round_trips not given")
 	}
-	local := x.localWaits(p.TTL)
-	joining := timeToEnqueue(p)
 	checked := 0
 	for _, k := range x.Waits() {
 		from, to := max(k.From, p.HealAt), x.WaitEnd(k)
 		if from > k.From {
 			x.tally.Count(index.ExemptDisturbed)
 		}
-		from = max(from, local[k.Began].first) + joining
+		from += timeToEnqueue(p, k.Client)
 		if to <= from {
 			continue
 		}
@@ -61,13 +59,13 @@ func (x *checker) describeEnd(event int) string {
 	return index.Text(x.Events[event].Time())
 }
 
-// timeToEnqueue returns how long an undisturbed acquire may need to take its place among the waiters.
-func timeToEnqueue(p *history.Params) time.Duration {
-	var all time.Duration
-	for _, roundTrip := range p.RoundTrips {
-		all = min(all+roundTrip, history.Forever)
+// timeToEnqueue returns how long an undisturbed acquire of a client may need to take its place among
+// the waiters, or to leave it.
+func timeToEnqueue(p *history.Params, client int) time.Duration {
+	if client >= len(p.RoundTrips) {
+		return 0
 	}
-	return time.Duration(min(float64(p.Promises.WaitRoundTrips)*float64(all), float64(history.Forever)))
+	return roundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
 }
 
 // grantsToOthers counts the grants of k's lock to other clients between two times. The count is
@@ -86,63 +84,37 @@ func (x *checker) grantsToOthers(k *index.Call, from, to time.Duration, limit in
 	return n
 }
 
-// fairness checks that after a release, an undisturbed waiter is not overtaken by an acquire that
-// began FairAfter after it had the time to join the queue. Readers do not overtake each other, because
-// they hold the lock together. Non-blocking acquires may overtake, and so may the last try of one that has
-// reached its wait limit. After an expiry, the client that has watched the lease longest may be first.
-// A wait is exempt if more than one other client was disturbed during it: if every waiter ahead
-// is silent, those behind may lose their order.
+// fairness checks that an undisturbed waiter is not overtaken by an acquire that began after the waiter
+// had the time to take its place. Readers do not overtake each other, because they hold the lock together.
 //
 //	c0  |==== holds ====|
 //	c1     |------waits------------------ - -
-//	c2     FairAfter      |-acquire-|====        wrong
+//	c2     takes its place|-acquire-|====        wrong
 //
-// With FairPerClient, other clients may overtake a wait until it is first in its client's local
-// queue, but later acquires of the same client never may.
+// With StrictOrder that is all. FairAfter alone promises less: see overtakenAfterRelease.
 func (x *checker) fairness(p *history.Params) verdict.Property {
-	after := p.Promises.FairAfter
-	if after == 0 {
+	if p.Promises.FairAfter == 0 {
 		return notApplicable("not promised: waiters may be granted a lock in any order")
 	}
-	disturbances := x.disturbances(p)
-	local := x.localWaits(after)
-	var cutOff []history.Interval // in which a client may have been unable to read a queue that is only advice
-	if p.Promises.Reserves {
-		cutOff = disturbances
+	overtakenBy := x.overtakenAfterRelease
+	if p.Promises.StrictOrder {
+		overtakenBy = x.overtakenAtAll
 	}
-	after += timeToEnqueue(p)
+	disturbances := x.disturbances(p)
 	checked := 0
 	for _, k := range x.Waits() {
-		w, queued := local[k.Began]
-		if !queued {
-			w.first = k.From
-		}
-		until := x.WaitEnd(k)
-		long := until > w.first+after
-		if long && slowLink(p, k.Client) {
-			x.tally.Count(index.ExemptDisturbed)
-			long = false
-		}
-		followed := len(w.behind) > 0 && w.behind[0].From < until
-		if !long && !followed {
+		placed, until := placedBy(k, p), x.WaitEnd(k)
+		if until <= placed {
 			continue
 		}
-		// Other clients are checked from w.first on, and the client's own acquires from the invoke on.
-		from := k.From
-		if long {
-			from = w.first
+		g, why := overtakenBy(k, placed, disturbances)
+		if slowLink(p, k.Client) {
+			why = index.ExemptDisturbed
 		}
-		if !x.tally.Count(x.orderExemption(disturbances, k, from)) {
+		if !x.tally.Count(cmp.Or(why, x.unmeasured(k))) {
 			continue
 		}
 		checked++
-		var g *index.Grant
-		if long {
-			g = x.overtakenBy(k, w.first+after, x.WaitsBefore(k), cutOff)
-		}
-		if g == nil && followed && x.orderExemption(disturbances, k, k.From) == index.NotExempt {
-			g = x.overtakenLocally(k, w.behind, x.WaitsBefore(k))
-		}
 		if g != nil {
 			x.violate(k.Lock, g.Acquire.To, until-k.From, []int{k.Began, g.Acquire.Began, g.Acquire.Ended, k.Ended},
 				"c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
@@ -150,42 +122,71 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 		}
 	}
 	if checked == 0 {
-		return notApplicable("no undisturbed client waited for longer than " + index.Text(after))
+		return notApplicable("no undisturbed client waited for long enough to be overtaken")
 	}
 	return x.result(worst, "%s, no waiter was overtaken", humanize.Counted(checked, "long wait"))
 }
 
-// orderExemption returns why a wait may have lost its place in the order at or after from.
-func (x *checker) orderExemption(disturbances []history.Interval, k *index.Call, from time.Duration) index.Exemption {
-	until := x.WaitEnd(k)
-	switch {
-	case x.DamagedDuring(k.Lock, from, until):
-		return index.ExemptTampered
-	case !undisturbed(disturbances, k.Client, from, until) || countDisturbed(disturbances, from, until) > 1:
-		return index.ExemptDisturbed
+// placedBy returns the time from which new acquires must not overtake k, if it is undisturbed.
+func placedBy(k *index.Call, p *history.Params) time.Duration {
+	at := k.From + timeToEnqueue(p, k.Client)
+	if p.Promises.StrictOrder && k.Client < len(p.RoundTrips) {
+		return at + p.NoticeSlack // even a running client may act that late
 	}
-	return x.unmeasured(k)
+	return at + p.Promises.FairAfter
 }
 
-// overtakenBy returns a grant of k's lock whose blocking acquire was invoked at or after from and
-// returned before until, or nil. An acquire during one of its client's cutOff intervals does not count.
-func (x *checker) overtakenBy(k *index.Call, from, until time.Duration, cutOff []history.Interval) *index.Grant {
-	lo, hi := x.ByName[k.Lock].GrantsIn(from, until)
+// overtakenAtAll returns the first grant that overtook k, which had its place by the time placed, or nil.
+// Only what happened to k's client before that grant can excuse it: the waiter may have lost its place.
+func (x *checker) overtakenAtAll(k *index.Call, placed time.Duration, disturbances []history.Interval) (*index.Grant, index.Exemption) {
+	l := x.ByName[k.Lock]
+	var found *index.Grant
+	until := x.WaitEnd(k)
+	lo, hi := l.GrantsIn(placed, x.WaitsBefore(k))
+	for _, g := range l.Grants[lo:hi] {
+		downgraded := g.Acquire.Result.OldToken != 0 // its client has held the lock all along
+		if g.Acquire.From >= placed && g.Mode.Excludes(k.Mode) && !downgraded {
+			found = g
+			until = g.Acquire.To
+			break
+		}
+	}
+	switch {
+	case x.DamagedDuring(k.Lock, k.From, until):
+		return nil, index.ExemptTampered
+	case !undisturbed(disturbances, k.Client, k.From, until):
+		return nil, index.ExemptDisturbed
+	}
+	return found, index.NotExempt
+}
+
+// overtakenAfterRelease is like overtakenAtAll, for a lock that promises only FairAfter. Non-blocking acquires may
+// overtake, and so may the last try of one that has reached its wait limit. After an expiry, the client that has watched
+// the lease longest may be first. A wait is exempt if more than one other client was disturbed during it: if every
+// waiter ahead is silent, those behind may lose their order.
+func (x *checker) overtakenAfterRelease(k *index.Call, placed time.Duration, disturbances []history.Interval) (*index.Grant, index.Exemption) {
+	until := x.WaitEnd(k)
+	switch {
+	case x.DamagedDuring(k.Lock, k.From, until):
+		return nil, index.ExemptTampered
+	case !undisturbed(disturbances, k.Client, k.From, until) || countDisturbed(disturbances, k.From, until) > 1:
+		return nil, index.ExemptDisturbed
+	}
+	lo, hi := x.ByName[k.Lock].GrantsIn(placed, x.WaitsBefore(k))
 	all := x.ByName[k.Lock].Grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := all[i], all[i-1]
-		conflicts := g.Mode.Excludes(k.Mode)
-		if g.Acquire.From < from || !conflicts || !undisturbed(cutOff, g.Client, g.Acquire.From, g.Acquire.To) {
+		if g.Acquire.From < placed || !g.Mode.Excludes(k.Mode) {
 			continue
 		}
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
 		tried := g.Acquire.Try || x.ReachedLimit(g.Acquire)
 		if (joined || releasedBy(all[:i], g.Acquire.To)) && !tried {
-			return g
+			return g, index.NotExempt
 		}
 	}
-	return nil
+	return nil, index.NotExempt
 }
 
 // releasedBy reports whether the last of the grants, and the readers that shared it, were released by

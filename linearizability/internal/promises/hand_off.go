@@ -12,9 +12,9 @@ import (
 )
 
 // handOff checks that an undisturbed waiter is granted a free lock within HandOff. An unreleased
-// lease occupies the lock until the next grant, as may a disturbed acquire with an unknown
-// outcome, and any acquire of a client that is too slow to keep what it acquires. An undisturbed
-// one has HandOff to release what it may have acquired:
+// lease occupies the lock until the next grant, as may an acquire with an unknown outcome that its
+// client could not withdraw (see withdrawnBy), and any acquire of a client that is too slow to keep
+// what it acquires. An undisturbed one has HandOff to release what it may have acquired:
 //
 //	c0  |=======|-release-|
 //	c1       |-----waits----- - - - HandOff|                       due by here
@@ -25,7 +25,7 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	if p.Promises.HandOff == 0 {
 		return notApplicable("not promised: a free lock may be granted late")
 	}
-	f := handOffChecker{x: x, p: p, limit: p.Promises.HandOff, excluded: x.disturbances(p)}
+	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
 		// Stalls extend the deadline. Those long enough to make a request fail are in Disturbed too.
@@ -89,15 +89,32 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 			break
 		}
 		since, to := max(k.From, free.From), min(until, free.To)
-		due := index.AfterRunning(f.excluded, k.Client, since, f.limit+x.TimerSlack)
+		if to-since <= f.limit {
+			continue
+		}
+		limit := f.limit + f.deadWaiters(k.Lock, since, to)
+		due := index.AfterRunning(f.excluded, k.Client, since, limit+x.TimerSlack)
 		if to <= due {
 			continue
 		}
 		why = index.NotExempt
 		x.violate(k.Lock, due, to-due, []int{k.Began, k.Ended}, "c%d waited for %s from %s to %s although nobody held it, limit %s",
-			k.Client, k.Lock, index.Text(since), index.Text(to), index.Text(f.limit))
+			k.Client, k.Lock, index.Text(since), index.Text(to), index.Text(limit))
 	}
 	return why
+}
+
+// deadWaiters returns how much longer a hand-off between two times may take, because a dead waiter may be in the way.
+func (f *handOffChecker) deadWaiters(lock string, from, to time.Duration) time.Duration {
+	if f.p.Promises.DeadWaiters == 0 {
+		return 0
+	}
+	for _, other := range f.x.places(f.x.ByName[lock], f.p) {
+		if other.dead && other.From <= to && from <= other.To {
+			return f.p.Promises.DeadWaiters
+		}
+	}
+	return 0
 }
 
 // freeTimes returns, in order, the intervals longer than HandOff in which a lock was
@@ -180,15 +197,17 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 		return index.Span{From: t.Finished, To: t.Finished}
 	case !t.InDoubt():
 		return index.Span{From: t.From, To: t.Finished}
-	case !t.Returned() && f.undisturbed(t.Client, t.From, t.Finished):
-		// It never returned, but would have if it had taken the lock earlier.
-		return index.Span{From: max(t.From, t.Finished-f.limit), To: f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))}
-	case !t.Returned() || !f.responsive(t.Client, t.Finished, t.Ended) || !f.undisturbed(t.Client, t.Finished, t.Finished+f.limit):
-		return index.Span{From: t.From, To: f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))}
-	case !f.undisturbed(t.Client, t.From, t.Finished):
-		return index.Span{From: t.From, To: t.Finished + f.limit}
 	}
-	return index.Span{From: max(t.From, t.Finished-f.limit), To: t.Finished + f.limit}
+	from := t.From
+	if f.undisturbed(t.Client, t.From, t.Finished) && (!t.Returned() || f.x.measured(t.Ended)) {
+		from = max(t.From, t.Finished-f.limit) // it would have returned if it had taken the lock earlier
+	}
+	released := t.Finished + f.limit
+	if t.Returned() && !t.Revived && f.x.measured(t.Ended) && f.undisturbed(t.Client, t.Finished, released) && !f.x.crashesBy(t, released) {
+		return index.Span{From: from, To: released}
+	}
+	takenOver := f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))
+	return index.Span{From: from, To: min(takenOver, f.x.withdrawnBy(t, f.p, f.excluded))}
 }
 
 // responsive reports whether a client was undisturbed during a call that began at from and

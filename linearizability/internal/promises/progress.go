@@ -200,7 +200,7 @@ func (x *checker) errorNote(l *index.Lock) string {
 	}
 	all, seen, text := 0, map[string]int{}, ""
 	for _, t := range l.Attempts {
-		if !t.Returned() || t.Op == history.OpInspect {
+		if !t.Returned() || t.Op == history.OpInspect || t.Revived {
 			continue
 		}
 		all++

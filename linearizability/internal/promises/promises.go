@@ -24,6 +24,7 @@ type checker struct {
 	pass       *timeline.Pass
 	tally      *index.Tally // that of pass
 	violations []verdict.Property
+	placesOf   map[*index.Lock][]place // the results of places so far
 }
 
 // violate records a violation at a time, with its size and the events that show it. Events that are -1 are left out.

@@ -103,7 +103,7 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 		return notApplicable("ttl or round_trips not given")
 	}
 	for _, l := range x.Locks {
-		busy, readers := x.busyTimes(l, &p.Promises), x.readerTimes(l)
+		busy := x.busyTimes(l, p)
 		for _, g := range l.Grants {
 			to := min(g.LastHold().To, x.End)
 			lost := g.LastHold().EndOp == history.OpExpire || g.LastHold().EndOp == history.OpLost
@@ -111,11 +111,7 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 				continue // it may never have needed a renewal
 			}
 			from := to - (p.TTL + p.MaxDrift())
-			sharers := 1
-			if g.Mode == history.Shared {
-				sharers = readers.Overlapping(from, to)
-			}
-			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, sharers, busy.Overlapping(from, to) > 1)
+			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, busy.Overlapping(from, to) > 1)
 			if x.tally.Count(why) && lost {
 				x.unrenewed(p, g, index.Span{From: from, To: to})
 			}
@@ -124,24 +120,12 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 	return x.result(first, "no holder that could reach the store lost its lease")
 }
 
-// readerTimes returns the intervals in which a lock's shared grants may have written.
-func (x *checker) readerTimes(l *index.Lock) *index.IntervalSet {
-	w := new(index.IntervalSet)
-	for _, g := range l.Grants {
-		if g.Mode == history.Shared {
-			w.Add(g.Acquire.From, max(g.LastHold().To, g.Release.Result.Time()))
-		}
-	}
-	return w
-}
-
 // tripsToNotice is how long a client needs to tell a lost message from a slow one, in round trips. An
 // outage lasts that much longer for it.
 const tripsToNotice = 2
 
 // renewalExemption returns why the holder of g may have been unable to renew it during last.
-// sharers is the number of holders in that time.
-func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Span, sharers int, contended bool) index.Exemption {
+func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Span, contended bool) index.Exemption {
 	switch {
 	case g.Client >= len(p.RoundTrips):
 		return index.ExemptNotMeasured
@@ -155,7 +139,7 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	if !contended && !cut {
 		limit = max(limit, p.Promises.MaxQuietRoundTrip)
 	}
-	used := float64(sharers) * float64(p.RoundTrips[g.Client]) / float64(limit)
+	used := float64(p.RoundTrips[g.Client]) / float64(limit)
 	switch {
 	case used > 1:
 		return index.ExemptDisturbed
@@ -169,8 +153,8 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 // of its last, and whether there was any.
 func outageSpan(outages []history.Interval, client int, within index.Span) (span time.Duration, cut bool) {
 	first, last := within.To, within.From
-	for i, o := range outages {
-		if !undisturbed(outages[i:i+1], client, within.From, within.To) {
+	for _, o := range outages {
+		if affects(o, client, within.From, within.To) {
 			first, last, cut = min(first, o.From), max(last, o.To), true
 		}
 	}

@@ -26,7 +26,7 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 	}
 	refused := 0
 	for _, l := range x.Locks {
-		busy := x.busyTimes(l, &p.Promises)
+		busy := x.busyTimes(l, p)
 		for _, g := range l.Grants {
 			if busy.Overlapping(g.Acquire.From, g.Acquire.To) == 1 {
 				x.tally.Count(index.NotExempt) // it was free, and was granted
@@ -59,54 +59,38 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 	return index.NotExempt
 }
 
-// mayBeReserved reports whether another call may have had a place in the lock's queue between the event
-// call and the time ret. A lock that promises Reserves then refuses without naming a holder.
-//
-// A call needs as long to leave the queue as to join it. One that was disturbed, or that can lose every race
-// to a nearer client, may fail to. Its place then lasts until a later call has waited its turn.
+// mayBeReserved reports whether another acquire may have been next in line between the event call and
+// the time ret. A lock that promises Reserves then refuses without naming a holder.
 func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
 	if !p.Promises.Reserves {
 		return false
 	}
-	from, gone, disturbances := x.Events[call].Time(), x.WritersAfter(l, true), x.disturbances(p)
-	queued := func(client int, began, ended time.Duration, unknown bool) bool {
-		outrun := client < len(p.RoundTrips) && p.RoundTrips[client] > slices.Min(p.RoundTrips)
-		left := ended + timeToEnqueue(p)
-		if unknown || outrun || !undisturbed(disturbances, client, began, left) {
-			left = gone(ended)
-		}
-		return began <= ret && from <= left
-	}
-	return slices.ContainsFunc(l.Grants, func(g *index.Grant) bool {
-		if g.Mode == history.Shared { // a reader may queue to renew or release
-			return queued(g.Client, g.Acquire.From, min(x.End, max(g.LastHold().To, g.Release.Result.Time())), false)
-		}
-		return queued(g.Client, g.Acquire.From, g.Acquire.To, false)
-	}) || slices.ContainsFunc(l.Attempts, func(t *index.Call) bool {
-		waits := t.Mode == history.Shared || !t.Try
-		other := t.Began != call && t.Op == history.OpAcquire
-		return other && waits && queued(t.Client, t.From, min(x.End, max(t.AppliedBy(), t.Finished)), t.InDoubt())
+	from := x.Events[call].Time()
+	return slices.ContainsFunc(x.places(l, p), func(other place) bool {
+		return other.call.Began != call && other.From <= ret && from <= other.To
 	})
 }
 
 // busyTimes returns the intervals in which a lock may have been held or was requested.
-func (x *checker) busyTimes(l *index.Lock, p *history.Promises) *index.IntervalSet {
+func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet {
 	w := new(index.IntervalSet)
 	gone := x.WritersAfter(l, false)
 	for _, g := range l.Grants {
 		to := gone(g.Acquire.To)
-		if g.Release.Succeeded() && g.Retaken == index.Never && g.Proof(p) >= history.ReleaseProvesGone {
+		if g.Release.Succeeded() && g.Retaken == index.Never && g.Proof(&p.Promises) >= history.ReleaseProvesGone {
 			to = min(to, g.Release.ReturnedAt())
 		}
 		w.Add(g.Acquire.From, max(to, g.Acquire.To))
 	}
+	disturbances := x.disturbances(p)
 	for _, t := range l.Attempts {
 		switch {
 		case t.Op == history.OpInspect:
 		case !t.InDoubt():
 			w.Add(t.From, t.To)
 		default:
-			w.Add(t.From, max(gone(t.AppliedBy()), t.Finished))
+			to := min(gone(t.AppliedBy()), x.withdrawnBy(t, p, disturbances))
+			w.Add(t.From, max(to, t.Finished))
 		}
 	}
 	return w

@@ -11,7 +11,7 @@ import (
 
 // callReturns checks that calls return within CallLimit: a release, renewal or close after its
 // invoke, and an acquire after its caller gave up. Client pauses and host stalls do not count.
-// With WaitRoundTrips, an undisturbed acquire that does not wait has a limit too.
+// With TryRoundTrips, an undisturbed acquire that does not wait has a limit too.
 //
 //	acquire |--------give-up - - - limit|          due by here
 //	release |- - - limit|                          due by here
@@ -45,10 +45,22 @@ func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []histo
 	case k.Op != history.OpAcquire:
 	case k.GiveUpEvent >= 0:
 		return max(k.From, x.Events[k.GiveUpEvent].Time()), p.Promises.CallLimit
-	case k.Try && timeToEnqueue(p) > 0 && undisturbed(disturbances, k.Client, k.From, k.Finished):
-		return k.From, timeToEnqueue(p) + p.PollEvery
+	case k.Try && undisturbed(disturbances, k.Client, k.From, k.Finished):
+		return k.From, tryLimit(p)
 	}
 	return 0, 0
+}
+
+// tryLimit returns how long an undisturbed acquire that does not wait may take, or 0 if there is no limit.
+func tryLimit(p *history.Params) time.Duration {
+	if p.Promises.TryRoundTrips == 0 || len(p.RoundTrips) == 0 {
+		return 0
+	}
+	var all time.Duration
+	for _, roundTrip := range p.RoundTrips {
+		all = min(all+roundTrip, history.Forever)
+	}
+	return roundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
 }
 
 // lateCall records a call whose limit ran from a given time, and that had not returned when it was due.

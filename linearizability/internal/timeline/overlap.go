@@ -114,7 +114,7 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		}
 	}
 	for _, k := range lock.Attempts {
-		if k.Op == history.OpAcquire {
+		if k.Op == history.OpAcquire && !k.Revived {
 			count(k.Client, k.Mode, k.From, k.Finished)
 		}
 	}
