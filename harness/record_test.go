@@ -22,3 +22,18 @@ func TestRequestsAddNoEventAfterTheEnd(t *testing.T) {
 		t.Errorf("got %+v, want the first request, and a stall until %s", h, end)
 	}
 }
+
+func TestIsKeyOf(t *testing.T) {
+	for key, want := range map[string]bool{
+		"lock-1":                           true,
+		"prefix/lock-1":                    true,
+		"lockproof-readers/lock-1/7f":      true,
+		"lockproof-queue/p%2Flock-1/01-7f": true,
+		"lock-10":                          false,
+		"lockproof-readers/lock-10/7f":     false,
+	} {
+		if got := isKeyOf(key, "lock-1"); got != want {
+			t.Errorf("%s: got %v", key, got)
+		}
+	}
+}

@@ -180,3 +180,45 @@ func TestStoreHasNoConflict(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// scanning is a store that has one key in every directory.
+type scanning struct{ subjects.RawStore }
+
+func (scanning) CanScan() error { return nil }
+
+func (scanning) Scan(_ context.Context, dir string) (map[string]lock.Record, error) {
+	return map[string]lock.Record{dir + "a": {Revision: "1"}}, nil
+}
+
+func TestScanIsLoggedAndFaultedAsRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newLoggedRig()
+		store := NewStore(scanning{r.inner}, r.targets.Clients[0].Store)
+		end := start(t, r.targets, "error-reply c0 writes every")
+		if records, err := store.Scan(t.Context(), "q/"); err != nil || len(records) != 1 {
+			t.Errorf("while writes fail: %v, %v", records, err)
+		}
+		end()
+		if got := r.requests.Get(1); got.Text != "Scan q/" || got.Reply != "keys: a" {
+			t.Errorf("logged %q with the reply %q", got.Text, got.Reply)
+		}
+		defer start(t, r.targets, "error-reply c0 reads every")()
+		if _, err := store.Scan(t.Context(), "q/"); !errors.Is(err, lock.ErrUnavailable) {
+			t.Errorf("while reads fail: %v", err)
+		}
+	})
+}
+
+func TestCanScanIsThatOfInnerStore(t *testing.T) {
+	faults := NewStoreFaults("c0", seeded())
+	if err := lock.CanScan(NewStore(subjects.CASOnly(scanning{memory.New()}), faults)); err != nil {
+		t.Error(err)
+	}
+	store := NewStore(subjects.CASOnly(struct{ lock.Store }{memory.New()}), faults)
+	if lock.CanScan(store) == nil {
+		t.Error("a store without Scan can scan")
+	}
+	if _, err := store.Scan(t.Context(), "q/"); !errors.Is(err, lock.ErrRefused) {
+		t.Errorf("its Scan returned %v", err)
+	}
+}
