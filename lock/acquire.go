@@ -2,107 +2,288 @@ package lock
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
 )
 
-// Acquire acquires the named lock. It blocks until the lock is granted or ctx is done,
-// and retries while the store is unavailable. Waiters are served in FIFO order;
-// the package documentation has the limits of that.
+// Acquire acquires the named lock. It blocks until the lock is granted or ctx is done, and retries
+// while the store is unavailable. Waiters are served in no order, unless Config.Fair is set.
 //
 // The error matches ErrWaitLimit (see WithWaitLimit), ErrClosed or ErrRefused, or is the
 // cause of ctx. If the store was failing at the time, it also matches ErrUnreachable and
 // wraps the store's last error. A *HeldError or a Definite error proves that the lock was
 // not acquired. After any other, the client undoes its writes in the background.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
-	return c.start(ctx, "acquire", name, parseOptions(opts), (*attempt).acquire)
-}
-
-// TryAcquire is like Acquire, but returns a *HeldError instead of waiting for other
-// holders or for the queue. It gives up after four failed requests or one that times out,
-// and with ErrContended if its writes keep losing to others. A reader may wait for a few
-// round trips, to let other readers through that are in the queue.
-//
-// The client remembers since when it has seen each heartbeat, for up to 65,536 locks, so
-// calling TryAcquire repeatedly on the same Client takes over from a dead holder.
-func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
-	return c.Acquire(ctx, name, append(opts[:len(opts):len(opts)], try)...)
-}
-
-// start runs an attempt. It cleans up if run fails, or if a hook panics.
-func (c *Client) start(ctx context.Context, op, name string, o options, run func(*attempt, context.Context) (*Lease, error)) (*Lease, error) {
-	c, err := c.withOptions(&o)
-	if err == nil && !o.gate {
-		err = checkName(name)
-	}
-	if err == nil && o.mode == Exclusive && c.holdsShared(ctx, name) {
-		err = ErrUpgrade
-	}
+	c.calls.add()
+	defer c.calls.done()
+	a, err := c.newCall(ctx, name, opts)
 	if err != nil {
-		return nil, fmt.Errorf("%s lock %q: %w", op, name, err)
+		return nil, fmt.Errorf("acquire lock %q: %w", name, err)
 	}
-	running, serial, err := c.beginCall(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("%s lock %q: %w", op, name, err)
+	hooks := &c.cfg.Hooks
+	if hooks.Acquiring != nil {
+		hooks.Acquiring(name)
 	}
-	now := c.rt.Now()
-	a := &attempt{claim: c.newClaim(name, serial, o), caller: ctx, began: now, steppedAt: now, callerEndsAt: never}
-	var l *Lease
+	l, err := a.acquire()
 	returned := false
 	defer func() {
-		defer c.endCall(serial)
-		if l == nil {
-			a.abort()
-		} else if !returned {
-			l.stop()
-			c.cleanUp(ctx, serial, l.free)
+		if l != nil && !returned { // a hook has panicked
+			l.releaseLater()
 		}
 	}()
-	if hook := c.cfg.Hooks.Acquiring; hook != nil {
-		hook(name)
+	if hooks.Waited != nil {
+		hooks.Waited(name, c.rt.Now()-a.began, err)
 	}
-	if l, err = run(a, running); err != nil {
-		err = a.finalError(op, err)
+	if hooks.Granted != nil && err == nil {
+		hooks.Granted(l)
 	}
-	if hook := c.cfg.Hooks.Waited; hook != nil {
-		hook(name, c.rt.Now()-a.began, err)
+	returned = true
+	return l, err
+}
+
+// TryAcquire is like Acquire, but returns a *HeldError instead of waiting for other holders or for
+// the queue. It gives up with ErrUnreachable if a request has no answer for half the TTL, at most
+// 15 s, and with ErrContended if its writes keep losing to others for twice as long.
+//
+// The client remembers since when it has seen each heartbeat, for at least 65,536 keys, so
+// calling TryAcquire repeatedly on the same Client takes over from a dead holder.
+func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
+	return c.Acquire(ctx, name, append(slices.Clip(opts), try)...)
+}
+
+// A call is one Acquire in progress. It makes attempts until one of them has a valid lease.
+type call struct {
+	*session
+	caller context.Context
+	o      options
+	past   pastGrant
+
+	// These belong to the current attempt.
+	id      string
+	pending []*hold // the keys that it has tried to take, and must give back unless it succeeds
+
+	obstacle *HeldError // what the call has last waited for, or nil
+	// cleanups are the tasks that give keys back. unfreed counts those of their keys that may still
+	// keep others from the lock.
+	cleanups group
+	unfreed  atomic.Int32
+}
+
+// errRestart ends an attempt that has lost one of its leases before the lock was granted.
+var errRestart = errors.New("a lease ended before the lock was granted")
+
+// newCall checks the arguments of Acquire. The error matches ErrRefused.
+func (c *Client) newCall(ctx context.Context, name string, opts []Option) (*call, error) {
+	o := parseOptions(opts)
+	if err := o.validate(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+	if reader, ok := ctx.Value(readerOf{c, name}).(*Lease); ok && o.mode == Exclusive && reader.Valid() {
+		return nil, ErrUpgrade
+	}
+	s, err := c.newSession(name)
 	if err != nil {
 		return nil, err
 	}
-	if !c.track(l) {
-		return nil, fmt.Errorf("%s lock %q: %w", op, name, ErrClosed)
-	}
-	if hook := c.cfg.Hooks.Granted; hook != nil {
-		hook(l)
-	}
-	returned = true
-	return l, nil
+	s.deadline = s.began + o.waitLimit
+	return &call{session: s, caller: ctx, o: o, past: c.past.of(name)}, nil
 }
 
-// abort ends an attempt that got no lease.
-func (a *attempt) abort() {
-	if a.turn != nil {
-		a.turn.unlock()
+// acquire returns the lease, or the error for the caller.
+func (a *call) acquire() (*Lease, error) {
+	ctx, cancel := context.WithCancelCause(a.caller)
+	defer cancel(nil)
+	defer a.c.onClose.add(func() { cancel(ErrClosed) })()
+	ctx, stop := a.limit(ctx)
+	defer stop()
+	for {
+		l, err := a.attempt(ctx)
+		if err == nil {
+			return l, nil
+		}
+		// The caller may be about to exit, and the next attempt would find these keys in its way.
+		a.cleanups.wait(ctx, a.rt, never)
+		if !errors.Is(err, errRestart) {
+			return nil, a.failure(ctx, err)
+		}
 	}
-	if len(a.sent) == 0 && !a.queued() {
-		a.c.locals.close(a.local)
-		return
-	}
-	a.c.cleanUp(a.caller, a.serial, func(ctx context.Context) error {
-		defer a.c.locals.close(a.local)
-		return a.rollBack(ctx)
-	})
 }
 
-// readerKey is the key under which the context of a shared lease holds that lease.
-type readerKey struct {
-	client *clientState
-	name   string
+// limit returns a context that ends when the call must return because of its wait limit. The wait
+// itself ends at the deadline, but the requests that are needed to give up take a little longer.
+func (a *call) limit(ctx context.Context) (_ context.Context, stop func()) {
+	switch a.o.waitLimit {
+	case never:
+		return ctx, func() {}
+	case 0:
+		a.repeater.givesUp.Store(true)
+		return withTimeout(ctx, a.rt, 2*a.cfg.answerLimit(), errOutOfTime)
+	}
+	return withTimeout(ctx, a.rt, a.o.waitLimit+a.cfg.overtime(), errOutOfTime)
 }
 
-// holdsShared reports whether ctx derives from a shared lease of the named lock that the
-// client still holds.
-func (c *Client) holdsShared(ctx context.Context, name string) bool {
-	l, ok := ctx.Value(readerKey{c.clientState, name}).(*Lease)
-	return ok && l.endCause() == nil
+// attempt tries for the lock under a new id. Unless it succeeds, it gives back what it has taken.
+func (a *call) attempt(ctx context.Context) (*Lease, error) {
+	a.id = fmt.Sprintf("%016x%016x", a.rt.Uint64(), a.rt.Uint64())
+	defer func() {
+		for len(a.pending) > 0 {
+			a.giveBack(a.pending[0])
+		}
+	}()
+	enter := a.enterAsWriter
+	if a.o.mode == Shared {
+		enter = a.enterAsReader
+	}
+	h, granted, err := enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if h.remaining() < a.cfg.TTL/2 { // the reply was slow, and the caller might lose the lease at once
+		_ = h.renew(ctx, noEdit)
+	}
+	if h.remaining() == 0 {
+		return nil, errRestart
+	}
+	a.keepKey(h)
+	a.repeater.givesUp.Store(false)
+	return a.startLease(h, granted)
+}
+
+// check is the claim.check of the lock's own key. It decides whether the call may wait for v.
+func (a *call) check(ctx context.Context, v *view) error {
+	if a.isOpen(v) {
+		return a.checkLeases()
+	}
+	return a.waitBehind(ctx, v, nil)
+}
+
+// checkLeases returns errRestart if the attempt has lost a key that it had taken.
+func (a *call) checkLeases() error {
+	for _, h := range a.pending {
+		if last, _ := h.latest(); last != nil && h.remaining() == 0 {
+			return errRestart
+		}
+	}
+	return nil
+}
+
+// mayWait returns the error that ends a wait for a.obstacle, or nil.
+func (a *call) mayWait() error {
+	if a.rt.Now() >= a.deadline {
+		return a.obstacle
+	}
+	return a.checkLeases()
+}
+
+// waitFor notes that held is in the way of the call, and returns nil if the call may wait for it.
+func (a *call) waitFor(held *HeldError) error {
+	first := a.obstacle == nil
+	a.obstacle = held
+	err := a.mayWait()
+	if hook := a.cfg.Hooks.Waiting; hook != nil && first && err == nil {
+		hook(held)
+	}
+	return err
+}
+
+// waitBehind is waitFor with whoever holds the lock in v. If nobody does, it is with the writer that
+// has the record and is evicting its readers, or else with the ticket that is in the way.
+func (a *call) waitBehind(ctx context.Context, v, ticket *view) error {
+	if len(v.Readers) > 0 && a.obstacle != nil && a.obstacle.Token == v.ReadToken {
+		return a.mayWait() // it is not worth reading all their keys again
+	}
+	holders, token, err := a.holders(ctx, v)
+	if err != nil {
+		return err
+	}
+	next := ticket
+	if v.Holder != nil && len(v.Readers) > 0 {
+		next = v
+	}
+	if len(holders) == 0 {
+		held := a.heldBy(next, 0)
+		held.Reserved = true
+		held.TTL = 0
+		return a.waitFor(held)
+	}
+	held := a.heldBy(holders[0], token)
+	if a.o.mode == Shared && len(v.Readers) > 0 {
+		held.Writer = next.Holder.Owner
+	}
+	return a.waitFor(held)
+}
+
+// heldBy describes the holder of v, which is the key of the lock, of a reader or of a ticket.
+func (a *call) heldBy(v *view, token uint64) *HeldError {
+	now, ttl := a.rt.Now(), v.Holder.ttl()
+	firstSight := v.openAt >= a.began+ttl && now-a.began < ttl
+	return &HeldError{
+		Name: a.name, Owner: v.Holder.Owner, Token: token, TTL: ttl, FreeIn: max(0, v.openAt-now),
+		NeedsWallClock: firstSight && (a.cfg.MaxClockSkew == 0 || v.Holder.ExpiresMillis == 0),
+	}
+}
+
+// failure turns the error of the last attempt into that of Acquire.
+func (a *call) failure(ctx context.Context, err error) error {
+	timeIsUp := errors.Is(context.Cause(ctx), errOutOfTime)
+	held, isHeld := errors.AsType[*HeldError](err)
+	switch {
+	case errors.Is(err, ErrRefused):
+	case isHeld || timeIsUp && a.obstacle != nil && a.repeater.failure.Load() == nil:
+		if !isHeld {
+			held = a.obstacle
+		}
+		final := *held
+		final.Waited = !a.o.try
+		err = &final
+	case timeIsUp && a.repeater.failure.Load() == nil:
+		err = ErrContended
+	case ctx.Err() != nil:
+		err = a.repeater.explain(interrupted(ctx))
+	}
+	if a.unfreed.Load() > 0 {
+		err = fmt.Errorf("%w; its record may still name this client", indefinite(err))
+	}
+	gaveUp := timeIsUp || isHeld || a.o.waitLimit == 0 && ctx.Err() == nil && errors.Is(err, ErrUnreachable)
+	if gaveUp && !a.o.try && !errors.Is(err, ErrWaitLimit) {
+		err = fmt.Errorf("%w: %w", ErrWaitLimit, err)
+	}
+	if _, plain := err.(*HeldError); plain { //nolint:errorlint // its message names the lock already
+		return err
+	}
+	return fmt.Errorf("acquire lock %q: %w", a.name, err)
+}
+
+// maxPastGrants bounds the number of locks of which a client remembers the last grant.
+const maxPastGrants = 1024
+
+// pastGrants remembers a client's last exclusive grant of each lock. Safety does not depend on it.
+type pastGrants struct {
+	mu     sync.Mutex
+	byName map[string]pastGrant
+}
+
+type pastGrant struct {
+	token uint64
+	// left is the version that the release has left, if no other client seems to use the lock. The
+	// next call writes on it without reading first.
+	left *view
+}
+
+func (p *pastGrants) of(name string) pastGrant {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.byName[name]
+}
+
+func (p *pastGrants) set(name string, g pastGrant) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.byName == nil || len(p.byName) >= maxPastGrants {
+		p.byName = map[string]pastGrant{}
+	}
+	p.byName[name] = g
 }

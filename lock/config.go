@@ -13,23 +13,24 @@ type Config struct {
 	// Owner is a human-readable name of the client; it need not be unique. Default: a random id.
 	Owner string
 	// TTL is the length of a lease, in whole milliseconds: how long a dead holder blocks the lock.
-	// A live one can be cut off from the store for about 0.9 TTL less RenewEvery. Default 10 s.
+	// A live one can be cut off from the store for half of it. Default 10 s.
 	TTL time.Duration
 	// RenewEvery is the time between renewals. It must be at most TTL/3, which is the default.
 	RenewEvery time.Duration
-	// RequestTimeout is the longest wait for the store's answer to a request. Default TTL/2, since
-	// no lease can be kept on a slower store. The wait is at most 15 s until the store has proved
-	// slow. After a tenth of it, or two round trips, the request is sent again beside the first.
-	// That delay then doubles, but shrinks again for a renewal whose lease is about to end.
+	// RequestTimeout is the longest wait for the store's answer to one request. Default TTL/2, since
+	// no lease can be kept on a slower store. Meanwhile the request is sent again: after a twentieth
+	// of the TTL, at most 1.5 s, and then at growing intervals of up to a fifth of the TTL.
 	RequestTimeout time.Duration
-	// PollEvery is the longest time between two reads of a waiter that does not watch the
-	// record. It reads more often while the lock changes hands quickly. Default TTL/10, at
-	// most 3 s.
+	// PollEvery is the longest time between two reads of a waiter that cannot watch the store. It
+	// reads more often at first. Default TTL/10, at most 3 s.
 	PollEvery time.Duration
-	// LockDelay is how much longer than its TTL a holder blocks the lock if it dies or is cut
-	// off, in whole milliseconds, like Chubby's lock-delay. It protects a resource that cannot
-	// check fencing tokens from requests that are still in flight. A release is not delayed.
-	LockDelay time.Duration
+	// Fair serves waiters in order. Each stores a ticket, and renews it like a lease of TTL, at most
+	// 30 s. If A's ticket is stored before B calls, and A keeps it alive, B is not granted first,
+	// unless both are readers. B must set Fair too, and may be a try.
+	//
+	// A waiter that dies delays the others by up to the ttl of its ticket, and many that die by up
+	// to twice that. The store must be a Scanner, or New fails.
+	Fair bool
 	// MaxClockDriftPPM is how fast or slow this process's clock may run, in parts per million.
 	// Mutual exclusion depends on it. Default 10,000 (1 %); NTP stays below 500.
 	MaxClockDriftPPM int64
@@ -45,7 +46,7 @@ type Config struct {
 	// FirstToken is the least token that this client grants, at most 2^62. Set it in all clients
 	// of a lock that moves to another store, above the last token of the old one. See also Prune.
 	FirstToken uint64
-	// Logger receives grants, takeovers, lost leases and failed requests. Default: no logging.
+	// Logger receives grants, lost leases and failed requests. Default: no logging.
 	Logger *slog.Logger
 	// Hooks are callbacks for metrics.
 	Hooks Hooks
@@ -59,22 +60,21 @@ type Config struct {
 // Hooks are called with no mutex held, and may be called concurrently. A hook that blocks
 // delays its own call or heartbeat, but never the notice of a loss. If a hook panics within
 // Acquire, the client releases the lock; on a background goroutine, the program crashes.
-// Only Lost, Conflict, Reset and the hooks of a renewal in the background, may call Close.
+// Only Lost and Reset may call Close.
 type Hooks struct {
 	// Waiting is called once in each Acquire that has to wait. The error names the holder.
-	// It may be skipped for a wait behind a call of this client that is not yet in the record.
 	Waiting func(*HeldError)
-	// Granted is called before Acquire or Adopt returns a lease.
+	// Granted is called before Acquire returns a lease.
 	Granted func(*Lease)
 	// Acquiring is called when an Acquire begins. Waited is called before it returns, with the
 	// time that it took and its error.
 	Acquiring func(name string)
 	Waited    func(name string, d time.Duration, err error)
-	// Conflict is called in the background for each write that has lost to another.
+	// Conflict is called for each write of a lock's record that has lost to another.
 	Conflict func(name string)
 	// Lost is called after a lease has ended without having been released.
 	Lost func(*Lease, *LostError)
-	// Reset is called in the background when the client sees the token of a lock go back.
+	// Reset is called in the background when a grant has no greater token than the client's last one.
 	Reset func(*ResetError)
 	// RenewStart and RenewEnd are called before and after each renewal. The error is that of
 	// Lease.Renew.
@@ -87,7 +87,7 @@ func (cfg Config) WithDefaults() Config {
 	cfg.TTL = cmp.Or(cfg.TTL, 10*time.Second)
 	cfg.RenewEvery = cmp.Or(cfg.RenewEvery, cfg.TTL/3)
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, cfg.TTL/2)
-	cfg.PollEvery = cmp.Or(cfg.PollEvery, min(cfg.TTL, maxWaiterTTL)/10)
+	cfg.PollEvery = cmp.Or(cfg.PollEvery, cfg.pace()/10)
 	cfg.MaxClockDriftPPM = cmp.Or(cfg.MaxClockDriftPPM, 10_000)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Runtime == nil {
@@ -103,8 +103,6 @@ func (cfg *Config) validate() error {
 	switch {
 	case cfg.TTL < 0, cfg.TTL > maxTTL, cfg.TTL%time.Millisecond != 0:
 		return fmt.Errorf("TTL %s must be whole milliseconds, more than 0 and at most %s", cfg.TTL, maxTTL)
-	case cfg.LockDelay < 0, cfg.LockDelay > maxTTL-cfg.TTL, cfg.LockDelay%time.Millisecond != 0:
-		return fmt.Errorf("LockDelay %s must be whole milliseconds, not negative, and with TTL %s at most %s", cfg.LockDelay, cfg.TTL, maxTTL)
 	case cfg.RenewEvery < 0, cfg.PollEvery < 0, cfg.RequestTimeout < 0:
 		return fmt.Errorf("RenewEvery %s, PollEvery %s and RequestTimeout %s must not be negative",
 			cfg.RenewEvery, cfg.PollEvery, cfg.RequestTimeout)
@@ -122,14 +120,20 @@ func (cfg *Config) validate() error {
 	return nil
 }
 
-// recordTTL returns the TTL of a holder's entry, for which others wait.
-func (cfg *Config) recordTTL() time.Duration { return cfg.TTL + cfg.LockDelay }
+// maxPace is the TTL above which a client reacts no more slowly.
+const maxPace = 30 * time.Second
 
-// moment returns a time that is long enough for a few statements, and short beside the TTL.
-func (cfg *Config) moment() time.Duration { return cfg.waiterTTL() / 100 }
+// pace returns the ttl of a ticket. The other times below are fractions of it.
+func (cfg *Config) pace() time.Duration { return min(cfg.TTL, maxPace) }
 
-// instant returns a time that waiters do not notice, since it is short beside their polls.
-func (cfg *Config) instant() time.Duration { return cfg.PollEvery / 10 }
+// answerLimit returns how long a call that must not wait goes on repeating a request.
+func (cfg *Config) answerLimit() time.Duration { return cfg.pace() / 2 }
 
-// waiterTTL returns the TTL of a ticket.
-func (cfg *Config) waiterTTL() time.Duration { return min(cfg.TTL, maxWaiterTTL) }
+// overtime returns how long a call that has to end still waits for an answer of the store.
+func (cfg *Config) overtime() time.Duration { return cfg.pace() / 6 }
+
+// repeatGap returns the shortest time between two copies of a request that has no answer.
+func (cfg *Config) repeatGap() time.Duration { return cfg.pace() / 20 }
+
+// instant returns a time that is long enough for a few statements, and short beside the TTL.
+func (cfg *Config) instant() time.Duration { return cfg.pace() / 100 }

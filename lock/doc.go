@@ -22,16 +22,11 @@
 // crashes and wrong wall clocks, as long as the store keeps its contract (see [Store])
 // and each process's clock runs at a rate within Config.MaxClockDriftPPM of true time.
 //
-// Every grant has a greater token than all earlier ones, unless the record was deleted or
-// restored from a backup (see [ResetError]). Concurrent shared holders have the same token.
+// Every grant has a greater token than all earlier ones, unless the record was deleted or restored
+// from a backup (see [ResetError]). Readers may have the same token if no writer came between them.
 //
-// Waiters never write the lock's record, so they cannot cost a holder its lease. A running holder
-// keeps it if its round trip to the store is at most a tenth of the TTL; for readers, see [WithMode].
-// Near the store it survives an outage of half the TTL.
-//
-// Waiters are served in the order in which they got into the queue, and so are the goroutines of one
-// client. Within that distance, getting in takes two round trips, or up to a dozen for each client that is trying to.
-// The queue is a separate record. If it is lost or forbidden, the lock works without order.
+// While a lease lasts, only its holder writes its key, so other clients cannot cost it the lease.
+// Near the store, a holder survives an outage of half the TTL.
 //
 // # Limitations
 //
@@ -42,16 +37,15 @@
 // If the store loses an acknowledged write, a token can repeat, and the lock can have
 // two holders for up to one TTL.
 //
-// A waiter that dies or is cut off delays the next grant by its turn, about Config.PollEvery, and loses
-// its place. While readers hold the lock, a dead reader delays each new one in this way, until a client
-// has seen its ticket expire. A call that cannot wait for all such turns passes the queue after one.
-//
-// A live waiter loses its place if it cannot write the queue for a TTL, or for 30 seconds if that is
-// less. This can happen to a distant client whose writes keep losing to those of nearer ones.
+// Waiters are served in no order, so a near or busy client can take every grant. Config.Fair
+// changes that, at a price.
 //
 // A client takes over from a dead holder once it has observed no heartbeat for a TTL.
 // Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.
 //
-// docs/internals/design.md is a map of the implementation, and docs/reference/lock-protocol.md
-// specifies the protocol for other languages.
+// # Reading the source
+//
+// Begin with core.go, which has the four rules and shows why leases never overlap. On top of it are
+// shared mode (shared.go), order (queue.go) and repeated requests (repeat.go), which acquire.go puts
+// together. docs/reference/lock-protocol.md specifies the protocol for other languages.
 package lock

@@ -1,6 +1,8 @@
 package lock
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,8 +29,6 @@ var (
 	// ErrUnconfirmed means that the lock is no longer ours, but it is unknown whether
 	// the release freed it or the lease had already expired.
 	ErrUnconfirmed = errors.New("release not confirmed, somebody else holds the lock by now")
-	// ErrNotWaiting means that no client with the given owner is waiting for the lock.
-	ErrNotWaiting = errors.New("no such client is waiting for the lock")
 	// ErrUpgrade means that a reader asked for the lock in exclusive mode, which
 	// would deadlock. It must release the lock first, and re-read the data
 	// afterwards. Acquire detects this only if its context derives from the reader's
@@ -37,12 +37,8 @@ var (
 	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("lock client closed")
 
-	errRequestTimeout = errors.New("the store did not answer in time")
-	errOldRecord      = errors.New("the store answered with an old record")
-	errLeftBehind     = errors.New("its record may still name this client")
-	errStillBusy      = errors.New("close lock client: a call of Do, a Locker, a hook or a request to the store has not finished")
-	// errNoReply marks the result of a release that can be tried again.
-	errNoReply = errors.New("not confirmed")
+	errOutOfTime = errors.New("out of time")
+	errStillBusy = errors.New("close lock client: a function under a lock has not returned, or the store does not answer")
 )
 
 // HeldError reports who holds the requested lock, or whose turn it is to take it.
@@ -52,14 +48,14 @@ type HeldError struct {
 	Owner string
 	Token uint64
 	TTL   time.Duration
-	// Reserved reports that the lock is free, but that it is the turn of a waiter. Owner is then that
+	// Reserved reports that the lock is free, but that a waiter comes first. Owner is then that
 	// of the waiter, and Token and TTL are 0.
 	Reserved bool
-	// Writer is the owner of the first waiting writer, if readers hold the lock and
+	// Writer is the owner of a waiting writer, if readers hold the lock and
 	// only that writer keeps this client from joining them.
 	Writer string
-	// FreeIn is how long after the error was created the holders have expired, if they do not
-	// renew. If only waiters are in the way, it is how long they are if they have died.
+	// FreeIn is how long after the error was created Owner's lease or ticket has expired, if it
+	// is not renewed.
 	FreeIn time.Duration
 	// Waited reports that the wait limit was reached.
 	Waited bool
@@ -160,8 +156,9 @@ func (e *FormatError) Error() string {
 // Is makes a FormatError match ErrRefused.
 func (e *FormatError) Is(target error) bool { return target == ErrRefused }
 
-// unreachable marks the error of a failed request as ErrUnreachable.
-func unreachable(err error) error { return fmt.Errorf("%w: %w", ErrUnreachable, err) }
+// interrupted returns the error of a wait or a request that ended with ctx. If ctx is not done, the
+// Runtime has stopped.
+func interrupted(ctx context.Context) error { return cmp.Or(indefinite(context.Cause(ctx)), ErrClosed) }
 
 // indefiniteError wraps an error that explains a failed call but does not prove its
 // outcome, because another request may still be applied. errors.Is and errors.As
@@ -170,9 +167,11 @@ type indefiniteError struct{ err error }
 
 func (e *indefiniteError) Error() string { return e.err.Error() }
 
+// outcomes are the errors that say what has become of a write, an Acquire or a Release.
+var outcomes = [...]error{ErrConflict, ErrNotFound, ErrUnavailable, ErrRefused, ErrHeld, ErrWaitLimit, ErrUnconfirmed}
+
 func (e *indefiniteError) Is(target error) bool {
-	outcomes := []error{ErrConflict, ErrNotFound, ErrUnavailable, ErrRefused, ErrHeld, ErrWaitLimit}
-	return !slices.Contains(outcomes, target) && errors.Is(e.err, target)
+	return !slices.Contains(outcomes[:], target) && errors.Is(e.err, target)
 }
 
 func (e *indefiniteError) As(target any) bool {
@@ -183,9 +182,9 @@ func (e *indefiniteError) As(target any) bool {
 	return errors.As(e.err, target)
 }
 
-// indefinite returns err as an error that is not Definite.
+// indefinite returns err as an error that claims no outcome.
 func indefinite(err error) error {
-	if err != nil && Definite(err) {
+	if slices.ContainsFunc(outcomes[:], func(outcome error) bool { return errors.Is(err, outcome) }) {
 		return &indefiniteError{err}
 	}
 	return err

@@ -5,20 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 )
 
-// Info is a snapshot of a lock's records. Its holders and waiters may have died since.
+// Info is the state of a lock. Its holders and waiters may have died since. With readers or waiters it
+// takes several reads, and is not a snapshot.
 type Info struct {
 	Name string
-	// Token is the fencing token of the last grant, or 0 if there was none.
+	// Token is the fencing token of the holders. If there are none, no grant has had a greater one.
 	Token uint64
 	// Mode is that of the holders, or empty if there are none.
 	Mode    Mode
 	Holders []HolderInfo
-	// Queue lists the waiters in the order of their turns. A client has one entry, however
-	// many of its goroutines wait. It is empty if the queue cannot be read.
+	// Queue lists the waiters in order: a writer that waits for readers to leave and then, if the
+	// Client has Config.Fair, those that have a ticket.
 	Queue []WaiterInfo
 	// Data and Attributes were stored by a holder and outlive its lease.
 	Data       []byte
@@ -26,7 +29,7 @@ type Info struct {
 	Revision   Revision
 }
 
-// Held reports whether the record names a holder.
+// Held reports whether the lock has a holder.
 func (i Info) Held() bool { return len(i.Holders) > 0 }
 
 // HolderInfo describes one holder.
@@ -39,136 +42,219 @@ type HolderInfo struct {
 	Renewed time.Time
 }
 
-// WaiterInfo describes one waiter.
+// WaiterInfo describes one waiter, and the lease that keeps its place.
 type WaiterInfo struct {
-	Owner string
-	Mode  Mode
-	Seq   uint64 // heartbeat sequence number; increases while the waiter is alive
+	HolderInfo
+	Mode Mode
 }
 
-// Inspect reads the records of a lock without trying to acquire it. For a lock that was
-// never granted it returns an Info with token 0. The error is the store's or a *FormatError.
-// With WithoutQueue it reads only the lock's own record; it ignores other options.
-func (c *Client) Inspect(ctx context.Context, name string, opts ...Option) (Info, error) {
-	if err := checkName(name); err != nil {
+func holderInfo(v *view) HolderInfo {
+	info := HolderInfo{ID: v.Holder.ID, Owner: v.Holder.Owner, TTL: v.Holder.ttl(), Seq: v.Beat}
+	if v.Holder.RenewedMillis != 0 {
+		info.Renewed = time.UnixMilli(v.Holder.RenewedMillis).UTC()
+	}
+	return info
+}
+
+// operate runs f, an operator's call, in a session whose requests give up like those of TryAcquire.
+func (c *Client) operate(verb, name string, f func(*session) error) error {
+	s, err := c.newSession(name)
+	if err == nil {
+		s.repeater.givesUp.Store(true)
+		err = f(s)
+	}
+	if err != nil {
+		return fmt.Errorf("%s lock %q: %w", verb, name, err)
+	}
+	return nil
+}
+
+// Inspect reads a lock without trying to acquire it. For a lock that was never granted it returns an
+// Info with token 0. The error matches ErrRefused, as a *FormatError does, or ErrUnreachable if a
+// request has had no answer for half the TTL, at most 15 s. Otherwise it is the cause of ctx.
+func (c *Client) Inspect(ctx context.Context, name string) (info Info, err error) {
+	err = c.operate("inspect", name, func(s *session) (err error) {
+		info, err = s.inspect(ctx)
+		return err
+	})
+	return info, err
+}
+
+func (s *session) inspect(ctx context.Context) (Info, error) {
+	v, err := s.read(ctx, s.name)
+	if err != nil {
 		return Info{}, err
 	}
-	return c.inspect(ctx, name, opts...)
-}
-
-func (c *Client) inspect(ctx context.Context, name string, opts ...Option) (Info, error) {
-	k := c.newClaim(name, 0, parseOptions(opts))
-	defer c.locals.close(k.local)
-	read := k.readBoth
-	if k.o.unqueued {
-		read = k.read
+	holders, token, err := s.holders(ctx, v)
+	var queue []ticket
+	if err == nil && s.cfg.Fair {
+		queue, err = s.tickets(ctx)
 	}
-	r := read(ctx)
-	if err := r.err(); err != nil {
-		return Info{}, fmt.Errorf("inspect lock %q: %w", name, err)
+	if err != nil {
+		return Info{}, err
 	}
-	v := r.view
-	info := Info{Name: name, Token: v.token, Revision: v.rev, Data: slices.Clone(v.data), Attributes: map[string]string{}}
-	maps.Copy(info.Attributes, v.attributes)
-	for _, h := range v.holders {
-		holder := HolderInfo{ID: h.id, Owner: h.owner, TTL: h.ttl, Seq: h.seq}
-		if h.renewedMillis != 0 {
-			holder.Renewed = time.UnixMilli(h.renewedMillis).UTC()
+	info := Info{Name: s.name, Token: token, Revision: v.revision, Data: v.Data, Attributes: map[string]string{}}
+	maps.Copy(info.Attributes, v.Attributes)
+	for _, key := range holders {
+		info.Mode = Exclusive
+		if key != v {
+			info.Mode = Shared
 		}
-		info.Mode, info.Holders = h.mode, append(info.Holders, holder)
+		info.Holders = append(info.Holders, holderInfo(key))
 	}
-	for _, t := range k.position(v, c.rt.Now()).ahead {
-		info.Queue = append(info.Queue, WaiterInfo{t.owner, t.mode, t.seq})
+	if v.Holder != nil && len(v.Readers) > 0 {
+		info.Queue = append(info.Queue, WaiterInfo{holderInfo(v), Exclusive})
+	}
+	for _, t := range queue {
+		// A ticket is deleted a moment after its waiter has got into the record.
+		if t.Holder != nil && !v.names(t.Holder.ID) && !slices.Contains(v.Readers, t.Holder.ID) {
+			info.Queue = append(info.Queue, WaiterInfo{holderInfo(t.view), t.mode})
+		}
 	}
 	return info, nil
 }
 
-// WaitersForAny returns the clients that wait in AcquireAny for several locks, in the order of their
-// turns. The error is as for Inspect.
-func (c *Client) WaitersForAny(ctx context.Context, names []string) ([]WaiterInfo, error) {
-	if len(names) == 0 {
-		return nil, nil
-	}
-	gate, err := c.inspect(ctx, gatePrefix+slices.Min(names))
-	if gate.Held() {
-		return slices.Insert(gate.Queue, 0, WaiterInfo{gate.Holders[0].Owner, Exclusive, gate.Holders[0].Seq}), nil
-	}
-	return gate.Queue, err
-}
-
-// List returns the sorted names of the locks that begin with prefix, including free ones.
-// It fails with ErrRefused if the store is not a Lister. Only ctx bounds the request.
+// List returns the sorted names of the locks that begin with prefix, including free ones and those
+// of which only a reader's key or a ticket is left. It fails with ErrRefused if the store is not a
+// Lister. Only ctx bounds its requests.
 func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
-	lister, ok := c.store.(Lister)
+	lister, ok := c.link.store.(Lister)
 	if !ok {
-		return nil, fmt.Errorf("list locks: %w: %T cannot list its keys", ErrRefused, c.store)
+		return nil, fmt.Errorf("list locks: %w: %T cannot list its keys", ErrRefused, c.link.store)
 	}
-	names, err := lister.List(ctx, prefix)
-	if err != nil {
-		return nil, fmt.Errorf("list locks %q: %w", prefix, err)
+	prefixes := []string{prefix}
+	if prefix != "" {
+		prefixes = append(prefixes, queuePrefix+url.PathEscape(prefix), readersPrefix+url.PathEscape(prefix))
 	}
-	names = slices.DeleteFunc(names, IsAdvisory)
-	slices.Sort(names)
-	return names, nil
-}
-
-// ForceRelease removes the holders in info, a result of Inspect, without waiting for their
-// leases to end. It is for an operator who knows that they are gone. A live holder considers
-// its lease valid until its next renewal; only fencing tokens protect a resource from it.
-// Its Release may return nil without having stored its data.
-//
-// It retries conflicts until ctx is done. The error matches ErrConflict if the lock has only
-// other holders by now.
-func (c *Client) ForceRelease(ctx context.Context, info Info) error {
-	if err := checkName(info.Name); err != nil {
-		return err
-	}
-	k := c.newClaim(info.Name, 0, options{})
-	defer c.locals.close(k.local)
-	listed := func(e entry) bool {
-		return slices.ContainsFunc(info.Holders, func(h HolderInfo) bool { return h.ID == e.id })
-	}
-	for {
-		r := k.update(ctx, func(v *view, _ time.Duration) (state, bool) {
-			return v.without(listed), slices.ContainsFunc(v.holders, listed)
-		})
-		if err := r.err(); err != nil {
-			if r.outcome != notApplied {
-				err = indefinite(err)
+	names := map[string]bool{}
+	for _, p := range prefixes {
+		keys, err := lister.List(ctx, p)
+		if err != nil {
+			return nil, fmt.Errorf("list locks %q: %w", prefix, err)
+		}
+		for _, name := range keys {
+			if IsAuxiliary(name) {
+				name, _ = url.PathUnescape(strings.Split(name, "/")[1])
 			}
-			return fmt.Errorf("force release of lock %q: %w", info.Name, err)
-		}
-		switch present := slices.ContainsFunc(r.view.holders, listed); {
-		case r.outcome == applied, len(r.view.holders) == 0, r.outcome == inDoubt && !present:
-			return nil
-		case !present:
-			return fmt.Errorf("force release of lock %q: it is now held by %q with token %d: %w",
-				info.Name, r.view.holders[0].owner, r.view.token, ErrConflict)
+			if name != "" && strings.HasPrefix(name, prefix) {
+				names[name] = true
+			}
 		}
 	}
+	return slices.Sorted(maps.Keys(names)), nil
 }
 
-// Prune deletes the records of a free lock if its token is less than Config.FirstToken and it has
-// no data, and reports whether it did. If every client of the lock has that FirstToken, the lock
-// has not been granted since they got it, and its next token is the same with or without a
-// record. Otherwise Prune makes tokens repeat.
-func (c *Client) Prune(ctx context.Context, name string) (bool, error) {
-	info, err := c.Inspect(ctx, name)
-	inUse := info.Held() || len(info.Data)+len(info.Attributes) > 0
-	old := info.Revision != "" && info.Token < c.cfg.FirstToken
-	if err != nil || inUse || !old {
-		return false, err
-	}
-	_, _, err = c.put(ctx, name, info.Revision, nil)
-	if errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound) {
-		return false, nil
-	} else if err != nil {
-		return false, fmt.Errorf("prune lock %q: %w", name, err)
-	}
-	for _, prefix := range []string{queuePrefix, inboxPrefix, gatePrefix, queuePrefix + gatePrefix, inboxPrefix + gatePrefix} { // a dead waiter may have left them
-		if rec, _ := c.get(ctx, prefix+name); rec.Revision != "" {
-			_, _, _ = c.put(ctx, prefix+name, rec.Revision, nil)
+// ForceRelease removes the holders in info, a result of Inspect, without waiting for their leases to
+// end. It is for an operator who knows that they are gone, and is the only write that breaks the rule
+// of waiting for a ttl. A live holder considers its lease valid until its next renewal; only fencing
+// tokens protect a resource from it. A reader that releases before then may not learn of it.
+//
+// The error matches ErrConflict if the lock has only other holders by now. Others are as for Inspect.
+func (c *Client) ForceRelease(ctx context.Context, info Info) error {
+	return c.operate("force release of", info.Name, func(s *session) error {
+		removed := false
+		for _, h := range info.Holders {
+			key := s.name
+			if info.Mode == Shared {
+				key = s.readerKey(h.ID)
+			}
+			v, err := s.update(ctx, key, nil, func(v *view) (*record, error) {
+				if !v.names(h.ID) {
+					return nil, errUnchanged
+				}
+				return v.evict(), nil
+			})
+			if err != nil {
+				return err
+			}
+			removed = removed || v.Evicted == h.ID
 		}
+		if removed {
+			return nil
+		}
+		now, err := s.inspect(ctx)
+		if err == nil && now.Held() {
+			return fmt.Errorf("it is now held by %q with token %d: %w", now.Holders[0].Owner, now.Token, ErrConflict)
+		}
+		return err
+	})
+}
+
+// Prune deletes the tickets and readers' keys that crashed clients have left behind at a lock. If there
+// are such keys, it watches each until its next renewal, or for its ttl. For this the store must be a
+// Scanner or a Lister.
+//
+// Prune also deletes the lock's record if the lock is free, has no data, and has a token less than
+// Config.FirstToken, and reports whether it did. If every client of the lock has that FirstToken, the
+// lock has not been granted since they got it, and its next token is the same with or without a
+// record. Otherwise Prune makes tokens repeat. Errors are as for Inspect.
+func (c *Client) Prune(ctx context.Context, name string) (deleted bool, err error) {
+	err = c.operate("prune", name, func(s *session) error {
+		keys, err := s.auxiliaryKeys(ctx)
+		if err == nil {
+			err = parallel(s.rt, len(keys), func(i int) error { return s.deleteIfDead(ctx, keys[i]) })
+		}
+		if err != nil {
+			return err
+		}
+		v, err := s.update(ctx, name, nil, func(v *view) (*record, error) {
+			inUse := v.Holder != nil || len(v.Data)+len(v.Attributes) > 0
+			if inUse || v.revision == "" || v.Token >= s.cfg.FirstToken {
+				return nil, errUnchanged
+			}
+			if live, err := s.dropReaders(ctx, v.clone()); err != nil {
+				return nil, err
+			} else if live != nil {
+				return nil, errUnchanged
+			}
+			deleted = true
+			return nil, nil
+		})
+		deleted = deleted && err == nil && v.revision == ""
+		return err
+	})
+	return deleted, err
+}
+
+// auxiliaryKeys returns the tickets and readers' keys of the lock, if the store can find them.
+func (s *session) auxiliaryKeys(ctx context.Context) (all []string, _ error) {
+	store := s.c.link.store
+	for _, dir := range []string{s.dir(queuePrefix), s.dir(readersPrefix)} {
+		var keys []string
+		var err error
+		if CanScan(store) == nil {
+			var found map[string]Record
+			found, err = s.repeater.scan(ctx, dir)
+			keys = slices.Collect(maps.Keys(found))
+		} else if lister, ok := store.(Lister); ok {
+			keys, err = lister.List(ctx, dir)
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, keys...)
 	}
-	return true, nil
+	slices.Sort(all)
+	return all, nil
+}
+
+// deleteIfDead deletes key once it is open, unless its holder renews it first.
+func (s *session) deleteIfDead(ctx context.Context, key string) error {
+	var first *view
+	_, err := s.update(ctx, key, nil, func(v *view) (*record, error) {
+		if first == nil {
+			first = v
+		}
+		switch {
+		case v.revision != "" && s.isOpen(v):
+			return nil, nil
+		case v.revision == "" || v.revision != first.revision:
+			return nil, errUnchanged
+		}
+		return nil, errWait
+	})
+	if _, foreign := errors.AsType[*FormatError](err); foreign {
+		return nil // it may belong to a later release
+	}
+	return err
 }

@@ -3,106 +3,83 @@ package lock
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
-)
-
-// leaseState is the state of a Lease. It never goes back: a holder that was told that its
-// lease has ended may have acted on that.
-type leaseState int
-
-const (
-	// leaseHeld: the lease is valid until Lease.end, which renewals advance as long as it
-	// has not passed.
-	leaseHeld leaseState = iota
-	// leaseLost: the lease has expired, or the record no longer names it. Its context is
-	// canceled and no renewal is sent. Release may still free the lock.
-	leaseLost
-	// leaseReleased: the holder has given the lease up, by Release, Downgrade or Abandon. It
-	// is in this state before any of them writes.
-	leaseReleased
 )
 
 // Lease is a granted lock. It is renewed in the background until it is released or lost.
 // It is safe for concurrent use.
 type Lease struct {
-	c         *Client
-	o         *options
-	name, id  string
-	token     uint64
-	keepUntil time.Duration // the end of WithMinHold
-	turn      *mutex        // local.waiting if the lease holds that, or nil
+	s      *session
+	h      *hold // of the lock's key, or of the reader's
+	o      options
+	token  uint64
+	alone  bool // no other client seems to use the lock
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 
-	leaseTasks
-
-	// calls serializes the renewals and releases, and guards the next two fields.
-	calls   mutex
-	claim   *claim
-	release releaseState
-
-	mu sync.Mutex // never held over a Store or Runtime call
-	leaseStatus
+	mu       sync.Mutex // never held over a Store or Runtime call
+	content  content    // as it is to be stored
+	edited   bool       // SetData or SetAttributes was called
+	ended    error      // why the lease has ended, or nil
+	renewErr error      // of the last renewal, or of a health check that has not passed
+	freed    bool       // the result of Release is final
+	result   error
 }
 
-// leaseStatus is the part of a lease that Lease.mu guards.
-type leaseStatus struct {
-	state       leaseState
-	lost        *LostError    // set in leaseLost, and kept afterwards
-	sentAt, end time.Duration // of the last confirmed write, and of the lease it gave
-	checkedAt   time.Duration // the latest time at which the holder asked for validity
-	renewErr    error
-	stalledErr  error   // what the renewal in progress waits for, or nil
-	edited      bool    // SetData or SetAttributes was called
-	stored      content // as of the last confirmed write
-	edit        *edit   // to store with the next write, or nil
-	successor   successor
-	transferred bool // the entry is not this lease's to remove: it was abandoned or downgraded
+// readerOf is the key under which the context of a shared lease holds that lease.
+type readerOf struct {
+	client *Client
+	name   string
 }
 
-// leaseTasks has what stops the holder's work and the background tasks of a lease.
-type leaseTasks struct {
-	ctx         context.Context // returned by Context
-	cancel      context.CancelCauseFunc
-	work        context.Context // of the background tasks; done unless the state is leaseHeld
-	stopWork    context.CancelCauseFunc
-	finish      sync.Once
-	cancelStart atomic.Pointer[func()] // keeps maintain from starting, if it has not yet
-}
-
-// startLease returns the lease that v grants to k, and starts its background tasks. The
-// lease's context derives from parent.
-func startLease(parent context.Context, k *claim, turn *mutex, v *view, sentAt, end time.Duration) *Lease {
-	c, o, now := k.c, &k.o, k.c.rt.Now()
-	l := &Lease{
-		c: c, o: o, name: k.local.name, id: v.holders[k.find(v.state)].id, token: v.token, keepUntil: now + o.minHold,
-		turn: turn, claim: k, leaseStatus: leaseStatus{sentAt: sentAt, end: end, checkedAt: now, stored: v.content},
+// startLease returns the lease of a successful call, and starts its background tasks.
+func (a *call) startLease(h *hold, g grant) (*Lease, error) {
+	l := &Lease{s: a.session, h: h, o: a.o, token: g.token, content: g.content}
+	parent := a.caller
+	if !a.o.scoped {
+		parent = context.WithoutCancel(parent)
 	}
-	k.local.lastToken.Store(l.token)
-	if o.mode == Shared {
-		parent = context.WithValue(parent, readerKey{c.clientState, l.name}, l)
+	if a.o.mode == Shared {
+		parent = context.WithValue(parent, readerOf{a.c, a.name}, l)
 	}
-	l.work, l.stopWork = context.WithCancelCause(context.WithoutCancel(parent))
-	l.ctx, l.cancel = l.work, l.stopWork
-	if o.scoped {
-		l.ctx, l.cancel = context.WithCancelCause(parent)
+	l.ctx, l.cancel = context.WithCancelCause(parent)
+	if a.o.mode == Exclusive {
+		l.alone = a.past.token == 0 || g.token <= a.past.token+1
+		a.c.past.set(a.name, pastGrant{token: g.token})
 	}
-	if o.warn != nil {
-		c.spawn(l.warn)
+	if a.c.onClose.isStopped() {
+		l.releaseLater()
+		return nil, ErrClosed
 	}
-	l.cancelStart.Store(new(c.busy.spawnWithin(c.rt, (sentAt+c.cfg.RenewEvery-now)/2, l.maintain)))
-	c.log.Debug("lock granted", "lock", l.name, "token", l.token)
-	return l
+	remove := a.c.onClose.add(l.close)
+	a.c.tasks.start(a.rt, func() {
+		defer remove()
+		l.awaitEnd()
+	})
+	if !a.o.manualRenewal {
+		a.keep(h, l.renewIfHealthy)
+	}
+	if a.o.warn != nil {
+		a.c.callbacks.start(a.rt, l.warn)
+	}
+	a.cfg.Logger.Debug("lock granted", "lock", a.name, "token", g.token)
+	if g.token <= a.past.token && !a.o.deleteOnRelease {
+		l.reportReset(&ResetError{Name: a.name, From: a.past.token, To: g.token})
+	}
+	return l, nil
 }
 
 // Name returns the name of the lock.
-func (l *Lease) Name() string { return l.name }
+func (l *Lease) Name() string { return l.s.name }
 
 // Mode returns the mode in which the lock is held.
 func (l *Lease) Mode() Mode { return l.o.mode }
 
 // Token returns the fencing token. It is greater than that of every earlier grant of the
-// lock, except that concurrent readers have the same.
+// lock, except that readers may have the same if no writer came between them.
 func (l *Lease) Token() uint64 { return l.token }
 
 // Context returns a context that is canceled when the lease is lost (with a *LostError as
@@ -116,117 +93,72 @@ func (l *Lease) Valid() bool { return l.Remaining() > 0 }
 
 // Remaining returns how long the lease stays valid if no further renewal succeeds. It is 0
 // once the lease is lost or released.
-func (l *Lease) Remaining() time.Duration {
-	now := l.c.rt.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.state != leaseHeld {
-		return 0
-	}
-	l.checkedAt = max(l.checkedAt, now)
-	return max(0, l.end-l.checkedAt)
-}
+func (l *Lease) Remaining() time.Duration { return l.h.remaining() }
 
 // ValidUntil returns the time on the Runtime's clock at which the lease expires if no
 // further renewal succeeds. Once it has returned a time in the past, it returns no other.
 func (l *Lease) ValidUntil() time.Duration {
-	now := l.c.rt.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.checkedAt = max(l.checkedAt, now)
-	return l.end
+	l.h.remaining() // ends a lease that has expired
+	_, expires := l.h.latest()
+	return expires
 }
 
-// endCause returns why the lease has ended, or nil.
-func (l *Lease) endCause() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch l.state {
-	case leaseLost:
-		return l.lost
-	case leaseReleased:
-		return ErrReleased
+// awaitEnd waits until the lease ends, and tells its holder. It is a task of its own, because a
+// renewal or its hooks may block.
+func (l *Lease) awaitEnd() {
+	for left := l.Remaining(); left > 0 && l.s.rt.Sleep(l.h.ctx, left) == nil; {
+		left = l.Remaining()
 	}
-	return nil
+	_ = l.noteEnd()
 }
 
-// lostErr returns the loss of the lease, or nil.
-func (l *Lease) lostErr() *LostError {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.lost
-}
-
-// lose moves a held lease to leaseLost, and returns why the lease has ended.
-func (l *Lease) lose(reason LostReason) error {
-	lost := &LostError{Name: l.name, Token: l.token, Reason: reason}
-	l.mu.Lock()
-	if l.state != leaseHeld {
-		l.mu.Unlock()
-		return l.endCause()
+// noteEnd returns why the lease has ended, or nil. If it has, noteEnd cancels the lease's context,
+// and the first such call reports a loss.
+func (l *Lease) noteEnd() error {
+	if l.Valid() {
+		return nil
 	}
-	l.state, l.lost = leaseLost, lost
-	if reason == LostExpired {
-		lost.Err = cmp.Or(l.renewErr, l.stalledErr, errNoRenewal)
-	}
+	cause := l.describe(context.Cause(l.h.ctx))
+	l.mu.Lock()
+	first := l.ended == nil
+	l.ended = cmp.Or(l.ended, cause)
+	cause = l.ended
 	l.mu.Unlock()
-	l.stopTasks(lost)
-	l.c.spawn(func() { // a slow hook or logger must not delay anything else
-		if hook := l.c.cfg.Hooks.Lost; hook != nil {
-			l.c.callBack(func() { hook(l, lost) })
-		}
-		l.c.log.Warn("lease lost", "lock", l.name, "token", l.token, "reason", reason, "error", lost)
-	})
-	l.leaveClient()
+	l.cancel(cause)
+	if lost, ok := errors.AsType[*LostError](cause); ok && first {
+		l.s.c.callbacks.start(l.s.rt, func() {
+			if hook := l.s.cfg.Hooks.Lost; hook != nil {
+				hook(l, lost)
+			}
+			l.s.cfg.Logger.Warn("lease lost", "lock", l.Name(), "token", l.token, "reason", lost.Reason, "error", lost)
+		})
+	}
+	return cause
+}
+
+var errNoRenewal = errors.New("no renewal was confirmed in time: the process was paused, or did not call Renew")
+
+// describe completes a *LostError of the core, and returns any other error as it is.
+func (l *Lease) describe(err error) error {
+	bare, ok := err.(*LostError) //nolint:errorlint // a wrapped one is the cause of the caller's context
+	if !ok {
+		return err
+	}
+	lost := &LostError{Name: l.Name(), Token: l.token, Reason: bare.Reason}
+	if lost.Reason == LostExpired {
+		lost.Err = cmp.Or(l.RenewErr(), errNoRenewal)
+	}
 	return lost
 }
 
-// stop moves the lease to leaseReleased, and reports whether it was in another state.
-func (l *Lease) stop() bool {
-	l.mu.Lock()
-	before := l.state
-	l.state = leaseReleased
-	l.mu.Unlock()
-	if before == leaseHeld {
-		l.stopTasks(ErrReleased)
-	}
-	return before != leaseReleased
-}
-
-// stopTasks cancels the lease's context and its background tasks. Client.Close waits for them.
-func (l *Lease) stopTasks(cause error) {
-	l.cancel(cause)
-	l.stopWork(cause)
-	if cancelStart := l.cancelStart.Load(); cancelStart != nil {
-		(*cancelStart)()
-	}
-}
-
-// leaveClient lets the client forget an ended lease, and admits the next local waiter.
-func (l *Lease) leaveClient() {
-	l.c.mu.Lock()
-	delete(l.c.leases, l)
-	l.c.mu.Unlock()
-	l.finish.Do(func() {
-		if l.turn != nil {
-			l.turn.unlock()
+// reportReset tells the hook and the log that the lock's token has gone back.
+func (l *Lease) reportReset(reset *ResetError) {
+	l.s.c.callbacks.start(l.s.rt, func() {
+		if hook := l.s.cfg.Hooks.Reset; hook != nil {
+			hook(reset)
 		}
-		l.c.locals.close(l.claim.local)
+		l.s.cfg.Logger.Error("the token went back", "lock", l.Name(), "error", reset)
 	})
-}
-
-// maintain starts the heartbeat when the first renewal is due, and ends the lease when it
-// expires. The two are separate tasks because a renewal, or its hooks, may block.
-func (l *Lease) maintain() {
-	if !l.o.manualRenewal && l.c.rt.Sleep(l.work, l.untilRenewal()) == nil {
-		l.c.spawn(func() { l.heartbeat(l.work) })
-	}
-	for left := l.Remaining(); left > 0; left = l.Remaining() {
-		if l.c.rt.Sleep(l.work, left) != nil {
-			return
-		}
-	}
-	_ = l.lose(LostExpired)
 }
 
 // warn calls the function of WithWarning once for each expiry that comes too close.
@@ -234,15 +166,85 @@ func (l *Lease) warn() {
 	warned := never // the expiry of the last warning
 	for l.Valid() {
 		end := l.ValidUntil()
-		pause := end - l.o.warnLeft - l.c.rt.Now()
+		pause := end - l.o.warnLeft - l.s.rt.Now()
 		if end == warned {
-			pause = min(l.o.warnLeft, l.c.cfg.TTL) / 8 // a renewal may bring the next warning close
+			pause = l.s.cfg.instant() // a renewal may bring the next warning close
 		} else if pause <= 0 {
 			warned = end
-			l.c.callBack(func() { l.o.warn(l) })
+			l.o.warn(l)
 		}
-		if l.c.rt.Sleep(l.work, pause) != nil {
+		if l.s.rt.Sleep(l.h.ctx, pause) != nil {
 			return
 		}
 	}
+}
+
+// Renew extends the lease to TTL from now, and stores the data set with SetData. It retries until
+// the store confirms that, the lease ends or ctx is done. The error matches ErrLost or ErrReleased if
+// the lease has ended. After any other error the lease is valid until ValidUntil.
+func (l *Lease) Renew(ctx context.Context) error {
+	hooks := &l.s.cfg.Hooks
+	if hooks.RenewStart != nil {
+		hooks.RenewStart(l)
+	}
+	err, dataErr := l.withContent(ctx, func(edit func(*record)) error { return l.h.renew(ctx, edit) })
+	if ended := l.noteEnd(); ended != nil {
+		err = ended
+	} else {
+		if ctx.Err() == nil {
+			l.setRenewErr(err)
+		}
+		if err = cmp.Or(err, dataErr); err != nil {
+			err = fmt.Errorf("renew lock %q: %w", l.Name(), err)
+		}
+	}
+	if hooks.RenewEnd != nil {
+		hooks.RenewEnd(l, err)
+	}
+	return err
+}
+
+var errCheckHangs = errors.New("the health check has not returned")
+
+// renewIfHealthy is one renewal in the background.
+func (l *Lease) renewIfHealthy(ctx context.Context) error {
+	if l.o.healthCheck != nil {
+		l.setRenewErr(cmp.Or(l.RenewErr(), errCheckHangs))
+		if err := l.o.healthCheck(ctx); err != nil {
+			l.setRenewErr(fmt.Errorf("health check: %w", err))
+			return err
+		}
+		l.setRenewErr(nil)
+	}
+	return l.Renew(ctx)
+}
+
+func (l *Lease) setRenewErr(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.renewErr = indefinite(err)
+}
+
+// RenewErr returns why the lease is not being renewed, or nil. That is the error of the last
+// renewal, of the health check, or of a request that is being repeated. It is never Definite.
+func (l *Lease) RenewErr() error {
+	if failure := l.s.repeater.failure.Load(); failure != nil {
+		return indefinite(*failure)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.renewErr
+}
+
+// Ensure renews the lease unless it stays valid for at least d. Call it before a step that
+// takes that long. It fails as Renew does, and also if a renewed lease is shorter than d.
+func (l *Lease) Ensure(ctx context.Context, d time.Duration) error {
+	if left := l.Remaining(); left > 0 && left >= d {
+		return nil
+	}
+	err := l.Renew(ctx)
+	if left := l.Remaining(); err == nil && left < d {
+		return fmt.Errorf("lock %q: a renewed lease is valid for %s, not for %s", l.Name(), left, d)
+	}
+	return err
 }

@@ -1,196 +1,247 @@
 package lock
 
+// With Config.Fair, waiters take tickets as in Lamport's bakery algorithm.
+//
+// A ticket is a lease on a key of its own, numbered above all the tickets that its waiter has seen.
+// No two waiters write the same key, so none can lose a race to join, however distant it is. Each
+// waiter watches only the last ticket that is in its way.
+//
+// If A's ticket is stored before B calls, then every scan of B finds it, and B's ticket comes after
+// it. So B does not go for the lock until A's ticket is gone. Two waiters that arrive together may
+// both find that they are first. That does no harm, because the lock's record decides.
+
 import (
-	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
-// This file has the rules of the queue, as pure functions. They only decide when a client
-// writes the lease record, so a bug here can make the lock slow or unfair, but not unsafe.
-
-const (
-	// maxQueue bounds the size of the queue record and the rate of its heartbeats. Further
-	// clients poll until there is room.
-	maxQueue = 64
-	// maxWaiterTTL bounds the life of a ticket, however long a lease its client asks for.
-	maxWaiterTTL = 30 * time.Second
-	// takeRoundTrips is how many round trips a waiter is given to take an open lock.
-	takeRoundTrips = 8
-)
-
-// never is later than any time that matters.
-const never time.Duration = 1 << 62
-
-// queue is a decoded queue record. Like state, it is immutable.
-type queue struct {
-	tickets []ticket // in order of arrival
-	inbox   Revision // of the last inbox that was copied into the queue
-	unknown unknownFields
-}
-
-// ticket is a waiter's entry in the queue.
+// A ticket is a place in the queue. Its key ends in NUMBER-ID-MODE, so keys sort in the order of the queue.
 type ticket struct {
-	entry
+	*view
+	key    string
 	number uint64
-	// Once the lock is open to it, the waiter may need this long to notice that, and to take
-	// it. Together they are its turn.
-	notice, take time.Duration
-	stored       []byte        // its encoding, if it was decoded and has not changed since
-	movedAt      time.Duration // when this client first saw it in its current place; not stored
+	mode   Mode
 }
 
-func (t ticket) turn() time.Duration { return t.notice + t.take }
+func isTicket(key string) bool { return strings.HasPrefix(key, queuePrefix) }
 
-func indexOf(tickets []ticket, id string) int {
-	return slices.IndexFunc(tickets, func(t ticket) bool { return t.id == id })
-}
+// An entrance takes the lock's record with c, or lists a reader and its company in it.
+type entrance func(c claim, company []string) error
 
-// trimExpired returns tickets without the expired ones at the end, behind which nobody waits.
-func trimExpired(tickets []ticket, now time.Duration) []ticket {
-	for len(tickets) > 0 && tickets[len(tickets)-1].expired(now) {
-		tickets = tickets[:len(tickets)-1]
+// errOutrun means that other clients have written the lock's record first.
+var errOutrun = errors.New("other clients were faster")
+
+// inTurn calls enter when no ticket is in the way of the call.
+func (a *call) inTurn(ctx context.Context, enter entrance) error {
+	if !a.cfg.Fair {
+		return a.compete(ctx, enter)
 	}
-	return tickets
-}
-
-// waiting returns the tickets that have neither expired nor been served.
-func (q queue) waiting(served uint64, now time.Duration) []ticket {
-	return slices.DeleteFunc(slices.Clone(q.tickets), func(t ticket) bool { return t.number <= served || t.expired(now) })
-}
-
-// unserved is like waiting, but includes the tickets that have expired.
-func (q queue) unserved(served uint64) []ticket { return q.waiting(served, -never) }
-
-// with returns the waiting tickets of q, and then the given ones. A ticket that is there already
-// keeps its place even if it has expired, and its heartbeat if that is the later one.
-func (q queue) with(served uint64, now time.Duration, tickets ...ticket) queue {
-	last := served
-	for _, t := range q.tickets {
-		last = max(last, t.number)
+	v, queue, err := a.survey(ctx)
+	if err != nil {
+		return err
 	}
-	q.tickets = slices.DeleteFunc(q.unserved(served), func(t ticket) bool { return t.expired(now) && indexOf(tickets, t.id) < 0 })
-	for _, t := range tickets {
-		t.stored = nil
-		if i := indexOf(q.tickets, t.id); i >= 0 {
-			t.number, t.unknown = q.tickets[i].number, q.tickets[i].unknown
-			if t.seq >= q.tickets[i].seq {
-				q.tickets[i] = t
+	if other := a.inTheWay(queue); other != nil {
+		err = a.waitBehind(ctx, v, other.view)
+	} else if err = a.enterFirst(ctx, enter, v, queue, true); err == nil {
+		return nil
+	}
+	if err != nil && !errors.Is(err, errOutrun) {
+		return err
+	}
+	return a.waitInQueue(ctx, enter, queue)
+}
+
+// compete calls enter without regard to the queue. A call that keeps losing although the lock is open,
+// as one of many readers does, pauses for a random time that grows, so that the others can finish.
+func (a *call) compete(ctx context.Context, enter entrance) error {
+	const tries = 2 // the first conflict may only mean that the guess was old
+	guess := a.past.left
+	if a.o.deleteOnRelease && a.past.token == 0 {
+		guess = &view{}
+	}
+	for window := time.Duration(0); ; guess = nil {
+		written := 0
+		err := enter(claim{guess: guess, check: func(v *view) error {
+			if written++; !a.isOpen(v) {
+				written = 0
+			} else if written > tries {
+				return errOutrun
 			}
-		} else if len(q.tickets) < maxQueue {
-			// Whole queues may have come and gone since a distant client saw served, so a new one starts well above it.
-			last++
-			if len(q.tickets) == 0 {
-				last += uint64(millis(t.take))
-			}
-			t.number = last
-			q.tickets = append(q.tickets, t)
+			return a.check(ctx, v)
+		}}, nil)
+		if !errors.Is(err, errOutrun) {
+			return err
+		}
+		roundTrip, _ := a.c.link.lastAnswer()
+		window = min(max(2*window, 2*roundTrip, time.Microsecond), a.cfg.PollEvery)
+		if a.rt.Sleep(ctx, jitter(a.rt, window)) != nil {
+			return interrupted(ctx)
 		}
 	}
-	return q
 }
 
-// position is where a call stands, given the lease record and the queue. Its times assume that
-// neither record changes.
-type position struct {
-	ahead []ticket // the unserved tickets before its own, or all waiting ones if it has none
-	own   *ticket  // nil if it has no waiting ticket
-	held  bool     // the record has holders, which may have expired
-
-	openAt   time.Duration // the holders no longer exclude it
-	secondAt time.Duration // the turn of the first ticket ahead has passed
-	clearAt  time.Duration // the turns of all tickets ahead have passed
-	turnAt   time.Duration // it may take the lock
+// waitInQueue takes a ticket behind those of queue, and calls enter when it is the call's turn.
+func (a *call) waitInQueue(ctx context.Context, enter entrance, queue []ticket) error {
+	var last uint64
+	if len(queue) > 0 {
+		last = queue[len(queue)-1].number
+	}
+	key := fmt.Sprintf("%s%020d-%s-%s", a.dir(queuePrefix), last+1, a.id, a.o.mode)
+	own, _, err := a.createKey(ctx, key, a.cfg.pace())
+	if err != nil {
+		return err
+	}
+	for {
+		v, queue, err := a.survey(ctx)
+		if err != nil {
+			return err
+		}
+		place, _ := slices.BinarySearchFunc(queue, key, func(t ticket, key string) int { return strings.Compare(t.key, key) })
+		other := a.inTheWay(queue[:place])
+		if other == nil {
+			// A writer leaves the queue before it waits for readers. They may be behind it there.
+			defer a.giveBack(own)
+			return a.enterFirst(ctx, enter, v, queue, false)
+		}
+		if err := a.waitBehind(ctx, v, other.view); err != nil {
+			return err
+		}
+		if err := a.outlast(ctx, other); err != nil {
+			return err
+		}
+	}
 }
 
-// positionOf returns the position of the call with ticket t, which need not be in the queue. An
-// open lock is left to the successor, and then to each ticket ahead for its turn.
-func (r *rules) positionOf(v *view, q queue, t *ticket, now time.Duration) position {
-	p := position{openAt: r.excludedUntil(v.state, t.mode), held: len(v.holders) > 0}
-	// Clients see a ticket expire at different times. To agree on the turns of those behind it, all
-	// count it until a write has removed it, whether or not they have a ticket themselves.
-	turns := q.unserved(v.served)
-	if i := indexOf(turns, t.id); i >= 0 {
-		p.ahead, p.own = turns[:i], &turns[i]
-		turns = p.ahead
-	} else {
-		p.ahead, turns = q.waiting(v.served, now), trimExpired(turns, now)
+// enterFirst calls enter for a call that has no ticket in its way. A call without a ticket of its own
+// has only one chance, at the version v. It gets errOutrun if it would have to wait or to write again.
+func (a *call) enterFirst(ctx context.Context, enter entrance, v *view, queue []ticket, oneChance bool) error {
+	company, err := a.company(ctx, queue)
+	if err != nil {
+		return err
 	}
-	p.clearAt = p.openAt
-	if v.successor.owner != "" {
-		p.clearAt = max(p.openAt, v.movedAt) + v.successor.turn
-	}
-	p.secondAt = p.clearAt
-	if len(p.ahead) > 0 {
-		p.secondAt = r.turnEnd(v, p.ahead[0], max(p.clearAt, p.ahead[0].seenAt))
-	}
-	for _, other := range turns {
-		p.clearAt = r.turnEnd(v, other, max(p.clearAt, other.movedAt))
-	}
-	if len(p.ahead) > 0 && p.openAt > -never { // the waiters may all be too new to see the holders expire
-		p.secondAt = min(p.secondAt, p.openAt+p.ahead[0].turn())
-	}
-	p.turnAt = p.clearAt
-	if v.names(t) {
-		p.turnAt = p.openAt
-	}
-	return p
+	return enter(claim{guess: v, check: func(current *view) error {
+		err := a.check(ctx, current)
+		if err == nil && oneChance && (current != v || !a.isOpen(v)) {
+			return errOutrun
+		}
+		return err
+	}}, company)
 }
 
-// turnEnd returns when the turn of t has passed, if it begins no earlier than from.
-func (r *rules) turnEnd(v *view, t ticket, from time.Duration) time.Duration {
-	return max(from, v.movedAt, r.excludedUntil(v.state, t.mode)) + t.turn()
-}
-
-// names reports whether the holder has named the client of t as its successor.
-func (s state) names(t *ticket) bool {
-	return s.successor.owner == t.owner && t.mode == Exclusive
-}
-
-// served returns the served number of a write by which the call gets through. That removes its own
-// ticket from the queue and those ahead of it, unless one of them still has its turn to come, or the
-// lock has holders. A live waiter can then miss its turn: it may see them expire later, or lose its races
-// against their renewals.
-func (p position) served(before uint64, now time.Duration) uint64 {
-	switch {
-	case len(p.ahead) > 0 && (now < p.clearAt || p.held):
-		return before
-	case p.own != nil:
-		return p.own.number
-	case len(p.ahead) > 0:
-		return p.ahead[len(p.ahead)-1].number
+// company returns the ids of the other readers at the front of the queue. A reader lists them along
+// with itself, so that a distant reader need not win a race against near ones.
+//
+// A scan is not a snapshot, and may show a new reader but miss the writer just before it. A second
+// scan cannot miss that writer, so only readers that lead in both count.
+func (a *call) company(ctx context.Context, queue []ticket) ([]string, error) {
+	first := a.leadingReaders(queue)
+	if a.o.mode != Shared || len(first) == 0 {
+		return nil, nil
 	}
-	return before
+	queue, err := a.liveTickets(ctx)
+	return slices.DeleteFunc(a.leadingReaders(queue), func(id string) bool { return !slices.Contains(first, id) }), err
 }
 
-// abandoned reports whether all tickets ahead have expired, if the wall clocks can be trusted. A ticket
-// need not say when it was renewed, and then counts as alive.
-func (p position) abandoned(wall time.Time) bool {
-	return !slices.ContainsFunc(p.ahead, func(t ticket) bool {
-		return t.renewedMillis == 0 || wall.Before(time.UnixMilli(t.renewedMillis).Add(t.ttl))
-	})
-}
-
-// expiredAt returns when all tickets ahead have expired, or never if there are none.
-func (p position) expiredAt() time.Duration {
-	if len(p.ahead) == 0 {
-		return never
+func (a *call) leadingReaders(queue []ticket) (ids []string) {
+	for _, t := range queue {
+		if t.mode != Shared {
+			break
+		}
+		if t.Holder.ID != a.id {
+			ids = append(ids, t.Holder.ID)
+		}
 	}
-	return slices.MaxFunc(p.ahead, func(a, b ticket) int { return cmp.Compare(a.takeoverAt, b.takeoverAt) }).takeoverAt
+	return ids
 }
 
-// firstWriter returns the first ticket ahead that wants the lock to itself, or nil.
-func (p position) firstWriter() *ticket {
-	if i := slices.IndexFunc(p.ahead, func(t ticket) bool { return t.mode == Exclusive }); i >= 0 {
-		return &p.ahead[i]
+// inTheWay returns the last of the tickets that the call must wait for, or nil.
+func (a *call) inTheWay(ahead []ticket) *ticket {
+	for _, t := range slices.Backward(ahead) {
+		if a.o.mode != Shared || t.mode != Shared {
+			return &t
+		}
 	}
 	return nil
 }
 
-// slowestTake returns the longest time that a ticket ahead may need to take the lock.
-func (p position) slowestTake() (d time.Duration) {
-	for _, t := range p.ahead {
-		d = max(d, min(t.take, t.ttl))
+// outlast waits until another ticket is gone or has expired.
+func (a *call) outlast(ctx context.Context, other *ticket) error {
+	_, err := a.update(ctx, other.key, other.view, func(v *view) (*record, error) {
+		if a.isOpen(v) {
+			return nil, errUnchanged
+		}
+		if err := a.mayWait(); err != nil {
+			return nil, err
+		}
+		return nil, errWait
+	})
+	return err
+}
+
+// survey reads the lock's record and its queue in one round trip.
+func (a *call) survey(ctx context.Context) (v *view, queue []ticket, err error) {
+	err = parallel(a.rt, 2, func(i int) (err error) {
+		if i == 0 {
+			v, err = a.read(ctx, a.name)
+		} else {
+			queue, err = a.liveTickets(ctx)
+		}
+		return err
+	})
+	return v, queue, err
+}
+
+// liveTickets returns the queue after deleting its expired tickets. Such a ticket may have been renewed
+// since the scan, so it counts as gone only when a compare-and-swap has deleted it.
+func (a *call) liveTickets(ctx context.Context) ([]ticket, error) {
+	queue, err := a.tickets(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return d
+	var expired []*ticket
+	for i := range queue {
+		if a.isOpen(queue[i].view) {
+			expired = append(expired, &queue[i])
+		}
+	}
+	err = parallel(a.rt, len(expired), func(i int) (err error) {
+		t := expired[i]
+		t.view, err = a.update(ctx, t.key, t.view, func(v *view) (*record, error) {
+			if v.revision == "" || !a.isOpen(v) {
+				return nil, errUnchanged
+			}
+			return nil, nil
+		})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(queue, func(t ticket) bool { return t.Holder == nil }), nil
+}
+
+// tickets returns the stored tickets in the order of the queue.
+func (s *session) tickets(ctx context.Context) ([]ticket, error) {
+	dir := s.dir(queuePrefix)
+	found, err := s.repeater.scan(ctx, dir)
+	if err != nil {
+		return nil, fmt.Errorf("read the queue: %w", err)
+	}
+	queue := make([]ticket, 0, len(found))
+	for _, key := range slices.Sorted(maps.Keys(found)) {
+		t := ticket{key: key, mode: Mode(key[strings.LastIndex(key, "-")+1:])}
+		if _, err := fmt.Sscanf(strings.TrimPrefix(key, dir), "%20d-", &t.number); err != nil {
+			return nil, &FormatError{Name: key, Detail: "its key has no ticket number"}
+		}
+		if t.view, err = s.decode(key, found[key]); err != nil {
+			return nil, err
+		}
+		queue = append(queue, t)
+	}
+	return queue, nil
 }

@@ -46,10 +46,3 @@ func withTimeout(ctx context.Context, rt Runtime, d time.Duration, cause error) 
 		join()
 	}
 }
-
-// starter is an optional interface of a Runtime that saves starting idle tasks.
-type starter interface {
-	// GoWithin runs f concurrently, starting at most d from now. stop keeps it from starting,
-	// and reports whether it did so.
-	GoWithin(d time.Duration, f func()) (stop func() bool)
-}

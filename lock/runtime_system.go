@@ -47,16 +47,7 @@ func (SystemRuntime) Go(f func()) (join func()) {
 	return func() { <-done }
 }
 
-// GoWithin starts f after d or 250 ms, whichever is less, unless stop is called before. So
-// a briefly held lock starts no goroutine.
-func (SystemRuntime) GoWithin(d time.Duration, f func()) (stop func() bool) {
-	return time.AfterFunc(min(d, sleepSlice), f).Stop
-}
-
-// Uint64 implements Runtime with the operating system's random source. Clones of a
-// process draw different numbers because they share a kernel. Clones of a virtual
-// machine do if the hypervisor notifies the kernel of the cloning (VM Generation
-// ID, Linux 5.18 and later).
+// Uint64 implements Runtime with the operating system's random source.
 func (SystemRuntime) Uint64() uint64 {
 	var b [8]byte
 	_, _ = crand.Read(b[:]) // never fails (crypto/rand)

@@ -64,14 +64,14 @@ type Watcher interface {
 	// empty and the key does not exist. With after == "" it returns when the key
 	// exists. The result may be late or come from a cache.
 	//
-	// It must be a version that the store really held: a client whose write got no reply accepts
-	// its grant from it. A message may supply the result only if just the server and clients
-	// with write access to the record can send it. After any other message, such as a
-	// PostgreSQL notification, Wait must read the record.
+	// It must be a version that the store really held: a reader accepts its grant from it. A
+	// message may supply the result only if just the server and clients with write access to the
+	// record can send it. After any other message, such as a PostgreSQL notification, Wait must
+	// read the record.
 	Wait(ctx context.Context, key string, after Revision) (Record, error)
 }
 
-// Lister is implemented by a Store that can list its keys. Only Client.List needs it.
+// Lister is implemented by a Store that can list its keys. Client.List needs it.
 type Lister interface {
 	// List returns the keys that begin with prefix, each once, in any order. It
 	// includes every key that exists for the whole call; a key created or deleted
@@ -79,7 +79,7 @@ type Lister interface {
 	List(ctx context.Context, prefix string) ([]string, error)
 }
 
-// Scanner is implemented by a Store that can read a directory. Only Config.Fair needs it.
+// Scanner is implemented by a Store that can read a directory. Config.Fair needs it.
 //
 // The directory of a key is the part up to and including its last slash. A key without a
 // slash is in no directory.

@@ -1,0 +1,241 @@
+package lock
+
+// This file, core_table.go and core_record.go are the core: an exclusive lease on one key. All
+// safety rests on it, and it uses nothing of the package but Store, Runtime, Config and the errors.
+//
+// A key has a token and at most one holder. There are four rules.
+//
+//  1. Every write is a compare-and-swap, and the store never reuses a revision (table.write).
+//  2. A holder counts its lease from when it sent a write that the store has acknowledged
+//     (hold.confirm).
+//  3. Others may write the key only when it is open: it has no holder, or they have seen the same
+//     revision for a whole ttl (table.observe and table.vacated).
+//  4. A new holder adds 1 to the token (hold.acquire).
+//
+// These rules keep leases from overlapping. Suppose that A holds the key, and that B replaces
+// revision r, which names A:
+//
+//	A   sends r ----------------- ttl -----------------> lease ends
+//	B             first sees r ----------------- ttl -----------------> may replace r
+//
+// B cannot see r before A has sent it, so A's lease (rule 2) ends before B may write (rule 3). If A
+// renews in the meantime, the key has another revision, and B's write fails (rule 1). If B's write
+// comes first, A's renewal fails and gives A no time. The only other way for the key to open is that
+// A frees it, and A ends its lease before it does that.
+//
+// Each client measures a duration on its own clock, so clocks need not agree on the time. Nor need
+// reads be fresh: a client that acts on an old revision only loses its compare-and-swap.
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// A hold is one client's attempt to hold a key, and its lease once acquire has succeeded. From then
+// on it is safe for concurrent use. Its writes need no mutex, because rule 1 puts them in order.
+type hold struct {
+	t      *table
+	key    string
+	holder holder // as it is written to the record
+	// singleUse makes a release delete the key, instead of writing it without a holder.
+	singleUse bool
+
+	// While inDoubt is set, a write of acquire may have been applied without an acknowledgment,
+	// or may still be on its way. The latest such write replaces the revision base.
+	inDoubt bool
+	base    Revision
+
+	// ctx is canceled when the lease has ended. The cause is ErrReleased or a *LostError.
+	ctx context.Context
+	end context.CancelCauseFunc
+
+	mu      sync.Mutex
+	last    *view         // the latest acknowledged write, or nil
+	expires time.Duration // the end of the lease that it gives
+}
+
+// newHold returns a hold that has not been acquired yet. The id must be unique. The hold's context
+// has the values of ctx.
+func (t *table) newHold(ctx context.Context, key, id string, ttl time.Duration) *hold {
+	h := &hold{t: t, key: key, holder: holder{ID: id, Owner: t.cfg.Owner, TTLMillis: ttl.Milliseconds()}}
+	h.ctx, h.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	return h
+}
+
+// acquire waits until the key is open, and becomes its holder. If the reply is slow, the lease may
+// have ended already when acquire returns. After an error, the caller must call undo.
+func (h *hold) acquire(ctx context.Context, c claim) error {
+	firstWrite := false // no earlier write is in doubt
+	written, err := h.t.update(ctx, h.key, c.guess, func(v *view) (*record, error) {
+		if v.names(h.holder.ID) {
+			// An earlier write was applied, but not acknowledged. By rule 2 it gives no
+			// time, so the record is written again.
+			firstWrite = false
+			return v.clone(), nil
+		}
+		if v.revision != h.base {
+			h.inDoubt = false // by rule 1, an earlier write can no longer be applied
+		}
+		r, err := h.t.vacated(v, c)
+		if err != nil {
+			return nil, err
+		}
+		r.Token++ // rule 4
+		r.Holder = &h.holder
+		firstWrite = !h.inDoubt
+		h.inDoubt = true
+		h.base = v.revision
+		return r, nil
+	})
+	if err == nil {
+		h.inDoubt = false
+		h.confirm(written)
+	} else if firstWrite && errors.Is(err, errWriteRefused) {
+		h.inDoubt = false
+	}
+	return err
+}
+
+// confirm is rule 2: it makes the lease last for a ttl from when the acknowledged write v was sent.
+// The lease ends early by the drift, because this client's clock may run slow.
+//
+// A lease that has ended stays ended, because its holder may have been told so.
+func (h *hold) confirm(v *view) {
+	now := h.t.rt.Now()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.last != nil && (h.expire(now) || v.sentAt < h.last.sentAt) {
+		return
+	}
+	h.last = v
+	h.expires = v.sentAt + h.holder.ttl() - h.t.drift(h.holder.ttl())
+}
+
+// expire ends the lease if its time is over, and reports whether it has ended. h.mu must be held.
+func (h *hold) expire(now time.Duration) bool {
+	if now >= h.expires {
+		h.end(&LostError{Reason: LostExpired})
+	}
+	return h.ctx.Err() != nil
+}
+
+// remaining returns how long the lease lasts without a renewal. Once that is 0, it stays 0.
+func (h *hold) remaining() time.Duration {
+	now := h.t.rt.Now()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.expire(now) {
+		return 0
+	}
+	return h.expires - now
+}
+
+// latest returns the latest acknowledged write, or nil, and the end of the lease that it gives.
+func (h *hold) latest() (last *view, expires time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.last, h.expires
+}
+
+// renew extends the lease, and stores the changes that edit makes. It tries until the lease ends.
+func (h *hold) renew(ctx context.Context, edit func(*record)) error {
+	ctx, stop := withTimeout(ctx, h.t.rt, h.remaining(), nil)
+	defer stop()
+	last, _ := h.latest()
+	written, err := h.t.update(ctx, h.key, last, func(v *view) (*record, error) {
+		// A conflict alone does not mean that the lease is lost. The other write may have been
+		// this holder's own.
+		if !v.names(h.holder.ID) {
+			h.end(h.lossIn(v))
+		}
+		if h.remaining() == 0 {
+			return nil, context.Cause(h.ctx)
+		}
+		r := v.clone()
+		edit(r)
+		return r, nil
+	})
+	if err == nil {
+		h.confirm(written)
+	}
+	if h.remaining() == 0 {
+		return context.Cause(h.ctx)
+	}
+	return err
+}
+
+// stop ends the lease without a write.
+func (h *hold) stop() {
+	if h.remaining() > 0 {
+		h.end(ErrReleased)
+	}
+}
+
+// release ends the lease. Then it frees the key, and stores the changes that edit makes. It
+// returns a version without this holder. The error is a *LostError if another client has removed
+// the holder, and ErrUnconfirmed if it cannot tell who did.
+func (h *hold) release(ctx context.Context, edit func(*record)) (*view, error) {
+	h.stop()
+	last, expires := h.latest()
+	return h.t.update(ctx, h.key, last, func(v *view) (*record, error) {
+		// Tokens mean nothing for a key that is deleted, since they start again.
+		tokens := !h.singleUse
+		switch {
+		case v.names(h.holder.ID):
+			return h.freed(v, edit), nil
+		case v.Evicted == h.holder.ID, tokens && v.Token < last.Token:
+			return nil, h.lossIn(v)
+		case h.t.rt.Now() < expires, tokens && v.Token == last.Token && v.Holder == nil:
+			// Nobody else can have freed the key, so an unacknowledged write of this release did.
+			return nil, errUnchanged
+		}
+		return nil, ErrUnconfirmed
+	})
+}
+
+// undo makes sure that a failed acquire does not leave its client as the holder of the key.
+func (h *hold) undo(ctx context.Context) error {
+	if !h.inDoubt {
+		return nil
+	}
+	_, err := h.t.update(ctx, h.key, nil, func(v *view) (*record, error) {
+		switch {
+		case v.names(h.holder.ID):
+			return h.freed(v, noEdit), nil
+		case v.revision == h.base && !h.singleUse:
+			// The write may still be on its way, and a new revision makes it fail. Rule 3 is
+			// kept, because acquire has found this revision open. A single-use key cannot be
+			// protected in this way: once it is deleted, a late write can create it again.
+			return v.evict(), nil
+		}
+		return nil, errUnchanged
+	})
+	return err
+}
+
+// freed returns what replaces v, which names this holder, when it leaves. Nil deletes the key.
+func (h *hold) freed(v *view, edit func(*record)) *record {
+	if h.singleUse {
+		return nil
+	}
+	r := v.clone()
+	r.Holder = nil
+	edit(r)
+	return r
+}
+
+// lossIn returns what has become of the lease, given a version that no longer names its holder.
+func (h *hold) lossIn(v *view) *LostError {
+	last, _ := h.latest()
+	switch {
+	case v.revision != "" && v.Token < last.Token && !h.singleUse:
+		return &LostError{Reason: LostReset}
+	case v.Holder == nil && v.Token <= last.Token:
+		return &LostError{Reason: LostFreed}
+	}
+	return &LostError{Reason: LostTaken}
+}
+
+func noEdit(*record) {}

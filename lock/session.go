@@ -1,0 +1,145 @@
+package lock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// The keys of a lock, apart from its own, are in these directories.
+const (
+	queuePrefix   = "lockproof-queue/"
+	readersPrefix = "lockproof-readers/"
+)
+
+// IsAuxiliary reports whether a key of the store is the ticket of a waiter or the lease of a reader,
+// and so not the name of a lock.
+func IsAuxiliary(key string) bool {
+	return strings.HasPrefix(key, queuePrefix) || strings.HasPrefix(key, readersPrefix)
+}
+
+// A session is the access to one lock for one call of the Client, and for the lease that it returns.
+// It puts the core on top of a repeater, and gives it a way to wait.
+type session struct {
+	*table
+	c        *Client
+	name     string
+	repeater *repeater
+	began    time.Duration
+	deadline time.Duration // the end of the wait limit, or never
+}
+
+// newSession returns an error that matches ErrRefused if name cannot be that of a lock.
+func (c *Client) newSession(name string) (*session, error) {
+	if name == "" || IsAuxiliary(name) {
+		return nil, fmt.Errorf("%w: the name is empty, or begins with %q or %q", ErrRefused, queuePrefix, readersPrefix)
+	}
+	s := &session{c: c, name: name, began: c.rt.Now(), deadline: never}
+	s.repeater = &repeater{name: name, cfg: &c.cfg, link: &c.link}
+	s.table = &table{store: s.repeater, rt: c.rt, cfg: &c.cfg, seen: &c.seen, wait: s.awaitChange}
+	return s, nil
+}
+
+// dir returns the directory of the lock below queuePrefix or readersPrefix.
+func (s *session) dir(prefix string) string { return prefix + url.PathEscape(s.name) + "/" }
+
+// awaitChange is table.wait. It returns at the deadline too.
+func (s *session) awaitChange(ctx context.Context, key string, v *view) (*view, error) {
+	until := min(v.openAt, s.deadline)
+	if s.c.watcher != nil {
+		switch next, err := s.watch(ctx, key, v, until); {
+		case err == nil:
+			return next, nil
+		case !errors.Is(err, errWatchFailed):
+			return nil, err
+		}
+	}
+	// A short wait suggests a lock that changes hands quickly, so the first polls are quick too.
+	const quickest = 64 // times as often as PollEvery
+	now := s.rt.Now()
+	next := now + jitter(s.rt, min(s.cfg.PollEvery, max(s.cfg.PollEvery/quickest, (now-s.began)/2)))
+	roundTrip, _ := s.c.link.lastAnswer()
+	if lastChance := s.deadline - s.cfg.instant() - 2*roundTrip; now < lastChance {
+		next = min(next, lastChance)
+	}
+	if s.rt.Sleep(ctx, min(next, until)-now) != nil {
+		return nil, interrupted(ctx)
+	}
+	if until <= next {
+		return v, nil
+	}
+	return nil, nil
+}
+
+var errWatchFailed = errors.New("the watch failed, or lags behind")
+
+// watch returns the version that follows v, or v itself at the time until. It returns nil if the key
+// should be read.
+func (s *session) watch(ctx context.Context, key string, v *view, until time.Duration) (*view, error) {
+	// A watch can miss a change without noticing, so it is interrupted for a read now and then.
+	limited, stop := withTimeout(ctx, s.rt, min(until-s.rt.Now(), s.cfg.answerLimit()), nil)
+	defer stop()
+	stored, err := s.c.watcher.Wait(limited, key, v.revision)
+	switch {
+	case err == nil || errors.Is(err, ErrNotFound):
+	case limited.Err() == nil:
+		return nil, errWatchFailed
+	case s.rt.Now() >= until:
+		return v, nil
+	default:
+		return nil, nil
+	}
+	// A watch may also report an old version. So it is believed only about a renewal or a release
+	// by the holder of v. Anything else is read.
+	if r, err := decodeRecord(stored.Value); err == nil && r.Beat > v.Beat && (r.Holder == nil || r.names(v.Holder.ID)) {
+		return s.observe(key, &view{record: r, revision: stored.Revision}), nil
+	}
+	next, err := s.read(ctx, key)
+	if err == nil && next.revision == v.revision {
+		return nil, errWatchFailed
+	}
+	return next, err
+}
+
+// A heartbeat renews a lease in the background.
+type heartbeat struct {
+	stop    context.CancelFunc // lets a renewal in progress finish
+	running group
+}
+
+// keep calls renew every RenewEvery until the lease of h ends. If renew is nil, it calls h.renew.
+func (s *session) keep(h *hold, renew func(context.Context) error) *heartbeat {
+	if renew == nil {
+		renew = func(ctx context.Context) error { return h.renew(ctx, noEdit) }
+	}
+	ctx, stop := context.WithCancel(h.ctx)
+	b := &heartbeat{stop: stop}
+	b.running.add()
+	s.c.tasks.start(s.rt, func() {
+		defer b.running.done()
+		for h.remaining() > 0 {
+			last, _ := h.latest()
+			pause := last.sentAt + min(s.cfg.RenewEvery, h.holder.ttl()/3) - s.rt.Now()
+			if pause <= 0 && ctx.Err() == nil && renew(h.ctx) != nil {
+				pause = jitter(s.rt, s.cfg.repeatGap())
+			}
+			if s.rt.Sleep(ctx, pause) != nil {
+				return
+			}
+		}
+	})
+	return b
+}
+
+// finish stops the heartbeat and waits for it. A renewal in progress is not canceled, because the
+// next write would then conflict with it, and the lease might not last for both.
+func (b *heartbeat) finish(ctx context.Context, rt Runtime) error {
+	b.stop()
+	if !b.running.wait(ctx, rt, never) {
+		return interrupted(ctx)
+	}
+	return nil
+}
