@@ -159,7 +159,7 @@ func Run(ctx context.Context, store lock.Store, options Options) error {
 // Cases returns all cases, the most basic first, so that the first failure is the
 // most informative.
 func Cases() []Case {
-	return slices.Concat(basicCases, revisionCases, deleteCases, dataCases, contentionCases, contextCases, watchCases, listCases)
+	return slices.Concat(basicCases, revisionCases, deleteCases, dataCases, contentionCases, contextCases, watchCases, listCases, scanCases)
 }
 
 // errCaseTimeout is the context cause when a case times out.

@@ -3,6 +3,7 @@ package backendtest_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +30,7 @@ func caseNamed(t *testing.T, name string) backendtest.Case {
 func TestCasesCatchBugs(t *testing.T) {
 	stop := make(chan struct{})
 	defer close(stop)
-	for _, b := range bugs(stop) {
+	for _, b := range slices.Concat(bugs(stop), scanBugs) {
 		t.Run(b.name, func(t *testing.T) {
 			c := caseNamed(t, b.caughtBy)
 			store := b.open()
@@ -56,7 +57,7 @@ func TestCasesCatchBugs(t *testing.T) {
 // A case that no broken store fails may be vacuous.
 func TestEveryCaseHasABug(t *testing.T) {
 	targeted := map[string]bool{}
-	for _, b := range bugs(nil) {
+	for _, b := range slices.Concat(bugs(nil), scanBugs) {
 		targeted[b.caughtBy] = true
 	}
 	for _, also := range extraBugs {

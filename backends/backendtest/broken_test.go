@@ -20,8 +20,8 @@ type bug struct {
 	open     func() lock.Store
 }
 
-// bugs returns the broken stores other than extraBugs. Closing stop ends the
-// goroutines that they leak.
+// bugs returns the broken stores other than extraBugs and scanBugs. Closing stop
+// ends the goroutines that they leak.
 func bugs(stop <-chan struct{}) []bug {
 	return []bug{
 		{"update ignores the revision", "stale-revision-conflicts", func() lock.Store { return blindWrites{memory.New()} }},

@@ -26,6 +26,7 @@ var (
 	_ lock.Watcher = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 )
 
 // Store keeps records in a map. It is safe for concurrent use. Create one with
@@ -34,6 +35,7 @@ type Store struct {
 	mu      sync.Mutex
 	writes  uint64 // writes and deletes of all keys so far; the latest revision
 	records map[string]lock.Record
+	dirs    map[string]map[string]bool // the keys in each directory that has any
 	waiting map[string]*waiting
 }
 
@@ -45,7 +47,11 @@ type waiting struct {
 
 // New returns an empty store.
 func New() *Store {
-	return &Store{records: make(map[string]lock.Record), waiting: make(map[string]*waiting)}
+	return &Store{
+		records: make(map[string]lock.Record),
+		dirs:    make(map[string]map[string]bool),
+		waiting: make(map[string]*waiting),
+	}
 }
 
 // Capabilities declares every capability.
@@ -170,6 +176,26 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	return keys, nil
 }
 
+// Scan returns a snapshot of the records in dir, which must end in a slash.
+func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if err := check(ctx, dir); err != nil {
+		return nil, err
+	}
+	if dirOf(dir) != dir {
+		return nil, keyError(dir, fmt.Errorf("%w: a directory must end in a slash", lock.ErrRefused))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	records := make(map[string]lock.Record, len(s.dirs[dir]))
+	for key := range s.dirs[dir] {
+		records[key] = clone(s.records[key])
+	}
+	return records, nil
+}
+
+// CanScan returns nil.
+func (s *Store) CanScan() error { return nil }
+
 // getOrSubscribe returns the current record if its revision differs from after.
 // Otherwise it returns a channel that the next change of key closes; the caller
 // must receive from it or pass it to unsubscribe.
@@ -207,6 +233,11 @@ func (s *Store) put(key string, value []byte) lock.Revision {
 	s.writes++
 	revision := lock.Revision(strconv.FormatUint(s.writes, 10))
 	s.records[key] = lock.Record{Value: bytes.Clone(value), Revision: revision}
+	dir := dirOf(key)
+	if s.dirs[dir] == nil {
+		s.dirs[dir] = make(map[string]bool)
+	}
+	s.dirs[dir][key] = true
 	s.wake(key)
 	return revision
 }
@@ -215,6 +246,11 @@ func (s *Store) put(key string, value []byte) lock.Revision {
 func (s *Store) remove(key string) {
 	s.writes++
 	delete(s.records, key)
+	dir := dirOf(key)
+	delete(s.dirs[dir], key)
+	if len(s.dirs[dir]) == 0 {
+		delete(s.dirs, dir)
+	}
 	s.wake(key)
 }
 
@@ -236,6 +272,9 @@ func check(ctx context.Context, key string) error {
 	}
 	return nil
 }
+
+// dirOf returns key up to and including its last slash, or "" if it has none.
+func dirOf(key string) string { return key[:strings.LastIndexByte(key, '/')+1] }
 
 func conflict(current lock.Record) error {
 	return &lock.ConflictError{Current: clone(current), Known: true}

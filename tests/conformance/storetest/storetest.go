@@ -36,8 +36,24 @@ func Main(m *testing.M, stop func() error) {
 }
 
 // Contract runs every case of backendtest as a subtest. other is a second handle on
-// the same data, or nil.
+// the same data, or nil. The store must be able to scan, so that those cases cannot be
+// skipped unnoticed.
 func Contract(t *testing.T, store, other lock.Store) {
+	if err := lock.CanScan(store); err != nil {
+		t.Error("the store cannot scan:", err)
+	}
+	runCases(t, store, other)
+}
+
+// ContractWithoutScan is [Contract] for a store that must say that it cannot scan.
+func ContractWithoutScan(t *testing.T, store, other lock.Store) {
+	if lock.CanScan(store) == nil {
+		t.Error("the store claims that it can scan")
+	}
+	runCases(t, store, other)
+}
+
+func runCases(t *testing.T, store, other lock.Store) {
 	options := backendtest.Options{Other: other, Timeout: Timeout} // hundreds of fsyncs, on a disk that may be busy
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
