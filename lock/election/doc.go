@@ -25,8 +25,9 @@
 // than its lease. Only the fencing token protects the resource then: pass Term.Token
 // to it (see package fence).
 //
-// Candidates are in no order. They write nothing until they can lead, so an election needs
-// access to only one key. A leader can choose its successor among them (Term.Transfer).
+// Candidates are in no order, so a leader that resigns and campaigns again may well win again.
+// They write nothing until they can lead, and an election needs access to only one key. With
+// Config.Lock.Fair, each candidate of Run and Campaign keeps a ticket, and they lead in order.
 //
 // The package reads clocks, starts goroutines and waits only through lock.Runtime and
 // lock.Store, so it also runs in a simulator.

@@ -21,8 +21,9 @@ type Config struct {
 	// work. Grace and Lock.RenewEvery must together be less than the lease. Default: a
 	// fifth of Lock.TTL.
 	//
-	// A leader survives an outage of about 0.9 Lock.TTL less Grace and Lock.RenewEvery:
-	// with the defaults, half of Lock.TTL.
+	// A renewal without an answer is sent again at each fifth of Lock.TTL. A leader survives an
+	// outage if a copy gets through before Grace begins: with the defaults, and near the
+	// store, an outage of half of Lock.TTL.
 	Grace time.Duration
 	// HealthCheck, if not nil, is called before each renewal, and should fail if the leader's
 	// work makes no progress. While it fails or blocks the lease is not renewed, so the term
@@ -40,7 +41,8 @@ type Config struct {
 func (cfg Config) WithDefaults() Config {
 	ttl := cfg.Lock.WithDefaults().TTL
 	cfg.Lock.RenewEvery = cmp.Or(cfg.Lock.RenewEvery, ttl/6)
-	cfg.Lock, cfg.Grace = cfg.Lock.WithDefaults(), cmp.Or(cfg.Grace, ttl/5)
+	cfg.Lock = cfg.Lock.WithDefaults()
+	cfg.Grace = cmp.Or(cfg.Grace, ttl/5)
 	return cfg
 }
 
@@ -54,7 +56,7 @@ func (cfg *Config) lease() time.Duration {
 type Election struct {
 	name   string
 	rt     lock.Runtime
-	store  lock.Store
+	store  guardedStore
 	cfg    Config
 	client *lock.Client
 
@@ -70,7 +72,7 @@ func New(store lock.Store, name string, cfg Config) (*Election, error) {
 		return nil, errors.New("election: New needs a Store and a name")
 	}
 	cfg = cfg.WithDefaults()
-	client, err := lock.New(store, cfg.Lock)
+	client, err := lock.New(guardedStore{store}, cfg.Lock)
 	if err != nil {
 		return nil, fmt.Errorf("election %q: %w", name, err)
 	}
@@ -78,7 +80,7 @@ func New(store lock.Store, name string, cfg Config) (*Election, error) {
 		return nil, fmt.Errorf("election %q: Grace %s and RenewEvery %s must together be less than TTL %s minus a clock drift of %s",
 			name, cfg.Grace, cfg.Lock.RenewEvery, cfg.Lock.TTL, cfg.Lock.TTL-cfg.lease())
 	}
-	return &Election{name: name, rt: cfg.Lock.Runtime, store: store, cfg: cfg, client: client}, nil
+	return &Election{name: name, rt: cfg.Lock.Runtime, store: guardedStore{store}, cfg: cfg, client: client}, nil
 }
 
 // Campaign blocks until this process is the leader, or ctx is done. Its errors are
@@ -97,7 +99,7 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 // releases the lease and campaigns again.
 func (e *Election) acquire(ctx context.Context) (*lock.Lease, error) {
 	for {
-		lease, err := e.client.Acquire(ctx, e.name, lock.WithoutQueue(), lock.WithGrace(e.cfg.Grace), lock.WithHealthCheck(e.cfg.HealthCheck))
+		lease, err := e.client.Acquire(ctx, e.name, lock.WithHealthCheck(e.cfg.HealthCheck))
 		if err != nil {
 			return nil, err
 		}

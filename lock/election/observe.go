@@ -39,7 +39,7 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 		var last uint64
 		var seen lock.Revision
 		for first := true; ctx.Err() == nil; first = false {
-			info, err := e.client.Inspect(ctx, e.name, lock.WithoutQueue())
+			info, err := e.client.Inspect(ctx, e.name)
 			switch {
 			case errors.Is(err, lock.ErrRefused):
 				yield(Leader{}, fmt.Errorf("election: %w", err))
@@ -73,16 +73,15 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 // one that was read: a watch may lag behind, and would otherwise report the same old
 // revision again and again. It fails if ctx is done or the Runtime has stopped.
 func (e *Election) awaitChange(ctx context.Context, seen lock.Revision, token uint64) (lock.Revision, error) {
-	store, watches := e.store.(lock.Watcher)
-	if !watches || !lock.CapabilitiesOf(e.store).Watch {
+	if !e.store.Capabilities().Watch {
 		return seen, e.rt.Sleep(ctx, e.pollInterval())
 	}
 	began := e.rt.Now()
 	limited, stop := e.withTimeout(ctx, e.cfg.Lock.TTL)
-	rec, err := store.Wait(limited, e.name, seen)
+	rec, err := e.store.Wait(limited, e.name, seen)
 	for err == nil && hasToken(rec, token) { // a heartbeat
 		seen = rec.Revision
-		rec, err = store.Wait(limited, e.name, seen)
+		rec, err = e.store.Wait(limited, e.name, seen)
 	}
 	stop()
 	switch {

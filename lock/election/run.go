@@ -145,7 +145,7 @@ func (e *Election) stepDown(ctx context.Context, t *Term) error {
 	leave := !e.cfg.ReleaseOnCancel && !resigned
 	timeout := min(e.cfg.Grace, t.lease.Remaining())
 	if leave || timeout == 0 {
-		_, _ = t.lease.Abandon(ctx) // fails only if the lease has ended
+		leaveToExpire(ctx, t.lease)
 		t.join()
 		if leave {
 			return lost

@@ -113,21 +113,6 @@ func (t *Term) Resign(ctx context.Context) error {
 	return t.release(ctx)
 }
 
-// Transfer resigns in favor of the candidate with the given identity, which becomes
-// the next leader ahead of other candidates. It first checks, while this process
-// keeps leading, that the candidate is waiting; if not, the error matches
-// lock.ErrNotWaiting. That check needs the lock's queue, and is skipped if the store forbids
-// its key. After any error this process remains the leader unless the term's context has
-// ended. Otherwise Transfer behaves like Resign.
-//
-// If the candidate has withdrawn or died by then, another one leads after about a Lock.PollEvery.
-func (t *Term) Transfer(ctx context.Context, identity string) error {
-	if err := t.lease.NameSuccessor(ctx, identity); err != nil {
-		return fmt.Errorf("transfer leadership: %w", err)
-	}
-	return t.Resign(ctx)
-}
-
 func (t *Term) release(ctx context.Context) error {
 	err := t.lease.Release(ctx)
 	t.join()
