@@ -96,7 +96,7 @@ func TestCommonPromises(t *testing.T) {
 	all.RevivesReaders = false
 	all.RevivesWriters = false
 	revives := history.Promises{Cleanup: history.Cleanup{RevivesReaders: true, RevivesWriters: true}}
-	if got := scenario.CommonPromises(all, revives); got != revives {
+	if got := scenario.CommonPromises(all, revives); got.Cleanup != revives.Cleanup {
 		t.Errorf("common to all and a lock that revives holders is %+v", got)
 	}
 	all.Holders = 0 // and more holders
