@@ -187,7 +187,12 @@ func (l *Lease) Renew(ctx context.Context) error {
 	if hooks.RenewStart != nil {
 		hooks.RenewStart(l)
 	}
-	err, dataErr := l.withContent(ctx, func(edit func(*record)) error { return l.h.renew(ctx, edit) })
+	err, dataErr := l.withContent(ctx, func(edit func(*record)) error {
+		if l.o.mode == Shared {
+			return l.s.renewReader(ctx, l.h, l.token)
+		}
+		return l.h.renew(ctx, edit)
+	})
 	if ended := l.noteEnd(); ended != nil {
 		err = ended
 	} else {

@@ -148,6 +148,28 @@ func (a *call) enterAsReader(ctx context.Context) (*hold, grant, error) {
 	return h, grant{listed.ReadToken, contentOf(&listed.record)}, beat.finish(ctx, a.rt)
 }
 
+// renewReader renews a reader's key, and meanwhile reads whether the lock's record still lists it.
+// By the rules it always does. But if the record was deleted or restored from a backup, no writer
+// knows of this reader, and nothing else would ever end its lease.
+func (s *session) renewReader(ctx context.Context, h *hold, token uint64) error {
+	return parallel(s.rt, 2, func(i int) error {
+		if i == 0 {
+			return h.renew(ctx, noEdit)
+		}
+		ctx, stop := withTimeout(ctx, s.rt, h.remaining(), errUnanswered)
+		defer stop()
+		switch v, err := s.read(ctx, s.name); {
+		case err != nil || slices.Contains(v.Readers, h.holder.ID):
+			return err
+		case v.Token < token:
+			h.end(&LostError{Reason: LostReset})
+		default:
+			h.end(&LostError{Reason: LostTaken})
+		}
+		return nil
+	})
+}
+
 func (s *session) readerKey(id string) string { return s.dir(readersPrefix) + id }
 
 // evict waits until the lease of a reader has ended, and makes sure of that by a write. It calls live
