@@ -42,7 +42,6 @@ linters:
     errcheck:
       exclude-functions:
         - (*bufio.Writer).Write # its error stays, and Flush returns it
-        - (*github.com/lockproof/lockproof/lock.Lease).lose # returns the loss only for callers that pass it on
     errorlint:
       errorf: false # a cause is left unwrapped where it must not make an error look definite
     nolintlint:

@@ -126,7 +126,7 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 	if prefix != "" {
 		prefixes = append(prefixes, queuePrefix+url.PathEscape(prefix), readersPrefix+url.PathEscape(prefix))
 	}
-	names := map[string]bool{}
+	found := map[string]bool{}
 	for _, p := range prefixes {
 		keys, err := lister.List(ctx, p)
 		if err != nil {
@@ -137,11 +137,11 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 				name, _ = url.PathUnescape(strings.Split(name, "/")[1])
 			}
 			if name != "" && strings.HasPrefix(name, prefix) {
-				names[name] = true
+				found[name] = true
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(names)), nil
+	return slices.Sorted(maps.Keys(found)), nil
 }
 
 // ForceRelease removes the holders in info, a result of Inspect, without waiting for their leases to
@@ -225,7 +225,7 @@ func (s *session) auxiliaryKeys(ctx context.Context) (all []string, _ error) {
 		if CanScan(store) == nil {
 			var found map[string]Record
 			found, err = s.repeater.scan(ctx, dir)
-			keys = slices.Collect(maps.Keys(found))
+			keys = slices.Sorted(maps.Keys(found))
 		} else if lister, ok := store.(Lister); ok {
 			keys, err = lister.List(ctx, dir)
 		}

@@ -67,10 +67,13 @@ func (a *call) compete(ctx context.Context, enter entrance) error {
 	for window := time.Duration(0); ; guess = nil {
 		written := 0
 		err := enter(claim{guess: guess, check: func(v *view) error {
-			if written++; !a.isOpen(v) {
+			switch {
+			case !a.isOpen(v):
 				written = 0
-			} else if written > tries {
+			case written == tries:
 				return errOutrun
+			default:
+				written++
 			}
 			return a.check(ctx, v)
 		}}, nil)

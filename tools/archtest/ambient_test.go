@@ -89,6 +89,8 @@ var packageVariables = map[string]string{
 	"sim.ended":         "a cancelled context never changes",
 	"fault.table":       "what each kind of fault is; never written",
 	"lock.processStart": "anchors the monotonic clock, once",
+	"lock.knownFields":  "a table that is never written",
+	"lock.outcomes":     "a table that is never written",
 	"sim.effects":       "a table that is never written",
 	"sim.eventNames":    "a table that is never written",
 	"sim.opNames":       "a table that is never written",

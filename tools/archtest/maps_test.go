@@ -8,9 +8,7 @@ import (
 
 // mapRanges lists the functions that may range over a map, with the reason that its order
 // does not matter.
-var mapRanges = map[string]string{
-	"lock/local.go remember": "evicts at random, beyond more locks than a scenario can have",
-}
+var mapRanges = map[string]string{}
 
 // mapNames returns the names of fields, variables and parameters declared with a map type.
 // It ignores scopes; list a false positive in mapRanges.

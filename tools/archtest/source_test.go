@@ -90,7 +90,7 @@ func load(t *testing.T) []*source {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.ContainsFunc(files, func(s *source) bool { return s.path == "lock/rules.go" }) {
+	if !slices.ContainsFunc(files, func(s *source) bool { return s.path == "lock/core.go" }) {
 		t.Fatal("this is not the root of the tree")
 	}
 	return files
