@@ -52,26 +52,17 @@ func combine(name, summary string, f features) subjects.Subject {
 type features uint32
 
 const (
-	shorterTTL      features = 1 << iota // WithTTL, far below Config.TTL
-	longerTTL                            // WithTTL, far above Config.TTL
-	withOwner                            // WithOwner
-	lockDelay                            // Config.LockDelay
+	fair            features = 1 << iota // Config.Fair
 	wallClock                            // Config.MaxClockSkew
-	minHold                              // WithMinHold
 	warning                              // WithWarning
 	deleteOnRelease                      // WithDeleteOnRelease
 	largeData                            // data and attributes up to and beyond the store's limit
 	permits                              // each lock is a semaphore: AcquireAny
-	acquireAll                           // AcquireAll of the lock and an auxiliary one
 	scopedDo                             // Do and TryDo
-	syncLocker                           // Client.Locker
 	electionRun                          // Election.Run, with and without ReleaseOnCancel
 	campaign                             // Election.Campaign
-	downgrade                            // Lease.Downgrade
-	adopt                                // Abandon, and two concurrent calls of Adopt
 	forceRelease                         // ForceRelease of a live holder, in place of its Release
-	successor                            // NameSuccessor and Term.Transfer
-	useAfterRelease                      // Renew, Abandon and others on a released lease
+	useAfterRelease                      // Renew and Ensure on a released lease
 	tryOnly                              // some clients never wait
 	nobodyWaits                          // no client waits
 	shortLived                           // a new Client for each call
@@ -84,8 +75,7 @@ const (
 
 // featureNames has the name of each feature that is drawn, in the order of their bits.
 var featureNames = []string{
-	"shorter-ttl", "longer-ttl", "owner", "lock-delay", "wall-clock", "min-hold", "warning", "delete-on-release", "large-data",
-	"permits", "acquire-all", "do", "locker", "election-run", "campaign", "downgrade", "adopt", "force-release", "successor",
+	"fair", "wall-clock", "warning", "delete-on-release", "large-data", "permits", "do", "election-run", "campaign", "force-release",
 	"use-after-release", "try-only", "nobody-waits", "short-lived", "canceled-context", "exit-after-close", "blocking-hooks", "panics",
 }
 
@@ -103,6 +93,9 @@ func drawFeatures(choose func(n uint64) uint64) []string {
 			f |= one
 		}
 	}
+	if choose(2) == 0 { // the queue is a large part of the lock
+		f |= fair
+	}
 	var names []string
 	for i, name := range featureNames {
 		if f.consistent().has(1 << i) {
@@ -115,13 +108,10 @@ func drawFeatures(choose func(n uint64) uint64) []string {
 // consistent returns f without the features that others leave no room for.
 func (f features) consistent() features {
 	if f.has(permits) { // only AcquireAny waits for all permits, and they have no common data
-		f &^= acquireAll | scopedDo | syncLocker | electionRun | campaign | downgrade | largeData
+		f &^= scopedDo | electionRun | campaign | largeData
 	}
 	if f.has(deleteOnRelease) {
 		f &^= largeData
-	}
-	if f.has(shorterTTL) {
-		f &^= longerTTL
 	}
 	return f
 }
@@ -139,69 +129,52 @@ func parseFeatures(names []string) (f features, err error) {
 
 // Durations of the combined subject, as fractions of the ttl.
 const (
-	delayFraction = 4  // LockDelay; the lease is shorter by as much
-	holdFraction  = 2  // the longest WithMinHold
 	blockFraction = 8  // the longest that a hook or callback blocks
 	skewFraction  = 10 // MaxClockSkew
-	// ttlFactor is the ratio of Config.TTL and WithTTL.
-	ttlFactor = 8
 )
 
-// leaseSettings returns the settings of a lease. With its delay, it blocks the lock for s.TTL.
-func (f features) leaseSettings(s subjects.Settings) (_ subjects.Settings, delay time.Duration) {
-	if f.has(lockDelay) {
-		delay = (s.TTL / delayFraction).Truncate(time.Millisecond)
-		s.TTL -= delay
-		s.RenewEvery, s.RequestTimeout = min(s.RenewEvery, s.TTL/3), min(s.RequestTimeout, s.TTL)
-	}
-	return s, delay
-}
+// moment returns a time that is much shorter than any timeout of the lock.
+func moment(s subjects.Settings) time.Duration { return s.RequestTimeout / 8 }
 
 // promises returns those of the reference lock, less what the features cost.
 func (f features) promises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
-	if f.has(permits) {
+	switch {
+	case f.has(permits):
 		p = semaphorePromises(s)
+	case f.has(fair):
+		p = fairPromises(s)
 	}
-	lease, _ := f.leaseSettings(s)
-	own := referencePromises(lease)
-	p.ShortestHold = own.ShortestHold
-	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = own.MaxRoundTrip, own.MaxQuietRoundTrip, own.MaxOutage
 	// expose needs a gap between renewals.
-	p.MaxQuietRoundTrip = min(p.MaxQuietRoundTrip, lease.RenewEvery*3/4)
+	p.MaxQuietRoundTrip = min(p.MaxQuietRoundTrip, s.RenewEvery*3/4)
 	if f.has(electionRun | campaign) { // a leader needs Grace, and here renews only as often as a lock
-		p.MaxRoundTrip, p.MaxQuietRoundTrip = p.MaxRoundTrip/2, 0
-	}
-	if f.has(permits | acquireAll) {
-		p.MaxQuietRoundTrip = 0 // as for Semaphore and Several
-	}
-	if f.has(longerTTL) { // calls without WithTTL have the timeout of the short Config.TTL
-		p.MaxRoundTrip, p.MaxQuietRoundTrip = p.MaxRoundTrip/ttlFactor, p.MaxQuietRoundTrip/ttlFactor
-	}
-	// extend raises a limit if the run has one of the features.
-	extend := func(some features, limit *time.Duration, by time.Duration) {
-		if f.has(some) && *limit > 0 {
-			*limit += by
-		}
+		p.MaxRoundTrip /= 2
+		p.MaxQuietRoundTrip = 0
 	}
 	if f.has(deleteOnRelease) {
-		p.Tokens, p.Exact = false, false
-		extend(deleteOnRelease, &p.HandOff, s.TTL) // see combined.mayReturn
+		p.Tokens = false
+		p.Exact = false
+		p.RevivesWriters = true
 	}
-	// ForceRelease and Run do not tell whether the lease was still held. Nor can a call that has no
-	// WithDeleteOnRelease, while others use it.
-	if f.has(forceRelease|electionRun) || f.has(deleteOnRelease) && f.has(syncLocker|campaign) {
+	// ForceRelease and Run do not tell whether the lease was still held. Nor can a campaign, which has
+	// no WithDeleteOnRelease, while others use it.
+	if f.has(forceRelease|electionRun) || f.has(deleteOnRelease) && f.has(campaign) {
 		p.Release = history.ReleaseProvesGone
 	}
-	// A waiter is passed on purpose, or queues twice, or its process has more than one local queue.
-	if f.has(successor | acquireAll | panics | electionRun | campaign | syncLocker) {
-		p.FairAfter, p.WaitGrants, p.WaitRoundTrips = 0, 0, 0
+	if f.has(panics | electionRun | campaign) { // one acquire of the history may take several tickets in turn
+		p.Fairness = history.Fairness{Reserves: true}
 	}
-	extend(acquireAll, &p.HandOff, p.HandOff)
-	extend(acquireAll|adopt|forceRelease|electionRun, &p.CallLimit, 2*p.CallLimit) // several steps, each with its own limit
-	extend(minHold, &p.CallLimit, s.TTL/holdFraction)
-	for _, limit := range []*time.Duration{&p.CallLimit, &p.RenewEvery, &p.HandOff, &p.FairAfter} {
-		extend(blockingHooks, limit, 3*s.TTL/blockFraction) // up to three hooks in a row
+	if f.has(forceRelease | electionRun) { // several steps, each with its own limit
+		p.CallLimit *= 3
+	}
+	if f.has(blockingHooks) {
+		p.TryRoundTrips = 0
+		for _, limit := range []*time.Duration{&p.CallLimit, &p.RenewEvery, &p.HandOff} {
+			if *limit > 0 {
+				*limit += 3 * s.TTL / blockFraction // up to three hooks in a row
+			}
+		}
+		p.Fairness = history.Fairness{Reserves: true} // Hooks.Waiting comes before the ticket
 	}
 	return p
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
@@ -15,7 +13,7 @@ import (
 )
 
 // errRetry is the error of an acquire that got the lock and lost it before it could return.
-var errRetry = errors.New("the lease was lost while it was handed over")
+var errRetry = errors.New("the lease was lost before the call returned")
 
 // Acquire implements Locker.
 func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
@@ -27,7 +25,7 @@ func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options)
 		defer func() { c.noRetry-- }()
 	}
 	for retry := false; ; retry = true {
-		l, err := c.acquire(context.WithValue(ctx, grantKey{}, new(*lock.Lease)), name, o)
+		l, err := c.acquire(withNotes(ctx), name, o)
 		var held *lock.HeldError
 		switch {
 		case err == nil:
@@ -73,30 +71,16 @@ func (c *combined) acquire(ctx context.Context, name string, o subjects.Options)
 	return l, err
 }
 
-func (c *combined) acquireWith(ctx context.Context, k *client, name string, o subjects.Options) (l *combinedLease, err error) {
-	opts, keepUntil := c.options(k, o), c.Node.Local()
-	if !o.NoRenewal && c.sometimes(minHold, 2) {
-		d := c.upTo(c.Settings.TTL / holdFraction)
-		opts, keepUntil = append(opts, lock.WithMinHold(d)), keepUntil+d
-	}
+func (c *combined) acquireWith(ctx context.Context, k *client, name string, o subjects.Options) (*combinedLease, error) {
+	opts := c.options(o)
 	if c.sometimes(scopedDo, 3) {
 		return c.do(ctx, k, name, o.Try, opts)
 	}
-	l = &combinedLease{c: c, client: k, keepUntil: keepUntil}
-	if o.Try && c.has(permits|acquireAll) {
-		opts = append(opts, lock.WithWaitLimit(0))
-	}
-	err = recovered(func() (err error) {
+	l := &combinedLease{c: c, client: k}
+	return l, recovered(func() (err error) {
 		switch {
 		case c.has(permits):
-			l.l, err = k.AcquireAny(ctx, lockNames(name, semaphoreHolders), opts...)
-		case o.WaitLimit == 0 && c.sometimes(acquireAll, 2): // with a limit, the error would have to name the holder
-			var both []*lock.Lease
-			if both, err = k.AcquireAll(ctx, []string{name, "aux-" + name + "-"}, opts...); err == nil {
-				l.l, l.auxiliary = both[0], both[1]
-				c.checkHeld(l.auxiliary, "AcquireAll returned")
-				c.awaitEarlierRounds(ctx, k, l.l)
-			}
+			l.l, err = acquireAny(ctx, k.Client, lockNames(name, semaphoreHolders), o.Try, opts)
 		case o.Try:
 			l.l, err = k.TryAcquire(ctx, name, opts...)
 		default:
@@ -104,28 +88,6 @@ func (c *combined) acquireWith(ctx context.Context, k *client, name string, o su
 		}
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	if l.auxiliary == nil && !o.Shared && c.sometimes(adopt, 4) {
-		if l, err = l.handOver(ctx); err != nil {
-			return nil, fmt.Errorf("%w: %s", errRetry, err.Error())
-		}
-	}
-	return l, nil
-}
-
-// awaitEarlierRounds waits for the expiry of a reader that AcquireAll failed to release before it
-// started over and got l. The history has one grant for the call, which must outlast that reader.
-func (c *combined) awaitEarlierRounds(ctx context.Context, k *client, l *lock.Lease) {
-	for _, id := range slices.Sorted(maps.Keys(k.granted)) {
-		other := k.granted[id]
-		if other == nil || other == l || other.Name() != l.Name() || other.Context().Value(grantKey{}) != ctx.Value(grantKey{}) {
-			continue
-		}
-		for c.stored(other) && l.Valid() && c.Runtime.Sleep(ctx, c.Settings.PollEvery) == nil {
-		}
-	}
 }
 
 // retire closes a client that was opened for one call.
@@ -135,16 +97,10 @@ func (c *combined) retire(k *client) {
 	}
 }
 
-// options returns the options for one call of k.
-func (c *combined) options(k *client, o subjects.Options) []lock.Option {
+// options returns the options for one call.
+func (c *combined) options(o subjects.Options) []lock.Option {
 	opts, ttl := options(o), c.Settings.TTL
-	if k.cfg.TTL != ttl {
-		opts = append(opts, lock.WithTTL(ttl))
-	}
-	if c.sometimes(withOwner, 2) {
-		opts = append(opts, lock.WithOwner(k.cfg.Owner+"/job"))
-	}
-	if c.has(deleteOnRelease) {
+	if c.has(deleteOnRelease) && !o.Shared {
 		opts = append(opts, lock.WithDeleteOnRelease())
 	}
 	if c.sometimes(warning, 2) {
@@ -198,7 +154,7 @@ func (b *callback) hold(l *lock.Lease) {
 	}
 	if s := b.c.Settings; b.c.closed() && !l.Valid() { // nor would it show the one during Close
 		drift := s.TTL / 1_000_000 * time.Duration(s.MaxClockDriftPPM)
-		_ = b.c.Runtime.Sleep(context.Background(), l.ValidUntil()+b.c.delay+4*drift-b.c.Node.Local())
+		_ = b.c.Runtime.Sleep(context.Background(), l.ValidUntil()+4*drift-b.c.Node.Local())
 	}
 }
 
@@ -243,7 +199,7 @@ func (c *combined) do(ctx context.Context, k *client, name string, try bool, opt
 			b.hold(l)
 			if c.closed() {
 				c.await(ctx)
-				_ = c.Runtime.Sleep(context.Background(), c.upTo(k.cfg.RequestTimeout/ttlFactor)) // the work takes a while to stop
+				_ = c.Runtime.Sleep(context.Background(), c.upTo(moment(c.Settings))) // the work takes a while to stop
 			}
 			c.checkKept(l, "while the function of Do was running")
 			if c.sometimes(panics, 8) {
@@ -255,7 +211,7 @@ func (c *combined) do(ctx context.Context, k *client, name string, try bool, opt
 	if err != nil {
 		return nil, err
 	}
-	return &combinedLease{c: c, client: k, refLease: refLease{b.lease}, end: func(ctx context.Context, _ string) error {
+	return &combinedLease{c: c, client: k, refLease: refLease{b.lease}, end: func(ctx context.Context) error {
 		b.leave()
 		if ctx.Err() != nil {
 			b.cancel()
@@ -269,15 +225,7 @@ func (c *combined) do(ctx context.Context, k *client, name string, try bool, opt
 }
 
 // leaseOf returns the lease of an election's term.
-func leaseOf(t *election.Term) *lock.Lease { return *t.Context().Value(grantKey{}).(**lock.Lease) }
-
-// resign ends a term, in favor of next if that is not empty.
-func resign(ctx context.Context, t *election.Term, next string) error {
-	if next != "" {
-		_ = t.Transfer(ctx, next) // Resign returns the result of the release again
-	}
-	return t.Resign(ctx)
-}
+func leaseOf(t *election.Term) *lock.Lease { return notesOf(t.Context()).lease }
 
 // campaign acquires the lock with Election.Campaign.
 func (c *combined) campaign(ctx context.Context, name string) (*combinedLease, error) {
@@ -289,9 +237,7 @@ func (c *combined) campaign(ctx context.Context, name string) (*combinedLease, e
 	if err != nil {
 		return nil, errors.New(err.Error()) // it may have released a lease that was too short
 	}
-	return &combinedLease{c: c, client: k, refLease: refLease{leaseOf(term)}, end: func(ctx context.Context, next string) error {
-		return resign(ctx, term, next)
-	}}, nil
+	return &combinedLease{c: c, client: k, refLease: refLease{leaseOf(term)}, end: term.Resign}, nil
 }
 
 // run acquires the lock with Election.Run. Its callback ignores the end of the term and returns only
@@ -312,7 +258,7 @@ func (c *combined) run(ctx context.Context, name string) (*combinedLease, error)
 				c.block()
 				c.checkKept(b.lease, "while OnStartedLeading was running")
 				if !k.releaseOnCancel && !b.resigned {
-					k.granted[b.lease.Handle().ID] = nil
+					k.granted[entryOf(b.lease).id] = nil
 				}
 			},
 			OnStoppedLeading: c.block,
@@ -321,10 +267,10 @@ func (c *combined) run(ctx context.Context, name string) (*combinedLease, error)
 	if err != nil {
 		return nil, errors.New(err.Error()) // as for Campaign
 	}
-	return &combinedLease{c: c, client: k, refLease: refLease{b.lease}, end: func(ctx context.Context, next string) error {
+	return &combinedLease{c: c, client: k, refLease: refLease{b.lease}, end: func(ctx context.Context) error {
 		b.resigned = b.ctx.Err() == nil && c.oneIn(2)
 		if b.resigned {
-			_ = resign(ctx, term, next)
+			_ = term.Resign(ctx)
 		}
 		b.cancel()
 		b.leave()
@@ -339,46 +285,4 @@ func (c *combined) run(ctx context.Context, name string) (*combinedLease, error)
 		c.checkKept(b.lease, "within Grace after Run was canceled, without ReleaseOnCancel")
 		return errors.New("left to expire")
 	}}, nil
-}
-
-// sharedLocker is the sync.Locker that the goroutines of a process share.
-type sharedLocker struct {
-	sync.Locker
-	lease  *lock.Lease // the last one granted
-	inside int
-}
-
-// Do implements Doer. It is the one call of the workload that can do without a context, as a Locker
-// must.
-func (c *combined) Do(ctx context.Context, name string, o subjects.Options, f func(context.Context, subjects.Lease) error) error {
-	k := c.main
-	if !c.has(syncLocker) || o.WaitLimit > 0 || k.cfg.TTL != c.Settings.TTL {
-		l, err := c.Acquire(ctx, name, o)
-		if err != nil {
-			return err
-		}
-		return errors.Join(f(ctx, l), l.Release(ctx))
-	}
-	shared := k.locker[name]
-	if shared == nil {
-		shared = &sharedLocker{Locker: k.Locker(name)}
-		k.locker[name] = shared
-	}
-	for recovered(func() error { shared.Lock(); return nil }) != nil {
-		if c.Runtime.Sleep(c.closing, c.upTo(c.Settings.PollEvery)) != nil {
-			return lock.ErrClosed
-		}
-	}
-	shared.inside++
-	c.Oracle.Check(shared.inside == 1, "had two goroutines in the Locker of %s", name)
-	l := &combinedLease{c: c, client: k, refLease: refLease{shared.lease}}
-	exposed, err := c.expose(l)
-	if err == nil {
-		err = f(ctx, exposed)
-	}
-	c.checkKept(l.l, "before its Locker was unlocked")
-	shared.inside--
-	l.ending = true
-	shared.Unlock()
-	return errors.Join(err, errors.New("Unlock has no result"))
 }

@@ -3,12 +3,10 @@ package reference
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
@@ -19,17 +17,17 @@ import (
 // combined is one process of the combined subject. It runs only in the simulator, where one task
 // runs at a time, so it needs no mutex.
 type combined struct {
-	subjects.Env // with the settings of a lease
+	subjects.Env
 	features
-	role  subjects.Role
-	delay time.Duration // Config.LockDelay
+	role subjects.Role
 
 	main       *client
 	elections  map[string]*client             // by lock name
 	clients    []*client                      // all that are open
 	leases     map[*lock.Lease]*combinedLease // those that the harness has
 	unreported map[*lock.Lease]int            // renewals in progress of the others
-	// mayReturn has the ids of entries that created a record. After a deletion, a duplicate of that write can be applied.
+	// mayReturn has the ids of holders whose key may have been deleted. A late copy of the write that
+	// created the key can then bring them back.
 	mayReturn map[string]bool
 
 	noRetry int             // acquires in progress that cannot be retried
@@ -45,7 +43,6 @@ func newCombined(env subjects.Env, f features) (subjects.Locker, error) {
 	}
 	c := &combined{Env: env, features: f, elections: map[string]*client{}, leases: map[*lock.Lease]*combinedLease{}, idle: func() {}}
 	c.unreported, c.mayReturn = map[*lock.Lease]int{}, map[string]bool{}
-	c.Settings, c.delay = f.leaseSettings(env.Settings)
 	c.closing, c.close = context.WithCancel(context.Background())
 	c.role = subjects.Role{
 		TryOnly: f.has(nobodyWaits) || c.sometimes(tryOnly, 2),
@@ -112,11 +109,11 @@ func (c *combined) block() {
 
 var errPanicked = errors.New("a hook or callback panicked")
 
-// recovered calls f, and returns errPanicked if it panics with that, or as a Locker does.
+// recovered calls f, and returns errPanicked if it panics with that.
 func recovered(f func() error) (err error) {
 	defer func() {
 		r := recover()
-		if cause, ok := r.(error); ok && (errors.Is(cause, errPanicked) || strings.HasPrefix(cause.Error(), "acquire lock")) {
+		if cause, ok := r.(error); ok && errors.Is(cause, errPanicked) {
 			err = errPanicked
 		} else if r != nil {
 			panic(r)
@@ -144,16 +141,14 @@ type client struct {
 	*lock.Client
 	election        *election.Election
 	releaseOnCancel bool
-	runs            []*callback              // calls of Run
-	locker          map[string]*sharedLocker // by lock name
+	runs            []*callback // calls of Run
 
 	cfg     lock.Config
 	keys    []string                 // that it has written
 	sent    map[string]time.Duration // when it first wrote each entry, by id
-	granted map[string]*lock.Lease   // by id; nil once it was abandoned
+	granted map[string]*lock.Lease   // by id; nil if it is left to expire
 	// refusedUntil is when the entries expire that it may have left because the store refused a request.
-	// failedUntil is the same for its tickets, and for any failed request: Close does not report those.
-	refusedUntil, failedUntil time.Duration
+	refusedUntil time.Duration
 }
 
 // newClient returns a client that has only its settings. Its owner is unique, so that its entries
@@ -163,10 +158,11 @@ func (c *combined) newClient() (*client, error) {
 		return nil, lock.ErrClosed
 	}
 	s := c.Settings
-	k := &client{locker: map[string]*sharedLocker{}, sent: map[string]time.Duration{}, granted: map[string]*lock.Lease{}}
+	k := &client{sent: map[string]time.Duration{}, granted: map[string]*lock.Lease{}}
 	k.cfg = configFor(c.Env)
 	k.cfg.Owner = fmt.Sprintf("%s/%08x", c.Owner, uint32(c.Runtime.Uint64()))
-	k.cfg.LockDelay, k.cfg.Hooks = c.delay, c.hooks(k)
+	k.cfg.Fair = c.has(fair)
+	k.cfg.Hooks = c.hooks(k)
 	if c.has(wallClock) {
 		skew := s.TTL / skewFraction
 		k.cfg.MaxClockSkew, k.cfg.WallClock = skew, func() time.Time {
@@ -181,22 +177,13 @@ func (c *combined) newClient() (*client, error) {
 	return k, nil
 }
 
-// open returns a new lock.Client. If its TTL is not that of a lease, each call needs WithTTL.
+// open returns a new lock.Client.
 func (c *combined) open() (*client, error) {
 	k, err := c.newClient()
 	if err != nil {
 		return nil, err
 	}
-	switch cfg := &k.cfg; {
-	case c.sometimes(shorterTTL, 2):
-		cfg.TTL, cfg.RenewEvery = ttlFactor*cfg.TTL, ttlFactor*cfg.RenewEvery
-		cfg.PollEvery, cfg.RequestTimeout = ttlFactor*cfg.PollEvery, ttlFactor*cfg.RequestTimeout
-	case c.sometimes(longerTTL, 2):
-		cfg.TTL = (cfg.TTL / ttlFactor).Truncate(time.Millisecond)
-		cfg.RenewEvery = time.Duration(float64(cfg.RenewEvery)*float64(cfg.TTL)/float64(c.Settings.TTL)) - 1
-		cfg.RequestTimeout = min(cfg.RequestTimeout, cfg.TTL)
-	}
-	k.Client, err = lock.New(decorate(c.Store, clientStore{c.Store, c, k}), k.cfg)
+	k.Client, err = lock.New(clientStore{forward(c.Store), c, k}, k.cfg)
 	return k, err
 }
 
@@ -210,13 +197,34 @@ func (c *combined) openElection(name string) (*client, error) {
 		return nil, err
 	}
 	c.elections[name], k.releaseOnCancel = k, c.oneIn(2)
-	k.election, err = election.New(decorate(c.Store, clientStore{c.Store, c, k}), name, election.Config{Lock: k.cfg, ReleaseOnCancel: k.releaseOnCancel})
+	k.election, err = election.New(clientStore{forward(c.Store), c, k}, name, election.Config{Lock: k.cfg, ReleaseOnCancel: k.releaseOnCancel})
 	return k, err
 }
 
-// grantKey is the key of a context value, a **lock.Lease that Hooks.Granted sets. It reveals the
-// lease of an election.
-type grantKey struct{}
+// An entry is a holder in the record of a key: of a lock, a reader or a ticket.
+type entry struct{ key, id string }
+
+// notes are what the store and the hooks find out about one acquire. They travel in its context, which
+// its lease inherits.
+type notes struct {
+	entries map[string]entry // the last that it has written, by the name of the lock
+	lease   *lock.Lease      // it is the only way to the lease of an election
+}
+
+type notesKey struct{}
+
+func withNotes(ctx context.Context) context.Context {
+	return context.WithValue(ctx, notesKey{}, &notes{entries: map[string]entry{}})
+}
+
+// notesOf returns nil unless ctx derives from that of an acquire.
+func notesOf(ctx context.Context) *notes {
+	n, _ := ctx.Value(notesKey{}).(*notes)
+	return n
+}
+
+// entryOf returns the entry that l renews.
+func entryOf(l *lock.Lease) entry { return notesOf(l.Context()).entries[l.Name()] }
 
 func (c *combined) hooks(k *client) lock.Hooks {
 	// AcquireAny calls the hooks on goroutines of its own, where a panic would crash the program. A
@@ -230,20 +238,11 @@ func (c *combined) hooks(k *client) lock.Hooks {
 	return lock.Hooks{
 		Waiting: func(*lock.HeldError) { inAcquire() },
 		Granted: func(l *lock.Lease) {
-			k.granted[l.Handle().ID] = l
-			if to, ok := l.Context().Value(grantKey{}).(**lock.Lease); ok {
-				*to = l
-			} else if shared := k.locker[l.Name()]; shared != nil { // only a Locker has no context
-				shared.lease = l
-			}
+			k.granted[entryOf(l).id] = l
+			notesOf(l.Context()).lease = l
 			inAcquire()
 		},
-		Lost: func(l *lock.Lease, _ *lock.LostError) {
-			if held := c.leases[l]; held != nil && held.auxiliary != nil {
-				_ = held.auxiliary.Release(l.Context())
-			}
-			c.block()
-		},
+		Lost: func(*lock.Lease, *lock.LostError) { c.block() },
 		RenewStart: func(l *lock.Lease) {
 			switch held := c.leases[l]; {
 			case held == nil:
@@ -272,7 +271,7 @@ const maxRecordSize = 32 << 10
 
 // clientStore is the store of one client. It refuses large records, and takes the client's notes.
 type clientStore struct {
-	subjects.RawStore
+	forwarder
 	c *combined
 	k *client
 }
@@ -281,19 +280,19 @@ func (s clientStore) note(err error) error {
 	if errors.Is(err, lock.ErrRefused) {
 		s.k.refusedUntil = s.c.Node.Local() + s.c.Settings.TTL
 	}
-	if err != nil && !errors.Is(err, lock.ErrConflict) && !errors.Is(err, lock.ErrNotFound) {
-		s.k.failedUntil = s.c.Node.Local() + s.c.Settings.TTL
-	}
 	return err
 }
 
 func (s clientStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	rec, err := s.RawStore.Get(ctx, key)
+	rec, err := s.forwarder.Get(ctx, key)
 	return rec, s.note(err)
 }
 
 func (s clientStore) Delete(ctx context.Context, key string, old lock.Revision) error {
-	return s.note(s.RawStore.Delete(ctx, key, old))
+	if id, ours := holderOf(s.c.Oracle.Record(key), s.k.cfg.Owner); ours {
+		s.c.mayReturn[id] = true
+	}
+	return s.note(s.forwarder.Delete(ctx, key, old))
 }
 
 func (s clientStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
@@ -301,69 +300,41 @@ func (s clientStore) CompareAndSwap(ctx context.Context, key string, old lock.Re
 		return "", fmt.Errorf("a record of %d bytes is too large: %w", len(value), lock.ErrRefused)
 	}
 	k := s.k
-	if !slices.Contains(k.keys, key) {
+	id, ours := holderOf(value, k.cfg.Owner)
+	if _, known := k.sent[id]; ours && !known {
+		k.sent[id] = s.c.Node.Local()
+	}
+	if ours && !slices.Contains(k.keys, key) {
 		k.keys = append(k.keys, key)
 	}
-	for _, e := range entriesOf(value, k.cfg.Owner) {
-		if _, ok := k.sent[e.id]; !ok {
-			k.sent[e.id] = s.c.Node.Local()
-		}
-		if old == "" && s.c.has(deleteOnRelease) {
-			s.c.mayReturn[e.id] = true
-		}
+	if n := notesOf(ctx); ours && n != nil && !isTicket(key) && (old == "" || !lock.IsAuxiliary(key)) {
+		n.entries[lockOf(key)] = entry{key, id}
 	}
-	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
+	rev, err := s.forwarder.CompareAndSwap(ctx, key, old, value)
+	deletedByOthers := s.c.has(deleteOnRelease) && !lock.IsAuxiliary(key)
+	if ours && old == "" && (deletedByOthers || err != nil && lock.IsAuxiliary(key)) {
+		s.c.mayReturn[id] = true
+	}
 	return rev, s.note(err)
 }
 
-type recordEntry struct{ id, owner string }
-
-// entriesOf returns the entries of a record whose owner has the given prefix. It relies on how
-// package lock writes a record, because decoding JSON would double the cost of a run.
-func entriesOf(record []byte, prefix string) []recordEntry {
-	var entries []recordEntry
-	for {
-		var id, owner []byte
-		var found bool
-		if _, record, found = bytes.Cut(record, []byte(`{"id":"`)); !found {
-			return entries
-		}
-		id, record, _ = bytes.Cut(record, []byte(`","owner":"`))
-		owner, record, _ = bytes.Cut(record, []byte(`"`))
-		if bytes.HasPrefix(owner, []byte(prefix)) {
-			entries = append(entries, recordEntry{string(id), string(owner)})
-		}
-	}
+// holderOf returns the id of the holder in a record, and reports whether it has the given owner. It
+// relies on how package lock writes a record, because decoding JSON would double the cost of a run.
+func holderOf(record []byte, owner string) (id string, ok bool) {
+	_, holder, _ := bytes.Cut(record, []byte(`"holder":{"id":"`))
+	found, rest, _ := bytes.Cut(holder, []byte(`","owner":"`))
+	return string(found), bytes.HasPrefix(rest, []byte(owner+`"`))
 }
 
-// queuePrefix and the name of a lock are the key of its queue.
-const queuePrefix = "lockproof-queue/"
-
-// waiting returns the tickets for a lock that have not been served, and whose owner has the given prefix.
-func (c *combined) waiting(name, prefix string) (entries []recordEntry) {
-	var queue struct {
-		Tickets []struct {
-			ID, Owner string
-			Number    uint64
-		}
-	}
-	_ = json.Unmarshal(c.Oracle.Record(queuePrefix+name), &queue) // there may be none
-	served := parse(c.Oracle.Record(name)).Served
-	for _, t := range queue.Tickets {
-		if t.Number > served && strings.HasPrefix(t.Owner, prefix) {
-			entries = append(entries, recordEntry{t.ID, t.Owner})
-		}
-	}
-	return entries
-}
-
-// stored reports whether the record in the store has the entry of l.
+// stored reports whether the store has the entry of l.
 func (c *combined) stored(l *lock.Lease) bool {
-	return bytes.Contains(c.Oracle.Record(l.Name()), []byte(`"`+l.Handle().ID+`"`))
+	e := entryOf(l)
+	id, _ := holderOf(c.Oracle.Record(e.key), "")
+	return id == e.id
 }
 
 // leftBehind reports whether the entry of l is stored, and cannot be one that has returned.
-func (c *combined) leftBehind(l *lock.Lease) bool { return c.stored(l) && !c.mayReturn[l.Handle().ID] }
+func (c *combined) leftBehind(l *lock.Lease) bool { return c.stored(l) && !c.mayReturn[entryOf(l).id] }
 
 // mayHaveReturned reports whether a record with the given token may be one that was deleted before.
 func (c *combined) mayHaveReturned(token uint64) bool { return c.has(deleteOnRelease) && token == 1 }
@@ -430,8 +401,7 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 	}
 	began, canceled, refusedBefore := c.Node.Local(), ctx.Err() != nil, c.Node.Local() < k.refusedUntil
 	err := closeIt(ctx)
-	if canceled && began >= k.refusedUntil && c.Node.Local()-began < k.cfg.RequestTimeout/ttlFactor {
-		// A lease can be much shorter than the client's timeout, and Close tries only until its end.
+	if canceled && began >= k.refusedUntil && c.Node.Local()-began < moment(c.Settings) {
 		untried := func(l *lock.Lease) bool { return c.leftBehind(l) && c.Node.Local() < l.ValidUntil() }
 		c.Oracle.Check(!slices.ContainsFunc(valid, untried),
 			"called Close with a canceled context, which did not try to free a lock: %v", err)
@@ -442,25 +412,14 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 	return err
 }
 
-// checkClosed checks that no record names k, unless the entry was abandoned or has expired.
+// checkClosed checks that no record names k, unless the entry was left to expire or has expired.
 func (c *combined) checkClosed(k *client) {
 	for _, key := range k.keys {
-		entries := entriesOf(c.Oracle.Record(key), k.cfg.Owner)
-		if name, ok := strings.CutPrefix(key, queuePrefix); ok {
-			entries = c.waiting(name, k.cfg.Owner)
+		id, ours := holderOf(c.Oracle.Record(key), k.cfg.Owner)
+		live := c.Node.Local() < k.sent[id]+c.Settings.TTL
+		if l, granted := k.granted[id]; granted && !isTicket(key) {
+			live = l != nil && c.Node.Local() < l.ValidUntil()
 		}
-		if lock.IsAdvisory(key) && c.Node.Local() < k.failedUntil {
-			continue
-		}
-		live := slices.ContainsFunc(entries, func(e recordEntry) bool {
-			if c.mayReturn[e.id] {
-				return false
-			}
-			if l, ok := k.granted[e.id]; ok {
-				return l != nil && c.Node.Local() < l.ValidUntil()
-			}
-			return c.Node.Local() < k.sent[e.id]+c.Settings.TTL
-		})
-		c.Oracle.Check(!live, "got nil from Close, but the record of %s still names the client", key)
+		c.Oracle.Check(!ours || !live || c.mayReturn[id], "got nil from Close, but the record of %s still names the client", key)
 	}
 }

@@ -164,12 +164,6 @@ func (e *electionLease) Token() uint64                     { return e.term.Token
 func (e *electionLease) ValidUntil() (time.Duration, bool) { return e.term.ValidUntil(), true }
 func (e *electionLease) Lost() context.Context             { return e.leading }
 
-// ReleaseTo implements Transferrer.
-func (e *electionLease) ReleaseTo(ctx context.Context, owner string) error {
-	_ = e.term.Transfer(ctx, owner) // the leader resigns even if there is no such candidate
-	return e.Release(ctx)
-}
-
 // Release implements Lease. It returns the error of Run.
 func (e *electionLease) Release(ctx context.Context) error {
 	_ = e.term.Resign(ctx)

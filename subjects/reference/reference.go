@@ -16,10 +16,14 @@ import (
 // Name is the name of the reference lock. Its variants are named reference/VARIANT.
 const Name = "reference"
 
-// Subject returns package lock as a subject.
+// Subject returns package lock as a subject, with its default configuration.
 func Subject() subjects.Subject {
-	return variant(Name, "package lock: a lease lock with fencing tokens over compare-and-swap", referencePromises,
-		func(env subjects.Env) (subjects.Locker, error) { return newLocker(env, env.Store, env.Runtime, plain) })
+	return variant(Name, "package lock: a lease lock with fencing tokens over compare-and-swap", referencePromises, setup{}.open)
+}
+
+// Fair returns package lock with Config.Fair.
+func Fair() subjects.Subject {
+	return variant("reference/fair", "package lock: waiters are served in order (Fair)", fairPromises, setup{fair: true}.open)
 }
 
 // variant returns a subject that is built on package lock.
@@ -30,27 +34,63 @@ func variant(name, summary string, promises func(subjects.Settings) history.Prom
 	}
 }
 
-// referencePromises returns every promise.
+// referencePromises returns what the default configuration promises. That includes no order.
 func referencePromises(s subjects.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
-	margin := 2 * (p.ShortestLease - p.ShortestHold) // for a slow clock
-	// A release or renewal retries for as long as the lease may last. It may then have a request in
-	// flight, and a write in doubt to resolve.
+	margin := slowClockMargin(p)
+	p.LossNotice = true
+	p.Tokens = true
+	p.KeepsTrying = true
+	p.GrantsFree = true
+	p.RenewalOff = true
+	p.Exact = true
+	// A release or renewal retries for as long as the lease may last. Close first waits for the calls.
 	p.CallLimit = s.TTL + margin + 4*s.RequestTimeout + 2*s.PollEvery
+	// A try may create a reader's key, read the lock, read and evict the readers, write, and read the holders.
+	// It repeats some of that for each client that writes first.
+	p.TryRoundTrips = 12
 	// Of two concurrent renewals of one lease, the later request counts.
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
-	// Time for the entries of crashed waiters to expire, one poll, and one conflicting request.
-	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
-	// A call reads, loses the lock twice and the queue twice, each time with a read, and then uses the inbox,
-	// which has to be copied. Each other client may get there first. It then waits behind at most 64 others.
-	p.WaitRoundTrips, p.WaitGrants = 12, 64
-	p.FairAfter = s.PollEvery
-	p.MaxRoundTrip, p.MaxQuietRoundTrip, p.MaxOutage = s.TTL/10, s.TTL*2/5, s.TTL/2
-	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
-	p.Exact, p.Reserves = true, true
-	p.Recovery = s.TTL // a lease that rests on a lost write is not renewed
+	p.MaxRoundTrip = s.TTL / 10
+	p.MaxQuietRoundTrip = s.TTL * 2 / 5
+	p.MaxOutage = s.TTL / 2
+	// Waiters store nothing, so a free lock is taken after one poll. A writer then reads the record,
+	// takes it, reads and evicts the readers and clears their list. It may first lose to a reader.
+	p.HandOff = s.PollEvery*5/4 + margin + s.RequestTimeout
+	p.HandOffRoundTrips = 8
+	// A writer has the record while it evicts the readers, who may all have left.
+	p.Reserves = true
+	p.Withdraws = s.TTL - margin
+	p.RevivesReaders = true // a reader's key is deleted, so a late copy of its first write can succeed
+	p.Recovery = s.TTL      // a lease that rests on a lost write is not renewed
 	return p
 }
+
+// fairPromises returns what Config.Fair promises.
+func fairPromises(s subjects.Settings) history.Promises {
+	return withOrder(referencePromises(s), s)
+}
+
+// withOrder adds to p what the queue gives and costs.
+func withOrder(p history.Promises, s subjects.Settings) history.Promises {
+	// At worst a reader creates its key (1), scans and deletes expired tickets (3), scans again (1), drops
+	// readers (2), loses its write and reads why (2), reads the holders (1), and stores its ticket (1).
+	p.WaitRoundTrips = 11
+	p.StrictOrder = true
+	p.FairAfter = s.PollEvery
+	p.WaitGrants = 64 // only those that came earlier, and no workload has that many
+	// The last holder's ticket is deleted, and the next waiter reads that and scans twice.
+	p.HandOffRoundTrips += 4
+	// Dead tickets are seen by one scan and expire together. One of them may have been renewed since.
+	p.DeadWaiters = 2 * (min(s.TTL, maxTicketTTL) + slowClockMargin(p))
+	return p
+}
+
+// maxTicketTTL is the limit that Config.Fair documents.
+const maxTicketTTL = 30 * time.Second
+
+// slowClockMargin returns by how much a client with a slow clock overruns a ttl.
+func slowClockMargin(p history.Promises) time.Duration { return 2 * (p.ShortestLease - p.ShortestHold) }
 
 // requestTimeout returns the lock's RequestTimeout. That of s is for locks that send one request
 // at a time. This one sends copies meanwhile, and waits three times as long. The default of s
@@ -79,41 +119,33 @@ func await(ctx context.Context, rt lock.Runtime) {
 	}
 }
 
-// decorate returns outer, which wraps inner, with the capabilities and the watches of inner.
-func decorate(inner, outer lock.Store) lock.Store {
-	s := capableStore{outer, lock.CapabilitiesOf(inner)}
-	if w, ok := inner.(lock.Watcher); ok {
-		return struct {
-			capableStore
-			lock.Watcher
-		}{s, w}
-	}
-	return s
+// A setup says how a subject uses package lock. The zero value is the default configuration.
+type setup struct {
+	fair bool
+	// mutate, if set, gives the lock a bug.
+	mutate mutation
+	// wrap, if set, returns the lease that the harness gets.
+	wrap func(refLease) subjects.Lease
 }
 
-type capableStore struct {
-	lock.Store
-	can lock.Capabilities
-}
+// open is Subject.New.
+func (s setup) open(env subjects.Env) (subjects.Locker, error) { return s.newLocker(env) }
 
-func (s capableStore) Capabilities() lock.Capabilities { return s.can }
-
-// plain returns a lease unchanged.
-func plain(l refLease) subjects.Lease { return l }
-
-// newLocker returns the reference lock on store and rt. For a mutant these differ from those of
-// env.
-func newLocker(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(refLease) subjects.Lease, settings ...func(*lock.Config)) (*refLocker, error) {
-	r, cfg := &refLocker{wrap: wrap}, configFor(env)
-	cfg.Runtime = rt
-	cfg.Hooks.RenewStart = func(l *lock.Lease) { env.Observe.RenewInvoked(wrap(refLease{l})) }
-	cfg.Hooks.RenewEnd = func(l *lock.Lease, err error) { env.Observe.RenewReturned(wrap(refLease{l}), err, lostInStore(err)) }
-	for _, set := range settings {
-		set(&cfg)
+func (s setup) newLocker(env subjects.Env) (*refLocker, error) {
+	p := &parts{store: env.Store, cfg: configFor(env), env: env, wrap: s.wrap}
+	p.cfg.Fair = s.fair
+	if p.wrap == nil {
+		p.wrap = func(l refLease) subjects.Lease { return l }
 	}
-	var err error
-	r.client, err = lock.New(store, cfg)
-	return r, err
+	if s.mutate != nil {
+		s.mutate(p)
+	}
+	hooks := &p.cfg.Hooks
+	hooks.Granted = func(l *lock.Lease) { callOf(l.Context()).granted.Store(true) }
+	hooks.RenewStart = func(l *lock.Lease) { env.Observe.RenewInvoked(p.wrap(refLease{l})) }
+	hooks.RenewEnd = func(l *lock.Lease, err error) { env.Observe.RenewReturned(p.wrap(refLease{l}), err, lostInStore(err)) }
+	client, err := lock.New(p.store, p.cfg)
+	return &refLocker{client, p.wrap}, err
 }
 
 // lostInStore reports whether err is a loss observed in the store, as opposed to an expiry by the
@@ -124,19 +156,8 @@ func lostInStore(err error) bool {
 }
 
 type refLocker struct {
-	client       *lock.Client
-	wrap         func(refLease) subjects.Lease
-	extraOptions []lock.Option               // added to every acquire
-	skipsQueue   func(subjects.Options) bool // nil, unless this is a mutant
-}
-
-// options returns the options of one call.
-func (r *refLocker) options(o subjects.Options) []lock.Option {
-	all := append(options(o), r.extraOptions...)
-	if r.skipsQueue != nil && r.skipsQueue(o) {
-		all = append(all, lock.WithoutQueue())
-	}
-	return all
+	client *lock.Client
+	wrap   func(refLease) subjects.Lease
 }
 
 func options(o subjects.Options) []lock.Option {
@@ -158,7 +179,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options
 	if o.Try {
 		acquire = r.client.TryAcquire
 	}
-	l, err := acquire(ctx, name, r.options(o)...)
+	l, err := acquire(withCall(ctx, o), name, options(o)...)
 	if err != nil {
 		return nil, err
 	}
@@ -167,9 +188,9 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options
 
 // Do implements Doer.
 func (r *refLocker) Do(ctx context.Context, name string, o subjects.Options, f func(context.Context, subjects.Lease) error) error {
-	return r.client.Do(ctx, name, func(ctx context.Context, l *lock.Lease) error {
+	return r.client.Do(withCall(ctx, o), name, func(ctx context.Context, l *lock.Lease) error {
 		return f(ctx, r.wrap(refLease{l}))
-	}, r.options(o)...)
+	}, options(o)...)
 }
 
 // Close implements Closer.

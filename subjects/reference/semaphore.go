@@ -20,13 +20,24 @@ func Semaphore() subjects.Subject {
 	return s
 }
 
-// semaphorePromises returns the reference promises that hold across permits. Each permit has its
-// own sequence of tokens.
+// FairSemaphore returns Semaphore with Config.Fair.
+func FairSemaphore() subjects.Subject {
+	s := Semaphore()
+	s.Name = "reference/semaphore-fair"
+	s.Summary = "package lock: a semaphore whose waiters queue for each permit"
+	s.New = semaphore{permits: semaphoreHolders, fair: true}.open
+	return s
+}
+
+// semaphorePromises returns the reference promises that hold across permits. Order and hand-off are
+// defined only for a lock with one holder.
 func semaphorePromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
-	p.Holders, p.Tokens, p.Exact = semaphoreHolders, false, false
-	p.HandOff, p.FairAfter = 0, 0
-	p.WaitGrants, p.WaitRoundTrips = 0, 0
+	p.Holders = semaphoreHolders
+	p.Tokens = false // each permit has its own sequence
+	p.Exact = false
+	p.HandOff = 0
+	p.HandOffRoundTrips = 0
 	p.MaxQuietRoundTrip = 0 // it withdraws from the other permits before it returns
 	p.Recovery = 0          // the history does not show external changes to all of its records
 	// A permit may be renewed while AcquireAny is still withdrawing from the others, and that
@@ -36,9 +47,9 @@ func semaphorePromises(s subjects.Settings) history.Promises {
 }
 
 type semaphore struct {
-	env     subjects.Env
 	ref     *refLocker
 	permits int
+	fair    bool
 	// leaks is a mutation: a client that is granted a permit tries to acquire another and never
 	// releases it.
 	leaks bool
@@ -46,15 +57,15 @@ type semaphore struct {
 
 // open returns a client with the settings of s.
 func (s semaphore) open(env subjects.Env) (subjects.Locker, error) {
-	ref, err := newLocker(env, env.Store, env.Runtime, asPermit)
-	s.env, s.ref = env, ref
+	ref, err := setup{fair: s.fair, wrap: asPermit}.newLocker(env)
+	s.ref = ref
 	return &s, err
 }
 
 // Acquire implements Locker.
 func (s semaphore) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	permits := lockNames(name, s.permits)
-	l, err := s.ref.client.AcquireAny(ctx, permits, blockingOptions(o, s.env.Settings)...)
+	l, err := acquireAny(ctx, s.ref.client, permits, o.Try, options(o))
 	if err != nil {
 		return nil, err
 	}
@@ -76,13 +87,12 @@ func lockNames(name string, n int) []string {
 	return names
 }
 
-// blockingOptions returns the options for a call that has no Try variant. Try becomes a wait of one
-// request timeout.
-func blockingOptions(o subjects.Options, s subjects.Settings) []lock.Option {
-	if o.Try {
-		o.WaitLimit = s.RequestTimeout
+// acquireAny calls AcquireAny, which has no form for a try. A wait limit of zero stands in for that.
+func acquireAny(ctx context.Context, c *lock.Client, names []string, try bool, opts []lock.Option) (*lock.Lease, error) {
+	if try {
+		opts = append(opts, lock.WithWaitLimit(0))
 	}
-	return options(o)
+	return c.AcquireAny(ctx, names, opts...)
 }
 
 // permitLease is the lease of one permit. It hides the token and the data, which belong to the

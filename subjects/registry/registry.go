@@ -19,7 +19,7 @@ func All() []subjects.Subject {
 // Variants returns the other uses of the reference lock.
 func Variants() []subjects.Subject {
 	return []subjects.Subject{
-		reference.Semaphore(), reference.Several(), reference.Downgrade(), reference.Election(), reference.Combined(), reference.WallClock(),
+		reference.Fair(), reference.Semaphore(), reference.FairSemaphore(), reference.Election(), reference.Combined(), reference.WallClock(),
 	}
 }
 
