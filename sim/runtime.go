@@ -68,16 +68,6 @@ func (r *Runtime) Go(f func()) (join func()) {
 	return r.node.Go(f)
 }
 
-// GoWithin starts f after d or 250 ms, like lock.SystemRuntime, unless stop is called before.
-// It saves the lock a task for each request and each lease.
-func (r *Runtime) GoWithin(d time.Duration, f func()) (stop func() bool) {
-	n := r.node
-	if r.incarnation != n.incarnation {
-		return func() bool { return true }
-	}
-	return n.AtLocal(n.Local()+min(d, lateAfterSuspend), func() { n.Go(f) }).Stop
-}
-
 // Uint64 implements lock.Runtime.
 func (r *Runtime) Uint64() uint64 {
 	w := r.node.w

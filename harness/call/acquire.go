@@ -107,6 +107,7 @@ func (t *Thread) beginAcquire(ctx context.Context, s Step) *acquireCall {
 		a.event.Mode = history.Shared
 	}
 	ctx, a.requests = c.run.health.countRequests(ctx)
+	a.requests.shared = s.Shared
 	c.mu.Lock()
 	a.locker, a.closes, a.event.Process = c.locker, c.closes, t.process
 	if a.locker != nil && !c.dead {

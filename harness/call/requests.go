@@ -18,7 +18,8 @@ type requestCounter struct {
 	health  *serverHealth
 	from    time.Duration // when the call began
 	refused atomic.Bool   // the store refused one of them permanently
-	inDoubt atomic.Bool   // a write got no response, nor has any request since
+	inDoubt atomic.Bool   // a write of the lock's record got no response, nor has any request for it since
+	shared  bool          // the call is a shared acquire
 	// answered is the last CompareAndSwap that got a response. No other on that revision can be
 	// applied afterwards, such as a copy that was still in flight.
 	answered atomic.Pointer[version]
@@ -91,10 +92,13 @@ func (s countingStore) count(ctx context.Context) *requestCounter {
 }
 
 // observe records the result of a counted request.
-func (s countingStore) observe(n *requestCounter, err error) {
+//
+// An answer about a waiter's ticket or another reader's key says nothing about a write of the lock's record. But a
+// reader holds the lock only through its own key, so it can settle such a write by deleting that key.
+func (s countingStore) observe(n *requestCounter, key string, err error) {
 	s.health.observe(err)
 	n.observe(err)
-	if n != nil && isAnswer(err) {
+	if n != nil && isAnswer(err) && (n.shared || !lock.IsAuxiliary(key)) {
 		n.inDoubt.Store(false)
 	}
 }
@@ -125,7 +129,7 @@ func (s countingStore) Capabilities() lock.Capabilities { return lock.Capabiliti
 func (s countingStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	n := s.count(ctx)
 	rec, err := s.RawStore.Get(ctx, key)
-	s.observe(n, err)
+	s.observe(n, key, err)
 	return rec, err
 }
 
@@ -133,7 +137,7 @@ func (s countingStore) Get(ctx context.Context, key string) (lock.Record, error)
 func (s countingStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
 	n := s.count(ctx)
 	records, err := subjects.Scan(ctx, s.RawStore, dir)
-	s.observe(n, err)
+	s.observe(n, dir, err)
 	return records, err
 }
 
@@ -144,8 +148,8 @@ func (s countingStore) CanScan() error { return lock.CanScan(s.RawStore) }
 func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	n := s.count(ctx)
 	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
-	s.observe(n, err)
-	if n == nil {
+	s.observe(n, key, err)
+	if n == nil || lock.IsAuxiliary(key) { // such a write alone grants nothing
 		return rev, err
 	}
 	if err == nil || errors.Is(err, lock.ErrConflict) {
@@ -160,7 +164,7 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 func (s countingStore) Delete(ctx context.Context, key string, old lock.Revision) error {
 	n := s.count(ctx)
 	err := s.RawStore.Delete(ctx, key, old)
-	s.observe(n, err)
+	s.observe(n, key, err)
 	return err
 }
 
@@ -168,7 +172,7 @@ func (s countingStore) Delete(ctx context.Context, key string, old lock.Revision
 func (s countingStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	n := s.count(ctx)
 	rev, err := s.RawStore.Put(ctx, key, value)
-	s.observe(n, err)
+	s.observe(n, key, err)
 	n.observeWrite(err)
 	return rev, err
 }
@@ -177,7 +181,7 @@ func (s countingStore) Put(ctx context.Context, key string, value []byte) (lock.
 func (s countingStore) PutIf(ctx context.Context, key string, value []byte, holds func(current []byte) bool) (lock.Revision, error) {
 	n := s.count(ctx)
 	rev, err := subjects.PutIf(ctx, s.RawStore, key, value, holds)
-	s.observe(n, err)
+	s.observe(n, key, err)
 	n.observeWrite(err)
 	return rev, err
 }
@@ -186,7 +190,7 @@ func (s countingStore) PutIf(ctx context.Context, key string, value []byte, hold
 func (s countingStore) Remove(ctx context.Context, key string) error {
 	n := s.count(ctx)
 	err := s.RawStore.Remove(ctx, key)
-	s.observe(n, err)
+	s.observe(n, key, err)
 	return err
 }
 

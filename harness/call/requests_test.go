@@ -10,13 +10,40 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// failingStore returns err from Get.
+// failingStore returns err from Get and CompareAndSwap.
 type failingStore struct {
 	subjects.RawStore
 	err error
 }
 
 func (s *failingStore) Get(context.Context, string) (lock.Record, error) { return lock.Record{}, s.err }
+
+func (s *failingStore) CompareAndSwap(context.Context, string, lock.Revision, []byte) (lock.Revision, error) {
+	return "", s.err
+}
+
+func TestWritesInDoubt(t *testing.T) {
+	const record, ticket, reader = "a", "lockproof-queue/a/1", "lockproof-readers/a/1"
+	for _, c := range []struct {
+		unanswered, answered string // the keys of two writes
+		shared, want         bool
+	}{
+		{record, record, false, false},
+		{record, ticket, false, true},
+		{record, reader, false, true},
+		{record, reader, true, false},
+		{ticket, ticket + "0", false, false},
+	} {
+		health := &serverHealth{now: func() time.Duration { return 0 }}
+		ctx, n := health.countRequests(t.Context())
+		n.shared = c.shared
+		_, _ = countingStore{&failingStore{err: context.Canceled}, health}.CompareAndSwap(ctx, c.unanswered, "1", nil)
+		_, _ = countingStore{&failingStore{}, health}.CompareAndSwap(ctx, c.answered, "1", nil)
+		if got := n.inDoubt.Load(); got != c.want {
+			t.Errorf("%+v: in doubt is %v", c, got)
+		}
+	}
+}
 
 // On a loaded host, a renewal's write to NATS timed out and the lock read the record back. The second
 // request was wrongly reported as over budget.
