@@ -84,7 +84,7 @@ var fairMutants = []mutant{
 	{"ticket-left-behind", "keeps its place in the queue when it gives up", handOff, ticketLeftBehind},
 }
 
-// Mutants returns variants of the reference lock with one injected bug each.
+// Mutants returns variants of the reference lock, and of RWLock, with one injected bug each.
 func Mutants() []subjects.Subject {
 	all := []subjects.Subject{
 		mutantOf(Semaphore(), "extra-permit", "a semaphore with one permit too many", exclusion,
@@ -104,7 +104,7 @@ func Mutants() []subjects.Subject {
 	add(Subject(), false, plainMutants)
 	add(raw, false, blindMutants)
 	add(Fair(), true, fairMutants)
-	return all
+	return append(all, downgradeMutants()...)
 }
 
 // mutantOf returns a mutant that promises what s does.

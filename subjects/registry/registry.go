@@ -10,10 +10,11 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// All returns the built-in subjects: the reference lock and its variants, the models, and the
-// mutants.
+// All returns the built-in subjects: the reference lock and its variants, the models, a toy lock
+// that can downgrade, and the mutants.
 func All() []subjects.Subject {
-	return slices.Concat([]subjects.Subject{reference.Subject()}, Variants(), Models(), reference.Mutants())
+	return slices.Concat([]subjects.Subject{reference.Subject()}, Variants(), Models(),
+		[]subjects.Subject{reference.RWLock()}, reference.Mutants())
 }
 
 // Variants returns the other uses of the reference lock.
