@@ -8,7 +8,7 @@
 //	lock.grants            counter    locks that were granted
 //	lock.held              gauge      leases that are held now
 //	lock.waiters           gauge      acquires that are in progress now
-//	lock.resets            counter    times that a client saw a fencing token go back
+//	lock.resets            counter    grants whose token was no greater than the client's last
 //	lock.waits             counter    acquires that found the lock held
 //	lock.wait.duration     histogram  of an acquire, by lock.outcome: ok, held, failed
 //	lock.conflicts         counter    writes that lost to another client's
@@ -17,8 +17,8 @@
 //	lock.renewal.duration  histogram  from the request of a renewal to its result
 //	lock.hold.duration     histogram  from a grant to the end of its lease
 //
-// The gauges are up-down counters. Alert on any reset, and on a rising share of renewals with an
-// unknown outcome: it precedes lost leases.
+// The gauges are up-down counters. Alert on any reset or lost lease, and on slow renewals: a renewal
+// retries until it succeeds or the lease ends, so its duration shows an outage first.
 package lockotel
 
 import (

@@ -114,7 +114,7 @@ func TestHooksRecordMetrics(t *testing.T) {
 			want := map[string]int64{
 				"lock.grants" + suffix: 2, "lock.waits" + suffix: 1, "lock.lost expired" + suffix: 1,
 				"lock.renewals ok" + suffix: 3, "lock.renewal.duration ok" + suffix: 3, "lock.hold.duration" + suffix: 2,
-				"lock.wait.duration ok" + suffix: 2, "lock.wait.duration held" + suffix: 1, "lock.conflicts" + suffix: 1,
+				"lock.wait.duration ok" + suffix: 2, "lock.wait.duration held" + suffix: 1,
 				"lock.held" + suffix: 0, "lock.waiters" + suffix: 0,
 			}
 			if got := recorded(t, reader); !maps.Equal(got, want) {
@@ -156,7 +156,14 @@ func TestHooksFollowHoldersWaitersAndResets(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-l.Context().Done()
-		want("after the record was deleted", 0, 0, 1)
+		want("after the record was deleted", 0, 0, 0)
+		if _, err := a.Acquire(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		want("after the token was granted again", 1, 0, 1)
+		if got := recorded(t, reader)["lock.conflicts"]; got != 1 {
+			t.Errorf("%d conflicts, want that of the renewal", got)
+		}
 	})
 }
 
