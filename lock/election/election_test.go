@@ -40,6 +40,7 @@ func TestNewValidation(t *testing.T) {
 		{nil, "x", election.Config{}, "needs a Store"},
 		{memory.New(), "", election.Config{}, "a name"},
 		{memory.New(), "x", election.Config{Lock: lock.Config{TTL: time.Nanosecond}}, "whole milliseconds"},
+		{pollingStore{memory.New()}, "x", election.Config{Lock: lock.Config{Fair: true}}, "does not implement lock.Scanner"},
 		{memory.New(), "x", election.Config{Grace: -1}, "Grace -1ns"},
 		{memory.New(), "x", election.Config{Grace: 8234 * time.Millisecond}, "Grace 8.234s and RenewEvery 1.666666666s"},
 	} {
@@ -77,6 +78,26 @@ func TestCloseFailsDuringRun(t *testing.T) {
 	})
 }
 
+func TestFairCandidatesLeadInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, d := memory.New(), newEventLog()
+		var runs []*running
+		for _, identity := range strings.Fields("a b c d e f") {
+			runs = append(runs, start(open(t, store, identity, func(c *election.Config) { c.Lock.Fair = true }), leads(d, identity, 0)))
+			time.Sleep(ttl)
+		}
+		for _, i := range []int{2, 0, 1, 3, 4, 5} { // c withdraws
+			if err := runs[i].stop(); err != nil {
+				t.Error(err)
+			}
+			synctest.Wait()
+		}
+		if keys, _ := store.List(t.Context(), ""); d.starts() != "a b d e f" || len(keys) != 1 {
+			t.Errorf("the leaders were %q, and the keys are %q", d.starts(), keys)
+		}
+	})
+}
+
 // recordingStore counts the writes, and the requests for other keys than the election's.
 type recordingStore struct {
 	*memory.Store
@@ -98,6 +119,11 @@ func (s *recordingStore) CompareAndSwap(ctx context.Context, key string, old loc
 		s.writes.Add(1)
 	}
 	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func (s *recordingStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	s.otherKeys.Add(1)
+	return s.Store.Scan(ctx, dir)
 }
 
 func TestStandbyWritesNothing(t *testing.T) {

@@ -66,33 +66,6 @@ func ExampleElection_Campaign() {
 	// <nil>
 }
 
-func ExampleTerm_Transfer() {
-	ctx := context.Background()
-	store := memory.New()
-	e, _ := election.New(store, "scheduler", election.Config{Lock: lock.Config{Owner: "host-1"}})
-	defer e.Close(ctx)
-	term, _ := e.Campaign(ctx)
-
-	waits := make(chan struct{})
-	other, _ := election.New(store, "scheduler", election.Config{
-		Lock: lock.Config{Owner: "host-2", Hooks: lock.Hooks{Waiting: func(*lock.HeldError) { close(waits) }}},
-	})
-	defer other.Close(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		next, _ := other.Campaign(ctx)
-		fmt.Println("host-2 leads with token", next.Token())
-		_ = next.Resign(ctx)
-	}()
-	<-waits // until host-2 is a candidate
-	if err := term.Transfer(ctx, "host-2"); errors.Is(err, lock.ErrNotWaiting) {
-		fmt.Println("host-1 still leads")
-	}
-	<-done
-	// Output: host-2 leads with token 2
-}
-
 func ExampleElection_Observe() {
 	ctx := context.Background()
 	store := memory.New()

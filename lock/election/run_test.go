@@ -3,6 +3,7 @@ package election_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -175,8 +176,7 @@ func TestRunResign(t *testing.T) {
 				OnStoppedLeading: func() {},
 			})
 			<-r.done
-			limit := time.Duration(token-1) * time.Second // the last leader lets others go first for a poll
-			if r.err != nil || time.Since(before) > limit {
+			if r.err != nil || time.Since(before) > 0 {
 				t.Errorf("after %s: %v", time.Since(before), r.err)
 			}
 		}
@@ -270,21 +270,34 @@ func TestRunSkipsExpiredTerm(t *testing.T) {
 	})
 }
 
-func TestRunWithoutReleaseOnCancelLeavesGrace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := memory.New()
-		e := open(t, store, "a", func(c *election.Config) { c.ReleaseOnCancel = false })
-		run := start(e, leads(newEventLog(), "a", 0))
-		time.Sleep(time.Second)
-		if err := errors.Join(run.stop(), e.Close(t.Context())); err != nil {
-			t.Error(err)
-		}
-		if _, took := elect(t, open(t, store, "b")); took < grace {
-			t.Errorf("next leader after %s", took)
-		}
-	})
+// Neither Run nor Close frees the lock or waits for its expiry. A goroutine that they left behind would
+// fail the test, since the bubble ends at once.
+func TestRunWithoutReleaseOnCancelWritesNothing(t *testing.T) {
+	for _, fair := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := memory.New()
+			first, _ := elect(t, open(t, store, "first"))
+			e := open(t, store, "a", func(c *election.Config) {
+				c.ReleaseOnCancel = false
+				c.Lock.Fair = fair
+			})
+			run := start(e, leads(newEventLog(), "a", 0))
+			synctest.Wait()
+			_ = first.Resign(t.Context())
+			time.Sleep(time.Second)
+			before, _ := store.Get(t.Context(), "scheduler")
+			began := time.Now()
+			if err := errors.Join(run.stop(), e.Close(t.Context())); err != nil || time.Since(began) > 0 {
+				t.Errorf("after %s: %v", time.Since(began), err)
+			}
+			after, _ := store.Get(t.Context(), "scheduler")
+			keys, _ := store.List(t.Context(), "")
+			if after.Revision != before.Revision || !strings.Contains(string(after.Value), `"owner":"a"`) || len(keys) != 1 {
+				t.Errorf("the record is %s, and the keys are %q", after.Value, keys)
+			}
+		})
+	}
 }
-
 func TestOnNewLeaderReportsEachLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newEventLog()

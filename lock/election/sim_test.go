@@ -2,7 +2,6 @@ package election_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -59,28 +58,26 @@ const (
 type simulation struct {
 	w        *sim.World
 	behavior behavior
+	fair     bool
 	stops    []bool // by node: a fault may stop the process
 	working  []*work
 	terms    []*work // all, in the order of their beginning
 	leaders  map[uint64]string
 	problem  string
 	lost     int
-	// successor maps a term's token to the successor that its leader named. followed
-	// and passed count how often that successor did and did not lead next.
-	successor        map[uint64]string
-	followed, passed int
 }
 
 // candidate is the process of one node.
 func (c *simulation) candidate(n *sim.Node) {
 	rt := n.Runtime()
+	var store lock.Store = n.Store()
+	cfg := election.Config{Lock: lock.Config{Owner: n.String(), TTL: ttl, Fair: c.fair, Runtime: rt}, Grace: grace}.WithDefaults()
 	if c.behavior.mutation != "" {
-		rt = reference.Mutate(rt, c.behavior.mutation)
+		store, cfg.Lock = reference.Mutate(c.behavior.mutation, store, cfg.Lock)
 	}
 	background := !c.behavior.waits && c.w.Choose("background", 3) == 0 // the callback leaves its work to a task
-	e, err := election.New(n.Store(), "scheduler", election.Config{
-		Lock: lock.Config{Owner: n.String(), TTL: ttl, Runtime: rt}, Grace: grace, ReleaseOnCancel: !background || c.behavior.returnsEarly,
-	})
+	cfg.ReleaseOnCancel = !background || c.behavior.returnsEarly
+	e, err := election.New(store, "scheduler", cfg)
 	if err != nil {
 		c.fail("%v", err)
 		return
@@ -99,11 +96,7 @@ func (c *simulation) candidate(n *sim.Node) {
 					rt.Go(func() { c.lead(ctx, w, rt) })
 					return
 				}
-				w := c.started(ctx, n)
-				if c.w.Choose("transfer", 3) == 0 {
-					c.transfer(ctx, w, rt)
-				}
-				c.lead(ctx, w, rt)
+				c.lead(ctx, c.started(ctx, n), rt)
 			},
 			OnStoppedLeading: func() {},
 		})
@@ -125,20 +118,6 @@ func (c *simulation) lead(ctx context.Context, w *work, rt lock.Runtime) {
 	c.stopped(w)
 }
 
-// transfer lets the leader name its successor after a while. It keeps working meanwhile.
-func (c *simulation) transfer(ctx context.Context, w *work, rt lock.Runtime) {
-	if rt.Sleep(ctx, time.Duration(c.w.Choose("reign", uint64(2*ttl)))) != nil {
-		return
-	}
-	successor := c.w.Node(int(c.w.Choose("heir", nodes))).String()
-	switch err := election.FromContext(ctx).Transfer(ctx, successor); {
-	case err == nil:
-		c.successor[w.token] = successor
-	case errors.Is(err, lock.ErrNotWaiting) && errors.Is(context.Cause(ctx), lock.ErrReleased):
-		c.fail("%s has resigned, although %s did not wait", w.node, successor)
-	}
-}
-
 func (c *simulation) started(ctx context.Context, n *sim.Node) *work {
 	term := election.FromContext(ctx)
 	w := &work{node: n, token: term.Token(), from: c.w.Now()}
@@ -151,13 +130,6 @@ func (c *simulation) started(ctx context.Context, n *sim.Node) *work {
 	c.working[n.Index()] = w
 	c.terms = append(c.terms, w)
 	c.leaders[w.token] = n.String()
-	switch c.successor[w.token-1] {
-	case n.String():
-		c.followed++
-	case "":
-	default:
-		c.passed++
-	}
 	if c.stops[n.Index()] {
 		c.endWithLease(w, term)
 	}
@@ -236,7 +208,8 @@ func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	c := &simulation{w: w, behavior: p, stops: make([]bool, nodes), working: make([]*work, nodes), leaders: map[uint64]string{}, successor: map[uint64]string{}}
+	c := &simulation{w: w, behavior: p, stops: make([]bool, nodes), working: make([]*work, nodes), leaders: map[uint64]string{}}
+	c.fair = r.Choose("fair", 2) == 0
 	for _, f := range plan {
 		switch f.Effect {
 		case fault.Pause, fault.Suspend:
@@ -259,7 +232,7 @@ func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 }
 
 func TestSimLeadersNeverOverlap(t *testing.T) {
-	terms, lost, late, followed, passed := 0, 0, 0, 0, 0
+	var terms, lost, late int
 	for seed := uint64(1); seed <= seeds(); seed++ {
 		c := simulate(t, seed, behavior{drain: grace})
 		c.check(t, seed)
@@ -268,13 +241,12 @@ func TestSimLeadersNeverOverlap(t *testing.T) {
 				late++
 			}
 		}
-		terms, lost = terms+len(c.terms), lost+c.lost
-		followed, passed = followed+c.followed, passed+c.passed
+		terms += len(c.terms)
+		lost += c.lost
 	}
 	t.Logf("%d terms, %d lost, %d after a lease had to run out", terms, lost, late)
-	t.Logf("%d leaders were followed by their named successor, %d by others", followed, passed)
-	if lost == 0 || late == 0 || followed <= passed {
-		t.Error("the runs did not cover losses, expiries and transfers")
+	if lost == 0 || late == 0 {
+		t.Error("the runs did not cover losses and expiries")
 	}
 }
 

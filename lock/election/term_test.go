@@ -111,109 +111,12 @@ func TestResignWithTermContext(t *testing.T) {
 	}
 }
 
-// candidates starts candidates one after another, and lets them wait for several leases.
-func candidates(t *testing.T, d *eventLog, store lock.Store, identities ...string) (all []*running) {
-	for _, identity := range identities {
-		all = append(all, start(open(t, store, identity), leads(d, identity, 0)))
-		time.Sleep(ttl)
-	}
-	time.Sleep(5 * ttl)
-	return all
-}
-
-func TestTransferToNamedCandidate(t *testing.T) {
-	for name, store := range map[string]lock.Store{"watched": memory.New(), "polled": pollingStore{memory.New()}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				term, err := open(t, store, "a").Campaign(t.Context())
-				if err != nil {
-					t.Fatal(err)
-				}
-				d := newEventLog()
-				others := candidates(t, d, store, "b", "c", "d")
-				if err := term.Transfer(t.Context(), "c"); err != nil {
-					t.Error(err)
-				}
-				for _, i := range []int{1, 0, 2} {
-					time.Sleep(ttl)
-					if err := others[i].stop(); err != nil {
-						t.Error(err)
-					}
-				}
-				if got := d.starts(); got != "c b d" && got != "c d" { // the others are in no order
-					t.Errorf("the leaders were %q", got)
-				}
-			})
-		})
-	}
-}
-
-// The successor leads only once the callback has returned, 7 s after the transfer.
-func TestTransferWithinRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newEventLog()
-		a := start(open(t, store, "a"), election.LeaderCallbacks{
-			OnStartedLeading: func(ctx context.Context) {
-				time.Sleep(time.Minute)
-				if err := election.FromContext(ctx).Transfer(ctx, "c"); err != nil || ctx.Err() == nil {
-					t.Error(err, ctx.Err())
-				}
-				time.Sleep(time.Until(d.began.Add(67 * time.Second)))
-				d.add("a returns")
-			},
-			OnStoppedLeading: func() {},
-		})
-		synctest.Wait()
-		others := candidates(t, d, store, "b", "c")
-		<-a.done
-		if a.err != nil {
-			t.Error(a.err)
-		}
-		time.Sleep(5 * ttl)
-		wantEvents(t, d, "1m7s a returns", "1m7s c starts")
-		for _, other := range others {
-			_ = other.stop()
-		}
-	})
-}
-
-func TestTransferToAbsentCandidateKeepsLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := memory.New()
-		term, err := open(t, store, "a").Campaign(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		d, own := newEventLog(), &partitionStore{Store: store}
-		others := append(candidates(t, d, store, "b"), candidates(t, d, own, "dead")...)
-		own.cut.Store(true)
-		time.Sleep(2 * ttl) // until its entry has expired
-		for _, identity := range []string{"a", "dead", "nobody"} {
-			if err := term.Transfer(t.Context(), identity); !errors.Is(err, lock.ErrNotWaiting) {
-				t.Errorf("to %s: %v", identity, err)
-			}
-		}
-		time.Sleep(5 * ttl)
-		if term.Context().Err() != nil {
-			t.Error("the leader no longer leads")
-		}
-		wantEvents(t, d)
-		if err := term.Transfer(t.Context(), "b"); err != nil {
-			t.Error(err)
-		}
-		own.cut.Store(false)
-		for _, other := range others {
-			_ = other.stop()
-		}
-	})
-}
-
 func TestTermSurvivesOutageOfHalfItsTTL(t *testing.T) {
 	for begin := time.Duration(0); begin < ttl/3; begin += ttl / 60 {
 		synctest.Test(t, func(t *testing.T) {
 			own := &partitionStore{Store: memory.New()}
 			first, _ := open(t, own.Store, "a").Campaign(t.Context())
-			time.AfterFunc(ttl/3-time.Millisecond, func() { _ = first.Resign(t.Context()) }) // the heartbeat of b is old
+			time.AfterFunc(ttl/3-time.Millisecond, func() { _ = first.Resign(t.Context()) })
 			e, _ := election.New(own, "scheduler", election.Config{Lock: lock.Config{TTL: ttl, Runtime: fakeRuntime{}}})
 			defer e.Close(t.Context())
 			term, _ := e.Campaign(t.Context())
@@ -245,8 +148,9 @@ func TestHungLeaderIsReplaced(t *testing.T) {
 	})
 }
 
-// The bound is that of Config.Grace, wherever it falls between the copies of a renewal.
+// The outage ends just before the last copy of a renewal that is sent before Grace begins.
 func TestTermSurvivesOutageWithAnyGrace(t *testing.T) {
+	const renewEvery, fifth, lease = ttl / 6, ttl / 5, ttl * 99 / 100
 	for grace := ttl / 20; grace < ttl*2/3; grace += ttl / 20 {
 		synctest.Test(t, func(t *testing.T) {
 			own := &partitionStore{Store: memory.New()}
@@ -254,7 +158,7 @@ func TestTermSurvivesOutageWithAnyGrace(t *testing.T) {
 			defer e.Close(t.Context())
 			term, _ := e.Campaign(t.Context())
 			own.cut.Store(true)
-			time.Sleep(ttl*9/10 - grace)
+			time.Sleep(renewEvery + (lease-grace-renewEvery)/fifth*fifth - time.Millisecond)
 			own.cut.Store(false)
 			time.Sleep(ttl)
 			if err := context.Cause(term.Context()); err != nil {
