@@ -23,15 +23,14 @@ import redislock
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 LONG, SHORT = 600, 5  # the ttl of clients that live, and of those that are killed
-QUEUE, INBOX = "lockproof-queue/", "lockproof-inbox/"
 
 # Both jobs print their token, and hold the lock until their standard input ends.
 GO_JOB = "echo $LOCKPROOF_TOKEN; cat"
 PYTHON_JOB = """
 import signal, sys, redis, redislock
 signal.alarm(300)  # a lock that is never granted fails the test instead of blocking it
-url, name, ttl, owner = sys.argv[1:]
-with redislock.Lock(redis.from_url(url), name, int(ttl), owner).acquire() as lease:
+url, name, ttl, owner, *flags = sys.argv[1:]
+with redislock.Lock(redis.from_url(url), name, int(ttl), owner, fair="--fair" in flags).acquire() as lease:
     print(lease.token, flush=True)
     sys.stdin.read()
 """
@@ -69,7 +68,11 @@ def setUpModule():
 
 class Interoperation(unittest.TestCase):
     def setUp(self):
-        self.name = "???>>>" + self._testMethodName  # in base64, it has both + and /
+        # In base64 the name has both + and /. It also has a directory, and characters that are escaped and that are not.
+        self.name = "???>>> $&+,:;=@~é/" + self._testMethodName
+        self.escaped = "%3F%3F%3F%3E%3E%3E%20$&+%2C:%3B=@~%C3%A9%2F" + self._testMethodName
+        self.queue = f"lockproof-queue/{self.escaped}/"
+        self.readers = f"lockproof-readers/{self.escaped}/"
 
     def start(self, *command):
         job = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=HERE)
@@ -81,8 +84,8 @@ class Interoperation(unittest.TestCase):
         return self.start("lockrun", "--backend", "redis", "--server", URL, "--lock", self.name, "--wait", "60s",
                           "--ttl", f"{ttl}s", "--owner", owner, *flags, "--", "sh", "-c", GO_JOB)
 
-    def python(self, owner="python", ttl=LONG):
-        return self.start(sys.executable, "-c", PYTHON_JOB, URL, self.name, str(ttl), owner)
+    def python(self, owner="python", *flags, ttl=LONG):
+        return self.start(sys.executable, "-c", PYTHON_JOB, URL, self.name, str(ttl), owner, *flags)
 
     def token(self, job):
         """Waits until the job holds the lock."""
@@ -92,21 +95,35 @@ class Interoperation(unittest.TestCase):
         job.stdin.close()
         self.assertEqual(job.wait(), 0)
 
-    def record(self, prefix=""):
-        return json.loads(CLIENT.hget(f"lockproof:{prefix}{self.name}", "value") or "{}")
+    def records(self, directory):
+        """Returns the records in a directory by their names, in order."""
+        fields = sorted(CLIENT.hgetall("lockproof:" + directory).items())
+        return {field.decode().removeprefix("value:"): json.loads(value) for field, value in fields if field.startswith(b"value:")}
 
-    def holders(self):
-        return [entry["owner"] for entry in self.record().get("holders", [])]
+    def record(self):
+        """Returns the lock's record, without its beat."""
+        directory, _, name = self.name.rpartition("/")
+        record = self.records(directory + "/").get(name, {})
+        record.pop("beat", None)
+        return record
 
-    def waiters(self):
-        served = self.record().get("served", 0)
-        return [ticket["owner"] for ticket in self.record(QUEUE).get("tickets", []) if ticket["number"] > served]
+    def store(self, key, **record):
+        directory, _, name = key.rpartition("/")
+        revision = f"{redislock.draw(13)}-1-{redislock.draw(26)}"
+        fields = {f"revision:{name}": revision, f"value:{name}": json.dumps({"v": 3, **record})}
+        CLIENT.hset(f"lockproof:{directory}/", mapping=fields)
+
+    def store_dead(self, key, **record):
+        self.store(key, token=1, holder={"id": "dead", "ttl_ms": 30_000}, **record)
+
+    def holder(self):
+        return self.record().get("holder", {}).get("owner")
 
     def queued(self, *owners):
-        until(lambda: self.waiters() == list(owners))
+        until(lambda: [ticket["holder"]["owner"] for ticket in self.records(self.queue).values()] == list(owners))
 
     def assert_idle(self):
-        self.assertEqual((self.record(QUEUE), self.record(INBOX)), ({}, {}))
+        self.assertEqual((self.records(self.queue), self.records(self.readers)), ({}, {}))
 
     def test_contention(self):
         log = []
@@ -124,27 +141,34 @@ class Interoperation(unittest.TestCase):
             list(pool.map(work, [self.go, self.python] * 3))
         self.assertEqual(log, [(event, token) for token in range(1, 31) for event in ("enter", "leave")])
 
-    def test_hand_off(self):
-        first = self.go()
-        self.assertEqual(self.token(first), 1)
-        second = self.python()
-        self.queued("python")
-        third = self.go()
-        self.queued("python", "go")
-        self.finish(first)
-        self.assertEqual((self.token(second), self.holders()), (2, ["python"]))
-        self.finish(second)
-        self.assertEqual((self.token(third), self.holders()), (3, ["go"]))
-        self.finish(third)
-        self.assertEqual(self.record(), {"v": 2, "token": 3, "served": 2})
+    def test_name_without_directory(self):
+        self.name = self._testMethodName
+        for token, start in enumerate([self.python, self.go, self.python], 1):
+            job = start()
+            self.assertEqual(self.token(job), token)
+            self.finish(job)
+
+    def test_order(self):
+        jobs = [self.go()]
+        self.assertEqual(self.token(jobs[0]), 1)
+        owners = ["python-1", "go-2", "python-3", "go-4"]
+        for i, start in enumerate([self.python, self.go] * 2):
+            jobs.append(start(owners[i], "--fair"))
+            self.queued(*owners[: i + 1])
+        for i, owner in enumerate(owners):
+            self.finish(jobs[i])
+            self.assertEqual((self.token(jobs[i + 1]), self.holder()), (i + 2, owner))
+        self.finish(jobs[-1])
+        self.assertEqual(self.record(), {"v": 3, "token": 5})
         self.assert_idle()
 
     def take_over(self, holder, start):
         self.assertEqual(self.token(holder), 1)
-        waiter = start()
-        until(self.waiters)
+        dead = self.record()["holder"]["id"]
+        waiter = start("waiter", "--fair")
+        self.queued("waiter")
         holder.kill()
-        self.assertEqual(self.token(waiter), 2)
+        self.assertEqual((self.token(waiter), self.record()["evicted"]), (2, dead))
         self.finish(waiter)
 
     def test_python_takes_over(self):
@@ -156,31 +180,47 @@ class Interoperation(unittest.TestCase):
     def test_readers(self):
         readers = [self.go("reader", "--shared") for _ in range(2)]
         self.assertEqual([self.token(job) for job in readers], [1, 1])
+        self.assertIsNone(self.tries(0))
+        self.assertIsNone(self.holder())
         writer = self.python()
-        self.queued("python")
-        late = [self.go("late", "--shared") for _ in range(2)]
-        self.queued("python", "late", "late")
-        self.finish(readers[0])
-        self.assertEqual(self.holders(), ["reader"])
-        self.finish(readers[1])
-        self.assertEqual(self.token(writer), 2)
-        self.finish(writer)
-        self.assertEqual([self.token(job) for job in late], [3, 3])
-        self.assertEqual((self.record()["mode"], self.holders()), ("shared", ["late", "late"]))
-        for job in late:
+        until(self.holder)
+        late = self.go("late", "--shared", "--fair")
+        self.queued("late")
+        for job in readers:
+            time.sleep(0.2)  # gives a writer that does not wait time to show
+            self.assertIn("readers", self.record())
             self.finish(job)
+        token = self.token(writer)
+        self.assertGreater(token, 1)
+        self.assertEqual(self.record().keys(), {"v", "token", "holder"})
+        self.finish(writer)
+        self.assertEqual(self.token(late), token + 1)
+        self.finish(late)
+        self.assert_idle()
 
-    def store(self, prefix="", **record):
-        revision = f"{redislock.draw(13)}-1-{redislock.draw(26)}"
-        CLIENT.hset(f"lockproof:{prefix}{self.name}", mapping={"revision": revision, "value": json.dumps({"v": 2, **record})})
+    def test_python_evicts_a_dead_reader(self):
+        reader = self.go("reader", "--shared", ttl=SHORT)
+        self.assertEqual(self.token(reader), 1)
+        reader.kill()
+        self.assertEqual(self.token(self.python()), 2)
+        self.assert_idle()
 
-    def ticket(self, owner, number, notice_ms=1000):
-        return {"id": owner, "owner": owner, "ttl_ms": 30_000, "beat": 1, "number": number, "mode": "exclusive",
-                "notice_ms": notice_ms, "take_ms": 0}
+    def test_stale_read_does_not_evict(self):
+        self.store(self.name, token=1, readers=["dead"], read_token=1)
+        self.store_dead(self.readers + "dead")
+        read = redislock.Store.read
+
+        def stale(store, key, stop):
+            return read(store, key, stop) if key == self.name else redislock.absent(key)
+
+        with mock.patch("redislock.Store.read", stale):
+            self.assertEqual(self.tries(0, 29, 30), 30)
+        self.assertEqual(self.record(), {"v": 3, "token": 2})
+        self.assert_idle()
 
     def tries(self, *times):
         """Tries the lock at those times of a fake clock, and returns the first at which it is granted."""
-        lock = redislock.Lock(CLIENT, self.name, LONG, "python", drift=0)
+        lock = redislock.Lock(CLIENT, self.name, LONG, "python", drift=0, fair=True)
         for at in times:
             with mock.patch("redislock.now", return_value=at):
                 if lease := lock.acquire(wait=False):
@@ -188,54 +228,49 @@ class Interoperation(unittest.TestCase):
                     return at
         return None
 
-    def test_dead_waiters_cost_their_turns(self):
-        self.store(QUEUE, tickets=[self.ticket("a", 1), self.ticket("b", 2)])
-        self.assertEqual(self.tries(0, 1, 1.9, 2), 2)
-        self.assertEqual(self.record(), {"v": 2, "token": 1, "served": 2})
+    def test_dead_waiters_cost_a_ttl(self):
+        self.store_dead(f"{self.queue}{1:020}-a-exclusive")
+        self.store_dead(f"{self.queue}{2:020}-b-shared")
+        self.assertEqual(self.tries(0, 29, 30), 30)
         self.assert_idle()
 
-    def test_turn_ends_when_ticket_expires(self):
-        self.store(QUEUE, tickets=[self.ticket("a", 1, notice_ms=3_600_000)])
-        self.assertEqual(self.tries(0, 29, 30), 30)
-
-    def test_successor_goes_first(self):
-        for successor, want in ("other", 5), ("python", 0):
-            self.store(token=1, successor=successor, successor_ms=5000)
-            self.assertEqual(self.tries(0, 4, 5), want)
-            self.assertNotIn("successor", self.record())
-
-    def test_inbox_is_copied(self):
-        self.assertEqual(self.token(self.go()), 1)
-        self.store(INBOX, tickets=[self.ticket("distant", 0)])
-        self.python()
-        self.queued("distant", "python")
-        until(lambda: not self.record(INBOX))
-
-    def test_waiter_that_gives_up_leaves_nothing(self):
-        self.assertEqual(self.token(self.go()), 1)
+    def give_up(self, waits):
+        """Cancels an acquire once waits has returned."""
         cancel = threading.Event()
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            result = pool.submit(redislock.Lock(CLIENT, self.name, SHORT, "python").acquire, cancel=cancel)
+            result = pool.submit(redislock.Lock(CLIENT, self.name, SHORT, "python", fair=True).acquire, cancel=cancel)
             try:
-                self.queued("python")
+                waits()
             finally:
                 cancel.set()
         self.assertIsNone(result.result())
+
+    def test_waiter_that_gives_up_leaves_nothing(self):
+        self.assertEqual(self.token(self.go()), 1)
+        self.give_up(lambda: self.queued("python"))
         self.assert_idle()
 
-    def test_forbidden_queue(self):
-        user, key = self._testMethodName, "lockproof:" + self.name
-        CLIENT.acl_setuser(user, enabled=True, passwords="+secret", commands=["+@all"], keys=[key], channels=["*"])
-        holder = self.go()
-        self.assertEqual(self.token(holder), 1)
-        with redis.from_url(URL, username=user, password="secret") as client, concurrent.futures.ThreadPoolExecutor() as pool:
-            result = pool.submit(redislock.Lock(client, self.name, LONG).acquire)
-            try:
-                until(CLIENT.acl_log)
-            finally:
-                self.finish(holder)
-            with result.result() as lease:
-                self.assertEqual(lease.token, 2)
+    def test_writer_that_gives_up_leaves_the_readers(self):
+        self.assertEqual(self.token(self.go("reader", "--shared")), 1)
+        self.give_up(lambda: until(self.holder))
+        self.assertEqual((self.holder(), self.record()["readers"]), (None, list(self.records(self.readers))))
+
+    def test_write_in_doubt_cannot_land_later(self):
+        cancel = threading.Event()
+        delayed = []
+        send = CLIENT.eval
+
+        def delay_the_first(*arguments):
+            if delayed:
+                return send(*arguments)
+            delayed.append(arguments)
+            cancel.set()
+            raise redis.TimeoutError
+
+        with mock.patch.object(CLIENT, "eval", delay_the_first):
+            self.assertIsNone(redislock.Lock(CLIENT, self.name).acquire(cancel=cancel))
+        send(*delayed[0])
+        self.assertEqual(self.record(), {"v": 3, "token": 0})
 
     def test_same_notices(self):
         with CLIENT.pubsub() as changes:
@@ -248,14 +283,14 @@ class Interoperation(unittest.TestCase):
 
     def test_data_and_unknown_fields_are_preserved(self):
         record = {"token": 7, "data": "cm93IDEyMDA=", "attributes": {"version": "7"}, "new": {"a": [1]}}
-        self.store(**record)
+        self.store(self.name, **record)
         self.finish(self.python())
         self.finish(self.go())
-        self.assertEqual(self.record(), {"v": 2, **record, "token": 9})
+        self.assertEqual(self.record(), {"v": 3, **record, "token": 9})
 
     def test_other_version_is_refused(self):
-        for version in 1, 3:
-            self.store(v=version, token=7)
+        for version in 2, 4:
+            self.store(self.name, v=version, token=7)
             self.assertRaises(redislock.BadRecord, redislock.Lock(CLIENT, self.name).acquire)
             self.assertEqual(self.record(), {"v": version, "token": 7})
 
