@@ -344,7 +344,7 @@ func TestReferencePasses(t *testing.T) {
 		passes("reference", seed)
 	}
 	first := fixture.FirstSeed(t)
-	for i, variant := range slow.Size(nil, []string{"semaphore", "several", "downgrade", "election"}) {
+	for i, variant := range slow.Size(nil, []string{"fair", "semaphore", "election"}) {
 		passes("reference/"+variant, (first+uint64(i))%stores)
 	}
 }
@@ -353,7 +353,7 @@ func TestReferencePasses(t *testing.T) {
 // conflict to the release there.
 func TestPlannedRequestsAreReached(t *testing.T) {
 	slow.Test(t)
-	s := run(t, builtIn(t, "reference/several"), scenario.Scenario{Seed: 2}, probe.Config{Only: []string{"release-shared/"}})
+	s := run(t, rwToy{refusalsWrite: true}.subject(), scenario.Scenario{Seed: 2}, probe.Config{Only: []string{"release-shared/"}})
 	if n := s.Count(harness.ProbeNotReached); n > 0 {
 		t.Errorf("%d of %d probes were not reached", n, len(s.Probes))
 	}
@@ -361,7 +361,7 @@ func TestPlannedRequestsAreReached(t *testing.T) {
 
 // Without promises, the order of tokens does not give the gap away.
 func TestDowngradeMustNotLetGo(t *testing.T) {
-	for name, want := range map[string]bool{"reference/downgrade": false, "downgrade-lets-go": true} {
+	for name, want := range map[string]bool{"rwlock": false, "downgrade-lets-go": true} {
 		subject := builtIn(t, name)
 		subject.Promises = nil
 		found := ids(run(t, subject, watchable, only(slow.Size("downgrade/1/delay-request/leaves", "downgrade/"))), false)

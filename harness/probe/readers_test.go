@@ -18,6 +18,9 @@ type rwToy struct {
 	countsReaders bool // a reader's release removes any reader, and so is not idempotent
 	releasesOnce  bool // a release that fails is not tried again, which is no bug by itself
 	leaksReader   bool // after a failed acquire, the client takes itself for a reader, and lets more readers in
+	// refusalsWrite makes a refused acquire rewrite the record. A release then has a conflict, because it
+	// first writes on the version of its acquire.
+	refusalsWrite bool
 }
 
 func (t rwToy) subject() subjects.Subject {
@@ -32,12 +35,14 @@ func (t rwToy) subject() subjects.Subject {
 type rwClient struct {
 	rwToy
 	base   *toyClient
-	leaked string // the lock, with leaksReader
+	leaked string        // the lock, with leaksReader
+	wrote  lock.Revision // by the last change
 }
 
 type rwLease struct {
 	*toyLease
-	rw *rwClient
+	rw    *rwClient
+	alone lock.Revision // the version that its acquire wrote, if that has no other holder
 }
 
 // change replaces the holders of a lock by what f returns.
@@ -51,7 +56,9 @@ func (c *rwClient) change(ctx context.Context, name string, f func(holders []str
 			}
 			holders, err := f(strings.Fields(string(r.Value)))
 			if err == nil {
-				_, err = store.CompareAndSwap(ctx, name, r.Revision, []byte(strings.Join(holders, " ")+" "))
+				c.wrote, err = store.CompareAndSwap(ctx, name, r.Revision, []byte(strings.Join(holders, " ")+" "))
+			} else if c.refusalsWrite && errors.Is(err, lock.ErrHeld) {
+				_, _ = store.CompareAndSwap(ctx, name, r.Revision, r.Value)
 			}
 			return err
 		})
@@ -62,18 +69,23 @@ func (c *rwClient) change(ctx context.Context, name string, f func(holders []str
 func (c *rwClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	rt := c.base.env.Runtime
 	id := fmt.Sprint(map[bool]string{false: "w", true: "r"}[o.Shared], rt.Uint64())
-	l := rwLease{&toyLease{c: c.base, name: name, value: []byte(id), lost: context.Background()}, c}
+	l := rwLease{toyLease: &toyLease{c: c.base, name: name, value: []byte(id), lost: context.Background()}, rw: c}
 	for {
 		if l.extend(rt.Now()); o.Shared && c.leaked == name {
 			return l, nil
 		}
+		first := false
 		err := c.change(ctx, name, func(holders []string) ([]string, error) {
+			first = len(holders) == 0
 			if len(holders) > 0 && (!o.Shared || holders[0][0] == 'w') {
 				return nil, &lock.HeldError{Name: name}
 			}
 			return append(holders, id), nil
 		})
 		if err == nil {
+			if first {
+				l.alone = c.wrote
+			}
 			return l, nil
 		}
 		if errors.Is(err, lock.ErrHeld) && !o.Try {
@@ -90,6 +102,12 @@ func (c *rwClient) Acquire(ctx context.Context, name string, o subjects.Options)
 
 // Release tries again after an error.
 func (l rwLease) Release(ctx context.Context) error {
+	if l.rw.refusalsWrite && l.alone != "" {
+		free := func(ctx context.Context) error { return l.c.env.Store.Delete(ctx, l.name, l.alone) }
+		if l.c.call(ctx, free) == nil {
+			return nil
+		}
+	}
 	remove := func(holders []string) ([]string, error) {
 		i := slices.IndexFunc(holders, func(id string) bool {
 			return id == string(l.value) || l.rw.countsReaders && id[0] == 'r' && l.value[0] == 'r'

@@ -100,8 +100,9 @@ func TestDeterminismOfFullRuns(t *testing.T) {
 		{"reference", "all", 8, 0, 0},
 		{"reference", "all", 2, 12, 0},
 		{"reference", "all", 2, 6, 4},
-		{"reference/downgrade", "all", 4, 0, 3},
-		{"reference/downgrade", "none", 1, 0, 3},
+		{"reference/fair", "all", 4, 0, 3},
+		{"reference/fair", "stale-read", 1, 0, 0},
+		{"rwlock", "all", 2, 0, 3},
 		{"reference/election", "all", 1, 0, 0},
 	}
 	for _, faults := range []string{

@@ -122,9 +122,8 @@ func (s ownTTL) Get(ctx context.Context, key string) (lock.Record, error) {
 	if err != nil || json.Unmarshal(rec.Value, &fields) != nil {
 		return rec, err
 	}
-	holders, _ := fields["holders"].([]any)
-	for _, h := range holders {
-		h.(map[string]any)["ttl_ms"] = s.ttl.Milliseconds()
+	if holder, ok := fields["holder"].(map[string]any); ok {
+		holder["ttl_ms"] = s.ttl.Milliseconds()
 	}
 	rec.Value, _ = json.Marshal(fields)
 	return rec, err

@@ -59,13 +59,13 @@ func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
 		s, err := withFeatures(names)
 		open := s.New
 		s.New = func(env subjects.Env) (subjects.Locker, error) {
-			env.Oracle.Check(!slices.Contains(names, "adopt"), "broke a claim")
+			env.Oracle.Check(!slices.Contains(names, "warning"), "broke a claim")
 			return open(env)
 		}
 		return s, err
 	}
 	s := fixture.Draw(t, light(fixture.Short(t, subject.Name, "none")), 1)
-	s.Features = []string{"owner", "adopt", "panics"}
+	s.Features = []string{"fair", "warning", "panics"}
 	r, err := random.Run(t.Context(), subject, s)
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
 	if r, err = Shrink(t.Context(), subject, r); err != nil {
 		t.Fatal(err)
 	}
-	if p, _ := r.Verdict.Property(random.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: adopt") {
+	if p, _ := r.Verdict.Property(random.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: warning") {
 		t.Errorf("the verdict is %s: %s", r.Verdict.Verdict, p.Detail)
 	}
 }

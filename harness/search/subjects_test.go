@@ -17,9 +17,14 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-func TestReferencePassesAllFaults(t *testing.T) {
+func TestReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, reference.Subject()) }
+
+func TestFairReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, reference.Fair()) }
+
+func passesAllFaults(t *testing.T, subject subjects.Subject) {
+	t.Helper()
 	first := fixture.FirstSeed(t)
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(800, 25)), Workers: 2})
+	s := sweep(t, Sweep{Subject: subject, Base: fixture.Default(t, subject.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(400, 50)), Workers: 2})
 	if s.Verdict != verdict.OK {
 		for _, p := range s.Properties {
 			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)
