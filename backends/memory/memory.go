@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -181,7 +182,7 @@ func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, e
 	if err := check(ctx, dir); err != nil {
 		return nil, err
 	}
-	if dirOf(dir) != dir {
+	if outcome.DirOf(dir) != dir {
 		return nil, keyError(dir, fmt.Errorf("%w: a directory must end in a slash", lock.ErrRefused))
 	}
 	s.mu.Lock()
@@ -233,7 +234,7 @@ func (s *Store) put(key string, value []byte) lock.Revision {
 	s.writes++
 	revision := lock.Revision(strconv.FormatUint(s.writes, 10))
 	s.records[key] = lock.Record{Value: bytes.Clone(value), Revision: revision}
-	dir := dirOf(key)
+	dir := outcome.DirOf(key)
 	if s.dirs[dir] == nil {
 		s.dirs[dir] = make(map[string]bool)
 	}
@@ -246,7 +247,7 @@ func (s *Store) put(key string, value []byte) lock.Revision {
 func (s *Store) remove(key string) {
 	s.writes++
 	delete(s.records, key)
-	dir := dirOf(key)
+	dir := outcome.DirOf(key)
 	delete(s.dirs[dir], key)
 	if len(s.dirs[dir]) == 0 {
 		delete(s.dirs, dir)
@@ -272,9 +273,6 @@ func check(ctx context.Context, key string) error {
 	}
 	return nil
 }
-
-// dirOf returns key up to and including its last slash, or "" if it has none.
-func dirOf(key string) string { return key[:strings.LastIndexByte(key, '/')+1] }
 
 func conflict(current lock.Record) error {
 	return &lock.ConflictError{Current: clone(current), Known: true}

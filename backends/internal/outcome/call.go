@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/lockproof/lockproof/lock"
 )
@@ -43,6 +44,29 @@ func (p Place) Deleted(key string, err error) error {
 		err = lock.ErrNotFound
 	}
 	return p.Wrap("delete", key, err)
+}
+
+// Scanned returns the result of Scan.
+func (p Place) Scanned(dir string, records map[string]lock.Record, err error) (map[string]lock.Record, error) {
+	if err != nil {
+		return nil, fmt.Errorf("%s: scan of %.200q: %w", p, dir, err)
+	}
+	return records, nil
+}
+
+// DirOf returns the directory of key, as [lock.Scanner] defines it, or "" if it is in none.
+func DirOf(key string) string { return key[:strings.LastIndexByte(key, '/')+1] }
+
+// DirEnd returns the least string that is greater than all keys in dir and its subdirectories.
+// dir must end in a slash.
+func DirEnd(dir string) string { return dir[:len(dir)-1] + string('/'+1) }
+
+// CheckDir refuses a directory that does not end in a slash, or has more than limit bytes.
+func CheckDir(dir string, limit int) error {
+	if !strings.HasSuffix(dir, "/") {
+		return fmt.Errorf("%w: a directory must end in a slash", lock.ErrRefused)
+	}
+	return CheckSize("the directory", len(dir), limit)
 }
 
 // CheckKey refuses a key that is empty, or has more than limit bytes.

@@ -23,6 +23,10 @@ import (
 // Timeout is the default timeout of a request whose context has no deadline.
 const Timeout = 5 * time.Second
 
+// CloseTimeout limits each step of closing a store or a client that waits for the server.
+// Such steps are a courtesy, and a server that hangs must not keep a program from exiting.
+const CloseTimeout = 250 * time.Millisecond
+
 // ErrTimeout is the context cause when Timeout expires.
 var ErrTimeout = fmt.Errorf("no response within %v", Timeout)
 
