@@ -21,6 +21,10 @@
 // the record's revision, a create starts above the store's revision floor, and a
 // delete first raises the floor durably to the deleted revision.
 //
+// Scan uses an index. Each directory of keys has a subdirectory, with an empty file for
+// each of its records. That entry is durable before the record appears, and is removed
+// after it. The subdirectory is removed with its last entry.
+//
 // # Caveats
 //
 // Open rejects network and FUSE file systems, whose flock, rename and fsync cannot
@@ -33,8 +37,9 @@
 // may lose the write, but also stops every process that saw it.
 //
 // The flock is not fair, and all keys of a directory share it. Writes are
-// serialized, at two fsyncs each and up to three for a delete. A process that is
-// paused during a write blocks the others until it resumes or dies.
+// serialized, at two fsyncs each, up to three for a delete and four for creating a key
+// with a slash. A process that is paused during a write blocks the others until it
+// resumes or dies.
 //
 // Anyone with write access to the directory can break the lock. The files have mode
 // 0600, so all processes must run as the same user. Restoring a backup while the
@@ -69,9 +74,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -84,6 +87,7 @@ var (
 	_ lock.Watcher = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 )
 
 const (
@@ -241,6 +245,9 @@ func (s *Store) write(ctx context.Context, key string, old *lock.Revision, value
 			return "", err
 		}
 		data := encodeRecord(key, lock.Record{Value: value, Revision: revision})
+		if current == "" && outcome.DirOf(key) != "" {
+			return revision, s.createIndexed(key, data, commit)
+		}
 		return revision, s.replace(fileName(key), data, commit)
 	})
 }
@@ -254,6 +261,9 @@ func (s *Store) remove(ctx context.Context, key string, old *lock.Revision) erro
 		}
 		if err := s.raiseFloor(current); err != nil {
 			return "", err
+		}
+		if outcome.DirOf(key) != "" {
+			return "", s.removeIndexed(key, commit)
 		}
 		return "", s.publish(commit, stepUnlink, func() error { return s.root.Remove(fileName(key)) })
 	})
@@ -280,52 +290,4 @@ func (s *Store) beginCall(ctx context.Context, key string) error {
 		return err
 	}
 	return s.begin()
-}
-
-// List returns the keys that begin with prefix. It reads every record in the
-// directory, because the file name of a long key is truncated.
-func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
-	keys, err := s.list(ctx, prefix)
-	if err != nil {
-		return nil, fmt.Errorf("file: %s: list: %w", s.path, err)
-	}
-	return keys, nil
-}
-
-func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
-	if err := s.begin(); err != nil {
-		return nil, err
-	}
-	defer s.running.Done()
-	if err := s.checkDir(); err != nil {
-		return nil, err
-	}
-	files, err := fs.ReadDir(s.root.FS(), ".")
-	if err != nil {
-		return nil, notApplied(err)
-	}
-	var keys []string
-	for _, file := range files {
-		if !strings.HasSuffix(file.Name(), recordSuffix) {
-			continue
-		}
-		if ctx.Err() != nil {
-			return nil, outcome.CheckContext(ctx)
-		}
-		data, err := s.readFile(file.Name())
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // deleted concurrently
-		}
-		if err != nil {
-			return nil, notApplied(err)
-		}
-		key, _, err := decodeRecord(data)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %s cannot be used: %w", lock.ErrRefused, s.join(file.Name()), err)
-		}
-		if strings.HasPrefix(key, prefix) {
-			keys = append(keys, key)
-		}
-	}
-	return keys, nil
 }

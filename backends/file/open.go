@@ -19,7 +19,7 @@ import (
 const openTimeout = 10 * time.Second
 
 // Open returns a Store on an existing directory, initializing it if it is empty. It
-// removes the temporary files of crashed writes.
+// removes the temporary files and index entries of crashed writes.
 //
 // Open fails with [lock.ErrRefused] if the directory is missing, is not writable,
 // is neither empty nor a store, or is on an unsafe file system that config does not
@@ -155,6 +155,9 @@ func (s *Store) prepare() error {
 	if err != nil {
 		return notApplied(err)
 	}
+	if err := s.repairIndex(entries); err != nil {
+		return notApplied(err)
+	}
 	var stray string
 	var found bool
 	for _, entry := range entries {
@@ -175,7 +178,7 @@ func (s *Store) prepare() error {
 		}
 		return s.checkWritable()
 	}
-	if strings.HasSuffix(stray, recordSuffix) {
+	if strings.HasSuffix(stray, recordSuffix) || strings.HasSuffix(stray, indexSuffix) {
 		_, err := s.readFloor() // reports the missing floor file
 		return err
 	}

@@ -109,6 +109,7 @@ func checkMagic(line, magic string) error {
 
 const (
 	recordSuffix = ".record"
+	indexSuffix  = ".index"
 	lockName     = ".lockproof-lock"
 	floorName    = ".lockproof-floor"
 	tempPrefix   = ".lockproof-temp-"
@@ -129,9 +130,15 @@ const (
 //
 // A name that is too long is truncated and ends in "~" and the SHA-256 of the key.
 // The record holds the full key, so even a hash collision is detected.
-func fileName(key string) string {
+func fileName(key string) string { return escape(key) + recordSuffix }
+
+// indexName returns the name of the subdirectory that lists the records in dir.
+func indexName(dir string) string { return escape(dir) + indexSuffix }
+
+// escape returns a file name without its suffix.
+func escape(key string) string {
 	var b strings.Builder
-	b.Grow(len(key) + len(recordSuffix))
+	b.Grow(len(key))
 	for i := range len(key) {
 		c := key[i]
 		if unreserved(c) || c == '.' && i > 0 {
@@ -145,7 +152,7 @@ func fileName(key string) string {
 		sum := sha256.Sum256([]byte(key))
 		name = name[:readablePrefix] + "~" + hex.EncodeToString(sum[:])
 	}
-	return name + recordSuffix
+	return name
 }
 
 // unreserved reports whether c never needs escaping.

@@ -29,6 +29,8 @@ const (
 	stepSync    step = "sync"     // the temporary file
 	stepRename  step = "rename"   // to the name of a record or of the floor
 	stepUnlink  step = "unlink"   // a record
+	stepIndex   step = "index"    // a new record
+	stepUnindex step = "unindex"  // a record that does not exist
 	stepSyncDir step = "sync-dir" // after a rename or an unlink
 )
 
@@ -98,18 +100,24 @@ func (s *Store) transact(ctx context.Context, key string, change func(commit fun
 // readUntil is like read, but returns when ctx is done, even if the disk hangs. The
 // caller must have called begin.
 func (s *Store) readUntil(ctx context.Context, key string) (lock.Record, error) {
-	var record lock.Record
+	return untilDone(ctx, s, func() (lock.Record, error) { return s.read(key) })
+}
+
+// untilDone returns the result of read, or a definite error as soon as ctx is done. Close
+// waits for read. The caller must have called s.begin.
+func untilDone[T any](ctx context.Context, s *Store, read func() (T, error)) (none T, _ error) {
+	var result T
 	done := make(chan error, 1)
 	s.running.Go(func() {
 		var err error
-		record, err = s.read(key)
+		result, err = read()
 		done <- err
 	})
 	select {
 	case err := <-done:
-		return record, err
+		return result, err
 	case <-ctx.Done():
-		return lock.Record{}, outcome.CheckContext(ctx)
+		return none, outcome.CheckContext(ctx)
 	}
 }
 

@@ -229,7 +229,15 @@ func TestCancelWhileDiskHangs(t *testing.T) {
 		return nil
 	}
 	wait := func(ctx context.Context, key string) (lock.Record, error) { return s.Wait(ctx, key, "") }
-	for _, read := range []func(context.Context, string) (lock.Record, error){s.Get, wait} {
+	scan := func(ctx context.Context, key string) (none lock.Record, err error) {
+		_, err = s.Scan(ctx, key+"/")
+		return none, err
+	}
+	list := func(ctx context.Context, key string) (none lock.Record, err error) {
+		_, err = s.List(ctx, key)
+		return none, err
+	}
+	for _, read := range []func(context.Context, string) (lock.Record, error){s.Get, wait, scan, list} {
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
 			<-reached
