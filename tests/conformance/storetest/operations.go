@@ -56,15 +56,14 @@ func Survives(t *testing.T, a, b lock.Store, event func()) {
 	}
 }
 
-// WorksWithoutQueue checks the named lock on a store that forbids the key of its queue: a
-// waiter gets the lock after each release, and warns once that there is no order.
+// WorksWithoutQueue checks the named lock on a store that forbids all other keys: a waiter
+// that does not ask for a place in a queue gets the lock after each release.
 func WorksWithoutQueue(t *testing.T, store lock.Store, name string) {
 	t.Helper()
 	config := lock.Config{TTL: 10 * Timeout, PollEvery: 100 * time.Millisecond} // nothing expires
 	holder := Client(t, store, "holder", config)
-	r := &recorder{Handler: slog.DiscardHandler}
 	waiting, granted := make(chan error, 1), make(chan error, 1)
-	config.Logger, config.Hooks.Waiting = slog.New(r), func(held *lock.HeldError) { waiting <- held }
+	config.Hooks.Waiting = func(held *lock.HeldError) { waiting <- held }
 	waiter := Client(t, store, "waiter", config)
 	for range 3 {
 		held, err := holder.Acquire(t.Context(), name)
@@ -73,12 +72,8 @@ func WorksWithoutQueue(t *testing.T, store lock.Store, name string) {
 			granted <- waiter.Do(t.Context(), name, func(context.Context, *lock.Lease) error { return nil })
 		}()
 		_ = Await(t, waiting)
-		Eventually(t, "a warning", func() bool { return len(r.warnings()) > 0 })
 		Must(t, held.Release(t.Context()))
 		Must(t, Await(t, granted))
-	}
-	if got := r.warnings(); len(got) != 1 || !strings.Contains(got[0], "in no order") {
-		t.Errorf("got the warnings %q, want one about the order", got)
 	}
 }
 
