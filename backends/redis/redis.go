@@ -3,10 +3,19 @@
 // # Guarantees
 //
 // On a server that loses no writes, the store passes package backendtest with Watch
-// and ConflictReturnsCurrent. A lock is one hash with the fields revision and
-// value. Each write is one script, conditional on the old revision, and a conflict
-// returns the current record. Reads go to the master; a replica returns an error
-// rather than stale data.
+// and ConflictReturnsCurrent. Each write is one script, conditional on the old
+// revision, and a conflict returns the current record. Reads go to the master; a
+// replica returns an error rather than stale data.
+//
+// A record is two fields of a hash. The keys of a directory share a hash, so that Scan
+// reads one Redis key, which disappears with its last record:
+//
+//	key           hash          fields
+//	report        PREFIXreport  revision, value
+//	team/report   PREFIXteam/   revision:report, value:report
+//
+// In a cluster, all keys of a directory are therefore on one node, and an ACL cannot
+// tell them apart.
 //
 // The client generates a random revision for each write, so revisions never repeat,
 // even after a delete or a failover. A counter in Redis would be rolled back with
@@ -57,11 +66,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"strconv"
-	"strings"
-	"sync"
 
 	"github.com/redis/go-redis/v9"
 
@@ -75,6 +80,7 @@ var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 	_ lock.Watcher = (*Store)(nil)
 )
 
@@ -89,8 +95,8 @@ const (
 
 // Config configures a Store. The zero value is valid.
 type Config struct {
-	// Prefix is prepended to a lock's name to form its Redis key. Stores with
-	// different prefixes have different locks. The default is DefaultPrefix.
+	// Prefix begins the name of every hash. Stores with different prefixes have
+	// different locks. The default is DefaultPrefix.
 	Prefix string
 	// Unchecked makes Open skip its check of the server's settings, which calls INFO
 	// and CONFIG GET.
@@ -100,8 +106,8 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Store keeps lock records in Redis, one key each. It is safe for concurrent use.
-// It does not close the client.
+// Store keeps lock records in Redis hashes. It is safe for concurrent use. It
+// does not close the client.
 type Store struct {
 	client  redis.UniversalClient
 	prefix  string
@@ -148,8 +154,8 @@ func databaseOf(client redis.UniversalClient) (int, error) {
 	return 0, fmt.Errorf("%w: the client is %T (%v), not a *redis.Client or *redis.ClusterClient", lock.ErrRefused, client, client)
 }
 
-// Close ends all waits and blocks until the subscription, if any, has stopped.
-// Reads and writes keep working. Close is idempotent.
+// Close ends all waits and stops the subscription, if any. It does not wait for a server
+// that hangs. Reads and writes keep working. Close is idempotent.
 func (s *Store) Close() { s.watch.Close() }
 
 // Capabilities declares Watch and ConflictReturnsCurrent.
@@ -205,44 +211,3 @@ func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock
 
 // place begins the errors of a Store.
 const place outcome.Place = "redis"
-
-// scanCount is the COUNT argument of SCAN.
-const scanCount = 1000
-
-// List returns the keys that begin with prefix. It scans the server's whole
-// keyspace, 1000 keys at a time, on every master of a cluster.
-func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
-	if err := outcome.CheckContext(ctx); err != nil {
-		return nil, fmt.Errorf("redis: list: %w", err)
-	}
-	keys, err := outcome.UntilDone(ctx, func() ([]string, error) { return s.scan(ctx, prefix) })
-	if err != nil {
-		return nil, fmt.Errorf("redis: list: %w", cmp.Or(outcome.CheckContext(ctx), classify(ctx, err)))
-	}
-	return keys, nil
-}
-
-func (s *Store) scan(ctx context.Context, prefix string) ([]string, error) {
-	var mu sync.Mutex
-	found := map[string]bool{} // SCAN may return a key twice
-	node := func(ctx context.Context, master *redis.Client) error {
-		names := master.ScanType(ctx, 0, globEscaper.Replace(s.prefix+prefix)+"*", scanCount, "hash").Iterator()
-		for names.Next(ctx) {
-			mu.Lock()
-			found[strings.TrimPrefix(names.Val(), s.prefix)] = true
-			mu.Unlock()
-		}
-		return names.Err()
-	}
-	var err error
-	switch client := s.client.(type) {
-	case *redis.ClusterClient:
-		err = client.ForEachMaster(ctx, node)
-	case *redis.Client:
-		err = node(ctx, client)
-	}
-	return slices.Collect(maps.Keys(found)), err
-}
-
-// globEscaper escapes the special characters of a glob pattern.
-var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)

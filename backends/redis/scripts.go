@@ -14,33 +14,55 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Each script touches one key, so that it can run on a cluster. The write scripts
-// take the old revision, the channel, the notice and further arguments of their
-// own. If they write nothing, they return the current revision and value.
+// Each script touches one hash, so that it can run on a cluster. Its first argument is
+// the suffix of the record's fields (see locate). The write scripts then take the old
+// revision, the channel, the notice and further arguments of their own. If they write
+// nothing, they return the current revision and value.
 //
 // A script error does not roll back earlier commands, so nothing after the single
 // write may raise one. PUBLISH therefore uses pcall; a user who may not publish
 // only gets slower waits.
-const readScript = `
-local now = redis.call('HMGET', KEYS[1], 'revision', 'value')
-if not now[1] and redis.call('EXISTS', KEYS[1]) == 1 then return {'foreign', ''} end
+const (
+	fieldsScript = `
+local revision, value = 'revision' .. ARGV[1], 'value' .. ARGV[1]
 `
-
-// compareScript reads the value only if the revision differs, because copying it into Lua is
-// expensive.
-const compareScript = `
-if redis.call('HGET', KEYS[1], 'revision') ~= ARGV[1] then` + readScript + `
-if (now[1] or '') ~= ARGV[1] then return {now[1] or '', now[2] or ''} end
+	readScript = `
+local now = redis.call('HMGET', KEYS[1], revision, value)
+if not now[1] and (now[2] or ARGV[1] == '' and redis.call('EXISTS', KEYS[1]) == 1) then return {'foreign', ''} end
+`
+	// compareScript reads the value only if the revision differs, because copying it into
+	// Lua is expensive.
+	compareScript = fieldsScript + `
+if redis.call('HGET', KEYS[1], revision) ~= ARGV[2] then` + readScript + `
+if (now[1] or '') ~= ARGV[2] then return {now[1] or '', now[2] or ''} end
 end
 `
+	publishScript = `
+redis.pcall('PUBLISH', ARGV[3], ARGV[4])
+`
+	// masterScript calls PERSIST, a no-op here, so that a replica rejects a read as a
+	// write. A plain HMGET costs less, but a client or proxy may send it to a replica.
+	masterScript = `
+redis.call('PERSIST', KEYS[1])
+`
+)
 
 var (
-	// get calls PERSIST, a no-op here, so that a replica rejects the script as a
-	// write. A plain HMGET costs less, but a client or proxy may send it to a replica.
-	get    = newScript(`redis.call('PERSIST', KEYS[1])` + readScript + `return {now[1] or '', now[2] or ''}`)
-	swap   = newScript(compareScript + `redis.call('HSET', KEYS[1], 'revision', ARGV[4], 'value', ARGV[5]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)
-	remove = newScript(compareScript + `redis.call('DEL', KEYS[1]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)
+	get    = newScript(masterScript + fieldsScript + readScript + `return {now[1] or '', now[2] or ''}`)
+	getAll = newScript(masterScript + `return redis.call('HGETALL', KEYS[1])`)
+	swap   = newScript(compareScript + `redis.call('HSET', KEYS[1], revision, ARGV[5], value, ARGV[6])` + publishScript)
+	remove = newScript(compareScript +
+		`if ARGV[1] == '' then redis.call('DEL', KEYS[1]) else redis.call('HDEL', KEYS[1], revision, value) end` + publishScript)
 )
+
+// locate returns the hash that holds the record of key, and the suffix of its two fields.
+func (s *Store) locate(key string) (hash, suffix string) {
+	dir := outcome.DirOf(key)
+	if dir == "" {
+		return s.prefix + key, ""
+	}
+	return s.prefix + dir, ":" + key[len(dir):]
+}
 
 // script is a Lua script and its SHA-1.
 type script struct{ text, hash string }
@@ -104,7 +126,8 @@ func (s *Store) run(ctx context.Context, sc script, key string, args ...any) (an
 	}
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	more := append([]any{1, s.prefix + key}, args...)
+	hash, suffix := s.locate(key)
+	more := append([]any{1, hash, suffix}, args...)
 	resp, err := s.sendOnce(ctx, append([]any{"evalsha", sc.hash}, more...))
 	if redis.HasErrorPrefix(err, "NOSCRIPT") {
 		resp, err = s.sendOnce(ctx, append([]any{"eval", sc.text}, more...))

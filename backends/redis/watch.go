@@ -23,10 +23,25 @@ const (
 
 var errResubscribed = errors.New("the connection broke, and messages were lost")
 
-// runWatch feeds session from a subscription. Any error ends the session and its
-// waits, because the client would resubscribe without reporting the missed
-// messages.
+// runWatch runs feed, and waits only briefly for it once the session has ended. Nothing
+// interrupts the client during the handshake of a subscription's connection, so feed
+// may go on until the client's ReadTimeout.
 func (s *Store) runWatch(session *watch.Session[version.Version]) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.feed(session)
+	}()
+	<-session.Context().Done()
+	select {
+	case <-done:
+	case <-time.After(outcome.CloseTimeout):
+	}
+}
+
+// feed feeds session from a subscription. Any error ends the session and its waits,
+// because the client would resubscribe without reporting the missed messages.
+func (s *Store) feed(session *watch.Session[version.Version]) {
 	ctx := session.Context()
 	subscription := s.client.Subscribe(ctx)
 	// The client ignores the context while it reads.

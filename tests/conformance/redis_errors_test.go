@@ -68,8 +68,9 @@ func TestRedisReplicaIsUnavailable(t *testing.T) {
 		t.Errorf("a plain read of the replica returned %q, %v", value, err)
 	}
 	_, getErr := store.Get(t.Context(), "k")
+	_, scanErr := store.Scan(t.Context(), "dir/")
 	_, writeErr := store.CompareAndSwap(t.Context(), "k", revision, nil)
-	for _, err := range []error{getErr, writeErr} {
+	for _, err := range []error{getErr, scanErr, writeErr} {
 		if !errors.Is(err, lock.ErrUnavailable) {
 			t.Error(err)
 		}

@@ -59,7 +59,7 @@ func TestRedisOpenWarnsOfReplicas(t *testing.T) {
 func TestRedisOpenWithMinimalPermissions(t *testing.T) {
 	srv := startRedis(t)
 	admin := connectToRedis(t, srv, "")
-	const rules = "on >secret ~lockproof:* &lockproof:* +eval +evalsha +hget +hmget +hset +exists +persist +del +publish +subscribe +ping +scan"
+	const rules = "on >secret ~lockproof:* &lockproof:* +eval +evalsha +hget +hmget +hset +exists +persist +del +hdel +hgetall +publish +subscribe +ping +scan +hscan"
 	storetest.Must(t, admin.ACLSetUser(t.Context(), "locks", strings.Fields(rules)...).Err())
 	client := connectRedisWith(t, srv, func(o *goredis.Options) { o.Username, o.Password = "locks", "secret" })
 	storetest.WantWarnings(t, openingRedis(t, client), "allow INFO")
