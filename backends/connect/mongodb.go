@@ -3,11 +3,11 @@ package connect
 import (
 	"context"
 	"strings"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -17,9 +17,6 @@ const (
 	MongoDBVariable = "MONGODB_URI"
 	// MongoDatabase is the database of a namespace that names only a collection.
 	MongoDatabase = "lockproof"
-
-	// mongoDisconnectTimeout is how long closing a client waits for connections in use.
-	mongoDisconnectTimeout = time.Second
 )
 
 var mongodbKind = Kind{
@@ -65,7 +62,7 @@ func MongoDB(e Endpoint, opts ...*options.ClientOptions) (client *mongo.Client, 
 		return nil, nil, err
 	}
 	return client, func() {
-		ctx, cancel := context.WithTimeout(context.Background(), mongoDisconnectTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), outcome.CloseTimeout)
 		defer cancel()
 		_ = client.Disconnect(ctx)
 	}, nil

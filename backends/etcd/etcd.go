@@ -18,7 +18,8 @@
 // every revision, about 230 bytes for each heartbeat, and at its quota of 2 GiB it
 // rejects the writes of all its clients. The Store never compacts, because that
 // would discard the history of other keys too. Open warns about a cluster that is
-// full, or has more than 10,000 revisions and was never compacted.
+// full, or has more than 10,000 revisions and was never compacted. Until they are
+// compacted, deleted keys also slow down a Scan of their directory.
 //
 // Restoring a cluster from a backup rolls back holders and fencing tokens. Bumping
 // the revision, as etcd recommends (etcdutl snapshot restore --bump-revision),
@@ -62,6 +63,7 @@ var (
 	_ lock.Watcher = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 )
 
 const (
@@ -130,16 +132,25 @@ func (s *Store) read(ctx context.Context, key string) (entry, error) {
 	if err := outcome.CheckKey(key, maxKey); err != nil {
 		return entry{}, err
 	}
-	if err := s.checkConnected(ctx); err != nil {
+	resp, err := s.get(ctx, key)
+	if err != nil {
 		return entry{}, err
+	}
+	return entryOf(resp.Kvs, resp.Header.Revision), nil
+}
+
+// get sends a linearizable read.
+func (s *Store) get(ctx context.Context, key string, options ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	if err := s.checkConnected(ctx); err != nil {
+		return nil, err
 	}
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	resp, err := s.client.Get(clientv3.WithRequireLeader(ctx), s.prefix+key)
+	resp, err := s.client.Get(clientv3.WithRequireLeader(ctx), s.prefix+key, options...)
 	if err != nil {
-		return entry{}, classify(ctx, err)
+		return nil, classify(ctx, err)
 	}
-	return entryOf(resp.Kvs, resp.Header.Revision), nil
+	return resp, nil
 }
 
 // CompareAndSwap writes value if key's current revision is old; "" means that the key
@@ -217,6 +228,33 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	}
 	return keys, nil
 }
+
+// Scan returns a snapshot of the records in dir, which must end in a slash. It is one
+// linearizable read of a range, which includes the subdirectories that Scan then omits.
+func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	records, err := s.scan(ctx, dir)
+	return s.place.Scanned(dir, records, err)
+}
+
+func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if err := outcome.CheckDir(dir, maxKey); err != nil {
+		return nil, err
+	}
+	resp, err := s.get(ctx, dir, clientv3.WithPrefix())
+	if err != nil {
+		return nil, err
+	}
+	records := make(map[string]lock.Record, len(resp.Kvs))
+	for _, kv := range resp.Kvs {
+		if key := string(kv.Key[len(s.prefix):]); outcome.DirOf(key) == dir {
+			records[key] = lock.Record{Value: kv.Value, Revision: version.Number(kv.ModRevision)}
+		}
+	}
+	return records, nil
+}
+
+// CanScan returns nil.
+func (s *Store) CanScan() error { return nil }
 
 // entry is the state of a key at one revision of the store.
 type entry struct {

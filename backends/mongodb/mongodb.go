@@ -62,12 +62,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"regexp"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
-	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
@@ -80,6 +79,7 @@ var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 	_ lock.Watcher = (*Store)(nil)
 )
 
@@ -275,27 +275,82 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 }
 
 func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
-	if err := outcome.CheckContext(ctx); err != nil {
-		return nil, err
-	}
-	primary := s.collection.Clone(options.Collection().SetReadPreference(readpref.Primary()))
 	filter := bson.D{
 		{Key: fieldID, Value: bson.Regex{Pattern: "^" + regexp.QuoteMeta(prefix)}},
 		{Key: fieldRevision, Value: bson.D{{Key: "$exists", Value: true}}},
 	}
-	cursor, err := primary.Find(ctx, filter, options.Find().SetProjection(bson.D{{Key: fieldID, Value: 1}}))
+	var keys []string
+	onlyKeys := bson.E{Key: "projection", Value: bson.D{{Key: fieldID, Value: 1}}}
+	err := s.find(ctx, filter, onlyKeys, func(key string, _ bson.Raw) error {
+		keys = append(keys, key)
+		return nil
+	})
+	return keys, err
+}
+
+// Scan returns the records in dir, which must end in a slash. It reads a range of the index
+// of _id, which includes the subdirectories that Scan then omits. With the read concern of
+// Get, each record is current when it is read, but together they are not a snapshot.
+func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	records, err := s.scan(ctx, dir)
+	return s.place.Scanned(dir, records, err)
+}
+
+func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if err := cmp.Or(outcome.CheckDir(dir, maxKey), checkKey(dir)); err != nil {
+		return nil, err
+	}
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
+	defer cancel()
+	filter := bson.D{{Key: fieldID, Value: bson.D{{Key: "$gte", Value: dir}, {Key: "$lt", Value: outcome.DirEnd(dir)}}}}
+	concern := bson.E{Key: "readConcern", Value: bson.D{{Key: "level", Value: s.readLevel}}}
+	records := make(map[string]lock.Record)
+	err := s.find(ctx, filter, concern, func(key string, document bson.Raw) error {
+		if outcome.DirOf(key) != dir {
+			return nil
+		}
+		v, err := decode(document)
+		if err != nil {
+			return fmt.Errorf("key %.200q: %w", key, err)
+		}
+		records[key] = v.Record()
+		return nil
+	})
+	return records, err
+}
+
+// CanScan returns nil.
+func (s *Store) CanScan() error { return nil }
+
+// find calls visit for each document on the primary that matches filter. The command gets
+// option as a further field. The document is valid only during the call of visit.
+func (s *Store) find(ctx context.Context, filter bson.D, option bson.E, visit func(key string, document bson.Raw) error) error {
+	if err := outcome.CheckContext(ctx); err != nil {
+		return err
+	}
+	ctx = mongo.NewSessionContext(ctx, nil)
+	cursor, err := s.collection.Database().RunCommandCursor(ctx, bson.D{
+		{Key: "find", Value: s.collection.Name()},
+		{Key: "filter", Value: filter},
+		{Key: "batchSize", Value: math.MaxInt32}, // as many as fit in a reply; the default is 101
+		option,
+	})
 	if err != nil {
-		return nil, classify(ctx, err)
+		return classify(ctx, err)
 	}
-	var found []struct {
-		Key string `bson:"_id"`
+	// Cursor.All would close the cursor without a context, and so wait for a server that hangs.
+	defer cursor.Close(ctx)
+	for cursor.Next(ctx) {
+		key, ok := cursor.Current.Lookup(fieldID).StringValueOK()
+		if !ok {
+			continue
+		}
+		if err := visit(key, cursor.Current); err != nil {
+			return err
+		}
 	}
-	if err := cursor.All(ctx, &found); err != nil {
-		return nil, classify(ctx, err)
+	if err := cursor.Err(); err != nil {
+		return classify(ctx, err)
 	}
-	keys := make([]string, len(found))
-	for i, document := range found {
-		keys[i] = document.Key
-	}
-	return keys, nil
+	return nil
 }

@@ -49,8 +49,6 @@ const (
 	idleTimeout = maxAwaitTime + 5*time.Second/2
 	// minPollInterval rate-limits requests to a server that ignores maxAwaitTime.
 	minPollInterval = 2 * time.Millisecond
-	// closeTimeout limits the best-effort close of the stream.
-	closeTimeout = time.Second
 )
 
 var errStreamClosed = errors.New("the server closed the change stream: the collection was dropped or renamed")
@@ -84,7 +82,7 @@ func (s *Store) runWatch(session *watch.Session[version.Version]) {
 }
 
 func closeStream(stream *mongo.ChangeStream) {
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), outcome.CloseTimeout)
 	defer cancel()
 	_ = stream.Close(ctx)
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 )
 
 // clonePool returns an empty pool with the settings and the limit of pool.
@@ -38,7 +40,7 @@ func (s *Store) grace() time.Duration {
 	return 0
 }
 
-// closePool closes the Store's own connections. It waits at most closeTimeout,
+// closePool closes the Store's own connections. It waits only briefly,
 // because the pool waits for calls in progress, and up to 15 seconds for a server
 // that does not respond.
 func (s *Store) closePool() {
@@ -53,7 +55,7 @@ func (s *Store) closePool() {
 	}()
 	select {
 	case <-closed:
-	case <-time.After(closeTimeout):
+	case <-time.After(outcome.CloseTimeout):
 	}
 }
 

@@ -73,6 +73,7 @@ var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 	_ lock.Watcher = (*Store)(nil)
 )
 
@@ -264,3 +265,38 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	}
 	return keys, nil
 }
+
+// Scan returns a snapshot of the primary's records in dir, which must end in a slash. The
+// server reads a range of the primary key, which includes the subdirectories that it omits.
+func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	records, err := s.scan(ctx, dir)
+	return s.place.Scanned(dir, records, err)
+}
+
+func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if err := outcome.CheckDir(dir, maxKey); err != nil {
+		return nil, err
+	}
+	var standby bool
+	var keys, values [][]byte
+	var revisions []string
+	bounds := []any{[]byte(dir), []byte(outcome.DirEnd(dir))}
+	if err := s.query(ctx, s.sql.scan, bounds, &standby, &keys, &revisions, &values); err != nil {
+		return nil, err
+	}
+	if standby {
+		return nil, errStandby
+	}
+	records := make(map[string]lock.Record, len(keys))
+	for i, key := range keys {
+		v, err := row{&revisions[i], values[i]}.version()
+		if err != nil {
+			return nil, fmt.Errorf("key %.200q: %w", key, err)
+		}
+		records[string(key)] = v.Record()
+	}
+	return records, nil
+}
+
+// CanScan returns nil.
+func (s *Store) CanScan() error { return nil }

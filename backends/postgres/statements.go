@@ -11,7 +11,7 @@ import (
 )
 
 // statements holds the SQL of a Store. Each statement returns one row.
-type statements struct{ get, create, replace, remove, list string }
+type statements struct{ get, create, replace, remove, list, scan string }
 
 // statementsFor returns the statements for a quoted table name.
 //
@@ -32,6 +32,9 @@ FROM (SELECT) AS one LEFT JOIN ` + table + ` AS found ON found.key = $1`,
 		replace: writing(`UPDATE ` + table + ` SET revision = $4, value = $5 WHERE key = $1 AND revision = $6`),
 		remove:  writing(`DELETE FROM ` + table + ` WHERE key = $1 AND revision = $4`),
 		list:    `SELECT array_agg(key) FROM ` + table + ` WHERE substring(key FOR length($1::bytea)) = $1::bytea`,
+		// The keys are bytea, which is compared byte by byte whatever the database's collation.
+		scan: `SELECT pg_is_in_recovery(), array_agg(key), array_agg(revision), array_agg(value) FROM ` + table + `
+WHERE key >= $1::bytea AND key < $2::bytea AND position('/'::bytea IN substring(key FROM length($1::bytea) + 1)) = 0`,
 	}
 }
 

@@ -20,8 +20,6 @@ const (
 	pingInterval = time.Second
 	// pingTimeout is how long the server has to respond to a ping.
 	pingTimeout = 5 * time.Second / 2
-	// closeTimeout limits the best-effort close of the connection.
-	closeTimeout = time.Second
 )
 
 // Wait blocks until key's revision differs from after and returns a record that was
@@ -93,7 +91,7 @@ func (s *Store) listen(ctx context.Context) (*pgx.Conn, error) {
 }
 
 func closeConn(conn *pgx.Conn) {
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), outcome.CloseTimeout)
 	defer cancel()
 	_ = conn.Close(ctx)
 }

@@ -103,8 +103,11 @@ func TestMongoDBWritesAreSentOnceWithTheirConcerns(t *testing.T) {
 	if _, err := store.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Fatal(err)
 	}
-	if len(sent) != 4 {
-		t.Fatalf("%d commands were sent for 4 calls: %v", len(sent), sent)
+	if _, err := store.Scan(t.Context(), "dir/"); err != nil {
+		t.Fatal(err)
+	}
+	if len(sent) != 5 {
+		t.Fatalf("%d commands were sent for 5 calls: %v", len(sent), sent)
 	}
 	for _, command := range sent[:3] {
 		if w, _ := command.Lookup("writeConcern", "w").StringValueOK(); w != "majority" || !command.Lookup("writeConcern", "j").Boolean() {
@@ -121,6 +124,9 @@ func TestMongoDBWritesAreSentOnceWithTheirConcerns(t *testing.T) {
 	}
 	if level, ok := sent[3].Lookup("readConcern", "level").StringValueOK(); !ok || level != "local" && level != "linearizable" {
 		t.Errorf("wrong read concern: %v", sent[3])
+	}
+	if !sent[4].Lookup("readConcern").Equal(sent[3].Lookup("readConcern")) {
+		t.Errorf("Scan has another read concern than Get: %v", sent[4])
 	}
 }
 

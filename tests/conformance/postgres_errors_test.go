@@ -149,8 +149,9 @@ func TestPostgresStandbyIsUnavailable(t *testing.T) {
 	storetest.Eventually(t, "a new connection", func() bool { _, err := store.List(t.Context(), ""); return err == nil })
 	_, getErr := store.Get(t.Context(), "k")
 	_, writeErr := store.CompareAndSwap(t.Context(), "k", revision, nil)
+	_, scanErr := store.Scan(t.Context(), "dir/")
 	_, openErr := postgres.Open(t.Context(), pool, postgres.Config{Table: "locks"})
-	for what, err := range map[string]error{"get": getErr, "write": writeErr, "open": openErr} {
+	for what, err := range map[string]error{"get": getErr, "write": writeErr, "scan": scanErr, "open": openErr} {
 		if !errors.Is(err, lock.ErrUnavailable) {
 			t.Errorf("%s: %v", what, err)
 		}
