@@ -15,6 +15,9 @@
 // the revision after a no-op write), and it lets a client recognize its own write
 // after a conflict.
 //
+// The store cannot scan, so it does not support lock.Config.Fair. A docstore query for a
+// range of keys reads the whole collection on most drivers.
+//
 // # Assumptions
 //
 // Open writes, reads and deletes a probe document to check that the collection
@@ -62,6 +65,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 
@@ -74,6 +78,7 @@ import (
 var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 )
 
 // maxCreateAttempts limits the attempts at a create that races with other clients:
@@ -276,6 +281,18 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 		_ = s.coll.Delete(ctx, tombstone)
 	}
 	return nil
+}
+
+// errNoScan is the error of CanScan.
+var errNoScan = errors.New("a docstore collection cannot read a directory without reading all its documents; " +
+	"use a native backend, such as backends/dynamodb or backends/mongodb")
+
+// CanScan always returns an error, which names the backends that can scan.
+func (s *Store) CanScan() error { return errNoScan }
+
+// Scan always fails with [lock.ErrRefused].
+func (s *Store) Scan(_ context.Context, dir string) (map[string]lock.Record, error) {
+	return place.Scanned(dir, nil, fmt.Errorf("%w: %w", lock.ErrRefused, errNoScan))
 }
 
 // write sends one conditional write and sets the revision in doc. It is a create if

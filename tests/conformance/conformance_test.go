@@ -3,6 +3,7 @@ package conformance_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,18 +34,18 @@ func TestAllBackends(t *testing.T) {
 				name string
 				test func(*testing.T, backend.Instance)
 			}{
-				{"contract", testContract},
+				{"contract", func(t *testing.T, opened backend.Instance) { testContract(t, k.Name, opened) }},
 				{"hand-off", testHandOff},
 				{"mutual exclusion", testMutualExclusion},
 				{"takeover", testTakeover},
 				{"takeover by tries", testTakeoverByTries},
-				{"queue", testQueue},
-				{"semaphore", testSemaphore},
-				{"local queue", testLocalQueue},
+				{"goroutines", testGoroutines},
 				{"readers", testReaders},
+				{"prune", testPrune},
 				{"release with lease context", testReleaseWithLeaseContext},
 				{"exit after close", testExitAfterClose},
 				{"lost reply", testLostReply},
+				{"fair", testFair},
 				{"lost writes", testLostWrites},
 			} {
 				t.Run(c.name, func(t *testing.T) { c.test(t, opened) })
@@ -65,21 +66,26 @@ func connectStore(t *testing.T, opened backend.Instance, client int, via string)
 	return c.Store
 }
 
-func newClient(t *testing.T, store lock.Store, owner string, ttl time.Duration) *lock.Client {
+func newClient(t *testing.T, opened backend.Instance, store lock.Store, owner string, ttl time.Duration) *lock.Client {
 	t.Helper()
-	return storetest.Client(t, store, owner, lock.Config{TTL: ttl, PollEvery: 10 * time.Millisecond})
+	return storetest.Client(t, store, owner, configOf(opened, ttl))
 }
 
 // longTTL is long enough that no lease expires on a busy host.
 const longTTL = 20 * time.Second
 
-func testContract(t *testing.T, opened backend.Instance) {
-	storetest.Contract(t, connectStore(t, opened, 0, ""), connectStore(t, opened, 1, ""))
+// Every store but docstore must be able to scan.
+func testContract(t *testing.T, name string, opened backend.Instance) {
+	contract := storetest.Contract
+	if strings.HasPrefix(name, "docstore-") {
+		contract = storetest.ContractWithoutScan
+	}
+	contract(t, connectStore(t, opened, 0, ""), connectStore(t, opened, 1, ""))
 }
 
 func testHandOff(t *testing.T, opened backend.Instance) {
-	first := newClient(t, connectStore(t, opened, 0, ""), "first", longTTL)
-	second := newClient(t, connectStore(t, opened, 1, ""), "second", longTTL)
+	first := newClient(t, opened, connectStore(t, opened, 0, ""), "first", longTTL)
+	second := newClient(t, opened, connectStore(t, opened, 1, ""), "second", longTTL)
 	held, err := first.Acquire(t.Context(), "handed-on")
 	if err != nil {
 		t.Fatal(err)
@@ -110,16 +116,15 @@ func testHandOff(t *testing.T, opened backend.Instance) {
 }
 
 func testMutualExclusion(t *testing.T, opened backend.Instance) {
-	config := lock.Config{TTL: longTTL, PollEvery: 10 * time.Millisecond}
-	storetest.Contend(t, config, func(i int) lock.Store { return connectStore(t, opened, i, "") })
+	storetest.Contend(t, configOf(opened, longTTL), func(i int) lock.Store { return connectStore(t, opened, i, "") })
 }
 
 func testTakeover(t *testing.T, opened backend.Instance) {
-	dead, err := newClient(t, connectStore(t, opened, 0, ""), "dead", 300*time.Millisecond).Acquire(t.Context(), "expired", lock.WithManualRenewal())
+	dead, err := newClient(t, opened, connectStore(t, opened, 0, ""), "dead", 300*time.Millisecond).Acquire(t.Context(), "expired", lock.WithManualRenewal())
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, err := newClient(t, connectStore(t, opened, 1, ""), "next", longTTL).Acquire(t.Context(), "expired")
+	next, err := newClient(t, opened, connectStore(t, opened, 1, ""), "next", longTTL).Acquire(t.Context(), "expired")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +141,7 @@ func testLostReply(t *testing.T, opened backend.Instance) {
 		t.Skip("the backend has no network connection")
 	}
 	proxy := storetest.Proxy(t, opened.Address(0))
-	c := newClient(t, connectStore(t, opened, 0, proxy.Addr()), "c", longTTL)
+	c := newClient(t, opened, connectStore(t, opened, 0, proxy.Addr()), "c", longTTL)
 	first, err := c.Acquire(t.Context(), "lost-reply", lock.WithManualRenewal())
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +150,7 @@ func testLostReply(t *testing.T, opened backend.Instance) {
 		t.Fatal(err)
 	}
 	done := proxy.TruncateReplyAfter(0)
-	second, err := c.Acquire(t.Context(), "lost-reply", lock.WithManualRenewal()) // its first request is the write
+	second, err := c.Acquire(t.Context(), "lost-reply", lock.WithManualRenewal()) // without Fair, its first request is the write
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -162,7 +162,7 @@ func TestDocstoreOpenDetectsBrokenDriver(t *testing.T) {
 		return closeCollectionAfter(t, gocloud.NewCollection(b), nil)
 	}
 	sound := start(&brokenDriver{})
-	storetest.Contract(t, openDocstore(t, sound, docstore.Config{}), nil)
+	storetest.ContractWithoutScan(t, openDocstore(t, sound, docstore.Config{}), nil)
 	for says, b := range map[string]*brokenDriver{
 		"despite a stale revision":      {blind: true},
 		"for one key":                   {perDoc: true},

@@ -69,7 +69,7 @@ func TestDocstoreOpenDetectsWrongRevisionField(t *testing.T) {
 
 func TestDocstoreContractWithCustomFields(t *testing.T) {
 	coll := inMemory(t, "_id", &memdocstore.Options{RevisionField: "Rev"})
-	storetest.Contract(t, openDocstore(t, coll, docstore.Config{KeyField: "_id", RevisionField: "Rev"}), nil)
+	storetest.ContractWithoutScan(t, openDocstore(t, coll, docstore.Config{KeyField: "_id", RevisionField: "Rev"}), nil)
 }
 
 func TestDocstoreOpenRefusesStaleReads(t *testing.T) {

@@ -16,7 +16,7 @@ func TestDocstoreContractWithSortKey(t *testing.T) {
 	table := makeDocstoreTable(t, "kind")
 	config := onDynamoDB().config
 	config.Fields = map[string]any{"kind": "lock"}
-	storetest.Contract(t, openDocstore(t, dynamoCollection(t, "", table, "kind"), config), nil)
+	storetest.ContractWithoutScan(t, openDocstore(t, dynamoCollection(t, "", table, "kind"), config), nil)
 }
 
 func TestDocstoreRecordsAreReadable(t *testing.T) {
