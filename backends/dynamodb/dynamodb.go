@@ -4,9 +4,18 @@
 //
 // The store passes package backendtest with ConflictReturnsCurrent: a conflict
 // returns the current item in the same round trip. Reads are strongly consistent. A
-// lock is one item, with the lock's name as the partition key and the attributes
-// "revision" and "value". The value is a string if it is valid UTF-8, so that the
-// console shows it, and binary otherwise. A write removes any other attributes.
+// record is one item, with the attributes "revision" and "value". The value is a
+// string if it is valid UTF-8, so that the console shows it, and binary otherwise. A
+// write removes any other attributes.
+//
+// The keys of a directory share a partition, so that Scan is one Query:
+//
+//	key           partition key   sort key
+//	report        report          lock
+//	team/report   team/           lock/report
+//
+// On a table without a sort key, the partition key is the whole key. Everything but
+// Scan works there.
 //
 // A revision is 128 random bits generated for each write, so it never repeats, even
 // after the item is deleted and recreated. Revisions are not ordered, because a
@@ -18,8 +27,8 @@
 // regions: conditions are checked in one region, and the last writer wins. All
 // clients of a lock must use the same region. Open warns about such a table.
 //
-// In production, allow GetItem, PutItem, DeleteItem and DescribeTable, and prefer
-// on-demand capacity: a lease whose renewals are throttled expires.
+// In production, allow GetItem, PutItem, DeleteItem, Query and DescribeTable, and
+// prefer on-demand capacity: a lease whose renewals are throttled expires.
 //
 // Do not enable DynamoDB's time to live on these items. Like restoring the table
 // from a backup, it loses holders and fencing tokens.
@@ -42,6 +51,7 @@ package dynamodb
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -59,11 +69,13 @@ var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 )
 
 // Defaults of Config and TableConfig.
 const (
 	DefaultPartitionKey = "key"
+	DefaultSortKey      = "sort"
 	DefaultSortValue    = "lock"
 )
 
@@ -71,14 +83,16 @@ const (
 type Config struct {
 	// Table is the name or the ARN of an existing table. Required.
 	Table string
-	// PartitionKey is the name of the table's partition key, a string attribute that
-	// holds the lock's name. The default is "key".
+	// PartitionKey is the name of the table's partition key, a string attribute. The
+	// default is "key".
 	PartitionKey string
-	// SortKey is the name of the table's sort key, a string attribute, or empty if
-	// the table has none.
+	// SortKey is the name of the table's sort key, a string attribute. The default is
+	// "sort", or none if Open finds that the table has none.
 	SortKey string
-	// SortValue is the sort key value of all lock items, which distinguishes them
-	// from the table's other items. The default is "lock" if SortKey is set.
+	// NoSortKey says that the table has no sort key. It is needed only with Unchecked.
+	NoSortKey bool
+	// SortValue begins the sort key value of all lock items, which distinguishes them
+	// from the table's other items. The default is "lock".
 	SortValue string
 	// Unchecked makes Open skip its check of the table, which calls DescribeTable.
 	Unchecked bool
@@ -89,15 +103,16 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.PartitionKey = cmp.Or(c.PartitionKey, DefaultPartitionKey)
-	if c.SortKey != "" && c.SortValue == "" {
-		c.SortValue = DefaultSortValue
+	if !c.NoSortKey {
+		c.SortKey = cmp.Or(c.SortKey, DefaultSortKey)
+		c.SortValue = cmp.Or(c.SortValue, DefaultSortValue)
 	}
 	return c
 }
 
 func (c Config) validate() error {
-	if c.SortKey == "" && c.SortValue != "" {
-		return fmt.Errorf("Config.SortValue is %q, but Config.SortKey is empty", c.SortValue)
+	if c.NoSortKey && (c.SortKey != "" || c.SortValue != "") {
+		return errors.New("Config.NoSortKey excludes Config.SortKey and Config.SortValue")
 	}
 	if len(c.SortValue) > maxSortValue {
 		return fmt.Errorf("Config.SortValue has %d bytes, more than %d", len(c.SortValue), maxSortValue)
@@ -136,6 +151,7 @@ type Store struct {
 // The Store uses the client's settings except for retries (see the failure model in
 // the package documentation).
 func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, error) {
+	anySort := config.SortKey == "" && config.SortValue == ""
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("dynamodb: %w: %w", lock.ErrRefused, err)
@@ -151,15 +167,24 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	table, err := describe(ctx, s.client, config.Table)
-	if accessDenied(err) {
+	if hasCode(err, codeAccessDenied) {
 		warn.Log(ctx, config.Logger, "dynamodb",
 			fmt.Sprintf("no permission to check table %q; allow dynamodb:DescribeTable, or set Config.Unchecked", config.Table))
+		if !anySort {
+			return s, nil
+		}
+		if err := s.probeSortKey(ctx); err != nil {
+			return nil, fmt.Errorf("%s: %w", s.place, err)
+		}
 		return s, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dynamodb: %w", err)
 	}
-	if err := checkKeys(table, config.PartitionKey, config.SortKey); err != nil {
+	if anySort && !hasSortKey(table) {
+		s.dropSortKey()
+	}
+	if err := checkKeys(table, config.PartitionKey, s.config.SortKey); err != nil {
 		return nil, fmt.Errorf("dynamodb: %w: table %q is unsuitable: %w", lock.ErrRefused, config.Table, err)
 	}
 	if table.TableStatus == types.TableStatusCreating || table.TableStatus == types.TableStatusDeleting {
@@ -170,6 +195,24 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 		warn.Log(ctx, config.Logger, "dynamodb", fmt.Sprintf("table %q is an eventually consistent global table, so clients in different regions can hold the same lock; use a table in one region", config.Table))
 	}
 	return s, nil
+}
+
+// probeSortKey finds out by a read whether a table that may not be described has a sort key.
+// DynamoDB rejects a key with more attributes than the table's.
+func (s *Store) probeSortKey(ctx context.Context) error {
+	_, err := s.get(ctx, "lockproof-check")
+	if hasCode(err, codeValidation) {
+		s.dropSortKey()
+	}
+	if errors.Is(err, lock.ErrRefused) {
+		return nil // a policy may allow only certain keys
+	}
+	return err
+}
+
+func (s *Store) dropSortKey() {
+	s.config.SortKey = ""
+	s.config.SortValue = ""
 }
 
 // Capabilities declares ConflictReturnsCurrent.
@@ -185,7 +228,7 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 }
 
 func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
-	if err := checkKey(key); err != nil {
+	if err := s.checkKey(key); err != nil {
 		return lock.Record{}, err
 	}
 	input := &dynamodb.GetItemInput{TableName: &s.config.Table, Key: s.key(key), ConsistentRead: aws.Bool(true)}
@@ -214,7 +257,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 }
 
 func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error {
-	if err := checkKey(key); err != nil {
+	if err := s.checkKey(key); err != nil {
 		return err
 	}
 	if old == "" {
@@ -237,7 +280,7 @@ func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revisio
 // Remove deletes key's item unconditionally. A missing item is not an error. Models
 // of published locks use it; the reference lock does not.
 func (s *Store) Remove(ctx context.Context, key string) error {
-	err := checkKey(key)
+	err := s.checkKey(key)
 	if err == nil {
 		_, err = call(ctx, s.client.DeleteItem, &dynamodb.DeleteItemInput{TableName: &s.config.Table, Key: s.key(key)})
 	}
@@ -247,7 +290,7 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 // put writes an item with a new revision. condition may add a condition to the
 // request.
 func (s *Store) put(ctx context.Context, key string, value []byte, condition func(*dynamodb.PutItemInput)) (lock.Revision, error) {
-	if err := checkKey(key); err != nil {
+	if err := s.checkKey(key); err != nil {
 		return "", err
 	}
 	attributes, revision := s.encode(key, value)
@@ -258,47 +301,4 @@ func (s *Store) put(ctx context.Context, key string, value []byte, condition fun
 	condition(input)
 	_, err := call(ctx, s.client.PutItem, input)
 	return revision, err
-}
-
-// List returns the keys that begin with prefix. It scans the whole table, 1 MB at a
-// time, which consumes read capacity and needs the dynamodb:Scan permission.
-func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
-	input := &dynamodb.ScanInput{
-		TableName:                 &s.config.Table,
-		ConsistentRead:            aws.Bool(true),
-		ProjectionExpression:      aws.String("#k"),
-		FilterExpression:          aws.String("attribute_exists(#r)"),
-		ExpressionAttributeNames:  map[string]string{"#k": s.config.PartitionKey, "#r": attributeRevision},
-		ExpressionAttributeValues: item{},
-	}
-	filter := func(condition, name, attribute, placeholder, value string) {
-		*input.FilterExpression += " AND " + condition
-		input.ExpressionAttributeNames[name] = attribute
-		input.ExpressionAttributeValues[placeholder] = &types.AttributeValueMemberS{Value: value}
-	}
-	if prefix != "" {
-		filter("begins_with(#k, :prefix)", "#k", s.config.PartitionKey, ":prefix", prefix)
-	}
-	if s.config.SortKey != "" {
-		filter("#s = :sort", "#s", s.config.SortKey, ":sort", s.config.SortValue)
-	}
-	if len(input.ExpressionAttributeValues) == 0 {
-		input.ExpressionAttributeValues = nil // DynamoDB rejects an empty map
-	}
-	var keys []string
-	for {
-		page, err := call(ctx, s.client.Scan, input)
-		if err != nil {
-			return nil, fmt.Errorf("%s: list: %w", s.place, err)
-		}
-		for _, found := range page.Items {
-			if key, ok := found[s.config.PartitionKey].(*types.AttributeValueMemberS); ok {
-				keys = append(keys, key.Value)
-			}
-		}
-		if len(page.LastEvaluatedKey) == 0 {
-			return keys, nil
-		}
-		input.ExclusiveStartKey = page.LastEvaluatedKey
-	}
 }

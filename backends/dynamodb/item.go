@@ -1,9 +1,11 @@
 package dynamodb
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
@@ -27,27 +29,61 @@ const (
 
 type item = map[string]types.AttributeValue
 
-// checkKey rejects an invalid partition key. Invalid UTF-8 would be sent with
-// replacement characters, so two such keys could collide.
-func checkKey(key string) error {
+// checkKey rejects an invalid key. Invalid UTF-8 would be sent with replacement
+// characters, so two such keys could collide.
+func (s *Store) checkKey(key string) error {
 	if !utf8.ValidString(key) {
 		return fmt.Errorf("%w: the key is not valid UTF-8", lock.ErrRefused)
 	}
-	return outcome.CheckKey(key, maxKey)
+	_, sort := s.locate(key)
+	return cmp.Or(outcome.CheckKey(key, maxKey), outcome.CheckSize("its sort key", len(sort), maxSortValue))
 }
 
 // checkSize rejects an item that exceeds DynamoDB's size limit.
 func (s *Store) checkSize(key string, revision lock.Revision, value []byte) error {
-	c := s.config
-	size := len(c.PartitionKey) + len(key) + len(c.SortKey) + len(c.SortValue) +
+	partition, sort := s.locate(key)
+	size := len(s.config.PartitionKey) + len(partition) + len(s.config.SortKey) + len(sort) +
 		len(attributeRevision) + len(revision) + len(attributeValue) + len(value)
 	return outcome.CheckSize("the item", size, maxItem)
 }
 
+// locate returns the values of the partition key and the sort key of key's item. See the
+// package documentation.
+func (s *Store) locate(key string) (partition, sort string) {
+	dir := outcome.DirOf(key)
+	if dir == "" || s.config.SortKey == "" {
+		return key, s.config.SortValue
+	}
+	return dir, s.config.SortValue + "/" + key[len(dir):]
+}
+
+// keyOf is the inverse of locate. It reports false for an item of another application or
+// another SortValue.
+func (s *Store) keyOf(r item) (key string, ok bool) {
+	partition := text(r[s.config.PartitionKey])
+	sort := text(r[s.config.SortKey])
+	key = partition
+	if name, inDir := strings.CutPrefix(sort, s.config.SortValue+"/"); inDir {
+		key += name
+	}
+	wantPartition, wantSort := s.locate(key)
+	return key, partition == wantPartition && sort == wantSort
+}
+
+// text returns the value of a string attribute, or else "".
+func text(attribute types.AttributeValue) string {
+	if s, ok := attribute.(*types.AttributeValueMemberS); ok {
+		return s.Value
+	}
+	return ""
+}
+
+// key returns the primary key of key's item.
 func (s *Store) key(key string) item {
-	r := item{s.config.PartitionKey: &types.AttributeValueMemberS{Value: key}}
+	partition, sort := s.locate(key)
+	r := item{s.config.PartitionKey: &types.AttributeValueMemberS{Value: partition}}
 	if s.config.SortKey != "" {
-		r[s.config.SortKey] = &types.AttributeValueMemberS{Value: s.config.SortValue}
+		r[s.config.SortKey] = &types.AttributeValueMemberS{Value: sort}
 	}
 	return r
 }

@@ -22,14 +22,15 @@ import (
 // On AWS that takes several seconds.
 const activePollInterval = 250 * time.Millisecond
 
-// TableConfig configures [CreateTable]. By default the table has no sort key and
-// uses on-demand capacity.
+// TableConfig configures [CreateTable]. By default the table uses on-demand capacity.
 type TableConfig struct {
 	// Table is the table's name. Required.
 	Table string
-	// PartitionKey and SortKey are as in Config; an empty SortKey means none.
+	// PartitionKey and SortKey name the key attributes. The defaults are "key" and "sort".
 	PartitionKey string
 	SortKey      string
+	// NoSortKey creates a table without a sort key, which does not support Scan.
+	NoSortKey bool
 	// ReadUnits and WriteUnits set provisioned capacity; set both or neither. An
 	// acquire or renewal uses one write unit per KB of the record, and each poll of a
 	// waiter one read unit per 4 KB.
@@ -44,15 +45,22 @@ func (c TableConfig) validate() error {
 	if c.ReadUnits < 0 || c.WriteUnits < 0 || (c.ReadUnits == 0) != (c.WriteUnits == 0) {
 		return fmt.Errorf("TableConfig.ReadUnits %d and TableConfig.WriteUnits %d must both be positive, or both 0 for on-demand capacity", c.ReadUnits, c.WriteUnits)
 	}
+	if c.NoSortKey && c.SortKey != "" {
+		return errors.New("TableConfig.NoSortKey excludes TableConfig.SortKey")
+	}
 	return checkNames("TableConfig", c.Table, c.PartitionKey, c.SortKey)
 }
 
 // CreateTable creates a lock table and waits until it is active or ctx is done. An
 // existing table is left unchanged: CreateTable succeeds if it has the same key
 // schema, whatever its capacity and tags, and fails with [lock.ErrRefused]
-// otherwise.
+// otherwise. Like [Open], it accepts a table without a sort key unless SortKey is set.
 func CreateTable(ctx context.Context, client *dynamodb.Client, config TableConfig) error {
+	anySort := config.SortKey == ""
 	config.PartitionKey = cmp.Or(config.PartitionKey, DefaultPartitionKey)
+	if !config.NoSortKey {
+		config.SortKey = cmp.Or(config.SortKey, DefaultSortKey)
+	}
 	if err := config.validate(); err != nil {
 		return fmt.Errorf("dynamodb: %w: %w", lock.ErrRefused, err)
 	}
@@ -64,6 +72,9 @@ func CreateTable(ctx context.Context, client *dynamodb.Client, config TableConfi
 	table, err := waitActive(ctx, client, config.Table)
 	if err != nil {
 		return fmt.Errorf("dynamodb: create table %q: %w", config.Table, err)
+	}
+	if anySort && !hasSortKey(table) {
+		config.SortKey = ""
 	}
 	if err := checkKeys(table, config.PartitionKey, config.SortKey); err != nil {
 		return fmt.Errorf("dynamodb: %w: table %q exists but is unsuitable: %w", lock.ErrRefused, config.Table, err)
@@ -131,7 +142,7 @@ func describe(ctx context.Context, client *dynamodb.Client, name string) (*types
 	switch region := client.Options().Region; {
 	case errors.As(err, &missing):
 		return nil, fmt.Errorf("%w: there is no table %q in region %q; create it with CreateTable, or check the region and the endpoint: %w", lock.ErrRefused, name, region, err)
-	case accessDenied(err):
+	case hasCode(err, codeAccessDenied):
 		return nil, fmt.Errorf("%w: no permission to describe table %q in region %q; allow dynamodb:DescribeTable: %w",
 			lock.ErrRefused, name, region, err)
 	}
@@ -141,10 +152,18 @@ func describe(ctx context.Context, client *dynamodb.Client, name string) (*types
 	return nil, fmt.Errorf("table %q: %w", name, outcome.WithCause(ctx, err))
 }
 
-func accessDenied(err error) bool {
+// Error codes for which the SDK has no type.
+const (
+	codeAccessDenied = "AccessDeniedException"
+	codeValidation   = "ValidationException"
+)
+
+func hasCode(err error, code string) bool {
 	var api smithy.APIError
-	return errors.As(err, &api) && api.ErrorCode() == "AccessDeniedException"
+	return errors.As(err, &api) && api.ErrorCode() == code
 }
+
+func hasSortKey(table *types.TableDescription) bool { return len(table.KeySchema) > 1 }
 
 // checkKeys returns an error if the table's key schema differs from the given one.
 func checkKeys(table *types.TableDescription, partitionKey, sortKey string) error {

@@ -48,9 +48,9 @@ func dialDocstoreDynamoDB(_ context.Context, s *servers.Server, via string, o ba
 	})
 	c.access = s.AWSCredentials()
 	c.create = func(ctx context.Context) error {
-		return dynamodb.CreateTable(ctx, db, dynamodb.TableConfig{Table: o.Namespace, PartitionKey: docstore.DefaultKeyField})
+		return dynamodb.CreateTable(ctx, db, dynamodb.TableConfig{Table: o.Namespace, PartitionKey: docstore.DefaultKeyField, NoSortKey: true})
 	}
-	c.drop = func(ctx context.Context) error { return dropTable(ctx, db, o) }
+	c.drop = func(ctx context.Context) error { return dropTable(ctx, db, o.Namespace) }
 	return c, nil
 }
 

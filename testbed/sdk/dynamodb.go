@@ -3,6 +3,7 @@ package sdk
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -16,16 +17,24 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
+// dialDynamoDB uses two tables. Adapters, applications and baselines are promised that the
+// namespace has only a partition key, but the store needs a sort key for Scan.
 func dialDynamoDB(_ context.Context, s *servers.Server, via string, o backend.Options) (*client, error) {
 	c, closeIdle := s.DynamoDB(via)
+	storeTable := o.Namespace + "-store"
 	return &client{
 		access: s.AWSCredentials(),
 		create: func(ctx context.Context) error {
-			return dynamodb.CreateTable(ctx, c, dynamodb.TableConfig{Table: o.Namespace})
+			if err := dynamodb.CreateTable(ctx, c, dynamodb.TableConfig{Table: o.Namespace, NoSortKey: true}); err != nil {
+				return err
+			}
+			return dynamodb.CreateTable(ctx, c, dynamodb.TableConfig{Table: storeTable})
 		},
-		drop: func(ctx context.Context) error { return dropTable(ctx, c, o) },
+		drop: func(ctx context.Context) error {
+			return errors.Join(dropTable(ctx, c, o.Namespace), dropTable(ctx, c, storeTable))
+		},
 		open: func(ctx context.Context) (lock.Store, error) {
-			return dynamodb.Open(ctx, c, dynamodb.Config{Table: o.Namespace, Logger: setup.NoWarnings})
+			return dynamodb.Open(ctx, c, dynamodb.Config{Table: storeTable, Logger: setup.NoWarnings})
 		},
 		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
 			return dynamodbBaseline(ctx, c, o.Namespace, key)
@@ -60,9 +69,9 @@ func dynamodbBaseline(ctx context.Context, client *awssdk.Client, table, key str
 	return swap, swap(ctx, []byte("{}"))
 }
 
-func dropTable(ctx context.Context, client *awssdk.Client, o backend.Options) error {
-	if _, err := client.DeleteTable(ctx, &awssdk.DeleteTableInput{TableName: &o.Namespace}); err != nil {
-		return fmt.Errorf("delete table %s: %w", o.Namespace, err)
+func dropTable(ctx context.Context, client *awssdk.Client, table string) error {
+	if _, err := client.DeleteTable(ctx, &awssdk.DeleteTableInput{TableName: &table}); err != nil {
+		return fmt.Errorf("delete table %s: %w", table, err)
 	}
 	return nil
 }

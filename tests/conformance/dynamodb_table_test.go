@@ -38,7 +38,7 @@ func TestDynamoDBWrongEndpointIsUnavailable(t *testing.T) {
 
 func TestDynamoDBWrongKeySchemaIsRefused(t *testing.T) {
 	client := connectDynamoDB(t, "")
-	plain := freshDynamoDBTable(t, client, dynamodb.TableConfig{})
+	plain := freshDynamoDBTable(t, client, dynamodb.TableConfig{NoSortKey: true})
 	sorted := freshDynamoDBTable(t, client, dynamodb.TableConfig{SortKey: "sk"})
 	number := makeNumberTable(t, client)
 	for _, c := range []struct {
@@ -49,7 +49,7 @@ func TestDynamoDBWrongKeySchemaIsRefused(t *testing.T) {
 		says  string
 	}{
 		{"another partition key", plain, "id", "", `partition key is "key", not "id"`},
-		{"unexpected sort key", sorted, "", "", `sort key is "sk", not ""`},
+		{"unexpected sort key", sorted, "", "", `sort key is "sk", not "sort"`},
 		{"missing sort key", plain, "", "sk", `no sort key, want "sk"`},
 		{"another sort key", sorted, "", "other", `sort key is "sk", not "other"`},
 		{"numeric key", number, "", "", "type N"},
@@ -118,7 +118,7 @@ func TestDynamoDBConfigsAreValidated(t *testing.T) {
 		`must not be called "revision"`:       {Table: "t", PartitionKey: "revision"},
 		`must not be called "value"`:          {Table: "t", SortKey: "value"},
 		`are both "k"`:                        {Table: "t", PartitionKey: "k", SortKey: "k"},
-		"Config.SortKey is empty":             {Table: "t", SortValue: "v"},
+		"Config.NoSortKey excludes":           {Table: "t", NoSortKey: true, SortValue: "v"},
 		"SortValue has 1025 bytes, more than": {Table: "t", SortKey: "sk", SortValue: strings.Repeat("v", 1025)},
 	} {
 		if _, err := dynamodb.Open(t.Context(), nil, config); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), says) {
@@ -128,7 +128,8 @@ func TestDynamoDBConfigsAreValidated(t *testing.T) {
 	for says, config := range map[string]dynamodb.TableConfig{
 		"TableConfig.Table is empty":                    {},
 		"ReadUnits 1 and TableConfig.WriteUnits 0 must": {Table: "t", ReadUnits: 1},
-		"ReadUnits -1": {Table: "t", ReadUnits: -1, WriteUnits: -1},
+		"TableConfig.NoSortKey excludes":                {Table: "t", NoSortKey: true, SortKey: "sk"},
+		"ReadUnits -1":                                  {Table: "t", ReadUnits: -1, WriteUnits: -1},
 	} {
 		if err := dynamodb.CreateTable(t.Context(), nil, config); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), says) {
 			t.Errorf("want %q, got %v", says, err)

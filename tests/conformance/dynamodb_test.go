@@ -75,7 +75,7 @@ func dynamoItem(t *testing.T, client *sdk.Client, table, key string) map[string]
 	t.Helper()
 	output, err := client.GetItem(t.Context(), &sdk.GetItemInput{
 		TableName: &table, ConsistentRead: aws.Bool(true),
-		Key: map[string]types.AttributeValue{"key": &types.AttributeValueMemberS{Value: key}},
+		Key: map[string]types.AttributeValue{"key": &types.AttributeValueMemberS{Value: key}, "sort": &types.AttributeValueMemberS{Value: "lock"}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -158,6 +158,7 @@ func TestDynamoDBForeignItemsAreRefused(t *testing.T) {
 	} {
 		key := fmt.Sprint("foreign", i)
 		foreign["key"] = s(key)
+		foreign["sort"] = s("lock")
 		if _, err := client.PutItem(t.Context(), &sdk.PutItemInput{TableName: &table, Item: foreign}); err != nil {
 			t.Fatal(err)
 		}
@@ -173,7 +174,7 @@ func TestDynamoDBForeignItemsAreRefused(t *testing.T) {
 
 func TestDynamoDBInvalidKeysAreRefused(t *testing.T) {
 	store, _, _ := freshDynamoDB(t)
-	for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 2049), "not UTF-8": "a\xffb"} {
+	for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 2049), "too long after the slash": "d/" + strings.Repeat("k", 1020), "not UTF-8": "a\xffb"} {
 		if _, err := store.CompareAndSwap(t.Context(), key, "", nil); !errors.Is(err, lock.ErrRefused) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -186,7 +187,7 @@ func TestDynamoDBInvalidKeysAreRefused(t *testing.T) {
 // The store's size limit must equal the server's.
 func TestDynamoDBItemSizeLimit(t *testing.T) {
 	store, client, table := freshDynamoDB(t)
-	largest := 400<<10 - len("key"+"k"+"revision"+"value") - 26
+	largest := 400<<10 - len("key"+"k"+"sort"+"lock"+"revision"+"value") - 26
 	for _, fill := range []string{"v", "\xff"} {
 		if _, err := store.Put(t.Context(), "k", bytes.Repeat([]byte(fill), largest)); err != nil {
 			t.Errorf("%d bytes of %q: %v", largest, fill, err)
