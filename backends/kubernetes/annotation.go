@@ -88,10 +88,10 @@ type annotations struct {
 // OpenAnnotations returns a Store that keeps locks in the annotations of one
 // existing object. It uses config as [Open] does.
 //
-// It needs the verbs get, patch, list and watch on the object; resourceNames may
-// restrict them to its name. It checks all but watch without changing anything, and
-// fails with [lock.ErrRefused] if the object is missing or a verb is forbidden.
-// Other errors come from the requests, which ctx limits.
+// It needs the verbs get and patch on the object, and Wait and List need list and
+// watch; resourceNames may restrict them to its name. OpenAnnotations reads the object,
+// and fails with [lock.ErrRefused] if that is missing or forbidden. Other errors come
+// from the request, which ctx limits.
 //
 // All locks share the object's limit of 256 KiB of annotations, and each write
 // sends a new version of the whole object to all of its watchers. For more than a
@@ -105,15 +105,15 @@ func OpenAnnotations(ctx context.Context, config *rest.Config, options Annotatio
 		return nil, fmt.Errorf("kubernetes: %w", err)
 	}
 	l := &annotations{api: a, config: options}
-	if err := l.checkAccess(ctx); err != nil {
+	if err := l.pin(ctx); err != nil {
 		a.closeIdle()
 		return nil, fmt.Errorf("kubernetes: %v at %s: %w", l, config.Host, err)
 	}
 	return newStore(a, l), nil
 }
 
-// checkAccess records the object's UID and checks the required permissions.
-func (l *annotations) checkAccess(ctx context.Context) error {
+// pin records the object's UID.
+func (l *annotations) pin(ctx context.Context) error {
 	o, err := l.fetch(ctx, "")
 	if err != nil {
 		return err
@@ -122,15 +122,7 @@ func (l *annotations) checkAccess(ctx context.Context) error {
 	if l.uid == "" {
 		return fmt.Errorf("%w: it has no uid", lock.ErrRefused)
 	}
-	_, selector, value := l.watched()
-	for _, r := range []request{
-		{verb: http.MethodPatch, path: l.path(), params: map[string]string{"dryRun": "All"}, contentType: typeJSONPatch, body: l.testUID()},
-		{verb: http.MethodGet, path: l.config.collection(), params: map[string]string{selector: value}, accept: acceptList},
-	} {
-		if err := l.api.do(ctx, r, nil); err != nil {
-			return l.explain(err)
-		}
-	}
+	l.remember("", o)
 	return nil
 }
 
@@ -148,8 +140,8 @@ func (l *annotations) capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: true, ConflictReturnsCurrent: true}
 }
 
-func (l *annotations) watched() (path, selector, value string) {
-	return l.config.collection(), "fieldSelector", "metadata.name=" + l.config.Name
+func (l *annotations) watched() (path string, selector map[string]string) {
+	return l.config.collection(), selectName(l.config.Name)
 }
 
 func (l *annotations) nameFor(string) string { return l.config.Name }
@@ -170,18 +162,33 @@ func (l *annotations) fetch(ctx context.Context, _ string) (*object, error) {
 	return o, nil
 }
 
+// scan reads the object, and checks that it is the one that was opened.
+func (l *annotations) scan(ctx context.Context, _ string) ([]*object, error) {
+	o, err := l.fetch(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	return []*object{o}, l.checkPinned(o)
+}
+
 func (l *annotations) remember(_ string, o *object) {
 	l.noAnnotations.Store(o != nil && len(o.Metadata.Annotations) == 0)
 }
 
-// read returns key's record. A missing object is an error, because its holders and
-// tokens are lost.
-func (l *annotations) read(o *object, key string) (lock.Record, error) {
+// checkPinned fails if o is not the object that was opened, whose holders and tokens are then lost.
+func (l *annotations) checkPinned(o *object) error {
 	switch {
 	case o == nil:
-		return lock.Record{}, fmt.Errorf("%w: the object is gone, and its locks with it", lock.ErrRefused)
+		return fmt.Errorf("%w: the object is gone, and its locks with it", lock.ErrRefused)
 	case o.Metadata.UID != l.uid:
-		return lock.Record{}, fmt.Errorf("%w: the object was deleted and recreated, and its locks are gone; make sure that no client holds one, and open it again", lock.ErrRefused)
+		return fmt.Errorf("%w: the object was deleted and recreated, and its locks are gone; make sure that no client holds one, and open it again", lock.ErrRefused)
+	}
+	return nil
+}
+
+func (l *annotations) read(o *object, key string) (lock.Record, error) {
+	if err := l.checkPinned(o); err != nil {
+		return lock.Record{}, err
 	}
 	name := annotationName(key)
 	stored, hasRecord := o.Metadata.Annotations[prefixRecord+name]
@@ -325,8 +332,6 @@ func (l *annotations) explain(err error) error {
 	switch statusCode(err) {
 	case http.StatusNotFound:
 		return fmt.Errorf("%w: there is no such object; create it first: %w", lock.ErrRefused, err)
-	case http.StatusForbidden:
-		return fmt.Errorf("%w; locks need the verbs get, patch, list and watch on the object", err)
 	case http.StatusUnprocessableEntity:
 		return fmt.Errorf("%w: %w", lock.ErrRefused, err)
 	case http.StatusConflict:

@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
+	"strconv"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -185,6 +187,27 @@ type objectList struct {
 func (a *api) list(ctx context.Context, path string, params map[string]string) (list objectList, err error) {
 	err = a.do(ctx, request{verb: http.MethodGet, path: path, params: params, accept: acceptList}, &list)
 	return list, err
+}
+
+// pageSize is the number of objects per request of listAll.
+const pageSize = 500
+
+// listAll returns the selected objects from a quorum read.
+func (a *api) listAll(ctx context.Context, path string, selector map[string]string) ([]*object, error) {
+	params := map[string]string{"limit": strconv.Itoa(pageSize)}
+	maps.Copy(params, selector)
+	var objects []*object
+	for {
+		list, err := a.list(ctx, path, params)
+		if err != nil {
+			return nil, err
+		}
+		objects = append(objects, list.Items...)
+		if list.Metadata.Continue == "" {
+			return objects, nil
+		}
+		params["continue"] = list.Metadata.Continue
+	}
 }
 
 // stream opens a stream that ends with ctx.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -26,6 +27,9 @@ const textNotReady = "not yet ready to handle request"
 // If a request got no response, the other connections may be dead too, so the idle
 // ones are closed.
 func (a *api) classify(ctx context.Context, err error, sent bool) error {
+	if verb := missingVerb(err); verb != "" {
+		return fmt.Errorf("%w: the Role lacks the verb %s: %w", lock.ErrRefused, verb, err)
+	}
 	if status := apiStatus(err); status != nil {
 		if class := errorClass(status); class != nil {
 			return outcome.Classify(ctx, err, true, class)
@@ -83,6 +87,21 @@ func statusCode(err error) int32 {
 		return status.Code
 	}
 	return 0
+}
+
+// forbiddenVerb matches the server's message for a request that is not authorized (apiserver,
+// pkg/endpoints/handlers/responsewriters). Quotas and admission also use status 403.
+var forbiddenVerb = regexp.MustCompile(`" cannot (\w+) resource "`)
+
+// missingVerb returns the verb that the user was not authorized for, or "" if err is another error.
+func missingVerb(err error) string {
+	if statusCode(err) != http.StatusForbidden {
+		return ""
+	}
+	if match := forbiddenVerb.FindStringSubmatch(apiStatus(err).Message); match != nil {
+		return match[1]
+	}
+	return ""
 }
 
 // isAbout reports whether err concerns the named object rather than something else,

@@ -15,7 +15,12 @@
 // resourceVersion that it replaces, and the server checks it. The record is an
 // annotation. A write sends the last version that the Store saw, with the new
 // record, so fields set by others are preserved; a concurrent change to them is a
-// conflict.
+// conflict. The Leases of a directory share a label, by which Scan lists them.
+//
+// A Lease may be created beforehand. As long as it has no record and no holderIdentity, its
+// key does not exist. Creating the key then updates the Lease, and deleting the key leaves
+// the Lease in place. A Lease with a holderIdentity but no record belongs to another elector,
+// and is refused.
 //
 // The Lease's spec mirrors the record for kubectl: holderIdentity,
 // leaseDurationSeconds (rounded up), leaseTransitions (the fencing token) and, from
@@ -38,12 +43,12 @@
 // loses holders and fencing tokens. In the annotation layout, a Store pins its
 // object by UID and rejects a recreated object of the same name; a Store opened on
 // the new object starts again at token 1. Mutating admission webhooks and
-// controllers must not modify this package's annotations.
+// controllers must not modify this package's annotations and label.
 //
 // In production, a Role needs get, create, update, delete, list and watch on leases,
-// or get, patch, list and watch on the annotated object. While clients wait for a
-// lock, its queue is a further Lease. If resourceNames allow only the lock's own, the
-// lock works without order, which is all that an election needs. The server's API Priority
+// or get, patch, list and watch on the annotated object. An exclusive lock without
+// [lock.Config.Fair], such as an election, can do with get and update on its own Lease, if
+// that was created beforehand; its waiters then poll. The server's API Priority
 // and Fairness can queue renewals behind the other requests of the same user, so give
 // a busy program's Leases a FlowSchema of their own.
 //
@@ -72,6 +77,8 @@ import (
 	"strconv"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/cache"
+
 	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
@@ -82,6 +89,7 @@ var (
 	_ lock.Watcher = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 )
 
 // Store keeps lock records in a cluster. It is safe for concurrent use.
@@ -90,6 +98,8 @@ type Store struct {
 	api    *api
 	layout layout
 	watch  *watch.Hub[*object]
+	// unwatchable maps the name of an object to the error with which its watch was forbidden.
+	unwatchable *cache.LRUExpireCache
 }
 
 // layout maps records to objects. Its methods return classified errors.
@@ -104,8 +114,10 @@ type layout interface {
 	// checkRevision rejects a malformed revision.
 	checkRevision(revision lock.Revision) error
 	// watched returns the path of the collection to list and watch, and the query
-	// parameter that selects the objects that may hold records.
-	watched() (path, selector, value string)
+	// parameters that select the objects that may hold records.
+	watched() (path string, selector map[string]string)
+	// scan reads the objects that hold the records in dir. They may hold others too.
+	scan(ctx context.Context, dir string) ([]*object, error)
 	// nameFor returns the name of the object that would hold key's record.
 	nameFor(key string) string
 	// keys returns the keys whose records are in the object, quoted.
@@ -119,7 +131,7 @@ type layout interface {
 }
 
 func newStore(a *api, l layout) *Store {
-	s := &Store{place: outcome.Place("kubernetes: " + l.String()), api: a, layout: l}
+	s := &Store{place: outcome.Place("kubernetes: " + l.String()), api: a, layout: l, unwatchable: cache.NewLRUExpireCache(cacheSize)}
 	s.watch = watch.NewHub(watch.Config[*object]{Run: s.runWatch, MaxKeySessions: maxObjectWatches})
 	return s
 }
@@ -158,8 +170,8 @@ func get(ctx context.Context, l layout, key string) (lock.Record, error) {
 
 // CompareAndSwap writes value if key's current revision is old; "" means that the
 // record must not exist. It takes one round trip. In the Lease layout it takes two
-// if this Store has not seen revision old, or has seen 10,000 other keys since. In
-// the annotation layout a conflict takes a second one, to read the current record.
+// if this Store has not seen revision old, or has seen 10,000 other keys since. A
+// conflict of a create, or in the annotation layout, takes a second one to read the record.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	err := s.check(key, old)
 	var revision lock.Revision
@@ -186,31 +198,69 @@ func (s *Store) check(key string, revision lock.Revision) error {
 	return s.layout.checkRevision(revision)
 }
 
-// pageSize is the number of objects per list request.
-const pageSize = 500
-
-// List returns the keys that begin with prefix. The server sends all objects that hold records.
+// List returns the keys that begin with prefix. The server sends all objects that may hold records.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
+	collection, selector := s.layout.watched()
+	objects, err := s.api.listAll(ctx, collection, selector)
+	if err != nil {
+		return nil, fmt.Errorf("%s: list: %w", s.place, err)
+	}
 	var keys []string
-	path, selector, value := s.layout.watched()
-	params := map[string]string{selector: value, "limit": strconv.Itoa(pageSize)}
-	for {
-		list, err := s.api.list(ctx, path, params)
-		if err != nil {
-			return nil, fmt.Errorf("%s: list: %w", s.place, err)
-		}
-		for _, o := range list.Items {
-			for _, quoted := range s.layout.keys(o) {
-				if key, err := strconv.Unquote(quoted); err == nil && strings.HasPrefix(key, prefix) {
-					keys = append(keys, key)
-				}
+	for _, o := range objects {
+		for _, key := range s.keys(o) {
+			if strings.HasPrefix(key, prefix) {
+				keys = append(keys, key)
 			}
 		}
-		if list.Metadata.Continue == "" {
-			return keys, nil
-		}
-		params["continue"] = list.Metadata.Continue
 	}
+	return keys, nil
+}
+
+// CanScan returns nil: both layouts support Scan. Leases need the verb list for it.
+func (s *Store) CanScan() error { return nil }
+
+// Scan returns the records in dir from a quorum read: a list of the directory's Leases,
+// 500 at a time, or a get of the annotated object.
+func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	records, err := s.scan(ctx, dir)
+	return s.place.Scanned(dir, records, err)
+}
+
+func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if err := outcome.CheckDir(dir, maxKey); err != nil {
+		return nil, err
+	}
+	objects, err := s.layout.scan(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	records := make(map[string]lock.Record)
+	for _, o := range objects {
+		for _, key := range s.keys(o) {
+			if outcome.DirOf(key) != dir {
+				continue
+			}
+			record, err := s.layout.read(o, key)
+			if err != nil {
+				return nil, err
+			}
+			if record.Revision != "" {
+				records[key] = record
+			}
+		}
+	}
+	return records, nil
+}
+
+// keys returns the keys whose records are in o. A copy of a Lease under another name has none.
+func (s *Store) keys(o *object) []string {
+	var keys []string
+	for _, quoted := range s.layout.keys(o) {
+		if key, err := strconv.Unquote(quoted); err == nil && s.layout.nameFor(key) == o.Metadata.Name {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 func (l *leases) keys(o *object) []string { return []string{o.Metadata.Annotations[annotationLock]} }

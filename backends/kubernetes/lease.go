@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/rest"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -30,9 +32,11 @@ const (
 	// annotationWrite changes with each write, because the server does not create a
 	// new version for a no-op update.
 	annotationWrite = "lockproof.dev/write"
-	// labelLayout is the label that the watch selects on.
-	labelLayout      = "lockproof.dev/layout"
-	labelLayoutLease = "lease"
+	// annotationKeep marks a Lease that existed before its record. Delete leaves it in
+	// place, since its users may not be allowed to create it again.
+	annotationKeep = "lockproof.dev/keep"
+	// labelDirectory holds the hash of the key's directory, if it has one. Scan selects on it.
+	labelDirectory = "lockproof.dev/directory"
 )
 
 // maxAnnotations is the server's limit on the total size of an object's annotation
@@ -56,8 +60,8 @@ const (
 type Config struct {
 	// Namespace is the existing namespace of the Leases. Required.
 	Namespace string
-	// Unchecked makes Open skip its check of the namespace and the permissions, which
-	// takes five requests.
+	// Unchecked makes Open skip its check of the server and the namespace, which takes
+	// one request.
 	Unchecked bool
 }
 
@@ -75,11 +79,10 @@ type leases struct {
 // uses its server, user and certificates, but not its timeouts, rate limit or
 // protocol (see the failure model in the package documentation).
 //
-// It needs the verbs get, create, update, delete, list and watch on leases
-// (coordination.k8s.io) in the namespace. It checks all but watch without changing
-// anything, and fails with [lock.ErrRefused] if the namespace is missing or a verb
-// is forbidden. If resourceNames restrict the user to certain Leases, it can check
-// only create. Other errors come from the requests, which ctx limits.
+// Open sends one request, which changes nothing and which ctx limits. It fails with
+// [lock.ErrRefused] if the credentials are rejected or the namespace is missing. It does
+// not check permissions, because they depend on how the locks are used; a request that is
+// forbidden later names the missing verb.
 func Open(ctx context.Context, config *rest.Config, options Config) (*Store, error) {
 	if problem := checkNamespace("Config.Namespace", options.Namespace); problem != nil {
 		return nil, fmt.Errorf("kubernetes: %w", problem)
@@ -96,7 +99,7 @@ func Open(ctx context.Context, config *rest.Config, options Config) (*Store, err
 		cache:     cache.NewLRUExpireCache(cacheSize),
 	}
 	if !options.Unchecked {
-		if err := l.checkAccess(ctx); err != nil {
+		if err := l.checkServer(ctx); err != nil {
 			a.closeIdle()
 			return nil, fmt.Errorf("kubernetes: %v at %s: %w", l, config.Host, err)
 		}
@@ -112,32 +115,25 @@ func checkNamespace(what, namespace string) error {
 	return nil
 }
 
-// checkAccess checks the required permissions with dry runs on a nonexistent Lease.
-func (l *leases) checkAccess(ctx context.Context) error {
-	name := "lockproof-check"
-	dry := map[string]string{"dryRun": "All"}
-	body := map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": map[string]any{"name": name}}
-	get := request{verb: http.MethodGet, path: l.path + "/" + name}
-	for _, r := range []request{
-		{verb: http.MethodPost, path: l.path, params: dry, contentType: typeJSON, body: body},
-		get,
-		{verb: http.MethodPut, path: l.path + "/" + name, params: dry, contentType: typeJSON, body: body},
-		{verb: http.MethodDelete, path: l.path + "/" + name, params: dry},
-		{verb: http.MethodGet, path: l.path, params: map[string]string{"limit": "1"}, accept: acceptList},
-	} {
-		switch err := l.api.do(ctx, r, nil); {
-		case err == nil, isAbout(err, name) && statusCode(err) != http.StatusForbidden:
-		case statusCode(err) == http.StatusNotFound:
-			return fmt.Errorf("%w: create the namespace with `kubectl create namespace %s`: %w", lock.ErrRefused, l.namespace, err)
-		case statusCode(err) == http.StatusForbidden && r.verb == get.verb && r.path == get.path:
-			return nil // the Role may name its Leases, which it cannot do for create
-		case statusCode(err) == http.StatusForbidden:
-			return fmt.Errorf("%w; locks need the verbs get, create, update, delete, list and watch on leases", err)
-		default:
-			return err
-		}
+// checkServer checks the server, the credentials and the namespace. Only a create reports a
+// missing namespace, so it sends a dry run of one.
+func (l *leases) checkServer(ctx context.Context) error {
+	const name = "lockproof-check"
+	err := l.api.do(ctx, request{
+		verb: http.MethodPost, path: l.path, params: map[string]string{"dryRun": "All"}, contentType: typeJSON,
+		body: leaseBody(&metav1.ObjectMeta{Name: name}, nil),
+	}, nil)
+	switch {
+	case isAbout(err, name), statusCode(err) == http.StatusForbidden: // the user may not need to create Leases
+		return nil
+	case statusCode(err) == http.StatusNotFound:
+		return fmt.Errorf("%w: create the namespace with `kubectl create namespace %s`: %w", lock.ErrRefused, l.namespace, err)
 	}
-	return nil
+	return err
+}
+
+func leaseBody(metadata *metav1.ObjectMeta, spec map[string]any) map[string]any {
+	return map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec}
 }
 
 func (l *leases) String() string { return fmt.Sprintf("leases of namespace %q", l.namespace) }
@@ -146,8 +142,8 @@ func (l *leases) capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: true, RevisionOrder: true}
 }
 
-func (l *leases) watched() (path, selector, value string) {
-	return l.path, "labelSelector", labelLayout + "=" + labelLayoutLease
+func (l *leases) watched() (path string, selector map[string]string) {
+	return l.path, nil // a label to select on could be removed, and would look like a delete
 }
 
 func (l *leases) nameFor(key string) string { return objectName(key) }
@@ -174,10 +170,14 @@ func (l *leases) fetch(ctx context.Context, key string) (*object, error) {
 }
 
 func (l *leases) read(o *object, key string) (lock.Record, error) {
-	if o == nil {
+	if o == nil || isVacant(o) {
 		return lock.Record{}, nil
 	}
 	annotations := o.Metadata.Annotations
+	if !isOurs(o) {
+		return lock.Record{}, fmt.Errorf("%w: lease %q is held by %q, which does not use this package; "+
+			"stop that program and clear spec.holderIdentity, or use another name or namespace", lock.ErrRefused, objectName(key), holderIdentity(o))
+	}
 	text, isText := annotations[annotationRecord]
 	encoded, isBinary := annotations[annotationRecordBase64]
 	if annotations[annotationLock] != quoteKey(key) || isText == isBinary || o.Metadata.ResourceVersion == "" || o.Metadata.UID == "" {
@@ -193,6 +193,21 @@ func (l *leases) read(o *object, key string) (lock.Record, error) {
 	return record, nil
 }
 
+// isOurs reports whether a Lease has any part of a record.
+func isOurs(o *object) bool {
+	return metav1.HasAnnotation(o.Metadata, annotationLock) || metav1.HasAnnotation(o.Metadata, annotationRecord) ||
+		metav1.HasAnnotation(o.Metadata, annotationRecordBase64)
+}
+
+// isVacant reports whether a Lease has neither a record nor another elector's holder. Whether
+// such a holder has expired could only be decided by comparing clocks.
+func isVacant(o *object) bool { return o != nil && !isOurs(o) && holderIdentity(o) == "" }
+
+func holderIdentity(o *object) (holder string) {
+	_ = json.Unmarshal(o.Spec["holderIdentity"], &holder) // it may be absent
+	return holder
+}
+
 func (l *leases) foreign(key string) error {
 	return fmt.Errorf("%w: lease %q was not written by this package: it needs the annotations %s=%s and %s; delete it, or use another name or namespace",
 		lock.ErrRefused, objectName(key), annotationLock, quoteKey(key), annotationRecord)
@@ -200,9 +215,9 @@ func (l *leases) foreign(key string) error {
 
 // remember caches the object for the next write. It drops the record, which that
 // write replaces, and managedFields, which the server keeps if an update omits
-// them.
+// them. A foreign Lease is not cached, because it could look vacant without its record.
 func (l *leases) remember(key string, o *object) {
-	if o == nil || o.Metadata.UID == "" {
+	if o == nil || o.Metadata.UID == "" || !isVacant(o) && !metav1.HasAnnotation(o.Metadata, annotationLock) {
 		l.cache.Remove(key)
 		return
 	}
@@ -214,12 +229,17 @@ func (l *leases) remember(key string, o *object) {
 	l.cache.Add(key, &stored, cacheTTL)
 }
 
+// cached returns the last Lease that was seen for key, or nil.
+func (l *leases) cached(key string) *object {
+	cached, _ := l.cache.Get(key)
+	o, _ := cached.(*object)
+	return o
+}
+
 // version returns key's Lease at revision old, from the cache or by reading it.
 func (l *leases) version(ctx context.Context, key string, old lock.Revision) (*object, error) {
-	if cached, ok := l.cache.Get(key); ok {
-		if o := cached.(*object); o.Metadata.ResourceVersion == string(old) {
-			return o, nil
-		}
+	if o := l.cached(key); o != nil && isOurs(o) && o.Metadata.ResourceVersion == string(old) {
+		return o, nil
 	}
 	o, err := l.fetch(ctx, key)
 	if err != nil {
@@ -236,33 +256,87 @@ func (l *leases) version(ctx context.Context, key string, old lock.Revision) (*o
 	return o, nil
 }
 
-// swap creates the Lease or replaces it with an update, which is faster than a
-// patch. The update is based on the version that it names, so fields set by others
-// are preserved.
-//
-// An update would recreate a deleted Lease, but the UID precondition prevents that.
 func (l *leases) swap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	before, r := &object{}, request{verb: http.MethodPost, path: l.path, contentType: typeJSON}
-	if old != "" {
-		var err error
-		if before, err = l.version(ctx, key, old); err != nil {
+	if old == "" {
+		return l.create(ctx, key, value)
+	}
+	before, err := l.version(ctx, key, old)
+	if err != nil {
+		return "", err
+	}
+	return l.write(ctx, key, before, value)
+}
+
+// maxCreateAttempts limits the attempts to create a record while others keep changing or
+// deleting its Lease.
+const maxCreateAttempts = 4
+
+// create creates key's Lease, or updates it if it is vacant. The last read suggests which. A
+// rejection may mean that the guess was wrong, so it is followed by a read.
+func (l *leases) create(ctx context.Context, key string, value []byte) (lock.Revision, error) {
+	var vacant *object
+	if o := l.cached(key); isVacant(o) {
+		vacant = o
+	}
+	for try := 1; ; try++ {
+		revision, err := l.write(ctx, key, vacant, value)
+		forbidden := errors.Is(err, lock.ErrRefused) && statusCode(err) == http.StatusForbidden
+		if !forbidden && !errors.Is(err, lock.ErrConflict) || try == maxCreateAttempts {
+			return revision, err
+		}
+		o, readErr := l.fetch(ctx, key)
+		switch {
+		case forbidden && errors.Is(readErr, lock.ErrRefused):
+			return "", err
+		case readErr != nil:
+			return "", notApplied(readErr)
+		}
+		l.remember(key, o)
+		switch {
+		case o != nil && !isVacant(o):
+			current, readErr := l.read(o, key)
+			return "", &lock.ConflictError{Current: current, Known: readErr == nil}
+		case forbidden && (o == nil) == (vacant == nil): // the guess was right
 			return "", err
 		}
-		r.verb, r.path = http.MethodPut, l.object(key)
+		vacant = o
 	}
-	metadata := before.Metadata.DeepCopy()
-	metadata.Name, metadata.ManagedFields = objectName(key), nil
-	metav1.SetMetaDataLabel(metadata, labelLayout, labelLayoutLease)
+}
+
+// write stores value in a new Lease if before is nil, and otherwise in the version after before.
+// Fields set by others are preserved.
+func (l *leases) write(ctx context.Context, key string, before *object, value []byte) (lock.Revision, error) {
+	metadata := &metav1.ObjectMeta{Name: objectName(key)}
+	var spec map[string]json.RawMessage
+	if before != nil {
+		metadata = before.Metadata.DeepCopy()
+		spec = before.Spec
+	}
+	if isVacant(before) {
+		metav1.SetMetaDataAnnotation(metadata, annotationKeep, "true")
+	}
+	if dir := outcome.DirOf(key); dir != "" {
+		metav1.SetMetaDataLabel(metadata, labelDirectory, hash(dir))
+	}
 	metav1.SetMetaDataAnnotation(metadata, annotationLock, quoteKey(key))
 	if size := setRecord(metadata.Annotations, value); size > maxAnnotations {
 		return "", tooLarge(size)
 	}
-	r.body = map[string]any{
-		"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": mirror(before.Spec, value),
+	return l.send(ctx, key, metadata, mirror(spec, value))
+}
+
+// send creates a Lease, or updates it if metadata has a resourceVersion. An update is faster
+// than a patch. It would recreate a deleted Lease, but the UID in metadata prevents that.
+func (l *leases) send(ctx context.Context, key string, metadata *metav1.ObjectMeta, spec map[string]any) (lock.Revision, error) {
+	metadata.ManagedFields = nil
+	r := request{verb: http.MethodPost, path: l.path, contentType: typeJSON, body: leaseBody(metadata, spec)}
+	if metadata.ResourceVersion != "" {
+		r.verb = http.MethodPut
+		r.path = l.object(key)
 	}
 	after := new(object)
 	if err := l.api.do(ctx, r, after); err != nil {
-		return "", l.explain(err, key, old)
+		return "", l.explain(err, key, lock.Revision(metadata.ResourceVersion))
 	}
 	if after.Metadata.ResourceVersion == "" {
 		return "", errors.New("the response has no resourceVersion")
@@ -292,13 +366,48 @@ func tooLarge(size int) error {
 }
 
 func (l *leases) remove(ctx context.Context, key string, old lock.Revision) error {
-	body := map[string]any{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": map[string]any{"resourceVersion": string(old)}}
-	err := l.api.do(ctx, request{verb: http.MethodDelete, path: l.object(key), contentType: typeJSON, body: body}, nil)
+	before, err := l.version(ctx, key, old)
 	if err != nil {
-		return l.explain(err, key, old)
+		return err
 	}
-	l.cache.Remove(key)
-	return nil
+	err = l.deleteOrVacate(ctx, key, before)
+	if conflict, ok := errors.AsType[*lock.ConflictError](err); !ok || conflict.Known {
+		return err
+	}
+	current, err := get(ctx, l, key) // the Lease has changed, but may be vacant
+	if err != nil {
+		return notApplied(err)
+	}
+	return &lock.ConflictError{Current: current, Known: true}
+}
+
+// deleteOrVacate deletes the version before of key's Lease. If the Lease must be kept, or the
+// user may not delete it, only the record is removed.
+func (l *leases) deleteOrVacate(ctx context.Context, key string, before *object) error {
+	if !metav1.HasAnnotation(before.Metadata, annotationKeep) {
+		old := before.Metadata.ResourceVersion
+		body := map[string]any{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": map[string]any{"resourceVersion": old}}
+		err := l.api.do(ctx, request{verb: http.MethodDelete, path: l.object(key), contentType: typeJSON, body: body}, nil)
+		if err == nil {
+			l.cache.Remove(key)
+		}
+		if missingVerb(err) == "" {
+			return l.explain(err, key, lock.Revision(old))
+		}
+	}
+	metadata := before.Metadata.DeepCopy()
+	delete(metadata.Labels, labelDirectory)
+	for _, name := range []string{annotationLock, annotationRecord, annotationRecordBase64, annotationWrite, annotationKeep} {
+		delete(metadata.Annotations, name)
+	}
+	_, err := l.send(ctx, key, metadata, mirror(before.Spec, nil))
+	return err
+}
+
+// scan lists the Leases with dir's label. The server still looks at the whole namespace, from
+// version 1.31 on in its memory.
+func (l *leases) scan(ctx context.Context, dir string) ([]*object, error) {
+	return l.api.listAll(ctx, l.path, map[string]string{"labelSelector": labelDirectory + "=" + hash(dir)})
 }
 
 // explain classifies the statuses that classify leaves to the layout. A missing

@@ -55,8 +55,6 @@ func annotationName(key string) string {
 // hashedName returns a name of at most limit bytes. Its prefix keeps the allowed
 // characters of key and replaces each run of others with "-".
 func hashedName(key string, limit int, allowed func(byte) bool) string {
-	sum := sha256.Sum256([]byte(key))
-	hash := base32.NewEncoding(hashDigits).WithPadding(base32.NoPadding).EncodeToString(sum[:])[:hashLength]
 	limit -= len(marker) + hashLength
 	var b strings.Builder
 	for i := 0; i < len(key) && b.Len() < limit; i++ {
@@ -70,7 +68,13 @@ func hashedName(key string, limit int, allowed func(byte) bool) string {
 			b.WriteByte('-')
 		}
 	}
-	return cmp.Or(strings.Trim(b.String(), "-"), "lock") + marker + hash
+	return cmp.Or(strings.Trim(b.String(), "-"), "lock") + marker + hash(key)
+}
+
+// hash returns a hash of s that is valid in names and as the value of a label.
+func hash(s string) string {
+	sum := sha256.Sum256([]byte(s))
+	return base32.NewEncoding(hashDigits).WithPadding(base32.NoPadding).EncodeToString(sum[:])[:hashLength]
 }
 
 // looksHashed reports whether name ends like a result of hashedName.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"strconv"
 	"time"
@@ -24,7 +25,8 @@ import (
 // further waits share one of all. If the connection breaks or the missed versions
 // have expired (status 410), the Store lists again, and waits continue or return what
 // changed in between. An unresponsive watch is detected within 8 seconds. Wait fails
-// with [lock.ErrRefused] if list or watch is forbidden, and after Close.
+// with [lock.ErrRefused] after Close, and if list or watch is forbidden; it then repeats
+// that error for a minute without asking the server.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	record, err := s.wait(ctx, key, after)
 	return s.place.Read("wait", key, record, err)
@@ -34,8 +36,12 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 	if err := s.check(key, after); err != nil {
 		return lock.Record{}, err
 	}
+	name := s.layout.nameFor(key)
+	if refusal, ok := s.unwatchable.Get(name); ok {
+		return lock.Record{}, refusal.(error)
+	}
 	o, err := s.watch.Wait(ctx, watch.Wait[*object]{
-		Key:   s.layout.nameFor(key),
+		Key:   name,
 		After: after,
 		Differs: func(o *object) bool {
 			record, err := s.layout.read(o, key)
@@ -43,6 +49,9 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 		},
 		Read: func(ctx context.Context) (*object, error) { return s.layout.fetch(ctx, key) },
 	})
+	if missingVerb(err) != "" && ctx.Err() == nil {
+		s.unwatchable.Add(name, err, refusalTTL)
+	}
 	if err != nil {
 		return lock.Record{}, err
 	}
@@ -52,8 +61,11 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 
 const (
 	// maxObjectWatches limits the watches of single objects, each of which needs a connection.
-	// A watch of all begins by reading every lock in the namespace, and gets each renewal.
+	// A watch of all begins by reading every Lease in the namespace, and gets each renewal.
 	maxObjectWatches = 8
+	// refusalTTL is how long a forbidden watch is not tried again. A lock that polls may call
+	// Wait before each read, and every refusal goes to the server's audit log.
+	refusalTTL = time.Minute
 	// watchTimeout is the server-side timeout of one watch request; the next one
 	// resumes where it ended. A watch that does not end on time reveals a dead
 	// connection.
@@ -102,7 +114,7 @@ func (f reflector) run() {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, lock.ErrRefused):
-			f.session.End(fmt.Errorf("the watch ended; locks need the verbs list and watch: %w", err))
+			f.session.End(fmt.Errorf("the watch ended: %w", err))
 			return
 		case isExpired(err):
 			backoff = minBackoff // a relist is enough
@@ -117,19 +129,23 @@ func (f reflector) run() {
 }
 
 // watched is like layout.watched, for the session's objects.
-func (f reflector) watched() (path, selector, value string) {
-	path, selector, value = f.layout.watched()
+func (f reflector) watched() (path string, selector map[string]string) {
+	path, selector = f.layout.watched()
 	if name := f.session.Key(); name != "" {
-		return path, "fieldSelector", "metadata.name=" + name
+		return path, selectName(name)
 	}
-	return path, selector, value
+	return path, selector
+}
+
+func selectName(name string) map[string]string {
+	return map[string]string{"fieldSelector": "metadata.name=" + name}
 }
 
 // list delivers all objects from a quorum read and returns the collection's
 // resourceVersion.
 func (f reflector) list() (version string, err error) {
-	path, selector, value := f.watched()
-	list, err := f.api.list(f.session.Context(), path, map[string]string{selector: value})
+	path, selector := f.watched()
+	list, err := f.api.list(f.session.Context(), path, selector)
 	if err != nil {
 		if statusCode(err) == http.StatusNotFound {
 			err = fmt.Errorf("%w: %w", lock.ErrRefused, err)
@@ -152,14 +168,13 @@ func (f reflector) watch(version string) (last string, err error) {
 	watchdog := time.AfterFunc(watchTimeout+watchGrace, func() { cancel(errUnresponsive) })
 	defer watchdog.Stop()
 	begun := time.Now()
-	path, selector, value := f.watched()
-	body, err := f.api.stream(ctx, request{
-		verb: http.MethodGet, path: path,
-		params: map[string]string{
-			selector: value, "watch": "1", "allowWatchBookmarks": "true", "resourceVersion": version,
-			"timeoutSeconds": strconv.Itoa(int(watchTimeout / time.Second)),
-		},
-	})
+	path, selector := f.watched()
+	params := map[string]string{
+		"watch": "1", "allowWatchBookmarks": "true", "resourceVersion": version,
+		"timeoutSeconds": strconv.Itoa(int(watchTimeout / time.Second)),
+	}
+	maps.Copy(params, selector)
+	body, err := f.api.stream(ctx, request{verb: http.MethodGet, path: path, params: params})
 	if err != nil {
 		return version, err
 	}

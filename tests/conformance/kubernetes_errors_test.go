@@ -68,8 +68,10 @@ func TestKubernetesPermissionDeniedIsRefused(t *testing.T) {
 	nobody.BearerToken = local.UnprivilegedToken(nobody.BearerToken)
 	stranger := rest.CopyConfig(nobody)
 	stranger.BearerToken = "made up"
+	if _, err := kubernetes.Open(t.Context(), stranger, kubernetes.Config{Namespace: namespace}); !errors.Is(err, lock.ErrRefused) {
+		t.Error("open by a stranger:", err)
+	}
 	for name, config := range map[string]*rest.Config{"nobody": nobody, "a stranger": stranger} {
-		_, openErr := kubernetes.Open(t.Context(), config, kubernetes.Config{Namespace: namespace})
 		store, err := kubernetes.Open(t.Context(), config, kubernetes.Config{Namespace: namespace, Unchecked: true})
 		if err != nil {
 			t.Fatal(err)
@@ -79,8 +81,9 @@ func TestKubernetesPermissionDeniedIsRefused(t *testing.T) {
 		_, createErr := store.CompareAndSwap(t.Context(), "k", "", nil)
 		_, updateErr := store.CompareAndSwap(t.Context(), "k", "1", nil)
 		_, waitErr := store.Wait(t.Context(), "k", "")
+		_, scanErr := store.Scan(t.Context(), "dir/")
 		_, annotationsErr := kubernetes.OpenAnnotations(t.Context(), config, configMaps("default", "kube-root-ca.crt"))
-		for what, err := range map[string]error{"open": openErr, "get": getErr, "create": createErr, "update": updateErr,
+		for what, err := range map[string]error{"scan": scanErr, "get": getErr, "create": createErr, "update": updateErr,
 			"delete": store.Delete(t.Context(), "k", "1"), "wait": waitErr, "open annotations": annotationsErr} {
 			if !errors.Is(err, lock.ErrRefused) {
 				t.Errorf("%s by %s: %v", what, name, err)

@@ -169,11 +169,12 @@ func TestKubernetesForeignLeasesAreRefused(t *testing.T) {
 	store, namespace := freshLeases(t)
 	other := rawClient(t, shared(t, "kubernetes").RESTConfig(""))
 	for i, metadata := range []string{
-		`{"name":"k0"}`,
+		`{"name":"k0"},"spec":{"holderIdentity":"node-1"}`,
 		`{"name":"k1","annotations":{"lockproof.dev/lock":"\"k1\""}}`,
 		`{"name":"k2","annotations":{"lockproof.dev/lock":"\"another\"","lockproof.dev/record":"v"}}`,
 		`{"name":"k3","annotations":{"lockproof.dev/lock":"\"k3\"","lockproof.dev/record":"v","lockproof.dev/record-base64":"dg=="}}`,
 		`{"name":"k4","annotations":{"lockproof.dev/lock":"\"k4\"","lockproof.dev/record-base64":"?"}}`,
+		`{"name":"k5","annotations":{"lockproof.dev/record":"v"}}`,
 	} {
 		key := fmt.Sprint("k", i)
 		other.must(http.MethodPost, strings.TrimSuffix(leasePath(namespace, ""), "/"), typeJSON,

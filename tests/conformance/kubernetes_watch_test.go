@@ -36,7 +36,7 @@ func (c *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 			c.modify(r)
 		}
 		c.watches.Add(1)
-	case query.Get("labelSelector") != "" || query.Get("fieldSelector") != "":
+	case r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/leases"):
 		c.lists.Add(1)
 	}
 	return c.base.RoundTrip(r)
