@@ -2,6 +2,8 @@ package connect
 
 import (
 	"context"
+	"errors"
+	"net"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -23,27 +25,73 @@ func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
 	if e.Server == "" {
 		return nil, nil, errNoServer("NATS", NATSVariable)
 	}
-	options := append(nats.ConnOptions(o.pingEvery()), natsgo.Timeout(e.connectTimeout()), natsgo.SetCustomDialer(e.dialer()))
+	dialer := newNATSDialer(e.dialer())
+	stop := context.AfterFunc(ctx, dialer.cut)
+	options := append(nats.ConnOptions(o.pingEvery()), natsgo.Timeout(e.connectTimeout()), natsgo.SetCustomDialer(dialer))
 	conn, err := nats.Connect(e.Server, options...)
+	var store *nats.Store
+	if err == nil {
+		store, err = openBucket(ctx, conn, o)
+	}
+	closeAll := func() {
+		dialer.cut()
+		conn.Close()
+		if store != nil {
+			store.Close()
+		}
+	}
+	if !stop() {
+		err = errors.Join(lock.CauseOf(ctx), err)
+	}
 	if err != nil {
+		closeAll()
 		return nil, nil, err
 	}
+	return store, closeAll, nil
+}
+
+func openBucket(ctx context.Context, conn *natsgo.Conn, o Options) (*nats.Store, error) {
 	js, err := jetstream.New(conn)
 	if err != nil {
-		conn.Close()
-		return nil, nil, err
+		return nil, err
 	}
-	store, err := openOrCreate(o, func() (*nats.Store, error) {
+	return openOrCreate(o, func() (*nats.Store, error) {
 		return nats.Open(ctx, js, nats.Config{Bucket: o.namespace(), Logger: o.Logger})
 	}, func() error {
 		return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.namespace()})
 	})
+}
+
+// natsDialer can cut its connection. The client library takes no context for connecting, and
+// its Close blocks while it waits for the greeting of a server that hangs.
+type natsDialer struct {
+	dialer *net.Dialer
+	ctx    context.Context
+	cut    context.CancelFunc // closes the connection, and fails all further dials
+}
+
+func newNATSDialer(dialer *net.Dialer) natsDialer {
+	ctx, cut := context.WithCancel(context.Background())
+	return natsDialer{dialer: dialer, ctx: ctx, cut: cut}
+}
+
+// Dial implements natsgo.CustomDialer.
+func (d natsDialer) Dial(network, address string) (net.Conn, error) {
+	conn, err := d.dialer.DialContext(d.ctx, network, address)
 	if err != nil {
-		conn.Close()
-		return nil, nil, err
+		return nil, err
 	}
-	return store, func() {
-		conn.Close()
-		store.Close()
-	}, nil
+	return &natsConn{Conn: conn, forget: context.AfterFunc(d.ctx, func() { _ = conn.Close() })}, nil
+}
+
+// natsConn is a connection that its dialer can cut.
+type natsConn struct {
+	net.Conn
+	forget func() bool
+}
+
+// Close implements net.Conn.
+func (c *natsConn) Close() error {
+	c.forget()
+	return c.Conn.Close()
 }

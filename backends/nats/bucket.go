@@ -29,7 +29,7 @@ type BucketConfig struct {
 }
 
 // CreateBucket creates a bucket for locks: one version per key, no time to live,
-// and reads from the stream leader only. An existing bucket is left unchanged:
+// and the settings that Scan uses. An existing bucket is left unchanged:
 // CreateBucket succeeds if it is safe for locks and has the same storage type and
 // at least as many replicas, and fails with [lock.ErrRefused] otherwise.
 func CreateBucket(ctx context.Context, js jetstream.JetStream, config BucketConfig) error {
@@ -59,14 +59,13 @@ func CreateBucket(ctx context.Context, js jetstream.JetStream, config BucketConf
 	return nil
 }
 
-// stream returns the stream configuration of a key-value bucket (NATS ADR-8),
-// without direct gets.
+// stream returns the stream configuration of a key-value bucket (NATS ADR-8).
 func (c BucketConfig) stream() (jetstream.StreamConfig, error) {
 	if c.Bucket == "" {
 		return jetstream.StreamConfig{}, fmt.Errorf("nats: %w: BucketConfig.Bucket is empty", lock.ErrRefused)
 	}
 	for i := range len(c.Bucket) {
-		if !unreserved(c.Bucket[i]) || c.Bucket[i] == '/' {
+		if !unreserved(c.Bucket[i]) {
 			return jetstream.StreamConfig{}, fmt.Errorf("nats: %w: BucketConfig.Bucket %q has a character other than letters, digits, \"-\" and \"_\"", lock.ErrRefused, c.Bucket)
 		}
 	}
@@ -89,6 +88,8 @@ func (c BucketConfig) stream() (jetstream.StreamConfig, error) {
 		Duplicates:        2 * time.Minute,
 		AllowRollup:       true,
 		DenyDelete:        true,
+		AllowDirect:       true,
+		AllowMsgTTL:       true,
 	}, nil
 }
 

@@ -12,25 +12,33 @@ import (
 // bytes for a protocol line, which holds two subjects.
 const maxEncodedKey = 1024
 
-// encodeKey maps a key to a unique, valid NATS key. Letters, digits, "-", "_", "/"
-// and interior dots are unchanged; every other byte becomes "=" and two hexadecimal
-// digits. For example, "team/report" is unchanged and "a b" becomes "a=20b".
-//
-// A dot separates tokens for wildcards and permissions, so it is escaped if it is
-// first, last or follows another dot.
+// emptyToken stands for an empty part of a key, which a subject must not have.
+const emptyToken = "="
+
+// encodeKey maps a key to a unique, valid NATS key. Each slash becomes a dot, which separates
+// the tokens of a subject, so that a wildcard selects a directory. Letters, digits, "-" and
+// "_" are unchanged; every other byte becomes "=" and two hexadecimal digits. For example,
+// "team/report" becomes "team.report" and "a.b" becomes "a=2Eb".
 func encodeKey(key string) (string, error) {
 	if key == "" {
 		return "", fmt.Errorf("%w: the key is empty", lock.ErrRefused)
 	}
 	var b strings.Builder
 	b.Grow(len(key))
-	for i := range len(key) {
-		c := key[i]
-		if unreserved(c) || c == '.' && i > 0 && i < len(key)-1 && key[i-1] != '.' {
-			b.WriteByte(c)
-			continue
+	for token := range strings.SplitSeq(key, "/") {
+		if b.Len() > 0 {
+			b.WriteByte('.')
 		}
-		fmt.Fprintf(&b, "=%02X", c)
+		if token == "" {
+			b.WriteString(emptyToken)
+		}
+		for _, c := range []byte(token) {
+			if unreserved(c) {
+				b.WriteByte(c)
+			} else {
+				fmt.Fprintf(&b, "=%02X", c)
+			}
+		}
 	}
 	if b.Len() > maxEncodedKey {
 		return "", fmt.Errorf("%w: the key takes %d bytes once encoded, more than %d", lock.ErrRefused, b.Len(), maxEncodedKey)
@@ -41,7 +49,13 @@ func encodeKey(key string) (string, error) {
 // decodeKey is the inverse of encodeKey. It reports false for a name that encodeKey
 // cannot produce, which another application must have written.
 func decodeKey(name string) (key string, ok bool) {
-	key, err := url.PathUnescape(strings.ReplaceAll(name, "=", "%"))
+	tokens := strings.Split(name, ".")
+	for i, token := range tokens {
+		if token == emptyToken {
+			tokens[i] = ""
+		}
+	}
+	key, err := url.PathUnescape(strings.ReplaceAll(strings.Join(tokens, "/"), "=", "%"))
 	if err != nil {
 		return "", false
 	}
@@ -51,5 +65,5 @@ func decodeKey(name string) (key string, ok bool) {
 
 // unreserved reports whether c never needs escaping.
 func unreserved(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '/'
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_'
 }

@@ -20,12 +20,13 @@ func valid(encoded string) bool {
 
 func TestEncodeKey(t *testing.T) {
 	for key, want := range map[string]string{
-		"team/report": "team/report",
-		"a.b":         "a.b",
+		"team/report": "team.report",
+		"/a//":        "=.a.=.=",
+		"a.b":         "a=2Eb",
 		"a b":         "a=20b",
 		".a":          "=2Ea",
 		"a.":          "a=2E",
-		"a..b":        "a.=2Eb",
+		"a..b":        "a=2E=2Eb",
 		"..":          "=2E=2E",
 		"=2E":         "=3D2E",
 		"*":           "=2A",
@@ -42,7 +43,7 @@ func TestEncodeKey(t *testing.T) {
 
 // Other applications may write keys to the bucket.
 func TestDecodeKeyRejectsForeignNames(t *testing.T) {
-	for _, name := range []string{"a=", "a=2", "=zz", "=2e", "=41", "a=2Eb"} {
+	for _, name := range []string{"a=", "a=2", "=zz", "=2e", "=41", "a=2Fb", "a/b", "="} {
 		if key, ok := decodeKey(name); ok {
 			t.Errorf("%q becomes %q", name, key)
 		}

@@ -7,7 +7,7 @@
 // write to the bucket, including deletes. Every write names the sequence that it
 // replaces, and the stream leader checks it. Get always reads from the leader, even
 // if the bucket allows direct gets. A conflict does not carry the current record,
-// because the server does not return it.
+// because the server does not return it. Scan is as consistent as Get.
 //
 // # Caveats
 //
@@ -43,17 +43,25 @@
 // server does not respond to a publish that its permissions forbid, so that ends in
 // a timeout.
 //
-// A deleted key, such as the queue of a lock that is idle again, leaves a marker of
-// about 100 bytes in the bucket. It is safe to remove the markers at any time with
-// `nats kv compact`.
+// # Delete markers
+//
+// A deleted key leaves a marker of about 200 bytes in the bucket. It is safe to remove the
+// markers at any time with `nats kv compact`.
+//
+// Each reader and each waiter in a queue deletes a key in a directory. Those markers expire
+// after a second if the bucket allows a time to live per message, as those of CreateBucket do
+// from nats-server 2.11 on. Scan requires that. After a crash, a server may restore a key whose
+// marker has expired, which delays a lock by up to two ttls.
 package nats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -70,6 +78,7 @@ var (
 	_ lock.Watcher = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
 	_ lock.Lister  = (*Store)(nil)
+	_ lock.Scanner = (*Store)(nil)
 )
 
 // Headers of the key-value layout (NATS ADR-8).
@@ -78,6 +87,11 @@ const (
 	operationDelete = "DEL"
 	operationPurge  = "PURGE"
 )
+
+// markerTTL is how long the marker of a key in a directory stays. It is the server's minimum,
+// because Scan has to read the markers too. A watch that lags by more misses the delete until
+// Wait reads the key.
+const markerTTL = time.Second
 
 // Config configures a Store.
 type Config struct {
@@ -103,7 +117,9 @@ type Store struct {
 	stream  string
 	stored  string // prefix of the subjects as the stream stores them
 	publish string // prefix of the subjects to publish to
-	get     string // API subject that reads one message
+	api     string // prefix of the API's subjects
+	expires bool   // the bucket lets delete markers expire
+	direct  bool   // the bucket allows direct gets
 	watch   *watch.Hub[entry]
 }
 
@@ -115,7 +131,7 @@ func Open(ctx context.Context, js jetstream.JetStream, config Config) (*Store, e
 	if config.Bucket == "" {
 		return nil, fmt.Errorf("nats: %w: Config.Bucket is empty", lock.ErrRefused)
 	}
-	stream, err := js.Stream(ctx, streamName(config.Bucket))
+	stream, err := outcome.UntilDone(ctx, func() (jetstream.Stream, error) { return js.Stream(ctx, streamName(config.Bucket)) })
 	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrInvalidStreamName) {
 		return nil, fmt.Errorf("nats: %w: there is no bucket %q; create it with CreateBucket, or with `nats kv add %s`",
 			lock.ErrRefused, config.Bucket, config.Bucket)
@@ -129,10 +145,10 @@ func Open(ctx context.Context, js jetstream.JetStream, config Config) (*Store, e
 	warn.Check(ctx, config.Logger, "nats", func(context.Context) []string {
 		return warnings(config.Bucket, stream.CachedInfo().Config, js.Conn().ConnectedClusterName() != "")
 	})
-	return newStore(js, config.Bucket), nil
+	return newStore(js, config.Bucket, stream.CachedInfo().Config), nil
 }
 
-func newStore(js jetstream.JetStream, bucket string) *Store {
+func newStore(js jetstream.JetStream, bucket string, settings jetstream.StreamConfig) *Store {
 	api, custom := apiPrefix(js.Options())
 	s := &Store{
 		place:   outcome.Place(fmt.Sprintf("nats: bucket %q", bucket)),
@@ -143,7 +159,9 @@ func newStore(js jetstream.JetStream, bucket string) *Store {
 		stream:  streamName(bucket),
 		stored:  "$KV." + bucket + ".",
 		publish: "$KV." + bucket + ".",
-		get:     api + "STREAM.MSG.GET." + streamName(bucket),
+		api:     api,
+		expires: settings.AllowMsgTTL && settings.AllowRollup,
+		direct:  settings.AllowDirect,
 	}
 	if custom {
 		s.publish = api + s.stored // as jetstream.KeyValue does
@@ -172,11 +190,16 @@ func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: true, RevisionOrder: true}
 }
 
-// Close ends all waits and blocks until their consumers are released. The
+// Close ends all waits and blocks until their consumers are released, for at most a second. The
 // connection stays open and Get, CompareAndSwap and Delete keep working, so a lock
 // can still be released. Close is idempotent.
 func (s *Store) Close() {
-	s.watch.Close()
+	ctx, closed := context.WithTimeout(context.Background(), cleanupTimeout)
+	go func() {
+		defer closed()
+		s.watch.Close() // blocks while the library reconnects
+	}()
+	<-ctx.Done()
 	go s.conn.RemoveStatusListener(s.status.changes) // blocks while the library reconnects
 }
 
@@ -220,12 +243,24 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	if err != nil {
 		return s.place.Wrap("delete", key, err)
 	}
-	header := natsgo.Header{headerOperation: []string{operationDelete}}
-	_, err = s.swap(ctx, name, header, nil, sequence)
+	_, err = s.swap(ctx, name, s.marker(key), nil, sequence)
 	if errors.Is(err, lock.ErrConflict) {
 		err = s.deleteError(ctx, name, err)
 	}
 	return s.place.Deleted(key, err)
+}
+
+// marker returns the header of key's delete marker. One that expires must be a purge: in a
+// bucket with history, the previous version would otherwise become the last again.
+func (s *Store) marker(key string) natsgo.Header {
+	if !s.expires || outcome.DirOf(key) == "" {
+		return natsgo.Header{headerOperation: {operationDelete}}
+	}
+	return natsgo.Header{
+		headerOperation:        {operationPurge},
+		jetstream.MsgRollup:    {jetstream.MsgRollupSubject},
+		jetstream.MsgTTLHeader: {markerTTL.String()},
+	}
 }
 
 // Put writes value unconditionally. Models of published locks use it; the reference
@@ -257,9 +292,10 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 // List returns the keys that begin with prefix. The server sends the names of all keys in the
 // bucket.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
-	names, err := s.names(ctx)
+	// The library's watcher ignores ctx while it reconnects, and while it deletes its consumer.
+	names, err := outcome.UntilDone(ctx, func() (map[string]bool, error) { return s.names(ctx) })
 	if err != nil {
-		return nil, fmt.Errorf("%s: list: %w", s.place, err)
+		return nil, fmt.Errorf("%s: list: %w", s.place, cmp.Or(outcome.CheckContext(ctx), err))
 	}
 	var keys []string
 	for name := range names {
@@ -272,7 +308,8 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 
 // names returns the encoded keys of the bucket. In a cluster they may come from a
 // lagging replica, so names reads until it has seen the message that was the
-// leader's last at the start.
+// leader's last at the start. That may be a marker that expires first, so after a pause it
+// asks the leader again.
 func (s *Store) names(ctx context.Context) (map[string]bool, error) {
 	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, err
@@ -280,7 +317,7 @@ func (s *Store) names(ctx context.Context) (map[string]bool, error) {
 	if err := s.status.check(ctx); err != nil {
 		return nil, err
 	}
-	newest, err := s.last(ctx, ">")
+	newest, err := s.last(ctx, allKeys)
 	if err != nil || newest.sequence == 0 {
 		return nil, err
 	}
@@ -293,9 +330,16 @@ func (s *Store) names(ctx context.Context) (map[string]bool, error) {
 		return nil, readError(ctx, err)
 	}
 	defer watcher.Stop() //nolint:errcheck // it fails if the connection was closed, and then nothing is left to stop
-	names, ended, complete := map[string]bool{}, false, false
-	for !ended || !complete {
+	names := map[string]bool{}
+	var ended bool
+	var received uint64
+	for want := newest.sequence; !ended || received < want; {
 		select {
+		case <-time.After(markerTTL):
+			if newest, err = s.last(ctx, allKeys); err != nil {
+				return nil, err
+			}
+			want = min(want, newest.sequence)
 		case entry, open := <-watcher.Updates():
 			switch {
 			case !open:
@@ -308,7 +352,7 @@ func (s *Store) names(ctx context.Context) (map[string]bool, error) {
 			default:
 				delete(names, entry.Key())
 			}
-			complete = complete || entry.Revision() >= newest.sequence
+			received = entry.Revision()
 		case <-ctx.Done():
 			return nil, outcome.CheckContext(ctx)
 		}

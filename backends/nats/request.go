@@ -111,10 +111,11 @@ func (s *Store) swap(ctx context.Context, name string, header natsgo.Header, val
 //	create(0) -> wrong last sequence -> last message: a record -> conflict
 //	                                                  a marker -> create(marker)
 //
-// If the marker is the one just tried, the conflict was with a write that has since
-// been discarded.
+// If the key is as it was just expected to be, the conflict was with a message that has since
+// been discarded, such as a marker that expired. That is retried once.
 func (s *Store) create(ctx context.Context, name string, value []byte) (uint64, error) {
 	var expected uint64
+	var repeated bool
 	for {
 		sequence, err := s.swap(ctx, name, natsgo.Header{}, value, expected)
 		if !errors.Is(err, lock.ErrConflict) {
@@ -124,11 +125,12 @@ func (s *Store) create(ctx context.Context, name string, value []byte) (uint64, 
 		switch {
 		case readErr != nil:
 			return 0, notWritten(readErr)
-		case !e.deleted || e.sequence == expected:
+		case !e.deleted || e.sequence == expected && repeated:
 			return 0, err
 		case ctx.Err() != nil:
 			return 0, notWritten(lock.CauseOf(ctx))
 		}
+		repeated = e.sequence == expected
 		expected = e.sequence
 	}
 }
@@ -166,19 +168,9 @@ type getResponse struct {
 // would read from any replica if the bucket allows direct gets, as buckets from
 // `nats kv add` do.
 func (s *Store) last(ctx context.Context, name string) (entry, error) {
-	ctx, cancel := outcome.WithDefaultTimeout(ctx)
-	defer cancel()
-	request, err := json.Marshal(map[string]string{"last_by_subj": s.stored + name})
-	if err != nil {
-		return entry{}, err
-	}
-	resp, err := outcome.UntilDone(ctx, func() (*natsgo.Msg, error) { return s.conn.RequestWithContext(ctx, s.get, request) })
-	if err != nil {
-		return entry{}, readError(ctx, err)
-	}
 	var response getResponse
-	if err := json.Unmarshal(resp.Data, &response); err != nil {
-		return entry{}, fmt.Errorf("malformed response: %w", err)
+	if err := s.read(ctx, "STREAM.MSG.GET.", map[string]string{"last_by_subj": s.stored + name}, &response); err != nil {
+		return entry{}, err
 	}
 	switch {
 	case response.Error != nil && response.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound:
@@ -197,6 +189,26 @@ func (s *Store) last(ctx context.Context, name string) (entry, error) {
 		deleted:  isDeleteMarker(header),
 		value:    response.Message.Data,
 	}, nil
+}
+
+// read calls an operation of the stream's API that changes nothing.
+func (s *Store) read(ctx context.Context, operation string, request, response any) error {
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
+	defer cancel()
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	resp, err := outcome.UntilDone(ctx, func() (*natsgo.Msg, error) {
+		return s.conn.RequestWithContext(ctx, s.api+operation+s.stream, body)
+	})
+	if err != nil {
+		return readError(ctx, err)
+	}
+	if err := json.Unmarshal(resp.Data, response); err != nil {
+		return fmt.Errorf("malformed response: %w", err)
+	}
+	return nil
 }
 
 func decodeHeader(encoded []byte) (natsgo.Header, error) {

@@ -57,7 +57,11 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entr
 		After:   after,
 		Differs: func(e entry) bool { return e.revision() != after },
 		Read:    func(ctx context.Context) (entry, error) { return s.last(ctx, name) },
-		Newer:   func(e, than entry) bool { return e.sequence > than.sequence },
+		Newer: func(e, than entry) bool {
+			// A key that had revision after and now has no message may have lost its marker,
+			// which was newer than any event.
+			return e.sequence > than.sequence && (than.sequence > 0 || after == "")
+		},
 	})
 }
 
@@ -235,7 +239,7 @@ func (c *consumer) receive(m *natsgo.Msg) {
 }
 
 func (c *consumer) heartbeat(m *natsgo.Msg) {
-	if status := m.Header.Get("Status"); status != "100" {
+	if status := m.Header.Get(headerStatus); status != "100" {
 		c.session.Fail(fmt.Errorf("status %s %s", status, m.Header.Get("Description")))
 		return
 	}

@@ -48,7 +48,7 @@ func TestCreateBucketAcceptsExisting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c := stream.CachedInfo().Config; c.AllowDirect || c.Storage != jetstream.FileStorage || c.Description != "locks" {
+	if c := stream.CachedInfo().Config; !c.AllowDirect || !c.AllowMsgTTL || c.Storage != jetstream.FileStorage || c.Description != "locks" {
 		t.Errorf("created with %+v", c)
 	}
 }

@@ -128,7 +128,7 @@ func TestContractOnOrdinaryBucket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	storetest.Contract(t, open(t, js), open(t, connect(t, shared)))
+	storetest.ContractWithoutScan(t, open(t, js), open(t, connect(t, shared)))
 }
 
 func TestRecordsAreReadable(t *testing.T) {
@@ -141,11 +141,11 @@ func TestRecordsAreReadable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := kv.Get(t.Context(), "team/my=20report")
+	got, err := kv.Get(t.Context(), "team.my=20report")
 	if err != nil || string(got.Value()) != "v" || fmt.Sprint(got.Revision()) != string(revision) {
 		t.Fatalf("got %+v, %v; want v at %s", got, err, revision)
 	}
-	if err := kv.Delete(t.Context(), "team/my=20report"); err != nil {
+	if err := kv.Delete(t.Context(), "team.my=20report"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := store.Get(t.Context(), "team/my report"); !errors.Is(err, lock.ErrNotFound) {
@@ -332,14 +332,17 @@ func TestCancelDuringReconnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
-	warmUp(t, store)
+	created := storetest.StartWait(t.Context(), store, "watched", "") // Close must end its consumer
+	storetest.Eventually(t, "a subscription", func() bool { return js.Conn().NumSubscriptions() > 1 })
+	storetest.Create(t, store, "watched")
+	storetest.Must(t, storetest.Await(t, created))
 	h.muted.Store(true)
 	inFlight, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
 	sent, results := js.Conn().Stats().OutMsgs, make(chan error, 2)
 	go func() { _, err := store.Get(inFlight, "a"); results <- err }()
 	go func() { _, err := store.CompareAndSwap(inFlight, "a", "", []byte("v")); results <- err }()
-	storetest.Eventually(t, "both requests are sent", func() bool { return js.Conn().Stats().OutMsgs == sent+2 })
+	storetest.Eventually(t, "both requests are sent", func() bool { return js.Conn().Stats().OutMsgs >= sent+2 })
 	srv.Shutdown()
 	<-h.dialing
 	giveUp()
@@ -358,4 +361,9 @@ func TestCancelDuringReconnect(t *testing.T) {
 	if _, err := store.Get(ctx, "a"); !errors.Is(err, lock.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
+	storetest.CancelEnds(t, map[string]func(context.Context) error{"Open": func(ctx context.Context) error {
+		_, err := nats.Open(ctx, js, nats.Config{Bucket: "locks"})
+		return err
+	}})
+	storetest.Returns(t, "Close", store.Close)
 }

@@ -73,7 +73,8 @@ func openRestricted(t *testing.T, keys string) (*nats.Store, *natsgo.Conn) {
 	slow.Test(t)
 	permissions := &server.Permissions{
 		Publish: &server.SubjectPermission{Allow: []string{
-			keys, "$JS.API.STREAM.INFO.KV_locks", "$JS.API.STREAM.MSG.GET.KV_locks", "$JS.API.CONSUMER.*.KV_locks.>",
+			keys, "$JS.API.STREAM.INFO.KV_locks", "$JS.API.STREAM.MSG.GET.KV_locks", "$JS.API.DIRECT.GET.KV_locks",
+			"$JS.API.CONSUMER.*.KV_locks.>",
 		}},
 		Subscribe: &server.SubjectPermission{Allow: []string{"_INBOX.>"}},
 	}
