@@ -106,8 +106,8 @@ func (a *call) waitInQueue(ctx context.Context, enter entrance, queue []ticket) 
 		}
 		place, _ := slices.BinarySearchFunc(queue, key, func(t ticket, key string) int { return strings.Compare(t.key, key) })
 		other := a.inTheWay(queue[:place])
-		if other == nil {
-			// A writer leaves the queue before it waits for readers. They may be behind it there.
+		// A reader that another has listed must not wait, because a writer may be waiting for it.
+		if other == nil || slices.Contains(v.Readers, a.id) {
 			defer a.giveBack(own)
 			return a.enterFirst(ctx, enter, v, queue, false)
 		}
@@ -172,10 +172,11 @@ func (a *call) inTheWay(ahead []ticket) *ticket {
 	return nil
 }
 
-// outlast waits until another ticket is gone or has expired.
+// outlast waits until another ticket is gone or has expired. A reader also stops at each renewal of
+// the ticket, to find out whether it has been listed.
 func (a *call) outlast(ctx context.Context, other *ticket) error {
 	_, err := a.update(ctx, other.key, other.view, func(v *view) (*record, error) {
-		if a.isOpen(v) {
+		if a.isOpen(v) || a.o.mode == Shared && v.revision != other.revision {
 			return nil, errUnchanged
 		}
 		if err := a.mayWait(); err != nil {
