@@ -46,7 +46,8 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 
 // TryAcquire is like Acquire, but returns a *HeldError instead of waiting for other holders or for
 // the queue. It gives up with ErrUnreachable if a request has no answer for half the TTL, at most
-// 15 s, and with ErrContended if its writes keep losing to others for twice as long.
+// 15 s, and with ErrContended if its writes keep losing to others for twice as long. To undo a write
+// that has no answer, it may also take that long.
 //
 // The client remembers since when it has seen each heartbeat, for at least 65,536 keys, so
 // calling TryAcquire repeatedly on the same Client takes over from a dead holder.
@@ -89,7 +90,7 @@ func (c *Client) newCall(ctx context.Context, name string, opts []Option) (*call
 		return nil, err
 	}
 	s.deadline = s.began + o.waitLimit
-	return &call{session: s, caller: ctx, o: o, past: c.past.of(name)}, nil
+	return &call{session: s, caller: ctx, o: o, past: c.past.take(name)}, nil
 }
 
 // acquire returns the lease, or the error for the caller.
@@ -273,10 +274,15 @@ type pastGrant struct {
 	left *view
 }
 
-func (p *pastGrants) of(name string) pastGrant {
+// take returns the last grant of a lock. Only one call gets its version, which is old after that.
+func (p *pastGrants) take(name string) pastGrant {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.byName[name]
+	g := p.byName[name]
+	if g.left != nil {
+		p.byName[name] = pastGrant{token: g.token}
+	}
+	return g
 }
 
 func (p *pastGrants) set(name string, g pastGrant) {

@@ -49,7 +49,8 @@ func New(store Store, cfg Config) (*Client, error) {
 		cfg.Owner = strconv.FormatUint(cfg.Runtime.Uint64(), 16)
 	}
 	cfg.Logger = cfg.Logger.With("owner", cfg.Owner)
-	c := &Client{cfg: cfg, rt: cfg.Runtime, link: link{store: store}}
+	tooSlow := fmt.Errorf("%w: it is down, or too slow for TTL %s and RequestTimeout %s", errUnanswered, cfg.TTL, cfg.RequestTimeout)
+	c := &Client{cfg: cfg, rt: cfg.Runtime, link: link{store: store, tooSlow: tooSlow}}
 	if CapabilitiesOf(store).Watch {
 		c.watcher, _ = store.(Watcher)
 	}
@@ -67,7 +68,7 @@ func New(store Store, cfg Config) (*Client, error) {
 //
 // Close also stops waiting when ctx is done, or when the store has answered nothing for a sixth of
 // the TTL, at most 5 s. If ctx is done already, Close still works for up to half a TTL, at most 15 s.
-// It may be called again.
+// It may be called again, but does not resume a release that it has given up.
 func (c *Client) Close(ctx context.Context) error {
 	c.onClose.stopAll()
 	ctx, stop := orBriefly(ctx, &c.cfg)

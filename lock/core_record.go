@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -115,8 +117,8 @@ func decodeRecord(value []byte) (record, error) {
 		return r, fmt.Errorf("expires_ms %d is negative", h.ExpiresMillis)
 	}
 	err = json.Unmarshal(value, &r.unknown)
-	for _, name := range knownFields {
-		delete(r.unknown, name)
-	}
+	maps.DeleteFunc(r.unknown, func(name string, _ json.RawMessage) bool { // Unmarshal ignores case
+		return slices.ContainsFunc(knownFields[:], func(known string) bool { return strings.EqualFold(name, known) })
+	})
 	return r, err
 }

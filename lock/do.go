@@ -32,7 +32,9 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 		if errors.Is(ended, ErrLost) {
 			releaseErr = ended
 		}
-		err = errors.Join(err, releaseErr)
+		if !errors.Is(err, releaseErr) { // f may have returned the cause of its context
+			err = errors.Join(err, releaseErr)
+		}
 	}()
 	return f(l.Context(), l)
 }

@@ -136,7 +136,7 @@ func (l *Lease) noteEnd() error {
 	return cause
 }
 
-var errNoRenewal = errors.New("no renewal was confirmed in time: the process was paused, or did not call Renew")
+var errNoRenewal = errors.New("no renewal was confirmed in time: the store was too slow, or the process was paused or did not call Renew")
 
 // describe completes a *LostError of the core, and returns any other error as it is.
 func (l *Lease) describe(err error) error {

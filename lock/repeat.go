@@ -29,7 +29,8 @@ type repeater struct {
 
 // A link is a client's store, and what its repeaters have learned about it.
 type link struct {
-	store Store
+	store   Store
+	tooSlow error // why a request has no answer
 
 	mu         sync.Mutex
 	roundTrip  time.Duration // of the last answer
@@ -86,18 +87,27 @@ func repeat[T any](ctx context.Context, r *repeater, request func(context.Contex
 	}
 	open, settle := context.WithCancel(ctx)
 	defer settle()
-	var settled atomic.Bool
+	var repeated, settled atomic.Bool
 	var running group
 	began := rt.Now()
 	for sentAt, again := began, ctx.Err() == nil; again; {
 		copies++
+		repeated.Store(copies > 1)
 		pending, returned := context.WithCancel(open)
 		running.start(rt, func() {
 			defer returned()
-			limited, stop := withTimeout(open, rt, r.cfg.RequestTimeout, errUnanswered)
+			limited, stop := withTimeout(open, rt, r.cfg.RequestTimeout, r.link.tooSlow)
 			defer stop()
 			now := rt.Now()
-			if value, failure := request(limited); r.isFinal(open, failure, now) && !settled.Swap(true) {
+			value, failure := request(limited)
+			if !r.isFinal(open, failure, now) {
+				return
+			}
+			if repeated.Load() && errors.Is(failure, ErrConflict) {
+				// The copy that was applied may be about to answer, which saves writing again.
+				_ = rt.Sleep(open, (rt.Now()-now)/2)
+			}
+			if !settled.Swap(true) {
 				result, err = value, failure
 				settle()
 			}
@@ -116,8 +126,8 @@ func repeat[T any](ctx context.Context, r *repeater, request func(context.Contex
 // or a refusal.
 func (r *repeater) isFinal(open context.Context, err error, sentAt time.Duration) bool {
 	if err != nil && (!Definite(err) || errors.Is(err, ErrUnavailable)) {
-		if open.Err() == nil && r.failure.Swap(&err) == nil {
-			r.cfg.Logger.Warn("a request failed and is repeated", "lock", r.name, "error", err)
+		if open.Err() == nil {
+			r.noteFailure(err)
 		}
 		return false
 	}
@@ -130,6 +140,13 @@ func (r *repeater) isFinal(open context.Context, err error, sentAt time.Duration
 	return true
 }
 
+// noteFailure records why a request is repeated. It logs the first failure since an answer.
+func (r *repeater) noteFailure(err error) {
+	if r.failure.Swap(&err) == nil {
+		r.cfg.Logger.Warn("a request failed and is repeated", "lock", r.name, "error", err)
+	}
+}
+
 // awaitRepeat sleeps until the next copy of a request is due, and returns that time. It reports false
 // if the request is no longer open. pending is done when the last copy, sent at sentAt, has returned.
 func (r *repeater) awaitRepeat(open, pending context.Context, began, sentAt time.Duration, copies int) (time.Duration, bool) {
@@ -138,8 +155,7 @@ func (r *repeater) awaitRepeat(open, pending context.Context, began, sentAt time
 	if rt.Sleep(pending, began+r.nextRepeat(sentAt-began)-rt.Now()) != nil {
 		pause = jitter(rt, gap>>max(0, quickRetries-copies))
 	} else if r.failure.Load() == nil {
-		err := fmt.Errorf("%w: it is down, or too slow for TTL %s and RequestTimeout %s", errUnanswered, r.cfg.TTL, r.cfg.RequestTimeout)
-		r.failure.Store(&err)
+		r.noteFailure(r.link.tooSlow)
 	}
 	for ; rt.Sleep(open, pause) == nil; pause = jitter(rt, gap/2) {
 		if now := rt.Now(); r.link.mayRepeat(sentAt, now, gap) {
