@@ -6,14 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
@@ -24,6 +21,7 @@ import (
 type mutexChecker struct {
 	t      *testing.T
 	client atomic.Pointer[lock.Client]
+	lease  atomic.Pointer[lock.Lease] // the latest
 	checks atomic.Int64
 	failed atomic.Bool
 }
@@ -34,7 +32,8 @@ func (w *mutexChecker) check() {
 		return
 	}
 	w.checks.Add(1)
-	if !c.MutexesFree() && !w.failed.Swap(true) {
+	l := w.lease.Load()
+	if (!c.MutexesFree() || l != nil && !l.MutexesFree()) && !w.failed.Swap(true) {
 		w.t.Errorf("a mutex is held over this call:\n%s", debug.Stack())
 	}
 }
@@ -58,11 +57,6 @@ func (r checkedRuntime) Go(f func()) (join func()) {
 	r.w.check()
 	wait := r.fakeRuntime.Go(f)
 	return func() { r.w.check(); wait() }
-}
-
-func (r checkedRuntime) GoWithin(_ time.Duration, f func()) (stop func() bool) {
-	r.Go(f)
-	return func() bool { return false }
 }
 
 func (r checkedRuntime) Uint64() uint64 {
@@ -96,17 +90,17 @@ func (s checkedStore) Wait(ctx context.Context, key string, after lock.Revision)
 }
 
 func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
-	for name, caps := range allCaps {
+	for _, name := range []string{"watch and current", "neither"} {
 		for _, bare := range []bool{false, true} {
 			run(t, name, func(t *testing.T) {
 				w := &mutexChecker{t: t}
 				s := newStore(memory.New())
-				s.caps = caps
+				s.caps = allCaps[name]
 				var rt lock.Runtime = checkedRuntime{w: w}
 				if bare {
 					rt = bareRuntime{rt}
 				}
-				c := newClientOn(t, checkedStore{s, w}, rt, config("a"))
+				c := newClientOn(t, checkedStore{s, w}, rt, fair(config("a")))
 				w.client.Store(c)
 				s.set(func(c call) effect {
 					return []effect{pass, pass, slow, pass, loseReply, pass, breakReply, unavailable, pass, loseRequest}[c.count%10]
@@ -119,6 +113,7 @@ func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
 							if err != nil {
 								continue
 							}
+							w.lease.Store(l)
 							time.Sleep(5 * time.Second)
 							_ = l.Renew(context.Background())
 							_ = l.Remaining()
@@ -155,7 +150,7 @@ func TestClientUntracksFinishedWork(t *testing.T) {
 				a.store.set(nil)
 			case 2: // abandoned
 				a.store.once(loseReply, "cas")
-				if _, err := a.Acquire(within(t, time.Second), name); err == nil {
+				if _, err := a.Acquire(within(t, 100*ms), name); err == nil {
 					t.Fatal("granted")
 				}
 				synctest.Wait() // for the rollback
@@ -196,7 +191,8 @@ func TestClientLeaksNoTasks(t *testing.T) {
 			mustRelease(t, l)
 		},
 		"canceled": func(t *testing.T, c *lock.Client, s *testStore) {
-			s.once(loseReply, "cas")
+			s.always(loseReply, "cas")
+			time.AfterFunc(time.Second-1, func() { s.set(nil) })
 			if _, err := c.Acquire(within(t, time.Second), "k"); err == nil {
 				t.Error("granted")
 			}
@@ -210,7 +206,7 @@ func TestClientLeaksNoTasks(t *testing.T) {
 		},
 		"taken over": func(t *testing.T, c *lock.Client, s *testStore) {
 			l := mustAcquire(t, c, "k", lock.WithWarning(time.Second, func(*lock.Lease) {}))
-			tamper(t, s, heldBy("b-1", 2, 0))
+			tamper(t, s, heldBy("b-1", 2))
 			<-l.Context().Done()
 		},
 		"expired": func(t *testing.T, c *lock.Client, s *testStore) {
@@ -218,12 +214,9 @@ func TestClientLeaksNoTasks(t *testing.T) {
 			s.always(loseRequest)
 			<-l.Context().Done()
 		},
-		"downgraded and abandoned": func(t *testing.T, c *lock.Client, _ *testStore) {
-			reader, err := mustAcquire(t, c, "k").Downgrade(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			mustAbandon(t, reader)
+		"reader": func(t *testing.T, c *lock.Client, _ *testStore) {
+			mustRelease(t, mustAcquire(t, c, "k", shared()))
+			mustRelease(t, mustAcquire(t, c, "k"))
 		},
 		"released twice at once": func(t *testing.T, c *lock.Client, s *testStore) {
 			s.always(slow, "cas")
@@ -236,11 +229,11 @@ func TestClientLeaksNoTasks(t *testing.T) {
 		},
 	} {
 		for kind, caps := range allCaps {
-			run(t, name+", "+kind, func(t *testing.T) {
+			eachOrder(t, name+", "+kind, func(t *testing.T, cfg lock.Config) {
 				rt := countingTasks()
 				s := newStore(memory.New())
 				s.caps = caps
-				c := newClientOn(t, s, rt, config("a"))
+				c := newClientOn(t, s, rt, cfg)
 				f(t, c, s)
 				if synctest.Wait(); rt.tasks.Load() != 0 {
 					t.Errorf("%d tasks are left", rt.tasks.Load())
@@ -303,14 +296,11 @@ func TestClientUnregistersFromCallerContext(t *testing.T) {
 	})
 }
 
-func TestClientUnregistersFromContextOfAdoptAndAcquireAny(t *testing.T) {
+func TestClientUnregistersFromContextOfAcquireAny(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := countingContext{t.Context(), make(chan struct{}), new(atomic.Int64)}
 		p, _ := newTestClients(t, "a b")
-		h := mustAbandon(t, mustAcquire(t, p[0].Client, "k"))
-		if _, err := p[1].Adopt(ctx, h); err != nil {
-			t.Error(err)
-		}
+		mustAcquire(t, p[0].Client, "k")
 		if _, err := p[1].AcquireAny(ctx, []string{"k"}, lock.WithWaitLimit(1)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Error(err)
 		}
@@ -331,147 +321,4 @@ func TestClientUntracksLeaseLostDuringAcquire(t *testing.T) {
 		}
 		wantIdle(t, c)
 	})
-}
-
-func TestInspect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
-		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Token != 0 || info.Revision != "" {
-			t.Errorf("never granted: %+v, %v", info, err)
-		}
-		l := mustAcquire(t, a.Client, "k")
-		time.Sleep(renewEvery + time.Second)
-		info, err := b.Inspect(t.Context(), "k")
-		if err != nil || !info.Held() || len(info.Holders) != 1 || info.Mode != lock.Exclusive || info.Token != l.Token() {
-			t.Fatalf("held: %+v, %v", info, err)
-		}
-		if h := info.Holders[0]; h.Owner != "a" || h.TTL != ttl || h.Seq != 1 || h.ID == "" {
-			t.Errorf("holder %+v", h)
-		}
-		mustRelease(t, l)
-		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Mode != "" || info.Token != l.Token() {
-			t.Errorf("released: %+v, %v", info, err)
-		}
-		b.store.always(unavailable)
-		if _, err := b.Inspect(t.Context(), "k"); !errors.Is(err, lock.ErrUnavailable) {
-			t.Error(err)
-		}
-	})
-}
-
-func TestInspectReturnsAllFields(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":2,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":9000,"beat":3},`+
-			`{"id":"y-2","owner":"y","ttl_ms":8000,"beat":4,"renewed_ms":1700000000123}],"served":1,"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
-		put(t, a.store.Store, queueKey, queueOf(ticketOf("served", 1, lock.Exclusive), ticketOf("w", 2, lock.Exclusive), ticketOf("r", 3, lock.Shared)))
-		rec, err := a.store.Store.Get(t.Context(), "k")
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := a.Inspect(t.Context(), "k")
-		if err != nil {
-			t.Fatal(err)
-		}
-		want := lock.Info{
-			Name: "k", Token: 5, Mode: lock.Shared, Revision: rec.Revision, Data: []byte{1, 2},
-			Attributes: map[string]string{"one": "1", "two": "2"},
-			Queue:      []lock.WaiterInfo{{Owner: "w", Mode: lock.Exclusive}, {Owner: "r", Mode: lock.Shared}},
-			Holders: []lock.HolderInfo{
-				{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3},
-				{ID: "y-2", Owner: "y", TTL: 8 * time.Second, Seq: 4, Renewed: time.UnixMilli(1700000000123)},
-			},
-		}
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Error(diff)
-		}
-		none, err := a.Inspect(t.Context(), "never granted")
-		if err != nil || none.Attributes == nil || none.Held() {
-			t.Errorf("got %+v, %v", none, err)
-		}
-		none.Attributes["mine"] = "to write to"
-	})
-}
-
-func TestList(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		a := newTestClient(t, mem, "a")
-		mustAcquire(t, a.Client, "k2")
-		mustAcquire(t, a.Client, "k1")
-		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k1", "k2"}) {
-			t.Errorf("%q, %v", names, err)
-		}
-		silent := struct{ lock.Store }{mem}
-		if names, err := newClient(t, silent, config("b")).List(t.Context(), ""); !errors.Is(err, lock.ErrRefused) {
-			t.Errorf("of a store that cannot list its keys: %q, %v", names, err)
-		}
-	})
-}
-
-func TestListReturnsStoreError(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	c, err := lock.New(memory.New(), config("a"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if names, err := c.List(ctx, ""); err == nil {
-		t.Errorf("with a context that has ended the locks are %q", names)
-	}
-}
-
-func TestForceRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a operator b")
-		l := mustAcquire(t, p[0].Client, "k")
-		next := startAcquire(t.Context(), p[2].Client, "k")
-		synctest.Wait()
-		if err := p[1].ForceRelease(t.Context(), inspect(t, p[1].Client)); err != nil {
-			t.Fatal(err)
-		}
-		if !next.ended() || next.lease.Token() != l.Token()+1 {
-			t.Error("the lock was not handed to the waiter")
-		}
-		time.Sleep(renewEvery + time.Second)
-		if why := lostReason(context.Cause(l.Context())); why != lock.LostTaken {
-			t.Errorf("the old holder's context: %s", why)
-		}
-	})
-}
-
-// With WithDeleteOnRelease the next grant has the same token.
-func TestForceReleaseSparesLaterGrant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a operator")
-		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
-		seen := inspect(t, p[1].Client)
-		mustRelease(t, l)
-		if err := p[1].ForceRelease(t.Context(), seen); err != nil {
-			t.Errorf("a free lock: %v", err)
-		}
-		next := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
-		if err := p[1].ForceRelease(t.Context(), seen); !errors.Is(err, lock.ErrConflict) {
-			t.Errorf("another grant: %v", err)
-		}
-		if err := next.Renew(t.Context()); err != nil || next.Token() != seen.Token {
-			t.Errorf("token %d after %d: %v", next.Token(), seen.Token, err)
-		}
-	})
-}
-
-func TestForceReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
-	for _, e := range []effect{breakReply, retried} {
-		synctest.Test(t, func(t *testing.T) {
-			p, _ := newTestClients(t, "a operator")
-			mustAcquire(t, p[0].Client, "k")
-			seen := inspect(t, p[1].Client)
-			p[1].store.caps.ConflictReturnsCurrent = false
-			p[1].store.set(func(c call) effect { return map[string]effect{"cas": e, "get": unavailable}[c.op] })
-			if err := p[1].ForceRelease(t.Context(), seen); err == nil || lock.Definite(err) {
-				t.Errorf("effect %d: the lock was freed, and the error is %v", e, err)
-			}
-		})
-	}
 }

@@ -1,7 +1,10 @@
 package lock_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,9 +22,7 @@ func TestConfigValidation(t *testing.T) {
 		{lock.Config{TTL: -time.Second}, "lock: TTL -1s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
 		{lock.Config{TTL: 1500 * time.Microsecond}, "lock: TTL 1.5ms must be whole milliseconds, more than 0 and at most 8784h0m0s"},
 		{lock.Config{TTL: 10_000 * time.Hour}, "lock: TTL 10000h0m0s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
-		{lock.Config{LockDelay: -time.Second}, "lock: LockDelay -1s must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
-		{lock.Config{LockDelay: 1500 * time.Microsecond}, "lock: LockDelay 1.5ms must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
-		{lock.Config{TTL: year - time.Second, LockDelay: time.Second + time.Millisecond}, "lock: LockDelay 1.001s must be whole milliseconds, not negative, and with TTL 8783h59m59s at most 8784h0m0s"},
+		{lock.Config{FirstToken: 1<<62 + 1}, "lock: FirstToken 4611686018427387905 must be at most 2^62"},
 		{lock.Config{RenewEvery: -1}, "lock: RenewEvery -1ns, PollEvery 1s and RequestTimeout 5s must not be negative"},
 		{lock.Config{PollEvery: -1}, "lock: RenewEvery 3.333333333s, PollEvery -1ns and RequestTimeout 5s must not be negative"},
 		{lock.Config{RequestTimeout: -1}, "lock: RenewEvery 3.333333333s, PollEvery 1s and RequestTimeout -1ns must not be negative"},
@@ -35,7 +36,7 @@ func TestConfigValidation(t *testing.T) {
 			t.Errorf("got  %v\nwant %s", err, c.want)
 		}
 	}
-	for _, cfg := range []lock.Config{{}, {TTL: time.Millisecond}, {TTL: year}, {TTL: year - time.Second, LockDelay: time.Second}, {MaxClockDriftPPM: 500_000}} {
+	for _, cfg := range []lock.Config{{}, {TTL: time.Millisecond}, {TTL: year}, {MaxClockDriftPPM: 500_000}} {
 		if _, err := lock.New(memory.New(), cfg); err != nil {
 			t.Errorf("%+v: %v", cfg, err)
 		}
@@ -64,4 +65,20 @@ func TestConfigDefaultOwnersDiffer(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOptionsValidation(t *testing.T) {
+	for want, options := range map[string][]lock.Option{
+		`mode "update"`:                   {lock.WithMode("update")},
+		"need exclusive mode":             {shared(), lock.WithData(nil)},
+		"WithDeleteOnRelease need":        {shared(), lock.WithDeleteOnRelease()},
+		"WithWarning needs":               {lock.WithWarning(time.Second, nil)},
+		"combined with WithManualRenewal": {lock.WithHealthCheck(func(context.Context) error { return nil }), lock.WithManualRenewal()},
+	} {
+		a := newTestClient(t, memory.New(), "a")
+		if _, err := a.Acquire(t.Context(), "k", options...); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+		wantCalls(t, a.store, want)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -48,14 +49,15 @@ func restarting(life, every time.Duration, crash bool) peer {
 }
 
 // startPeers runs the peers until the test ends.
-func startPeers(t *testing.T, mem *memory.Store, caps lock.Capabilities, peers ...peer) {
+func startPeers(t *testing.T, mem *memory.Store, caps lock.Capabilities, cfg lock.Config, peers ...peer) {
+	cfg.Runtime = fakeRuntime{}
 	var all sync.WaitGroup
 	for _, p := range peers {
 		all.Go(func() {
 			var clients []*lock.Client
 			p(t.Context(), t, func() (*lock.Client, *link) {
 				s := newLink(mem, caps, 4*time.Millisecond)
-				c, _ := lock.New(s, lock.Config{TTL: ttl, Runtime: fakeRuntime{}})
+				c, _ := lock.New(s, cfg)
 				clients = append(clients, c)
 				return c, s
 			})
@@ -69,7 +71,6 @@ func startPeers(t *testing.T, mem *memory.Store, caps lock.Capabilities, peers .
 
 func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
 	t.Parallel()
-	const ms = time.Millisecond
 	impatient := looping(0, lock.WithWaitLimit(50*ms))
 	for name, c := range map[string]struct {
 		peer          peer
@@ -77,17 +78,19 @@ func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
 		mode          lock.Mode
 	}{
 		"impatient, sudden delay": {impatient, 2 * ms, 300 * ms, lock.Exclusive},
-		"short ttl":               {looping(0, lock.WithTTL(90*ms)), 150 * ms, 150 * ms, lock.Exclusive},
 		"readers":                 {looping(20*ms, shared()), 150 * ms, 150 * ms, lock.Shared},
 		"new processes":           {restarting(50*ms, 60*ms, false), 150 * ms, 150 * ms, lock.Exclusive},
 		"crash loop":              {restarting(50*ms, 300*ms, true), ttl / 10, ttl / 10, lock.Exclusive},
 	} {
 		for _, kind := range []string{"watch and current", "neither"} {
-			run(t, name+", "+kind, func(t *testing.T) {
+			eachOrder(t, name+", "+kind, func(t *testing.T, cfg lock.Config) {
+				if cfg.Fair && kind == "neither" {
+					slowtest.Test(t)
+				}
 				s := newLink(memory.New(), allCaps[kind], c.before)
-				l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithMode(c.mode))
+				l := mustAcquire(t, newClient(t, s, cfg), "k", lock.WithMode(c.mode))
 				s.setRoundTrip(c.after)
-				startPeers(t, s.Store, s.caps, c.peer)
+				startPeers(t, s.Store, s.caps, cfg, c.peer)
 				time.Sleep(2 * ttl)
 				wantKept(t, l)
 			})
@@ -98,11 +101,11 @@ func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
 func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["watch"], 200*time.Millisecond)
-		holder := newClient(t, s.Store, config("holder"))
+		holder := newClient(t, s.Store, fair(config("holder")))
 		mustAcquire(t, holder, "k")
-		startAcquire(t.Context(), newClient(t, s, config("far")), "k")
+		startAcquire(t.Context(), newClient(t, s, fair(config("far"))), "k")
 		time.Sleep(time.Second)
-		startPeers(t, s.Store, s.caps, looping(0, lock.WithWaitLimit(50*time.Millisecond)))
+		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), looping(0, lock.WithWaitLimit(50*time.Millisecond)))
 		for ; fakeNow() < 3*ttl; time.Sleep(ttl / 10) {
 			if got := waiters(t, holder); !strings.HasPrefix(got, "far") {
 				t.Fatalf("at %s the queue is %q", fakeNow(), got)
@@ -111,36 +114,8 @@ func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
 	})
 }
 
-func TestDeadReaderDoesNotBlockReaders(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s := newStore(memory.New())
-		tamper(t, s, `{"v":2,"token":1,"mode":"shared","holders":[{"id":"a","ttl_ms":9000}]}`)
-		if err := newClient(t, s, config("b")).TryDo(t.Context(), "k", hold(0), shared()); err != nil {
-			t.Error(err)
-		}
-		wantNear(t, "granted after", fakeNow(), 0, 0)
-	})
-}
-
-func TestOverdueWaiterIsGrantedFullLease(t *testing.T) {
-	run(t, "released during an outage", func(t *testing.T) {
-		s := newLink(memory.New(), allCaps["neither"], time.Millisecond)
-		l := mustAcquire(t, newClient(t, s.Store, lock.Config{TTL: ttl}), "k")
-		time.AfterFunc(ttl/10, func() {
-			s.down.Store(true)
-			mustRelease(t, l)
-		})
-		time.AfterFunc(ttl*8/10, func() { s.down.Store(false) })
-		next := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k")
-		if left := next.Remaining(); left < ttl/2 {
-			t.Errorf("granted a lease with %s left", left)
-		}
-	})
-}
-
 func TestDistantWaiterIsServed(t *testing.T) {
 	t.Parallel()
-	const ms = time.Millisecond
 	for name, peers := range map[string][]peer{
 		"one":       {looping(10 * ms)},
 		"by turns":  {looping(10 * ms), looping(10 * ms)},
@@ -152,8 +127,8 @@ func TestDistantWaiterIsServed(t *testing.T) {
 			for _, roundTrip := range []time.Duration{70 * ms, ttl / 10} {
 				run(t, fmt.Sprint(name, ", ", kind, ", ", roundTrip), func(t *testing.T) {
 					s := newLink(memory.New(), allCaps[kind], roundTrip)
-					far := newClient(t, s, lock.Config{TTL: ttl})
-					startPeers(t, s.Store, s.caps, peers...)
+					far := newClient(t, s, fair(lock.Config{TTL: ttl}))
+					startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), peers...)
 					time.Sleep(100 * ms)
 					mustRelease(t, mustAcquire(t, far, "k", lock.WithWaitLimit(50*roundTrip+ttl)))
 				})
@@ -166,8 +141,8 @@ func TestDistantWaiterIsServed(t *testing.T) {
 func TestSlowStoreGrantsContendedLock(t *testing.T) {
 	slowtest.Test(t)
 	for _, roundTrip := range []time.Duration{ttl / 4, ttl * 3 / 10} {
-		run(t, roundTrip.String(), func(t *testing.T) {
-			clients, _ := newLinkedClients(t, 5, allCaps["neither"], roundTrip, lock.Config{TTL: ttl})
+		eachOrder(t, roundTrip.String(), func(t *testing.T, cfg lock.Config) {
+			clients, _ := newLinkedClients(t, 5, allCaps["neither"], roundTrip, cfg)
 			ctx := within(t, 5000*ttl)
 			var succeeded atomic.Int64
 			var all sync.WaitGroup
@@ -194,7 +169,7 @@ func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
 	for _, every := range []time.Duration{time.Second, 2 * time.Second, 5 * time.Second} {
 		run(t, every.String(), func(t *testing.T) {
 			mem := memory.New()
-			startPeers(t, mem, mem.Capabilities(), restarting(time.Second, every, true))
+			startPeers(t, mem, mem.Capabilities(), lock.Config{TTL: ttl}, restarting(time.Second, every, true))
 			c, granted := newClient(t, mem, config("a")), 0
 			for time.Sleep(100 * time.Millisecond); fakeNow() < 10*ttl; time.Sleep(700 * time.Millisecond) {
 				if c.TryDo(t.Context(), "k", hold(0)) == nil {
@@ -208,28 +183,10 @@ func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
 	}
 }
 
-// The call can wait for the turn of one dead waiter, but not for the turns of all.
-func TestShortWaitPassesDeadWaiters(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		mem := memory.New()
-		c := newClient(t, mem, config("a"))
-		held := mustAcquire(t, c, "k")
-		dies := func(ctx context.Context, t *testing.T, connect func() (*lock.Client, *link)) {
-			peer, s := connect()
-			time.AfterFunc(time.Second, func() { s.down.Store(true) })
-			_, _ = peer.Acquire(ctx, "k")
-		}
-		startPeers(t, mem, allCaps["neither"], slices.Repeat([]peer{dies}, 12)...)
-		time.Sleep(1100 * time.Millisecond)
-		mustRelease(t, held)
-		mustRelease(t, mustAcquire(t, c, "k", lock.WithWaitLimit(ttl/6)))
-	})
-}
-
 func TestCallWithDeadlineIsGrantedDespiteCrashLoop(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		mem := memory.New()
-		startPeers(t, mem, mem.Capabilities(), restarting(time.Second, 2*time.Second, true))
+		startPeers(t, mem, mem.Capabilities(), lock.Config{TTL: ttl}, restarting(time.Second, 2*time.Second, true))
 		c := newClient(t, mem, config("a"))
 		for time.Sleep(100 * time.Millisecond); c.Do(within(t, time.Second), "k", hold(0)) != nil; {
 			if fakeNow() > 2*ttl {
@@ -242,8 +199,8 @@ func TestCallWithDeadlineIsGrantedDespiteCrashLoop(t *testing.T) {
 func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		mem := memory.New()
-		startPeers(t, mem, mem.Capabilities(), restarting(time.Second, time.Second, true))
-		c := newClient(t, mem, config("a"))
+		startPeers(t, mem, mem.Capabilities(), fair(lock.Config{TTL: ttl}), restarting(time.Second, time.Second, true))
+		c := newClient(t, mem, fair(config("a")))
 		time.Sleep(ttl / 10)
 		_, _ = c.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2))
 		mustRelease(t, mustAcquire(t, c, "k", lock.WithWaitLimit(2*ttl)))
@@ -254,63 +211,32 @@ func TestWaiterThatGaveUpBeforeIsGrantedDespiteCrashLoop(t *testing.T) {
 func TestDistantWaiterTakesOverDespiteShortLivedPeers(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["neither"], ttl/10)
-		tamper(t, newStore(s.Store), `{"v":2,"token":1,"mode":"exclusive","holders":[{"id":"a","ttl_ms":9000}]}`)
-		startPeers(t, s.Store, s.caps, restarting(ttl/40, ttl/20, false))
-		mustRelease(t, mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithWaitLimit(4*ttl)))
+		tamper(t, newStore(s.Store), `{"v":3,"token":1,"holder":{"id":"a","ttl_ms":9000}}`)
+		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), restarting(ttl/40, ttl/20, false))
+		mustRelease(t, mustAcquire(t, newClient(t, s, fair(lock.Config{TTL: ttl})), "k", lock.WithWaitLimit(4*ttl)))
 	})
 }
 
 func TestDistantWaiterIsGrantedDespiteCrashLoop(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := newLink(memory.New(), allCaps["neither"], ttl/10)
-		startPeers(t, s.Store, s.caps, restarting(ttl/20, ttl/20, true))
+		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), restarting(ttl/20, ttl/20, true))
 		time.Sleep(ttl / 10)
-		mustRelease(t, mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithWaitLimit(4*ttl)))
+		mustRelease(t, mustAcquire(t, newClient(t, s, fair(lock.Config{TTL: ttl})), "k", lock.WithWaitLimit(4*ttl)))
 	})
 }
 
-// The waiter has no time to remove its ticket from a queue that others keep writing.
 func TestWaitLimitOfDistantWaiterNamesHolder(t *testing.T) {
-	run(t, "", func(t *testing.T) {
+	eachOrder(t, "", func(t *testing.T, cfg lock.Config) {
 		s := newLink(memory.New(), allCaps["neither"], ttl/10)
 		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
-		startPeers(t, s.Store, s.caps, looping(0, lock.WithWaitLimit(200*time.Millisecond)))
-		_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2))
+		startPeers(t, s.Store, s.caps, cfg, looping(0, lock.WithWaitLimit(200*time.Millisecond)))
+		_, err := newClient(t, s, cfg).Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2))
 		if !errors.Is(err, lock.ErrWaitLimit) || errors.Is(err, lock.ErrUnreachable) || !strings.Contains(err.Error(), `held by "holder"`) {
 			t.Error(err)
 		}
 		wantNear(t, "gave up after", fakeNow(), ttl/2, ttl/6)
 	})
-}
-
-// The call spends its time behind another write of its client, and gets no reply of its own.
-func TestWaitLimitBehindOwnWriteNamesHolder(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s := newLink(memory.New(), allCaps["neither"], ttl/10)
-		c := newClient(t, s, lock.Config{TTL: ttl})
-		mustRelease(t, mustAcquire(t, c, "k"))
-		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
-		go func() { _, _ = c.TryAcquire(t.Context(), "k") }()
-		time.Sleep(ttl / 100)
-		// With its overtime of ttl/6, this ends just after the try's two round trips at their slowest.
-		_, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/15))
-		if !errors.Is(err, lock.ErrWaitLimit) || !strings.Contains(err.Error(), `held by "holder"`) {
-			t.Error(err)
-		}
-	})
-}
-
-func TestCanceledAcquireBlamesSilentStore(t *testing.T) {
-	for wait, want := range map[time.Duration]bool{ttl / 100: false, ttl / 3: true} {
-		run(t, wait.String(), func(t *testing.T) {
-			s := newLink(memory.New(), allCaps["neither"], time.Millisecond)
-			s.silent.Store(true)
-			_, err := newClient(t, s, lock.Config{TTL: ttl}).Acquire(within(t, wait), "k")
-			if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, lock.ErrUnreachable) != want {
-				t.Error(err)
-			}
-		})
-	}
 }
 
 // It had joined the queue, but its ticket has expired.
@@ -319,12 +245,12 @@ func TestDistantWaiterRejoinsBusyQueue(t *testing.T) {
 		const roundTrip = ttl / 20
 		s := newLink(memory.New(), allCaps["neither"], roundTrip)
 		l := mustAcquire(t, newClient(t, s.Store, config("a")), "k")
-		far := startAcquire(t.Context(), newClient(t, s, lock.Config{TTL: ttl}), "k")
+		far := startAcquire(t.Context(), newClient(t, s, fair(lock.Config{TTL: ttl})), "k")
 		time.Sleep(ttl / 2)
 		s.down.Store(true)
 		time.Sleep(2 * ttl)
 		mustRelease(t, l)
-		startPeers(t, s.Store, s.caps, looping(10*time.Millisecond))
+		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), looping(10*time.Millisecond))
 		s.down.Store(false)
 		back := fakeNow()
 		wantNear(t, "granted after", far.wait(t)-back, 0, 24*roundTrip)
@@ -349,7 +275,7 @@ func TestLongQueueNeedsFewHeartbeats(t *testing.T) {
 		s := &writeCounter{link: newLink(memory.New(), allCaps["watch"], 10*time.Millisecond)}
 		var clients []*lock.Client
 		for range 32 {
-			clients = append(clients, newClient(t, s, lock.Config{TTL: time.Second}))
+			clients = append(clients, newClient(t, s, lock.Config{TTL: time.Second, Fair: true}))
 		}
 		time.AfterFunc(time.Second, func() { s.writes.Store(0) })
 		times, total := grants(t, clients, time.Millisecond, 3*time.Second)
@@ -359,31 +285,12 @@ func TestLongQueueNeedsFewHeartbeats(t *testing.T) {
 	})
 }
 
-// Their turns would add up to much more than the life of a ticket.
-func TestDeadWaitersExpireTogether(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		dead, s := newLinkedClients(t, 40, allCaps["watch"], time.Millisecond, config("dead"))
-		l := mustAcquire(t, newClient(t, s.Store, config("a")), "k")
-		for _, c := range dead {
-			startAcquire(t.Context(), c, "k")
-			time.Sleep(50 * time.Millisecond)
-		}
-		last := startAcquire(t.Context(), newClient(t, s.Store, config("b")), "k")
-		time.Sleep(renewEvery) // so that it sees them expire in order
-		s.down.Store(true)
-		time.Sleep(ttl / 2)
-		mustRelease(t, l)
-		released := fakeNow()
-		wantNear(t, "granted after", last.wait(t)-released, 0, takeoverAfter+time.Second)
-	})
-}
-
 // startLoopers starts n clients that hold the lock for about d again and again, until the test ends.
-func startLoopers(t *testing.T, s lock.Store, n int, d time.Duration, opts ...lock.Option) (grants *atomic.Int64) {
+func startLoopers(t *testing.T, s lock.Store, cfg lock.Config, n int, d time.Duration, opts ...lock.Option) (grants *atomic.Int64) {
 	grants = new(atomic.Int64)
 	var all sync.WaitGroup
 	for range n {
-		c := newClient(t, s, lock.Config{})
+		c := newClient(t, s, cfg)
 		all.Go(func() {
 			for time.Sleep(rand.N(d)); t.Context().Err() == nil; {
 				if c.Do(t.Context(), "k", hold(d/2+rand.N(d)), opts...) == nil {
@@ -396,26 +303,29 @@ func startLoopers(t *testing.T, s lock.Store, n int, d time.Duration, opts ...lo
 	return grants
 }
 
-// The readers hold the lock for up to 15 s, and keep its record about as busy as it can be.
+// The readers hold the lock for up to 15 s.
 func TestWriterWaitsOnlyForPresentReaders(t *testing.T) {
 	t.Parallel()
-	run(t, "", func(t *testing.T) {
+	eachOrder(t, "", func(t *testing.T, cfg lock.Config) {
 		s := newLink(memory.New(), allCaps["watch"], 70*time.Millisecond)
-		startLoopers(t, s, 30, 10*time.Second, shared())
+		startLoopers(t, s, cfg, 30, 10*time.Second, shared())
 		time.Sleep(15 * time.Second)
-		mustRelease(t, mustAcquire(t, newClient(t, s, lock.Config{}), "k", lock.WithWaitLimit(25*time.Second)))
+		mustRelease(t, mustAcquire(t, newClient(t, s, cfg), "k", lock.WithWaitLimit(25*time.Second)))
 	})
 }
 
 func TestDistantReaderDoesNotHoldUpOthers(t *testing.T) {
 	t.Parallel()
-	for _, roundTrip := range []time.Duration{70 * time.Millisecond, 250 * time.Millisecond} {
-		run(t, roundTrip.String(), func(t *testing.T) {
+	for _, roundTrip := range []time.Duration{250 * ms, ttl * 3 / 10} {
+		eachOrder(t, roundTrip.String(), func(t *testing.T, cfg lock.Config) {
+			if cfg.Fair || roundTrip > time.Second {
+				slowtest.Test(t)
+			}
 			near := newLink(memory.New(), allCaps["watch and current"], 2*time.Millisecond)
-			far := mustAcquire(t, newClient(t, newLink(near.Store, near.caps, roundTrip), lock.Config{}), "k", shared())
-			grants := startLoopers(t, near, 10, 100*time.Millisecond, shared())
-			c := newClient(t, newLink(near.Store, near.caps, 5*time.Millisecond), lock.Config{})
-			for ; fakeNow() < 12*time.Second; time.Sleep(time.Second / 2) { // longer than a lease
+			far := mustAcquire(t, newClient(t, newLink(near.Store, near.caps, roundTrip), cfg), "k", shared())
+			grants := startLoopers(t, near, cfg, 10, 100*time.Millisecond, shared())
+			c := newClient(t, newLink(near.Store, near.caps, 5*time.Millisecond), cfg)
+			for end := fakeNow() + 12*time.Second; fakeNow() < end; time.Sleep(time.Second / 2) { // longer than a lease
 				began := fakeNow()
 				if err := c.TryDo(t.Context(), "k", hold(0), shared()); err != nil {
 					t.Error(err)
@@ -434,8 +344,8 @@ func TestDistantReaderDoesNotHoldUpOthers(t *testing.T) {
 func TestDistantWaiterWithDeadlineIsServed(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		near := newLink(memory.New(), allCaps["watch and current"], time.Millisecond)
-		startLoopers(t, near, 3, 5*time.Millisecond)
-		c, won := newClient(t, newLink(near.Store, near.caps, 70*time.Millisecond), lock.Config{}), 0
+		startLoopers(t, near, lock.Config{Fair: true}, 3, 5*time.Millisecond)
+		c, won := newClient(t, newLink(near.Store, near.caps, 70*time.Millisecond), lock.Config{Fair: true}), 0
 		for range 10 {
 			if c.Do(within(t, time.Second), "k", hold(0)) == nil {
 				won++
@@ -461,7 +371,7 @@ func TestCrowdStarvesNobody(t *testing.T) {
 				roundTrip, d := time.Millisecond<<r.IntN(9), 20*time.Millisecond<<r.IntN(6)
 				mode := []lock.Mode{lock.Exclusive, lock.Shared}[r.IntN(2)]
 				limit := []time.Duration{4 * ttl, 4 * ttl, ttl / 20}[r.IntN(3)]
-				c := newClient(t, newLink(mem, caps, roundTrip), lock.Config{TTL: ttl})
+				c := newClient(t, newLink(mem, caps, roundTrip), fair(lock.Config{TTL: ttl}))
 				all.Go(func() {
 					for fakeNow() < 2*ttl {
 						err := c.Do(t.Context(), "k", resource.use(t, mode, d), lock.WithMode(mode), lock.WithWaitLimit(limit))
@@ -492,55 +402,95 @@ func (g *guarded) use(t *testing.T, mode lock.Mode, d time.Duration) func(contex
 	}
 }
 
-// queueUp starts n waiters one after another, and returns their owners in that order.
-func queueUp(t *testing.T, s lock.Store, n int) (owners []string) {
-	for i := range n {
-		owners = append(owners, fmt.Sprint("w", i))
-		startAcquire(t.Context(), newClient(t, s, config(owners[i])), "k")
-		time.Sleep(ttl / 50)
-	}
-	return owners
-}
-
-func TestNewClientJoinsLongQueueAtOnce(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s := newLink(memory.New(), allCaps["watch"], time.Millisecond)
-		holder := newClient(t, s, config("holder"))
-		inspect(t, holder)
-		mustAcquire(t, holder, "k")
-		want := strings.Join(queueUp(t, s, 40), " ")
-		if got := waiters(t, holder); got != want {
-			t.Errorf("the queue is %q, want %q", got, want)
+func TestGoroutinesOfOneClientDoNotStarveAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		busy := newClient(t, newLink(mem, allCaps["watch"], 2*time.Millisecond), lock.Config{Fair: true})
+		other := newClient(t, newLink(mem, allCaps["watch"], 2*time.Millisecond), lock.Config{Fair: true})
+		for range 20 {
+			go func() {
+				for busy.Do(t.Context(), "k", hold(ms)) == nil {
+				}
+			}()
+		}
+		for range 3 {
+			time.Sleep(50 * time.Millisecond)
+			mustRelease(t, mustAcquire(t, other, "k", lock.WithWaitLimit(time.Second)))
 		}
 	})
 }
 
-// Most of them poll, all wait for longer than a ticket lasts, and one has other settings.
-func TestLongQueueKeepsItsOrder(t *testing.T) {
-	run(t, "", func(t *testing.T) {
-		s := newLink(memory.New(), allCaps["watch"], time.Millisecond)
-		var mu sync.Mutex
-		var order []int
-		var all sync.WaitGroup
-		for i := range 24 {
-			cfg := lock.Config{TTL: ttl}
-			if i == 12 {
-				cfg.MaxClockSkew = time.Second
+// Once it has a ticket, each near client gets the lock at most once more.
+func TestDistantWaiterIsNotOvertaken(t *testing.T) {
+	const near = 8
+	for _, roundTrip := range []time.Duration{time.Second, ttl * 3 / 10} {
+		run(t, roundTrip.String(), func(t *testing.T) {
+			cfg := fair(lock.Config{TTL: ttl})
+			s := newLink(memory.New(), allCaps["watch and current"], 2*ms)
+			grants := startLoopers(t, s, cfg, near, 500*ms)
+			time.Sleep(2 * time.Second)
+			cfg.Owner = "far"
+			far := startAcquire(t.Context(), newClient(t, newLink(s.Store, s.caps, roundTrip), cfg), "k", lock.WithWaitLimit(4*ttl))
+			for observer := newClient(t, s.Store, cfg); !strings.Contains(waiters(t, observer), "far") && !far.ended(); {
+				time.Sleep(100 * ms)
 			}
-			c := newClient(t, s, cfg)
-			all.Go(func() {
-				l := mustAcquire(t, c, "k")
-				mu.Lock()
-				order = append(order, i)
-				mu.Unlock()
-				time.Sleep(max(ttl/6, 2*ttl-fakeNow()))
-				mustRelease(t, l)
-			})
-			time.Sleep(ttl / 20)
-		}
-		all.Wait()
-		if !slices.IsSorted(order) {
-			t.Errorf("granted in the order %v", order)
-		}
+			before := grants.Load()
+			if far.wait(t); far.err != nil || grants.Load()-before > near {
+				t.Errorf("it waited for %d grants: %v", grants.Load()-before, far.err)
+			}
+		})
+	}
+}
+
+// Near readers come and go, and keep the lock's record busy.
+func TestDistantReaderEnters(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		const roundTrip = 250 * ms
+		cfg := lock.Config{Fair: true}
+		s := newLink(memory.New(), allCaps["watch and current"], 2*ms)
+		startLoopers(t, s, cfg, 10, 100*ms, shared())
+		time.Sleep(time.Second / 2)
+		far := newClient(t, newLink(s.Store, s.caps, roundTrip), cfg)
+		wantNear(t, "it waited", once(t, far, shared(), lock.WithWaitLimit(ttl)), 0, 8*roundTrip)
 	})
+}
+
+// The readers hold the lock for up to 1.5 s.
+func TestDistantWriterIsServedAmongNearReaders(t *testing.T) {
+	for _, roundTrip := range []time.Duration{70 * ms, 500 * ms} {
+		run(t, roundTrip.String(), func(t *testing.T) {
+			cfg := lock.Config{Fair: true}
+			s := newLink(memory.New(), allCaps["watch"], 2*ms)
+			startLoopers(t, s, cfg, 30, time.Second, shared())
+			time.Sleep(2 * time.Second)
+			far := newClient(t, newLink(s.Store, s.caps, roundTrip), cfg)
+			wantNear(t, "it waited", once(t, far, lock.WithWaitLimit(ttl)), 0, 1500*ms+12*roundTrip)
+		})
+	}
+}
+
+// All clients are far from the store. The lock is unused only for the round trips of a hand-off.
+func TestDistantClientsKeepLockBusy(t *testing.T) {
+	for roundTrip, n := range map[time.Duration]int{ttl * 3 / 10: 8, 150 * ms: 16} {
+		eachOrder(t, roundTrip.String(), func(t *testing.T, cfg lock.Config) {
+			clients, _ := newLinkedClients(t, n, allCaps["watch and current"], roundTrip, cfg)
+			granted := make(chan error)
+			for _, c := range clients {
+				go func() {
+					l, err := c.Acquire(t.Context(), "k")
+					if granted <- err; err == nil {
+						_ = l.Release(t.Context())
+					}
+				}()
+			}
+			limit := 7 * roundTrip // the first grant also takes a ticket
+			for range n {
+				last := fakeNow()
+				if err := <-granted; err != nil {
+					t.Error(err)
+				}
+				wantNear(t, "the lock was unused for", fakeNow()-last, 0, limit)
+			}
+		})
+	}
 }

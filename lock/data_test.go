@@ -57,22 +57,21 @@ func TestDataSurvivesLostReply(t *testing.T) {
 // Data that the store refuses must not make a renewal or the release fail to take effect.
 func TestDataOverStoreLimitKeepsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b")
-		l := mustAcquire(t, p[0].Client, "k")
-		p[0].store.once(refuse, "cas")
-		l.SetData([]byte("too long"))
+		mem := memory.New()
+		a := newClient(t, smallStore{mem}, config("a"))
+		l := mustAcquire(t, a, "k")
+		l.SetData(make([]byte, 4<<10))
 		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrRefused) {
 			t.Errorf("renewal: %v", err)
 		}
 		time.Sleep(2*ttl + time.Second) // between two heartbeats
-		if got := dataOf(t, p[1].Client); got != " " || !l.Valid() {
+		if got := dataOf(t, a); got != " " || !l.Valid() {
 			t.Errorf("others read %q; the lease is valid: %t", got, l.Valid())
 		}
-		p[0].store.once(refuse, "cas")
-		if err := l.Release(t.Context()); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "it is free, but") {
+		if err := l.Release(t.Context()); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "its data was not stored") {
 			t.Errorf("release: %v", err)
 		}
-		mustAcquire(t, p[1].Client, "k")
+		wantFree(t, mem, 1)
 	})
 }
 
@@ -84,7 +83,7 @@ func TestDataSurvivesRefusedHeartbeat(t *testing.T) {
 		l := mustAcquire(t, p[0].Client, "k")
 		l.SetData([]byte("kept"))
 		p[0].store.once(refuse, "cas")
-		time.Sleep(3 * renewEvery)
+		time.Sleep(renewEvery + time.Second)
 		if got := dataOf(t, p[1].Client); got != " " || !l.Valid() {
 			t.Errorf("others read %q; the lease is valid: %t", got, l.Valid())
 		}
@@ -186,14 +185,6 @@ func TestDataLeavesRoomForHolderAndWaiter(t *testing.T) {
 			l.SetAttributes(map[string]string{"escaped": strings.Repeat(`"`, n)})
 			return nil
 		},
-		"downgrade": func(l *lock.Lease, n int) error {
-			l.SetData(make([]byte, n))
-			reader, err := l.Downgrade(ctx)
-			if err != nil {
-				return err
-			}
-			return reader.Release(ctx)
-		},
 	} {
 		run(t, name, func(t *testing.T) {
 			s := smallStore{memory.New()}
@@ -209,7 +200,7 @@ func TestDataLeavesRoomForHolderAndWaiter(t *testing.T) {
 			if n == fits {
 				t.Errorf("%d bytes were refused", n)
 			}
-			l := mustAcquire(t, c, "k", lock.WithOwner(strings.Repeat("long", 50)))
+			l := mustAcquire(t, newClient(t, s, config(strings.Repeat("long", 50))), "k")
 			waiter := startAcquire(ctx, c, "k")
 			time.Sleep(2 * ttl)
 			mustRelease(t, l)
@@ -250,11 +241,25 @@ func TestDataOfNewHolderIsStoredAtOnce(t *testing.T) {
 		if got := dataOf(t, a.Client); got != "b " {
 			t.Errorf("after a hand-off: %q", got)
 		}
-		next.lease.SetData([]byte("c"))
-		next.lease.SetAttributes(map[string]string{"step": "1"})
-		time.Sleep(ttl / 50)
-		if got := dataOf(t, a.Client); got != "c 1" {
-			t.Errorf("after SetData: %q", got)
+	})
+}
+
+func TestReaderCannotStoreData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		mustRelease(t, mustAcquire(t, a.Client, "k", lock.WithData([]byte("written"))))
+		l := mustAcquire(t, a.Client, "k", shared())
+		if string(l.Data()) != "written" {
+			t.Errorf("the reader reads %q", l.Data())
 		}
+		l.SetData([]byte("changed"))
+		time.Sleep(2 * ttl)
+		wantKept(t, l)
+		for _, err := range []error{l.Renew(t.Context()), l.Release(t.Context())} {
+			if !errors.Is(err, lock.ErrRefused) || dataOf(t, a.Client) != "written " {
+				t.Errorf("the data is %q: %v", dataOf(t, a.Client), err)
+			}
+		}
+		wantKeys(t, a.store.Store, "k")
 	})
 }

@@ -3,8 +3,8 @@ package lock_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,7 +55,7 @@ func TestDo(t *testing.T) {
 		if !errors.Is(err, why) {
 			t.Error(err)
 		}
-		wantCalls(t, a.store, "do", "cas", "cas")
+		wantCalls(t, a.store, "do", "get", "cas", "cas")
 	})
 }
 
@@ -95,7 +95,7 @@ func TestTryDo(t *testing.T) {
 		if !errors.Is(err, lock.ErrHeld) || errors.Is(err, lock.ErrWaitLimit) || fakeNow() != 0 {
 			t.Errorf("after %s: %v", fakeNow(), err)
 		}
-		wantCalls(t, a.store, "two tries", "cas", "get", "cas")
+		wantCalls(t, a.store, "two tries", "get", "cas", "get", "cas")
 		if err := a.TryDo(t.Context(), "k", nil, lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrRefused) {
 			t.Errorf("with a wait limit: %v", err)
 		}
@@ -107,7 +107,7 @@ func TestDoCancelsContextOnLoss(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		why := errors.New("why")
 		err := a.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
-			tamper(t, a.store, heldBy("b-1", 2, 0))
+			tamper(t, a.store, heldBy("b-1", 2))
 			<-ctx.Done()
 			if reason := lostReason(context.Cause(ctx)); reason != lock.LostTaken {
 				t.Error(reason)
@@ -133,9 +133,7 @@ func TestDoReleasesAfterCancel(t *testing.T) {
 		if !errors.Is(err, why) || errors.Is(err, lock.ErrLost) {
 			t.Error(err)
 		}
-		if got := record(t, a.store); got != `{"v":2,"token":1}` {
-			t.Errorf("the record is %s", got)
-		}
+		wantFree(t, a.store.Store, 1)
 		ran := false
 		err = a.Do(ctx, "k", func(context.Context, *lock.Lease) error { ran = true; return nil })
 		if !errors.Is(err, why) || ran {
@@ -169,86 +167,15 @@ func TestDoReportsLossDuringOutage(t *testing.T) {
 		if why := lostReason(err); why != lock.LostExpired {
 			t.Error(why)
 		}
-		if got := record(t, a.store); got != `{"v":2,"token":1}` {
-			t.Errorf("the record is %s", got)
-		}
+		wantFree(t, a.store.Store, 1)
 	})
 }
 
-func TestLockerExcludes(t *testing.T) {
+func TestDoReportsLossOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b")
-		a, b := p[0].Locker("k"), p[1].Locker("k")
-		a.Lock()
-		entered := make(chan struct{})
-		go func() {
-			b.Lock()
-			close(entered)
-			b.Unlock()
-		}()
-		time.Sleep(2 * ttl)
-		select {
-		case <-entered:
-			t.Fatal("both hold the lock")
-		default:
-		}
-		a.Unlock()
-		<-entered
-		if panicOf(a.Unlock) == nil {
-			t.Error("Unlock of a lock that is not held did not panic")
-		}
-	})
-}
-
-// The first goroutine's lease is lost while it is inside. The second must wait all the same, or
-// the first one's Unlock would free its lock.
-func TestLockerExcludesGoroutinesAfterLoss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		m := a.Locker("k")
-		m.Lock()
-		a.store.always(breakRequest)
-		time.Sleep(2 * ttl)
-		a.store.set(nil)
-		var entered atomic.Bool
-		go func() {
-			m.Lock()
-			entered.Store(true)
-		}()
-		if time.Sleep(2 * ttl); entered.Load() {
-			t.Error("both goroutines are inside")
-		}
-		m.Unlock()
-		if synctest.Wait(); !entered.Load() || !inspect(t, a.Client).Held() {
-			t.Fatal("the second goroutine does not hold the lock")
-		}
-		m.Unlock()
-	})
-}
-
-func TestLockerPanicsAfterClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestClient(t, memory.New(), "a")
-		m := a.Locker("k")
-		for range 2 {
-			if err := a.Close(t.Context()); err != nil {
-				t.Error(err)
-			}
-			if err, _ := panicOf(m.Lock).(error); !errors.Is(err, lock.ErrClosed) {
-				t.Error(err)
-			}
-		}
-	})
-}
-
-func TestLockerExcludesAfterRuntimeStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mu := newClientOn(t, memory.New(), &stoppingRuntime{stopAt: time.Second}, config("a")).Locker("k")
-		mu.Lock()
-		defer mu.Unlock()
-		time.Sleep(2 * ttl) // the lease has expired
-		if panicOf(mu.Lock) == nil {
-			t.Error("locked twice")
+		err := newClient(t, memory.New(), config("a")).Do(t.Context(), "k", hold(2*ttl), lock.WithManualRenewal())
+		if lostReason(err) != lock.LostExpired || strings.Count(err.Error(), "lost") != 1 {
+			t.Error(err)
 		}
 	})
 }

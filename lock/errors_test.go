@@ -48,13 +48,9 @@ func TestStoreErrorInAcquire(t *testing.T) {
 	for name, call := range map[string]func(context.Context, *lock.Client) error{
 		"context": func(ctx context.Context, c *lock.Client) error { return errOf(c.Acquire(ctx, "k")) },
 		"try":     func(ctx context.Context, c *lock.Client) error { return errOf(c.TryAcquire(ctx, "k")) },
-		"all":     func(ctx context.Context, c *lock.Client) error { return errOf(c.AcquireAll(ctx, names)) },
 		"any":     func(ctx context.Context, c *lock.Client) error { return errOf(c.AcquireAny(ctx, names)) },
 		"limit": func(ctx context.Context, c *lock.Client) error {
 			return errOf(c.Acquire(ctx, "k", lock.WithWaitLimit(ttl)))
-		},
-		"adopt": func(ctx context.Context, c *lock.Client) error {
-			return errOf(c.Adopt(ctx, lock.Handle{Name: "k", Mode: lock.Exclusive}))
 		},
 	} {
 		run(t, name, func(t *testing.T) {
@@ -115,7 +111,7 @@ func TestStoreErrorInLossAndLog(t *testing.T) {
 			}
 			synctest.Wait()
 			got := log.String()
-			if strings.Count(got, "renew: retrying") != 2 || strings.Count(got, errBroken.Error()) != strings.Count(got, "\n") {
+			if strings.Count(got, "a request failed") != 2 || strings.Count(got, errBroken.Error()) != strings.Count(got, "\n") {
 				t.Errorf("want one warning for each outage, and the store's error in each line:\n%s", got)
 			}
 		})
@@ -137,7 +133,7 @@ func TestCancelCauseIsNotDefinite(t *testing.T) {
 				return pass
 			})
 			pending := startAcquire(ctx, a.Client, "k")
-			time.Sleep(time.Second)
+			time.Sleep(100 * ms)
 			cancel(cause)
 			pending.wait(t)
 			if pending.err == nil || lock.Definite(pending.err) || errors.Is(pending.err, lock.ErrHeld) {

@@ -2,7 +2,6 @@ package lock_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -88,8 +87,8 @@ func ExampleConfig_maxClockSkew() {
 	yesterday := config
 	yesterday.WallClock = func() time.Time { return time.Now().Add(-24 * time.Hour) }
 	crashed, _ := lock.New(store, yesterday)
-	lease, _ := crashed.Acquire(ctx, "nightly-report")
-	_, _ = lease.Abandon(ctx) // like a crash, this leaves the lock held
+	defer crashed.Close(ctx)
+	_, _ = crashed.Acquire(ctx, "nightly-report", lock.WithManualRenewal()) // no heartbeat, as after a crash
 
 	client, _ := lock.New(store, config)
 	defer client.Close(ctx)
@@ -134,19 +133,6 @@ func ExampleClient_Inspect() {
 	// false last token 1
 }
 
-// A partitioned holder stops after ten seconds; others take over fifteen seconds later.
-func ExampleConfig_lockDelay() {
-	ctx := context.Background()
-	config := lock.Config{TTL: 10 * time.Second, LockDelay: 15 * time.Second}
-	client, _ := lock.New(memory.New(), config)
-	defer client.Close(ctx)
-
-	lease, _ := client.Acquire(ctx, "printer")
-	info, _ := client.Inspect(ctx, "printer")
-	fmt.Println(lease.Remaining() < 10*time.Second, info.Holders[0].TTL)
-	// Output: true 25s
-}
-
 func ExampleClient_List() {
 	ctx := context.Background()
 	client, _ := lock.New(memory.New(), lock.Config{})
@@ -180,65 +166,31 @@ func ExampleWithMode() {
 	// true
 }
 
-// Waiters are served in order: a reader does not overtake a writer that arrived first.
-func ExampleClient_Acquire_inTurn() {
+// With Fair, waiters are served in the order of their tickets: a reader does not overtake a writer.
+func ExampleConfig_fair() {
 	ctx := context.Background()
-	waits := make(chan struct{})
-	client, _ := lock.New(memory.New(), lock.Config{
-		TTL:   10 * time.Minute,
-		Hooks: lock.Hooks{Waiting: func(*lock.HeldError) { waits <- struct{}{} }},
-	})
+	client, _ := lock.New(memory.New(), lock.Config{Fair: true})
 	defer client.Close(ctx)
-	first, _ := client.Acquire(ctx, "index", lock.WithMode(lock.Shared))
+	first, _ := client.Acquire(ctx, "index")
 
 	var all sync.WaitGroup
-	for _, mode := range []lock.Mode{lock.Exclusive, lock.Shared} {
+	for i, mode := range []lock.Mode{lock.Exclusive, lock.Shared, lock.Exclusive} {
 		all.Go(func() {
 			_ = client.Do(ctx, "index", func(context.Context, *lock.Lease) error {
-				fmt.Println("granted:", mode)
+				fmt.Println("waiter", i, mode)
 				return nil
 			}, lock.WithMode(mode))
 		})
-		<-waits // until this one waits
+		for info := (lock.Info{}); len(info.Queue) <= i; { // until this one has its ticket
+			info, _ = client.Inspect(ctx, "index")
+		}
 	}
 	_ = first.Release(ctx)
 	all.Wait()
 	// Output:
-	// granted: exclusive
-	// granted: shared
-}
-
-// A worker that is about to stop chooses its successor.
-func ExampleLease_NameSuccessor() {
-	ctx := context.Background()
-	store := memory.New()
-	client, _ := lock.New(store, lock.Config{Owner: "worker-1"})
-	defer client.Close(ctx)
-	lease, _ := client.Acquire(ctx, "index")
-
-	waits := make(chan struct{})
-	var all sync.WaitGroup
-	for _, owner := range []string{"worker-2", "worker-3"} {
-		other, _ := lock.New(store, lock.Config{
-			Owner: owner,
-			Hooks: lock.Hooks{Waiting: func(*lock.HeldError) { waits <- struct{}{} }},
-		})
-		all.Go(func() {
-			defer other.Close(ctx)
-			_ = other.Do(ctx, "index", func(context.Context, *lock.Lease) error {
-				fmt.Println(owner, "continues")
-				return nil
-			})
-		})
-		<-waits // until it is in the queue
-	}
-	fmt.Println(lease.NameSuccessor(ctx, "worker-3"))
-	_ = lease.Release(ctx)
-	all.Wait()
-	// Output:
-	// <nil>
-	// worker-3 continues
-	// worker-2 continues
+	// waiter 0 exclusive
+	// waiter 1 shared
+	// waiter 2 exclusive
 }
 
 func ExampleWithWaitLimit() {
@@ -363,30 +315,6 @@ func ExampleLease_Release() {
 	// Output: released
 }
 
-// One process starts a job, and another continues it under the same lease.
-func ExampleClient_Adopt() {
-	ctx := context.Background()
-	store := memory.New()
-	alice, _ := lock.New(store, lock.Config{Owner: "alice"})
-	bob, _ := lock.New(store, lock.Config{Owner: "bob"})
-	defer alice.Close(ctx)
-	defer bob.Close(ctx)
-
-	lease, _ := alice.Acquire(ctx, "nightly-report")
-	abandoned, _ := lease.Abandon(ctx)
-	message, _ := json.Marshal(abandoned)
-
-	var handle lock.Handle
-	_ = json.Unmarshal(message, &handle)
-	adopted, err := bob.Adopt(ctx, handle)
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	fmt.Println(lease.Valid(), adopted.Valid(), adopted.Token())
-	// Output: false true 1
-}
-
 // An operator frees the lock of a host that is permanently gone.
 func ExampleClient_ForceRelease() {
 	ctx := context.Background()
@@ -399,22 +327,6 @@ func ExampleClient_ForceRelease() {
 	fmt.Println(client.ForceRelease(ctx, info))
 	// Output:
 	// held by host-3
-	// <nil>
-}
-
-func ExampleClient_AcquireAll() {
-	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.Config{})
-	defer client.Close(ctx)
-
-	leases, err := client.AcquireAll(ctx, []string{"account-7", "account-3"})
-	for _, lease := range leases {
-		fmt.Println(lease.Name(), lease.Valid())
-	}
-	fmt.Println(err)
-	// Output:
-	// account-7 true
-	// account-3 true
 	// <nil>
 }
 
@@ -434,18 +346,6 @@ func ExampleClient_AcquireAny() {
 	// Output:
 	// true
 	// true
-}
-
-func ExampleClient_Locker() {
-	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.Config{})
-	defer client.Close(ctx)
-
-	mu := client.Locker("nightly-report") // a sync.Locker
-	mu.Lock()
-	fmt.Println("held")
-	mu.Unlock()
-	// Output: held
 }
 
 func ExampleClient_Close() {
@@ -520,9 +420,9 @@ func ExampleClient_TryAcquire_loop() {
 func Example_record() {
 	ctx := context.Background()
 	store := memory.New()
-	_, err := store.CompareAndSwap(ctx, "nightly-report", "", []byte(`{"v":2,"token":7,"mode":"exclusive",
-"holders":[{"id":"9f3c62d1a0b4e877-12","owner":"worker-7","ttl_ms":10000,"beat":3}],
-"served":41,"data":"cm93IDEyMDA=","attributes":{"version":"7"}}`))
+	_, err := store.CompareAndSwap(ctx, "nightly-report", "", []byte(`{"v":3,"beat":12,"token":7,
+"holder":{"id":"9f3c62d1a0b4e87751d0c9e2b7a63f18","owner":"worker-7","ttl_ms":10000},
+"data":"cm93IDEyMDA=","attributes":{"version":"7"}}`))
 	if err != nil {
 		fmt.Println(err)
 	}
@@ -535,51 +435,6 @@ func Example_record() {
 	// Output:
 	// true
 	// 7 exclusive worker-7 10s row 1200
-}
-
-// A writer builds an index and then reads it along with others, knowing that it has
-// not changed.
-func ExampleLease_Downgrade() {
-	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.Config{})
-	defer client.Close(ctx)
-
-	writer, _ := client.Acquire(ctx, "index")
-	reader, err := writer.Downgrade(ctx)
-	fmt.Println(reader.Mode(), reader.Token(), err)
-
-	_, err = client.Acquire(reader.Context(), "index") // a shared lease cannot be upgraded
-	fmt.Println(errors.Is(err, lock.ErrUpgrade))
-	// Output:
-	// shared 2 <nil>
-	// true
-}
-
-func ExampleWithTTL() {
-	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.Config{Owner: "worker-7"})
-	defer client.Close(ctx)
-
-	_, _ = client.Acquire(ctx, "backup", lock.WithTTL(5*time.Minute), lock.WithOwner("job-42"))
-	info, _ := client.Inspect(ctx, "backup")
-	fmt.Println(info.Holders[0].Owner, info.Holders[0].TTL)
-	// Output: job-42 5m0s
-}
-
-// A host whose cron is a little late still finds the lock held, and does not send the
-// mail again.
-func ExampleWithMinHold() {
-	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.Config{})
-	defer client.Close(ctx)
-
-	if lease, err := client.TryAcquire(ctx, "daily-mail", lock.WithMinHold(50*time.Millisecond)); err == nil {
-		fmt.Println("sent")
-		fmt.Println(lease.Release(ctx)) // returns once 50 ms have passed
-	}
-	// Output:
-	// sent
-	// <nil>
 }
 
 func ExampleConfig_firstToken() {
@@ -622,23 +477,4 @@ func ExampleClient_Prune() {
 	// Output:
 	// true <nil>
 	// 1000
-}
-
-func ExampleWithoutQueue() {
-	ctx := context.Background()
-	store := memory.New()
-	active, _ := lock.New(store, lock.Config{Owner: "active"})
-	defer active.Close(ctx)
-	lease, _ := active.Acquire(ctx, "scheduler")
-
-	standby, _ := lock.New(store, lock.Config{Hooks: lock.Hooks{Waiting: func(held *lock.HeldError) {
-		fmt.Println("waiting for", held.Owner)
-		_ = lease.Release(ctx)
-	}}})
-	defer standby.Close(ctx)
-	next, err := standby.Acquire(ctx, "scheduler", lock.WithoutQueue())
-	fmt.Println(next.Token(), err)
-	// Output:
-	// waiting for active
-	// 2 <nil>
 }

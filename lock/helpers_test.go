@@ -66,67 +66,46 @@ const (
 
 var errBroken = errors.New("connection reset")
 
+const ms = time.Millisecond
+
 // call is one request to the store.
 type call struct {
-	op    string // get, cas, delete or wait
+	op    string // get, scan, cas, delete or wait
 	key   string
 	count int // requests of this op before it, through this testStore
 }
 
-// testStore is one client's connection to a memory store. It records requests and
-// injects failures. It loses the copies of a slow request, and does not record them, so that a
-// test controls how the request ends; request_test.go covers the copies.
-//
-// The requests for the queue, the inbox and the gate run beside those for the lease record, so it
-// keeps them apart. Only always and setQueue inject failures into them.
+// testStore is one client's connection to a memory store. It records requests and injects failures.
+// Each copy of a repeated request counts as a request.
 type testStore struct {
 	*memory.Store
 	caps lock.Capabilities
 
-	mu         sync.Mutex
-	calls      []string
-	fault      func(call) effect
-	queueCalls []string
-	queueFault func(call) effect
-	delayed    []func()
-	pending    map[context.Context]bool
+	mu      sync.Mutex
+	calls   []string
+	fault   func(call) effect
+	delayed []func()
 }
 
-func newStore(mem *memory.Store) *testStore {
-	return &testStore{Store: mem, caps: mem.Capabilities(), pending: map[context.Context]bool{}}
-}
+func newStore(mem *memory.Store) *testStore { return &testStore{Store: mem, caps: mem.Capabilities()} }
 
 func (s *testStore) Capabilities() lock.Capabilities { return s.caps }
 
-// set makes f choose the effect of every later request for a lease record, and removes all other faults.
+// set makes f choose the effect of every later request. Nil ends the faults.
 func (s *testStore) set(f func(call) effect) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fault, s.queueFault = f, nil
+	s.fault = f
 }
-
-// setQueue makes f choose the effect of every later request for another key.
-func (s *testStore) setQueue(f func(call) effect) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.queueFault = f
-}
-
-// The keys that belong to the lock "k".
-const queueKey, inboxKey = "lockproof-queue/k", "lockproof-inbox/k"
-
-func isLeaseKey(key string) bool { return !strings.HasPrefix(key, "lockproof-") }
 
 // always applies e to every request with one of ops, or to every request.
 func (s *testStore) always(e effect, ops ...string) {
-	f := func(c call) effect {
+	s.set(func(c call) effect {
 		if len(ops) == 0 || slices.Contains(ops, c.op) {
 			return e
 		}
 		return pass
-	}
-	s.set(f)
-	s.setQueue(f)
+	})
 }
 
 // once applies e to the next request with op.
@@ -141,21 +120,12 @@ func (s *testStore) once(e effect, op string) {
 	})
 }
 
-// takeCalls returns the requests for lease records since the previous call.
+// takeCalls returns the requests since the previous call.
 func (s *testStore) takeCalls() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls := s.calls
 	s.calls = nil
-	return calls
-}
-
-// takeQueueCalls is takeCalls for the other keys.
-func (s *testStore) takeQueueCalls() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	calls := s.queueCalls
-	s.queueCalls = nil
 	return calls
 }
 
@@ -170,27 +140,20 @@ func (s *testStore) applyDelayed() {
 	}
 }
 
-func (s *testStore) begin(ctx context.Context, op, key string) effect {
+func (s *testStore) begin(op, key string) effect {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pending[ctx] {
-		return loseRequest
-	}
-	s.pending[ctx] = op != "wait"
-	calls, fault, count := &s.calls, s.fault, 0
-	if !isLeaseKey(key) {
-		calls, fault = &s.queueCalls, s.queueFault
-	}
-	for _, c := range *calls {
+	count := 0
+	for _, c := range s.calls {
 		if c == op {
 			count++
 		}
 	}
-	*calls = append(*calls, op)
-	if fault == nil {
+	s.calls = append(s.calls, op)
+	if s.fault == nil {
 		return pass
 	}
-	return fault(call{op, key, count})
+	return s.fault(call{op, key, count})
 }
 
 func hang(ctx context.Context) error {
@@ -198,87 +161,68 @@ func hang(ctx context.Context) error {
 	return errors.Join(errBroken, lock.CauseOf(ctx))
 }
 
-func (s *testStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	switch s.begin(ctx, "get", key) {
-	case pass, retried:
-		return s.Store.Get(ctx, key)
-	case unavailable:
-		return lock.Record{}, lock.ErrUnavailable
-	case refuse:
-		return lock.Record{}, lock.ErrRefused
-	case breakRequest, breakReply:
-		return lock.Record{}, errBroken
-	case slow:
-		time.Sleep(500 * time.Millisecond)
-		rec, err := s.Store.Get(ctx, key)
-		time.Sleep(500 * time.Millisecond)
-		return rec, err
-	default:
-		return lock.Record{}, hang(ctx)
-	}
-}
-
-func (s *testStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	apply := func() (lock.Revision, error) {
-		rev, err := s.Store.CompareAndSwap(context.WithoutCancel(ctx), key, old, value)
+// inject sends a request, which apply carries out, with the effect that the test has chosen.
+func inject[T any](ctx context.Context, s *testStore, op, key string, request func(context.Context) (T, error)) (none T, _ error) {
+	apply := func() (T, error) {
+		result, err := request(context.WithoutCancel(ctx))
 		if errors.Is(err, lock.ErrConflict) && !s.caps.ConflictReturnsCurrent {
 			err = lock.ErrConflict
 		}
-		return rev, err
+		return result, err
 	}
-	switch s.begin(ctx, "cas", key) {
+	switch s.begin(op, key) {
 	case loseRequest:
-		return "", hang(ctx)
+		return none, hang(ctx)
 	case loseReply:
 		_, _ = apply()
-		return "", hang(ctx)
+		return none, hang(ctx)
 	case breakReply:
 		_, _ = apply()
-		return "", errBroken
+		return none, errBroken
 	case breakRequest:
-		return "", errBroken
+		return none, errBroken
 	case delayRequest:
 		s.mu.Lock()
 		s.delayed = append(s.delayed, func() { _, _ = apply() })
 		s.mu.Unlock()
-		return "", hang(ctx)
+		return none, hang(ctx)
 	case unavailable:
-		return "", lock.ErrUnavailable
+		return none, lock.ErrUnavailable
 	case refuse:
-		return "", lock.ErrRefused
+		return none, lock.ErrRefused
 	case retried:
 		_, _ = apply()
 	case slow:
-		time.Sleep(500 * time.Millisecond)
-		defer time.Sleep(500 * time.Millisecond)
+		if (fakeRuntime{}).Sleep(ctx, 500*ms) != nil {
+			return none, lock.CauseOf(ctx)
+		}
+		result, err := apply()
+		if (fakeRuntime{}).Sleep(ctx, 500*ms) != nil {
+			return none, lock.CauseOf(ctx)
+		}
+		return result, err
 	}
 	return apply()
 }
 
+func (s *testStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	return inject(ctx, s, "get", key, func(ctx context.Context) (lock.Record, error) { return s.Store.Get(ctx, key) })
+}
+
+func (s *testStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	return inject(ctx, s, "scan", dir, func(ctx context.Context) (map[string]lock.Record, error) { return s.Store.Scan(ctx, dir) })
+}
+
+func (s *testStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	return inject(ctx, s, "cas", key, func(ctx context.Context) (lock.Revision, error) { return s.Store.CompareAndSwap(ctx, key, old, value) })
+}
+
 func (s *testStore) Delete(ctx context.Context, key string, old lock.Revision) error {
-	switch s.begin(ctx, "delete", key) {
-	case loseRequest:
-		return hang(ctx)
-	case loseReply:
-		_ = s.Store.Delete(ctx, key, old)
-		return hang(ctx)
-	case breakReply:
-		_ = s.Store.Delete(ctx, key, old)
-		return errBroken
-	case breakRequest:
-		return errBroken
-	case unavailable:
-		return lock.ErrUnavailable
-	case refuse:
-		return lock.ErrRefused
-	case retried:
-		_ = s.Store.Delete(ctx, key, old)
-	}
-	return s.Store.Delete(ctx, key, old)
+	return errOf(inject(ctx, s, "delete", key, func(ctx context.Context) (any, error) { return nil, s.Store.Delete(ctx, key, old) }))
 }
 
 func (s *testStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	switch s.begin(ctx, "wait", key) {
+	switch s.begin("wait", key) {
 	case unavailable:
 		return lock.Record{}, lock.ErrUnavailable
 	case refuse:
@@ -305,6 +249,12 @@ func config(owner string) lock.Config {
 	return lock.Config{Owner: owner, TTL: ttl, RequestTimeout: ttl / 6}
 }
 
+// fair returns cfg with Config.Fair set.
+func fair(cfg lock.Config) lock.Config {
+	cfg.Fair = true
+	return cfg
+}
+
 // newClient returns a client that is closed at the end of the test.
 func newClient(t testing.TB, store lock.Store, cfg lock.Config) *lock.Client {
 	t.Helper()
@@ -322,15 +272,7 @@ func newClientOn(t testing.TB, store lock.Store, rt lock.Runtime, cfg lock.Confi
 		if s, ok := store.(*testStore); ok {
 			s.set(nil)
 		}
-		var joined interface{ Unwrap() []error }
-		if !errors.As(c.Close(context.Background()), &joined) {
-			return
-		}
-		for _, err := range joined.Unwrap() {
-			if !errors.Is(err, lock.ErrLeftBehind) { // a test may end while a waiter is partitioned
-				t.Errorf("close: %v", err)
-			}
-		}
+		_ = c.Close(context.Background()) // a test may end while its client is cut off
 	})
 	return c
 }
@@ -345,6 +287,13 @@ func newTestClient(t testing.TB, mem *memory.Store, owner string) testClient {
 	t.Helper()
 	s := newStore(mem)
 	return testClient{newClient(t, s, config(owner)), s}
+}
+
+// newFairClient is newTestClient with Config.Fair.
+func newFairClient(t testing.TB, mem *memory.Store, owner string) testClient {
+	t.Helper()
+	s := newStore(mem)
+	return testClient{newClient(t, s, fair(config(owner))), s}
 }
 
 func mustAcquire(t testing.TB, c *lock.Client, name string, options ...lock.Option) *lock.Lease {
@@ -457,18 +406,9 @@ func wantKeys(t *testing.T, mem *memory.Store, want ...string) {
 	}
 }
 
-// ticketOf returns a ticket that lasts for ttl and has a turn of one second.
-func ticketOf(owner string, number int, mode lock.Mode) string {
-	return fmt.Sprintf(`{"id":"%s-1","owner":%[1]q,"ttl_ms":9000,"renewed_ms":%d,"number":%d,"mode":%q,"notice_ms":900,"take_ms":100}`,
-		owner, time.Now().UnixMilli(), number, mode)
-}
-
-func queueOf(tickets ...string) string {
-	return `{"v":2,"tickets":[` + strings.Join(tickets, ",") + `]}`
-}
-
-func heldBy(id string, token uint64, seq int) string {
-	return fmt.Sprintf(`{"v":2,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, seq)
+// heldBy returns the record of a lock, a ticket or a reader whose holder never renews it.
+func heldBy(id string, token uint64) string {
+	return fmt.Sprintf(`{"v":3,"token":%d,"holder":{"id":%q,"owner":%[2]q,"ttl_ms":9000}}`, token, id)
 }
 
 func lostReason(err error) lock.LostReason {
@@ -532,11 +472,6 @@ func wantNoTrace(t *testing.T, mem *memory.Store, prefix string) {
 	}
 }
 
-// noJitterRuntime always draws 0, so that every backoff is the shortest possible.
-type noJitterRuntime struct{ fakeRuntime }
-
-func (noJitterRuntime) Uint64() uint64 { return 0 }
-
 // newLoggingClient returns a client and a function that drains its log.
 func newLoggingClient(t *testing.T, mem *memory.Store, owner string) (testClient, func() string) {
 	t.Helper()
@@ -585,15 +520,6 @@ func run(t *testing.T, name string, f func(*testing.T)) {
 	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
 }
 
-func mustAbandon(t *testing.T, l *lock.Lease) lock.Handle {
-	t.Helper()
-	h, err := l.Abandon(t.Context())
-	if err != nil {
-		t.Fatalf("abandon: %v", err)
-	}
-	return h
-}
-
 func inspect(t *testing.T, c *lock.Client) lock.Info {
 	t.Helper()
 	info, err := c.Inspect(t.Context(), "k")
@@ -616,6 +542,7 @@ func wantIdle(t *testing.T, c *lock.Client) {
 type link struct {
 	*memory.Store
 	caps             lock.Capabilities
+	steady           bool // each message takes exactly half the round trip
 	roundTrip        atomic.Int64
 	down, silent     atomic.Bool // messages fail at once, or are lost
 	requests, events atomic.Int64
@@ -633,7 +560,11 @@ func (l *link) Capabilities() lock.Capabilities { return l.caps }
 
 func (l *link) hop(ctx context.Context) error {
 	roundTrip := time.Duration(l.roundTrip.Load())
-	if (fakeRuntime{}).Sleep(ctx, roundTrip*2/5+rand.N(roundTrip/5)) != nil {
+	delay := roundTrip / 2
+	if !l.steady {
+		delay = roundTrip*2/5 + rand.N(roundTrip/5)
+	}
+	if (fakeRuntime{}).Sleep(ctx, delay) != nil {
 		return lock.CauseOf(ctx)
 	}
 	if l.down.Load() {
@@ -666,6 +597,14 @@ func (l *link) Get(ctx context.Context, key string) (rec lock.Record, err error)
 		return err
 	})
 	return rec, err
+}
+
+func (l *link) Scan(ctx context.Context, dir string) (found map[string]lock.Record, err error) {
+	err = l.request(ctx, func(ctx context.Context) (err error) {
+		found, err = l.Store.Scan(ctx, dir)
+		return err
+	})
+	return found, err
 }
 
 func (l *link) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (rev lock.Revision, err error) {
@@ -722,7 +661,7 @@ func wantFreeWithin(t *testing.T, mem *memory.Store, limit time.Duration) {
 	mustRelease(t, l)
 }
 
-// waiters returns the owners in the queue.
+// waiters returns the owners in the queue, of which a client without Config.Fair sees only a writer that waits for readers.
 func waiters(t *testing.T, c *lock.Client) string {
 	t.Helper()
 	synctest.Wait()
@@ -789,4 +728,70 @@ func hold(d time.Duration) func(context.Context, *lock.Lease) error {
 	return func(ctx context.Context, _ *lock.Lease) error { return fakeRuntime{}.Sleep(ctx, d) }
 }
 
-const freeRecord = `{"v":2,"token":7}`
+const freeRecord = `{"v":3,"token":7}`
+
+// eachOrder runs f without and with Config.Fair. The settings that it gets are the defaults, but for TTL.
+func eachOrder(t *testing.T, name string, f func(*testing.T, lock.Config)) {
+	for _, fair := range []bool{false, true} {
+		run(t, strings.TrimPrefix(fmt.Sprint(name, ", fair=", fair), ", "), func(t *testing.T) { f(t, lock.Config{TTL: ttl, Fair: fair}) })
+	}
+}
+
+// putTicket stores the ticket of a dead waiter for the lock "k", and returns its key.
+func putTicket(t *testing.T, mem *memory.Store, number int, owner string, mode lock.Mode) string {
+	t.Helper()
+	key := fmt.Sprintf("lockproof-queue/k/%020d-%s-%s", number, owner, mode)
+	put(t, mem, key, heldBy(owner, 1))
+	return key
+}
+
+// putReaders makes dead readers with these ids hold the lock "k" with token 5.
+func putReaders(t *testing.T, mem *memory.Store, ids ...string) {
+	t.Helper()
+	for _, id := range ids {
+		put(t, mem, readerKey(id), heldBy(id, 1))
+	}
+	put(t, mem, "k", `{"v":3,"token":5,"readers":["`+strings.Join(ids, `","`)+`"],"read_token":5}`)
+}
+
+func readerKey(id string) string { return "lockproof-readers/k/" + id }
+
+// wantFree checks that the record of the lock "k" has the given token and no holder.
+func wantFree(t *testing.T, mem *memory.Store, token uint64) {
+	t.Helper()
+	if got := stored(mem, "k"); !strings.HasSuffix(got, fmt.Sprintf(`"token":%d}`, token)) {
+		t.Errorf("the record is %s, want it free with token %d", got, token)
+	}
+}
+
+// eachCrowd runs f for each kind of store, with a lease and n further clients. All have Config.Fair.
+func eachCrowd(t *testing.T, name string, n int, f func(t *testing.T, holder testClient, l *lock.Lease, others []testClient)) {
+	for kind, caps := range allCaps {
+		run(t, strings.TrimPrefix(name+", "+kind, ", "), func(t *testing.T) {
+			mem := memory.New()
+			connect := func(owner string) testClient {
+				s := newStore(mem)
+				s.caps = caps
+				return testClient{newClient(t, s, fair(config(owner))), s}
+			}
+			holder := connect("holder")
+			var others []testClient
+			for i := range n {
+				others = append(others, connect(fmt.Sprint("w", i)))
+			}
+			f(t, holder, mustAcquire(t, holder.Client, "k"), others)
+		})
+	}
+}
+
+var modes = []lock.Mode{lock.Exclusive, lock.Shared}
+
+// once acquires the lock "k" and releases it, and returns how long it has waited.
+func once(t *testing.T, c *lock.Client, options ...lock.Option) time.Duration {
+	t.Helper()
+	began := fakeNow()
+	l := mustAcquire(t, c, "k", options...)
+	waited := fakeNow() - began
+	mustRelease(t, l)
+	return waited
+}

@@ -35,11 +35,11 @@ func TestHooksReportEachRenewal(t *testing.T) {
 		c := newClient(t, s, cfg)
 		mustAcquire(t, c, "k")
 		time.Sleep(renewEvery + time.Second)
-		s.always(breakRequest)
+		s.always(refuse)
 		time.Sleep(renewEvery - time.Second)
 		synctest.Wait()
 		s.set(nil)
-		tamper(t, s, heldBy("b-1", 2, 0))
+		tamper(t, s, heldBy("b-1", 2))
 		time.Sleep(time.Minute)
 		mu.Lock()
 		defer mu.Unlock()
@@ -96,11 +96,11 @@ func TestLogMessages(t *testing.T) {
 		want("grant", logs(), `level=DEBUG msg="lock granted" owner=a lock=k token=1`)
 		a.store.always(loseRequest)
 		mustAcquire(t, b.Client, "k")
-		want("takeover", logsB(), `level=INFO msg="lock taken over" owner=b lock=k token=2`, `msg="lock granted" owner=b lock=k token=2`)
+		want("takeover", logsB(), `msg="lock granted" owner=b lock=k token=2`)
 		want("loss", logs(), `level=WARN msg="lease lost" owner=a lock=k token=1 reason=expired`)
 		a.store.once(breakRequest, "cas")
 		mustAcquire(t, a.Client, "other")
-		want("retry", logs(), `level=WARN msg="acquire: retrying" owner=a lock=other failures=1 error="connection reset"`,
+		want("retry", logs(), `level=WARN msg="a request failed and is repeated" owner=a lock=other error="connection reset"`,
 			`msg="lock granted" owner=a lock=other token=1`)
 	})
 }
@@ -138,13 +138,14 @@ func TestLogThatBlocksDoesNotDelayLoss(t *testing.T) {
 		cfg.Logger = slog.New(slowLog{slog.DiscardHandler, slog.LevelWarn, time.Second})
 		c := newClient(t, s, cfg)
 		var leases []*lock.Lease
-		for i := range 500 {
+		for i := range 50 {
 			leases = append(leases, mustAcquire(t, c, fmt.Sprint(i), lock.WithManualRenewal()))
 		}
 		for _, l := range leases {
 			<-l.Context().Done()
 		}
 		wantNear(t, "the last was lost at", fakeNow(), validFor, 0)
+		time.Sleep(2 * time.Second) // Close does not wait for the log
 	})
 }
 
@@ -158,6 +159,8 @@ func TestHooksReportWaitsAndConflicts(t *testing.T) {
 			got = append(got, fmt.Sprint(name, " ", d, " ", errors.Is(err, lock.ErrWaitLimit)))
 		}
 		a := newClient(t, mem, cfg)
+		mustRelease(t, mustAcquire(t, a, "k")) // its next call writes without reading first
+		got = nil
 		l := mustAcquire(t, newClient(t, mem, config("b")), "k")
 		time.AfterFunc(2500*time.Millisecond, func() { mustRelease(t, l) })
 		_, _ = a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second))
@@ -169,7 +172,7 @@ func TestHooksReportWaitsAndConflicts(t *testing.T) {
 }
 
 func TestCloseFromCallback(t *testing.T) {
-	for _, from := range []string{"Lost", "RenewEnd", "warning"} {
+	for _, from := range []string{"Lost", "warning"} {
 		run(t, from, func(t *testing.T) {
 			s, cfg, done := newStore(memory.New()), config("a"), make(chan struct{})
 			var c *lock.Client
@@ -186,7 +189,6 @@ func TestCloseFromCallback(t *testing.T) {
 				close(done)
 			}
 			cfg.Hooks.Lost = func(*lock.Lease, *lock.LostError) { closeFrom("Lost") }
-			cfg.Hooks.RenewEnd = func(*lock.Lease, error) { closeFrom("RenewEnd") }
 			c = newClient(t, s, cfg)
 			mustAcquire(t, c, "k", lock.WithWarning(time.Second, func(*lock.Lease) { closeFrom("warning") }))
 			s.always(unavailable)

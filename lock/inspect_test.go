@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
@@ -18,14 +19,17 @@ func TestListHidesKeysOfQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		mustAcquire(t, a.Client, "k")
-		for _, key := range []string{queueKey, inboxKey, "lockproof-gate/k", "lockproof-queue/lockproof-gate/k"} {
+		for _, key := range []string{putTicket(t, a.store.Store, 1, "x", lock.Shared), readerKey("x"), "lockproof-readers/only%2Freader/x"} {
 			put(t, a.store.Store, key, freeRecord)
 			if _, err := a.TryAcquire(t.Context(), key); !errors.Is(err, lock.ErrRefused) {
 				t.Errorf("acquire %q: %v", key, err)
 			}
 		}
-		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k"}) {
+		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k", "only/reader"}) {
 			t.Errorf("listed %q, %v", names, err)
+		}
+		if names, err := a.List(t.Context(), "only/"); err != nil || !slices.Equal(names, []string{"only/reader"}) {
+			t.Errorf("with a prefix, listed %q, %v", names, err)
 		}
 	})
 }
@@ -41,54 +45,25 @@ func TestInspectShowsWhenHolderRenewed(t *testing.T) {
 	})
 }
 
-func TestWaitersForAnyAreListedAndServedInOrder(t *testing.T) {
-	eachCrowd(t, "", 4, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
-		mustAcquire(t, holder.Client, "other")
-		granted := make(chan *lock.Lease)
-		for _, c := range others {
-			go func() {
-				l, _ := c.AcquireAny(t.Context(), []string{"k", "other"})
-				granted <- l
-			}()
-			time.Sleep(time.Second)
-		}
-		for _, want := range []string{"w0 w1 w2 w3", "w1 w2 w3", "w2 w3", "w3", ""} {
-			time.Sleep(2 * pollEvery)
-			waiting, err := holder.WaitersForAny(t.Context(), []string{"other", "k"})
-			var owners []string
-			for _, w := range waiting {
-				owners = append(owners, w.Owner)
-			}
-			if got := strings.Join(owners, " "); err != nil || got != want {
-				t.Errorf("the waiters are %q, want %q; %v", got, want, err)
-			}
-			if mustRelease(t, l); want != "" {
-				l = <-granted
-			}
-		}
-	})
-}
-
 func TestPruneDeletesOnlyRecordsBelowFirstToken(t *testing.T) {
 	for record, want := range map[string]bool{
-		`{"v":2,"token":7}`:                        true,
-		`{"v":2,"token":8}`:                        false,
-		`{"v":2,"token":7,"data":"AQI="}`:          false,
-		`{"v":2,"token":7,"attributes":{"a":"b"}}`: false,
-		heldBy("x", 7, 0):                          false,
+		`{"v":3,"token":7}`:                        true,
+		`{"v":3,"token":8}`:                        false,
+		`{"v":3,"token":7,"data":"AQI="}`:          false,
+		`{"v":3,"token":7,"attributes":{"a":"b"}}`: false,
+		heldBy("x", 7):                             false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
 			put(t, mem, "k", record)
-			put(t, mem, queueKey, queueOf(ticketOf("dead", 1, lock.Exclusive)))
-			put(t, mem, inboxKey, queueOf(ticketOf("dead", 0, lock.Exclusive)))
+			putTicket(t, mem, 1, "dead", lock.Exclusive)
 			onReset := func(err *lock.ResetError) { t.Error(err) }
 			c := newClient(t, mem, lock.Config{FirstToken: 8, Hooks: lock.Hooks{Reset: onReset}})
 			if pruned, err := c.Prune(t.Context(), "k"); err != nil || pruned != want {
 				t.Fatalf("%s: pruned %t, %v", record, pruned, err)
 			}
 			if !want {
-				wantKeys(t, mem, "k", inboxKey, queueKey)
+				wantKeys(t, mem, "k")
 				return
 			}
 			wantKeys(t, mem)
@@ -108,7 +83,7 @@ func TestPruneSparesLockThatIsTakenMeanwhile(t *testing.T) {
 		tamper(t, s, freeRecord)
 		s.set(func(c call) effect {
 			if c.op == "delete" {
-				tamper(t, s, heldBy("x", 8, 0))
+				tamper(t, s, heldBy("x", 8))
 			}
 			return pass
 		})
@@ -119,95 +94,221 @@ func TestPruneSparesLockThatIsTakenMeanwhile(t *testing.T) {
 	})
 }
 
-// watchingResets returns a client, and a function that returns the resets that it has reported.
-func watchingResets(t *testing.T, s lock.Store) (*lock.Client, func() string) {
-	cfg, resets := config("a"), make(chan string, 100)
-	cfg.Hooks.Reset = func(err *lock.ResetError) { resets <- fmt.Sprintf("%s: %d to %d", err.Name, err.From, err.To) }
-	return newClient(t, s, cfg), func() string {
-		var all []string
-		for synctest.Wait(); len(resets) > 0; {
-			all = append(all, <-resets)
+func TestInspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Token != 0 || info.Revision != "" {
+			t.Errorf("never granted: %+v, %v", info, err)
 		}
-		return strings.Join(all, ", ")
+		l := mustAcquire(t, a.Client, "k")
+		time.Sleep(renewEvery + time.Second)
+		info, err := b.Inspect(t.Context(), "k")
+		if err != nil || !info.Held() || len(info.Holders) != 1 || info.Mode != lock.Exclusive || info.Token != l.Token() {
+			t.Fatalf("held: %+v, %v", info, err)
+		}
+		if h := info.Holders[0]; h.Owner != "a" || h.TTL != ttl || h.Seq != 2 || h.ID == "" {
+			t.Errorf("holder %+v", h)
+		}
+		mustRelease(t, l)
+		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Mode != "" || info.Token != l.Token() {
+			t.Errorf("released: %+v, %v", info, err)
+		}
+		b.store.always(unavailable)
+		if _, err := b.Inspect(t.Context(), "k"); !errors.Is(err, lock.ErrUnreachable) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestInspectReturnsAllFields(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newFairClient(t, memory.New(), "a")
+		mem := a.store.Store
+		tamper(t, a.store, `{"v":3,"beat":8,"token":7,"holder":{"id":"w-1","owner":"w","ttl_ms":7000},`+
+			`"readers":["left","x-1","y-2"],"read_token":5,"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
+		put(t, mem, readerKey("x-1"), `{"v":3,"beat":3,"token":1,"holder":{"id":"x-1","owner":"x","ttl_ms":9000}}`)
+		put(t, mem, readerKey("y-2"), `{"v":3,"beat":4,"token":1,"holder":{"id":"y-2","owner":"y","ttl_ms":8000,"renewed_ms":1700000000123}}`)
+		putTicket(t, mem, 1, "x-1", lock.Shared) // these two are in the record already
+		putTicket(t, mem, 2, "w-1", lock.Exclusive)
+		putTicket(t, mem, 10, "r", lock.Shared)
+		rec, err := a.store.Store.Get(t.Context(), "k")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := a.Inspect(t.Context(), "k")
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := lock.Info{
+			Name: "k", Token: 5, Mode: lock.Shared, Revision: rec.Revision, Data: []byte{1, 2},
+			Attributes: map[string]string{"one": "1", "two": "2"},
+			Queue: []lock.WaiterInfo{
+				{HolderInfo: lock.HolderInfo{ID: "w-1", Owner: "w", TTL: 7 * time.Second, Seq: 8}, Mode: lock.Exclusive},
+				{HolderInfo: lock.HolderInfo{ID: "r", Owner: "r", TTL: ttl}, Mode: lock.Shared},
+			},
+			Holders: []lock.HolderInfo{
+				{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3},
+				{ID: "y-2", Owner: "y", TTL: 8 * time.Second, Seq: 4, Renewed: time.UnixMilli(1700000000123)},
+			},
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Error(diff)
+		}
+		none, err := a.Inspect(t.Context(), "never granted")
+		if err != nil || none.Attributes == nil || none.Held() {
+			t.Errorf("got %+v, %v", none, err)
+		}
+		none.Attributes["mine"] = "to write to"
+	})
+}
+
+func TestList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		a := newTestClient(t, mem, "a")
+		mustAcquire(t, a.Client, "k2")
+		mustAcquire(t, a.Client, "k1")
+		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k1", "k2"}) {
+			t.Errorf("%q, %v", names, err)
+		}
+		silent := struct{ lock.Store }{mem}
+		if names, err := newClient(t, silent, config("b")).List(t.Context(), ""); !errors.Is(err, lock.ErrRefused) {
+			t.Errorf("of a store that cannot list its keys: %q, %v", names, err)
+		}
+	})
+}
+
+func TestListReturnsStoreError(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	c, err := lock.New(memory.New(), config("a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if names, err := c.List(ctx, ""); err == nil {
+		t.Errorf("with a context that has ended the locks are %q", names)
 	}
 }
 
-func TestResetIsReportedOnce(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, _ testClient) {
-		c, resets := watchingResets(t, a.store)
-		for _, step := range []struct{ record, want string }{
-			{`{"v":2,"token":49}`, ""}, {`{"v":2,"token":10}`, "k: 51 to 10"}, {"", "k: 12 to 0"},
-		} {
-			if tamper(t, a.store, step.record); step.record == "" {
-				_ = a.store.Remove(t.Context(), "k")
-			}
-			for range 2 {
-				mustRelease(t, mustAcquire(t, c, "k"))
-			}
-			if got := resets(); got != step.want {
-				t.Errorf("after %q: reported %q, want %q", step.record, got, step.want)
-			}
-		}
-	})
-}
-
-func TestResetIsLoggedWithCauseAndRemedy(t *testing.T) {
+func TestForceRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, log := newLoggingClient(t, memory.New(), "a")
-		for _, record := range []string{`{"v":2,"token":49}`, freeRecord} {
-			tamper(t, a.store, record)
-			mustRelease(t, mustAcquire(t, a.Client, "k"))
-		}
-		got := log()
-		for _, want := range []string{"level=ERROR", "went back from 50 to 7", "restored from a backup", "FirstToken"} {
-			if !strings.Contains(got, want) {
-				t.Errorf("the log lacks %q:\n%s", want, got)
-			}
-		}
-	})
-}
-
-func TestResetIsNotReportedForSingleUseLock(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, b testClient) {
-		c, resets := watchingResets(t, a.store)
-		l := mustAcquire(t, b.Client, "k", lock.WithDeleteOnRelease())
-		if _, err := c.TryAcquire(t.Context(), "k", lock.WithDeleteOnRelease()); !errors.Is(err, lock.ErrHeld) {
+		p, _ := newTestClients(t, "a operator b")
+		l := mustAcquire(t, p[0].Client, "k")
+		next := startAcquire(t.Context(), p[2].Client, "k")
+		synctest.Wait()
+		if err := p[1].ForceRelease(t.Context(), inspect(t, p[1].Client)); err != nil {
 			t.Fatal(err)
 		}
-		mustRelease(t, l)
-		mustRelease(t, mustAcquire(t, c, "k", lock.WithDeleteOnRelease()))
-		if got := resets(); got != "" {
-			t.Errorf("reported %s", got)
+		if !next.ended() || next.lease.Token() != l.Token()+1 {
+			t.Error("the lock was not handed to the waiter")
+		}
+		time.Sleep(renewEvery + time.Second)
+		if why := lostReason(context.Cause(l.Context())); why != lock.LostTaken {
+			t.Errorf("the old holder's context: %s", why)
 		}
 	})
 }
 
-func TestResetEndsLeaseAtNextRenewal(t *testing.T) {
-	for record, want := range map[string]lock.LostReason{
-		freeRecord: lock.LostReset, heldBy("b", 1, 0): lock.LostReset, "": lock.LostFreed,
-	} {
-		eachStore(t, func(t *testing.T, a, _ testClient) {
-			c, resets := watchingResets(t, a.store)
-			tamper(t, a.store, freeRecord)
-			l := mustAcquire(t, c, "k")
-			if tamper(t, a.store, record); record == "" {
-				_ = a.store.Remove(t.Context(), "k")
-			}
-			<-l.Context().Done()
-			if got := lostReason(context.Cause(l.Context())); got != want || fakeNow() != renewEvery || resets() == "" {
-				t.Errorf("%q: %s at %s, want %s at %s and a report", record, got, fakeNow(), want, renewEvery)
+// With WithDeleteOnRelease the next grant has the same token.
+func TestForceReleaseSparesLaterGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a operator")
+		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+		seen := inspect(t, p[1].Client)
+		mustRelease(t, l)
+		if err := p[1].ForceRelease(t.Context(), seen); err != nil {
+			t.Errorf("a free lock: %v", err)
+		}
+		next := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
+		if err := p[1].ForceRelease(t.Context(), seen); !errors.Is(err, lock.ErrConflict) {
+			t.Errorf("another grant: %v", err)
+		}
+		if err := next.Renew(t.Context()); err != nil || next.Token() != seen.Token {
+			t.Errorf("token %d after %d: %v", next.Token(), seen.Token, err)
+		}
+	})
+}
+
+func TestForceReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
+	for _, e := range []effect{breakReply, retried} {
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "a operator")
+			mustAcquire(t, p[0].Client, "k")
+			seen := inspect(t, p[1].Client)
+			p[1].store.caps.ConflictReturnsCurrent = false
+			p[1].store.set(func(c call) effect { return map[string]effect{"cas": e, "get": unavailable}[c.op] })
+			if err := p[1].ForceRelease(t.Context(), seen); err == nil || lock.Definite(err) {
+				t.Errorf("effect %d: the lock was freed, and the error is %v", e, err)
 			}
 		})
 	}
 }
 
-func TestResetIsReportedByRelease(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, _ testClient) {
-		tamper(t, a.store, freeRecord)
-		l := mustAcquire(t, a.Client, "k")
-		tamper(t, a.store, heldBy("b", 1, 0))
-		if got := lostReason(l.Release(t.Context())); got != lock.LostReset || record(t, a.store) != heldBy("b", 1, 0) {
-			t.Errorf("%s; the record is %s", got, record(t, a.store))
+func TestForceReleaseRemovesReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a operator")
+		renews, releases := mustAcquire(t, p[0].Client, "k", shared()), mustAcquire(t, p[0].Client, "k", shared())
+		if err := p[1].ForceRelease(t.Context(), inspect(t, p[1].Client)); err != nil {
+			t.Fatal(err)
 		}
+		if err := releases.Release(t.Context()); !errors.Is(err, lock.ErrLost) {
+			t.Errorf("a release: %v", err)
+		}
+		wantFreeWithin(t, mem, 0)
+		if time.Sleep(renewEvery + ms); renews.Valid() {
+			t.Error("a reader has not noticed at its renewal")
+		}
+		wantKeys(t, mem, "k")
+	})
+}
+
+// One of the dead waiters is a reader that was never listed, so no writer would remove its key.
+func TestPruneRemovesWhatCrashesLeave(t *testing.T) {
+	for _, canScan := range []bool{true, false} {
+		run(t, fmt.Sprint("can scan: ", canScan), func(t *testing.T) {
+			mem := memory.New()
+			holder := newFairClient(t, mem, "holder")
+			l := mustAcquire(t, holder.Client, "k")
+			live := startAcquire(t.Context(), newFairClient(t, mem, "live").Client, "k", shared())
+			synctest.Wait()
+			before, _ := mem.List(t.Context(), "")
+			dead := newFairClient(t, mem, "dead")
+			for _, mode := range modes {
+				startAcquire(t.Context(), dead.Client, "k", lock.WithMode(mode))
+				synctest.Wait()
+			}
+			dead.store.always(loseRequest)
+			if got := waiters(t, holder.Client); got != "live dead dead" {
+				t.Fatalf("the queue is %q", got)
+			}
+			var store lock.Store = mem
+			if !canScan {
+				store = unscannable{mem}
+			}
+			if deleted, err := newClient(t, store, config("operator")).Prune(t.Context(), "k"); deleted || err != nil {
+				t.Errorf("deleted the record: %t, %v", deleted, err)
+			}
+			wantNear(t, "Prune took", fakeNow(), takeoverAfter, 0)
+			wantKeys(t, mem, slices.Sorted(slices.Values(before))...)
+			mustRelease(t, l)
+			wantNear(t, "the live waiter was granted", live.wait(t), takeoverAfter, 0)
+		})
+	}
+}
+
+func TestPruneKeepsRecordOfLiveReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a")
+		l := mustAcquire(t, p[0].Client, "k", shared())
+		operator := newClient(t, mem, lock.Config{FirstToken: 8})
+		if deleted, err := operator.Prune(t.Context(), "k"); deleted || err != nil {
+			t.Errorf("with the reader: %t, %v", deleted, err)
+		}
+		mustRelease(t, l)
+		if deleted, err := operator.Prune(t.Context(), "k"); !deleted || err != nil {
+			t.Errorf("without the reader: %t, %v", deleted, err)
+		}
+		wantKeys(t, mem)
 	})
 }

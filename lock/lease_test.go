@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,11 +21,11 @@ func TestLeaseIsLostWhenRecordChanges(t *testing.T) {
 		name, record string
 		want         lock.LostReason
 	}{
-		{"taken over", heldBy("b-1", 2, 0), lock.LostTaken},
-		{"taken over and released", `{"v":2,"token":2}`, lock.LostTaken},
-		{"freed", `{"v":2,"token":1}`, lock.LostFreed},
+		{"taken over", heldBy("b-1", 2), lock.LostTaken},
+		{"taken over and released", `{"v":3,"token":2}`, lock.LostTaken},
+		{"freed", `{"v":3,"token":1}`, lock.LostFreed},
 		{"removed", "", lock.LostFreed},
-		{"same token, another holder", heldBy("b-1", 1, 0), lock.LostTaken},
+		{"same token, another holder", heldBy("b-1", 1), lock.LostTaken},
 	} {
 		run(t, c.name, func(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
@@ -188,7 +189,7 @@ func TestLeaseIsLostAfterLostWrite(t *testing.T) {
 				mustRelease(t, mustAcquire(t, a.Client, "k"))
 			}
 			l := mustAcquire(t, a.Client, "k")
-			tamper(t, a.store, fmt.Sprintf(`{"v":2,"token":%d}`, earlier))
+			tamper(t, a.store, fmt.Sprintf(`{"v":3,"token":%d}`, earlier))
 			next := mustAcquire(t, b.Client, "k")
 			time.Sleep(renewEvery + time.Second)
 			if l.Valid() || !next.Valid() {
@@ -199,19 +200,14 @@ func TestLeaseIsLostAfterLostWrite(t *testing.T) {
 }
 
 // pausingRuntime pauses a renewal for a TTL just after it has read the clock to extend its lease.
-// The task that would end the lease does not run in time either.
 type pausingRuntime struct{ fakeRuntime }
 
 func (pausingRuntime) Now() time.Duration {
 	now := fakeNow()
-	if pc, _, _, _ := runtime.Caller(1); strings.HasSuffix(runtime.FuncForPC(pc).Name(), ".extend") {
+	if pc, _, _, _ := runtime.Caller(1); now > 0 && strings.HasSuffix(runtime.FuncForPC(pc).Name(), ".confirm") {
 		time.Sleep(ttl - renewEvery)
 	}
 	return now
-}
-
-func (pausingRuntime) GoWithin(time.Duration, func()) (stop func() bool) {
-	return func() bool { return true }
 }
 
 func TestValidUntilInThePastIsFinal(t *testing.T) {
@@ -227,35 +223,20 @@ func TestValidUntilInThePastIsFinal(t *testing.T) {
 	})
 }
 
-// rival changes the record before each write.
-type rival struct{ *link }
-
-func (s rival) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if rec, err := s.Store.Get(ctx, key); err == nil && fakeNow() > time.Second && fakeNow() < ttl {
-		_, _ = s.Put(ctx, key, rec.Value)
-	}
-	return s.link.CompareAndSwap(ctx, key, old, value)
-}
-
 func TestLostErrorHasCause(t *testing.T) {
 	block := func(ctx context.Context) error { <-ctx.Done(); return nil }
 	for want, c := range map[string]struct {
-		option       lock.Option
-		silent, race bool
+		option lock.Option
+		silent bool
 	}{
 		"did not call Renew":             {option: lock.WithManualRenewal()},
-		"too slow for the TTL":           {option: lock.WithOwner("a"), silent: true},
-		"keeps conflicting":              {option: lock.WithOwner("a"), race: true},
+		"too slow for TTL":               {option: lock.WithMode(lock.Exclusive), silent: true},
 		"health check has not returned":  {option: lock.WithHealthCheck(block)},
 		"health check: connection reset": {option: lock.WithHealthCheck(func(context.Context) error { return errBroken })},
 	} {
 		run(t, want, func(t *testing.T) {
 			s := newRemote()
-			var store lock.Store = s
-			if c.race {
-				store = rival{s}
-			}
-			l := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl, RequestTimeout: ttl}), "k", c.option)
+			l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl, RequestTimeout: ttl}), "k", c.option)
 			s.silent.Store(c.silent)
 			time.Sleep(ttl)
 			if err := context.Cause(l.Context()); lostReason(err) != lock.LostExpired || !strings.Contains(err.Error(), want) {
@@ -288,5 +269,350 @@ func TestFirstTokenRaisesButNeverLowers(t *testing.T) {
 			}
 			mustRelease(t, l)
 		}
+	})
+}
+
+func TestRenewCountsFromSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		a.store.always(slow, "cas")
+		sent := fakeNow()
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		wantNear(t, "granted after", fakeNow()-sent, time.Second, 0)
+		wantNear(t, "the grant's end", l.ValidUntil(), sent+validFor, 0)
+		time.Sleep(time.Second)
+		sent = fakeNow()
+		if err := l.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantNear(t, "the renewal's end", l.ValidUntil(), sent+validFor, 0)
+	})
+}
+
+func TestRenewAfterReleaseFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		mustRelease(t, l)
+		mustAcquire(t, a.Client, "k")
+		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrReleased) || errors.Is(err, lock.ErrLost) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRenewTimeoutKeepsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		a.store.always(loseRequest)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := l.Renew(ctx); err == nil || errors.Is(err, lock.ErrLost) {
+			t.Error(err)
+		}
+		if !l.Valid() {
+			t.Error("lost")
+		}
+		a.store.set(nil)
+		if err := l.Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRenewConcurrently(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		var all sync.WaitGroup
+		for i := range 10 {
+			all.Go(func() {
+				for j := range 50 {
+					if err := l.Renew(context.Background()); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(time.Duration(i*j) * time.Millisecond)
+				}
+			})
+		}
+		all.Wait()
+		info, err := a.Inspect(t.Context(), "k")
+		if err != nil || len(info.Holders) != 1 || !l.Valid() {
+			t.Errorf("%+v, %v, valid %t", info, err, l.Valid())
+		}
+		mustRelease(t, l)
+	})
+}
+
+func TestRenewInDoubtErrorIsNotDefinite(t *testing.T) {
+	for _, readFault := range []effect{unavailable, refuse} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+			a.store.set(func(c call) effect {
+				if c.op == "cas" {
+					return breakReply
+				}
+				return readFault
+			})
+			if err := l.Renew(t.Context()); err == nil || lock.Definite(err) {
+				t.Errorf("applied, and: %v", err)
+			}
+			a.store.set(nil)
+			mustRelease(t, l)
+		})
+	}
+}
+
+// The store would honor the renewal, and no other client can hold the lock. But between the
+// end of the lease and the confirmation Valid would have returned false.
+//
+//	0s          5s               8.91s      12s             13.91s
+//	acquire     renewal applied  end        confirmation    end, as the store sees it
+//	            |---- suspended ----------->|
+func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
+	for _, confirmedAt := range []time.Duration{validFor, 12 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			s, rt := newStore(memory.New()), jumpRuntime{by: new(atomic.Int64)}
+			l := mustAcquire(t, newClientOn(t, s, rt, config("a")), "k", lock.WithManualRenewal())
+			time.Sleep(5 * time.Second)
+			s.set(func(c call) effect {
+				if c.op == "get" {
+					rt.by.Store(int64(confirmedAt - fakeNow()))
+					return pass
+				}
+				return breakReply
+			})
+			if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrLost) || l.Valid() || !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
+				t.Errorf("Renew: %v; valid: %t; context: %v", err, l.Valid(), context.Cause(l.Context()))
+			}
+			s.set(nil)
+			mustRelease(t, l)
+		})
+	}
+}
+
+func TestRenewFailingAfterExpiryIsLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		time.Sleep(validFor - 100*time.Millisecond)
+		a.store.always(loseRequest)
+		if err := l.Renew(t.Context()); lostReason(err) != lock.LostExpired {
+			t.Errorf("error %v, want a loss: %q", err, lock.LostExpired)
+		}
+	})
+}
+
+// The first Renew's write is applied late. The second conflicts with it, and must not
+// mistake it for its own.
+func TestRenewIsConfirmedOnlyByOwnWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		a.store.once(delayRequest, "cas")
+		if l.Renew(within(t, 100*ms)) == nil {
+			t.Fatal("confirmed without a reply")
+		}
+		a.store.applyDelayed()
+		if err := l.Renew(t.Context()); err != nil || l.Remaining() != validFor {
+			t.Errorf("Renew: %v, with %s left; want %s", err, l.Remaining(), validFor)
+		}
+	})
+}
+
+// A renewal is applied, and the lease ends before its reply arrives.
+func TestRenewReplyAfterLeaseEnded(t *testing.T) {
+	for _, want := range []error{lock.ErrLost, lock.ErrReleased} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+			if errors.Is(want, lock.ErrLost) {
+				time.Sleep(validFor - 700*time.Millisecond)
+			} else {
+				time.AfterFunc(700*time.Millisecond, func() { _ = l.Release(context.Background()) })
+			}
+			a.store.always(slow, "cas")
+			if err := l.Renew(t.Context()); !errors.Is(err, want) || l.Valid() {
+				t.Errorf("Renew: %v, want %v; valid: %t", err, want, l.Valid())
+			}
+		})
+	}
+}
+
+func TestManualRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		for range 5 {
+			time.Sleep(validFor - 1)
+			if err := l.Renew(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			wantNear(t, "left", l.Remaining(), validFor, 0)
+		}
+		a.store.takeCalls()
+		time.Sleep(validFor)
+		synctest.Wait()
+		wantCalls(t, a.store, "without a call of Renew")
+		if why := lostReason(context.Cause(l.Context())); why != lock.LostExpired {
+			t.Errorf("cause %s", why)
+		}
+		if why := lostReason(l.Renew(t.Context())); why != lock.LostExpired {
+			t.Errorf("renewed: %s", why)
+		}
+		wantCalls(t, a.store, "renewing a lease that is over")
+	})
+}
+
+func TestEnsureRenewsOnlyIfNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
+		l := mustAcquire(t, p[0].Client, "k", lock.WithManualRenewal())
+		p[0].store.takeCalls()
+		if err := l.Ensure(t.Context(), validFor); err != nil {
+			t.Fatal(err)
+		}
+		wantCalls(t, p[0].store, "it lasts for exactly as long")
+		time.Sleep(time.Second)
+		if err := l.Ensure(t.Context(), 5*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		wantCalls(t, p[0].store, "it lasts for longer")
+		if err := l.Ensure(t.Context(), validFor); err != nil || l.Remaining() != validFor {
+			t.Errorf("valid for %s, %v", l.Remaining(), err)
+		}
+		if err := l.Ensure(t.Context(), ttl); err == nil {
+			t.Errorf("Ensure promises a whole %s", ttl)
+		}
+	})
+}
+
+// Tokens restart when the record is deleted, so a smaller one does not mean an old record.
+func TestRenewNoticesRecreatedRecord(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		tamper(t, a.store, freeRecord)
+		l := mustAcquire(t, a.Client, "k", lock.WithDeleteOnRelease())
+		if err := b.ForceRelease(t.Context(), inspect(t, b.Client)); err != nil {
+			t.Fatal(err)
+		}
+		mustRelease(t, mustAcquire(t, b.Client, "k", lock.WithDeleteOnRelease()))
+		mustAcquire(t, b.Client, "k", lock.WithDeleteOnRelease())
+		if err := l.Renew(t.Context()); lostReason(err) != lock.LostTaken || l.Valid() {
+			t.Errorf("with %s left: %v", l.Remaining(), err)
+		}
+	})
+}
+
+// watchingResets returns a client, and a function that returns the resets that it has reported.
+func watchingResets(t *testing.T, s lock.Store) (*lock.Client, func() string) {
+	cfg, resets := config("a"), make(chan string, 100)
+	cfg.Hooks.Reset = func(err *lock.ResetError) { resets <- fmt.Sprintf("%s: %d to %d", err.Name, err.From, err.To) }
+	return newClient(t, s, cfg), func() string {
+		var all []string
+		for synctest.Wait(); len(resets) > 0; {
+			all = append(all, <-resets)
+		}
+		return strings.Join(all, ", ")
+	}
+}
+
+func TestResetIsReportedOnce(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, _ testClient) {
+		c, resets := watchingResets(t, a.store)
+		for _, step := range []struct{ record, want string }{
+			{`{"v":3,"token":49}`, ""}, {`{"v":3,"token":10}`, "k: 51 to 11"}, {"", "k: 12 to 1"},
+		} {
+			if tamper(t, a.store, step.record); step.record == "" {
+				_ = a.store.Remove(t.Context(), "k")
+			}
+			for range 2 {
+				mustRelease(t, mustAcquire(t, c, "k"))
+			}
+			if got := resets(); got != step.want {
+				t.Errorf("after %q: reported %q, want %q", step.record, got, step.want)
+			}
+		}
+	})
+}
+
+func TestResetIsLoggedWithCauseAndRemedy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, log := newLoggingClient(t, memory.New(), "a")
+		for _, record := range []string{`{"v":3,"token":49}`, freeRecord} {
+			tamper(t, a.store, record)
+			mustRelease(t, mustAcquire(t, a.Client, "k"))
+		}
+		got := log()
+		for _, want := range []string{"level=ERROR", "went back from 50 to 8", "restored from a backup", "FirstToken"} {
+			if !strings.Contains(got, want) {
+				t.Errorf("the log lacks %q:\n%s", want, got)
+			}
+		}
+	})
+}
+
+func TestResetIsNotReportedForSingleUseLock(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		c, resets := watchingResets(t, a.store)
+		l := mustAcquire(t, b.Client, "k", lock.WithDeleteOnRelease())
+		if _, err := c.TryAcquire(t.Context(), "k", lock.WithDeleteOnRelease()); !errors.Is(err, lock.ErrHeld) {
+			t.Fatal(err)
+		}
+		mustRelease(t, l)
+		mustRelease(t, mustAcquire(t, c, "k", lock.WithDeleteOnRelease()))
+		if got := resets(); got != "" {
+			t.Errorf("reported %s", got)
+		}
+	})
+}
+
+func TestResetEndsLeaseAtNextRenewal(t *testing.T) {
+	for record, want := range map[string]lock.LostReason{
+		freeRecord: lock.LostReset, heldBy("b", 1): lock.LostReset, "": lock.LostFreed,
+	} {
+		eachStore(t, func(t *testing.T, a, _ testClient) {
+			tamper(t, a.store, freeRecord)
+			l := mustAcquire(t, a.Client, "k")
+			if tamper(t, a.store, record); record == "" {
+				_ = a.store.Remove(t.Context(), "k")
+			}
+			<-l.Context().Done()
+			if got := lostReason(context.Cause(l.Context())); got != want || fakeNow() != renewEvery {
+				t.Errorf("%q: %s at %s, want %s at %s", record, got, fakeNow(), want, renewEvery)
+			}
+		})
+	}
+}
+
+func TestResetIsReportedByRelease(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, _ testClient) {
+		tamper(t, a.store, freeRecord)
+		l := mustAcquire(t, a.Client, "k")
+		tamper(t, a.store, heldBy("b", 1))
+		if got := lostReason(l.Release(t.Context())); got != lock.LostReset || record(t, a.store) != heldBy("b", 1) {
+			t.Errorf("%s; the record is %s", got, record(t, a.store))
+		}
+	})
+}
+
+func TestRenewRetriesUntilStoreIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		time.Sleep(time.Second)
+		a.store.always(unavailable)
+		time.AfterFunc(2*time.Second, func() {
+			if err := l.RenewErr(); err == nil || lock.Definite(err) {
+				t.Errorf("RenewErr during the outage: %v", err)
+			}
+			a.store.set(nil)
+		})
+		if err := l.Renew(t.Context()); err != nil || l.RenewErr() != nil {
+			t.Fatalf("%v; RenewErr: %v", err, l.RenewErr())
+		}
+		wantNear(t, "renewed at", fakeNow(), 3*time.Second, ttl/20)
+		wantNear(t, "ends", l.ValidUntil(), time.Second+validFor, 0) // any copy may have been the one that was applied
 	})
 }

@@ -24,7 +24,7 @@ func TestQueueIsFIFO(t *testing.T) {
 			held := mustAcquire(t, p[0].Client, "k")
 			for _, next := range p[1:] {
 				next.store.caps = caps
-				client := newClient(t, next.store, config("waits"))
+				client := newClient(t, next.store, fair(config("waits")))
 				waiting = append(waiting, startAcquire(t.Context(), client, "k"))
 				time.Sleep(ttl) // so that it enqueues before the next one arrives
 			}
@@ -45,7 +45,8 @@ func TestQueueIsFIFO(t *testing.T) {
 
 func TestQueueTicketIsRemovedOnCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b")
+		mem := memory.New()
+		p := []testClient{newFairClient(t, mem, "a"), newFairClient(t, mem, "b")}
 		mustAcquire(t, p[0].Client, "k")
 		ctx, cancel := context.WithCancel(t.Context())
 		waiting := startAcquire(ctx, p[1].Client, "k")
@@ -59,88 +60,32 @@ func TestQueueTicketIsRemovedOnCancel(t *testing.T) {
 	})
 }
 
-func TestHandOffIsOneWriteOfEach(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b c")
-		first := mustAcquire(t, p[0].Client, "k")
-		holder := startAcquire(t.Context(), p[1].Client, "k")
-		synctest.Wait()
-		mustRelease(t, first)
-		holder.wait(t)
-		next := startAcquire(t.Context(), p[2].Client, "k")
-		time.Sleep(time.Second)
-		p[1].store.takeCalls()
-		p[2].store.takeCalls()
-		mustRelease(t, holder.lease)
-		if next.wait(t); next.err != nil || next.lease.Token() != 3 {
-			t.Fatal(next.err)
+// A ticket has a shorter TTL than this lease.
+func TestHandOffGivesFullTTL(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, b testClient) {
+		l := mustAcquire(t, a.Client, "k")
+		next := startAcquire(t.Context(), newClient(t, b.store, lock.Config{TTL: time.Hour, Fair: true}), "k")
+		time.Sleep(time.Minute + time.Second)
+		mustRelease(t, l)
+		next.wait(t)
+		if info := inspect(t, a.Client); info.Token != 2 || info.Holders[0].TTL != time.Hour || next.lease.Remaining() != time.Hour*99/100 {
+			t.Errorf("valid for %s with the record %+v", next.lease.Remaining(), info)
 		}
-		for _, c := range p[1:] {
-			if got := slices.DeleteFunc(c.store.takeCalls(), func(op string) bool { return op == "wait" }); fmt.Sprint(got) != "[cas]" {
-				t.Errorf("a client sent %v, want one write", got)
-			}
-		}
-		wantNear(t, "remaining", next.lease.Remaining(), validFor, 0)
 	})
 }
 
-// A ticket has a shorter TTL than these leases.
-func TestHandOffGivesFullTTL(t *testing.T) {
-	for _, c := range []struct {
-		cfg  lock.Config
-		want time.Duration
-	}{{lock.Config{TTL: time.Hour}, time.Hour}, {lock.Config{TTL: ttl, LockDelay: time.Minute}, ttl + time.Minute}} {
-		eachStore(t, func(t *testing.T, a, b testClient) {
-			l := mustAcquire(t, a.Client, "k")
-			next := startAcquire(t.Context(), newClient(t, b.store, c.cfg), "k")
-			time.Sleep(time.Minute + time.Second)
-			mustRelease(t, l)
-			next.wait(t)
-			if info := inspect(t, a.Client); info.Token != 2 || info.Holders[0].TTL != c.want || next.lease.Remaining() != c.cfg.TTL*99/100 {
-				t.Errorf("valid for %s with the record %+v", next.lease.Remaining(), info)
-			}
-		})
-	}
-}
-
-// It blocks for its turn, which is a poll of at most 3 s and eight round trips.
-func TestQueueDeadWaiterWithLongTTLBlocksBriefly(t *testing.T) {
-	for name, c := range map[string]struct {
-		cfg     lock.Config
-		options []lock.Option
-	}{
-		"WithTTL":    {lock.Config{}, []lock.Option{lock.WithTTL(time.Hour)}},
-		"Config.TTL": {lock.Config{TTL: time.Hour}, nil},
-	} {
-		for deadFor, limit := range map[time.Duration]time.Duration{0: 4 * time.Second, 10 * time.Minute: 0} {
-			run(t, fmt.Sprint(name, ", dead for ", deadFor), func(t *testing.T) {
-				dead := newRemote()
-				l := mustAcquire(t, newClient(t, dead.Store, config("a")), "k", shared())
-				startAcquire(t.Context(), newClient(t, dead, c.cfg), "k", c.options...)
-				time.Sleep(time.Second)
-				dead.down.Store(true)
-				defer dead.down.Store(false)
-				time.Sleep(deadFor)
-				mustRelease(t, l)
-				wantFreeWithin(t, dead.Store, limit)
-			})
-		}
-	}
-}
-
-// b is cut off for so long that its ticket expires.
+// The first waiter is cut off for so long that its ticket expires.
 func TestQueueIsRejoinedAtEnd(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, b testClient) {
-		mustAcquire(t, a.Client, "k")
-		for _, c := range []*lock.Client{b.Client, newClient(t, a.store.Store, config("c"))} {
-			startAcquire(t.Context(), c, "k")
+	eachCrowd(t, "", 2, func(t *testing.T, a testClient, _ *lock.Lease, others []testClient) {
+		for _, c := range others {
+			startAcquire(t.Context(), c.Client, "k")
 			synctest.Wait()
 		}
 		for _, c := range []struct {
 			effect effect
 			want   string
-		}{{pass, "b c"}, {breakRequest, "c"}, {pass, "c b"}} {
-			b.store.always(c.effect)
+		}{{pass, "w0 w1"}, {breakRequest, "w1"}, {pass, "w1 w0"}} {
+			others[0].store.always(c.effect)
 			if time.Sleep(3 * ttl); waiters(t, a.Client) != c.want {
 				t.Errorf("the queue is %q, want %q", waiters(t, a.Client), c.want)
 			}
@@ -173,39 +118,23 @@ func queued(t *testing.T, clients ...testClient) (served func() string) {
 	}
 }
 
-// eachCrowd runs f for each kind of store, with a lease and n further clients.
-func eachCrowd(t *testing.T, name string, n int, f func(t *testing.T, holder testClient, l *lock.Lease, others []testClient)) {
-	for kind, caps := range allCaps {
-		run(t, strings.TrimPrefix(name+", "+kind, ", "), func(t *testing.T) {
-			holder := newClientWith(t, memory.New(), caps, "holder")
-			var others []testClient
-			for i := range n {
-				others = append(others, newClientWith(t, holder.store.Store, caps, fmt.Sprint("w", i)))
-			}
-			f(t, holder, mustAcquire(t, holder.Client, "k"), others)
-		})
-	}
-}
-
 // The holder does not write in the meantime.
 func TestQueueKeepsOrderAfterCallersGaveUp(t *testing.T) {
 	eachCrowd(t, "", 4, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
 		mustRelease(t, l)
-		l = mustAcquire(t, holder.Client, "k", lock.WithTTL(15*time.Minute))
+		l = mustAcquire(t, newClient(t, holder.store, lock.Config{TTL: 15 * time.Minute}), "k")
 		for range 11 {
-			if err := newClient(t, holder.store.Store, config("brief")).Do(t.Context(), "k", hold(0), lock.WithWaitLimit(time.Second)); err == nil {
-				t.Fatal("granted")
+			if err := newClient(t, holder.store.Store, fair(config("brief"))).Do(t.Context(), "k", hold(0), lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) || !errors.Is(err, lock.ErrWaitLimit) {
+				t.Fatal(err)
 			}
 		}
+		wantKeys(t, holder.store.Store, "k")
 		served := queued(t, others...)
 		if got := waiters(t, holder.Client); got != "w0 w1 w2 w3" {
 			t.Errorf("the queue is %q", got)
 		}
-		if err := l.NameSuccessor(t.Context(), "w2"); err != nil {
-			t.Error(err)
-		}
 		mustRelease(t, l)
-		if got := served(); got != "2013" {
+		if got := served(); got != "0123" {
 			t.Errorf("served in the order %s", got)
 		}
 		wantKeys(t, holder.store.Store, "k")
@@ -214,175 +143,44 @@ func TestQueueKeepsOrderAfterCallersGaveUp(t *testing.T) {
 
 // So nothing that they do can cost the holder its lease, however far it is from the store.
 func TestWaitersDoNotWriteRecordOfExclusiveHolder(t *testing.T) {
-	eachCrowd(t, "", 5, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
-		for _, c := range others {
-			inspect(t, c.Client) // or its first write may be a guess that there is no record
-		}
-		synctest.Wait()
-		holder.store.takeCalls()
-		holder.store.takeQueueCalls()
-		ctx := within(t, 10*renewEvery+time.Second)
-		var all sync.WaitGroup
-		for i, opt := range []lock.Option{
-			shared(), lock.WithTTL(ttl / 10), lock.WithWaitLimit(0), lock.WithWaitLimit(time.Second), lock.WithoutQueue(),
-		} {
-			all.Go(func() {
-				for ; ctx.Err() == nil; time.Sleep(rand.N(time.Second)) {
-					_, _ = others[i].Acquire(ctx, "k", opt)
+	for kind, caps := range allCaps {
+		eachOrder(t, kind, func(t *testing.T, cfg lock.Config) {
+			holder := newClientWith(t, memory.New(), caps, "holder")
+			l := mustAcquire(t, holder.Client, "k")
+			holder.store.takeCalls()
+			s := newStore(holder.store.Store)
+			s.caps = caps
+			s.set(func(c call) effect {
+				if c.key == "k" && (c.op == "cas" || c.op == "delete") {
+					t.Error("a waiter wrote the lock's record")
 				}
-				if slices.Contains(others[i].store.takeCalls(), "cas") {
-					t.Errorf("waiter %d wrote the lease record", i)
-				}
+				return pass
 			})
-		}
-		all.Wait()
-		wantCalls(t, holder.store, "ten renewals", slices.Repeat([]string{"cas"}, 10)...)
-		if calls := holder.store.takeQueueCalls(); len(calls) > 0 {
-			t.Errorf("the holder sent %v for the queue", calls)
-		}
-		wantKept(t, l)
-	})
-}
-
-func TestQueueRecoversFromDamage(t *testing.T) {
-	t.Parallel()
-	ghosts := queueOf(ticketOf("x", 1, lock.Exclusive), ticketOf("y", 2, lock.Shared))
-	for name, value := range map[string]string{
-		"deleted": "", "not JSON": "hello", "wrong types": `{"v":2,"tickets":[7,{"id":1}],"inbox":[]}`, "dead waiters": ghosts,
-		"repeated tickets": queueOf(ticketOf("x", 2, lock.Exclusive), ticketOf("x", 2, lock.Exclusive), ticketOf("y", 1, lock.Exclusive)),
-		"the last number":  strings.Replace(ghosts, `"number":2`, `"number":18446744073709551615`, 1),
-	} {
-		for _, key := range []string{queueKey, inboxKey} {
-			eachCrowd(t, name+", "+key, 3, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
-				mem, served := holder.store.Store, queued(t, others...)
-				if put(t, mem, key, value); value == "" {
-					_ = mem.Remove(t.Context(), key)
-				}
-				time.Sleep(ttl / 2)
-				mustRelease(t, l)
-				released := fakeNow()
-				served()
-				wantNear(t, "all were served after", fakeNow()-released, 3*time.Second, ttl)
-
-				l = mustAcquire(t, holder.Client, "k")
-				served = queued(t, others...)
-				if got := waiters(t, holder.Client); got != "w0 w1 w2" {
-					t.Errorf("afterwards the queue is %q", got)
-				}
-				mustRelease(t, l)
-				served()
-				wantKeys(t, mem, "k")
-			})
-		}
-	}
-}
-
-// The queue goes back to a version whose tickets have been served, and which lacks those of the waiters.
-func TestQueueRecoversFromOldVersion(t *testing.T) {
-	eachCrowd(t, "", 3, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
-		mem, served := holder.store.Store, queued(t, others...)
-		old := stored(mem, queueKey)
-		mustRelease(t, l)
-		served()
-		l = mustAcquire(t, holder.Client, "k")
-		served = queued(t, others...)
-		put(t, mem, queueKey, old)
-		time.Sleep(renewEvery + time.Second)
-		if got := inspect(t, holder.Client).Queue; len(got) != 3 {
-			t.Errorf("after a heartbeat of each waiter the queue is %v", got)
-		}
-		mustRelease(t, l)
-		served()
-		wantKeys(t, mem, "k")
-	})
-}
-
-// The distant waiter loses every race to write the queue.
-func TestQueueIsJoinedThroughInbox(t *testing.T) {
-	eachCrowd(t, "", 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
-		mem := holder.store.Store
-		far := startAcquire(t.Context(), newClient(t, outrunStore{newLink(mem, holder.store.caps, 100*time.Millisecond)}, config("far")), "k")
-		time.Sleep(time.Second)
-		if got := stored(mem, inboxKey); !strings.Contains(got, `"owner":"far"`) {
-			t.Fatalf("the inbox is %q", got)
-		}
-		served := queued(t, others...)
-		if got := waiters(t, holder.Client); got != "w0 far w1" {
-			t.Errorf("the queue is %q", got)
-		}
-		mustRelease(t, l)
-		if far.wait(t); far.err != nil || far.lease.Token() != 3 {
-			t.Fatalf("the distant waiter was not second: %v", far.err)
-		}
-		mustRelease(t, far.lease)
-		served()
-		time.Sleep(time.Second)
-		wantKeys(t, mem, "k")
-	})
-}
-
-// The distant waiter cannot remove an expired ticket, so it waits for that ticket's turn. Meanwhile a
-// client calls that has seen the lock free for longer than all other turns.
-func TestQueueKeepsPlaceOfWaiterBehindExpiredTicket(t *testing.T) {
-	const (
-		expiring = `{"id":"x","ttl_ms":2000,"number":2,"mode":"exclusive","take_ms":5000}`
-		lasting  = `{"id":"y","ttl_ms":30000,"number":1,"mode":"exclusive","take_ms":100}`
-	)
-	for name, dead := range map[string]string{"first": queueOf(expiring), "second": queueOf(lasting, expiring)} {
-		eachCrowd(t, name, 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
-			mem, brief, late := holder.store.Store, others[0], others[1]
-			put(t, mem, queueKey, dead)
-			far := startAcquire(t.Context(), newClient(t, outrunStore{newLink(mem, holder.store.caps, 100*time.Millisecond)}, config("far")), "k")
-			time.Sleep(time.Second)
-			_, _ = brief.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Millisecond)) // copies the inbox
-			if got := waiters(t, holder.Client); !strings.HasSuffix(got, "far") {
-				t.Fatalf("the queue is %q", got)
+			ctx := within(t, 10*renewEvery+time.Second)
+			var all sync.WaitGroup
+			for _, opt := range []lock.Option{shared(), lock.WithMode(lock.Exclusive), lock.WithWaitLimit(0), lock.WithWaitLimit(time.Second)} {
+				c := newClient(t, s, cfg)
+				all.Go(func() {
+					for ; ctx.Err() == nil; time.Sleep(rand.N(time.Second)) {
+						_, _ = c.Acquire(ctx, "k", opt)
+					}
+				})
 			}
-			mustRelease(t, l)
-			inspect(t, late.Client)
-			time.Sleep(3 * time.Second)
-			next := startAcquire(t.Context(), late.Client, "k")
-			if time.Sleep(ttl); next.ended() || !far.ended() {
-				t.Fatal("the distant waiter was overtaken")
-			}
-			mustRelease(t, far.lease)
-			next.wait(t)
+			all.Wait()
+			wantCalls(t, holder.store, "ten renewals", slices.Repeat([]string{"cas"}, 10)...)
+			wantKept(t, l)
 		})
 	}
 }
 
-// A reader whose renewals keep conflicting takes a ticket. It must not stay when the lease turns out to be lost.
-func TestQueueIsLeftByReaderThatLostItsLease(t *testing.T) {
-	eachStore(t, func(t *testing.T, reader, operator testClient) {
-		mem, l := reader.store.Store, mustAcquire(t, reader.Client, "k", shared())
-		reader.store.set(func(c call) effect {
-			if c.op == "cas" {
-				put(t, mem, "k", stored(mem, "k")) // another client is always faster
-			}
-			return slow
-		})
-		for stored(mem, queueKey) == "" && l.Valid() {
-			time.Sleep(time.Second / 10)
-		}
-		if err := operator.ForceRelease(t.Context(), inspect(t, operator.Client)); err != nil {
-			t.Fatal(err)
-		}
-		<-l.Context().Done()
-		if err := reader.Close(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		wantKeys(t, mem, "k")
-	})
-}
-
-// A reader whose turn has come may lose every race to the renewals of the readers that it joins.
+// A reader whose turn has come may lose every race to clients without Config.Fair.
 func TestQueueKeepsPlaceOfReaderThatIsOutrun(t *testing.T) {
 	eachCrowd(t, "", 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
 		mem, reader, writer := holder.store.Store, others[0], others[1]
 		mustRelease(t, l)
 		mustAcquire(t, holder.Client, "k", shared())
 		reader.store.set(func(c call) effect {
-			if c.op == "cas" {
+			if c.op == "cas" && c.key == "k" {
 				put(t, mem, "k", stored(mem, "k"))
 			}
 			return slow
@@ -397,8 +195,7 @@ func TestQueueKeepsPlaceOfReaderThatIsOutrun(t *testing.T) {
 	})
 }
 
-// A reader behind a writer learns only from the queue that the writer has left, however often a watch reports a renewal.
-func TestQueueIsPolledWhileReadersRenew(t *testing.T) {
+func TestReaderEntersWhenWriterBeforeItGivesUp(t *testing.T) {
 	eachCrowd(t, "", 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
 		mustRelease(t, l)
 		l = mustAcquire(t, holder.Client, "k", shared())
@@ -421,127 +218,14 @@ func TestQueueIsPolledWhileReadersRenew(t *testing.T) {
 	})
 }
 
-// A call that is past its wait limit needs the time that is left to find out who holds the lock.
-func TestQueueInboxIsNotUsedAfterWaitLimit(t *testing.T) {
-	for limit := time.Second; limit < 5*time.Second; limit += 700 * time.Millisecond {
-		eachStore(t, func(t *testing.T, holder, far testClient) {
-			mustAcquire(t, holder.Client, "k")
-			deadline := time.Now().Add(limit)
-			far.store.setQueue(func(c call) effect {
-				switch {
-				case c.op != "cas":
-					return pass
-				case c.key == queueKey: // another client is always faster
-					put(t, far.store.Store, queueKey, queueOf(ticketOf("near", 1, lock.Exclusive)))
-				case time.Now().After(deadline):
-					t.Errorf("with a limit of %v, the inbox is written %v after it", limit, time.Since(deadline))
-				}
-				return slow
-			})
-			if _, err := far.Acquire(t.Context(), "k", lock.WithWaitLimit(limit)); !errors.Is(err, lock.ErrWaitLimit) {
-				t.Errorf("with a limit of %v: %v", limit, err)
-			}
-		})
-	}
-}
-
-// outrunStore makes every write of the queue conflict.
-type outrunStore struct{ *link }
-
-func (s outrunStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if key == queueKey {
-		old = "0"
-	}
-	return s.link.CompareAndSwap(ctx, key, old, value)
-}
-
-func TestTryNeverWaitsForTurns(t *testing.T) {
-	const roundTrip = 10 * time.Millisecond
-	readers := `{"v":2,"token":1,"mode":"shared","holders":[{"id":"x","ttl_ms":9000}]}`
-	for name, c := range map[string]struct {
-		record       string
-		waiter, mode lock.Mode
-		want         error
-	}{
-		"a holder":                  {heldBy("x", 1, 0), lock.Exclusive, lock.Exclusive, lock.ErrHeld},
-		"a free lock with waiters":  {freeRecord, lock.Shared, lock.Exclusive, lock.ErrHeld},
-		"a reader behind writers":   {readers, lock.Exclusive, lock.Shared, lock.ErrHeld},
-		"a reader behind readers":   {readers, lock.Shared, lock.Shared, nil},
-		"a reader with a free lock": {freeRecord, lock.Shared, lock.Shared, nil},
-	} {
-		for kind, caps := range allCaps {
-			run(t, name+", "+kind, func(t *testing.T) {
-				s := newLink(memory.New(), caps, roundTrip)
-				put(t, s.Store, "k", c.record)
-				put(t, s.Store, queueKey, queueOf(ticketOf("y", 1, c.waiter), ticketOf("z", 2, c.waiter)))
-				_, err := newClient(t, s, config("a")).TryAcquire(t.Context(), "k", lock.WithMode(c.mode))
-				if !errors.Is(err, c.want) {
-					t.Errorf("got %v, want %v", err, c.want)
-				}
-				if held, ok := errors.AsType[*lock.HeldError](err); ok && held.Reserved != (c.record == freeRecord) {
-					t.Errorf("got %+v", *held)
-				}
-				limit := 4 * roundTrip
-				if c.want == nil {
-					limit += 100 * time.Millisecond // the time that those tickets ask for to take the lock
-				}
-				wantNear(t, "the try took", fakeNow(), 0, limit)
-			})
-		}
-	}
-}
-
-func TestWithoutQueueUsesOnlyLeaseRecord(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, b testClient) {
-		l := mustAcquire(t, a.Client, "k")
-		standby := startAcquire(t.Context(), b.Client, "k", lock.WithoutQueue())
-		time.Sleep(3 * ttl)
-		if slices.Contains(b.store.takeCalls(), "cas") && !b.store.caps.ConflictReturnsCurrent {
-			t.Error("it wrote while it waited")
-		}
-		mustRelease(t, l)
-		wantNear(t, "granted at", standby.wait(t), 3*ttl, pollEvery)
-		if _, err := b.Inspect(t.Context(), "k", lock.WithoutQueue()); err != nil {
-			t.Error(err)
-		}
-		mustRelease(t, standby.lease)
-		if calls := b.store.takeQueueCalls(); len(calls) > 0 {
-			t.Errorf("it sent %v for the queue", calls)
-		}
-	})
-}
-
-func TestWithoutQueueLetsOthersFollowLastHolder(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, b testClient) {
-		l := mustAcquire(t, a.Client, "k", lock.WithoutQueue())
-		other := startAcquire(t.Context(), b.Client, "k", lock.WithoutQueue())
-		time.Sleep(ttl)
-		mustRelease(t, l)
-		again := startAcquire(t.Context(), a.Client, "k", lock.WithoutQueue())
-		if time.Sleep(ttl); !other.ended() || again.ended() {
-			t.Error("the last holder took the lock again")
-		}
-	})
-}
-
-func TestWithoutQueueLeavesWaitersTheirPlaces(t *testing.T) {
-	eachCrowd(t, "", 1, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
-		mustRelease(t, l)
-		put(t, holder.store.Store, queueKey, queueOf(ticketOf("x", 1, lock.Exclusive), ticketOf("y", 2, lock.Exclusive)))
-		mustAcquire(t, others[0].Client, "k", lock.WithoutQueue(), lock.WithWaitLimit(0))
-		if got := waiters(t, holder.Client); got != "x y" {
-			t.Errorf("the queue is %q", got)
-		}
-	})
-}
-
 func TestQueueKeepsPlaceOfWaiterWithShortTTL(t *testing.T) {
-	for delay := range 6 { // the second waiter reads the queue only every third of its TTL
+	for delay := range 6 {
 		run(t, fmt.Sprint(delay), func(t *testing.T) {
-			p, mem := newTestClients(t, "holder second")
+			mem := memory.New()
+			p := []testClient{newFairClient(t, mem, "holder"), newFairClient(t, mem, "second")}
 			held := mustAcquire(t, p[0].Client, "k")
-			far := newClient(t, newLink(mem, p[0].store.caps, 10*time.Millisecond), config("first"))
-			first := startAcquire(t.Context(), far, "k", lock.WithTTL(ttl/9))
+			far := newClient(t, newLink(mem, p[0].store.caps, 10*time.Millisecond), lock.Config{TTL: ttl / 9, Fair: true})
+			first := startAcquire(t.Context(), far, "k")
 			time.Sleep(time.Second)
 			second := startAcquire(t.Context(), p[1].Client, "k")
 			time.Sleep(ttl + time.Duration(delay)*ttl/18)
@@ -555,35 +239,425 @@ func TestQueueKeepsPlaceOfWaiterWithShortTTL(t *testing.T) {
 	}
 }
 
-func TestQueueOfLongDeadWaiterDoesNotBlockNewClients(t *testing.T) {
-	const brief = ttl / 20 // less than the turn
-	for name, call := range map[string]func(*testing.T, *lock.Client) error{
-		"a try after Inspect": func(t *testing.T, c *lock.Client) error {
-			inspect(t, c)
-			return errOf(c.TryAcquire(t.Context(), "k"))
-		},
-		"a wait limit": func(t *testing.T, c *lock.Client) error {
-			return errOf(c.Acquire(t.Context(), "k", lock.WithWaitLimit(brief)))
-		},
-		"a deadline": func(t *testing.T, c *lock.Client) error { return errOf(c.Acquire(within(t, brief), "k")) },
+func TestIdleLockLeavesOnlyItsRecord(t *testing.T) {
+	for kind, caps := range allCaps {
+		eachOrder(t, kind, func(t *testing.T, cfg lock.Config) {
+			clients, s := newLinkedClients(t, 6, caps, 2*time.Millisecond, cfg)
+			var all sync.WaitGroup
+			for i, c := range clients {
+				all.Go(func() {
+					for _, mode := range []lock.Mode{lock.Exclusive, lock.Shared, lock.Exclusive, lock.Shared} {
+						_ = c.Do(within(t, time.Duration(i)*time.Second), "k", hold(time.Second/2), lock.WithMode(mode))
+					}
+				})
+			}
+			all.Wait()
+			time.Sleep(time.Second)
+			wantKeys(t, s.Store, "k")
+		})
+	}
+}
+
+// queueUp starts n waiters one after another, and returns their owners in that order.
+func queueUp(t *testing.T, s lock.Store, n int) (owners []string) {
+	for i := range n {
+		owners = append(owners, fmt.Sprint("w", i))
+		startAcquire(t.Context(), newClient(t, s, fair(config(owners[i]))), "k")
+		time.Sleep(ttl / 50)
+	}
+	return owners
+}
+
+func TestNewClientJoinsLongQueueAtOnce(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["watch"], time.Millisecond)
+		holder := newClient(t, s, fair(config("holder")))
+		inspect(t, holder)
+		mustAcquire(t, holder, "k")
+		want := strings.Join(queueUp(t, s, 40), " ")
+		if got := waiters(t, holder); got != want {
+			t.Errorf("the queue is %q, want %q", got, want)
+		}
+	})
+}
+
+// All wait for longer than a ticket lasts, and one has other settings.
+func TestLongQueueKeepsItsOrder(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newLink(memory.New(), allCaps["watch"], time.Millisecond)
+		var mu sync.Mutex
+		var order []int
+		var all sync.WaitGroup
+		for i := range 24 {
+			cfg := fair(lock.Config{TTL: ttl})
+			if i == 12 {
+				cfg.MaxClockSkew = time.Second
+			}
+			c := newClient(t, s, cfg)
+			all.Go(func() {
+				l := mustAcquire(t, c, "k")
+				mu.Lock()
+				order = append(order, i)
+				mu.Unlock()
+				time.Sleep(max(ttl/6, 2*ttl-fakeNow()))
+				mustRelease(t, l)
+			})
+			time.Sleep(ttl / 20)
+		}
+		all.Wait()
+		if !slices.IsSorted(order) {
+			t.Errorf("granted in the order %v", order)
+		}
+	})
+}
+
+func TestTryNeverWaitsForTickets(t *testing.T) {
+	const roundTrip = 10 * ms
+	for name, c := range map[string]struct {
+		holder, waiter, mode lock.Mode
+		want                 error
+		roundTrips           time.Duration
+	}{
+		"a holder":                  {lock.Exclusive, lock.Exclusive, lock.Exclusive, lock.ErrHeld, 1},
+		"a free lock with waiters":  {"", lock.Shared, lock.Exclusive, lock.ErrHeld, 1},
+		"a reader behind writers":   {lock.Shared, lock.Exclusive, lock.Shared, lock.ErrHeld, 4},
+		"a reader behind readers":   {lock.Shared, lock.Shared, lock.Shared, nil, 4},
+		"a reader with a free lock": {"", lock.Shared, lock.Shared, nil, 4},
 	} {
-		run(t, name, func(t *testing.T) {
-			p, mem := newTestClients(t, "new")
-			put(t, mem, "k", freeRecord)
-			put(t, mem, queueKey, queueOf(`{"id":"x","ttl_ms":9000,"renewed_ms":1,"number":9,"mode":"exclusive","notice_ms":1000}`))
-			if err := call(t, p[0].Client); err != nil {
-				t.Error(err)
+		for kind, caps := range allCaps {
+			run(t, name+", "+kind, func(t *testing.T) {
+				s := newLink(memory.New(), caps, roundTrip)
+				switch c.holder {
+				case lock.Exclusive:
+					put(t, s.Store, "k", heldBy("x", 1))
+				case lock.Shared:
+					putReaders(t, s.Store, "x")
+				}
+				putTicket(t, s.Store, 1, "y", c.waiter)
+				putTicket(t, s.Store, 2, "z", c.waiter)
+				_, err := newClient(t, s, fair(config("a"))).TryAcquire(t.Context(), "k", lock.WithMode(c.mode))
+				if !errors.Is(err, c.want) {
+					t.Errorf("got %v, want %v", err, c.want)
+				}
+				if held, ok := errors.AsType[*lock.HeldError](err); ok && held.Reserved != (c.holder == "") {
+					t.Errorf("got %+v", *held)
+				}
+				wantNear(t, "the try took", fakeNow(), 0, c.roundTrips*roundTrip*6/5)
+			})
+		}
+	}
+}
+
+// Only clients with Config.Fair respect the queue.
+func TestClientWithoutFairPassesQueueAndLeavesItAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		putTicket(t, a.store.Store, 1, "x", lock.Exclusive)
+		putTicket(t, a.store.Store, 2, "y", lock.Exclusive)
+		mustAcquire(t, a.Client, "k", lock.WithWaitLimit(0))
+		wantCalls(t, a.store, "a try", "get", "cas")
+		if got := waiters(t, newFairClient(t, a.store.Store, "b").Client); got != "x y" {
+			t.Errorf("the queue is %q", got)
+		}
+	})
+}
+
+func TestOutageDoesNotKeepWaiterOutOfQueue(t *testing.T) {
+	for _, e := range []effect{loseRequest, breakRequest, unavailable} {
+		eachCrowd(t, fmt.Sprint("effect ", e), 1, func(t *testing.T, holder testClient, _ *lock.Lease, others []testClient) {
+			startAcquire(t.Context(), others[0].Client, "k")
+			time.Sleep(time.Second)
+			others[0].store.always(e)
+			time.Sleep(3 * ttl)
+			others[0].store.set(nil)
+			time.Sleep(ttl / 2)
+			if got := waiters(t, holder.Client); !strings.Contains(got, "w0") {
+				t.Errorf("the queue is %q", got)
 			}
 		})
 	}
 }
 
-func TestWithoutQueueTryOfLastHolderDoesNotWait(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, _ testClient) {
-		mustRelease(t, mustAcquire(t, a.Client, "k", lock.WithoutQueue()))
-		began := fakeNow()
-		if _, err := a.TryAcquire(t.Context(), "k", lock.WithoutQueue()); err != nil || fakeNow() != began {
-			t.Errorf("it took %s: %v", fakeNow()-began, err)
+// unscannable is a store that was set up without what its Scan needs.
+type unscannable struct{ *memory.Store }
+
+func (unscannable) CanScan() error { return errors.New("the table needs a sort key") }
+
+func TestFairNeedsStoreThatCanScan(t *testing.T) {
+	for want, store := range map[string]lock.Store{
+		"does not implement lock.Scanner": plainStore{memory.New()}, "the table needs a sort key": unscannable{memory.New()},
+	} {
+		run(t, want, func(t *testing.T) {
+			if _, err := lock.New(store, lock.Config{Fair: true}); !strings.Contains(fmtErr(err), want) {
+				t.Errorf("with Fair: %v", err)
+			}
+			c := newClient(t, store, config("a"))
+			once(t, c, shared())
+			once(t, c)
+		})
+	}
+}
+
+// It must not fall back to no order.
+func TestFairFailsIfQueueIsForbidden(t *testing.T) {
+	for _, op := range []string{"scan", "cas"} {
+		eachCrowd(t, op, 1, func(t *testing.T, _ testClient, _ *lock.Lease, others []testClient) {
+			others[0].store.always(refuse, op)
+			if _, err := others[0].Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrRefused) || fakeNow() != 0 {
+				t.Errorf("after %s: %v", fakeNow(), err)
+			}
+		})
+	}
+}
+
+func TestFairRefusesForeignTicket(t *testing.T) {
+	for key, value := range map[string]string{"00000000000000000001-x-exclusive": `{"v":4}`, "no-number": heldBy("x", 1)} {
+		run(t, key, func(t *testing.T) {
+			a := newFairClient(t, memory.New(), "a")
+			key = "lockproof-queue/k/" + key
+			put(t, a.store.Store, key, value)
+			_, err := a.Acquire(t.Context(), "k")
+			if format, ok := errors.AsType[*lock.FormatError](err); !ok || format.Name != key {
+				t.Error(err)
+			}
+			wantKeys(t, a.store.Store, key)
+		})
+	}
+}
+
+// Each waiter arrives when the last one has its ticket, and holds the lock once.
+func TestWaitersAreServedInOrderOfArrival(t *testing.T) {
+	for _, c := range []struct {
+		waiters   int
+		roundTrip time.Duration
+		kind      string
+		requests  int64 // the most for a waiter
+	}{{64, 2 * ms, "watch", 10}, {50, 80 * ms, "watch and current", 15}, {50, 8 * ms, "neither", 45}} {
+		run(t, fmt.Sprint(c), func(t *testing.T) {
+			clients, s := newLinkedClients(t, c.waiters, allCaps[c.kind], c.roundTrip, lock.Config{Fair: true})
+			first := mustAcquire(t, newClient(t, s.Store, config("first")), "k")
+			var all sync.WaitGroup
+			for i, client := range clients {
+				all.Go(func() {
+					l := mustAcquire(t, client, "k")
+					if want := first.Token() + 1 + uint64(i); l.Token() != want {
+						t.Errorf("waiter %d has token %d, want %d", i, l.Token(), want)
+					}
+					time.Sleep(10 * ms)
+					mustRelease(t, l)
+				})
+				time.Sleep(2 * c.roundTrip)
+			}
+			mustRelease(t, first)
+			all.Wait()
+			if each := s.requests.Load() / int64(c.waiters); each > c.requests {
+				t.Errorf("%d requests for a waiter, want at most %d", each, c.requests)
+			}
+		})
+	}
+}
+
+// meteredStore is like a DynamoDB table. A write costs a unit for each KiB or part of one, and is
+// throttled if that would exceed the capacity for one second.
+type meteredStore struct {
+	*link
+	capacity int
+
+	mu            sync.Mutex
+	unitsBySecond map[time.Duration]int
+}
+
+func (s *meteredStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	second := fakeNow().Truncate(time.Second)
+	s.mu.Lock()
+	throttled := s.unitsBySecond[second] >= s.capacity
+	if !throttled {
+		s.unitsBySecond[second] += len(value)/1024 + 1
+	}
+	s.mu.Unlock()
+	if throttled {
+		return "", lock.ErrUnavailable
+	}
+	return s.link.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestIdleWaitersWriteInProportionToTheirNumber(t *testing.T) {
+	for _, n := range []int{10, 64} {
+		eachOrder(t, fmt.Sprint(n), func(t *testing.T, cfg lock.Config) {
+			s := &meteredStore{link: newLink(memory.New(), allCaps["current"], 8*ms), capacity: 25, unitsBySecond: map[time.Duration]int{}}
+			holder := mustAcquire(t, newClient(t, s, cfg), "k")
+			for range n {
+				startAcquire(t.Context(), newClient(t, s, cfg), "k")
+				time.Sleep(renewEvery / time.Duration(n))
+			}
+			const from = 2 * renewEvery
+			time.Sleep(from + ttl - fakeNow())
+			wantKept(t, holder)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			units, want := 0, 3 // each lease is renewed three times in a ttl
+			if cfg.Fair {
+				want *= 1 + n
+			}
+			for second := from; second < from+ttl; second += time.Second {
+				units += s.unitsBySecond[second]
+			}
+			if units != want {
+				t.Errorf("%d write units in a ttl, want %d", units, want)
+			}
+		})
+	}
+}
+
+// Waiters die some time before the release, with a live one behind them.
+func TestDeadWaitersCostAtMostTwoTTLs(t *testing.T) {
+	const roundTrips = 20 * ms
+	for _, c := range []struct {
+		dead            int
+		ttl, diedBefore time.Duration
+		delay           time.Duration // with Fair
+	}{
+		{1, ttl, 0, takeoverAfter}, {10, ttl, 0, 2 * takeoverAfter}, {50, ttl, 0, 2 * takeoverAfter},
+		{10, ttl, 2 * takeoverAfter, 0}, {1, time.Hour, 0, 30300 * ms},
+	} {
+		eachOrder(t, fmt.Sprint(c), func(t *testing.T, cfg lock.Config) {
+			cfg.TTL = c.ttl
+			dead, s := newLinkedClients(t, c.dead, allCaps["watch"], 2*ms, cfg)
+			l := mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
+			for _, client := range dead {
+				startAcquire(t.Context(), client, "k")
+				time.Sleep(37 * ms)
+			}
+			live := startAcquire(t.Context(), newClient(t, s.Store, cfg), "k")
+			time.Sleep(4 * time.Second)
+			s.silent.Store(true)
+			time.Sleep(c.diedBefore + roundTrips)
+			mustRelease(t, l)
+			released, delay := fakeNow(), time.Duration(0)
+			if cfg.Fair {
+				delay = c.delay
+			}
+			wantNear(t, "granted after", live.wait(t)-released, 0, delay)
+			wantKeys(t, s.Store, "k")
+		})
+	}
+}
+
+// No call waits for long enough to see the dead waiter expire, but their clients do.
+func TestImpatientCallersPassDeadWaiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newFairClient(t, memory.New(), "a")
+		putTicket(t, a.store.Store, 1, "dead", lock.Exclusive)
+		for a.Do(t.Context(), "k", hold(0), lock.WithWaitLimit(time.Second)) != nil && fakeNow() < 2*ttl {
+		}
+		wantNear(t, "granted after", fakeNow(), takeoverAfter, 0)
+		wantKeys(t, a.store.Store, "k")
+	})
+}
+
+// The ticket is renewed between the scan that shows it expired and the write that would delete it.
+func TestTicketThatIsRenewedJustInTimeIsNotPassed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newFairClient(t, memory.New(), "a")
+		key := putTicket(t, a.store.Store, 1, "x", lock.Exclusive)
+		inspect(t, a.Client)
+		time.Sleep(takeoverAfter)
+		a.store.set(func(c call) effect {
+			if c.op == "delete" {
+				putTicket(t, a.store.Store, 1, "x", lock.Exclusive)
+			}
+			return pass
+		})
+		if _, err := a.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
+			t.Error(err)
+		}
+		wantKeys(t, a.store.Store, key)
+	})
+}
+
+// spreadScan is a store whose nth scan is no snapshot. It calls during, which returns a key that it
+// has created, and misses that key.
+type spreadScan struct {
+	*memory.Store
+	nth    int
+	during func() (key string)
+}
+
+func (s *spreadScan) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	missed := ""
+	if s.nth--; s.nth == 0 {
+		missed = s.during()
+	}
+	found, err := s.Store.Scan(ctx, dir)
+	delete(found, missed)
+	return found, err
+}
+
+// While a reader scans, first a writer and then another reader join the queue. The scan shows only
+// the latter, which must not get in before the writer.
+func TestScanThatIsNoSnapshotKeepsOrder(t *testing.T) {
+	for _, nth := range []int{1, 2} {
+		run(t, fmt.Sprint("scan ", nth), func(t *testing.T) {
+			mem := memory.New()
+			putTicket(t, mem, 1, "early", lock.Shared)
+			var late *pendingAcquire
+			s := &spreadScan{Store: mem, nth: nth, during: func() string {
+				key := putTicket(t, mem, 2, "writer", lock.Exclusive)
+				late = startAcquire(t.Context(), newClient(t, mem, fair(config("late"))), "k", shared())
+				time.Sleep(ms)
+				return key
+			}}
+			mustAcquire(t, newClient(t, s, fair(config("a"))), "k", shared())
+			if info := inspect(t, newClient(t, mem, config("operator"))); len(info.Holders) != 1 {
+				t.Errorf("the holders are %+v", info.Holders)
+			}
+			wantNear(t, "the late reader was granted", late.wait(t), takeoverAfter, 0)
+		})
+	}
+}
+
+// Another reader has listed this one before the ticket of the second writer was stored. The first writer
+// waits for the reader, and the second for the first, so the reader must not wait for the second.
+func TestListedReaderDoesNotWaitForTickets(t *testing.T) {
+	eachCrowd(t, "", 2, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
+		mem := holder.store.Store
+		second := startAcquire(t.Context(), others[0].Client, "k")
+		synctest.Wait()
+		reader := startAcquire(t.Context(), others[1].Client, "k", shared())
+		synctest.Wait()
+		id := inspect(t, holder.Client).Queue[1].ID
+		others[0].store.always(unavailable)
+		mustRelease(t, l)
+		put(t, mem, "k", fmt.Sprintf(`{"v":3,"beat":9,"token":2,"readers":[%q],"read_token":2}`, id))
+		first := startAcquire(t.Context(), newClient(t, mem, config("first")), "k")
+		synctest.Wait()
+		others[0].store.set(nil)
+		for i, next := range []*pendingAcquire{reader, first, second} {
+			if time.Sleep(ttl); !next.ended() || next.err != nil {
+				t.Fatalf("call %d was not granted the lock", i)
+			}
+			mustRelease(t, next.lease)
+		}
+	})
+}
+
+// The slow reader has a ticket, but none of its writes to the lock's record arrives.
+func TestReaderListsQueuedReadersWithIt(t *testing.T) {
+	eachCrowd(t, "", 3, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
+		others[0].store.set(func(c call) effect {
+			if c.op == "cas" && c.key == "k" {
+				return loseRequest
+			}
+			return pass
+		})
+		for i, mode := range []lock.Mode{lock.Shared, lock.Shared, lock.Exclusive} {
+			startAcquire(t.Context(), others[i].Client, "k", lock.WithMode(mode))
+			synctest.Wait()
+		}
+		mustRelease(t, l)
+		time.Sleep(2 * pollEvery)
+		if info := inspect(t, holder.Client); len(info.Holders) != 2 || len(info.Queue) != 1 {
+			t.Errorf("want two readers and a waiting writer: %+v", info)
 		}
 	})
 }

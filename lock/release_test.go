@@ -3,10 +3,8 @@ package lock_test
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +19,7 @@ func TestReleaseFromContextAfterFunc(t *testing.T) {
 		l := mustAcquire(t, a.Client, "k")
 		released := make(chan error, 1)
 		context.AfterFunc(l.Context(), func() { released <- l.Release(context.Background()) })
-		tamper(t, a.store, heldBy("b-1", 2, 0))
+		tamper(t, a.store, heldBy("b-1", 2))
 		if why := lostReason(<-released); why != lock.LostTaken {
 			t.Error(why)
 		}
@@ -31,9 +29,9 @@ func TestReleaseFromContextAfterFunc(t *testing.T) {
 func TestReleaseKeepsTokenAndData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":2,"token":41,"data":"AQI=","attributes":{"zone":"b"}}`)
+		tamper(t, a.store, `{"v":3,"token":41,"data":"AQI=","attributes":{"zone":"b"}}`)
 		mustRelease(t, mustAcquire(t, a.Client, "k"))
-		if got, want := record(t, a.store), `{"v":2,"token":42,"data":"AQI=","attributes":{"zone":"b"}}`; got != want {
+		if got, want := record(t, a.store), `{"v":3,"beat":2,"token":42,"data":"AQI=","attributes":{"zone":"b"}}`; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})
@@ -61,10 +59,11 @@ func TestReleaseIsIdempotent(t *testing.T) {
 }
 
 func TestReleaseResolvesOutcome(t *testing.T) {
+	const takenOver = `{"v":3,"token":2,"holder":{"id":"b-1","ttl_ms":9000},"evicted":"OWN-ID"}`
 	for _, c := range []struct {
 		name    string
 		effect  effect
-		between string // what the record becomes before the release reads it
+		between string // what the record becomes before the release gets an answer
 		late    bool   // after the lease has ended
 		want    string
 		lost    lock.LostReason
@@ -76,11 +75,11 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 		{name: "request broken", effect: breakRequest},
 		{name: "unavailable", effect: unavailable},
 		{name: "repeated by the SDK", effect: retried},
-		{name: "reply broken, granted to another since", effect: breakReply, between: heldBy("b-1", 2, 0)},
-		{name: "reply broken after the end, granted to another since", effect: breakReply, between: heldBy("b-1", 2, 0), late: true, is: lock.ErrUnconfirmed},
-		{name: "taken over", between: heldBy("b-1", 2, 0), lost: lock.LostTaken},
-		{name: "taken over after the end", between: heldBy("b-1", 2, 0), late: true, lost: lock.LostTaken},
-		{name: "freed by an operator", between: `{"v":2,"token":1}`},
+		{name: "reply broken, granted to another since", effect: breakReply, between: heldBy("b-1", 2)},
+		{name: "reply broken after the end, granted to another since", effect: breakReply, between: heldBy("b-1", 2), late: true, is: lock.ErrUnconfirmed},
+		{name: "taken over", between: takenOver, lost: lock.LostTaken},
+		{name: "taken over after the end", between: takenOver, late: true, lost: lock.LostTaken},
+		{name: "freed by an operator", between: `{"v":3,"token":1}`},
 		{name: "after the end, nobody took over", late: true},
 		{name: "refused", effect: refuse, is: lock.ErrRefused},
 		{name: "a foreign record", between: `what`, is: lock.ErrRefused},
@@ -91,10 +90,11 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 			if c.late {
 				time.Sleep(ttl)
 			}
+			between := strings.Replace(c.between, "OWN-ID", inspect(t, a.Client).Holders[0].ID, 1)
 			done := false
-			a.store.set(func(call call) effect {
-				if c.between != "" && (call.op == "get" || c.effect == pass) {
-					_, _ = a.store.Put(context.Background(), "k", []byte(c.between))
+			a.store.set(func(call) effect {
+				if c.between != "" && (done || c.effect == pass) {
+					_, _ = a.store.Put(context.Background(), "k", []byte(between))
 				}
 				if done {
 					return pass
@@ -111,9 +111,7 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 			case !errors.Is(err, c.is):
 				t.Errorf("got %v, want %v", err, c.is)
 			case c.is == nil && c.between == "":
-				if got := record(t, a.store); got != `{"v":2,"token":1}` {
-					t.Errorf("the record is %s", got)
-				}
+				wantFree(t, a.store.Store, 1)
 			}
 			if again := l.Release(t.Context()); again != err {
 				t.Errorf("the second release: %v, the first: %v", again, err)
@@ -130,9 +128,7 @@ func TestReleaseAfterDelayedRenewal(t *testing.T) {
 		time.Sleep(renewEvery + time.Second) // the renewal is in flight
 		a.store.applyDelayed()
 		mustRelease(t, l)
-		if got := record(t, a.store); got != `{"v":2,"token":1}` {
-			t.Errorf("the record is %s", got)
-		}
+		wantFree(t, a.store.Store, 1)
 	})
 }
 
@@ -147,7 +143,7 @@ func TestReleaseOnUnresponsiveStoreIsBounded(t *testing.T) {
 			err := l.Release(ctx)
 			cancel()
 			wantNear(t, "ended", fakeNow()-began, min(limit, validFor), 0)
-			if err == nil || lock.Definite(err) || !strings.Contains(err.Error(), `release lock "k": not confirmed; others can take it over 9s after its last heartbeat: `) || strings.Contains(err.Error(), "%!") {
+			if err == nil || lock.Definite(err) || !strings.Contains(err.Error(), `release lock "k": not confirmed, so others may have to wait for its lease to end: `) || strings.Contains(err.Error(), "%!") {
 				t.Errorf("got %v", err)
 			}
 			a.store.set(nil)
@@ -176,9 +172,7 @@ func TestReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 			a.store.applyDelayed()
-			if got := record(t, a.store); got != `{"v":2,"token":1}` {
-				t.Errorf("the record is %s", got)
-			}
+			wantFree(t, a.store.Store, 1)
 		})
 	}
 }
@@ -193,7 +187,7 @@ func TestReleaseBacksOffAndReturnsStoreError(t *testing.T) {
 			if err := l.Release(t.Context()); !errors.Is(err, errBroken) || lock.Definite(err) {
 				t.Errorf("got %v", err)
 			}
-			wantNear(t, "returned at", fakeNow(), max(validFor, age+2*ttl/6), 0)
+			wantNear(t, "returned at", fakeNow(), max(validFor, age+ttl/2), 0)
 			if n := len(a.store.takeCalls()); n < 10 || n > 50 {
 				t.Errorf("%d requests", n)
 			}
@@ -291,19 +285,6 @@ func TestReleaseWithDoneContext(t *testing.T) {
 		"own context":       func(_ *lock.Client, l *lock.Lease) error { return l.Release(l.Context()) },
 		"close canceled":    func(c *lock.Client, _ *lock.Lease) error { return c.Close(canceled()) },
 		"close own context": func(c *lock.Client, l *lock.Lease) error { return c.Close(l.Context()) },
-		"downgrade own context": func(_ *lock.Client, l *lock.Lease) error {
-			reader, err := l.Downgrade(l.Context())
-			if err != nil {
-				return err
-			}
-			return reader.Release(reader.Context())
-		},
-		"downgrade canceled": func(_ *lock.Client, l *lock.Lease) error {
-			if _, err := l.Downgrade(canceled()); !errors.Is(err, context.Canceled) {
-				return errors.Join(errors.New("not canceled"), err)
-			}
-			return nil
-		},
 	} {
 		run(t, name, func(t *testing.T) {
 			s := newRemote()
@@ -322,18 +303,21 @@ func TestReleaseWithDoneContextIsBounded(t *testing.T) {
 		l := mustAcquire(t, a.Client, "k")
 		mustAcquire(t, a.Client, "other")
 		a.store.always(loseRequest)
-		for _, free := range []func(context.Context) error{l.Release, a.Close} {
+		for _, c := range []struct {
+			free  func(context.Context) error
+			takes time.Duration
+		}{{l.Release, ttl / 2}, {a.Close, ttl / 6}} {
 			began := fakeNow()
-			if free(canceled()) == nil {
+			if c.free(canceled()) == nil {
 				t.Error("confirmed by an unresponsive store")
 			}
-			wantNear(t, "returned after", fakeNow()-began, 2*ttl/6, 0)
+			wantNear(t, "returned after", fakeNow()-began, c.takes, 0)
 		}
 	})
 }
 
 func TestReleaseRetry(t *testing.T) {
-	for _, calls := range []string{"release release", "release close", "close release", "close close"} {
+	for _, calls := range []string{"release release", "release close", "close release"} {
 		run(t, calls, func(t *testing.T) {
 			s := newRemote()
 			c := newClient(t, s, config("a"))
@@ -363,7 +347,7 @@ func TestReleaseRetryLeavesNextHolderAlone(t *testing.T) {
 		_ = l.Release(t.Context())
 		next := mustAcquire(t, newClient(t, s.Store, config("b")), "k")
 		s.down.Store(false)
-		if err := l.Release(t.Context()); !errors.Is(err, lock.ErrUnconfirmed) {
+		if err := l.Release(t.Context()); lostReason(err) != lock.LostTaken {
 			t.Errorf("retry: %v", err)
 		}
 		if err := next.Renew(t.Context()); err != nil {
@@ -383,7 +367,7 @@ func TestReleaseContinuesInterruptedCall(t *testing.T) {
 }
 
 func TestReleaseOfDeletedRecord(t *testing.T) {
-	for e, want := range map[effect]lock.LostReason{pass: lock.LostFreed, breakRequest: ""} {
+	for _, e := range []effect{pass, breakRequest} {
 		synctest.Test(t, func(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
 			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
@@ -392,45 +376,11 @@ func TestReleaseOfDeletedRecord(t *testing.T) {
 			}
 			a.store.once(e, "cas")
 			err := l.Release(t.Context())
-			if want == "" && err != nil || want != "" && lostReason(err) != want {
+			if lostReason(err) != lock.LostFreed {
 				t.Errorf("effect %d: %v", e, err)
 			}
 		})
 	}
-}
-
-// inFlightStore records whether two writes of one client were ever in flight at once.
-type inFlightStore struct {
-	*testStore
-	writing, most *atomic.Int64
-}
-
-func (s inFlightStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	s.mu.Lock()
-	isCopy := s.pending[ctx]
-	s.mu.Unlock()
-	if !isCopy {
-		s.most.Store(max(s.most.Load(), s.writing.Add(1)))
-		defer s.writing.Add(-1)
-	}
-	return s.testStore.CompareAndSwap(ctx, key, old, value)
-}
-
-func TestReleaseWaitsForPendingRenewal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStore(memory.New())
-		busy := inFlightStore{s, new(atomic.Int64), new(atomic.Int64)}
-		l := mustAcquire(t, newClient(t, busy, config("a")), "k")
-		s.always(slow, "cas")
-		time.Sleep(renewEvery + 100*time.Millisecond)
-		if busy.writing.Load() != 1 {
-			t.Fatal("no renewal is in flight")
-		}
-		mustRelease(t, l)
-		if n := busy.most.Load(); n != 1 {
-			t.Errorf("%d writes were in flight at once", n)
-		}
-	})
 }
 
 func TestReleaseAfterExpiryRetries(t *testing.T) {
@@ -440,39 +390,16 @@ func TestReleaseAfterExpiryRetries(t *testing.T) {
 		time.Sleep(2 * ttl)
 		a.store.once(breakRequest, "cas")
 		mustRelease(t, l)
-		if got := record(t, a.store); got != `{"v":2,"token":1}` {
-			t.Errorf("the record is %s", got)
-		}
+		wantFree(t, a.store.Store, 1)
 	})
-}
-
-// staleReadStore returns old for the next staleReads reads.
-type staleReadStore struct {
-	*testStore
-	old        lock.Record
-	staleReads int
-}
-
-func (s *staleReadStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	rec, err := s.testStore.Get(ctx, key)
-	if isLeaseKey(key) && s.staleReads > 0 && err == nil {
-		s.staleReads--
-		return s.old, nil
-	}
-	return rec, err
-}
-
-func newStaleReadStore() *staleReadStore {
-	s := &staleReadStore{testStore: newStore(memory.New())}
-	s.caps.ConflictReturnsCurrent = false
-	return s
 }
 
 // A conflict after a write without a reply may be caused by that write, even if
 // others have replaced it since.
 func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStaleReadStore()
+		s := newStore(memory.New())
+		s.caps.ConflictReturnsCurrent = false
 		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.WithManualRenewal())
 		writes := 0
 		s.set(func(c call) effect {
@@ -483,88 +410,12 @@ func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
 				return breakRequest
 			}
 			if writes == 2 {
-				tamper(t, s.testStore, heldBy("b-1", 2, 0))
+				tamper(t, s, heldBy("b-1", 2))
 			}
 			return pass
 		})
 		if err := l.Release(t.Context()); err != nil {
 			t.Errorf("error %v: no takeover was possible yet, so the release succeeded", err)
-		}
-	})
-}
-
-func TestNameSuccessor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, mem := newTestClients(t, "b c d reader")
-		own := newStore(mem)
-		held := mustAcquire(t, newClient(t, own, config("a")), "k")
-		var others []*pendingAcquire
-		for _, next := range p[:3] {
-			others = append(others, startAcquire(t.Context(), next.Client, "k"))
-			time.Sleep(ttl)
-		}
-		reading := startAcquire(t.Context(), p[3].Client, "k", shared())
-		time.Sleep(5*ttl + time.Second) // between two heartbeats
-		for _, owner := range []string{"a", "reader", "nobody"} {
-			if err := held.NameSuccessor(t.Context(), owner); !errors.Is(err, lock.ErrNotWaiting) || !held.Valid() {
-				t.Errorf("%s: %v", owner, err)
-			}
-		}
-		if err := held.NameSuccessor(t.Context(), "c"); err != nil || !held.Valid() {
-			t.Error(err)
-		}
-		if others[1].ended() {
-			t.Error("the successor did not wait for the release")
-		}
-		own.takeCalls()
-		mustRelease(t, held)
-		if calls := own.takeCalls(); !slices.Equal(calls, []string{"cas"}) {
-			t.Errorf("the release sent %v", calls)
-		}
-		for _, next := range []*pendingAcquire{others[1], others[0], others[2], reading} {
-			if !next.ended() {
-				t.Fatal("it was not handed on in order")
-			}
-			mustRelease(t, next.lease)
-			time.Sleep(ttl)
-		}
-	})
-}
-
-func TestNameSuccessorSkipsCanceledWaiter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b c")
-		held := mustAcquire(t, p[0].Client, "k")
-		ctx, cancel := context.WithCancel(t.Context())
-		gone := startAcquire(ctx, p[1].Client, "k")
-		next := startAcquire(t.Context(), p[2].Client, "k")
-		synctest.Wait()
-		if err := held.NameSuccessor(t.Context(), "b"); err != nil {
-			t.Error(err)
-		}
-		cancel()
-		gone.wait(t)
-		time.Sleep(time.Second)
-		mustRelease(t, held)
-		next.wait(t)
-	})
-}
-
-func TestNameSuccessorErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newTestClients(t, "a b")
-		if err := mustAcquire(t, p[0].Client, "read", shared()).NameSuccessor(t.Context(), "b"); !errors.Is(err, lock.ErrRefused) {
-			t.Error("a reader:", err)
-		}
-		l := mustAcquire(t, p[0].Client, "k")
-		p[0].store.always(loseRequest)
-		if err := l.NameSuccessor(t.Context(), "b"); !errors.Is(err, errBroken) || errors.Is(err, lock.ErrNotWaiting) {
-			t.Error("a holder that is cut off:", err)
-		}
-		p[0].store.set(nil)
-		mustRelease(t, l)
-		if err := l.NameSuccessor(t.Context(), "b"); !errors.Is(err, lock.ErrReleased) {
-			t.Error("after the release:", err)
 		}
 	})
 }
@@ -595,21 +446,12 @@ func TestDeleteOnReleaseLeavesNoRecord(t *testing.T) {
 			if info, err := p[1].Inspect(t.Context(), "k"); err != nil || info.Revision != "" {
 				t.Errorf("effect %d: %+v, %v", e, info, err)
 			}
-			l = mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
-			waiting := startAcquire(t.Context(), p[1].Client, "k")
-			time.Sleep(ttl)
-			l.SetData([]byte("result"))
-			mustRelease(t, l)
-			waiting.wait(t)
-			if next := waiting.lease; next.Token() <= l.Token() || string(next.Data()) != "result" {
-				t.Errorf("deleted despite a waiter: token %d after %d, data %q", next.Token(), l.Token(), next.Data())
-			}
 		})
 	}
 }
 
-// The record has the token of the lost lease again.
-func TestDeleteOnReleaseAfterTakeoverIsLoss(t *testing.T) {
+// The record has the token of the lost lease again, and the evidence of the takeover went with the deletion.
+func TestDeleteOnReleaseAfterTakeoverIsUnconfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease(), lock.WithManualRenewal())
@@ -618,7 +460,7 @@ func TestDeleteOnReleaseAfterTakeoverIsLoss(t *testing.T) {
 		if next.Token() != l.Token() {
 			t.Fatalf("token %d, want %d", next.Token(), l.Token())
 		}
-		if err := l.Release(t.Context()); !errors.Is(err, lock.ErrLost) {
+		if err := l.Release(t.Context()); !errors.Is(err, lock.ErrUnconfirmed) || next.Renew(t.Context()) != nil {
 			t.Errorf("release: %v", err)
 		}
 	})

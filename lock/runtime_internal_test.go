@@ -3,26 +3,9 @@ package lock
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 )
-
-func TestSystemGoWithinRunsUnlessStopped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, stopAfter := range []time.Duration{0, sleepSlice + 1} {
-			var ran atomic.Bool
-			stop := SystemRuntime{}.GoWithin(time.Second, func() { ran.Store(true) })
-			time.Sleep(stopAfter)
-			stopped := stop()
-			time.Sleep(10 * time.Second)
-			if stopped != (stopAfter == 0) || ran.Load() == stopped {
-				t.Errorf("after %s: stopped %t, ran %t", stopAfter, stopped, ran.Load())
-			}
-		}
-	})
-}
 
 // sleepSlice bounds how late a sleep returns after a suspend, and canceling its
 // context ends a sleep at any time.

@@ -1,6 +1,8 @@
 package lock
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestReadClockFallsBack(t *testing.T) {
 	before, got, after := sinceStart(), readClock(999), sinceStart()

@@ -155,7 +155,7 @@ func TestStoppedRuntimeEndsCallsAndTasks(t *testing.T) {
 	const stopAt = renewEvery + time.Second // the heartbeat has started
 	for name, f := range map[string]func(*testing.T, testClient) error{
 		"wait": func(t *testing.T, a testClient) error {
-			tamper(t, a.store, heldBy("b-1", 1, 0))
+			tamper(t, a.store, heldBy("b-1", 1))
 			return errOf(a.Acquire(t.Context(), "k"))
 		},
 		"retry": func(t *testing.T, a testClient) error {

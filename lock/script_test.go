@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // TestScripts runs the golden scripts in testdata/scripts in the simulator. A lease
@@ -26,7 +24,7 @@ import (
 // takes 1 ms. The output has the result of each command (see lockCommands), every
 // record that the store applies, every failed write and every lost lease.
 //
-//	lock until=20s [clients=2] [watch] [lag=0] [current] [OPTION...]
+//	lock until=20s [clients=2] [watch] [lag=0] [current] [fair] [OPTION...]
 //	fault 2s +5s partition c0
 //	n0 1s acquire job
 //	n1 2s timeout=3s acquire job
@@ -34,9 +32,7 @@ import (
 // Each command runs in its own task. The options are:
 //
 //	trace        also print when each write arrives at the store
-//	copies       deliver the copies of a slow request, which are otherwise lost
 //	hooks, log   print the calls of the hooks, or the clients' logs
-//	breaks=RULE  run that mutation of package subjects/reference
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -56,11 +52,8 @@ type script struct {
 	out     strings.Builder
 	until   time.Duration
 	lockers map[string]*locker // by node and incarnation
-	handles map[string]lock.Handle
-	sent    map[context.Context]bool // the requests so far
 
-	trace, hooks, log, copies bool
-	breaks                    string
+	trace, hooks, log, fair bool
 }
 
 func (s *script) printf(format string, args ...any) {
@@ -74,7 +67,7 @@ func (s *script) parseArgs(t *testing.T, d *datadriven.TestData) sim.Config {
 	c.Latency = sim.LatencyConfig{Min: time.Millisecond, Max: time.Millisecond, Departure: 1}
 	switches := map[string]*bool{
 		"watch": &c.Store.Watch, "current": &c.Store.ConflictReturnsCurrent,
-		"trace": &s.trace, "hooks": &s.hooks, "log": &s.log, "copies": &s.copies,
+		"trace": &s.trace, "hooks": &s.hooks, "log": &s.log, "fair": &s.fair,
 	}
 	for _, a := range d.CmdArgs {
 		switch value := strings.Join(a.Vals, ""); {
@@ -84,8 +77,6 @@ func (s *script) parseArgs(t *testing.T, d *datadriven.TestData) sim.Config {
 			s.until = duration(t, value)
 		case a.Key == "lag":
 			c.Store.WatchLag = duration(t, value)
-		case a.Key == "breaks":
-			s.breaks = value
 		case switches[a.Key] != nil:
 			*switches[a.Key] = true
 		default:
@@ -96,7 +87,7 @@ func (s *script) parseArgs(t *testing.T, d *datadriven.TestData) sim.Config {
 }
 
 func newScript(t *testing.T, d *datadriven.TestData) *script {
-	s := &script{lockers: map[string]*locker{}, handles: map[string]lock.Handle{}, sent: map[context.Context]bool{}}
+	s := &script{lockers: map[string]*locker{}}
 	c := s.parseArgs(t, d)
 	var commands [][]string
 	for line := range strings.Lines(d.Input) {
@@ -185,9 +176,8 @@ func duration(t *testing.T, s string) time.Duration {
 
 // locker is the lock client of one incarnation of a node's process.
 type locker struct {
-	client  *lock.Client
-	leases  map[string]*lock.Lease
-	mutexes map[string]sync.Locker
+	client *lock.Client
+	leases map[string]*lock.Lease
 }
 
 // locker returns the lock client of the process that runs on n now.
@@ -207,11 +197,9 @@ func (s *script) locker(t *testing.T, n *sim.Node) *locker {
 
 // open gives the process that runs on n a new client.
 func (s *script) open(n *sim.Node, cfg lock.Config) error {
-	rt := n.Runtime()
-	if s.breaks != "" {
-		rt = reference.Mutate(rt, s.breaks)
-	}
-	cfg.Runtime, cfg.WallClock = rt, func() time.Time { return time.Unix(1e9, 0).Add(s.w.Now()) }
+	cfg.Runtime = n.Runtime()
+	cfg.WallClock = func() time.Time { return time.Unix(1e9, 0).Add(s.w.Now()) }
+	cfg.Fair = s.fair
 	if s.hooks {
 		cfg.Hooks = s.printedHooks(n)
 	}
@@ -222,9 +210,7 @@ func (s *script) open(n *sim.Node, cfg lock.Config) error {
 	if err != nil {
 		return err
 	}
-	s.lockers[fmt.Sprint(n, " ", n.Incarnation())] = &locker{
-		client: c, leases: map[string]*lock.Lease{}, mutexes: map[string]sync.Locker{},
-	}
+	s.lockers[fmt.Sprint(n, " ", n.Incarnation())] = &locker{client: c, leases: map[string]*lock.Lease{}}
 	return nil
 }
 
@@ -239,46 +225,40 @@ func (s *script) showWrites() {
 	})
 }
 
-// recordText describes the record of a lock or of its queue.
+// recordText describes the record of a lock, a ticket or a reader.
 func recordText(key string, value []byte) string {
-	type entry struct {
-		Owner string
-		Beat  uint64
-		Mode  lock.Mode
-	}
 	var r struct {
-		Token            uint64
-		Holders, Tickets []entry
+		Token, Beat uint64
+		Holder      *struct{ Owner string }
+		Readers     []string
 	}
-	text := kindOf(key)
 	if len(value) == 0 {
-		return text + "removed"
+		return kindOf(key) + "removed"
 	}
 	if err := json.Unmarshal(value, &r); err != nil {
 		return err.Error()
 	}
-	var owners []string
-	for _, e := range append(r.Holders, r.Tickets...) {
-		if e.Mode == lock.Shared {
-			e.Owner += " shared"
-		}
-		owners = append(owners, e.Owner)
+	text := kindOf(key) + "free"
+	if r.Holder != nil {
+		text = kindOf(key) + "held by " + r.Holder.Owner
 	}
-	switch {
-	case len(r.Tickets) > 0:
-		return text + "of " + strings.Join(owners, ", ")
-	case len(r.Holders) == 0:
-		return text + fmt.Sprintf("free, token %d", r.Token)
-	case len(r.Holders) == 1:
-		return text + fmt.Sprintf("held by %s, token %d, beat %d", owners[0], r.Token, r.Holders[0].Beat)
+	if len(r.Readers) > 0 {
+		text = strings.Replace(text, "free", "open", 1) + fmt.Sprintf(", readers %d", len(r.Readers))
 	}
-	return text + fmt.Sprintf("held by %s, token %d", strings.Join(owners, ", "), r.Token)
+	if !lock.IsAuxiliary(key) {
+		text += fmt.Sprintf(", token %d", r.Token)
+	}
+	return text + fmt.Sprintf(", beat %d", r.Beat)
 }
 
-// kindOf returns "queue ", "inbox ", "gate " or "gate queue " for such a key, and "" for that of a lock.
+// kindOf returns "ticket 7 " or "reader's key " for such a key, and "" for that of a lock.
 func kindOf(key string) string {
-	if kind, name, ok := strings.Cut(key, "/"); ok && !isLeaseKey(key) {
-		return kindOf(name) + strings.TrimPrefix(kind, "lockproof-") + " "
+	switch parts := strings.Split(key, "/"); parts[0] {
+	case "lockproof-queue":
+		number, _, _ := strings.Cut(parts[2], "-")
+		return "ticket " + strings.TrimLeft(number, "0") + " "
+	case "lockproof-readers":
+		return "reader's key "
 	}
 	return ""
 }
@@ -290,35 +270,13 @@ type scriptStore struct {
 	n *sim.Node
 }
 
-// loses reports whether a request is a copy that the script loses, once ctx is done.
-func (s scriptStore) loses(ctx context.Context) bool {
-	isCopy := s.s.sent[ctx] && !s.s.copies
-	s.s.sent[ctx] = true
-	return isCopy && s.n.Runtime().Sleep(ctx, time.Hour) != nil
-}
-
-func (s scriptStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	if s.loses(ctx) {
-		return lock.Record{}, lock.CauseOf(ctx)
-	}
-	return s.ClientStore.Get(ctx, key)
-}
-
-func (s scriptStore) Delete(ctx context.Context, key string, old lock.Revision) error {
-	if s.loses(ctx) {
-		return lock.CauseOf(ctx)
-	}
-	return s.ClientStore.Delete(ctx, key, old)
-}
-
 func (s scriptStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if s.loses(ctx) {
-		return "", lock.CauseOf(ctx)
-	}
 	rev, err := s.ClientStore.CompareAndSwap(ctx, key, old, value)
 	switch {
 	case errors.Is(err, lock.ErrConflict):
 		s.s.printf("%s %swrite failed: conflict", s.n, kindOf(key))
+	case err != nil && ctx.Err() != nil:
+		s.s.printf("%s %swrite has no answer", s.n, kindOf(key))
 	case err != nil:
 		s.s.printf("%s %swrite failed: %v", s.n, kindOf(key), err)
 	}
@@ -365,26 +323,23 @@ func (l logLines) Write(line []byte) (int, error) {
 //	n0 1s open ttl=5s renew=1s timeout=1s poll=1s drift=10000 skew=1s owner=O
 //	                                 a new client with these settings and no others
 //	n0 1s acquire job OPTIONS        n0 1s try job OPTIONS
-//	n0 1s all a,b OPTIONS            n0 1s any a,b OPTIONS     whose lease is called a,b
+//	n0 1s any a,b OPTIONS            whose lease is called a,b
 //	n0 1s do job 5s OPTIONS          work under the lock for 5 s
 //	n0 1s renew job                  n0 1s ensure job 5s
 //	n0 1s valid job                  n0 1s release job
 //	n0 1s data job TEXT              n0 1s attributes job KEY=VALUE ...
-//	n0 1s abandon job                n1 2s adopt job
-//	n0 1s lock job                   n0 2s unlock job          by a sync.Locker
 //	n0 1s inspect job                n0 1s info job            all that Inspect returns
 //	n0 2s force job                  n0 1s close
 //	n0 1s put job RECORD             n0 1s record job          bypassing the lock
 func lockCommands() map[string]func(*lockCall) string {
 	return map[string]func(*lockCall) string{
 		"open": (*lockCall).open, "close": (*lockCall).close,
-		"acquire": (*lockCall).acquire, "try": (*lockCall).acquire, "all": (*lockCall).all, "any": (*lockCall).any, "do": (*lockCall).do,
+		"acquire": (*lockCall).acquire, "try": (*lockCall).acquire, "any": (*lockCall).any, "do": (*lockCall).do,
 		"renew":   func(c *lockCall) string { return errorText(c.lease().Renew(c.ctx), "ok") },
 		"release": func(c *lockCall) string { return errorText(c.lease().Release(c.ctx), "ok") },
 		"ensure":  func(c *lockCall) string { return errorText(c.lease().Ensure(c.ctx, duration(c.t, c.args[1])), "ok") },
 		"valid":   (*lockCall).valid, "data": (*lockCall).data, "attributes": (*lockCall).attributes,
-		"abandon": (*lockCall).abandon, "adopt": (*lockCall).adopt, "force": (*lockCall).force,
-		"lock": (*lockCall).mutex, "unlock": (*lockCall).mutex,
+		"force":   (*lockCall).force,
 		"inspect": (*lockCall).inspect, "info": (*lockCall).info, "put": (*lockCall).put,
 		"record": func(c *lockCall) string { return string(c.s.stored(c.args[0])) },
 	}
@@ -495,44 +450,31 @@ func (c *lockCall) acquire() string {
 	if c.command == "try" {
 		acquire = c.client.TryAcquire
 	}
-	lease, err := acquire(c.ctx, c.args[0], c.options(c.args[1:])...)
-	return c.granted(err, lease)
-}
-
-func (c *lockCall) all() string {
-	leases, err := c.client.AcquireAll(c.ctx, strings.Split(c.args[0], ","), c.options(c.args[1:])...)
-	return c.granted(err, leases...)
+	return c.granted(acquire(c.ctx, c.args[0], c.options(c.args[1:])...))
 }
 
 func (c *lockCall) any() string {
 	names := strings.FieldsFunc(c.args[0], func(r rune) bool { return r == ',' })
-	lease, err := c.client.AcquireAny(c.ctx, names, c.options(c.args[1:])...)
-	c.leases[c.args[0]] = lease
-	return c.granted(err, lease)
+	return c.granted(c.client.AcquireAny(c.ctx, names, c.options(c.args[1:])...))
 }
 
-// granted keeps the leases, and reports when one is lost.
-func (c *lockCall) granted(err error, leases ...*lock.Lease) string {
+// granted keeps the lease, and reports when it is lost.
+func (c *lockCall) granted(lease *lock.Lease, err error) string {
 	if err != nil {
 		return err.Error()
 	}
-	var text []string
-	for _, lease := range leases {
-		c.leases[lease.Name()] = lease
-		c.n.Go(func() {
-			const forever = 1000 * time.Hour
-			_ = c.n.Runtime().Sleep(lease.Context(), forever)
-			if err := context.Cause(lease.Context()); errors.Is(err, lock.ErrLost) {
-				c.s.printf("%s %v", c.n, err)
-			}
-		})
-		granted := fmt.Sprintf("granted, token %d", lease.Token())
-		if len(leases) > 1 || c.command == "any" {
-			granted = lease.Name() + " " + granted
+	c.leases[c.args[0]] = lease
+	c.n.Go(func() {
+		const forever = 1000 * time.Hour
+		_ = c.n.Runtime().Sleep(lease.Context(), forever)
+		if err := context.Cause(lease.Context()); errors.Is(err, lock.ErrLost) {
+			c.s.printf("%s %v", c.n, err)
 		}
-		text = append(text, granted)
+	})
+	if c.command == "any" {
+		return fmt.Sprintf("%s granted, token %d", lease.Name(), lease.Token())
 	}
-	return strings.Join(text, "; ")
+	return fmt.Sprintf("granted, token %d", lease.Token())
 }
 
 func (c *lockCall) do() string {
@@ -571,23 +513,6 @@ func (c *lockCall) attributes() string {
 	return fmt.Sprint(l.Attributes())
 }
 
-// abandon keeps the handle for a later adopt, on any node.
-func (c *lockCall) abandon() string {
-	h, err := c.lease().Abandon(c.ctx)
-	if err != nil {
-		return err.Error()
-	}
-	c.s.handles[h.Name] = h
-	return fmt.Sprintf("token %d", h.Token)
-}
-
-// adopt adopts the lease that was last abandoned.
-func (c *lockCall) adopt() string {
-	h := c.s.handles[c.args[0]]
-	lease, err := c.client.Adopt(c.ctx, h)
-	return c.granted(err, lease)
-}
-
 // force inspects the lock and removes its holders.
 func (c *lockCall) force() string {
 	info, err := c.client.Inspect(c.ctx, c.args[0])
@@ -595,29 +520,6 @@ func (c *lockCall) force() string {
 		err = c.client.ForceRelease(c.ctx, info)
 	}
 	return errorText(err, "ok")
-}
-
-// mutex uses the lock as a sync.Locker, which panics if it fails.
-func (c *lockCall) mutex() (text string) {
-	name := c.args[0]
-	if c.mutexes[name] == nil {
-		c.mutexes[name] = c.client.Locker(name)
-	}
-	defer func() {
-		switch p := recover().(type) {
-		case nil:
-		case error, string:
-			text = fmt.Sprint("panic: ", p)
-		default: // the node has crashed
-			panic(p)
-		}
-	}()
-	use := sync.Locker.Lock
-	if c.command == "unlock" {
-		use = sync.Locker.Unlock
-	}
-	use(c.mutexes[name])
-	return "ok"
 }
 
 func (c *lockCall) inspect() string {

@@ -2,13 +2,18 @@ package lock_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
+	slowtest "github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -68,24 +73,6 @@ func TestSharedDeadReadersAreDropped(t *testing.T) {
 		if !stays.Valid() {
 			t.Error("the reader that renews has lost its lease")
 		}
-	})
-}
-
-// Only the first reader stays long enough to see that the writer is dead.
-func TestSharedRenewalDropsDeadWriter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, mem := newTestClients(t, "a dead")
-		mustAcquire(t, p[0].Client, "k", shared())
-		ctx, cancel := context.WithCancel(t.Context())
-		writer := startAcquire(ctx, p[1].Client, "k")
-		time.Sleep(time.Second)
-		p[1].store.always(loseRequest)
-		time.Sleep(takeoverAfter + 2*renewEvery)
-		if _, err := newTestClient(t, mem, "b").TryAcquire(t.Context(), "k", shared()); err != nil {
-			t.Error(err)
-		}
-		cancel()
-		writer.wait(t)
 	})
 }
 
@@ -179,22 +166,284 @@ func TestSharedDeadWriterBlocksTryAcquireForOneTTL(t *testing.T) {
 	}
 }
 
-// A lost write of one lease hangs for a RequestTimeout, which may outlast another.
-func TestSharedRenewalPassesHangingWriteOfSameClient(t *testing.T) {
+func TestUpgradeIsRefusedOnlyForHeldLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStore(memory.New())
-		c := newClient(t, s, lock.Config{TTL: time.Hour})
-		long := mustAcquire(t, c, "k", shared())
-		short := mustAcquire(t, c, "k", shared(), lock.WithTTL(ttl))
-		s.once(loseRequest, "cas")
-		done := make(chan error)
-		go func() { done <- long.Renew(t.Context()) }()
-		time.Sleep(3 * ttl)
-		if !short.Valid() {
-			t.Error(context.Cause(short.Context()))
+		a := newTestClient(t, memory.New(), "a")
+		reader := mustAcquire(t, a.Client, "k", lock.WithMode(lock.Shared))
+		ctx := context.WithoutCancel(reader.Context())
+		if _, err := a.TryAcquire(ctx, "k"); !errors.Is(err, lock.ErrUpgrade) || !lock.Definite(err) {
+			t.Errorf("the same lock: %v", err)
 		}
-		if err := <-done; err != nil {
-			t.Error("the renewal whose write was lost:", err)
+		if _, err := a.Acquire(ctx, "other"); err != nil {
+			t.Errorf("another lock: %v", err)
+		}
+		mustRelease(t, reader)
+		if _, err := a.Acquire(ctx, "k"); err != nil {
+			t.Errorf("after the release: %v", err)
 		}
 	})
+}
+
+func TestLoadReadersOfOneClientKeepLeases(t *testing.T) {
+	t.Parallel()
+	wantReadersKeepLeases(t, 100, 1, 60*time.Millisecond, "watch and current")
+}
+
+func TestLoadReadersOfOneClientDoNotConflict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := lock.Config{Hooks: lock.Hooks{Conflict: func(string) { t.Error("a write lost to another of the same client") }}}
+		clients, _ := newLinkedClients(t, 1, allCaps["neither"], 30*time.Millisecond, cfg)
+		readers := make([]*lock.Lease, 5)
+		for i := range readers {
+			readers[i] = mustAcquire(t, clients[0], "k", shared())
+		}
+		var all sync.WaitGroup
+		for _, l := range readers {
+			all.Go(func() { _ = l.Renew(t.Context()) })
+		}
+		all.Wait()
+	})
+}
+
+func TestLoadManyReadersKeepLeases(t *testing.T) {
+	slowtest.Test(t)
+	wantReadersKeepLeases(t, 100, 1, 30*time.Millisecond, "neither")
+	wantReadersKeepLeases(t, 300, 1, 10*time.Millisecond, "neither")
+	for _, kind := range []string{"current", "neither"} {
+		wantReadersKeepLeases(t, 300, 300, 10*time.Millisecond, kind)
+	}
+}
+
+// wantReadersKeepLeases lets the readers hold one lock for several leases.
+func wantReadersKeepLeases(t *testing.T, readers, clients int, roundTrip time.Duration, kind string) {
+	run(t, fmt.Sprintf("%d at %s, %s", readers, roundTrip, kind), func(t *testing.T) {
+		all, _ := newLinkedClients(t, clients, allCaps[kind], roundTrip, lock.Config{})
+		var done sync.WaitGroup
+		var failed atomic.Int64
+		for i := range readers {
+			done.Go(func() {
+				if err := all[i%clients].Do(t.Context(), "k", hold(25*time.Second), shared()); err != nil && failed.Add(1) == 1 {
+					t.Error(err)
+				}
+			})
+		}
+		if done.Wait(); failed.Load() > 0 {
+			t.Errorf("%d readers failed", failed.Load())
+		}
+	})
+}
+
+func TestDeadReaderDoesNotBlockReaders(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newStore(memory.New())
+		putReaders(t, s.Store, "a")
+		if err := newClient(t, s, config("b")).TryDo(t.Context(), "k", hold(0), shared()); err != nil {
+			t.Error(err)
+		}
+		wantNear(t, "granted after", fakeNow(), 0, 0)
+	})
+}
+
+// missingKeys is a store whose reads are so stale that they find no reader's key.
+type missingKeys struct{ lock.Store }
+
+func (s missingKeys) Get(ctx context.Context, key string) (lock.Record, error) {
+	if lock.IsAuxiliary(key) {
+		return lock.Record{}, lock.ErrNotFound
+	}
+	return s.Store.Get(ctx, key)
+}
+
+func TestSharedStaleReadDoesNotEvictReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRemote()
+		reader := mustAcquire(t, newClient(t, s.Store, config("a")), "k", shared())
+		writer := newClient(t, missingKeys{s}, config("w"))
+		for _, limit := range []time.Duration{0, 3 * ttl} {
+			if _, err := writer.Acquire(t.Context(), "k", lock.WithWaitLimit(limit)); !errors.Is(err, lock.ErrHeld) {
+				t.Errorf("with a limit of %s: %v", limit, err)
+			}
+		}
+		wantKept(t, reader)
+	})
+}
+
+// A writer would evict a listed reader whose key does not exist yet.
+func TestSharedKeyIsCreatedBeforeItsIDAppears(t *testing.T) {
+	eachCrowd(t, "", 1, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
+		others[0].store.set(func(c call) effect {
+			if strings.HasPrefix(c.key, readerKey("")) {
+				return loseRequest
+			}
+			return pass
+		})
+		reader := startAcquire(t.Context(), others[0].Client, "k", shared())
+		time.Sleep(time.Second)
+		wantKeys(t, holder.store.Store, "k")
+		mustRelease(t, l)
+		if time.Sleep(time.Second); reader.ended() {
+			t.Error("granted")
+		}
+		wantFree(t, holder.store.Store, 1)
+	})
+}
+
+// A writer that has evicted the old id would not look at its key again.
+func TestSharedWaiterThatLostItsKeyTakesNewID(t *testing.T) {
+	eachCrowd(t, "", 1, func(t *testing.T, holder testClient, l *lock.Lease, others []testClient) {
+		reader := startAcquire(t.Context(), others[0].Client, "k", shared())
+		synctest.Wait()
+		old := inspect(t, holder.Client).Queue[0].ID
+		if err := holder.store.Remove(t.Context(), readerKey(old)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(ttl)
+		mustRelease(t, l)
+		reader.wait(t)
+		if got := inspect(t, holder.Client).Holders; len(got) != 1 || got[0].ID == old || stored(holder.store.Store, readerKey(old)) != "" {
+			t.Errorf("the reader had the id %s, and the holders are %+v", old, got)
+		}
+	})
+}
+
+// It is in the lock's record, but holds nothing.
+func TestSharedWaitingWriterIsNotReportedAsHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "reader writer other")
+		reader := mustAcquire(t, p[0].Client, "k", shared())
+		startAcquire(t.Context(), p[1].Client, "k")
+		time.Sleep(time.Second)
+		info := inspect(t, p[2].Client)
+		if len(info.Holders) != 1 || info.Holders[0].Owner != "reader" || info.Token != reader.Token() || waiters(t, p[2].Client) != "writer" {
+			t.Errorf("with the reader: %+v", info)
+		}
+		_, err := p[2].TryAcquire(t.Context(), "k")
+		if held, ok := errors.AsType[*lock.HeldError](err); !ok || held.Owner != "reader" || held.Token != reader.Token() {
+			t.Errorf("with the reader: %v", err)
+		}
+		p[1].store.always(loseRequest)
+		mustRelease(t, reader)
+		_, err = p[2].TryAcquire(t.Context(), "k")
+		if held, ok := errors.AsType[*lock.HeldError](err); !ok || held.Owner != "writer" || !held.Reserved || inspect(t, p[2].Client).Held() {
+			t.Errorf("without the reader: %v", err)
+		}
+	})
+}
+
+func TestSharedTryOfWriterDoesNotKeepReadersOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "reader writer")
+		mustAcquire(t, p[0].Client, "k", shared())
+		before := stored(mem, "k")
+		if _, err := p[1].TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) || stored(mem, "k") != before {
+			t.Errorf("the record is %s: %v", stored(mem, "k"), err)
+		}
+	})
+}
+
+func TestSharedReadersAreEvictedInParallel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 100 * ms
+		s := newLink(memory.New(), allCaps["watch"], roundTrip)
+		putReaders(t, s.Store, permits(30)...)
+		wantNear(t, "the writer waited", once(t, newClient(t, s, config("w"))), takeoverAfter, 8*roundTrip)
+		wantKeys(t, s.Store, "k")
+	})
+}
+
+// A writer renews the record while it waits for a reader, and a reader its key while it waits for a writer.
+// A renewal that was canceled at the grant would conflict with the next write, and a slow store leaves no
+// time for that.
+func TestSharedGrantWaitsForRenewalInFlight(t *testing.T) {
+	for i, mode := range modes {
+		for at := 2 * ttl; at < 2*ttl+renewEvery; at += renewEvery / 5 {
+			run(t, fmt.Sprint(mode, " ", at), func(t *testing.T) {
+				s := newLink(memory.New(), allCaps["watch"], ttl*3/10)
+				s.steady = true
+				first := mustAcquire(t, newClient(t, s.Store, config("first")), "k", lock.WithMode(modes[1-i]))
+				time.AfterFunc(at, func() { mustRelease(t, first) })
+				l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl}), "k", lock.WithMode(mode), lock.WithWaitLimit(5*ttl))
+				if l.Token() != first.Token()+1 {
+					t.Errorf("token %d: it has started again", l.Token())
+				}
+				time.Sleep(2 * ttl)
+				wantKept(t, l)
+			})
+		}
+	}
+}
+
+// The list has the readers that came since the last multiple of 16 of the token, and the live ones.
+func TestSharedListOfReadersIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "stays passes")
+		stays := mustAcquire(t, p[0].Client, "k", shared())
+		for range 50 {
+			once(t, p[1].Client, shared())
+			var r struct{ Readers []string }
+			if err := json.Unmarshal([]byte(stored(mem, "k")), &r); err != nil || len(r.Readers) > 17 {
+				t.Fatalf("%d readers are listed: %v", len(r.Readers), err)
+			}
+		}
+		if err := stays.Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Readers wait for a writer, and all are in a few round trips after it has left.
+func TestSharedReadersEnterTogether(t *testing.T) {
+	const roundTrip = 20 * ms
+	for kind, notice := range map[string]time.Duration{"watch and current": 0, "current": pollEvery} {
+		eachOrder(t, kind, func(t *testing.T, cfg lock.Config) {
+			clients, s := newLinkedClients(t, 30, allCaps[kind], roundTrip, cfg)
+			l := mustAcquire(t, newClient(t, s.Store, config("writer")), "k")
+			var readers []*pendingAcquire
+			for _, c := range clients {
+				readers = append(readers, startAcquire(t.Context(), c, "k", shared()))
+			}
+			time.Sleep(2 * time.Second)
+			mustRelease(t, l)
+			// Without Fair each reader must win a race for the record.
+			limit := notice + pollEvery + 60*roundTrip
+			if cfg.Fair {
+				limit = notice + 6*roundTrip
+			}
+			for _, r := range readers {
+				wantNear(t, "a reader was granted at", r.wait(t), 2*time.Second, limit)
+			}
+		})
+	}
+}
+
+// Readers die in the queue. That must not delay other readers, then or later.
+func TestSharedDeadReadersInQueueDelayNoReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		for i, id := range permits(10) {
+			put(t, mem, readerKey(id), heldBy(id, 1))
+			putTicket(t, mem, i+1, id, lock.Shared)
+		}
+		for range 3 {
+			wantNear(t, "a new process waited", once(t, newFairClient(t, mem, "new").Client, shared()), 0, 0)
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
+// No writer knows of the reader after that, so it must not go on renewing its own key.
+func TestSharedLeaseEndsIfRecordIsReset(t *testing.T) {
+	for record, want := range map[string]lock.LostReason{"": lock.LostReset, freeRecord: lock.LostReset, heldBy("b", 8): lock.LostTaken} {
+		eachStore(t, func(t *testing.T, a, _ testClient) {
+			tamper(t, a.store, freeRecord)
+			l := mustAcquire(t, a.Client, "k", shared())
+			if tamper(t, a.store, record); record == "" {
+				_ = a.store.Remove(t.Context(), "k")
+			}
+			time.Sleep(renewEvery)
+			if synctest.Wait(); lostReason(context.Cause(l.Context())) != want {
+				t.Errorf("%q: %v, want %s", record, context.Cause(l.Context()), want)
+			}
+		})
+	}
 }

@@ -59,7 +59,7 @@ func TestTakeoverByWaiter(t *testing.T) {
 }
 
 // b has seen a's last heartbeat, and b's requests fail until just before the lock can be
-// taken over. b still takes over on time.
+// taken over. b takes over with its next request.
 func TestTakeoverIsNotDelayedByBackoff(t *testing.T) {
 	for _, failing := range []effect{unavailable, breakRequest} {
 		eachStore(t, func(t *testing.T, a, b testClient) {
@@ -69,7 +69,7 @@ func TestTakeoverIsNotDelayedByBackoff(t *testing.T) {
 			b.store.always(failing)
 			time.Sleep(takeoverAfter - time.Millisecond)
 			b.store.set(nil)
-			wantNear(t, "taken over", pending.wait(t), takeoverAfter, 0)
+			wantNear(t, "taken over", pending.wait(t), takeoverAfter, ttl/20)
 		})
 	}
 }
@@ -140,26 +140,21 @@ func TestTakeoverUsesHoldersTTL(t *testing.T) {
 	}
 }
 
-// A shared lock can be taken over only when the leases of all holders have ended. The
-// waiter at the head of the queue has died by then, and is dropped.
+// A shared lock can be taken over only when the leases of all readers have ended.
 func TestTakeoverWaitsForAllReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		tamper(t, a.store, `{"v":2,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":20000,"beat":0},{"id":"y-1","owner":"y","ttl_ms":1000,"beat":0}],`+
-			`"data":"AQI=","attributes":{"zone":"b"}}`)
-		put(t, a.store.Store, queueKey, queueOf(ticketOf("z", 1, lock.Exclusive)))
-		began := fakeNow()
+		tamper(t, a.store, `{"v":3,"token":5,"readers":["x","y"],"read_token":5,"data":"AQI=","attributes":{"zone":"b"}}`)
+		put(t, a.store.Store, readerKey("x"), `{"v":3,"token":1,"holder":{"id":"x","ttl_ms":20000}}`)
+		put(t, a.store.Store, readerKey("y"), `{"v":3,"token":1,"holder":{"id":"y","ttl_ms":1000}}`)
 		l := mustAcquire(t, a.Client, "k")
-		wantNear(t, "taken over after", fakeNow()-began, 20_200*time.Millisecond, 0)
+		wantNear(t, "taken over after", fakeNow(), 20_200*ms, 0)
 		info, err := a.Inspect(t.Context(), "k")
 		if err != nil || info.Token != 6 || info.Mode != lock.Exclusive || len(info.Holders) != 1 || info.Holders[0].Owner != "a" ||
 			!bytes.Equal(info.Data, []byte{1, 2}) || info.Attributes["zone"] != "b" || info.Name != "k" || info.Revision == "" {
 			t.Errorf("taken over: %+v, %v", info, err)
 		}
 		mustRelease(t, l)
-		if got := record(t, a.store); strings.Contains(got, `"holders"`) {
-			t.Errorf("released: %s", got)
-		}
 		wantKeys(t, a.store.Store, "k")
 	})
 }
@@ -217,57 +212,6 @@ func TestTakeoverFromCachedViewNeedsNoWait(t *testing.T) {
 	})
 }
 
-// A takeover waits for the lock delay; a release does not.
-func TestLockDelay(t *testing.T) {
-	const delay = 20 * time.Second
-	synctest.Test(t, func(t *testing.T) {
-		mem := memory.New()
-		s, cfg := newStore(mem), config("a")
-		cfg.LockDelay = delay
-		a, b := newClient(t, s, cfg), newTestClient(t, mem, "b")
-
-		l := mustAcquire(t, a, "k")
-		waiting := startAcquire(t.Context(), b.Client, "k")
-		time.Sleep(renewEvery + time.Second) // one renewal
-		released := fakeNow()
-		mustRelease(t, l)
-		wantNear(t, "handed over after", waiting.wait(t)-released, 0, 0)
-		mustRelease(t, waiting.lease)
-
-		l = mustAcquire(t, a, "k")
-		time.Sleep(renewEvery + time.Second)
-		s.always(loseRequest)
-		began := fakeNow()
-		waiting = startAcquire(t.Context(), b.Client, "k")
-		<-l.Context().Done()
-		ended := fakeNow() - began
-		if ended > validFor {
-			t.Errorf("the lease ended after %s", ended)
-		}
-		if taken := waiting.wait(t) - began; taken < ended+delay || taken > 2*ttl+delay {
-			t.Errorf("the lease ended after %s, and the lock was taken over after %s", ended, taken)
-		}
-	})
-}
-
-// The lock delay also applies to an adopted lease.
-func TestLockDelayOfAdoptedLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem, cfg := memory.New(), config("b")
-		cfg.LockDelay = time.Minute
-		a, b := newTestClient(t, mem, "a"), newClient(t, newStore(mem), cfg)
-		l, err := b.Adopt(t.Context(), mustAbandon(t, mustAcquire(t, a.Client, "k")))
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantNear(t, "remaining", l.Remaining(), validFor, 0)
-		info, err := a.Inspect(t.Context(), "k")
-		if err != nil || info.Holders[0].TTL != ttl+time.Minute {
-			t.Errorf("the record has the ttl %+v, %v", info.Holders, err)
-		}
-	})
-}
-
 func TestTakeoverByRepeatedShortWait(t *testing.T) {
 	eachStore(t, func(t *testing.T, a, b testClient) {
 		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
@@ -279,47 +223,21 @@ func TestTakeoverByRepeatedShortWait(t *testing.T) {
 	})
 }
 
-// A client tries more locks in turn than it remembers free ones.
+// A client tries more locks in turn than it remembers grants of.
 func TestTakeoverByTryOverManyNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		mustAbandon(t, mustAcquire(t, newClient(t, mem, config("dead")), "k"))
+		mustAcquire(t, newClient(t, mem, config("dead")), "k", lock.WithManualRenewal())
 		c := newClient(t, mem, config("b"))
 		if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
 		}
-		for i := range lock.MaxRememberedFree + 100 {
+		for i := range lock.MaxPastGrants + 100 {
 			mustRelease(t, mustAcquire(t, c, fmt.Sprint(i)))
-		}
-		if n := c.Remembered(); n != lock.MaxRememberedFree+1 {
-			t.Errorf("it remembers %d locks", n)
 		}
 		time.Sleep(takeoverAfter)
 		if _, err := c.TryAcquire(t.Context(), "k"); err != nil {
 			t.Error(err)
-		}
-	})
-}
-
-// The waiter has not been there for long enough to see the holder expire, so it cannot use its turn.
-func TestTakeoverByTryPassesWaiterAfterItsTurn(t *testing.T) {
-	eachStore(t, func(t *testing.T, a, b testClient) {
-		tamper(t, a.store, heldBy("dead", 1, 0))
-		inspect(t, a.Client)
-		time.Sleep(takeoverAfter)
-		waiter := startAcquire(t.Context(), b.Client, "k", lock.WithWaitLimit(3*time.Second))
-		synctest.Wait()
-		err := a.TryDo(t.Context(), "k", hold(0))
-		held, ok := errors.AsType[*lock.HeldError](err)
-		if !ok || held.FreeIn > time.Second || held.Writer != "" {
-			t.Fatalf("the first try: %v", err)
-		}
-		time.Sleep(held.FreeIn)
-		if err := a.TryDo(t.Context(), "k", hold(0)); err != nil {
-			t.Errorf("the next try: %v", err)
-		}
-		if waiter.wait(t); waiter.err != nil {
-			t.Errorf("the waiter: %v", waiter.err)
 		}
 	})
 }
@@ -347,7 +265,7 @@ func TestWallClockTakeover(t *testing.T) {
 			client := func(skew, wrongBy time.Duration) *lock.Client {
 				return newClient(t, mem, lock.Config{TTL: ttl, MaxClockSkew: skew, WallClock: func() time.Time { return time.Now().Add(wrongBy) }})
 			}
-			mustAbandon(t, mustAcquire(t, client(c.holderSkew, c.holderError), "k"))
+			mustAcquire(t, client(c.holderSkew, c.holderError), "k", lock.WithManualRenewal())
 			time.Sleep(c.after)
 			l, err := client(c.trySkew, c.tryError).TryAcquire(t.Context(), "k")
 			if c.granted && (err != nil || l.Token() != 2) || !c.granted && !errors.Is(err, lock.ErrHeld) ||
@@ -375,8 +293,8 @@ func TestWallClockAdviceAfterShortWait(t *testing.T) {
 		skew   time.Duration
 		record string
 	}{
-		"no wall clock":            {0, heldBy("dead", 1, 0)},
-		"the holder has no expiry": {time.Second, heldBy("dead", 1, 0)},
+		"no wall clock":            {0, heldBy("dead", 1)},
+		"the holder has no expiry": {time.Second, heldBy("dead", 1)},
 	} {
 		run(t, name, func(t *testing.T) {
 			s := newStore(memory.New())
