@@ -13,17 +13,16 @@ import (
 
 func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
 	target := reference(t)
-	target.TTL = 20 * time.Second // so that few releases meet a waiter's heartbeat
+	target.TTL = 20 * time.Second // so that few releases meet a heartbeat
 	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{
 		Target: target, Cases: []bench.Case{bench.Uncontended, bench.Reacquire, bench.FirstUse, bench.HandOff}, Clients: []int{2},
 		Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}}, Samples: 100,
 	}))
 	// A hand-off is half of the release's round trip, half of the watch's, and the waiter's write.
-	for i, roundTrips := range []time.Duration{2, 1, 1, 2} {
-		requests := roundTrips + 1 // the queue is read beside another request
+	for i, roundTrips := range []time.Duration{2, 1, 2, 2} {
 		fast, slow := r.Cells[2*i], r.Cells[2*i+1]
-		if got := slow.Value(result.RequestsName); i < 3 && got != float64(requests) {
-			t.Errorf("%s: %v requests, want %d", slow.Name, got, requests)
+		if got := slow.Value(result.RequestsName); i < 3 && got != float64(roundTrips) {
+			t.Errorf("%s: %v requests, want %d", slow.Name, got, roundTrips)
 		}
 		wantBetween(t, slow.Name, quantile(t, slow, 0.5)-quantile(t, fast, 0.5), roundTrips*99*ms, roundTrips*101*ms)
 	}

@@ -43,7 +43,8 @@ func TestFailoverOfUnrenewedLock(t *testing.T) {
 func TestFailoverOfRoundedLease(t *testing.T) {
 	target := simulated(variant(t, "rounded", func(s *subjects.Settings) { s.TTL = ttl }, withoutRenewal))
 	target.TTL = 1200 * ms
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: crash}))
+	duration := bench.DefaultFailoverTTLs * ttl // each trial takes as long as the real lease
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: crash, Duration: duration}))
 	wantBetween(t, "p99", quantile(t, r.Cells[0], 0.99), lease-30*ms, lease+30*ms)
 }
 

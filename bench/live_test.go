@@ -24,7 +24,7 @@ func TestLiveFaultsReachRequests(t *testing.T) {
 	t.Run("latency", func(t *testing.T) {
 		t.Parallel()
 		c := onNATS(t, fault.Plan{{Effect: fault.Latency, Amount: int64(50 * ms)}})
-		roundTrips := c.Value(result.RequestsName) - 1 // the queue is read beside another request
+		roundTrips := c.Value(result.RequestsName)
 		if fastest := time.Duration(c.Distributions[0].Min); roundTrips < 2 || fastest < time.Duration(roundTrips)*100*ms {
 			t.Errorf("%v round trips took %s", roundTrips, fastest)
 		}
