@@ -288,11 +288,11 @@ class Interoperation(unittest.TestCase):
         self.finish(self.go())
         self.assertEqual(self.record(), {"v": 3, **record, "token": 9})
 
-    def test_other_version_is_refused(self):
-        for version in 2, 4:
-            self.store(self.name, v=version, token=7)
+    def test_bad_record_is_refused(self):
+        for record in {"v": 2}, {"v": 4}, {"token": 2**63}, {"token": 1, "holder": {"id": "a", "ttl_ms": 0}}:
+            self.store(self.name, **record)
             self.assertRaises(redislock.BadRecord, redislock.Lock(CLIENT, self.name).acquire)
-            self.assertEqual(self.record(), {"v": version, "token": 7})
+            self.assertEqual(self.record(), {"v": 3, **record})
 
 
 if __name__ == "__main__":

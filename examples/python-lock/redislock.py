@@ -24,6 +24,7 @@ import urllib.parse
 import redis
 
 VERSION = 3
+MAX_TOKEN = 2**63 - 1
 MAX_TTL_MS = 366 * 24 * 3600 * 1000
 MAX_TICKET_TTL = 30  # a dead waiter delays the others for this long
 MAX_POLL = 3  # limits the delay after a missed notice
@@ -228,7 +229,7 @@ class Lease:
 
     def _take(self, view, stop, **changes):
         """Replaces an open view, and reports whether that has started the lease."""
-        if view.record["token"] + 1 >= 2**64:
+        if view.record["token"] == MAX_TOKEN:
             raise BadRecord("the tokens are used up")
         self._base = view
         view = self._write(view, {**vacated(view), **changes, "token": view.record["token"] + 1}, stop)  # rule 4
@@ -429,7 +430,7 @@ def parse(value):
         if (
             integer(record["v"], VERSION, VERSION)
             and integer(record["beat"])
-            and integer(record["token"], 0 if holder is None else 1)
+            and integer(record["token"], 0 if holder is None else 1, MAX_TOKEN)
             and (holder is None or is_id(holder["id"]) and integer(holder["ttl_ms"], 1, MAX_TTL_MS))
             and isinstance(readers, list)
             and all(is_id(reader) for reader in readers)
