@@ -33,7 +33,7 @@ func TestSweep(t *testing.T) {
 		base    scenario.Scenario
 	}{
 		{reference.Combined(), scenario.Scenario{}},
-		{reference.Subject(), scenario.Scenario{}}, // it makes every promise
+		{reference.Fair(), scenario.Scenario{}}, // it makes every promise
 		{reference.Combined(), scenario.Scenario{Locks: 3}},
 		{reference.Subject(), scenario.Scenario{Clients: 9, Locks: 2}},
 		{reference.WallClock(), scenario.Scenario{}},

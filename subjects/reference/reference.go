@@ -46,9 +46,6 @@ func referencePromises(s subjects.Settings) history.Promises {
 	p.Exact = true
 	// A release or renewal retries for as long as the lease may last. Close first waits for the calls.
 	p.CallLimit = s.TTL + margin + 4*s.RequestTimeout + 2*s.PollEvery
-	// A try may create a reader's key, read the lock, read and evict the readers, write, and read the holders.
-	// It repeats some of that for each client that writes first.
-	p.TryRoundTrips = 12
 	// Of two concurrent renewals of one lease, the later request counts.
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
 	p.MaxRoundTrip = s.TTL / 10
@@ -76,6 +73,9 @@ func withOrder(p history.Promises, s subjects.Settings) history.Promises {
 	// At worst a reader creates its key (1), scans and deletes expired tickets (3), scans again (1), drops
 	// readers (2), loses its write and reads why (2), reads the holders (1), and stores its ticket (1).
 	p.WaitRoundTrips = 11
+	// A try that loses a race takes a ticket too, and so loses at most once to each other client. Without
+	// the queue, a distant try can lose until it gives up with ErrContended.
+	p.TryRoundTrips = 12
 	p.StrictOrder = true
 	p.FairAfter = s.PollEvery
 	p.WaitGrants = 64 // only those that came earlier, and no workload has that many

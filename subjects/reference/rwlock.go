@@ -59,6 +59,7 @@ type rwRecord struct {
 type rwHolder struct {
 	Call   uint64 // the same for all the writes of one acquire or downgrade
 	Shared bool
+	TTL    time.Duration
 }
 
 type rwLock struct {
@@ -67,8 +68,8 @@ type rwLock struct {
 	seen sync.Map // from the id of a holder to when this client first saw it
 }
 
-func (k *rwLock) drift() time.Duration {
-	return k.Settings.TTL / 1_000_000 * time.Duration(k.Settings.MaxClockDriftPPM)
+func (k *rwLock) drift(ttl time.Duration) time.Duration {
+	return ttl / 1_000_000 * time.Duration(k.Settings.MaxClockDriftPPM)
 }
 
 // update writes the changes of edit to the record, from which it has removed the expired holders. It
@@ -86,9 +87,9 @@ func (k *rwLock) update(ctx context.Context, name string, edit func(*rwRecord) e
 			return errors.New(err.Error()) // an earlier write may have been applied
 		}
 		now := k.Runtime.Now()
-		maps.DeleteFunc(r.Holders, func(id string, _ rwHolder) bool {
+		maps.DeleteFunc(r.Holders, func(id string, h rwHolder) bool {
 			since, _ := k.seen.LoadOrStore(id, now)
-			return now >= since.(time.Duration)+k.Settings.TTL+k.drift()
+			return now >= since.(time.Duration)+h.TTL+k.drift(h.TTL)
 		})
 		if err := edit(&r); err != nil {
 			return err
@@ -106,7 +107,7 @@ func (k *rwLock) update(ctx context.Context, name string, edit func(*rwRecord) e
 // grant adds a holder to the record, unless admit returns an error or others exclude it.
 func (k *rwLock) grant(ctx context.Context, name string, shared bool, admit func(*rwRecord) error) (subjects.Lease, error) {
 	l := &rwLease{k: k, name: name}
-	own := rwHolder{Call: k.Runtime.Uint64(), Shared: shared}
+	own := rwHolder{Call: k.Runtime.Uint64(), Shared: shared, TTL: k.Settings.TTL}
 	err := k.update(ctx, name, func(r *rwRecord) error {
 		maps.DeleteFunc(r.Holders, func(_ string, h rwHolder) bool { return h == own }) // a duplicate has caused the conflict
 		if err := admit(r); err != nil {
@@ -120,7 +121,7 @@ func (k *rwLock) grant(ctx context.Context, name string, shared bool, admit func
 		r.Token++
 		l.token = r.Token
 		l.id = fmt.Sprintf("%016x", k.Runtime.Uint64())
-		l.until = k.Runtime.Now() + k.Settings.TTL - k.drift()
+		l.until = k.Runtime.Now() + own.TTL - k.drift(own.TTL)
 		r.Holders[l.id] = own
 		return nil
 	})
