@@ -27,7 +27,7 @@ FILES = $(notdir $(wildcard $(PKG)/*.go))
 judges = -skip=^(TestScripts|TestPinnedTraceHashes|TestVerdictsGolden|TestHashIsStable)$$
 else
 mutated = lock
-FILES = rules.go state.go claim.go local.go lease.go renew.go release.go
+FILES = core.go core_table.go shared.go
 judges = -tags=mutants -run=^TestSweep$$
 endif
 spared = $(filter-out $(FILES) %_test.go,$(notdir $(wildcard $(mutated)/*.go)))
