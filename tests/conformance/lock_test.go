@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"maps"
+	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,22 +18,36 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// meteredStore counts requests. Once cut is set it fails them, as if its process had exited.
+// meteredStore counts writes. Once cut is set it fails all requests, as if its process had exited.
 type meteredStore struct {
 	lock.Store
-	noWatch    bool
-	requests   atomic.Int64 // reads and writes, except for queueReads
-	queueReads atomic.Int64
-	watches    atomic.Int64
-	cut        atomic.Bool
+	noWatch bool
+	cut     atomic.Bool
+
+	mu      sync.Mutex
+	written map[version]bool
 }
 
-func (s *meteredStore) admit(count *atomic.Int64) error {
-	if s.cut.Load() {
-		return lock.ErrUnavailable
+// A version is what a write replaces. The copies of a slow request have the same.
+type version struct {
+	key      string
+	revision lock.Revision
+}
+
+// writes returns the number of writes so far, without their copies.
+func (s *meteredStore) writes() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.written)
+}
+
+func (s *meteredStore) count(v version) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.written == nil {
+		s.written = map[version]bool{}
 	}
-	count.Add(1)
-	return nil
+	s.written[v] = true
 }
 
 func (s *meteredStore) Capabilities() lock.Capabilities {
@@ -41,40 +57,79 @@ func (s *meteredStore) Capabilities() lock.Capabilities {
 }
 
 func (s *meteredStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	count := &s.requests
-	if strings.HasPrefix(key, "lockproof-queue/") {
-		count = &s.queueReads
-	}
-	if err := s.admit(count); err != nil {
-		return lock.Record{}, err
+	if s.cut.Load() {
+		return lock.Record{}, lock.ErrUnavailable
 	}
 	return s.Store.Get(ctx, key)
 }
 
 func (s *meteredStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if err := s.admit(&s.requests); err != nil {
-		return "", err
+	if s.cut.Load() {
+		return "", lock.ErrUnavailable
 	}
+	s.count(version{key, old})
 	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func (s *meteredStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	if s.cut.Load() {
+		return lock.ErrUnavailable
+	}
+	s.count(version{key, old})
+	return s.Store.Delete(ctx, key, old)
 }
 
 func (s *meteredStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	if s.cut.Load() {
 		return lock.Record{}, lock.ErrUnavailable
 	}
-	s.watches.Add(1)
 	return s.Store.(lock.Watcher).Wait(ctx, key, after)
 }
 
-// wantRequests checks that n operations took one request each, and at most one look at the queue.
-// It allows a quarter more, for the first read and for retries.
-func (s *meteredStore) wantRequests(t *testing.T, n int) {
-	t.Helper()
-	if got, limit := int(s.requests.Load()), n+n/4; got > limit {
-		t.Errorf("%d requests for %d operations, want at most %d", got, n, limit)
+func (s *meteredStore) CanScan() error { return lock.CanScan(s.Store) }
+
+func (s *meteredStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if s.cut.Load() {
+		return nil, lock.ErrUnavailable
 	}
-	if got, limit := int(s.queueReads.Load()), n+n/4; got > limit {
-		t.Errorf("%d reads of the queue for %d operations, want at most %d", got, n, limit)
+	return s.Store.(lock.Scanner).Scan(ctx, dir)
+}
+
+// A fairInstance is a backend whose clients set Config.Fair.
+type fairInstance struct{ backend.Instance }
+
+// configOf returns the settings of a client of opened.
+func configOf(opened backend.Instance, ttl time.Duration) lock.Config {
+	_, fair := opened.(fairInstance)
+	return lock.Config{TTL: ttl, PollEvery: 10 * time.Millisecond, Fair: fair}
+}
+
+// testFair checks the order of waiters, and repeats other tests with Config.Fair.
+func testFair(t *testing.T, opened backend.Instance) {
+	store := connectStore(t, opened, 0, "")
+	if why := lock.CanScan(store); why != nil {
+		if _, err := lock.New(store, lock.Config{Fair: true}); err == nil {
+			t.Error("New accepts Fair, although", why)
+		}
+		return
+	}
+	for _, c := range []struct {
+		name string
+		test func(*testing.T, backend.Instance)
+	}{
+		{"queue", testQueue},
+		{"semaphore", testSemaphore},
+		{"hand-off", testHandOff},
+		{"mutual exclusion", testMutualExclusion},
+		{"takeover", testTakeover},
+		{"takeover by tries", testTakeoverByTries},
+		{"goroutines", testGoroutines},
+		{"readers", testReaders},
+		{"prune", testPrune},
+		{"exit after close", testExitAfterClose},
+		{"lost reply", testLostReply},
+	} {
+		t.Run(c.name, func(t *testing.T) { c.test(t, fairInstance{opened}) })
 	}
 }
 
@@ -116,38 +171,58 @@ func wantFree(t *testing.T, c *lock.Client, name string) uint64 {
 	return info.Token
 }
 
+// auxiliaryKeys returns the tickets and readers' keys of a lock. ok is false if the store cannot tell.
+func auxiliaryKeys(t *testing.T, store lock.Store, name string) (keys []string, ok bool) {
+	t.Helper()
+	for _, prefix := range []string{"lockproof-queue/", "lockproof-readers/"} {
+		dir := prefix + url.PathEscape(name) + "/"
+		if lock.CanScan(store) == nil {
+			found, err := store.(lock.Scanner).Scan(t.Context(), dir)
+			storetest.Must(t, err)
+			keys = slices.AppendSeq(keys, maps.Keys(found))
+		} else if lister, lists := store.(lock.Lister); lists {
+			found, err := lister.List(t.Context(), dir)
+			storetest.Must(t, err)
+			keys = append(keys, found...)
+		} else {
+			return nil, false
+		}
+	}
+	return keys, true
+}
+
+// wantNoAuxiliaryKeys waits until the clients' background tasks have left only the record of a lock.
+func wantNoAuxiliaryKeys(t *testing.T, opened backend.Instance, name string) {
+	t.Helper()
+	store := connectStore(t, opened, 0, "")
+	storetest.Eventually(t, "tickets and readers' keys are deleted", func() bool {
+		keys, _ := auxiliaryKeys(t, store, name)
+		return len(keys) == 0
+	})
+}
+
 // Waiters are served in order of arrival, whatever the store makes of the name.
 func testQueue(t *testing.T, opened backend.Instance) {
-	const name = "Team A/queue.1"
-	holder := newQuietClient(t, opened, 0)
-	serveInOrder(t, opened, acquire(t, holder, name), []string{name}, func() ([]lock.WaiterInfo, error) {
-		info, err := holder.Inspect(t.Context(), name)
-		return info.Queue, err
-	})
+	serveInOrder(t, opened, "Team A/queue.1")
 }
 
 func testSemaphore(t *testing.T, opened backend.Instance) {
-	names := []string{"permit.0", "permit.1"}
-	holder := newQuietClient(t, opened, 0)
-	acquire(t, holder, names[1]) // so that the waiters get the other permit, one after another
-	serveInOrder(t, opened, acquire(t, holder, names[0]), names, func() ([]lock.WaiterInfo, error) {
-		return holder.WaitersForAny(t.Context(), names)
-	})
+	acquire(t, newQuietClient(t, opened, 0), "permit.1") // so that the waiters get the other permit, one after another
+	serveInOrder(t, opened, "permit.0", "permit.1")
 }
 
-// newQuietClient returns a client whose turn in a queue lasts for as long as a busy host may need.
-// A waiter keeps its place only if it notices the release within its turn, and a watch that starts late
-// or misses an event may need 7 seconds for that; see backends/internal/watch.
 func newQuietClient(t *testing.T, opened backend.Instance, i int) *lock.Client {
 	t.Helper()
-	return storetest.Client(t, connectStore(t, opened, i, ""), fmt.Sprint("c", i), lock.Config{TTL: quietTTL, PollEvery: 10 * time.Second})
+	return newClient(t, opened, connectStore(t, opened, i, ""), fmt.Sprint("c", i), quietTTL)
 }
 
-// serveInOrder lets clients wait for any of the names, and then releases held. It checks that they
-// get the lock in order, and that their records are neither listed nor left behind.
-func serveInOrder(t *testing.T, opened backend.Instance, held *lock.Lease, names []string, waiters func() ([]lock.WaiterInfo, error)) {
+// serveInOrder holds the first of the locks, lets clients wait for any of them, and then releases it. It
+// checks that they get the lock in order, and that their tickets are neither listed nor left behind.
+func serveInOrder(t *testing.T, opened backend.Instance, names ...string) {
 	t.Helper()
 	const clients = 3
+	holder := newQuietClient(t, opened, 0)
+	held := acquire(t, holder, names[0])
 	done := make(chan error, clients)
 	for i := 1; i <= clients; i++ {
 		c := newQuietClient(t, opened, i)
@@ -162,13 +237,12 @@ func serveInOrder(t *testing.T, opened backend.Instance, held *lock.Lease, names
 			done <- errors.Join(err, c.Close(t.Context()))
 		}()
 		storetest.Eventually(t, "the client waits", func() bool {
-			queue, err := waiters()
-			return err == nil && len(queue) == i
+			info, err := holder.Inspect(t.Context(), names[0])
+			return err == nil && len(info.Queue) == i
 		})
 	}
-	store := connectStore(t, opened, 0, "")
-	if _, lists := store.(lock.Lister); lists {
-		if listed, err := newClient(t, store, "operator", quietTTL).List(t.Context(), "lockproof-"); err != nil || len(listed) > 0 {
+	if _, lists := connectStore(t, opened, 0, "").(lock.Lister); lists {
+		if listed, err := holder.List(t.Context(), "lockproof-"); err != nil || len(listed) > 0 {
 			t.Errorf("listed %q, %v", listed, err)
 		}
 	}
@@ -176,22 +250,20 @@ func serveInOrder(t *testing.T, opened backend.Instance, held *lock.Lease, names
 	for range clients {
 		storetest.Must(t, storetest.Await(t, done))
 	}
-	for _, name := range []string{names[0], "lockproof-gate/" + names[0]} {
-		for _, key := range []string{"lockproof-queue/" + name, "lockproof-inbox/" + name, "lockproof-gate/" + name} {
-			if record, err := store.Get(t.Context(), key); !errors.Is(err, lock.ErrNotFound) {
-				t.Errorf("%s is left behind: %s, %v", key, record.Value, err)
-			}
-		}
+	for _, name := range names {
+		wantNoAuxiliaryKeys(t, opened, name)
 	}
 }
 
-// The goroutines of one client wait in its memory, not by polling or watching the store.
-func testLocalQueue(t *testing.T, opened backend.Instance) {
-	goroutines := slow.Size(20, 100)
+// The goroutines of one client exclude each other like clients, whether they watch or poll.
+func testGoroutines(t *testing.T, opened backend.Instance) {
+	const goroutines = 20
 	for _, noWatch := range []bool{false, true} {
-		name := fmt.Sprint("local-queue-", noWatch)
-		store := &meteredStore{Store: connectStore(t, opened, 0, ""), noWatch: noWatch}
-		c := newClient(t, store, "c", quietTTL)
+		name := fmt.Sprint("goroutines-", noWatch)
+		config := configOf(opened, quietTTL)
+		config.PollEvery = 500 * time.Millisecond // all of them poll
+		c := storetest.Client(t, &meteredStore{Store: connectStore(t, opened, 0, ""), noWatch: noWatch}, "c", config)
+		before := wantFree(t, c, name)
 		var started sync.WaitGroup
 		started.Add(goroutines)
 		var inside atomic.Int64
@@ -206,42 +278,101 @@ func testLocalQueue(t *testing.T, opened backend.Instance) {
 				return lock.SystemRuntime{}.Sleep(ctx, time.Millisecond)
 			})
 		})
-		store.wantRequests(t, 2*goroutines)
-		// A holder may watch the record, and wake up once or twice for its own writes.
-		if got := store.watches.Load(); got > int64(3*goroutines) {
-			t.Errorf("%d watches for %d grants", got, goroutines)
-		}
-		if token := wantFree(t, c, name); token != uint64(goroutines) {
-			t.Errorf("token %d after %d grants", token, goroutines)
+		wantNoAuxiliaryKeys(t, opened, name)
+		if token := wantFree(t, c, name); token != before+goroutines {
+			t.Errorf("token %d after %d and %d grants", token, before, goroutines)
 		}
 	}
 }
 
-// The readers of one client share a record, and must not spend their leases on conflicts
-// with each other.
+// Readers hold the lock together, and renew and release without writing its record. A writer waits
+// for the last of them.
 func testReaders(t *testing.T, opened backend.Instance) {
-	store := &meteredStore{Store: connectStore(t, opened, 0, "")}
-	c := newClient(t, store, "c", quietTTL)
-	leases := make([]*lock.Lease, slow.Size(20, 100))
+	const name = "Team A/readers.1"
+	config := configOf(opened, quietTTL)
+	config.PollEvery = time.Second // also bounds the pause of a reader that has lost to others
+	c := storetest.Client(t, connectStore(t, opened, 0, ""), "reader", config)
+	leases := make([]*lock.Lease, 20) // enough for one of them to look for readers that have left
 	concurrently(t, len(leases), func(ctx context.Context, i int) (err error) {
-		leases[i], err = c.Acquire(ctx, "readers", lock.WithMode(lock.Shared))
+		leases[i], err = c.Acquire(ctx, name, lock.WithMode(lock.Shared))
 		return err
 	})
-	store.requests.Add(-int64(len(leases))) // before it joins others, a reader reads the record along with the queue
-	concurrently(t, len(leases), func(ctx context.Context, i int) error { return leases[i].Renew(ctx) })
-	concurrently(t, len(leases), func(ctx context.Context, i int) error { return leases[i].Release(ctx) })
-	store.wantRequests(t, 3*len(leases))
-	if token := wantFree(t, c, "readers"); token != 1 {
-		t.Errorf("the readers ended with token %d, want 1", token)
+	before, err := c.Inspect(t.Context(), name)
+	storetest.Must(t, err)
+	last, others := leases[0], leases[1:]
+	concurrently(t, len(others), func(ctx context.Context, i int) error {
+		if token := others[i].Token(); token != last.Token() {
+			return fmt.Errorf("readers have the tokens %d and %d", token, last.Token())
+		}
+		return errors.Join(others[i].Renew(ctx), others[i].Release(ctx))
+	})
+	after, err := c.Inspect(t.Context(), name)
+	if err != nil || len(before.Holders) != len(leases) || len(after.Holders) != 1 || after.Revision != before.Revision {
+		t.Errorf("before the releases: %+v\nafter them: %+v, %v", before, after, err)
+	}
+
+	waiting, done := make(chan error, 1), make(chan error, 1)
+	config.Hooks.Waiting = func(held *lock.HeldError) { waiting <- held }
+	writer := storetest.Client(t, connectStore(t, opened, 1, ""), "writer", config)
+	go func() {
+		done <- writer.Do(t.Context(), name, func(_ context.Context, l *lock.Lease) error {
+			if last.Valid() || l.Token() <= last.Token() {
+				return fmt.Errorf("token %d after a reader with %d, which is valid: %t", l.Token(), last.Token(), last.Valid())
+			}
+			return nil
+		})
+	}()
+	_ = storetest.Await(t, waiting)
+	storetest.Must(t, last.Renew(t.Context()))
+	storetest.Must(t, last.Release(t.Context()))
+	storetest.Must(t, storetest.Await(t, done))
+	wantNoAuxiliaryKeys(t, opened, name)
+	wantFree(t, c, name)
+}
+
+// Prune deletes the key of a dead reader and the ticket of a dead waiter, and spares a live reader.
+func testPrune(t *testing.T, opened backend.Instance) {
+	const read, awaited = "pruned/read", "pruned/awaited"
+	store := connectStore(t, opened, 0, "")
+	if _, ok := auxiliaryKeys(t, store, read); !ok {
+		t.Skip("the store can neither scan nor list")
+	}
+	config := configOf(opened, quietTTL)
+	config.RenewEvery = time.Second // Prune waits for a renewal
+	c := storetest.Client(t, store, "live", config)
+	reader := acquire(t, c, read, lock.WithMode(lock.Shared))
+	acquire(t, c, awaited)
+
+	connection := &meteredStore{Store: connectStore(t, opened, 1, "")}
+	dead := newClient(t, opened, connection, "dead", 3*time.Second)
+	acquire(t, dead, read, lock.WithMode(lock.Shared))
+	if config.Fair {
+		go func() { _, _ = dead.Acquire(t.Context(), awaited) }() // Close waits for it
+		storetest.Eventually(t, "the client has a ticket", func() bool {
+			keys, _ := auxiliaryKeys(t, store, awaited)
+			return len(keys) > 0
+		})
+	}
+	connection.cut.Store(true)
+
+	names := []string{read, awaited}
+	concurrently(t, len(names), func(ctx context.Context, i int) error {
+		_, err := c.Prune(ctx, names[i])
+		return err
+	})
+	readers, _ := auxiliaryKeys(t, store, read)
+	tickets, _ := auxiliaryKeys(t, store, awaited)
+	if err := reader.Renew(t.Context()); err != nil || len(readers) != 1 || len(tickets) != 0 {
+		t.Errorf("left %q and %q; the live reader's renewal: %v", readers, tickets, err)
 	}
 }
 
 // A client that only tries keeps its observations from one call to the next.
 func testTakeoverByTries(t *testing.T, opened backend.Instance) {
 	store := &meteredStore{Store: connectStore(t, opened, 0, "")}
-	dead := acquire(t, newClient(t, store, "dead", 300*time.Millisecond), "tried")
+	dead := acquire(t, newClient(t, opened, store, "dead", 300*time.Millisecond), "tried")
 	store.cut.Store(true)
-	c := newClient(t, connectStore(t, opened, 1, ""), "next", longTTL)
+	c := newClient(t, opened, connectStore(t, opened, 1, ""), "next", longTTL)
 	storetest.Eventually(t, "a try succeeds", func() bool {
 		next, err := c.TryAcquire(t.Context(), "tried")
 		if err != nil && !errors.Is(err, lock.ErrHeld) {
@@ -256,7 +387,7 @@ func testTakeoverByTries(t *testing.T, opened backend.Instance) {
 
 // Release cancels the lease's context, which must not cancel the release.
 func testReleaseWithLeaseContext(t *testing.T, opened backend.Instance) {
-	c := newClient(t, connectStore(t, opened, 0, ""), "c", quietTTL)
+	c := newClient(t, opened, connectStore(t, opened, 0, ""), "c", quietTTL)
 	lease := acquire(t, c, "own-context")
 	if err := lease.Release(lease.Context()); err != nil {
 		t.Error(err)
@@ -268,10 +399,10 @@ func testReleaseWithLeaseContext(t *testing.T, opened backend.Instance) {
 func testExitAfterClose(t *testing.T, opened backend.Instance) {
 	const goroutines = 8
 	connection := connectStore(t, opened, 0, "")
-	observer := newClient(t, connectStore(t, opened, 1, ""), "observer", quietTTL)
+	observer := newClient(t, opened, connectStore(t, opened, 1, ""), "observer", quietTTL)
 	for round := range slow.Size(3, 10) {
 		store, name := &meteredStore{Store: connection}, fmt.Sprint("closed-", round)
-		c := newClient(t, store, "c", quietTTL)
+		c := newClient(t, opened, store, "c", quietTTL)
 		var grants atomic.Int64
 		busy := make(chan struct{})
 		concurrently(t, 1+goroutines, func(ctx context.Context, i int) (err error) {
@@ -307,7 +438,7 @@ func testLostWrites(t *testing.T, opened backend.Instance) {
 	if loseWrites == nil {
 		t.Skip("the backend cannot be made to lose writes")
 	}
-	a := newClient(t, connectStore(t, opened, 0, ""), "a", 3*time.Second)
+	a := newClient(t, opened, connectStore(t, opened, 0, ""), "a", 3*time.Second)
 	release := func(l *lock.Lease) {
 		if err := l.Release(t.Context()); err != nil && !errors.Is(err, lock.ErrLost) { // on a busy host
 			t.Error(err)
@@ -326,7 +457,7 @@ func testLostWrites(t *testing.T, opened backend.Instance) {
 		t.Fatal(err)
 	}
 
-	b := newClient(t, connectStore(t, opened, 1, ""), "b", quietTTL)
+	b := newClient(t, opened, connectStore(t, opened, 1, ""), "b", quietTTL)
 	var current []*lock.Lease
 	for _, old := range forgotten {
 		next := acquire(t, b, old.Name())

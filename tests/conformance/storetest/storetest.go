@@ -164,13 +164,17 @@ func Client(t testing.TB, store lock.Store, owner string, config lock.Config) *l
 func Contend(t *testing.T, config lock.Config, open func(i int) lock.Store) {
 	t.Helper()
 	const clients, rounds = 4, 5
+	name := "contended"
+	if config.Fair {
+		name += "-fair"
+	}
 	turns := make(chan error, clients)
 	value := 0 // guarded only by the lock, which the race detector checks
 	for i := range clients {
 		c := Client(t, open(i), fmt.Sprint("c", i), config)
 		go func() {
 			for range rounds {
-				err := c.Do(t.Context(), "contended", func(context.Context, *lock.Lease) error { value++; return nil })
+				err := c.Do(t.Context(), name, func(context.Context, *lock.Lease) error { value++; return nil })
 				if err != nil {
 					turns <- err
 					return
@@ -184,7 +188,7 @@ func Contend(t *testing.T, config lock.Config, open func(i int) lock.Store) {
 			t.Error(err)
 		}
 	}
-	info, err := Client(t, open(clients), "observer", config).Inspect(t.Context(), "contended")
+	info, err := Client(t, open(clients), "observer", config).Inspect(t.Context(), name)
 	if err != nil || info.Token != clients*rounds || value != clients*rounds {
 		t.Errorf("token %d and value %d after %d grants, %v", info.Token, value, clients*rounds, err)
 	}
