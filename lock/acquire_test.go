@@ -261,7 +261,7 @@ func (s losingStore) CompareAndSwap(ctx context.Context, key string, old lock.Re
 func TestBackoffBoundsRequestsUnderConflicts(t *testing.T) {
 	for name, caps := range allCaps {
 		run(t, name, func(t *testing.T) {
-			s := losingStore{newLink(memory.New(), caps, 10*time.Millisecond)}
+			s := losingStore{newLink(memory.New(), caps, 10*ms)}
 			_, err := newClient(t, s, config("a")).Acquire(t.Context(), "k", lock.WithWaitLimit(ttl))
 			if !errors.Is(err, lock.ErrWaitLimit) || s.requests.Load() > 300 {
 				t.Errorf("%d requests in 1,000 round trips; %v", s.requests.Load(), err)

@@ -89,7 +89,7 @@ func TestCloseReleasesConcurrentGrant(t *testing.T) {
 			mustRelease(t, mustAcquire(t, a.Client, "k"))
 			a.store.once(e, "cas")
 			pending := startAcquire(t.Context(), a.Client, "k")
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * ms)
 			if err := a.Close(t.Context()); err != nil {
 				t.Error(err)
 			}
@@ -136,7 +136,7 @@ func TestCloseWaitsForRollback(t *testing.T) {
 			return slow
 		})
 		pending := startAcquire(ctx, a.Client, "k")
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * ms)
 		cancel()
 		pending.wait(t)
 		began := fakeNow()
@@ -156,13 +156,13 @@ func TestCloseOnUnresponsiveStoreHonorsContext(t *testing.T) {
 		mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
 		startAcquire(within(t, time.Second), a.Client, "other").wait(t) // its rollback continues in the background
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
 		defer cancel()
 		began := fakeNow()
 		if err := a.Close(ctx); err == nil {
 			t.Error("the release was confirmed")
 		}
-		wantNear(t, "closed after", fakeNow()-began, 100*time.Millisecond, 0)
+		wantNear(t, "closed after", fakeNow()-began, 100*ms, 0)
 		synctest.Wait()
 		a.store.takeCalls()
 		time.Sleep(time.Minute)
@@ -189,7 +189,7 @@ func TestCloseOnUnresponsiveStoreReportsEachLock(t *testing.T) {
 func TestCloseReleasesAllLocksOnSlowStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newClient(t, newLink(mem, mem.Capabilities(), 500*time.Millisecond), config("a")), newTestClient(t, mem, "b")
+		a, b := newClient(t, newLink(mem, mem.Capabilities(), 500*ms), config("a")), newTestClient(t, mem, "b")
 		for i := range 40 {
 			mustAcquire(t, a, fmt.Sprint("k", i))
 		}
@@ -224,7 +224,7 @@ func TestCloseUnderLoad(t *testing.T) {
 					if err == nil && i%2 == 0 {
 						_ = l.Release(context.Background())
 					}
-					time.Sleep(time.Duration(i+1) * 10 * time.Millisecond)
+					time.Sleep(time.Duration(i+1) * 10 * ms)
 				}
 			})
 		}
@@ -292,7 +292,7 @@ func TestCloseWithdrawsWaiters(t *testing.T) {
 			}
 			for range 10 {
 				startAcquire(t.Context(), c, "k")
-				time.Sleep(200 * time.Millisecond)
+				time.Sleep(200 * ms)
 			}
 			if err := c.Close(t.Context()); err != nil {
 				t.Error(err)
@@ -358,7 +358,7 @@ func TestCloseReportsEachFailedRollback(t *testing.T) {
 			startAcquire(t.Context(), a.Client, fmt.Sprint("k", i))
 		}
 		time.Sleep(time.Second)
-		err := a.Close(within(t, 2500*time.Millisecond))
+		err := a.Close(within(t, 2500*ms))
 		if strings.Count(fmtErr(err), "may still name this client") != 3 || a.Usage() != (lock.Usage{}) {
 			t.Errorf("left: %+v; error: %v", a.Usage(), err)
 		}
@@ -369,16 +369,16 @@ func TestCloseReportsEachFailedRollback(t *testing.T) {
 func TestCloseThenExitLeavesLockFree(t *testing.T) {
 	for i := range 50 {
 		synctest.Test(t, func(t *testing.T) {
-			s := newLink(memory.New(), allCaps["watch and current"], 2*time.Millisecond)
+			s := newLink(memory.New(), allCaps["watch and current"], 2*ms)
 			c := newClient(t, s, config("a"))
 			for range 8 {
 				go func() {
 					for err := error(nil); !errors.Is(err, lock.ErrClosed); {
-						err = c.Do(context.Background(), "k", hold(10*time.Millisecond))
+						err = c.Do(context.Background(), "k", hold(10*ms))
 					}
 				}()
 			}
-			time.Sleep(100*time.Millisecond + time.Duration(i)*time.Millisecond/3)
+			time.Sleep(100*ms + time.Duration(i)*time.Millisecond/3)
 			if err := c.Close(t.Context()); err != nil {
 				t.Error(err)
 			}

@@ -56,7 +56,7 @@ func startPeers(t *testing.T, mem *memory.Store, caps lock.Capabilities, cfg loc
 		all.Go(func() {
 			var clients []*lock.Client
 			p(t.Context(), t, func() (*lock.Client, *link) {
-				s := newLink(mem, caps, 4*time.Millisecond)
+				s := newLink(mem, caps, 4*ms)
 				c, _ := lock.New(s, cfg)
 				clients = append(clients, c)
 				return c, s
@@ -100,12 +100,12 @@ func TestHolderKeepsLeaseDespitePeers(t *testing.T) {
 
 func TestWaiterKeepsPlaceDespiteImpatientPeer(t *testing.T) {
 	run(t, "", func(t *testing.T) {
-		s := newLink(memory.New(), allCaps["watch"], 200*time.Millisecond)
+		s := newLink(memory.New(), allCaps["watch"], 200*ms)
 		holder := newClient(t, s.Store, fair(config("holder")))
 		mustAcquire(t, holder, "k")
 		startAcquire(t.Context(), newClient(t, s, fair(config("far"))), "k")
 		time.Sleep(time.Second)
-		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), looping(0, lock.WithWaitLimit(50*time.Millisecond)))
+		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), looping(0, lock.WithWaitLimit(50*ms)))
 		for ; fakeNow() < 3*ttl; time.Sleep(ttl / 10) {
 			if got := waiters(t, holder); !strings.HasPrefix(got, "far") {
 				t.Fatalf("at %s the queue is %q", fakeNow(), got)
@@ -143,7 +143,7 @@ func TestSlowStoreGrantsContendedLock(t *testing.T) {
 	for _, roundTrip := range []time.Duration{ttl / 4, ttl * 3 / 10} {
 		eachOrder(t, roundTrip.String(), func(t *testing.T, cfg lock.Config) {
 			clients, _ := newLinkedClients(t, 5, allCaps["neither"], roundTrip, cfg)
-			ctx := within(t, 5000*ttl)
+			ctx := within(t, 1000*ttl)
 			var succeeded atomic.Int64
 			var all sync.WaitGroup
 			for _, c := range clients {
@@ -157,8 +157,8 @@ func TestSlowStoreGrantsContendedLock(t *testing.T) {
 				})
 			}
 			all.Wait()
-			if n := succeeded.Load(); n < 1000 {
-				t.Errorf("%d calls succeeded in 5000 leases, want at least 1000", n)
+			if n := succeeded.Load(); n < 200 {
+				t.Errorf("%d calls succeeded in 1000 leases, want at least 200", n)
 			}
 		})
 	}
@@ -171,7 +171,7 @@ func TestTryIsGrantedDespiteCrashLoop(t *testing.T) {
 			mem := memory.New()
 			startPeers(t, mem, mem.Capabilities(), lock.Config{TTL: ttl}, restarting(time.Second, every, true))
 			c, granted := newClient(t, mem, config("a")), 0
-			for time.Sleep(100 * time.Millisecond); fakeNow() < 10*ttl; time.Sleep(700 * time.Millisecond) {
+			for time.Sleep(100 * ms); fakeNow() < 10*ttl; time.Sleep(700 * ms) {
 				if c.TryDo(t.Context(), "k", hold(0)) == nil {
 					granted++
 				}
@@ -188,7 +188,7 @@ func TestCallWithDeadlineIsGrantedDespiteCrashLoop(t *testing.T) {
 		mem := memory.New()
 		startPeers(t, mem, mem.Capabilities(), lock.Config{TTL: ttl}, restarting(time.Second, 2*time.Second, true))
 		c := newClient(t, mem, config("a"))
-		for time.Sleep(100 * time.Millisecond); c.Do(within(t, time.Second), "k", hold(0)) != nil; {
+		for time.Sleep(100 * ms); c.Do(within(t, time.Second), "k", hold(0)) != nil; {
 			if fakeNow() > 2*ttl {
 				t.Fatal("no grant in 2 leases")
 			}
@@ -230,7 +230,7 @@ func TestWaitLimitOfDistantWaiterNamesHolder(t *testing.T) {
 	eachOrder(t, "", func(t *testing.T, cfg lock.Config) {
 		s := newLink(memory.New(), allCaps["neither"], ttl/10)
 		mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
-		startPeers(t, s.Store, s.caps, cfg, looping(0, lock.WithWaitLimit(200*time.Millisecond)))
+		startPeers(t, s.Store, s.caps, cfg, looping(0, lock.WithWaitLimit(200*ms)))
 		_, err := newClient(t, s, cfg).Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2))
 		if !errors.Is(err, lock.ErrWaitLimit) || errors.Is(err, lock.ErrUnreachable) || !strings.Contains(err.Error(), `held by "holder"`) {
 			t.Error(err)
@@ -250,7 +250,7 @@ func TestDistantWaiterRejoinsBusyQueue(t *testing.T) {
 		s.down.Store(true)
 		time.Sleep(2 * ttl)
 		mustRelease(t, l)
-		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), looping(10*time.Millisecond))
+		startPeers(t, s.Store, s.caps, fair(lock.Config{TTL: ttl}), looping(10*ms))
 		s.down.Store(false)
 		back := fakeNow()
 		wantNear(t, "granted after", far.wait(t)-back, 0, 24*roundTrip)
@@ -272,7 +272,7 @@ func (s *writeCounter) CompareAndSwap(ctx context.Context, key string, old lock.
 func TestLongQueueNeedsFewHeartbeats(t *testing.T) {
 	slowtest.Test(t)
 	run(t, "", func(t *testing.T) {
-		s := &writeCounter{link: newLink(memory.New(), allCaps["watch"], 10*time.Millisecond)}
+		s := &writeCounter{link: newLink(memory.New(), allCaps["watch"], 10*ms)}
 		var clients []*lock.Client
 		for range 32 {
 			clients = append(clients, newClient(t, s, lock.Config{TTL: time.Second, Fair: true}))
@@ -307,7 +307,7 @@ func startLoopers(t *testing.T, s lock.Store, cfg lock.Config, n int, d time.Dur
 func TestWriterWaitsOnlyForPresentReaders(t *testing.T) {
 	t.Parallel()
 	eachOrder(t, "", func(t *testing.T, cfg lock.Config) {
-		s := newLink(memory.New(), allCaps["watch"], 70*time.Millisecond)
+		s := newLink(memory.New(), allCaps["watch"], 70*ms)
 		startLoopers(t, s, cfg, 30, 10*time.Second, shared())
 		time.Sleep(15 * time.Second)
 		mustRelease(t, mustAcquire(t, newClient(t, s, cfg), "k", lock.WithWaitLimit(25*time.Second)))
@@ -321,10 +321,10 @@ func TestDistantReaderDoesNotHoldUpOthers(t *testing.T) {
 			if cfg.Fair || roundTrip > time.Second {
 				slowtest.Test(t)
 			}
-			near := newLink(memory.New(), allCaps["watch and current"], 2*time.Millisecond)
+			near := newLink(memory.New(), allCaps["watch and current"], 2*ms)
 			far := mustAcquire(t, newClient(t, newLink(near.Store, near.caps, roundTrip), cfg), "k", shared())
-			grants := startLoopers(t, near, cfg, 10, 100*time.Millisecond, shared())
-			c := newClient(t, newLink(near.Store, near.caps, 5*time.Millisecond), cfg)
+			grants := startLoopers(t, near, cfg, 10, 100*ms, shared())
+			c := newClient(t, newLink(near.Store, near.caps, 5*ms), cfg)
 			for end := fakeNow() + 12*time.Second; fakeNow() < end; time.Sleep(time.Second / 2) { // longer than a lease
 				began := fakeNow()
 				if err := c.TryDo(t.Context(), "k", hold(0), shared()); err != nil {
@@ -344,8 +344,8 @@ func TestDistantReaderDoesNotHoldUpOthers(t *testing.T) {
 func TestDistantWaiterWithDeadlineIsServed(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		near := newLink(memory.New(), allCaps["watch and current"], time.Millisecond)
-		startLoopers(t, near, lock.Config{Fair: true}, 3, 5*time.Millisecond)
-		c, won := newClient(t, newLink(near.Store, near.caps, 70*time.Millisecond), lock.Config{Fair: true}), 0
+		startLoopers(t, near, lock.Config{Fair: true}, 3, 5*ms)
+		c, won := newClient(t, newLink(near.Store, near.caps, 70*ms), lock.Config{Fair: true}), 0
 		for range 10 {
 			if c.Do(within(t, time.Second), "k", hold(0)) == nil {
 				won++
@@ -368,7 +368,7 @@ func TestCrowdStarvesNobody(t *testing.T) {
 			var resource guarded
 			var all sync.WaitGroup
 			for range 3 + r.IntN(10) {
-				roundTrip, d := time.Millisecond<<r.IntN(9), 20*time.Millisecond<<r.IntN(6)
+				roundTrip, d := time.Millisecond<<r.IntN(9), 20*ms<<r.IntN(6)
 				mode := []lock.Mode{lock.Exclusive, lock.Shared}[r.IntN(2)]
 				limit := []time.Duration{4 * ttl, 4 * ttl, ttl / 20}[r.IntN(3)]
 				c := newClient(t, newLink(mem, caps, roundTrip), fair(lock.Config{TTL: ttl}))
@@ -405,8 +405,8 @@ func (g *guarded) use(t *testing.T, mode lock.Mode, d time.Duration) func(contex
 func TestGoroutinesOfOneClientDoNotStarveAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		busy := newClient(t, newLink(mem, allCaps["watch"], 2*time.Millisecond), lock.Config{Fair: true})
-		other := newClient(t, newLink(mem, allCaps["watch"], 2*time.Millisecond), lock.Config{Fair: true})
+		busy := newClient(t, newLink(mem, allCaps["watch"], 2*ms), lock.Config{Fair: true})
+		other := newClient(t, newLink(mem, allCaps["watch"], 2*ms), lock.Config{Fair: true})
 		for range 20 {
 			go func() {
 				for busy.Do(t.Context(), "k", hold(ms)) == nil {
@@ -414,7 +414,7 @@ func TestGoroutinesOfOneClientDoNotStarveAnother(t *testing.T) {
 			}()
 		}
 		for range 3 {
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(50 * ms)
 			mustRelease(t, mustAcquire(t, other, "k", lock.WithWaitLimit(time.Second)))
 		}
 	})

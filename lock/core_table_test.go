@@ -24,7 +24,7 @@ func TestTakeoverByRepeatedTryAcquire(t *testing.T) {
 		for {
 			l, err := b.TryAcquire(t.Context(), "k")
 			if err == nil {
-				wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, 100*time.Millisecond)
+				wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, 100*ms)
 				if l.Token() <= first.Token() {
 					t.Errorf("token %d after %d", l.Token(), first.Token())
 				}
@@ -33,7 +33,7 @@ func TestTakeoverByRepeatedTryAcquire(t *testing.T) {
 			if !errors.Is(err, lock.ErrHeld) {
 				t.Fatal(err)
 			}
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * ms)
 		}
 	})
 }
@@ -96,7 +96,7 @@ func TestTakeoverIsNotDelayedByFailedWatch(t *testing.T) {
 	for i := range 20 {
 		synctest.Test(t, func(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
-			s := &breakingWatch{newStore(a.store.Store), takeoverAfter - time.Duration(i+1)*20*time.Millisecond}
+			s := &breakingWatch{newStore(a.store.Store), takeoverAfter - time.Duration(i+1)*20*ms}
 			b := newClient(t, s, config("b"))
 			mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			a.store.always(loseRequest)

@@ -219,7 +219,7 @@ func TestStaleReadsNeverGiveTwoHolders(t *testing.T) {
 	t.Parallel()
 	for kind, caps := range allCaps {
 		run(t, kind, func(t *testing.T) {
-			s := &replica{link: newLink(memory.New(), caps, 20*time.Millisecond), seen: map[string][]lock.Record{}}
+			s := &replica{link: newLink(memory.New(), caps, 20*ms), seen: map[string][]lock.Record{}}
 			var resource guarded
 			var all sync.WaitGroup
 			for _, mode := range []lock.Mode{lock.Exclusive, lock.Exclusive, lock.Shared, lock.Shared, lock.Shared} {

@@ -241,8 +241,8 @@ const (
 	ttl           = 9 * time.Second
 	renewEvery    = 3 * time.Second
 	pollEvery     = ttl / 10
-	validFor      = 8910 * time.Millisecond
-	takeoverAfter = 9090 * time.Millisecond
+	validFor      = 8910 * ms
+	takeoverAfter = 9090 * ms
 )
 
 func config(owner string) lock.Config {
@@ -630,7 +630,7 @@ func (l *link) Wait(ctx context.Context, key string, after lock.Revision) (lock.
 
 // newRemote returns a link to a new store that takes about 50 ms to deliver a request.
 func newRemote() *link {
-	return newLink(memory.New(), allCaps["watch and current"], 100*time.Millisecond)
+	return newLink(memory.New(), allCaps["watch and current"], 100*ms)
 }
 
 // newClientWith returns a client whose store has the given capabilities.

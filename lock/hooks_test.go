@@ -162,7 +162,7 @@ func TestHooksReportWaitsAndConflicts(t *testing.T) {
 		mustRelease(t, mustAcquire(t, a, "k")) // its next call writes without reading first
 		got = nil
 		l := mustAcquire(t, newClient(t, mem, config("b")), "k")
-		time.AfterFunc(2500*time.Millisecond, func() { mustRelease(t, l) })
+		time.AfterFunc(2500*ms, func() { mustRelease(t, l) })
 		_, _ = a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second))
 		mustAcquire(t, a, "k")
 		if want := "[k 1s true k 1.5s false]"; fmt.Sprint(got) != want || conflicts.Load() != 1 {

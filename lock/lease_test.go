@@ -168,7 +168,7 @@ func TestWarnFiresWhileRenewalHangs(t *testing.T) {
 func TestWarnFiresAgainOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a")
-		const left = 5500 * time.Millisecond
+		const left = 5500 * ms
 		var warned []time.Duration
 		l := mustAcquire(t, p[0].Client, "k", lock.WithWarning(left, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
 		p[0].store.always(slow, "cas")
@@ -397,7 +397,7 @@ func TestRenewFailingAfterExpiryIsLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		time.Sleep(validFor - 100*time.Millisecond)
+		time.Sleep(validFor - 100*ms)
 		a.store.always(loseRequest)
 		if err := l.Renew(t.Context()); lostReason(err) != lock.LostExpired {
 			t.Errorf("error %v, want a loss: %q", err, lock.LostExpired)
@@ -429,9 +429,9 @@ func TestRenewReplyAfterLeaseEnded(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
 			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			if errors.Is(want, lock.ErrLost) {
-				time.Sleep(validFor - 700*time.Millisecond)
+				time.Sleep(validFor - 700*ms)
 			} else {
-				time.AfterFunc(700*time.Millisecond, func() { _ = l.Release(context.Background()) })
+				time.AfterFunc(700*ms, func() { _ = l.Release(context.Background()) })
 			}
 			a.store.always(slow, "cas")
 			if err := l.Renew(t.Context()); !errors.Is(err, want) || l.Valid() {

@@ -27,14 +27,14 @@ func newLinkedClients(t *testing.T, n int, caps lock.Capabilities, roundTrip tim
 
 func TestLoadManyLocksAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients, s := newLinkedClients(t, 1, allCaps["current"], 2*time.Millisecond, config("a"))
+		clients, s := newLinkedClients(t, 1, allCaps["current"], 2*ms, config("a"))
 		var all sync.WaitGroup
 		for i := range 1000 {
 			all.Go(func() { mustAcquire(t, clients[0], fmt.Sprint(i)) })
 		}
 		all.Wait()
 		// An acquire is a read and a write, and a release is a write.
-		if err := clients[0].Close(t.Context()); err != nil || s.requests.Load() > 3000 || fakeNow() > 200*time.Millisecond {
+		if err := clients[0].Close(t.Context()); err != nil || s.requests.Load() > 3000 || fakeNow() > 200*ms {
 			t.Errorf("%d requests in %s; %v", s.requests.Load(), fakeNow(), err)
 		}
 		wantNoTrace(t, s.Store, "")
@@ -45,7 +45,7 @@ func TestLoadManyLocksAtOnce(t *testing.T) {
 func TestQueueAdmitsNewcomerDespiteReacquire(t *testing.T) {
 	for kind, caps := range allCaps {
 		run(t, kind, func(t *testing.T) {
-			clients, _ := newLinkedClients(t, 2, caps, 20*time.Millisecond, lock.Config{Fair: true})
+			clients, _ := newLinkedClients(t, 2, caps, 20*ms, lock.Config{Fair: true})
 			go func() {
 				for clients[0].Do(t.Context(), "k", hold(0)) == nil {
 				}
@@ -84,7 +84,7 @@ func TestQueuePreventsStarvationByReacquire(t *testing.T) {
 	for kind, caps := range allCaps {
 		for _, n := range []int{2, 8} {
 			run(t, fmt.Sprint(kind, ", ", n), func(t *testing.T) {
-				clients, _ := newLinkedClients(t, n, caps, 20*time.Millisecond, fair(lock.Config{TTL: ttl}))
+				clients, _ := newLinkedClients(t, n, caps, 20*ms, fair(lock.Config{TTL: ttl}))
 				if times, _ := grants(t, clients, 0, ttl); slices.Min(times) <= slices.Max(times)/8 {
 					t.Errorf("the clients had the lock %v times", times)
 				}
@@ -98,7 +98,7 @@ func TestWaiterWatchesOnlyItsPredecessor(t *testing.T) {
 	slowtest.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		clients, s := newLinkedClients(t, 64, allCaps["watch"], time.Millisecond, fair(lock.Config{TTL: ttl}))
-		times, total := grants(t, clients, 5*time.Millisecond, 4*time.Second)
+		times, total := grants(t, clients, 5*ms, 4*time.Second)
 		if total < 400 || slices.Min(times) < slices.Max(times)/2 {
 			t.Errorf("%d grants, %d to %d to a client", total, slices.Min(times), slices.Max(times))
 		}
@@ -108,8 +108,8 @@ func TestWaiterWatchesOnlyItsPredecessor(t *testing.T) {
 	})
 }
 
-// Each client holds a lock, or one of several, again and again. Watches are not counted. Without Fair
-// all waiters race at each release, so the cost grows with their number.
+// Each client holds a lock, or one of several, again and again. Watches are not counted. With Fair
+// and a watch, the cost does not grow with the number of waiters. A semaphore waits for each permit.
 func TestLoadRequestsPerGrant(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -118,12 +118,12 @@ func TestLoadRequestsPerGrant(t *testing.T) {
 		hold              time.Duration
 		watching, polling float64 // the most requests for a grant
 	}{
-		{8, 1, false, 5 * ms, 20, 20}, {64, 1, false, 5 * ms, 40, 40}, {30, 10, false, 100 * ms, 30, 35},
-		{8, 1, true, 5 * ms, 14, 30}, {64, 1, true, 5 * ms, 14, 40}, {30, 10, true, 100 * ms, 130, 200},
+		{8, 1, false, 5 * ms, 16, 20}, {64, 1, false, 5 * ms, 40, 40}, {30, 10, false, 100 * ms, 80, 80},
+		{8, 1, true, 5 * ms, 14, 30}, {64, 1, true, 5 * ms, 14, 80}, {30, 10, true, 100 * ms, 130, 260},
 	} {
 		for kind, limit := range map[string]float64{"watch": c.watching, "neither": c.polling} {
 			run(t, fmt.Sprintf("%d clients, %d permits, fair=%t, %s", c.clients, c.permits, c.fair, kind), func(t *testing.T) {
-				if c.clients > 8 {
+				if c.clients > 8 && (c.fair || c.permits > 1) {
 					slowtest.Test(t)
 				}
 				clients, s := newLinkedClients(t, c.clients, allCaps[kind], 2*ms, lock.Config{Fair: c.fair})
@@ -149,8 +149,8 @@ func TestLoadRequestsPerGrant(t *testing.T) {
 				}
 				measure(int64(c.clients)) // until then, clients still arrive
 				got := measure(50)
-				if t.Logf("%.1f requests for a grant", got); got > limit {
-					t.Errorf("want at most %.0f", limit)
+				if got > limit {
+					t.Errorf("%.1f requests for a grant, want at most %.0f", got, limit)
 				}
 				stop()
 				all.Wait()

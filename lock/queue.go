@@ -56,8 +56,8 @@ func (a *call) inTurn(ctx context.Context, enter entrance) error {
 	return a.waitInQueue(ctx, enter, queue)
 }
 
-// compete calls enter without regard to the queue. A call that keeps losing although the lock is open,
-// as one of many readers does, pauses for a random time that grows, so that the others can finish.
+// compete calls enter without regard to the queue. A call that keeps losing races for the record pauses
+// for a random time that grows. Otherwise every waiter would write at every release.
 func (a *call) compete(ctx context.Context, enter entrance) error {
 	const tries = 2 // the first conflict may only mean that the guess was old
 	guess := a.past.left
@@ -67,12 +67,10 @@ func (a *call) compete(ctx context.Context, enter entrance) error {
 	for window := time.Duration(0); ; guess = nil {
 		written := 0
 		err := enter(claim{guess: guess, check: func(v *view) error {
-			switch {
-			case !a.isOpen(v):
-				written = 0
-			case written == tries:
+			if written == tries {
 				return errOutrun
-			default:
+			}
+			if a.isOpen(v) {
 				written++
 			}
 			return a.check(ctx, v)

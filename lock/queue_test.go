@@ -224,7 +224,7 @@ func TestQueueKeepsPlaceOfWaiterWithShortTTL(t *testing.T) {
 			mem := memory.New()
 			p := []testClient{newFairClient(t, mem, "holder"), newFairClient(t, mem, "second")}
 			held := mustAcquire(t, p[0].Client, "k")
-			far := newClient(t, newLink(mem, p[0].store.caps, 10*time.Millisecond), lock.Config{TTL: ttl / 9, Fair: true})
+			far := newClient(t, newLink(mem, p[0].store.caps, 10*ms), lock.Config{TTL: ttl / 9, Fair: true})
 			first := startAcquire(t.Context(), far, "k")
 			time.Sleep(time.Second)
 			second := startAcquire(t.Context(), p[1].Client, "k")
@@ -242,7 +242,7 @@ func TestQueueKeepsPlaceOfWaiterWithShortTTL(t *testing.T) {
 func TestIdleLockLeavesOnlyItsRecord(t *testing.T) {
 	for kind, caps := range allCaps {
 		eachOrder(t, kind, func(t *testing.T, cfg lock.Config) {
-			clients, s := newLinkedClients(t, 6, caps, 2*time.Millisecond, cfg)
+			clients, s := newLinkedClients(t, 6, caps, 2*ms, cfg)
 			var all sync.WaitGroup
 			for i, c := range clients {
 				all.Go(func() {

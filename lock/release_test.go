@@ -211,7 +211,7 @@ func TestReleaseStopsAllRequests(t *testing.T) {
 		for i := range 20 {
 			l := mustAcquire(t, a.Client, "k")
 			a.store.always(slow)
-			time.Sleep(renewEvery - 100*time.Millisecond + time.Duration(i)*50*time.Millisecond)
+			time.Sleep(renewEvery - 100*ms + time.Duration(i)*50*ms)
 			mustRelease(t, l)
 			a.store.set(nil)
 			a.store.takeCalls()

@@ -20,7 +20,7 @@ import (
 func eachLink(t *testing.T, name string, ttl time.Duration, f func(*testing.T, *lock.Client, *link)) {
 	for kind, caps := range allCaps {
 		run(t, name+", "+kind, func(t *testing.T) {
-			s := newLink(memory.New(), caps, 2*time.Millisecond)
+			s := newLink(memory.New(), caps, 2*ms)
 			c := newClient(t, s, lock.Config{TTL: ttl})
 			t.Cleanup(func() { s.setRoundTrip(time.Millisecond) })
 			f(t, c, s)
@@ -38,7 +38,7 @@ func wantKept(t *testing.T, l *lock.Lease) {
 
 func TestRequestWaitsForSlowStore(t *testing.T) {
 	for _, c := range []struct{ ttl, roundTrip time.Duration }{
-		{10 * time.Second, 1900 * time.Millisecond}, {10 * time.Second, 4 * time.Second}, {10 * time.Minute, time.Minute},
+		{10 * time.Second, 1900 * ms}, {10 * time.Second, 4 * time.Second}, {10 * time.Minute, time.Minute},
 	} {
 		eachLink(t, fmt.Sprint(c), c.ttl, func(t *testing.T, a *lock.Client, s *link) {
 			l := mustAcquire(t, a, "k")
@@ -111,7 +111,7 @@ func TestRenewSurvivesOutage(t *testing.T) {
 					if silent {
 						outage = &s.silent
 					}
-					time.Sleep(ttl/3 - 5*time.Millisecond)
+					time.Sleep(ttl/3 - 5*ms)
 					outage.Store(true)
 					time.Sleep(ttl * percent / 100)
 					outage.Store(false)
@@ -127,12 +127,12 @@ func TestRenewSurvivesOutage(t *testing.T) {
 func TestReleaseIsNotRefutedByItsCopy(t *testing.T) {
 	eachLink(t, "", ttl, func(t *testing.T, a *lock.Client, s *link) {
 		l := mustAcquire(t, a, "k")
-		s.setRoundTrip(100 * time.Millisecond)
+		s.setRoundTrip(100 * ms)
 		released := startRelease(t.Context(), l)
-		time.Sleep(70 * time.Millisecond)
+		time.Sleep(70 * ms)
 		s.silent.Store(true)
 		mustAcquire(t, newClient(t, s.Store, config("b")), "k")
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * ms)
 		s.silent.Store(false)
 		if err := <-released; err != nil {
 			t.Error(err)
@@ -166,9 +166,9 @@ func TestForceReleaseIsNotRefutedByItsCopy(t *testing.T) {
 		startAcquire(t.Context(), newClient(t, s.Store, config("b")), "k")
 		time.Sleep(time.Second)
 		info := inspect(t, operator)
-		s.setRoundTrip(100 * time.Millisecond)
-		time.AfterFunc(70*time.Millisecond, func() { s.silent.Store(true) })
-		time.AfterFunc(200*time.Millisecond, func() { s.silent.Store(false) })
+		s.setRoundTrip(100 * ms)
+		time.AfterFunc(70*ms, func() { s.silent.Store(true) })
+		time.AfterFunc(200*ms, func() { s.silent.Store(false) })
 		if err := operator.ForceRelease(t.Context(), info); err != nil {
 			t.Error(err)
 		}

@@ -177,7 +177,7 @@ func TestAcquireAnyIsNotBlockedByCallerWithFewerLocks(t *testing.T) {
 func TestIdleSemaphoreLeavesOnlyItsLocks(t *testing.T) {
 	for kind, caps := range allCaps {
 		eachOrder(t, kind, func(t *testing.T, cfg lock.Config) {
-			clients, s := newLinkedClients(t, 6, caps, 2*time.Millisecond, cfg)
+			clients, s := newLinkedClients(t, 6, caps, 2*ms, cfg)
 			var all sync.WaitGroup
 			for i, c := range clients {
 				all.Go(func() {

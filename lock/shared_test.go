@@ -186,13 +186,13 @@ func TestUpgradeIsRefusedOnlyForHeldLock(t *testing.T) {
 
 func TestLoadReadersOfOneClientKeepLeases(t *testing.T) {
 	t.Parallel()
-	wantReadersKeepLeases(t, 100, 1, 60*time.Millisecond, "watch and current")
+	wantReadersKeepLeases(t, 100, 1, 60*ms, "watch and current")
 }
 
 func TestLoadReadersOfOneClientDoNotConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := lock.Config{Hooks: lock.Hooks{Conflict: func(string) { t.Error("a write lost to another of the same client") }}}
-		clients, _ := newLinkedClients(t, 1, allCaps["neither"], 30*time.Millisecond, cfg)
+		clients, _ := newLinkedClients(t, 1, allCaps["neither"], 30*ms, cfg)
 		readers := make([]*lock.Lease, 5)
 		for i := range readers {
 			readers[i] = mustAcquire(t, clients[0], "k", shared())
@@ -207,10 +207,10 @@ func TestLoadReadersOfOneClientDoNotConflict(t *testing.T) {
 
 func TestLoadManyReadersKeepLeases(t *testing.T) {
 	slowtest.Test(t)
-	wantReadersKeepLeases(t, 100, 1, 30*time.Millisecond, "neither")
-	wantReadersKeepLeases(t, 300, 1, 10*time.Millisecond, "neither")
+	wantReadersKeepLeases(t, 100, 1, 30*ms, "neither")
+	wantReadersKeepLeases(t, 300, 1, 10*ms, "neither")
 	for _, kind := range []string{"current", "neither"} {
-		wantReadersKeepLeases(t, 300, 300, 10*time.Millisecond, kind)
+		wantReadersKeepLeases(t, 300, 300, 10*ms, kind)
 	}
 }
 
@@ -391,7 +391,7 @@ func TestSharedListOfReadersIsBounded(t *testing.T) {
 	})
 }
 
-// Readers wait for a writer, and all are in a few round trips after it has left.
+// Readers wait for a writer. With Fair, all are in a few round trips after it has left.
 func TestSharedReadersEnterTogether(t *testing.T) {
 	const roundTrip = 20 * ms
 	for kind, notice := range map[string]time.Duration{"watch and current": 0, "current": pollEvery} {
@@ -404,8 +404,7 @@ func TestSharedReadersEnterTogether(t *testing.T) {
 			}
 			time.Sleep(2 * time.Second)
 			mustRelease(t, l)
-			// Without Fair each reader must win a race for the record.
-			limit := notice + pollEvery + 60*roundTrip
+			limit := ttl / 2 // each reader must win a race for the record, and pauses at random
 			if cfg.Fair {
 				limit = notice + 6*roundTrip
 			}
