@@ -85,6 +85,8 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 	faults := "all"
 	if subject.Breaks == verdict.Recovery {
 		faults = string(fault.RemoveRecord)
+	} else if subject.Name == "evicted-by-read" {
+		faults = string(fault.StaleRead)
 	}
 	for after < most {
 		s := sweep(t, Sweep{Base: fixture.Default(t, subject.Name, faults), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
