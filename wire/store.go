@@ -12,7 +12,7 @@ import (
 // StoreCall returns the request for a client's call of a store method, such as "Get". old is the
 // revision that the call names and value the value that it writes, if any.
 func StoreCall(client int, method, key, old string, value []byte) Request {
-	text := method + " " + key
+	text := method + " " + keyText(key)
 	switch {
 	case method == "Wait" && old != "":
 		text += " after revision " + old
@@ -39,15 +39,24 @@ func ScanReply(keys []string) string {
 		return "no keys"
 	}
 	names := make([]string, len(keys))
-	for i, key := range keys {
-		names[i] = key[strings.LastIndexByte(key, '/')+1:]
+	for i, key := range slices.Sorted(slices.Values(keys)) {
+		names[i] = keyText(key[strings.LastIndexByte(key, '/')+1:])
 	}
-	slices.Sort(names)
 	return "keys" + recordText([]byte(strings.Join(names, " ")))
 }
 
 // recordID matches a random id in a record. Its first eight digits are enough to print.
 var recordID = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
+
+// ticketNumber matches the zeros that pad the number of a ticket, and what surrounds them.
+var ticketNumber = regexp.MustCompile(`(^|/)0{8,}(\d+-)`)
+
+// keyText shortens the ids in a key like those in a record, and removes the padding of a ticket's number.
+func keyText(key string) string {
+	return redact.FromProcess().Abbreviate(ticketNumber.ReplaceAllString(key, "$1$2"), recordID, shortID)
+}
+
+func shortID(id string) string { return id[:8] + "..." }
 
 // maxRecordText is the number of characters of a record that are logged. That is enough for a holder
 // and a few readers.
@@ -59,7 +68,7 @@ func recordText(value []byte) string {
 		return ""
 	}
 	secrets := redact.FromProcess()
-	text := secrets.Abbreviate(string(value), recordID, func(id string) string { return id[:8] + "..." })
+	text := secrets.Abbreviate(string(value), recordID, shortID)
 	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
 		text = fmt.Sprintf("%+q", text)
 	}
