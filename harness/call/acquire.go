@@ -142,8 +142,13 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Step) {
 	if after == 0 {
 		return
 	}
+	patience, losePatience := context.WithCancel(ctx)
+	if s.GiveUpAtWrite {
+		a.requests.onWrite = losePatience
+	}
 	joinTimer := c.rt.Go(func() {
-		if c.rt.Sleep(ctx, after) != nil {
+		defer losePatience()
+		if c.rt.Sleep(patience, after) != nil && ctx.Err() != nil {
 			return
 		}
 		giveUp()

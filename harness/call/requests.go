@@ -20,6 +20,8 @@ type requestCounter struct {
 	refused atomic.Bool   // the store refused one of them permanently
 	inDoubt atomic.Bool   // a write of the lock's record got no response, nor has any request for it since
 	shared  bool          // the call is a shared acquire
+	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
+	onWrite func()
 	// answered is the last CompareAndSwap that got a response. No other on that revision can be
 	// applied afterwards, such as a copy that was still in flight.
 	answered atomic.Pointer[version]
@@ -147,6 +149,9 @@ func (s countingStore) CanScan() error { return lock.CanScan(s.RawStore) }
 // CompareAndSwap implements lock.Store.
 func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	n := s.count(ctx)
+	if n != nil && n.onWrite != nil && !lock.IsAuxiliary(key) {
+		n.onWrite()
+	}
 	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
 	s.observe(n, key, err)
 	if n == nil || lock.IsAuxiliary(key) { // such a write alone grants nothing

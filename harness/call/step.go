@@ -27,6 +27,8 @@ type Step struct {
 	subjects.Options
 	// GiveUpAfter, if positive, cancels an acquire without a wait limit after that time on the client's clock.
 	GiveUpAfter time.Duration
+	// GiveUpAtWrite ends that time early, while the first write of the lock's record is on its way.
+	GiveUpAtWrite bool
 	// Body, if set, makes an acquire use the lock's Do method, which runs Body and then releases the lock.
 	Body func(*Grant)
 	// Downtime is how long the process is down after a crash, or after a close with which its role ends.

@@ -208,6 +208,8 @@ func (w *worker) acquire(i int, o subjects.Options) *call.Grant {
 		s.WaitLimit, s.GiveUpAfter = 0, s.WaitLimit // as if the context had a deadline instead
 	case s.WaitLimit == 0 && !s.Try && w.chance("give-up", w.workload.GiveUp):
 		s.GiveUpAfter = w.duration("patience", 2*w.ttl) // renaming a stream would change the run of every seed
+		// A timer rarely fires during a write, which is when a lock has something to withdraw.
+		s.GiveUpAtWrite = w.promises.Withdraws > 0 && w.coin("give-up/at-write")
 	}
 	return w.do(s)
 }
