@@ -192,9 +192,16 @@ func scanOddNames(e *env) {
 	}
 }
 
+// smallStore is what the annotations of a Kubernetes object can hold in all, in bytes. A store
+// that refuses a value of this size may have no room for many large ones.
+const smallStore = 256 << 10
+
 func scanManyKeys(e *env) {
 	// By default the values add up to more than 1 MB, which is a page in DynamoDB.
 	padding := strings.Repeat("v", 5000)
+	if _, err := e.store.CompareAndSwap(e.ctx, e.key("large"), "", []byte(strings.Repeat("v", smallStore))); errors.Is(err, lock.ErrRefused) {
+		padding = ""
+	}
 	want := make([]version, 10*e.Rounds) // enough to exceed a small page size, but few enough to stay fast
 	e.clients(func(client int, e *env) {
 		for i := client; i < len(want); i += e.Parallel {
