@@ -20,7 +20,7 @@ func roundTrip(t *testing.T, spec map[string]any) (stored map[string]json.RawMes
 }
 
 func TestMirror(t *testing.T) {
-	held := []byte(`{"v":2,"token":7,"mode":"exclusive","holders":[{"id":"i-1","owner":"worker-3","ttl_ms":2500,"beat":4}]}`)
+	held := []byte(`{"v":3,"token":7,"beat":4,"holder":{"id":"i-1","owner":"worker-3","ttl_ms":2500}}`)
 	grant := mirror(nil, held)
 	if grant["holderIdentity"] != "worker-3" || grant["leaseDurationSeconds"] != int64(3) || grant["leaseTransitions"] != uint64(7) ||
 		grant["renewTime"] == nil || grant["acquireTime"] != grant["renewTime"] {
@@ -31,23 +31,23 @@ func TestMirror(t *testing.T) {
 	if string(renewed["acquireTime"]) != `"then"` || string(renewed["renewTime"]) == `"then"` {
 		t.Errorf("a renewal shows as %s", renewed)
 	}
-	if next := mirror(renewed, []byte(`{"v":2,"token":8,"holders":[{"id":"b","ttl_ms":1}]}`)); next["acquireTime"] != next["renewTime"] {
+	if next := mirror(renewed, []byte(`{"v":3,"token":8,"holder":{"id":"b","ttl_ms":1}}`)); next["acquireTime"] != next["renewTime"] {
 		t.Errorf("the grant that follows shows as %v", next)
 	}
-	free := roundTrip(t, mirror(renewed, []byte(`{"v":2,"token":7}`)))
+	free := roundTrip(t, mirror(renewed, []byte(`{"v":3,"token":7}`)))
 	if len(free) != 2 || free["renewTime"] == nil || string(free["leaseTransitions"]) != "7" {
 		t.Errorf("a free lock shows as %s", free)
 	}
-	shared := mirror(nil, []byte(`{"v":2,"token":8,"mode":"shared","holders":[{"id":"a","ttl_ms":1},{"id":"b","ttl_ms":1001},{"id":"c","ttl_ms":1}]}`))
-	if shared["holderIdentity"] != "a and 2 more" || shared["leaseDurationSeconds"] != int64(2) {
-		t.Errorf("a shared lock shows as %v", shared)
+	shared := mirror(nil, []byte(`{"v":3,"token":8,"holder":{"id":"w","ttl_ms":1},"readers":["a"],"read_token":7}`))
+	if shared["holderIdentity"] != nil {
+		t.Errorf("a writer that waits for readers shows as %v", shared)
 	}
 }
 
 // Later versions of Kubernetes have more fields, which other clients may set.
 func TestMirrorKeepsOtherFields(t *testing.T) {
 	before := map[string]json.RawMessage{"strategy": json.RawMessage(`"Old"`), "holderIdentity": json.RawMessage(`"a liar"`)}
-	for _, record := range []string{`{"v":2,"token":7}`, `{"v":3}`, `{"v":2,"token":7,"holders":[{"id":"a"}]}`} {
+	for _, record := range []string{`{"v":3,"token":7}`, `{"v":4}`, `{"v":3,"token":7,"holder":{"id":"a"}}`} {
 		after := roundTrip(t, mirror(before, []byte(record)))
 		if string(after["strategy"]) != `"Old"` || string(after["holderIdentity"]) == `"a liar"` {
 			t.Errorf("%s after %s: %s", record, before, after)
@@ -57,9 +57,9 @@ func TestMirrorKeepsOtherFields(t *testing.T) {
 
 // The mirror of any record must be a spec that the server accepts.
 func FuzzMirror(f *testing.F) {
-	f.Add([]byte(`{"v":2,"token":18446744073709551615,"holders":[{"id":"a","owner":"o","ttl_ms":9223372036854775807}]}`))
-	f.Add([]byte(`{"v":2,"holders":[{}]}`))
-	f.Add([]byte(`{"v":3,"token":1}`))
+	f.Add([]byte(`{"v":3,"token":18446744073709551615,"holder":{"id":"a","owner":"o","ttl_ms":9223372036854775807}}`))
+	f.Add([]byte(`{"v":3,"holder":{}}`))
+	f.Add([]byte(`{"v":4,"token":1}`))
 	f.Add([]byte(`[`))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		spec := mirror(nil, value)
