@@ -42,7 +42,8 @@ func skewMutant() subjects.Subject {
 
 func combine(name, summary string, f features) subjects.Subject {
 	s := variant(name, summary, f.promises, func(env subjects.Env) (subjects.Locker, error) { return newCombined(env, f) })
-	s.SharedMode, s.UsesOracle = !f.has(permits), true
+	s.SharedMode = !f.has(permits)
+	s.UsesOracle = true
 	return s
 }
 

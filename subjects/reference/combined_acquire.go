@@ -39,7 +39,8 @@ func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options)
 		case errors.As(err, &held) && (held.Name != name || c.mayHaveReturned(held.Token)): // nobody need hold this lock
 			return nil, fmt.Errorf("%w: %s", lock.ErrUnavailable, err.Error())
 		case held != nil:
-			held.Token, held.Waited = c.visible(held.Token), held.Waited && !o.Try
+			held.Token = c.visible(held.Token)
+			held.Waited = held.Waited && !o.Try
 			return nil, held
 		case o.Try && errors.Is(err, lock.ErrWaitLimit): // of zero, where a call has no try form
 			return nil, errors.New(err.Error())
@@ -99,7 +100,8 @@ func (c *combined) retire(k *client) {
 
 // options returns the options for one call.
 func (c *combined) options(o subjects.Options) []lock.Option {
-	opts, ttl := options(o), c.Settings.TTL
+	opts := options(o)
+	ttl := c.Settings.TTL
 	if c.has(deleteOnRelease) && !o.Shared {
 		opts = append(opts, lock.WithDeleteOnRelease())
 	}
@@ -147,7 +149,8 @@ type callback struct {
 func (b *callback) hold(l *lock.Lease) {
 	ctx, leave := context.WithCancel(b.c.closing)
 	defer leave()
-	b.lease, b.leave = l, leave
+	b.lease = l
+	b.leave = leave
 	if b.ctx.Err() == nil && ctx.Err() == nil {
 		b.called()
 		b.c.await(ctx)

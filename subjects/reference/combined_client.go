@@ -42,7 +42,8 @@ func newCombined(env subjects.Env, f features) (subjects.Locker, error) {
 		return nil, errors.New("this subject runs only on the simulated store")
 	}
 	c := &combined{Env: env, features: f, elections: map[string]*client{}, leases: map[*lock.Lease]*combinedLease{}, idle: func() {}}
-	c.unreported, c.mayReturn = map[*lock.Lease]int{}, map[string]bool{}
+	c.unreported = map[*lock.Lease]int{}
+	c.mayReturn = map[string]bool{}
 	c.closing, c.close = context.WithCancel(context.Background())
 	c.role = subjects.Role{
 		TryOnly: f.has(nobodyWaits) || c.sometimes(tryOnly, 2),
@@ -165,8 +166,10 @@ func (c *combined) newClient() (*client, error) {
 	k.cfg.Hooks = c.hooks(k)
 	if c.has(wallClock) {
 		skew := s.TTL / skewFraction
-		k.cfg.MaxClockSkew, k.cfg.WallClock = skew, func() time.Time {
-			wall, exact := c.Wall(), c.Oracle.Wall()
+		k.cfg.MaxClockSkew = skew
+		k.cfg.WallClock = func() time.Time {
+			wall := c.Wall()
+			exact := c.Oracle.Wall()
 			if !c.has(skewExceeded) {
 				wall = min(max(wall, exact-skew), exact+skew)
 			}
@@ -196,7 +199,8 @@ func (c *combined) openElection(name string) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.elections[name], k.releaseOnCancel = k, c.oneIn(2)
+	c.elections[name] = k
+	k.releaseOnCancel = c.oneIn(2)
 	k.election, err = election.New(clientStore{forward(c.Store), c, k}, name, election.Config{Lock: k.cfg, ReleaseOnCancel: k.releaseOnCancel})
 	return k, err
 }
@@ -399,7 +403,9 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 	if k.election != nil {
 		closeIt = k.election.Close
 	}
-	began, canceled, refusedBefore := c.Node.Local(), ctx.Err() != nil, c.Node.Local() < k.refusedUntil
+	began := c.Node.Local()
+	canceled := ctx.Err() != nil
+	refusedBefore := c.Node.Local() < k.refusedUntil
 	err := closeIt(ctx)
 	if canceled && began >= k.refusedUntil && c.Node.Local()-began < moment(c.Settings) {
 		untried := func(l *lock.Lease) bool { return c.leftBehind(l) && c.Node.Local() < l.ValidUntil() }

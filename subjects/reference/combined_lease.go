@@ -95,7 +95,8 @@ func (l *combinedLease) release(ctx context.Context) error {
 	c := l.c
 	ctx, stop := c.withCancellation(ctx)
 	defer stop()
-	began, canceled := c.Node.Local(), ctx.Err() != nil
+	began := c.Node.Local()
+	canceled := ctx.Err() != nil
 	var err error
 	if l.end != nil {
 		err = l.end(ctx)
@@ -131,7 +132,8 @@ func (c *combined) checkEnded(ctx context.Context, l *lock.Lease) {
 // force has another client remove the lease while it is still renewed, and checks that its holder
 // notices. The workload no longer uses the lease, so all promises about overlaps still hold.
 func (l *combinedLease) force(ctx context.Context) error {
-	c, id := l.c, entryOf(l.l).id
+	c := l.c
+	id := entryOf(l.l).id
 	operator, err := c.open()
 	if err != nil || l.l.Renew(ctx) != nil { // Renew stores the data
 		return l.release(ctx)

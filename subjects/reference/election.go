@@ -31,10 +31,13 @@ func Election() subjects.Subject {
 func electionPromises(s subjects.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	p.Release = history.ReleaseProvesGone
-	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
+	p.LossNotice = true
+	p.Tokens = true
+	p.KeepsTrying = true
 	// A leader that cannot renew steps down before its lease expires.
 	p.ShortestHold = 0
-	p.MaxRoundTrip, p.MaxOutage = s.TTL/10, s.TTL/2
+	p.MaxRoundTrip = s.TTL / 10
+	p.MaxOutage = s.TTL / 2
 	return p
 }
 
@@ -119,7 +122,8 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 	defer led()
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	leading, returned := context.WithCancelCause(context.WithoutCancel(ctx))
-	lease.leading, lease.stop = leading, stop
+	lease.leading = leading
+	lease.stop = stop
 	lease.join = l.env.Runtime.Go(func() {
 		lease.err = e.Run(run, election.LeaderCallbacks{
 			OnStartedLeading: func(ctx context.Context) {

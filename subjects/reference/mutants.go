@@ -55,7 +55,7 @@ var plainMutants = []mutant{
 	{"reader-joins-writer", "lists itself as a reader while another client writes", exclusion, readerJoinsWriter},
 	{"writer-joins-readers", "writes without waiting for the readers", exclusion, writerJoinsReaders},
 	{"release-drops-readers", "frees the lock when one of several readers leaves", exclusion, releaseDropsReaders},
-	{"evicted-by-read", "drops a reader whose key a stale read has missed", exclusion, evictedByRead},
+	{"evicted-by-read", "drops a reader whose key a read misses (fault stale-read)", exclusion, evictedByRead},
 	{"acquire-not-undone", "does not undo the write of a failed acquire", handOff, acquireNotUndone},
 	{"unanswered-is-failure", "treats a lost reply as a failure", linearizable, guessOutcome(lock.ErrRefused)},
 	{"unanswered-is-success", "treats a lost reply as a success", exclusion, guessOutcome(nil)},
