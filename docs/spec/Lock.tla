@@ -1,303 +1,315 @@
 -------------------------------- MODULE Lock --------------------------------
 (***************************************************************************)
-(* See ../reference/lock-protocol.md. A lock is a lease record in a store  *)
-(* with compare-and-swap, and a queue that only decides who tries when.    *)
-(* Clients may crash, pause and give up, and the network may lose, delay,  *)
-(* repeat and reorder their messages.                                      *)
+(* The lock of ../reference/lock-protocol.md: an exclusive lease on a key, *)
+(* and shared mode on top of it. Calls try at any time, so nothing here    *)
+(* depends on the queue, which is in Queue.tla.                            *)
 (*                                                                         *)
-(* Reads may be stale by any amount, so they need no action of their own.  *)
-(* A client may have seen each heartbeat since it was stored, and may      *)
-(* learn at any later time that its entry was a holder. It writes on top   *)
-(* of the current record, because a write on a stale one has no effect.    *)
+(* Clients may crash, pause and give up. Writes and replies may be lost,   *)
+(* late or repeated. Reads may be stale by any amount, so they need no     *)
+(* action of their own. A write that is based on an old revision has no    *)
+(* effect (rule 1), which leaves two things that a stale read can do. Any  *)
+(* key may seem absent, and a reader may find its id in an old record.     *)
 (*                                                                         *)
-(* Time is true time in ticks. A clock is modeled by its error over one    *)
-(* lease. All entries have the same ttl.                                   *)
+(* Time is true time in ticks, and timers count down. A clock is modeled   *)
+(* by its error over one lease. All leases have the same ttl.              *)
 (***************************************************************************)
-EXTENDS Integers, Sequences, FiniteSets, TLC
+EXTENDS Integers, FiniteSets, TLC
 
 CONSTANTS
-    Client,
-    Modes,       \* a subset of {"exclusive", "shared"}
+    Writer, Reader, \* the ids of calls
+    LockKey,        \* the key of the lock's record; a reader's key is its id
+    Nobody,
     TTL,
-    Drift,       \* the greatest error of a clock over TTL
-    MaxQueue,    \* with 0, clients try at any time, as if the queue were lost or wrong
-    MaxInFlight, \* writes of one client on one revision
-    WallClock,   \* TRUE for takeover by wall clock
-    Successor,   \* TRUE if a release may name its successor
-    Synchronous, \* TRUE if writes are applied at once and waiters use their turns
-    MaxCrashes,  \* if Synchronous; otherwise there is no limit
-    Broken       \* a mutation of subjects/reference/rules.go, or "none"
+    Drift,          \* the greatest error of a clock over TTL
+    MaxInFlight,    \* for each call: so many creates, and so many other writes
+    Reliable,       \* TRUE if each write is applied and answered at once, to allow for more calls
+    WallClock,      \* TRUE for takeover by wall clock
+    Deletion,       \* TRUE if the lock's record may be deleted, as readers' keys always may
+    Broken          \* the rule that clients get wrong, or "none"
 
 VARIABLES
-    now,
-    rec,    \* the lease record in the store
-    queue,  \* the waiting tickets
-    net,    \* the writes in flight that name its revision
-    seen,   \* when each of its heartbeats was stored
-    last,   \* the write that stored it; only the properties use this
-    client,
-    crashes
-vars == <<now, rec, queue, net, seen, last, client, crashes>>
+    store,   \* the current version of each key
+    opensIn, \* for each key, the ticks until others may replace its holder
+    net,     \* the writes in flight that the store may still apply
+    call,    \* the state of each call
+    known,   \* the readers whose ids others may have seen
+    evicted, \* the readers whose eviction the store has acknowledged
+    granted  \* the latest grant; only TokenOrder uses this
+vars == <<store, opensIn, net, call, known, evicted, granted>>
+
+Call == Writer \cup Reader
+Key == {LockKey} \cup Reader
+KeyOf(c) == IF c \in Reader THEN c ELSE LockKey
+
+Absent == [exists |-> FALSE, holder |-> Nobody, token |-> 0, readers |-> {}, readToken |-> 0]
+Deletable(k) == k # LockKey \/ Deletion
 
 Max(a, b) == IF a > b THEN a ELSE b
-Range(s) == {s[i] : i \in DOMAIN s}
-Never == -1
+Min(a, b) == IF a < b THEN a ELSE b
 
 (***************************************************************************)
-(* Entries. Two fields are not in the real record: attempt is the call of  *)
-(* Acquire that wrote the entry, and sent is when. The owner looks both up *)
-(* by id and beat.                                                         *)
+(* A call is "acquiring" its key, has "leased" it, is "holding" the lock,  *)
+(* or is "done".                                                           *)
 (***************************************************************************)
-Attempt(c) == <<c, client[c].serial>>
-NewEntry(c, k) == [attempt |-> <<c, k.serial>>, id |-> <<c, k.beat>>, beat |-> k.beat, mode |-> k.mode, sent |-> now]
+NewCall == [
+    state |-> "acquiring",
+    left |-> 0,      \* ticks until its lease ends
+    reply |-> {},    \* its last applied write, while the reply is on its way
+    awaits |-> {},   \* for a writer, the readers that it found in the record
+    listings |-> {}] \* for a reader, the read tokens of all versions that have listed it
+Done == [NewCall EXCEPT !.state = "done"]
 
-Attempts(entries) == {e.attempt : e \in entries}
-Own(c, entries) == {e \in entries : e.attempt = Attempt(c)}
-Holds(c) == Own(c, rec.holders) # {}
-Queued(c) == Own(c, Range(queue)) # {}
+Leased(c) == call[c].state \in {"leased", "holding"}
+Holds(c) == call[c].state = "holding" /\ call[c].left > 0
 
 (***************************************************************************)
-(* Leases. The owner counts from when it sent a heartbeat, on a clock that *)
-(* may be slow. Others count from when they saw it, on one that may be     *)
-(* fast. Wall clocks within their bounds show expires_ms no earlier than   *)
-(* sent + TTL, so WallClock only adds behaviors.                           *)
+(* The four rules. A holder's clock may be slow, and that of the others    *)
+(* fast, so both allow a margin. The age of a write is the time since it   *)
+(* was first sent.                                                         *)
 (***************************************************************************)
 Margin == IF Broken = "no-drift-margin" THEN 0 ELSE Drift
+LongestLease == (TTL - Margin) + Drift
+ShortestWait == ((IF Broken = "early-takeover" THEN TTL \div 2 ELSE TTL) + Margin) - Drift
 
-LeaseEnd(sent) ==
-    IF Broken = "no-local-end" THEN now + 2 * TTL
-    ELSE (IF Broken = "lease-from-reply" THEN now ELSE sent) + (TTL - Margin) + Drift
+\* Rule 1. A new version makes all writes in flight conflict, duplicates included. The exception
+\* is a create, because "absent" recurs: it may be applied after each deletion.
+Survives(w, k) == KeyOf(w.by) # k \/ (w.create /\ Deletable(k) /\ ~Reliable) \/ Broken = "blind-write"
+Matches(w) == w.create => ~store[KeyOf(w.by)].exists
 
-Heartbeat(e) == IF Broken = "beat-ignored" THEN <<e.id>> ELSE <<e.id, e.beat>>
+Put(k, new, wait) ==
+    /\ store' = [store EXCEPT ![k] = new]
+    /\ opensIn' = [opensIn EXCEPT ![k] = wait]
+    /\ net' = {w \in net : Survives(w, k)}
 
-ExpiresAt(e) ==
-    IF WallClock THEN e.sent + TTL
-    ELSE seen[Heartbeat(e)] + ((IF Broken = "early-takeover" THEN TTL \div 2 ELSE TTL) + Margin) - Drift
+\* Rule 2. The lease that the reply to w gives.
+LeaseFrom(w) == IF Broken = "lease-from-reply" THEN LongestLease ELSE LongestLease - w.age
 
-Expired == {e \in rec.holders : now >= ExpiresAt(e)}
-Valid(c) == client[c].state = "holding" /\ now < client[c].end
+\* Rule 3. Others may see a version as soon as it is stored. Wall clocks that are within their
+\* bounds pass expires_ms no earlier than TTL after the write was sent.
+WaitAfter(w) ==
+    CASE Broken = "renewal-ignored" /\ store[KeyOf(w.by)].holder = w.by -> opensIn[KeyOf(w.by)]
+      [] WallClock -> Max(0, TTL - w.age)
+      [] OTHER -> ShortestWait
 
-(***************************************************************************)
-(* Changes to a record, as in lock/rules.go.                               *)
-(***************************************************************************)
-Replace(r, e) == [r EXCEPT !.holders = {IF h.attempt = e.attempt THEN e ELSE h : h \in @}]
+Open(k) == store[k].holder = Nobody \/ opensIn[k] = 0
 
-Remove(r, gone) == [r EXCEPT !.holders = @ \ gone, !.mode = IF r.holders \subseteq gone THEN "none" ELSE @]
-
-\* The current record without expired holders. A client that saw a heartbeat late does not know yet that it has expired.
-Pruned(c) == {Remove(rec, gone \ Own(c, rec.holders)) : gone \in IF Synchronous THEN {Expired} ELSE SUBSET Expired}
-
-Compatible(held, want) ==
-    /\ held = "shared" \/ Broken = "reader-joins-writer"
-    /\ want = "shared" \/ Broken = "writer-joins-readers"
-
-Open(r, mode) == r.holders = {} \/ Compatible(r.mode, mode)
-
-KeepsToken(e) ==
-    \/ Broken = "token-not-raised" /\ rec.holders # {}
-    \/ Broken = "reader-token-not-raised" /\ e.mode = "shared" /\ rec.token > 0
-    \/ Broken = "waiter-token-not-raised" /\ Queued(e.attempt[1])
-
-Admit(r, e) ==
-    IF r.holders # {} THEN [r EXCEPT !.holders = @ \cup {e}]
-    ELSE [holders |-> {e}, mode |-> e.mode, successor |-> {}, token |-> IF KeepsToken(e) THEN r.token ELSE r.token + 1]
+\* Rule 4.
+TakenBy(c, v) ==
+    [v EXCEPT !.exists = TRUE, !.holder = c,
+              !.token = IF Broken = "token-not-raised" /\ v.holder # Nobody THEN @ ELSE @ + 1]
 
 (***************************************************************************)
-(* The queue, as in lock/queue.go. A live waiter's turn is long enough, so *)
-(* a client passes only dead ones. The write that takes the lock says      *)
-(* which tickets it serves; the real one has the number of the last.       *)
+(* Writes that give a lease travel through net. One that is never applied  *)
+(* is lost. At the limit of MaxInFlight, a new write displaces an old one. *)
 (***************************************************************************)
-Live(t) == t.attempt = Attempt(t.attempt[1]) /\ client[t.attempt[1]].state = "waiting"
+Send(c, base, new) ==
+    LET w == [by |-> c, create |-> ~base.exists, new |-> new, age |-> 0]
+        alike == {other \in net : other.by = c /\ other.create = w.create}
+    IN  /\ IF Cardinality(alike) < MaxInFlight THEN net' = net \cup {w}
+           ELSE \E old \in alike : net' = (net \ {old}) \cup {w}
+        /\ UNCHANGED <<store, opensIn, known, evicted, granted>>
 
-Ahead(c) == {queue[i] : i \in {i \in DOMAIN queue : \A j \in 1..i : queue[j].attempt # Attempt(c)}}
+WithoutReaders(v, gone) ==
+    [v EXCEPT !.readers = @ \ gone, !.readToken = IF v.readers \subseteq gone THEN 0 ELSE @]
 
-HasTurn(c) ==
-    \/ MaxQueue = 0 \/ c \in rec.successor
-    \/ Broken = "queue-ignored" \/ (Broken = "reader-passes-writer" /\ client[c].mode = "shared" /\ rec.mode = "shared")
-    \/ /\ \A t \in Ahead(c) : ~Live(t)
-       /\ \A s \in rec.successor : client[s].state # "waiting"
+\* A write that replaces an open version may drop readers that were evicted before.
+Swept(v) == {WithoutReaders(v, gone) : gone \in SUBSET (v.readers \cap evicted)}
 
-Served(c) == Own(c, Range(queue)) \cup IF c \in rec.successor THEN {} ELSE {t \in Ahead(c) : ~Live(t)}
-
-(***************************************************************************)
-(* The store. Once it applies a write, all others in flight name an old    *)
-(* revision and will conflict, as will a duplicate.                        *)
-(***************************************************************************)
-Store(w, clients) ==
-    /\ rec' = w.new
-    /\ queue' = SelectSeq(queue, LAMBDA t : t \notin w.served)
-    /\ last' = w
-    /\ net' = {}
-    /\ seen' = [h \in {Heartbeat(e) : e \in w.new.holders} |-> IF h \in DOMAIN seen THEN seen[h] ELSE now]
-    /\ client' = [c \in Client |->
-           LET own == {e \in w.new.holders : e.attempt = <<c, clients[c].serial>>}
-           IN  IF own = {} THEN clients[c] ELSE [clients[c] EXCEPT !.granted = (CHOOSE e \in own : TRUE).sent]]
-
-Apply(w) == Store(w, client) /\ UNCHANGED <<now, crashes>>
-
-\* Client c, whose state becomes k, sends a new record. A write that changes nothing only makes
-\* others conflict, which is the same as losing them.
-Write(c, k, op, new) ==
-    LET w == [attempt |-> <<c, k.serial>>, op |-> op, new |-> new, served |-> IF op = "take" THEN Served(c) ELSE {}]
-        clients == [client EXCEPT ![c] = [k EXCEPT !.beat = @ + 1]]
-    IN  /\ Cardinality({other \in net : other.attempt[1] = c}) < MaxInFlight
-        /\ new # rec
-        /\ IF Synchronous THEN Store(w, clients)
-           ELSE net' = net \cup {w} /\ client' = clients /\ UNCHANGED <<rec, queue, seen, last>>
-        /\ UNCHANGED <<now, crashes>>
-
-(***************************************************************************)
-(* Clients. granted is when a client sent the last heartbeat that has been *)
-(* among the holders, and end is when its lease ends.                      *)
-(***************************************************************************)
-Become(c, k) == client' = [client EXCEPT ![c] = k] /\ UNCHANGED <<now, rec, queue, net, seen, last>>
-
-NextAttempt(c, mode) ==
-    [client[c] EXCEPT !.state = "waiting", !.mode = mode, !.serial = @ + 1, !.granted = Never, !.end = 0]
-
-Acquire(c, mode) == client[c].state = "idle" /\ Become(c, NextAttempt(c, mode)) /\ UNCHANGED crashes
-
-\* Every write of the queue drops the tickets that have expired.
-Enqueue(c) ==
-    /\ client[c].state = "waiting" /\ ~Queued(c) /\ ~Holds(c)
-    /\ queue' = Append(SelectSeq(queue, Live), [attempt |-> Attempt(c), mode |-> client[c].mode])
-    /\ Len(queue') <= MaxQueue
-    /\ UNCHANGED <<now, rec, net, seen, last, client, crashes>>
-
-\* A waiter writes an entry with a new id. It may be a holder already without knowing.
+\* A call that finds its own id, after a write in doubt, writes again.
 Take(c) ==
-    LET e == NewEntry(c, client[c]) IN
-    /\ client[c].state = "waiting"
-    /\ IF Holds(c) THEN (Synchronous => now >= LeaseEnd(client[c].granted)) /\ Write(c, client[c], "heartbeat", Replace(rec, e))
-       ELSE HasTurn(c) /\ \E r \in Pruned(c) : Open(r, e.mode) /\ Write(c, client[c], "take", Admit(r, e))
-
-\* A client receives a record in which it is a holder. A lost lease stays lost.
-Learn(c) ==
-    LET k == client[c] IN
-    /\ k.state = "waiting" \/ Valid(c)
-    /\ k.granted # Never /\ LeaseEnd(k.granted) > Max(now, k.end)
-    /\ Become(c, [k EXCEPT !.state = "holding", !.end = LeaseEnd(k.granted)]) /\ UNCHANGED crashes
+    LET k == KeyOf(c) IN
+    /\ call[c].state = "acquiring"
+    /\ \/ store[k].holder = c /\ Send(c, store[k], store[k])
+       \/ store[k].holder # c /\ Open(k) /\ \E v \in Swept(store[k]) : Send(c, v, TakenBy(c, v))
+       \/ Deletable(k) /\ Send(c, Absent, TakenBy(c, Absent))
+    /\ UNCHANGED call
 
 Renew(c) ==
-    /\ Valid(c)
-    /\ \E h \in Own(c, rec.holders), r \in Pruned(c) :
-        Write(c, client[c], "heartbeat", Replace(r, [NewEntry(c, client[c]) EXCEPT !.id = h.id]))
+    LET v == store[KeyOf(c)] IN
+    /\ Leased(c) /\ v.holder = c
+    /\ Send(c, v, v)
+    /\ IF Broken = "lease-without-reply" THEN call' = [call EXCEPT ![c].left = LongestLease] ELSE UNCHANGED call
 
-\* The code retries after a conflict; here it is as if the last try were the first.
-Downgrade(c) ==
-    LET k == NextAttempt(c, "shared") IN
-    /\ "shared" \in Modes /\ client[c].state = "holding" /\ client[c].mode = "exclusive"
-    /\ Holds(c) \/ Broken = "downgrade-blind"
-    /\ Write(c, k, "downgrade", [rec EXCEPT !.holders = {NewEntry(c, k)}, !.mode = "shared",
-                                            !.token = IF Broken = "downgrade-same-token" THEN @ ELSE @ + 1])
+ClearReaders(c) ==
+    LET v == store[LockKey] IN
+    /\ call[c].state = "leased" /\ v.holder = c
+    /\ call[c].awaits \subseteq evicted \/ Broken = "readers-not-evicted"
+    /\ Send(c, v, WithoutReaders(v, Reader))
+    /\ UNCHANGED call
 
-\* To release or to stop waiting, a client first ends its lease and then removes its entry.
-Release(c) ==
-    /\ client[c].state \in {"waiting", "holding"}
-    /\ Become(c, [client[c] EXCEPT !.state = "leaving"]) /\ UNCHANGED crashes
+Apply(w) ==
+    /\ Matches(w)
+    /\ Put(KeyOf(w.by), w.new, WaitAfter(w))
+    /\ call' = IF call[w.by].state # "done" /\ LeaseFrom(w) > 0 THEN [call EXCEPT ![w.by].reply = {w}] ELSE call
+    /\ UNCHANGED <<known, evicted, granted>>
 
-Leave(c) ==
-    LET named == IF Successor /\ rec.mode = "exclusive" THEN {{d} : d \in {d \in Client : Queued(d) /\ client[d].mode = "exclusive"}} ELSE {}
-    IN  /\ client[c].state = "leaving" /\ Holds(c)
-        /\ \E r \in Pruned(c), s \in {{}} \cup named :
-            Write(c, client[c], "leave",
-                  [Remove(r, IF Broken = "release-drops-readers" THEN r.holders ELSE Own(c, r.holders)) EXCEPT !.successor = s])
+\* A reply starts or extends the lease. A writer holds the lock once it has written a record
+\* without readers. A reader may now tell others its id.
+Receive(c, w) ==
+    LET grant == /\ c \in Writer /\ call[c].state # "holding"
+                 /\ w.new.readers = {} \/ Broken = "writer-joins-readers"
+    IN  /\ call' = [call EXCEPT
+               ![c].state = IF grant \/ @ = "holding" THEN "holding" ELSE "leased",
+               ![c].left = Max(@, LeaseFrom(w)),
+               ![c].reply = {},
+               ![c].awaits = IF grant THEN {} ELSE IF Leased(c) THEN @ ELSE w.new.readers]
+        /\ known' = known \cup ({c} \cap Reader)
+        /\ granted' = IF grant THEN [token |-> w.new.token, shared |-> FALSE] ELSE granted
+        /\ UNCHANGED <<store, opensIn, net, evicted>>
 
-\* An attempt ends, which is a crash if it leaves an entry behind. Its writes stay in flight.
+\* A reader is in once it sees its id in any version of the lock's record.
+Enter(r) ==
+    /\ call[r].state = "leased"
+    /\ \E token \in call[r].listings : granted' = [token |-> token, shared |-> TRUE]
+    /\ call' = [call EXCEPT ![r].state = "holding"]
+    /\ UNCHANGED <<store, opensIn, net, known, evicted>>
+
+\* To release or to give up, a call first ends its lease. It has crashed if Free never follows.
 Stop(c) ==
-    /\ client[c].state # "idle"
-    /\ Become(c, [client[c] EXCEPT !.state = "idle"])
-    /\ crashes' = IF Synchronous /\ Holds(c) THEN crashes + 1 ELSE crashes
-    /\ crashes' <= MaxCrashes
+    /\ call' = [call EXCEPT ![c] = Done]
+    /\ UNCHANGED <<store, opensIn, net, known, evicted, granted>>
+
+(***************************************************************************)
+(* Writes that leave a key without a holder take one step, and anybody may *)
+(* make them. Their conditions stay true for as long as the revision does, *)
+(* so such a step also stands for a write that was sent long ago.          *)
+(***************************************************************************)
+Vacated(v) == [v EXCEPT !.exists = TRUE, !.holder = Nobody]
+
+Free(c) ==
+    LET v == store[KeyOf(c)] IN
+    /\ call[c].state = "done" /\ v.holder = c
+    /\ Put(KeyOf(c), Vacated(IF Broken = "release-drops-readers" THEN WithoutReaders(v, Reader) ELSE v), 0)
+    /\ UNCHANGED <<call, known, evicted, granted>>
+
+\* A failed call rewrites the open version on which its write in doubt was based.
+Invalidate ==
+    /\ Open(LockKey)
+    /\ Put(LockKey, Vacated(store[LockKey]), 0)
+    /\ UNCHANGED <<call, known, evicted, granted>>
+
+\* This is Prune, the end of an eviction, or the second half of a release that deletes.
+Delete(k) ==
+    /\ Deletable(k) /\ store[k].exists /\ Open(k)
+    /\ store[k].readers \subseteq evicted \/ Broken = "deleted-with-readers"
+    /\ Put(k, Absent, 0)
+    /\ UNCHANGED <<call, known, evicted, granted>>
+
+Listable == IF Broken = "listed-before-key" THEN Reader ELSE known
+
+\* A reader lists itself, and any others of which it has ever seen a ticket.
+List(ids) ==
+    /\ Open(LockKey) \/ Broken = "reader-joins-writer"
+    /\ \E v \in Swept(Vacated(store[LockKey])) :
+        LET token == IF Broken = "reader-token-not-raised" /\ v.token > 0 THEN v.token ELSE v.token + 1
+            readToken == IF v.readers = {} THEN token ELSE v.readToken
+        IN  /\ Put(LockKey, [v EXCEPT !.token = token, !.readToken = readToken, !.readers = @ \cup ids], 0)
+            /\ call' = [c \in Call |->
+                   IF c \in ids /\ call[c].state # "done" THEN [call[c] EXCEPT !.listings = @ \cup {readToken}] ELSE call[c]]
+    /\ UNCHANGED <<known, evicted, granted>>
+
+\* An eviction is a write of the reader's open key. A read would not do: any key may seem absent.
+Evict(r) ==
+    /\ r \in Listable
+    /\ IF Broken = "evicted-by-read" THEN UNCHANGED <<store, opensIn, net>>
+       ELSE Open(r) /\ Put(r, Vacated(store[r]), 0)
+    /\ evicted' = evicted \cup {r}
+    /\ UNCHANGED <<call, known, granted>>
+
+(***************************************************************************)
+(* Time. A lease that has ended stays lost, whatever reply may still come. *)
+(***************************************************************************)
+Older(w) == [w EXCEPT !.age = Min(@ + 1, LongestLease)]
+
+Expire(k) ==
+    CASE Broken = "no-local-end" -> [k EXCEPT !.left = 1]
+      [] Broken = "lost-lease-renewed" -> k
+      [] Broken = "key-created-twice" -> [k EXCEPT !.state = "acquiring"]
+      [] OTHER -> Done
+
+Later(k) ==
+    LET next == [k EXCEPT !.left = Max(0, @ - 1), !.reply = {w \in {Older(old) : old \in @} : LeaseFrom(w) > 0}]
+    IN  IF k.left = 1 THEN Expire(next) ELSE next
 
 Tick ==
-    /\ Synchronous => \A c \in Client : client[c].state = "waiting" => ~Holds(c)
-    /\ now' = now + 1
-    /\ UNCHANGED <<rec, queue, net, seen, last, client, crashes>>
+    /\ opensIn' = [k \in Key |-> Max(0, opensIn[k] - 1)]
+    /\ net' = {Older(w) : w \in net}
+    /\ call' = [c \in Call |-> Later(call[c])]
+    /\ UNCHANGED <<store, known, evicted, granted>>
+
+(***************************************************************************)
+(* Real calls never share an id. To model any number of them, an id stands *)
+(* for a new call once no trace of the old one is left.                    *)
+(***************************************************************************)
+Writes == net \cup UNION {call[c].reply : c \in Call}
+
+Recycle(c) ==
+    /\ call[c].state = "done"
+    /\ IF c \in Reader THEN ~store[c].exists ELSE store[LockKey].holder # c
+    /\ c \notin store[LockKey].readers \cup UNION {w.new.readers : w \in Writes} \cup UNION {call[d].awaits : d \in Call}
+    /\ call' = [call EXCEPT ![c] = NewCall]
+    /\ net' = {w \in net : w.by # c}
+    /\ known' = known \ {c}
+    /\ evicted' = evicted \ {c}
+    /\ UNCHANGED <<store, opensIn, granted>>
 
 Init ==
-    /\ now = 0 /\ net = {} /\ seen = <<>> /\ last = [op |-> "none"] /\ crashes = 0
-    /\ rec = [token |-> 0, mode |-> "none", holders |-> {}, successor |-> {}] /\ queue = <<>>
-    /\ client = [c \in Client |-> [state |-> "idle", mode |-> "none", serial |-> 0, beat |-> 0, granted |-> Never, end |-> 0]]
+    /\ store = [k \in Key |-> Absent]
+    /\ opensIn = [k \in Key |-> 0]
+    /\ net = {}
+    /\ call = [c \in Call |-> NewCall]
+    /\ known = {}
+    /\ evicted = {}
+    /\ granted = [token |-> 0, shared |-> FALSE]
 
-Next ==
-    \/ Tick
+Deliver ==
     \/ \E w \in net : Apply(w)
-    \/ \E c \in Client :
-        \/ \E mode \in Modes : Acquire(c, mode)
-        \/ Enqueue(c) \/ Take(c) \/ Learn(c) \/ Renew(c) \/ Downgrade(c) \/ Release(c) \/ Leave(c) \/ Stop(c)
+    \/ \E c \in Call : \E w \in call[c].reply : Receive(c, w)
+
+Act ==
+    \/ Tick
+    \/ Invalidate
+    \/ \E c \in Call : Take(c) \/ Renew(c) \/ Stop(c) \/ Free(c) \/ Recycle(c)
+    \/ \E c \in Writer : ClearReaders(c)
+    \/ \E r \in Reader : Enter(r) \/ Evict(r)
+    \/ \E ids \in SUBSET Listable \ {{}} : List(ids)
+    \/ \E k \in Key : Delete(k)
+
+Next == Deliver \/ ((Reliable => Writes = {}) /\ Act)
 
 Spec == Init /\ [][Next]_vars
 
 (***************************************************************************)
-(* Safety.                                                                 *)
+(* Properties.                                                             *)
 (***************************************************************************)
-MutualExclusion ==
-    \A c, d \in Client : c # d /\ Valid(c) /\ Valid(d) => client[c].mode = "shared" /\ client[d].mode = "shared"
+MutualExclusion == \A c \in Writer, d \in Call : Holds(c) /\ Holds(d) => c = d
 
-ValidLeaseIsHolder == \A c \in Client : Valid(c) => Holds(c)
+\* These two are the reason for MutualExclusion.
+LeaseKeepsKeyClosed == \A c \in Call : call[c].left > 0 => store[KeyOf(c)].holder = c /\ ~Open(KeyOf(c))
 
-\* Each grant has a greater token than all before, except that readers who join others share theirs.
-TokensIncrease ==
-    [][ \/ rec'.token > rec.token
-        \/ /\ rec'.token = rec.token
-           /\ \/ Attempts(rec'.holders) \subseteq Attempts(rec.holders)
-              \/ rec.mode = "shared" /\ rec'.mode = "shared" /\ Attempts(rec.holders) \cap Attempts(rec'.holders) # {} ]_rec
+ReaderStaysListed == \A r \in Reader : call[r].left > 0 /\ call[r].listings # {} => r \in store[LockKey].readers
 
-\* Nobody takes the lock while a live waiter is ahead, except a named successor. A client that found
-\* the queue empty has no ticket, and may pass those who arrive while its write is in flight. With
-\* MaxQueue = 0 nobody is ahead, so this says nothing.
-ServesWaiter(w) == \E t \in w.served : Live(t)
-
-FIFO ==
-    [][ last'.op = "take" /\ (Synchronous \/ ServesWaiter(last')) =>
-        LET c == last'.attempt[1] IN c \in rec.successor \/ \A t \in Ahead(c) : ~Live(t) ]_rec
-
-\* Only its owner writes the record while an exclusive lease is valid.
-NobodyCompetes ==
-    \A c \in Client : Valid(c) /\ client[c].mode = "exclusive" => \A w \in net : w.attempt[1] = c
+\* Each grant has a greater token than the one before, except that a reader may have the same as
+\* another reader. Tokens restart when the lock's record is deleted.
+TokenOrder ==
+    [][ ~Deletion /\ (\E c \in Call : call[c].state # "holding" /\ call'[c].state = "holding") =>
+        \/ granted'.token > granted.token
+        \/ granted'.token = granted.token /\ granted.shared /\ granted'.shared ]_vars
 
 (***************************************************************************)
-(* Liveness, if Synchronous, with TTL > 1, room in the queue and no named  *)
-(* successors: a waiter gets the lock unless it gives up, even if holders  *)
-(* and other waiters crash.                                                *)
+(* The lock's tokens grow without bound, but only their order matters, and *)
+(* those of readers' keys are not used. TLC identifies states that have    *)
+(* the same View, so it checks any number of grants.                       *)
 (***************************************************************************)
-FairSpec ==
-    /\ Spec /\ WF_vars(Tick)
-    /\ \A c \in Client :
-        /\ WF_vars(Enqueue(c) \/ Take(c))
-        /\ WF_vars((client[c].state = "waiting" /\ Learn(c)) \/ (client[c].state = "holding" /\ Release(c)) \/ Leave(c))
-
-NoStarvation == \A c \in Client : client[c].state = "waiting" ~> client[c].state # "waiting"
-
-(***************************************************************************)
-(* Times, tokens, ids and beats grow without bound, but only their         *)
-(* differences matter. TLC identifies states with the same View, so it     *)
-(* checks any number of grants, renewals and crashes.                      *)
-(***************************************************************************)
-Left(t) == Max(0, t - now)
-MayLearn(c) == client[c].state = "waiting" \/ Valid(c)
-
-EntryView(e) ==
-    LET c == e.attempt[1] IN
-    << e.mode,
-       IF WallClock \/ Heartbeat(e) \in DOMAIN seen THEN Left(ExpiresAt(e)) ELSE Never,
-       IF e.attempt # Attempt(c) \/ client[c].state = "idle" THEN <<>>
-       ELSE <<c, IF MayLearn(c) THEN Left(LeaseEnd(e.sent)) ELSE 0>> >>
-
-RecordView(r) == <<{EntryView(e) : e \in r.holders}, r.mode, r.successor>>
-
-QueueView == LET live == SelectSeq(queue, Live) IN [i \in DOMAIN live |-> live[i].attempt[1]]
-
-ClientView(c) ==
-    LET k == client[c] IN
-    IF MayLearn(c) THEN <<k.state, k.mode, Left(k.end), IF k.granted = Never THEN 0 ELSE Left(LeaseEnd(k.granted))>>
-    ELSE <<k.state, k.state = "holding" /\ k.mode = "shared">>
-
 View ==
-    << RecordView(rec), QueueView,
-       {<<w.attempt[1], w.op, ServesWaiter(w), w.new.token - rec.token, RecordView(w.new)>> : w \in net},
-       [c \in Client |-> ClientView(c)], crashes >>
+    LET versions == {store[LockKey]} \cup {w.new : w \in {w \in Writes : w.by \in Writer}}
+        tokens == {granted.token} \cup UNION {{v.token, v.readToken} : v \in versions} \cup UNION {call[r].listings : r \in Reader}
+        Rank(token) == IF Deletion THEN 0 ELSE Cardinality({other \in tokens : other < token})
+        VersionView(k, v) == IF k = LockKey THEN [v EXCEPT !.token = Rank(@), !.readToken = Rank(@)] ELSE [v EXCEPT !.token = 0]
+        WritesView(writes) == {[w EXCEPT !.new = VersionView(KeyOf(w.by), @)] : w \in writes}
+    IN  << [k \in Key |-> VersionView(k, store[k])], opensIn, WritesView(net),
+           [c \in Call |-> [call[c] EXCEPT !.reply = WritesView(@), !.listings = {Rank(token) : token \in @}]],
+           known, evicted, Rank(granted.token), granted.shared /\ ~Deletion >>
 
-Symmetry == Permutations(Client)
+Symmetry == Permutations(Writer) \cup Permutations(Reader)
 =============================================================================

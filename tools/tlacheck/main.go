@@ -2,7 +2,7 @@
 // it from the root of the repository:
 //
 //	go run ./tools/tlacheck           what CI checks: two to three CPU minutes
-//	go run ./tools/tlacheck -large    more clients and longer queues, too
+//	go run ./tools/tlacheck -large    more calls at once, too
 //
 // The specification must keep its properties, and each deliberate bug must violate one.
 // Results go to results/spec.md.
@@ -104,7 +104,7 @@ func checkAll(ctx context.Context, t *checker, models []model) ([]*result, error
 				return
 			}
 			results[i] = r
-			fmt.Printf("%-40s %-28s %9d states %6s\n", r.Name, r.conclusion(), r.States, time.Since(start).Round(time.Second))
+			fmt.Printf("%-50s %-28s %9d states %6s\n", r.Name, r.conclusion(), r.States, time.Since(start).Round(time.Second))
 		})
 	}
 	wg.Wait()

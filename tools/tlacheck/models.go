@@ -1,106 +1,120 @@
 package main
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// model is one run of TLC: values for the constants of docs/spec/Lock.tla.
+// model is one run of TLC: values for the constants of a module in docs/spec.
 type model struct {
 	// Name says what is modeled or, if Breaks is set, which rule is broken.
 	Name string
+	// Module is the name of the specification. The default is Lock.
+	Module string
 	// Breaks is the property that TLC must find broken. Without it, all must hold.
 	Breaks string
-	// Set replaces constants of Lock.cfg.
+	// Set replaces constants of the module's configuration file.
 	Set []string
-	// Live checks liveness instead of safety properties, without symmetry reduction.
-	Live bool
 }
 
-// small returns the models that CI checks. They are sized to take two to three CPU minutes
-// together. WallClock = TRUE has more behaviors but fewer states.
+const (
+	queue = "Queue"
+
+	noReader     = "Reader = {}"
+	twoReaders   = "Reader = {r1, r2}"
+	twoWriters   = "Writer = {w1, w2}"
+	threeWriters = "Writer = {w1, w2, w3}"
+	wallClock    = "WallClock = TRUE"
+	deletion     = "Deletion = TRUE"
+	reliable     = "Reliable = TRUE"
+)
+
+// small returns the models that CI checks. They are sized to take two to three CPU minutes together.
 func small() []model {
 	return append([]model{
-		{Name: "exclusive"},
-		{Name: "exclusive, three clients, lost queue", Set: []string{"Client = {a, b, c}", "MaxQueue = 0"}},
-		{Name: "shared, lost queue", Set: both("MaxQueue = 0")},
-		{Name: "exclusive, two waiters", Set: short("MaxQueue = 2", "Successor = TRUE")},
-		{Name: "shared", Set: both(short()...)},
-		{Name: "shared, three clients", Set: both(three("Successor = TRUE", "WallClock = TRUE")...)},
-		{Name: "no starvation", Set: synchronous("MaxQueue = 2"), Live: true},
-		{Name: "no starvation, three clients", Set: three("WallClock = TRUE"), Live: true},
+		{Name: "three writers", Set: []string{threeWriters, noReader}},
+		{Name: "two writers, late creates", Set: []string{twoWriters, noReader, deletion, wallClock}},
+		{Name: "a writer and a reader", Set: short()},
+		{Name: "a writer and two readers, reliable network", Set: short(twoReaders, reliable)},
+		{Name: "order of a writer and two readers", Module: queue},
+		{Name: "order of two writers, with failures", Module: queue, Set: twoWaiters("MaxFailures = 2")},
 	}, broken()...)
 }
 
+// large returns the other models, which take up to a CPU minute each.
 func large() []model {
 	return []model{
-		{Name: "exclusive, three clients", Set: short("Client = {a, b, c}")},
-		{Name: "exclusive, two writes in flight", Set: short("MaxInFlight = 2")},
+		{Name: "two writers, two writes in flight", Set: []string{twoWriters, noReader, "MaxInFlight = 2"}},
+		{Name: "a writer and a reader, with renewals"},
+		{Name: "a writer and a reader, late creates of both", Set: short(deletion)},
+		{Name: "two writers and a reader", Set: short(twoWriters)},
+		{Name: "two writers and two readers, reliable network", Set: short(twoWriters, twoReaders, reliable)},
+		{Name: "a burst of three waiters, with a failure", Module: queue, Set: []string{"Burst = TRUE", "MaxFailures = 1"}},
+		{Name: "a burst of four waiters", Module: queue, Set: burstOfFour()},
+		{Name: "order of two writers and a reader", Module: queue, Set: []string{"Writer = {1, 3}", "Reader = {2}"}},
 	}
 }
 
-// broken returns a model for each mutation of subjects/reference/rules.go that concerns a single lock,
-// and for those of the queue.
+// broken returns a model for each rule that the modules can break, with just enough calls to show it.
 func broken() []model {
 	var all []model
-	add := func(breaks string, set []string, rules ...string) {
+	add := func(module, breaks string, set []string, rules ...string) {
 		for _, rule := range rules {
-			all = append(all, model{Name: rule, Breaks: breaks, Live: breaks == starvation,
-				Set: append(slices.Clone(set), fmt.Sprintf("Broken = %q", rule))})
+			constants := append(slices.Clone(set), fmt.Sprintf("Broken = %q", rule))
+			all = append(all, model{Name: rule, Module: module, Breaks: breaks, Set: constants})
 		}
 	}
-	noQueue := []string{"MaxQueue = 0"}
-	add("MutualExclusion", noQueue, "lease-from-reply", "no-local-end", "no-drift-margin", "early-takeover", "beat-ignored")
-	add("MutualExclusion", both("MaxQueue = 0"), "reader-joins-writer", "writer-joins-readers", "downgrade-blind", "release-drops-readers")
-	add("TokensIncrease", noQueue, "token-not-raised")
-	add("TokensIncrease", both("MaxQueue = 0"), "reader-token-not-raised", "downgrade-same-token")
-	add("TokensIncrease", nil, "waiter-token-not-raised")
-	add("FIFO", both(three()...), "queue-ignored", "reader-passes-writer")
-	add(starvation, three("WallClock = TRUE"), "queue-ignored")
+	const exclusion = "MutualExclusion"
+	writers := []string{twoWriters, noReader}
+	add("Lock", exclusion, writers, "blind-write", "lease-from-reply", "lease-without-reply", "no-local-end",
+		"no-drift-margin", "early-takeover", "renewal-ignored")
+	add("Lock", exclusion, short(), "reader-joins-writer", "writer-joins-readers", "readers-not-evicted", "evicted-by-read",
+		"listed-before-key", "key-created-twice", "lost-lease-renewed", "release-drops-readers")
+	add("Lock", exclusion, short(deletion), "deleted-with-readers")
+	add("Lock", "TokenOrder", writers, "token-not-raised")
+	add("Lock", "TokenOrder", short(), "reader-token-not-raised")
+	add(queue, "Order", nil, "queue-ignored", "reader-passes-writer", "listed-after-one-scan")
+	add(queue, "NobodyIsStuck", twoWaiters("MaxFailures = 1"), "dead-ticket-kept")
+	add(queue, "NobodyIsStuck", burstOfFour(), "listing-unnoticed")
 	return all
 }
 
-func both(set ...string) []string {
-	return append(set, `Modes = {"exclusive", "shared"}`)
-}
+// short makes a lease one tick long, and lets it expire as early as any clock allows. That saves
+// states, but a renewal can no longer extend a lease.
+func short(set ...string) []string { return append(set, "TTL = 1", wallClock) }
 
-// short makes a lease one tick long, and lets it expire as early as any clock allows.
-func short(set ...string) []string { return append(set, "TTL = 1", "WallClock = TRUE") }
+// twoWaiters leaves two writers in the module Queue.
+func twoWaiters(set ...string) []string { return append(set, "Writer = {1, 2}", noReader) }
 
-func synchronous(set ...string) []string { return append(set, "Synchronous = TRUE") }
+// burstOfFour has two writers and two readers arrive at once. The writers win ties.
+func burstOfFour() []string { return []string{"Writer = {1, 2}", "Reader = {3, 4}", "Burst = TRUE"} }
 
-// three has three clients, but no network faults or crashes, which would multiply the states. The
-// queue has room for all, since a free lock may have only waiters.
-func three(set ...string) []string {
-	return synchronous(append(set, "Client = {a, b, c}", "MaxQueue = 3", "MaxCrashes = 0")...)
-}
+func (m *model) module() string { return cmp.Or(m.Module, "Lock") }
 
-const starvation = "NoStarvation"
+// properties matches the lines of a configuration that say what to check.
+var properties = regexp.MustCompile(`(?m)^(INVARIANTS|PROPERTIES) .*\n`)
 
-// config returns the configuration for TLC, made from the text of Lock.cfg.
+// config returns the configuration for TLC, made from the text of the module's own. A model with
+// a broken rule checks only the property that it must break.
 func (m *model) config(own string) (string, error) {
-	head, constants, found := strings.Cut(own, "CONSTANTS\n")
-	if !found {
-		return "", errors.New("there is no line CONSTANTS in Lock.cfg")
-	}
 	for _, set := range m.Set {
 		name, _, _ := strings.Cut(set, " ")
 		assignment := regexp.MustCompile(`(?m)^  ` + name + ` = .*$`)
-		if n := len(assignment.FindAllString(constants, -1)); n != 1 {
-			return "", fmt.Errorf("%s is assigned %d times in Lock.cfg", name, n)
+		if n := len(assignment.FindAllString(own, -1)); n != 1 {
+			return "", fmt.Errorf("%s is assigned %d times in %s.cfg", name, n, m.module())
 		}
-		constants = assignment.ReplaceAllLiteralString(constants, "  "+set)
+		own = assignment.ReplaceAllLiteralString(own, "  "+set)
 	}
-	switch {
-	case m.Live:
-		head = "SPECIFICATION FairSpec\nPROPERTY " + starvation + "\nVIEW View\n"
-	case m.Breaks == "TokensIncrease", m.Breaks == "FIFO":
-		head = "SPECIFICATION Spec\nPROPERTY " + m.Breaks + "\nVIEW View\nSYMMETRY Symmetry\n"
-	case m.Breaks != "":
-		head = "SPECIFICATION Spec\nINVARIANT " + m.Breaks + "\nVIEW View\nSYMMETRY Symmetry\n"
+	if m.Breaks == "" {
+		return own, nil
 	}
-	return head + "CONSTANTS\n" + constants, nil
+	for _, line := range properties.FindAllString(own, -1) {
+		if words := strings.Fields(line); slices.Contains(words, m.Breaks) {
+			return words[0] + " " + m.Breaks + "\n" + properties.ReplaceAllString(own, ""), nil
+		}
+	}
+	return "", fmt.Errorf("%s.cfg does not check %s", m.module(), m.Breaks)
 }

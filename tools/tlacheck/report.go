@@ -22,16 +22,19 @@ func markdown(results []*result) string {
 	var b strings.Builder
 	b.WriteString("# The protocol, checked by TLC\n\n" +
 		"Made by `go run ./tools/tlacheck` from [docs/spec](../docs/spec). All states of these models were visited, and in none was a\n" +
-		"property broken. The number of writes and grants is not limited, nor that of crashes unless the model is `Synchronous`. Constants that are not\n" +
-		"listed are as in `Lock.cfg`. Depth is the number of steps to the furthest state.\n\n" +
-		"In every model, reads may be stale by any amount. With `MaxQueue = 0` clients write at any time, as if the queue were lost or wrong.\n\n" +
-		"| model | constants | distinct states | depth | conclusion |\n| --- | --- | --: | --: | --- |\n")
+		"property broken. Constants that are not listed are as in the module's `.cfg` file. Depth is the number of steps to the furthest state.\n\n" +
+		"`Lock` checks that leases never overlap and that tokens are in order. It limits how many calls have a trace in the store or the network\n" +
+		"at once, but not the number of calls, grants and crashes. Reads may be stale by any amount. With `TTL = 1` no renewal extends a lease.\n" +
+		"`Queue` checks the promise of order, and that no waiter is stuck. In it, each call is made once.\n\n" +
+		"Not checked: two readers at once on an unreliable network, which takes too long; more calls than are listed; different ttls;\n" +
+		"forced release; and how long anything takes.\n\n" +
+		"| model | module | constants | distinct states | depth | conclusion |\n| --- | --- | --- | --: | --: | --- |\n")
 	for _, r := range results {
 		if r.Breaks == "" {
-			fmt.Fprintf(&b, "| %s | %s | %d | %d | %s |\n", r.Name, constants(r), r.States, r.Depth, r.conclusion())
+			fmt.Fprintf(&b, "| %s | %s | %s | %d | %d | %s |\n", r.Name, r.module(), constants(r), r.States, r.Depth, r.conclusion())
 		}
 	}
-	b.WriteString("\n## Mutants\n\nEach breaks one rule. Those of the lease record have the same names in `subjects/reference/rules.go`. Steps is the length of the counterexample.\n" +
+	b.WriteString("\n## Broken rules\n\nIn each of these models, clients get one rule wrong. Steps is the length of the counterexample.\n" +
 		"\n| rule | steps | conclusion |\n| --- | --: | --- |\n")
 	for _, r := range results {
 		if r.Breaks != "" {
@@ -43,7 +46,7 @@ func markdown(results []*result) string {
 
 func constants(r *result) string {
 	if len(r.Set) == 0 {
-		return "as in Lock.cfg"
+		return "as in " + r.module() + ".cfg"
 	}
 	return "`" + strings.Join(r.Set, "`, `") + "`"
 }

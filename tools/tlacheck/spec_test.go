@@ -9,70 +9,60 @@ import (
 	"testing"
 )
 
-var dir = filepath.Join("..", "..", "docs", "spec")
-
-// notModeled are the rules that Lock.tla cannot express, with the reason.
-var notModeled = map[string]string{
-	"several-not-sorted": "a deadlock takes two locks, and Lock.tla has one",
-}
-
-// queueRules are not in rules.go, which breaks only the rules of the lease record.
-var queueRules = []string{"queue-ignored", "reader-passes-writer"}
-
-func TestModelsCoverLockMutants(t *testing.T) {
-	source, err := os.ReadFile(filepath.Join("..", "..", "subjects", "reference", "rules.go"))
+func readSpec(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "spec", name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	modelled := map[string]bool{}
-	for _, m := range broken() {
-		modelled[m.Name] = true
-	}
-	rules := regexp.MustCompile(`(?m)^\t"([a-z-]+)": `).FindAllStringSubmatch(string(source), -1)
-	if len(rules) < 14 {
-		t.Fatalf("found %d rules in subjects/reference/rules.go", len(rules))
-	}
-	for _, rule := range rules {
-		if modelled[rule[1]] == (notModeled[rule[1]] != "") {
-			t.Errorf("%s: modelled %t, beyond the modules: %q", rule[1], modelled[rule[1]], notModeled[rule[1]])
+	return string(text)
+}
+
+// A rule that a module can break needs a model, or nobody would know whether TLC notices it.
+func TestEachBrokenRuleHasAModel(t *testing.T) {
+	mention := regexp.MustCompile(`Broken [=#] "([a-z-]+)"`)
+	for _, module := range []string{"Lock", queue} {
+		var rules, modeled []string
+		for _, found := range mention.FindAllStringSubmatch(readSpec(t, module+".tla"), -1) {
+			rules = append(rules, found[1])
 		}
-		delete(modelled, rule[1])
-	}
-	for _, rule := range queueRules {
-		delete(modelled, rule)
-	}
-	if len(modelled) > 0 {
-		t.Errorf("subjects/reference/rules.go has none of %v", modelled)
+		for _, m := range broken() {
+			if m.module() == module {
+				modeled = append(modeled, m.Name)
+			}
+		}
+		slices.Sort(rules)
+		slices.Sort(modeled)
+		if rules = slices.Compact(rules); len(rules) == 0 || !slices.Equal(rules, modeled) {
+			t.Errorf("%s.tla can break %v, but the models break %v", module, rules, modeled)
+		}
 	}
 }
 
-// A bug that no module mentions would never be enabled.
 func TestModelConfig(t *testing.T) {
 	for _, m := range slices.Concat(small(), large()) {
-		own, err := os.ReadFile(filepath.Join(dir, "Lock.cfg"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		config, err := m.config(string(own))
+		own := readSpec(t, m.module()+".cfg")
+		config, err := m.config(own)
 		if err != nil {
 			t.Errorf("%s: %v", m.Name, err)
-		}
-		module, err := os.ReadFile(filepath.Join(dir, "Lock.tla"))
-		if err != nil {
-			t.Fatal(err)
 		}
 		for _, set := range m.Set {
 			if !strings.Contains(config, "\n  "+set+"\n") {
 				t.Errorf("%s: %s is not in\n%s", m.Name, set, config)
 			}
 		}
-		if m.Breaks != "" && !strings.Contains(string(module), `"`+m.Name+`"`) {
-			t.Errorf("Lock.tla does not know the rule %s", m.Name)
+		checked := properties.FindAllString(config, -1)
+		if m.Breaks == "" && !slices.Equal(checked, properties.FindAllString(own, -1)) {
+			t.Errorf("%s checks only %q", m.Name, checked)
+		}
+		if m.Breaks != "" && (len(checked) != 1 || !slices.Equal(strings.Fields(checked[0])[1:], []string{m.Breaks})) {
+			t.Errorf("%s checks %q, want only %s", m.Name, checked, m.Breaks)
 		}
 	}
-	m := model{Set: []string{"Other = 1"}}
-	if _, err := m.config("CONSTANTS\n  TTL = 1\n"); err == nil {
-		t.Error("a constant that does not exist was set")
+	for _, m := range []model{{Set: []string{"Other = 1"}}, {Breaks: "Other"}} {
+		if _, err := m.config("INVARIANTS MutualExclusion\nCONSTANTS\n  TTL = 1\n"); err == nil {
+			t.Errorf("%+v names what the configuration does not have, and was accepted", m)
+		}
 	}
 }
 
@@ -84,10 +74,9 @@ func TestConclusions(t *testing.T) {
 	)
 	for _, c := range []struct{ must, out, want string }{
 		{"", finished + "\n" + counts + depth, "holds"},
-		{"TokensIncrease", finished + "\n" + counts + depth, "NOT NOTICED"},
-		{"TokensIncrease", "Error: Action property TokensIncrease is violated.\n" + trace + counts, "breaks TokensIncrease"},
+		{"TokenOrder", finished + "\n" + counts + depth, "NOT NOTICED"},
+		{"TokenOrder", "Error: Action property TokenOrder is violated.\n" + trace + counts, "breaks TokenOrder"},
 		{"", "Error: Invariant MutualExclusion is violated.\n" + trace + counts, "BREAKS MutualExclusion"},
-		{starvation, "Error: " + temporal + "\n" + trace + counts, "breaks " + starvation},
 		{"", "Error: TLC threw an unexpected exception.\n" + counts, ""},
 		{"", finished, ""},
 	} {

@@ -29,7 +29,6 @@ func (r *result) asExpected() bool { return r.Broken == r.Breaks }
 
 var (
 	violated = regexp.MustCompile(`(?m)^Error: (?:Invariant|Action property) (\w+) is violated`)
-	temporal = "Temporal properties were violated."
 	finished = "Model checking completed. No error has been found."
 	count    = regexp.MustCompile(`(?m)^\d+ states generated, (\d+) distinct states found, (\d+) states left on queue\.$`)
 	depth    = regexp.MustCompile(`(?m)^The depth of the complete state graph search is (\d+)\.$`)
@@ -38,7 +37,7 @@ var (
 
 // check runs TLC on one model. It returns an error if TLC comes to no conclusion.
 func (t *checker) check(ctx context.Context, m model) (*result, error) {
-	own, err := os.ReadFile(filepath.Join(t.dir, "Lock.cfg"))
+	own, err := os.ReadFile(filepath.Join(t.dir, m.module()+".cfg"))
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +50,7 @@ func (t *checker) check(ctx context.Context, m model) (*result, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(work)
-	const module = "---- MODULE Checked ----\nEXTENDS Lock\n====\n"
+	module := "---- MODULE Checked ----\nEXTENDS " + m.module() + "\n====\n"
 	for name, text := range map[string]string{"Checked.tla": module, "Checked.cfg": config} {
 		if err := os.WriteFile(filepath.Join(work, name), []byte(text), 0o644); err != nil {
 			return nil, err
@@ -59,7 +58,7 @@ func (t *checker) check(ctx context.Context, m model) (*result, error) {
 	}
 	args := []string{"-XX:+UseSerialGC", "-Xmx2g", "-Djava.io.tmpdir=" + work, "-DTLA-Library=" + t.dir, "-cp", t.jar,
 		"tlc2.TLC", "-workers", "1", "-nowarning", "-metadir", work, "-deadlock", "Checked.tla"}
-	if m.Breaks != "" && !m.Live { // too short for the optimizing compiler to pay off
+	if m.Breaks != "" { // too short for the optimizing compiler to pay off
 		args = append([]string{"-XX:TieredStopAtLevel=1"}, args...)
 	}
 	cmd := exec.CommandContext(ctx, t.java, args...)
@@ -83,8 +82,6 @@ func parse(m model, out string) (*result, bool) {
 	r := &result{model: m}
 	if found := violated.FindStringSubmatch(out); found != nil {
 		r.Broken = found[1]
-	} else if strings.Contains(out, temporal) {
-		r.Broken = starvation
 	}
 	counts := count.FindAllStringSubmatch(out, -1)
 	if counts == nil || r.Broken == "" && !strings.Contains(out, finished) {
