@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -199,25 +198,17 @@ func TestLeaseIsLostAfterLostWrite(t *testing.T) {
 	}
 }
 
-// pausingRuntime pauses a renewal for a TTL just after it has read the clock to extend its lease.
-type pausingRuntime struct{ fakeRuntime }
-
-func (pausingRuntime) Now() time.Duration {
-	now := fakeNow()
-	if pc, _, _, _ := runtime.Caller(1); now > 0 && strings.HasSuffix(runtime.FuncForPC(pc).Name(), ".confirm") {
-		time.Sleep(ttl - renewEvery)
-	}
-	return now
-}
-
+// A renewal may have read the clock before the lease ended, and act on that only later. A clock that
+// goes back stands for such a pause. No timer fires meanwhile.
 func TestValidUntilInThePastIsFinal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := mustAcquire(t, newClientOn(t, memory.New(), pausingRuntime{}, config("a")), "k", lock.WithManualRenewal())
+		rt := jumpRuntime{by: new(atomic.Int64)}
+		l := mustAcquire(t, newClientOn(t, memory.New(), rt, config("a")), "k", lock.WithManualRenewal())
 		time.Sleep(renewEvery)
-		seen := make(chan time.Duration, 1)
-		time.AfterFunc(validFor-renewEvery+time.Millisecond, func() { seen <- l.ValidUntil() })
-		err := l.Renew(t.Context())
-		if end := <-seen; !errors.Is(err, lock.ErrLost) || l.ValidUntil() != end {
+		rt.by.Store(int64(ttl))
+		end := l.ValidUntil()
+		rt.by.Store(0)
+		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrLost) || l.ValidUntil() != end {
 			t.Errorf("valid until %s, and then until %s: %v", end, l.ValidUntil(), err)
 		}
 	})
@@ -377,12 +368,9 @@ func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
 			s, rt := newStore(memory.New()), jumpRuntime{by: new(atomic.Int64)}
 			l := mustAcquire(t, newClientOn(t, s, rt, config("a")), "k", lock.WithManualRenewal())
 			time.Sleep(5 * time.Second)
-			s.set(func(c call) effect {
-				if c.op == "get" {
-					rt.by.Store(int64(confirmedAt - fakeNow()))
-					return pass
-				}
-				return breakReply
+			s.set(func(call) effect {
+				rt.by.Store(int64(confirmedAt - fakeNow()))
+				return pass
 			})
 			if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrLost) || l.Valid() || !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
 				t.Errorf("Renew: %v; valid: %t; context: %v", err, l.Valid(), context.Cause(l.Context()))
@@ -418,6 +406,9 @@ func TestRenewIsConfirmedOnlyByOwnWrite(t *testing.T) {
 		a.store.applyDelayed()
 		if err := l.Renew(t.Context()); err != nil || l.Remaining() != validFor {
 			t.Errorf("Renew: %v, with %s left; want %s", err, l.Remaining(), validFor)
+		}
+		if beat := inspect(t, a.Client).Holders[0].Seq; beat != 3 {
+			t.Errorf("beat %d, want one for the grant and one for each Renew", beat)
 		}
 	})
 }

@@ -204,3 +204,15 @@ func TestLateCreateRevivesKeyForOneTTL(t *testing.T) {
 		})
 	}
 }
+
+// A foreign record does not name the client, and its write can no longer be applied.
+func TestRollbackEndsAtForeignRecord(t *testing.T) {
+	eachStore(t, func(t *testing.T, a, _ testClient) {
+		a.store.once(loseReply, "cas")
+		time.AfterFunc(100*ms, func() { tamper(t, a.store, "mine") })
+		_, err := a.Acquire(t.Context(), "k")
+		if _, ok := errors.AsType[*lock.FormatError](err); !ok || record(t, a.store) != "mine" {
+			t.Errorf("the record is %s: %v", record(t, a.store), err)
+		}
+	})
+}
