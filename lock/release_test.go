@@ -41,7 +41,7 @@ func TestReleaseIsIdempotent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
-		a.store.takeCalls()
+		a.store.always(slow) // so that the calls overlap
 		var all sync.WaitGroup
 		for range 10 {
 			all.Go(func() {
@@ -51,7 +51,12 @@ func TestReleaseIsIdempotent(t *testing.T) {
 			})
 		}
 		all.Wait()
-		wantCalls(t, a.store, "ten releases", "cas")
+		if got := stored(a.store.Store, "k"); !strings.Contains(got, `"beat":2,`) {
+			t.Errorf("more than one release was applied: %s", got)
+		}
+		a.store.takeCalls()
+		mustRelease(t, l)
+		wantCalls(t, a.store, "a later release")
 		if l.Valid() || l.Remaining() != 0 {
 			t.Error("valid after the release")
 		}
