@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -109,6 +110,8 @@ func decodeRecord(value []byte) (record, error) {
 		return r, err
 	case r.Version == 0:
 		return r, errors.New(`it has no "v"`)
+	case r.Token > math.MaxInt64: // adding to it must not wrap around
+		return r, fmt.Errorf("token %d is too great", r.Token)
 	case h != nil && (h.ID == "" || r.Token == 0):
 		return r, errors.New("its holder has no id or no token")
 	case h != nil && (h.TTLMillis <= 0 || h.TTLMillis > maxTTL.Milliseconds()):
