@@ -85,7 +85,7 @@ type Lister interface {
 // slash is in no directory.
 type Scanner interface {
 	// Scan returns the records in dir, which must end in a slash, by their whole keys. It omits
-	// subdirectories, and its cost must not depend on the store's other keys.
+	// subdirectories, and its cost must not depend on the keys outside dir.
 	//
 	// The result has every key that exists for the whole call, and none that is absent for the
 	// whole call. Each record is one that Get could have returned during the call. Together they
