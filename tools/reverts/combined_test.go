@@ -21,25 +21,27 @@ import (
 // relative to lock/, and the replacement is as in edits.
 var breakages = []struct{ name, faults, property, file, old, replacement string }{
 	{"observations-forgotten", "all", verdict.Progress,
-		"local.go", `v == nil || v.rev == ""`, `$0 || UNDONE`},
+		"core_table.go", `before.revision == revision`, `$0 && !UNDONE`},
 	{"canceled-context-frees-nothing", "all", random.APIContract,
-		"release.go", `if ctx.Err() == nil {`, `if ctx.Err() == nil || UNDONE {`},
+		"client.go", `if ctx.Err() == nil {`, `if ctx.Err() == nil || UNDONE {`},
 	{"election-frees-at-once", "all", random.APIContract,
 		"election/run.go", `!e.cfg.ReleaseOnCancel`, `$0 && !UNDONE`},
 	{"close-frees-under-do", "all", random.APIContract,
-		"close.go", `l.cancel(ErrClosed)`, `$0; if UNDONE { _ = l.Release(ctx) }`},
+		"release.go", `if l.o.scoped`, `$0 && !UNDONE`},
 	{"close-leaves-waiter", "all", random.APIContract,
-		"acquire.go", `return a.rollBack(ctx)`, `if UNDONE && a.c.closed { return nil }; $0`},
+		"pending.go", `last != nil || h.inDoubt`, `($0) && !(UNDONE && a.c.onClose.isStopped())`},
 	{"deleted-record-unnoticed", "remove-record", verdict.Recovery,
-		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
+		"core.go", `if !v.names(h.holder.ID) {`, unnoticed},
 	{"lost-write-unnoticed", "lost-write", verdict.Recovery,
-		"renew.go", `if !r.view.holds(l.id) {`, unnoticed},
+		"core.go", `if !v.names(h.holder.ID) {`, unnoticed},
+	{"unlisted-reader-stays", "remove-record", verdict.Recovery,
+		"shared.go", `slices.Contains(v.Readers, h.holder.ID)`, `$0 || UNDONE`},
 	{"renew-after-release", "all", random.APIContract,
-		"renew.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && !background { err = nil }`},
+		"lease.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && ctx.Err() == nil { err = nil }`},
 }
 
 // unnoticed extends a lease that the record no longer names.
-const unnoticed = `if UNDONE && !r.view.holds(l.id) && l.Valid() { l.sentAt = l.c.rt.Now(); l.end = l.sentAt + l.c.cfg.TTL*9/10; return nil }; $0`
+const unnoticed = `if UNDONE && !v.names(h.holder.ID) { own := *last; own.sentAt = h.t.rt.Now(); h.confirm(&own); return nil, errUnchanged }; $0`
 
 // maxCombinedSeeds is how soon each breakage must be found.
 const maxCombinedSeeds = 1000
