@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,10 +19,26 @@ import (
 
 var errOutage = fmt.Errorf("%w: connection refused", lock.ErrUnavailable)
 
-// failingStore fails every request once life is done.
+// failingStore fails every request once life is done. It cannot watch.
 type failingStore struct {
 	lock.Store
 	life context.Context
+}
+
+func (s failingStore) CanScan() error { return lock.CanScan(s.Store) }
+
+func (s failingStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if s.life.Err() != nil {
+		return nil, errOutage
+	}
+	return s.Store.(lock.Scanner).Scan(ctx, dir)
+}
+
+func (s failingStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	if s.life.Err() != nil {
+		return errOutage
+	}
+	return s.Store.Delete(ctx, key, old)
 }
 
 func (s failingStore) Get(ctx context.Context, key string) (lock.Record, error) {
@@ -59,13 +76,39 @@ type fleet struct {
 	*testing.T
 	rt    lock.Runtime
 	store lock.Store
+	flags string // of all jobs
 }
 
 func inFleet(t *testing.T, f func(f *fleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f(&fleet{t, bubbleRuntime{lock.SystemRuntime{}, time.Now()}, memory.New()})
+		f(&fleet{t, bubbleRuntime{lock.SystemRuntime{}, time.Now()}, memory.New(), ""})
 	})
+}
+
+// inBothOrders runs f in a fleet without --fair, and in one with it.
+func inBothOrders(t *testing.T, f func(f *fleet)) {
+	t.Helper()
+	for name, flags := range map[string]string{"unordered": "", "fair": "--fair"} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, func(fleet *fleet) {
+				fleet.flags = flags
+				f(fleet)
+			})
+		})
+	}
+}
+
+// keys returns all keys of the store, once no job can go on.
+func (f *fleet) keys() string {
+	f.Helper()
+	synctest.Wait()
+	keys, err := f.store.(lock.Lister).List(f.Context(), "")
+	if err != nil {
+		f.Fatal(err)
+	}
+	slices.Sort(keys)
+	return strings.Join(keys, " ")
 }
 
 // contender is a job of a fleet.
@@ -82,14 +125,17 @@ func (f *fleet) start(flags string) *contender {
 	var o options
 	cmd := &cobra.Command{}
 	o.register(cmd)
-	if err := cmd.ParseFlags(strings.Fields("--backend file --lock a " + flags)); err != nil {
+	if err := cmd.ParseFlags(strings.Fields("--backend file --lock a " + f.flags + " " + flags)); err != nil {
 		f.Fatal(err)
 	}
 	if err := o.validate(cmd.Flags().Changed); err != nil {
 		f.Fatal(err)
 	}
 	life, crash := context.WithCancel(context.Background())
-	config := o.config(lock.Hooks{})
+	config, err := o.config(f.store)
+	if err != nil {
+		f.Fatal(err)
+	}
 	config.Runtime = f.rt
 	client, err := lock.New(failingStore{f.store, life}, config)
 	if err != nil {
@@ -100,7 +146,9 @@ func (f *fleet) start(flags string) *contender {
 		defer close(c.done)
 		ctx, cancel := context.WithTimeout(f.Context(), 3*time.Hour) // longer than any lease here
 		defer cancel()
-		c.lease, c.err = acquire(ctx, f.rt, client, o)
+		ctx, patience, stop := newPatience(ctx, o)
+		defer stop()
+		c.lease, c.err = acquirer{o, f.rt, client, patience}.acquire(ctx)
 	}()
 	f.Cleanup(func() {
 		<-c.done
@@ -174,7 +222,7 @@ func TestAcquireWaitsWithoutLimit(t *testing.T) {
 // is still looking for a heartbeat when that one ends.
 func TestAcquireWithoutWaitSkipsRelease(t *testing.T) {
 	for _, flag := range []string{"--try", "--wait=0"} {
-		inFleet(t, func(f *fleet) {
+		inBothOrders(t, func(f *fleet) {
 			holder, second := f.hold(flag), f.start(flag)
 			f.release(holder)
 			f.refused(second)
@@ -185,7 +233,7 @@ func TestAcquireWithoutWaitSkipsRelease(t *testing.T) {
 func TestAcquireOutageIsNotConflict(t *testing.T) {
 	for _, flags := range []string{"--try", "--wait=1m", "--wait=1m --semaphore=2", "--try --semaphore=2"} {
 		t.Run(flags, func(t *testing.T) {
-			inFleet(t, func(f *fleet) {
+			inBothOrders(t, func(f *fleet) {
 				f.hold("--ttl=1h")
 				f.hold("--ttl=1h --semaphore=2")
 				f.hold("--ttl=1h --semaphore=2")
@@ -297,13 +345,20 @@ func TestTakeover(t *testing.T) {
 			first := f.start(impatient)
 			time.Sleep(defaultTTL / 2)
 			waiter := f.start("")
-			f.release(f.granted(first)) // it has watched the holder for longest, and passes the queue
-			f.granted(waiter)
+			if f.flags == "" {
+				f.release(f.granted(first)) // it has watched the holder for longest
+				f.granted(waiter)
+				return
+			}
+			if f.granted(waiter).lease.Token() != 2 {
+				f.Error("the waiter was overtaken")
+			}
+			f.refused(first)
 		},
 	} {
 		for _, impatient := range []string{"--try", "--wait=1s"} {
 			t.Run(name+"/"+impatient, func(t *testing.T) {
-				inFleet(t, func(f *fleet) { test(f, impatient) })
+				inBothOrders(t, func(f *fleet) { test(f, impatient) })
 			})
 		}
 	}
@@ -311,8 +366,21 @@ func TestTakeover(t *testing.T) {
 
 // The queue is never empty, and nobody in it has seen the holder for a whole lease.
 func TestTakeoverWithOverlappingWaits(t *testing.T) {
-	inFleet(t, func(f *fleet) {
-		f.hold("").crash()
+	for name, die := range map[string]func(f *fleet){
+		"holder": func(f *fleet) { f.hold("").crash() },
+		"waiter": func(f *fleet) {
+			holder := f.hold("")
+			f.start("").crash()
+			f.release(holder)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { testOverlappingWaits(t, die) })
+	}
+}
+
+func testOverlappingWaits(t *testing.T, die func(*fleet)) {
+	inBothOrders(t, func(f *fleet) {
+		die(f)
 		var all []*contender
 		for range 3 * defaultTTL / (4 * time.Second) {
 			all = append(all, f.start("--wait=10s"))
@@ -323,7 +391,7 @@ func TestTakeoverWithOverlappingWaits(t *testing.T) {
 				return
 			}
 		}
-		f.Error("the dead holder's lock was not granted")
+		f.Error("the lock was not granted")
 	})
 }
 
@@ -380,12 +448,12 @@ func TestMaxClockSkew(t *testing.T) {
 			f.hold("--semaphore=3 --try" + skew)
 		},
 	} {
-		t.Run(name, func(t *testing.T) { inFleet(t, test) })
+		t.Run(name, func(t *testing.T) { inBothOrders(t, test) })
 	}
 }
 
 func TestConflictMessages(t *testing.T) {
-	inFleet(t, func(f *fleet) {
+	inBothOrders(t, func(f *fleet) {
 		f.hold("--shared --owner=r")
 		f.start("--owner=w")
 		f.hold("--semaphore=2 --owner=p")
@@ -439,18 +507,171 @@ func (s *silentStore) CompareAndSwap(ctx context.Context, key string, old lock.R
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-func TestLeaseIsRenewedBeforeSIGTERMWithAnyGrace(t *testing.T) {
-	for grace := time.Second; grace <= defaultTTL/maxGraceDivisor; grace += time.Second {
-		inFleet(t, func(f *fleet) {
-			store, plan := &silentStore{Store: f.store}, schedule{ttl: defaultTTL, grace: grace}
-			f.store = store
-			lease := f.hold("--grace " + grace.String()).lease
-			untilSIGTERM := plan.terminateAt(lease.ValidUntil()) - f.rt.Now()
-			store.until.Store(new(time.Now().Add(untilSIGTERM - defaultTTL/14)))
-			time.Sleep(untilSIGTERM)
-			if plan.terminateAt(lease.ValidUntil()) <= f.rt.Now() {
-				f.Errorf("--grace %s: not renewed in time", grace)
+func (s *silentStore) CanScan() error { return nil }
+
+func (s *silentStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	if err := s.deliver(ctx); err != nil {
+		return nil, err
+	}
+	return s.Store.(lock.Scanner).Scan(ctx, dir)
+}
+
+func (s *silentStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	if err := s.deliver(ctx); err != nil {
+		return err
+	}
+	return s.Store.Delete(ctx, key, old)
+}
+
+// silence makes the store of the jobs that start from now on lose requests for d, when it is called.
+func (f *fleet) silence() func(d time.Duration) {
+	store := &silentStore{Store: f.store}
+	f.store = store
+	return func(d time.Duration) { store.until.Store(new(time.Now().Add(d))) }
+}
+
+func TestJobSurvivesOutageOfHalfTTL(t *testing.T) {
+	for _, ttl := range []time.Duration{minTTL, 14 * time.Second, defaultTTL, time.Hour} {
+		renewEvery := min(ttl/renewalsPerTTL, maxRenewEvery)
+		for _, begin := range []time.Duration{0, renewEvery / 2, renewEvery - time.Millisecond} {
+			for _, flags := range []string{"", "--shared"} {
+				inFleet(t, func(f *fleet) {
+					hang, plan := f.silence(), schedule{ttl: ttl, grace: ttl / defaultGraceDivisor}
+					lease := f.hold(flags + " --ttl " + ttl.String()).lease
+					time.Sleep(begin)
+					hang(ttl / 2)
+					for end := f.rt.Now() + 2*ttl; f.rt.Now() < end; {
+						left := plan.terminateAt(lease.ValidUntil()) - f.rt.Now()
+						if left <= 0 {
+							f.Fatalf("ttl %s %s: SIGTERM in an outage that began after %s", ttl, flags, begin)
+						}
+						time.Sleep(left)
+					}
+				})
 			}
+		}
+	}
+}
+
+func TestAcquireGivesUpOnHungStore(t *testing.T) {
+	for _, c := range []struct {
+		flags      string
+		hang, most time.Duration // from the start of the job
+	}{
+		{"--wait=3s", 0, 8 * time.Second},
+		{"--wait=3s", time.Second, 8 * time.Second},
+		{"--wait=3s --ttl=12s", 0, 5 * time.Second},
+		{"--wait=3s --ttl=12s", 2999 * time.Millisecond, 5 * time.Second},
+		{"--wait=3s --ttl=1h", time.Second, 8 * time.Second},
+		{"--wait=3s --semaphore=2", time.Second, 8 * time.Second},
+		{"--try", 0, 5 * time.Second},
+		{"--try", time.Second, 6 * time.Second},
+	} {
+		inBothOrders(t, func(f *fleet) {
+			f.hold("")
+			f.hold("--semaphore=2")
+			f.hold("--semaphore=2")
+			hang, began := f.silence(), time.Now()
+			if c.hang == 0 {
+				hang(time.Minute)
+			}
+			job := f.start(c.flags)
+			time.Sleep(c.hang)
+			hang(time.Minute)
+			<-job.done
+			if took := time.Since(began); took >= c.most || !errors.Is(job.err, errSilent) || errors.Is(job.err, lock.ErrHeld) {
+				f.Errorf("%s, hung after %s: ended after %s with %v", c.flags, c.hang, took, job.err)
+			}
+			time.Sleep(time.Minute)
 		})
 	}
+}
+
+func TestFairSurvivorsRunInOrder(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.flags = "--fair"
+		last := f.hold("")
+		var survivors []*contender
+		for i := range 15 {
+			if waiter := f.start(""); i < 5 || i%5 == 0 {
+				waiter.crash()
+			} else {
+				survivors = append(survivors, waiter)
+			}
+		}
+		for i, next := range survivors {
+			f.release(last)
+			if last = f.granted(next); last.lease.Token() != uint64(i+2) {
+				f.Errorf("survivor %d has token %d", i, last.lease.Token())
+			}
+		}
+		if keys := f.keys(); keys != "a" {
+			f.Errorf("the store has %s", keys)
+		}
+	})
+}
+
+func TestFairTryClearsDeadWaiters(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.flags = "--fair"
+		holder := f.hold("")
+		for range 10 {
+			f.start("").crash()
+		}
+		f.release(holder)
+		began := time.Now()
+		f.release(f.hold("--try"))
+		if keys, took := f.keys(), time.Since(began); keys != "a" || took > defaultTTL+2*time.Second {
+			f.Errorf("after %s the store has %s", took, keys)
+		}
+	})
+}
+
+func TestFairNeedsScanner(t *testing.T) {
+	store := struct{ lock.Store }{memory.New()}
+	if _, err := (&options{fair: true}).config(store); err == nil || exitCode(err) != exitInternal || !strings.Contains(err.Error(), "--fair") {
+		t.Errorf("with --fair: %v", err)
+	}
+	if _, err := new(options).config(store); err != nil {
+		t.Errorf("without --fair: %v", err)
+	}
+}
+
+// oneKeyStore fails the test if any key but "a" is used.
+type oneKeyStore struct {
+	*memory.Store
+	t *testing.T
+}
+
+func (s oneKeyStore) check(key string) {
+	if key != "a" {
+		s.t.Errorf("a request for %q", key)
+	}
+}
+
+func (s oneKeyStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	s.check(key)
+	return s.Store.Get(ctx, key)
+}
+
+func (s oneKeyStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	s.check(key)
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func (s oneKeyStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+	s.check(dir)
+	return s.Store.Scan(ctx, dir)
+}
+
+func TestAcquireUsesOneKey(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.store = oneKeyStore{memory.New(), f.T}
+		holder, waiter := f.hold(""), f.start("")
+		f.refused(f.start("--try"))
+		f.refused(f.start("--wait=1s"))
+		f.release(holder)
+		f.granted(waiter).crash()
+		f.release(f.hold("--try"))
+	})
 }

@@ -85,7 +85,7 @@ func TestTakeoverWithShortWaitOnlyFromDeadHolder(t *testing.T) {
 	}
 }
 
-// Contenders that wait have entries in the record, and must not be mistaken for a holder.
+// No contender waits for as long as the dead holder's lease.
 func TestTakeoverByManyShortWaits(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -12,8 +13,12 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// openTimeout bounds how long it may take to connect to the store.
-const openTimeout = 15 * time.Second
+const (
+	// openTimeout bounds how long it may take to connect to the store.
+	openTimeout = 15 * time.Second
+	// explainTimeout is how long a backend has to return its own error, which says more, once it is too late.
+	explainTimeout = 20 * time.Millisecond
+)
 
 // address holds the flags that say where a lock is.
 type address struct {
@@ -59,9 +64,34 @@ func (a *address) validate(withLock bool) (err error) {
 }
 
 // open connects to the store, with the other settings of o.
+//
+// Some SDKs ignore the context while they log in. So open may return an error while the attempt goes on,
+// and the process must then exit.
 func (a *address) open(ctx context.Context, o connect.Options) (store lock.Store, closeStore func(), err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, openTimeout, errors.New("no answer within "+openTimeout.String()))
 	defer cancel()
-	o.Server, o.Namespace = a.server, a.namespace
-	return a.kind.Open(ctx, o)
+	o.Server = a.server
+	o.Namespace = a.namespace
+	type result struct {
+		store      lock.Store
+		closeStore func()
+		err        error
+	}
+	done := make(chan result, 1)
+	go func() {
+		var r result
+		r.store, r.closeStore, r.err = a.kind.Open(ctx, o)
+		done <- r
+	}()
+	var r result
+	select {
+	case r = <-done:
+	case <-ctx.Done():
+		select {
+		case r = <-done:
+		case <-time.After(explainTimeout):
+			r.err = fmt.Errorf("connect to %s: %w", a.backend, context.Cause(ctx))
+		}
+	}
+	return r.store, r.closeStore, r.err
 }

@@ -128,34 +128,30 @@ const releaseGrace = 3 * time.Second
 func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err error) {
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
+	waiting, patience, endWait := newPatience(ctx, h.options)
+	defer endWait()
 	warnings := &warnings{off: h.noWarnings, logf: h.logf}
-	store, closeStore, err := h.open(ctx, connect.Options{TTL: h.ttl, Logger: slog.New(warnings)})
+	client, disconnect, err := h.connect(waiting, warnings)
 	if err != nil {
 		return end, causeOr(ctx, err)
 	}
-	defer closeStore()
+	defer func() {
+		if errors.Is(err, errSilent) || errors.Is(err, lock.ErrUnreachable) {
+			return // it would only wait for the store once more
+		}
+		ctx, stop := h.untilSignal(parent, releaseGrace)
+		defer stop()
+		disconnect(ctx)
+	}()
+	patience.answered(0)
 	if h.conflictCode != exitOK { // otherwise only the host that runs the job may make cron send mail
 		warnings.show()
 	}
-	config := h.config(lock.Hooks{RenewEnd: h.onRenewal, Reset: h.onReset})
-	config.Logger = slog.New(clientWarnings{warnings})
-	client, err := lock.New(store, config)
-	if err != nil {
-		return end, err
-	}
-	defer func() {
-		ctx, stop := h.untilSignal(parent, releaseGrace)
-		defer stop()
-		_ = client.Close(ctx) // cleanup only; release has reported any error
-	}()
-	lease, err := acquire(ctx, lock.SystemRuntime{}, client, h.options)
+	lease, err := acquirer{h.options, lock.SystemRuntime{}, client, patience}.acquire(waiting)
 	earliestRelease := lock.SystemRuntime{}.Now() + h.atLeast
 	stop()
-	if err != nil {
-		return end, causeOr(ctx, err)
-	}
-	if err := causeOr(ctx, nil); err != nil {
-		return end, err // the signal arrived just before the grant
+	if err := causeOr(ctx, err); err != nil {
+		return end, err // a signal may have arrived just before the grant
 	}
 	warnings.show()
 	j, err := h.start(cmd, lease)
@@ -169,6 +165,28 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 	h.holdUntil(earliestRelease, lease)
 	h.release(parent, lease)
 	return end, nil
+}
+
+// connect opens the store and returns its client. disconnect closes both.
+func (h *holder) connect(ctx context.Context, w *warnings) (_ *lock.Client, disconnect func(context.Context), _ error) {
+	store, closeStore, err := h.open(ctx, connect.Options{TTL: h.ttl, Logger: slog.New(w)})
+	if err != nil {
+		return nil, nil, err
+	}
+	var client *lock.Client
+	config, err := h.config(store)
+	if err == nil {
+		config.Hooks.RenewEnd = h.onRenewal
+		client, err = lock.New(store, config)
+	}
+	if err != nil {
+		closeStore()
+		return nil, nil, err
+	}
+	return client, func(ctx context.Context) {
+		_ = client.Close(ctx) // cleanup only; release has reported any error
+		closeStore()
+	}, nil
 }
 
 // causeOr returns the signal that ended ctx, or err.
@@ -187,12 +205,6 @@ func (h *holder) onRenewal(_ *lock.Lease, err error) {
 	case h.renewed <- struct{}{}:
 	default:
 	}
-}
-
-// onReset reports a token that went back. That is no mere warning, so --no-warnings does not hide it.
-func (h *holder) onReset(e *lock.ResetError) {
-	h.logf("the token of lock %q went back from %d to %d: its record was deleted, or the store was restored from a backup "+
-		"or lost writes; give all jobs a --first-token above every token that was used", e.Name, e.From, e.To)
 }
 
 // start starts the job with the lease described in its environment.
@@ -439,5 +451,8 @@ func (h *holder) killIfLost(ctx context.Context, j *job) bool {
 	}
 	j.kill()
 	h.logf("%v; the command was killed", why)
+	if lost, ok := errors.AsType[*lock.LostError](why); ok && lost.Reason == lock.LostReset {
+		h.logf("tokens will repeat unless all jobs get a --first-token above every token that was used")
+	}
 	return true
 }

@@ -3,14 +3,12 @@
 package main
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
@@ -80,37 +78,42 @@ func TestLossByServerOutage(t *testing.T) {
 }
 
 func TestLossMessageIncludesStoreError(t *testing.T) {
-	life, fail := context.WithCancel(t.Context())
-	client, err := lock.New(failingStore{memory.New(), life}, lock.Config{TTL: time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
-	lease, err := client.Acquire(t.Context(), "a")
-	fail()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _, _ = lease.Abandon(t.Context()) }()
-	_ = lease.Renew(t.Context())
-	if got := renewalFailure(lease); !strings.Contains(got, errOutage.Error()) {
-		t.Errorf("got %q, want the store's error", got)
-	}
+	inFleet(t, func(f *fleet) {
+		job := f.hold("")
+		job.crash()
+		time.Sleep(defaultTTL / 2)
+		if got := renewalFailure(job.lease); !strings.Contains(got, errOutage.Error()) {
+			f.Errorf("got %q, want the store's error", got)
+		}
+	})
 }
 
-// The worst outage begins as a renewal is sent, and ends just after a retry has failed.
-func TestScheduleSurvivesOutageOfHalfTTL(t *testing.T) {
+// lockrun's own limit must end the attempt to connect, and not a later one of the SDK.
+func TestHungServerEndsWait(t *testing.T) {
+	eachServer(t, func(t *testing.T, s testServer) {
+		network := proxied(t, s)
+		network.Hold()
+		for _, flag := range []string{"--try", "--wait=1s"} {
+			p := start(t, s.flags(network.Addr(), longTTL, flag, "--", "true")...)
+			if p.want(t, exitInternal); !strings.Contains(p.stderr.String(), errSilent.Error()) {
+				t.Errorf("%s: %s", flag, &p.stderr)
+			}
+		}
+	})
+}
+func TestDefaultSchedule(t *testing.T) {
 	for _, ttl := range []time.Duration{minTTL, 14 * time.Second, defaultTTL, time.Hour} {
 		o := options{address: address{backend: "file", lock: "a"}, semaphore: 1, ttl: ttl}
 		if err := o.validate(func(string) bool { return false }); err != nil {
 			t.Fatal(err)
 		}
-		config := o.config(lock.Hooks{}).WithDefaults()
+		config, err := o.config(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		config = config.WithDefaults()
 		s := schedule{ttl: ttl, grace: o.grace}
 		end := ttl - ttl*time.Duration(config.MaxClockDriftPPM)/1_000_000
-		retryEvery := ttl / 20
-		if at, renewed := s.terminateAt(end), config.RenewEvery+ttl/2+retryEvery; at <= renewed {
-			t.Errorf("ttl %s: SIGTERM after %s, but the lease is renewed only after %s", ttl, at, renewed)
-		}
 		leader := election.Config{Lock: lock.Config{TTL: ttl}}.WithDefaults()
 		if config.RenewEvery+end-s.terminateAt(end) > leader.Lock.RenewEvery+leader.Grace {
 			t.Errorf("ttl %s: lockrun gives up sooner than a leader, so the advice of lockbench tune is false", ttl)

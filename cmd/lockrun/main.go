@@ -10,8 +10,8 @@
 //
 // The exit code is the command's, or 128+N if signal N killed it, except: 75, the
 // lock was not granted; 124, the command was terminated because the lease was
-// expiring or lost; 125, lockrun itself failed; 126, the command cannot be run; 127,
-// the command was not found.
+// expiring or lost; 125, lockrun itself or the store failed; 126, the command cannot be
+// run; 127, the command was not found.
 package main
 
 import (
@@ -110,7 +110,7 @@ fencing token in LOCKPROOF_TOKEN.
 Exit codes: the command's own, or 128+N if signal N killed it, except:
    75  the lock was not granted (see --conflict-exit-code)
   124  the command was terminated because the lease was expiring or lost
-  125  lockrun itself failed
+  125  lockrun itself or the store failed
   126  the command cannot be run
   127  the command was not found`
 

@@ -44,7 +44,6 @@ func TestUsageErrors(t *testing.T) {
 		{"inspect --backend nats --lock a -- ./job", "inspect takes only flags, and runs no command"},
 		{"inspect --backend nats", "--lock is required"},
 		{"force-release --backend nats --lock a", "--holder is required"},
-		{"prune --backend nats", "--first-token is required"},
 		{"list --backend nats --server nats://127.0.0.1:1", "no servers available"},
 		{"--lock a -- ./job", "--backend is required"},
 		{"--backend nats -- ./job", "--lock is required"},

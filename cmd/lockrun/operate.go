@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// operationTimeout bounds an operator's command, which may read thousands of records.
+	// operationTimeout bounds an operator's command, which may read thousands of records. It does not
+	// bound the deletions of prune, which may have to watch a key for its ttl.
 	operationTimeout = 30 * time.Second
 	// parallelReads is how many records list reads at a time.
 	parallelReads = 16
@@ -36,7 +37,32 @@ type operator struct {
 }
 
 // An operation is the part of an operator's command that needs the store.
-type operation func(ctx context.Context, client *lock.Client, out io.Writer) error
+type operation func(ctx context.Context, client clients, out io.Writer) error
+
+// clients are an operator's access to a store. They hold nothing, so they need no Close.
+type clients struct {
+	*lock.Client              // reads no queues
+	scanning     *lock.Client // reads them, if the store can
+}
+
+func newClients(store lock.Store, config lock.Config) (clients, error) {
+	plain, err := lock.New(store, config)
+	if err != nil {
+		return clients{}, err
+	}
+	config.Fair = lock.CanScan(store) == nil
+	scanning, err := lock.New(store, config)
+	return clients{plain, scanning}, err
+}
+
+// inspect reads a lock with its queue, or without if the operator is not allowed to scan.
+func (c clients) inspect(ctx context.Context, name string) (lock.Info, error) {
+	info, err := c.scanning.Inspect(ctx, name)
+	if errors.Is(err, lock.ErrRefused) {
+		return c.Inspect(ctx, name)
+	}
+	return info, err
+}
 
 func operatorCommands() []*cobra.Command {
 	o := &operator{}
@@ -60,18 +86,21 @@ semaphore. It exits with 1 if neither exists.`,
 not stop a holder that is alive, which goes on until its next renewal. The next
 holder gets a higher token as usual. If an ID does not hold the lock, nothing is
 removed, and the exit code is 1.`,
-		Example: "  lockrun force-release --backend nats --lock deploy --holder 5f0c41d2e87a9b36-1",
+		Example: "  lockrun force-release --backend nats --lock deploy --holder 5f0c41d2...",
 	})
 	release.Flags().StringArrayVar(&o.holders, "holder", nil,
 		"`ID` of the holder, as inspect shows it; repeat it for several readers")
 	prune := o.command(o.prune, &cobra.Command{
-		Use:   "prune --backend NAME --first-token N [flags]",
-		Short: "Delete the records of locks that are no longer used",
-		Long: `Prune deletes each lock that is free, has no data, and has a token below
---first-token. Choose a number above all tokens that list shows, and give it to
+		Use:   "prune --backend NAME [flags]",
+		Short: "Delete what dead clients left behind, and unused locks",
+		Long: `Prune deletes the keys of waiters and readers that have died. To be sure of
+that, it watches each key until it is renewed, or for its ttl.
+
+With --first-token it also deletes each lock that is free, has no data, and has
+a lesser token. Choose a number above all tokens that list shows, and give it to
 every client as its first token BEFORE you prune. A pruned lock then starts
 again at that number. A client without it would repeat old tokens.`,
-		Example: "  lockrun prune --backend nats --prefix deploy. --first-token 1000000",
+		Example: "  lockrun prune --backend nats\n  lockrun prune --backend nats --prefix deploy. --first-token 1000000",
 	})
 	prune.Flags().StringVar(&o.prefix, "prefix", "", "prune only the locks whose names begin with this")
 	prune.Flags().Uint64Var(&o.firstToken, "first-token", 0, "first token that all clients of these locks have")
@@ -98,17 +127,13 @@ func (o *operator) command(op operation, cmd *cobra.Command) *cobra.Command {
 		if cmd.Flag("holder") != nil && len(o.holders) == 0 {
 			return errors.New("--holder is required; lockrun inspect shows the IDs")
 		}
-		if cmd.Flag("first-token") != nil && o.firstToken == 0 {
-			return errors.New("--first-token is required; lockrun help prune says how to choose it")
-		}
 		settings := connect.Options{Existing: true, TTL: defaultTTL, Logger: slog.New(slog.DiscardHandler)}
 		store, closeStore, err := o.open(cmd.Context(), settings)
 		if err != nil {
 			return err
 		}
 		defer closeStore()
-		// The client holds nothing, so it needs no Close.
-		client, err := lock.New(store, lock.Config{TTL: defaultTTL, FirstToken: o.firstToken})
+		client, err := newClients(store, lock.Config{TTL: defaultTTL, FirstToken: o.firstToken})
 		if err != nil {
 			return err
 		}
@@ -120,7 +145,7 @@ func (o *operator) command(op operation, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func (o *operator) list(ctx context.Context, client *lock.Client, out io.Writer) error {
+func (o *operator) list(ctx context.Context, client clients, out io.Writer) error {
 	locks, err := o.readListed(ctx, client)
 	if err != nil {
 		return err
@@ -129,7 +154,7 @@ func (o *operator) list(ctx context.Context, client *lock.Client, out io.Writer)
 }
 
 // readListed returns the views of the locks whose names begin with --prefix.
-func (o *operator) readListed(ctx context.Context, client *lock.Client) ([]lockView, error) {
+func (o *operator) readListed(ctx context.Context, client clients) ([]lockView, error) {
 	names, err := client.List(ctx, o.prefix)
 	if err != nil {
 		return nil, err
@@ -138,16 +163,17 @@ func (o *operator) readListed(ctx context.Context, client *lock.Client) ([]lockV
 }
 
 // readAll returns the views of the named locks.
-func readAll(ctx context.Context, client *lock.Client, names []string) ([]lockView, error) {
+func readAll(ctx context.Context, client clients, names []string) ([]lockView, error) {
 	locks := make([]lockView, len(names))
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(parallelReads)
 	for i, name := range names {
 		reads.Go(func() error {
-			info, err := client.Inspect(ctx, name)
+			info, err := client.inspect(ctx, name)
 			locks[i] = viewOf(info)
 			if errors.Is(err, lock.ErrRefused) { // a foreign or forbidden key must not hide the others
-				locks[i].Name, locks[i].Error = name, err.Error()
+				locks[i].Name = name
+				locks[i].Error = err.Error()
 				return nil
 			}
 			return err
@@ -156,7 +182,7 @@ func readAll(ctx context.Context, client *lock.Client, names []string) ([]lockVi
 	return locks, reads.Wait()
 }
 
-func (o *operator) inspect(ctx context.Context, client *lock.Client, out io.Writer) error {
+func (o *operator) inspect(ctx context.Context, client clients, out io.Writer) error {
 	info, err := o.read(ctx, client)
 	if _, missing := errors.AsType[*exitError](err); missing {
 		return o.inspectSemaphore(ctx, client, out, err)
@@ -169,13 +195,12 @@ func (o *operator) inspect(ctx context.Context, client *lock.Client, out io.Writ
 
 // inspectSemaphore shows the permits that have been used under the lock's name. It returns
 // notFound if there are none, or if the store cannot list them.
-func (o *operator) inspectSemaphore(ctx context.Context, client *lock.Client, out io.Writer, notFound error) error {
+func (o *operator) inspectSemaphore(ctx context.Context, client clients, out io.Writer, notFound error) error {
 	names, err := client.List(ctx, o.lock+".")
 	if err != nil && !errors.Is(err, lock.ErrRefused) {
 		return err
 	}
-	all := permitNames(o.lock, maxPermits)
-	used := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !slices.Contains(names, name) })
+	used := slices.DeleteFunc(permitNames(o.lock, maxPermits), func(name string) bool { return !slices.Contains(names, name) })
 	if len(used) == 0 {
 		return notFound
 	}
@@ -183,28 +208,27 @@ func (o *operator) inspectSemaphore(ctx context.Context, client *lock.Client, ou
 	if err != nil {
 		return err
 	}
-	waiters, err := client.WaitersForAny(ctx, all)
-	if err != nil {
-		return err
-	}
-	view := semaphoreView{Name: o.lock, Permits: permits, Waiters: viewOf(lock.Info{Queue: waiters}).Waiters}
+	// A waiter has a ticket for each permit.
+	longest := slices.MaxFunc(permits, func(a, b lockView) int { return len(a.Waiters) - len(b.Waiters) })
+	view := semaphoreView{Name: o.lock, Permits: permits, Waiters: longest.Waiters}
 	return o.print(out, view, view.details())
 }
 
-func (o *operator) prune(ctx context.Context, client *lock.Client, out io.Writer) error {
+func (o *operator) prune(ctx context.Context, client clients, out io.Writer) error {
 	locks, err := o.readListed(ctx, client)
 	if err != nil {
 		return err
 	}
 	var pruned atomic.Int64
-	deletes, ctx := errgroup.WithContext(ctx)
+	deletes, ctx := errgroup.WithContext(context.WithoutCancel(ctx)) // each request has a limit of its own
 	deletes.SetLimit(parallelReads)
 	for _, v := range locks {
 		if v.Error != "" { // another program's key
 			continue
 		}
 		deletes.Go(func() error {
-			deleted, err := client.Prune(ctx, v.Name)
+			// This client has seen the keys of all the locks already, so their ttls run together.
+			deleted, err := client.scanning.Prune(ctx, v.Name)
 			if deleted {
 				pruned.Add(1)
 			}
@@ -215,12 +239,15 @@ func (o *operator) prune(ctx context.Context, client *lock.Client, out io.Writer
 		return fmt.Errorf("after %d of %d locks were pruned: %w", pruned.Load(), len(locks), err)
 	}
 	text := fmt.Sprintf("Pruned %d of %s.\n", pruned.Load(), humanize.Counted(len(locks), "lock"))
+	if o.firstToken == 0 {
+		text = fmt.Sprintf("Checked %s, and removed any dead waiters and readers.\n", humanize.Counted(len(locks), "lock"))
+	}
 	return o.print(out, map[string]any{"locks": len(locks), "pruned": pruned.Load()}, text)
 }
 
 // read returns the record of the lock, which must exist.
-func (o *operator) read(ctx context.Context, client *lock.Client) (lock.Info, error) {
-	info, err := client.Inspect(ctx, o.lock)
+func (o *operator) read(ctx context.Context, client clients) (lock.Info, error) {
+	info, err := client.inspect(ctx, o.lock)
 	if err == nil && info.Revision == "" {
 		err = &exitError{exitNotFound, fmt.Errorf("there is no lock %q; lockrun list shows the names", o.lock)}
 	}
@@ -229,7 +256,7 @@ func (o *operator) read(ctx context.Context, client *lock.Client) (lock.Info, er
 
 // forceRelease goes by ID, because an owner may have acquired the lock again since the
 // operator looked.
-func (o *operator) forceRelease(ctx context.Context, client *lock.Client, out io.Writer) error {
+func (o *operator) forceRelease(ctx context.Context, client clients, out io.Writer) error {
 	info, err := o.read(ctx, client)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -105,11 +106,11 @@ func (s refusingStore) Get(ctx context.Context, key string) (lock.Record, error)
 func TestOperateListShowsRefusedKey(t *testing.T) {
 	store := refusingStore{memory.New()}
 	for _, key := range []string{"a", "b"} {
-		if _, err := store.Put(t.Context(), key, []byte(`{"v":2,"token":3}`)); err != nil {
+		if _, err := store.Put(t.Context(), key, []byte(`{"v":3,"token":3}`)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	client, err := lock.New(store, lock.Config{})
+	client, err := newClients(store, lock.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +133,8 @@ func TestOperateListShowsDeadHolder(t *testing.T) {
 		f.hold("--lock=mixed --shared").crash()
 		f.hold("--lock=mixed --shared --ttl=1h")
 		holder := f.hold("--lock=live --owner=cat")
-		f.start("--lock=live")
+		f.start("--lock=live --fair")
+		f.start("--lock=live --fair").crash()
 		defer f.release(holder)
 		time.Sleep(5*time.Minute + 2*time.Second)
 		f.wantOutput(new(operator).list, `LOCK   TOKEN  WAITERS  RENEWED  STATE
@@ -147,26 +149,29 @@ mixed      1        0       2s  shared by 1 reader
 // wantOutput runs an operator's command, and checks all that it prints.
 func (f *fleet) wantOutput(op operation, want string) {
 	f.Helper()
-	client, err := lock.New(f.store, lock.Config{Runtime: f.rt})
+	client, err := newClients(f.store, lock.Config{Runtime: f.rt})
 	if err != nil {
 		f.Fatal(err)
 	}
 	var out strings.Builder
-	if err := op(f.Context(), client, &out); err != nil || out.String() != want {
+	ctx, cancel := context.WithTimeout(f.Context(), operationTimeout)
+	defer cancel()
+	if err := op(ctx, client, &out); err != nil || out.String() != want {
 		f.Errorf("%v, with this output:\n%swant:\n%s", err, &out, want)
 	}
 }
 
 func TestOperateInspectSemaphore(t *testing.T) {
 	inFleet(t, func(f *fleet) {
+		f.flags = "--fair"
 		f.hold("--lock=a.other")
 		holders := []*contender{f.hold("--semaphore=2 --owner=p"), f.hold("--semaphore=2 --owner=q")}
 		f.start("--semaphore=2 --owner=first")
 		f.start("--semaphore=2 --owner=second")
 		f.wantOutput((&operator{address: address{lock: "a"}}).inspect, `Semaphore "a" has used 2 permits.
 LOCK  TOKEN  WAITERS  RENEWED  STATE
-a.0       1        0       0s  held by "p"
-a.1       1        0       0s  held by "q"
+a.0       1        2       0s  held by "p"
+a.1       1        2       0s  held by "q"
 waiter 1: "first", exclusive
 waiter 2: "second", exclusive
 `)
@@ -180,8 +185,8 @@ func TestOperatePrune(t *testing.T) {
 	o := newOperated(t)
 	o.acquire("ann", "job.held")
 	for key, value := range map[string]string{
-		"job.old": `{"v":2,"token":99}`, "job.new": `{"v":2,"token":100}`, "job.data": `{"v":2,"token":1,"data":"AQI="}`,
-		"job.foreign": "text", "other": `{"v":2,"token":1}`, "lockproof-queue/job.old": `{"v":2}`,
+		"job.old": `{"v":3,"token":99}`, "job.new": `{"v":3,"token":100}`, "job.data": `{"v":3,"token":1,"data":"AQI="}`,
+		"job.foreign": "text", "other": `{"v":3,"token":1}`, "lockproof-readers/job.old/x": `{"v":3}`,
 	} {
 		if _, err := o.store.CompareAndSwap(t.Context(), key, "", []byte(value)); err != nil {
 			t.Fatal(err)
@@ -200,40 +205,85 @@ func TestOperatePrune(t *testing.T) {
 	}
 }
 
+func TestOperatePruneRemovesDeadKeys(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.flags = "--fair"
+		for i := range 2 * parallelReads {
+			f.hold(fmt.Sprint("--shared --ttl=1m --lock=r", i)).crash()
+		}
+		holder := f.hold("")
+		f.start("").crash()
+		waiter, began := f.start(""), time.Now()
+		f.wantOutput(new(operator).prune, "Checked 33 locks, and removed any dead waiters and readers.\n")
+		keys, took := f.keys(), time.Since(began)
+		if strings.Count(keys, "lockproof-") != 1 || len(strings.Fields(keys)) != 34 || took > 70*time.Second {
+			f.Errorf("after %s the store has %s", took, keys)
+		}
+		f.release(holder)
+		f.granted(waiter)
+	})
+}
+
+// noScanStore refuses to scan, like a store whose user lacks a permission.
+type noScanStore struct{ *memory.Store }
+
+func (noScanStore) Scan(context.Context, string) (map[string]lock.Record, error) {
+	return nil, lock.ErrRefused
+}
+
+func TestOperateWithoutPermissionToScan(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.store = noScanStore{memory.New()}
+		f.hold("--owner=ann")
+		f.wantOutput(new(operator).list, `LOCK  TOKEN  WAITERS  RENEWED  STATE
+a         1        0       0s  held by "ann"
+`)
+	})
+}
+
 func TestOperatePruneSkipsRefusedKey(t *testing.T) {
 	store := refusingStore{memory.New()}
 	for _, key := range []string{"a", "b"} {
-		if _, err := store.Put(t.Context(), key, []byte(`{"v":2,"token":3}`)); err != nil {
+		if _, err := store.Put(t.Context(), key, []byte(`{"v":3,"token":3}`)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	client, err := lock.New(store, lock.Config{FirstToken: 4})
+	client, err := newClients(store, lock.Config{FirstToken: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	if err := new(operator).prune(t.Context(), client, &out); err != nil || out.String() != "Pruned 1 of 2 locks.\n" {
+	if err := (&operator{firstToken: 4}).prune(t.Context(), client, &out); err != nil || out.String() != "Pruned 1 of 2 locks.\n" {
 		t.Errorf("%v, with this output:\n%s", err, &out)
 	}
 }
 
-func TestOperateDeletedRecordKillsJob(t *testing.T) {
-	o, dir := newOperated(t), t.TempDir()
-	// The lease outlasts the test, so only a renewal can end the job.
-	holder := start(t, o.server.flags("", append([]string{longTTL, "--no-warnings"}, work(dir, "work")...)...)...)
-	await(t, dir, "work")
-	for deleted := false; !deleted; {
-		record, err := o.store.Get(t.Context(), "nightly")
-		if err != nil {
-			t.Fatal(err)
-		}
-		deleted = o.store.Delete(t.Context(), "nightly", record.Revision) == nil
-	}
-	holder.want(t, exitLost)
-	for _, want := range []string{"the command was killed", "went back from 1 to 0: its record was deleted", "--first-token"} {
-		if got := holder.stderr.String(); !strings.Contains(got, want) {
-			t.Errorf("no %q in %q", want, got)
-		}
+func TestOperateLostRecordKillsJob(t *testing.T) {
+	for _, c := range []struct{ name, restored, says string }{
+		{"deleted", "", "freed by somebody else"},
+		{"restored", `{"v":3,"token":1}`, "--first-token"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			o, dir := newOperated(t), t.TempDir()
+			// The lease outlasts the test, so only a renewal can end the job.
+			holder := start(t, o.server.flags("", append([]string{longTTL, "--first-token=5"}, work(dir, "work")...)...)...)
+			await(t, dir, "work")
+			for err := lock.ErrConflict; err != nil; {
+				record, getErr := o.store.Get(t.Context(), "nightly")
+				switch {
+				case getErr != nil:
+					t.Fatal(getErr)
+				case c.restored == "":
+					err = o.store.Delete(t.Context(), "nightly", record.Revision)
+				default:
+					_, err = o.store.CompareAndSwap(t.Context(), "nightly", record.Revision, []byte(c.restored))
+				}
+			}
+			holder.want(t, exitLost)
+			if got := holder.stderr.String(); !strings.Contains(got, "the command was killed") || !strings.Contains(got, c.says) {
+				t.Errorf("got %q", got)
+			}
+		})
 	}
 }
 
@@ -255,7 +305,7 @@ func TestOperateOtherFormatIsRefused(t *testing.T) {
 }
 
 func TestOperateListNeedsLister(t *testing.T) {
-	client, err := lock.New(struct{ lock.Store }{memory.New()}, lock.Config{})
+	client, err := newClients(struct{ lock.Store }{memory.New()}, lock.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +319,7 @@ func TestOperateOutputIsSafe(t *testing.T) {
 	evil := "\x1b[2J\n\u009b\u202e" + strings.Repeat("錠", 60)
 	v := viewOf(lock.Info{
 		Name: evil, Token: 1 << 63, Data: []byte(evil + "\xff"), Attributes: map[string]string{evil: evil},
-		Holders: []lock.HolderInfo{{ID: evil, Owner: evil}}, Queue: []lock.WaiterInfo{{Owner: evil}},
+		Holders: []lock.HolderInfo{{ID: evil, Owner: evil}}, Queue: []lock.WaiterInfo{{HolderInfo: lock.HolderInfo{Owner: evil}}},
 	})
 	var out strings.Builder
 	if err := new(operator).print(&out, nil, v.details()); err != nil {

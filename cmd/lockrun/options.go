@@ -18,6 +18,7 @@ type options struct {
 	address
 	owner        string
 	shared       bool
+	fair         bool
 	semaphore    int
 	try          bool
 	wait         time.Duration // after validate: 0 with --try, noLimit by default
@@ -41,11 +42,11 @@ const (
 	maxTTL = 366 * 24 * time.Hour
 	// maxFirstToken is the library's limit.
 	maxFirstToken = 1 << 62
-	// noLimit is the wait without --wait and --try.
-	noLimit time.Duration = math.MaxInt64
+	// noLimit is the wait without --wait and --try. It leaves room for sums.
+	noLimit time.Duration = math.MaxInt64 / 2
 	// The defaults survive an outage of half the TTL that begins as a renewal is due, after
-	// a sixth of it: SIGTERM comes only when a fifth is left, the grace period and the
-	// schedule's margin.
+	// a sixth of it. The library sends a copy of the renewal three fifths of the TTL later, and
+	// SIGTERM comes only when a fifth is left: the grace period and the schedule's margin.
 	renewalsPerTTL      = 6
 	defaultGraceDivisor = 10
 	// maxGraceDivisor bounds --grace, so that a failed renewal can still be retried.
@@ -61,6 +62,7 @@ func (o *options) register(cmd *cobra.Command) {
 	o.address.register(cmd, true)
 	fl := cmd.Flags()
 	fl.BoolVar(&o.shared, "shared", false, "acquire the lock in shared mode")
+	fl.BoolVar(&o.fair, "fair", false, "wait in a queue, and let no job with this flag overtake another")
 	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; all must pass the same value")
 	fl.BoolVar(&o.try, "try", false, "fail instead of waiting if the holder is alive")
 	fl.DurationVar(&o.wait, "wait", 0, "maximum time to wait for the lock; 0 is like --try (default no limit)")
@@ -75,7 +77,7 @@ func (o *options) register(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("owner", cobra.NoFileCompletions) // the flag exists
 }
 
-// maxPermits bounds --semaphore, because the first waiter watches every permit.
+// maxPermits bounds --semaphore, because each waiter watches every permit.
 const maxPermits = 100
 
 // lockNames returns the locks of which one is acquired: "nightly", or one per permit,
@@ -95,21 +97,22 @@ func permitNames(semaphore string, n int) []string {
 	return names
 }
 
-// leaseOptions returns the options of every acquire.
-func (o *options) leaseOptions() []lock.Option {
-	mode := lock.Exclusive
+func (o *options) mode() lock.Mode {
 	if o.shared {
-		mode = lock.Shared
+		return lock.Shared
 	}
-	plan := schedule{ttl: o.ttl, grace: o.grace}
-	return []lock.Option{lock.WithMode(mode), lock.WithGrace(plan.margin() + plan.grace)}
+	return lock.Exclusive
 }
 
-func (o *options) config(hooks lock.Hooks) lock.Config {
-	return lock.Config{
-		Owner: o.owner, TTL: o.ttl, MaxClockSkew: o.maxClockSkew, FirstToken: o.firstToken, Hooks: hooks,
-		RenewEvery: min(o.ttl/renewalsPerTTL, maxRenewEvery), PollEvery: min(o.ttl/10, maxPollEvery),
+// config returns the settings of the job's client, or an error if store cannot support them.
+func (o *options) config(store lock.Store) (lock.Config, error) {
+	if err := lock.CanScan(store); err != nil && o.fair {
+		return lock.Config{}, fmt.Errorf("--fair does not work here, because the store cannot keep a queue: %w", err)
 	}
+	return lock.Config{
+		Owner: o.owner, TTL: o.ttl, Fair: o.fair, MaxClockSkew: o.maxClockSkew, FirstToken: o.firstToken,
+		RenewEvery: min(o.ttl/renewalsPerTTL, maxRenewEvery), PollEvery: min(o.ttl/10, maxPollEvery),
+	}, nil
 }
 
 // setCommand stores the arguments after "--". The dashes are required, or cobra would

@@ -63,14 +63,18 @@ func viewOf(info lock.Info) lockView {
 		Holders: []holderView{}, Waiters: []waiterView{}, // not null in JSON
 	}
 	for _, h := range info.Holders {
-		expired := !h.Renewed.IsZero() && time.Since(h.Renewed) > h.TTL
-		v.Holders = append(v.Holders, holderView{h.ID, h.Owner, h.TTL, h.Seq, h.Renewed, expired})
+		v.Holders = append(v.Holders, holderView{h.ID, h.Owner, h.TTL, h.Seq, h.Renewed, expired(h)})
 	}
 	for _, w := range info.Queue {
-		v.Waiters = append(v.Waiters, waiterView{w.Owner, w.Mode})
+		if !expired(w.HolderInfo) {
+			v.Waiters = append(v.Waiters, waiterView{w.Owner, w.Mode})
+		}
 	}
 	return v
 }
+
+// expired reports whether the ttl of h has passed since its last renewal, by this host's clock.
+func expired(h lock.HolderInfo) bool { return !h.Renewed.IsZero() && time.Since(h.Renewed) > h.TTL }
 
 func (h holderView) String() string {
 	text := fmt.Sprintf("holder %s: %q, ttl %s", humanize.Line(h.ID), h.Owner, h.TTL)
@@ -113,15 +117,16 @@ func (v lockView) latest() holderView {
 
 // state completes the sentence "the lock is".
 func (v lockView) state() string {
+	live := slices.DeleteFunc(slices.Clone(v.Holders), func(h holderView) bool { return h.Expired })
 	switch {
 	case v.Error != "":
 		return "unreadable"
 	case len(v.Holders) == 0:
 		return "free"
-	case !slices.ContainsFunc(v.Holders, func(h holderView) bool { return !h.Expired }):
+	case len(live) == 0:
 		return fmt.Sprintf("expired, last held by %q", v.latest().Owner)
 	case v.Mode == lock.Shared:
-		return "shared by " + humanize.Counted(len(v.Holders), "reader")
+		return "shared by " + humanize.Counted(len(live), "reader")
 	}
 	return fmt.Sprintf("held by %q", v.Holders[0].Owner)
 }

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 )
@@ -25,21 +24,17 @@ func (w *warnings) Enabled(_ context.Context, level slog.Level) bool {
 }
 
 func (w *warnings) Handle(_ context.Context, r slog.Record) error {
-	w.add(r.Message)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.messages = append(w.messages, r.Message)
+	if w.showing {
+		w.flush()
+	}
 	return nil
 }
 
 func (w *warnings) WithAttrs([]slog.Attr) slog.Handler { return w }
 func (w *warnings) WithGroup(string) slog.Handler      { return w }
-
-func (w *warnings) add(message string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.messages = append(w.messages, message)
-	if w.showing {
-		w.flush()
-	}
-}
 
 // show prints the warnings so far, and all later ones as they occur.
 func (w *warnings) show() {
@@ -56,21 +51,3 @@ func (w *warnings) flush() {
 	}
 	w.messages = nil
 }
-
-// clientWarnings is a [slog.Handler] for a lock client. It passes on only the warning about a key
-// that cannot be used, because lockrun reports failed requests and lost leases in its own words.
-type clientWarnings struct{ *warnings }
-
-func (w clientWarnings) Handle(_ context.Context, r slog.Record) error {
-	values := map[string]slog.Value{}
-	for a := range r.Attrs {
-		values[a.Key] = a.Value
-	}
-	if key, ok := values["key"]; ok {
-		w.add(fmt.Sprintf("%s: key %q: %v", r.Message, key, values["error"]))
-	}
-	return nil
-}
-
-func (w clientWarnings) WithAttrs([]slog.Attr) slog.Handler { return w }
-func (w clientWarnings) WithGroup(string) slog.Handler      { return w }

@@ -50,15 +50,16 @@ func TestWarnings(t *testing.T) {
 	holder.wait(t)
 }
 
-// NATS accepts this name, but not the longer key of its queue.
-func TestWarningsOfUnusableQueue(t *testing.T) {
+// NATS accepts this name, but not the longer keys of its queue.
+func TestOnlyFairNeedsQueue(t *testing.T) {
 	t.Parallel()
 	s, name := startNATS(t), strings.Repeat("n", 1024)
-	for flag, want := range map[string]int{"--try": 1, "-E=0": 1, "--no-warnings": 0} {
-		p := start(t, s.flags("", "--lock", name, flag, "--", "true")...)
-		p.want(t, exitOK)
-		if text := p.stderr.String(); strings.Count(text, "lockrun: warning: waiters are served in no order") != want {
-			t.Errorf("%s: want %d warnings, got %q", flag, want, text)
-		}
+	plain := start(t, s.flags("", "--lock", name, "--", "true")...)
+	if plain.want(t, exitOK); strings.Contains(plain.stderr.String(), "queue") {
+		t.Errorf("without --fair: %s", &plain.stderr)
+	}
+	fair := start(t, s.flags("", "--lock", name, "--fair", "--", "true")...)
+	if fair.want(t, exitInternal); !strings.Contains(fair.stderr.String(), "read the queue") {
+		t.Errorf("with --fair: %s", &fair.stderr)
 	}
 }
