@@ -18,6 +18,8 @@ type Library struct {
 	Backend string
 	// Summary is a one-line description.
 	Summary string
+	// Ordered is set if the library serves its waiters in order.
+	Ordered bool
 	// ValidateSettings, if set, returns an error if the library cannot be configured with the settings.
 	ValidateSettings func(subjects.Settings) error
 	// DescribeSettings, if set, returns the library's own configuration for the settings.
@@ -29,12 +31,12 @@ func All() []Library {
 	return []Library{
 		{Name: "lib:redsync", Backend: "redis", Summary: "redsync, renewed with Extend"},
 		{Name: "lib:redislock", Backend: "redis", Summary: "bsm/redislock, renewed with Refresh"},
-		{Name: "lib:etcd-mutex", Backend: "etcd", Summary: "etcd's concurrency.Mutex", ValidateSettings: validateEtcd},
+		{Name: "lib:etcd-mutex", Backend: "etcd", Summary: "etcd's concurrency.Mutex", Ordered: true, ValidateSettings: validateEtcd},
 		{
 			Name: "lib:client-go", Backend: "kubernetes", Summary: "client-go's leader election",
 			ValidateSettings: validateElection, DescribeSettings: describeElection,
 		},
-		{Name: "lib:pg-advisory", Backend: "postgres", Summary: "advisory locks through pgx"},
+		{Name: "lib:pg-advisory", Backend: "postgres", Summary: "advisory locks through pgx", Ordered: true},
 	}
 }
 

@@ -168,7 +168,7 @@ With --survive, the final trial repeats each outage 16 times and takes 24 ttl.`,
 }
 
 func peersCommand() *cobra.Command {
-	f := targetFlags{subject: reference.Name}
+	var f targetFlags
 	var faults faultFlags
 	var c bench.PeersConfig
 	var names []string
@@ -177,8 +177,14 @@ func peersCommand() *cobra.Command {
 		Short: "Compare locks on one server",
 		Long: `Peers compares other locks with the reference lock: on the same server, with the
 same settings, in turns. If the backend has no store for the reference, the
-first subject takes its place.`,
+first subject takes its place.
+
+Order has a price. So libraries that serve their waiters in order, as etcd's
+Mutex does, are compared with reference/fair. To choose yourself, give reference
+or reference/fair as the first subject.`,
 		Example: `  lockbench peers --backend etcd
+  lockbench peers --backend etcd --subject reference
+  lockbench peers --subject reference --subject reference/fair
   lockbench peers --backend redis --subject 'exec:python3 adapter.py'`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -186,10 +192,7 @@ first subject takes its place.`,
 			if err := cmp.Or(err, cli.Positive(cmd, "ttl", "renew", "clients", "rounds"), lookup.CheckBackend(f.backend)); err != nil {
 				return err
 			}
-			if len(names) == 0 {
-				names = lookup.Peers(f.backend)
-			}
-			names = slices.DeleteFunc(names, func(name string) bool { return name == reference.Name })
+			f.subject, names = choosePeers(f.backend, names)
 			if len(names) > 1 && !f.hasStore() {
 				f.subject, names = names[0], names[1:]
 			}
@@ -215,4 +218,18 @@ first subject takes its place.`,
 	fl.IntVar(&c.Clients, "clients", bench.DefaultClients, "number of clients for hand-off and burst")
 	fl.IntVar(&c.Rounds, "rounds", bench.DefaultRounds, "number of times to measure each lock")
 	return cmd
+}
+
+// choosePeers returns the reference lock to compare with, and its peers, given the values of --subject.
+func choosePeers(backend string, given []string) (first string, peers []string) {
+	peers = slices.Clone(given)
+	if len(peers) > 0 && (peers[0] == reference.Name || peers[0] == reference.Fair().Name) {
+		first = peers[0]
+		peers = peers[1:]
+	}
+	if len(peers) == 0 {
+		peers = lookup.Peers(backend)
+	}
+	first = cmp.Or(first, lookup.Counterpart(peers))
+	return first, slices.DeleteFunc(peers, func(name string) bool { return name == first })
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/libraries"
 )
 
@@ -48,4 +49,15 @@ func Peers(backend string) []string {
 		}
 	}
 	return names
+}
+
+// Counterpart returns the name of the reference lock that does what the named peers do: it serves its
+// waiters in order if all of them are known to.
+func Counterpart(peers []string) string {
+	for _, name := range peers {
+		if l, err := libraries.Find(name); err != nil || !l.Ordered {
+			return reference.Name
+		}
+	}
+	return reference.Fair().Name
 }
