@@ -167,8 +167,8 @@ func TestForceReleaseIsNotRefutedByItsCopy(t *testing.T) {
 		time.Sleep(time.Second)
 		info := inspect(t, operator)
 		s.setRoundTrip(100 * ms)
-		time.AfterFunc(70*ms, func() { s.silent.Store(true) })
-		time.AfterFunc(200*ms, func() { s.silent.Store(false) })
+		time.AfterFunc(175*ms, func() { s.silent.Store(true) }) // after the read, and before the reply to the write
+		time.AfterFunc(300*ms, func() { s.silent.Store(false) })
 		if err := operator.ForceRelease(t.Context(), info); err != nil {
 			t.Error(err)
 		}

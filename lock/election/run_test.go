@@ -224,16 +224,14 @@ func TestRunRequiresCallbacks(t *testing.T) {
 	}
 }
 
-// lateGrantStore answers its first write late, and no further one until it has recovered.
+// lateGrantStore answers its first write, and no further one until it has recovered.
 type lateGrantStore struct {
 	*memory.Store
 	written, recovered atomic.Bool
 }
 
 func (s *lateGrantStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	if !s.written.Swap(true) {
-		defer time.Sleep(ttl - grace)
-	} else if !s.recovered.Load() {
+	if s.written.Swap(true) && !s.recovered.Load() {
 		<-ctx.Done()
 		return "", lock.CauseOf(ctx)
 	}
@@ -245,7 +243,13 @@ func (s *lateGrantStore) CompareAndSwap(ctx context.Context, key string, old loc
 func TestRunSkipsExpiredTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &lateGrantStore{Store: memory.New()}
-		b := open(t, store, "b")
+		b := open(t, store, "b", func(cfg *election.Config) {
+			cfg.Lock.Hooks.Granted = func(l *lock.Lease) {
+				if !store.recovered.Load() {
+					time.Sleep(l.Remaining() - grace)
+				}
+			}
+		})
 		begun := time.Now()
 		var led []time.Duration
 		r := start(b, election.LeaderCallbacks{
