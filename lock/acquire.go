@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 )
 
@@ -15,7 +14,8 @@ import (
 // The error matches ErrWaitLimit (see WithWaitLimit), ErrClosed or ErrRefused, or is the
 // cause of ctx. If the store was failing at the time, it also matches ErrUnreachable and
 // wraps the store's last error. A *HeldError or a Definite error proves that the lock was
-// not acquired. After any other, the client undoes its writes in the background.
+// not acquired. After any other, the client undoes its writes in the background. For that reason
+// the refusal of a write that had to be repeated does not match ErrRefused.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
 	c.calls.add()
 	defer c.calls.done()
@@ -45,9 +45,8 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 }
 
 // TryAcquire is like Acquire, but returns a *HeldError instead of waiting for other holders or for
-// the queue. It gives up with ErrUnreachable if a request has no answer for half the TTL, at most
-// 15 s, and with ErrContended if its writes keep losing to others for twice as long. To undo a write
-// that has no answer, it may also take that long.
+// the queue. It gives up with ErrUnreachable if a request fails four times, or has no answer for half
+// the TTL, at most 15 s. It gives up with ErrContended if its writes keep losing to others for twice as long.
 //
 // The client remembers since when it has seen each heartbeat, for at least 65,536 keys, so
 // calling TryAcquire repeatedly on the same Client takes over from a dead holder.
@@ -106,7 +105,9 @@ func (a *call) acquire() (*Lease, error) {
 			return l, nil
 		}
 		// The caller may be about to exit, and the next attempt would find these keys in its way.
-		a.cleanups.wait(ctx, a.rt, never)
+		if !errors.Is(err, ErrUnreachable) {
+			a.cleanups.wait(ctx, a.rt, never)
+		}
 		if !errors.Is(err, errRestart) {
 			return nil, a.failure(ctx, err)
 		}
@@ -120,8 +121,7 @@ func (a *call) limit(ctx context.Context) (_ context.Context, stop func()) {
 	case never:
 		return ctx, func() {}
 	case 0:
-		a.repeater.givesUp.Store(true)
-		return withTimeout(ctx, a.rt, 2*a.cfg.answerLimit(), errOutOfTime)
+		return withTimeout(context.WithValue(ctx, givesUpKey{}, true), a.rt, 2*a.cfg.answerLimit(), errOutOfTime)
 	}
 	return withTimeout(ctx, a.rt, a.o.waitLimit+a.cfg.overtime(), errOutOfTime)
 }
@@ -148,17 +148,17 @@ func (a *call) attempt(ctx context.Context) (*Lease, error) {
 	if h.remaining() == 0 {
 		return nil, errRestart
 	}
-	a.keepKey(h)
-	a.repeater.givesUp.Store(false)
+	a.dropPending(h)
 	return a.startLease(h, granted)
 }
 
-// check is the claim.check of the lock's own key. It decides whether the call may wait for v.
+// check is the claim.check of the lock's own key. Like the other checks below, it does not wait, but
+// returns an error if the call must not go on.
 func (a *call) check(ctx context.Context, v *view) error {
 	if a.isOpen(v) {
 		return a.checkLeases()
 	}
-	return a.waitBehind(ctx, v, nil)
+	return a.blockedBy(ctx, v, nil)
 }
 
 // checkLeases returns errRestart if the attempt has lost a key that it had taken.
@@ -171,30 +171,28 @@ func (a *call) checkLeases() error {
 	return nil
 }
 
-// mayWait returns the error that ends a wait for a.obstacle, or nil.
-func (a *call) mayWait() error {
+// checkWait returns held if the call may wait for it no longer.
+func (a *call) checkWait(held *HeldError) error {
 	if a.rt.Now() >= a.deadline {
-		return a.obstacle
+		return held
 	}
 	return a.checkLeases()
 }
 
-// waitFor notes that held is in the way of the call, and returns nil if the call may wait for it.
-func (a *call) waitFor(held *HeldError) error {
-	first := a.obstacle == nil
-	a.obstacle = held
-	err := a.mayWait()
-	if hook := a.cfg.Hooks.Waiting; hook != nil && first && err == nil {
+// noteObstacle remembers that held is in the way, tells the Waiting hook once, and calls checkWait.
+func (a *call) noteObstacle(held *HeldError) error {
+	if hook := a.cfg.Hooks.Waiting; hook != nil && a.obstacle == nil && a.rt.Now() < a.deadline {
 		hook(held)
 	}
-	return err
+	a.obstacle = held
+	return a.checkWait(held)
 }
 
-// waitBehind is waitFor with whoever holds the lock in v. If nobody does, it is with the writer that
-// has the record and is evicting its readers, or else with the ticket that is in the way.
-func (a *call) waitBehind(ctx context.Context, v, ticket *view) error {
+// blockedBy finds out who is in the way, and calls noteObstacle. That is a holder of the lock in v if
+// there is one, or else the writer in v that is evicting readers, or else the owner of the ticket.
+func (a *call) blockedBy(ctx context.Context, v, ticket *view) error {
 	if len(v.Readers) > 0 && a.obstacle != nil && a.obstacle.Token == v.ReadToken {
-		return a.mayWait() // it is not worth reading all their keys again
+		return a.checkWait(a.obstacle) // it is not worth reading all their keys again
 	}
 	holders, token, err := a.holders(ctx, v)
 	if err != nil {
@@ -208,21 +206,20 @@ func (a *call) waitBehind(ctx context.Context, v, ticket *view) error {
 		held := a.heldBy(next, 0)
 		held.Reserved = true
 		held.TTL = 0
-		return a.waitFor(held)
+		return a.noteObstacle(held)
 	}
 	held := a.heldBy(holders[0], token)
 	if a.o.mode == Shared && len(v.Readers) > 0 {
 		held.Writer = next.Holder.Owner
 	}
-	return a.waitFor(held)
+	return a.noteObstacle(held)
 }
 
 // heldBy describes the holder of v, which is the key of the lock, of a reader or of a ticket.
 func (a *call) heldBy(v *view, token uint64) *HeldError {
-	now, ttl := a.rt.Now(), v.Holder.ttl()
-	firstSight := v.openAt >= a.began+ttl && now-a.began < ttl
+	firstSight := v.openAt >= a.began+v.Holder.ttl()
 	return &HeldError{
-		Name: a.name, Owner: v.Holder.Owner, Token: token, TTL: ttl, FreeIn: max(0, v.openAt-now),
+		Name: a.name, Owner: v.Holder.Owner, Token: token, TTL: v.Holder.ttl(), FreeIn: max(0, v.openAt-a.rt.Now()),
 		NeedsWallClock: firstSight && (a.cfg.MaxClockSkew == 0 || v.Holder.ExpiresMillis == 0),
 	}
 }
@@ -230,17 +227,17 @@ func (a *call) heldBy(v *view, token uint64) *HeldError {
 // failure turns the error of the last attempt into that of Acquire.
 func (a *call) failure(ctx context.Context, err error) error {
 	timeIsUp := errors.Is(context.Cause(ctx), errOutOfTime)
+	storeAnswers := a.repeater.failure.Load() == nil
 	held, isHeld := errors.AsType[*HeldError](err)
+	limitReached := timeIsUp || isHeld || errors.Is(err, errGaveUp)
 	switch {
 	case errors.Is(err, ErrRefused):
-	case isHeld || timeIsUp && a.obstacle != nil && a.repeater.failure.Load() == nil:
-		if !isHeld {
-			held = a.obstacle
-		}
-		final := *held
-		final.Waited = !a.o.try
-		err = &final
-	case timeIsUp && a.repeater.failure.Load() == nil:
+		limitReached = false
+	case isHeld:
+		err = a.finalHeld(*held)
+	case timeIsUp && storeAnswers && a.obstacle != nil:
+		err = a.finalHeld(*a.obstacle)
+	case timeIsUp && storeAnswers:
 		err = ErrContended
 	case ctx.Err() != nil:
 		err = a.repeater.explain(interrupted(ctx))
@@ -248,8 +245,7 @@ func (a *call) failure(ctx context.Context, err error) error {
 	if a.unfreed.Load() > 0 {
 		err = fmt.Errorf("%w; its record may still name this client", indefinite(err))
 	}
-	gaveUp := timeIsUp || isHeld || a.o.waitLimit == 0 && ctx.Err() == nil && errors.Is(err, ErrUnreachable)
-	if gaveUp && !a.o.try && !errors.Is(err, ErrWaitLimit) {
+	if limitReached && !a.o.try && !errors.Is(err, ErrWaitLimit) {
 		err = fmt.Errorf("%w: %w", ErrWaitLimit, err)
 	}
 	if _, plain := err.(*HeldError); plain { //nolint:errorlint // its message names the lock already
@@ -258,38 +254,9 @@ func (a *call) failure(ctx context.Context, err error) error {
 	return fmt.Errorf("acquire lock %q: %w", a.name, err)
 }
 
-// maxPastGrants bounds the number of locks of which a client remembers the last grant.
-const maxPastGrants = 1024
-
-// pastGrants remembers a client's last exclusive grant of each lock. Safety does not depend on it.
-type pastGrants struct {
-	mu     sync.Mutex
-	byName map[string]pastGrant
-}
-
-type pastGrant struct {
-	token uint64
-	// left is the version that the release has left, if no other client seems to use the lock. The
-	// next call writes on it without reading first.
-	left *view
-}
-
-// take returns the last grant of a lock. Only one call gets its version, which is old after that.
-func (p *pastGrants) take(name string) pastGrant {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	g := p.byName[name]
-	if g.left != nil {
-		p.byName[name] = pastGrant{token: g.token}
-	}
-	return g
-}
-
-func (p *pastGrants) set(name string, g pastGrant) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.byName == nil || len(p.byName) >= maxPastGrants {
-		p.byName = map[string]pastGrant{}
-	}
-	p.byName[name] = g
+// finalHeld returns held as it is reported when the call ends.
+func (a *call) finalHeld(held HeldError) *HeldError {
+	held.Waited = !a.o.try
+	held.NeedsWallClock = held.NeedsWallClock && a.rt.Now()-a.began < max(held.TTL, held.FreeIn)
+	return &held
 }

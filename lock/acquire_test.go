@@ -109,14 +109,14 @@ func TestAcquireRetriesUnavailableStore(t *testing.T) {
 		if pending.ended() {
 			t.Fatal(pending.err)
 		}
-		if n := len(a.store.takeCalls()); n < 130 || n > 270 {
-			t.Errorf("%d requests in a minute, want one each 225 to 450 ms", n)
+		if n := len(a.store.takeCalls()); n < 40 || n > 120 {
+			t.Errorf("%d requests in a minute, want about one each PollEvery", n)
 		}
 		began := fakeNow()
 		if _, err := a.TryAcquire(t.Context(), "k"); err == nil || errors.Is(err, lock.ErrHeld) {
 			t.Error(err)
 		}
-		wantNear(t, "a try gave up after", fakeNow()-began, ttl/2, 0)
+		wantNear(t, "a try gave up after", fakeNow()-began, 0, time.Second)
 		a.store.set(nil)
 		pending.wait(t)
 		if pending.err != nil {
@@ -235,12 +235,12 @@ func TestTryAcquireGivesUpOnFailingStore(t *testing.T) {
 				c, logs := newLoggingClient(t, memory.New(), "a")
 				c.store.always(e, ops...)
 				_, err := c.TryAcquire(t.Context(), "k")
-				want := ttl / 2
-				if ops != nil {
-					want = ttl // it also tries to undo its write
+				limit := time.Second
+				if e == loseRequest {
+					limit = ttl / 2
 				}
 				failures := strings.Count(logs(), "a request failed")
-				if !errors.Is(err, lock.ErrUnreachable) || errors.Is(err, lock.ErrHeld) || failures == 0 || fakeNow() != want {
+				if !errors.Is(err, lock.ErrUnreachable) || errors.Is(err, lock.ErrHeld) || failures == 0 || fakeNow() > limit {
 					t.Errorf("effect %d on %v: %d warnings in %s: %v", e, ops, failures, fakeNow(), err)
 				}
 			})

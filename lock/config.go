@@ -13,7 +13,7 @@ type Config struct {
 	// Owner is a human-readable name of the client; it need not be unique. Default: a random id.
 	Owner string
 	// TTL is the length of a lease, in whole milliseconds: how long a dead holder blocks the lock.
-	// A live one can be cut off from the store for half of it. Default 10 s.
+	// A live one can be cut off from the store for half of it, with the other defaults. Default 10 s.
 	TTL time.Duration
 	// RenewEvery is the time between renewals. It must be at most TTL/3, which is the default.
 	RenewEvery time.Duration
@@ -70,11 +70,12 @@ type Hooks struct {
 	// time that it took and its error.
 	Acquiring func(name string)
 	Waited    func(name string, d time.Duration, err error)
-	// Conflict is called for each write of a lock's record that has lost to another.
+	// Conflict is called for each write of a lock's record that conflicts.
 	Conflict func(name string)
 	// Lost is called after a lease has ended without having been released.
 	Lost func(*Lease, *LostError)
-	// Reset is called in the background when a grant has no greater token than the client's last one.
+	// Reset is called in the background when a grant has no greater token than the client's last
+	// exclusive one, if it still remembers that.
 	Reset func(*ResetError)
 	// RenewStart and RenewEnd are called before and after each renewal. The error is that of
 	// Lease.Renew.

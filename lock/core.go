@@ -9,7 +9,7 @@ package lock
 //  2. A holder counts its lease from when it sent a write that the store has acknowledged
 //     (hold.confirm).
 //  3. Others may write the key only when it is open: it has no holder, or they have seen the same
-//     revision for a whole ttl (table.observe and table.vacated).
+//     revision for a whole ttl (table.observe and table.recordIfOpen).
 //  4. A new holder adds 1 to the token (hold.acquire).
 //
 // These rules keep leases from overlapping. Suppose that A holds the key, and that B replaces
@@ -23,8 +23,13 @@ package lock
 // comes first, A's renewal fails and gives A no time. The only other way for the key to open is that
 // A frees it, and A ends its lease before it does that.
 //
-// Each client measures a duration on its own clock, so clocks need not agree on the time. Nor need
-// reads be fresh: a client that acts on an old revision only loses its compare-and-swap.
+// The argument needs little from the world. A write whose reply is lost or late gives A no time, and at
+// worst makes B wait longer. Each client measures a duration on its own clock, so clocks need not agree
+// on the time; to allow for their rates, A subtracts a margin and B adds one. And even a stale read does
+// no harm: a client that acts on an old revision only loses its compare-and-swap.
+//
+// There is one exception, which users must ask for. With Config.MaxClockSkew, B may trust the wall
+// clocks of both instead of waiting for a ttl.
 
 import (
 	"context"
@@ -34,7 +39,7 @@ import (
 )
 
 // A hold is one client's attempt to hold a key, and its lease once acquire has succeeded. From then
-// on it is safe for concurrent use. Its writes need no mutex, because rule 1 puts them in order.
+// on it is safe for concurrent use: if two of its writes race, one conflicts and is made again.
 type hold struct {
 	t      *table
 	key    string
@@ -42,10 +47,11 @@ type hold struct {
 	// singleUse makes a release delete the key, instead of writing it without a holder.
 	singleUse bool
 
-	// While inDoubt is set, a write of acquire may have been applied without an acknowledgment,
-	// or may still be on its way. The latest such write replaces the revision base.
-	inDoubt bool
-	base    Revision
+	// These tell undo what a failed acquire may have left behind; safety does not depend on them.
+	// doubts counts its writes that may have been applied, or may still be on their way. They
+	// replace the revision base, or one that names this holder.
+	doubts int
+	base   Revision
 
 	// ctx is canceled when the lease has ended. The cause is ErrReleased or a *LostError.
 	ctx context.Context
@@ -67,33 +73,30 @@ func (t *table) newHold(ctx context.Context, key, id string, ttl time.Duration) 
 // acquire waits until the key is open, and becomes its holder. If the reply is slow, the lease may
 // have ended already when acquire returns. After an error, the caller must call undo.
 func (h *hold) acquire(ctx context.Context, c claim) error {
-	firstWrite := false // no earlier write is in doubt
 	written, err := h.t.update(ctx, h.key, c.guess, func(v *view) (*record, error) {
 		if v.names(h.holder.ID) {
 			// An earlier write was applied, but not acknowledged. By rule 2 it gives no
 			// time, so the record is written again.
-			firstWrite = false
+			h.doubts++
 			return v.clone(), nil
 		}
 		if v.revision != h.base {
-			h.inDoubt = false // by rule 1, an earlier write can no longer be applied
+			h.doubts = 0 // the earlier writes were to replace a revision that is gone
 		}
-		r, err := h.t.vacated(v, c)
+		r, err := h.t.recordIfOpen(v, c)
 		if err != nil {
 			return nil, err
 		}
 		r.Token++ // rule 4
 		r.Holder = &h.holder
-		firstWrite = !h.inDoubt
-		h.inDoubt = true
+		h.doubts++
 		h.base = v.revision
 		return r, nil
 	})
 	if err == nil {
-		h.inDoubt = false
 		h.confirm(written)
-	} else if firstWrite && errors.Is(err, errWriteRefused) {
-		h.inDoubt = false
+	} else if errors.Is(err, errWriteRefused) {
+		h.doubts--
 	}
 	return err
 }
@@ -106,15 +109,18 @@ func (h *hold) confirm(v *view) {
 	now := h.t.rt.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.last != nil && (h.expire(now) || v.sentAt < h.last.sentAt) {
+	if h.last != nil && h.endIfExpired(now) {
 		return
+	}
+	if h.last != nil && v.sentAt < h.last.sentAt {
+		return // a later renewal has been confirmed already
 	}
 	h.last = v
 	h.expires = v.sentAt + h.holder.ttl() - h.t.drift(h.holder.ttl())
 }
 
-// expire ends the lease if its time is over, and reports whether it has ended. h.mu must be held.
-func (h *hold) expire(now time.Duration) bool {
+// endIfExpired ends the lease if its time is over, and reports whether it has ended. h.mu must be held.
+func (h *hold) endIfExpired(now time.Duration) bool {
 	if now >= h.expires {
 		h.end(&LostError{Reason: LostExpired})
 	}
@@ -126,7 +132,7 @@ func (h *hold) remaining() time.Duration {
 	now := h.t.rt.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.expire(now) {
+	if h.endIfExpired(now) {
 		return 0
 	}
 	return h.expires - now
@@ -180,15 +186,19 @@ func (h *hold) release(ctx context.Context, edit func(*record)) (*view, error) {
 	h.stop()
 	last, expires := h.latest()
 	return h.t.update(ctx, h.key, last, func(v *view) (*record, error) {
-		// Tokens mean nothing for a key that is deleted, since they start again.
-		tokens := !h.singleUse
-		switch {
-		case v.names(h.holder.ID):
+		if v.names(h.holder.ID) {
 			return h.freed(v, edit), nil
-		case v.Evicted == h.holder.ID, tokens && v.Token < last.Token:
+		}
+		// The holder is gone, but that may be the work of this release, if a reply was lost.
+		tokensCount := !h.singleUse // those of a key that is deleted start again
+		switch {
+		case v.Evicted == h.holder.ID: // another client says that it did it
 			return nil, h.lossIn(v)
-		case h.t.rt.Now() < expires, tokens && v.Token == last.Token && v.Holder == nil:
-			// Nobody else can have freed the key, so an unacknowledged write of this release did.
+		case tokensCount && v.Token < last.Token: // the record was deleted or restored
+			return nil, h.lossIn(v)
+		case h.t.rt.Now() < expires: // rule 3 has let nobody else write yet
+			return nil, errUnchanged
+		case tokensCount && v.Token == last.Token && v.Holder == nil: // nobody has held it since
 			return nil, errUnchanged
 		}
 		return nil, ErrUnconfirmed
@@ -197,7 +207,7 @@ func (h *hold) release(ctx context.Context, edit func(*record)) (*view, error) {
 
 // undo makes sure that a failed acquire does not leave its client as the holder of the key.
 func (h *hold) undo(ctx context.Context) error {
-	if !h.inDoubt {
+	if h.doubts == 0 {
 		return nil
 	}
 	_, err := h.t.update(ctx, h.key, nil, func(v *view) (*record, error) {
@@ -208,7 +218,7 @@ func (h *hold) undo(ctx context.Context) error {
 			// The write may still be on its way, and a new revision makes it fail. Rule 3 is
 			// kept, because acquire has found this revision open. A single-use key cannot be
 			// protected in this way: once it is deleted, a late write can create it again.
-			return v.evict(), nil
+			return v.withoutHolder(), nil
 		}
 		return nil, errUnchanged
 	})
@@ -230,9 +240,9 @@ func (h *hold) freed(v *view, edit func(*record)) *record {
 func (h *hold) lossIn(v *view) *LostError {
 	last, _ := h.latest()
 	switch {
-	case v.revision != "" && v.Token < last.Token && !h.singleUse:
+	case v.revision != "" && v.Token < last.Token && !h.singleUse: // the token has gone back
 		return &LostError{Reason: LostReset}
-	case v.Holder == nil && v.Token <= last.Token:
+	case v.Holder == nil && v.Token <= last.Token: // nobody has held it since
 		return &LostError{Reason: LostFreed}
 	}
 	return &LostError{Reason: LostTaken}

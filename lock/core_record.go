@@ -38,7 +38,7 @@ type record struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 
 	unknown map[string]json.RawMessage // fields of a later release, which every write preserves
-	padding int                        // the number of spaces that follow the JSON
+	padding int                        // the number of spaces that follow the JSON; see content.store
 }
 
 // knownFields are the JSON names in a record.
@@ -76,8 +76,8 @@ func (r record) clone() *record {
 	return &r
 }
 
-// evict returns a copy of r from which another client has removed the holder, if there was one.
-func (r *record) evict() *record {
+// withoutHolder returns a copy of r from which another client has removed the holder, if there was one.
+func (r *record) withoutHolder() *record {
 	next := r.clone()
 	if r.Holder != nil {
 		next.Holder = nil

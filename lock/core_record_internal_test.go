@@ -155,8 +155,8 @@ func FuzzDecode(f *testing.F) {
 		if err != nil || !bytes.Equal(again.encode(), r.encode()) {
 			t.Fatalf("%s reads as %s, %v", r.encode(), again.encode(), err)
 		}
-		if freed, err := decodeRecord(r.evict().encode()); err != nil || freed.Holder != nil {
-			t.Fatalf("without its holder, %s is %s: %v", value, r.evict().encode(), err)
+		if freed, err := decodeRecord(r.withoutHolder().encode()); err != nil || freed.Holder != nil {
+			t.Fatalf("without its holder, %s is %s: %v", value, r.withoutHolder().encode(), err)
 		}
 	})
 }

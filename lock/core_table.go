@@ -86,7 +86,7 @@ func (t *table) write(ctx context.Context, key string, base *view, r *record) (*
 	}
 	v := &view{record: *r, sentAt: t.rt.Now()}
 	v.Beat++
-	if v.Holder != nil { // by rule 3, this is the writer itself
+	if v.Holder != nil { // this is the writer itself: a client never writes another's holder
 		v.Holder = v.Holder.stamped(t.cfg.WallClock(), t.cfg.MaxClockSkew)
 	}
 	var err error
@@ -154,9 +154,9 @@ type claim struct {
 	edit func(*record) error
 }
 
-// vacated is the second half of rule 3: it returns the record of v without its holder if v is open,
+// recordIfOpen is the second half of rule 3: it returns the record of v without its holder if v is open,
 // and errWait if it is not.
-func (t *table) vacated(v *view, c claim) (*record, error) {
+func (t *table) recordIfOpen(v *view, c claim) (*record, error) {
 	if c.check != nil {
 		if err := c.check(v); err != nil {
 			return nil, err
@@ -165,7 +165,7 @@ func (t *table) vacated(v *view, c claim) (*record, error) {
 	if !t.isOpen(v) {
 		return nil, errWait
 	}
-	r := v.evict()
+	r := v.withoutHolder()
 	if c.edit != nil {
 		return r, c.edit(r)
 	}
@@ -174,7 +174,7 @@ func (t *table) vacated(v *view, c claim) (*record, error) {
 
 // vacate waits until key is open, and writes it without a holder.
 func (t *table) vacate(ctx context.Context, key string, c claim) (*view, error) {
-	return t.update(ctx, key, c.guess, func(v *view) (*record, error) { return t.vacated(v, c) })
+	return t.update(ctx, key, c.guess, func(v *view) (*record, error) { return t.recordIfOpen(v, c) })
 }
 
 // drift returns by how much this client's clock may err in measuring d, rounded up.

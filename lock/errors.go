@@ -141,8 +141,8 @@ func (e *LostError) Unwrap() error { return e.Err }
 // Is makes a LostError match ErrLost.
 func (e *LostError) Is(target error) bool { return target == ErrLost }
 
-// FormatError reports that this version cannot read the record of a lock. Nothing
-// was written.
+// FormatError reports that this version cannot read the record of a lock. The record
+// is left as it is.
 type FormatError struct {
 	Name   string
 	Detail string

@@ -57,11 +57,10 @@ func holderInfo(v *view) HolderInfo {
 }
 
 // operate runs f, an operator's call, in a session whose requests give up like those of TryAcquire.
-func (c *Client) operate(verb, name string, f func(*session) error) error {
+func (c *Client) operate(ctx context.Context, verb, name string, f func(context.Context, *session) error) error {
 	s, err := c.newSession(name)
 	if err == nil {
-		s.repeater.givesUp.Store(true)
-		err = f(s)
+		err = f(context.WithValue(ctx, givesUpKey{}, true), s)
 	}
 	if err != nil {
 		return fmt.Errorf("%s lock %q: %w", verb, name, err)
@@ -70,10 +69,10 @@ func (c *Client) operate(verb, name string, f func(*session) error) error {
 }
 
 // Inspect reads a lock without trying to acquire it. For a lock that was never granted it returns an
-// Info with token 0. The error matches ErrRefused, as a *FormatError does, or ErrUnreachable if a
-// request has had no answer for half the TTL, at most 15 s. Otherwise it is the cause of ctx.
+// Info with token 0. The error matches ErrRefused, as a *FormatError does, or ErrUnreachable as for
+// TryAcquire. Otherwise it is the cause of ctx.
 func (c *Client) Inspect(ctx context.Context, name string) (info Info, err error) {
-	err = c.operate("inspect", name, func(s *session) (err error) {
+	err = c.operate(ctx, "inspect", name, func(ctx context.Context, s *session) (err error) {
 		info, err = s.inspect(ctx)
 		return err
 	})
@@ -151,7 +150,7 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 //
 // The error matches ErrConflict if the lock has only other holders by now. Others are as for Inspect.
 func (c *Client) ForceRelease(ctx context.Context, info Info) error {
-	return c.operate("force release of", info.Name, func(s *session) error {
+	return c.operate(ctx, "force release of", info.Name, func(ctx context.Context, s *session) error {
 		removed := false
 		for _, h := range info.Holders {
 			key := s.name
@@ -162,7 +161,7 @@ func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 				if !v.names(h.ID) {
 					return nil, errUnchanged
 				}
-				return v.evict(), nil
+				return v.withoutHolder(), nil
 			})
 			if err != nil {
 				return err
@@ -182,14 +181,14 @@ func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 
 // Prune deletes the tickets and readers' keys that crashed clients have left behind at a lock. If there
 // are such keys, it watches each until its next renewal, or for its ttl. For this the store must be a
-// Scanner or a Lister.
+// Scanner, or else a Lister, whose requests only ctx bounds.
 //
 // Prune also deletes the lock's record if the lock is free, has no data, and has a token less than
 // Config.FirstToken, and reports whether it did. If every client of the lock has that FirstToken, the
 // lock has not been granted since they got it, and its next token is the same with or without a
 // record. Otherwise Prune makes tokens repeat. Errors are as for Inspect.
 func (c *Client) Prune(ctx context.Context, name string) (deleted bool, err error) {
-	err = c.operate("prune", name, func(s *session) error {
+	err = c.operate(ctx, "prune", name, func(ctx context.Context, s *session) error {
 		keys, err := s.auxiliaryKeys(ctx)
 		if err == nil {
 			err = parallel(s.rt, len(keys), func(i int) error { return s.deleteIfDead(ctx, keys[i]) })

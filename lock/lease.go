@@ -60,7 +60,7 @@ func (a *call) startLease(h *hold, g grant) (*Lease, error) {
 		l.awaitEnd()
 	})
 	if !a.o.manualRenewal {
-		a.keep(h, l.renewIfHealthy)
+		a.startHeartbeat(h, l.renewIfHealthy)
 	}
 	if a.o.warn != nil {
 		a.c.callbacks.start(a.rt, l.warn)

@@ -80,7 +80,8 @@ func WithWarning(left time.Duration, f func(*Lease)) Option {
 	}
 }
 
-// WithData stores data with an exclusive grant, as Lease.SetData would afterwards.
+// WithData stores data with an exclusive grant, as Lease.SetData would afterwards. The data also
+// stays if the call gives the grant back, because its caller gave up in the meantime.
 func WithData(data []byte) Option {
 	data = slices.Clone(data)
 	return func(o *options) { o.data = &data }

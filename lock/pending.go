@@ -11,8 +11,8 @@ import (
 // This file keeps track of the keys that an attempt takes on its way to the lock, so that none is
 // left behind when the caller gives up.
 
-// keepKey relieves the attempt of giving h back.
-func (a *call) keepKey(h *hold) {
+// dropPending relieves the attempt of giving h back.
+func (a *call) dropPending(h *hold) {
 	a.pending = slices.DeleteFunc(a.pending, func(other *hold) bool { return other == h })
 }
 
@@ -26,7 +26,7 @@ func (a *call) createKey(ctx context.Context, key string, ttl time.Duration) (*h
 	}
 	h := a.newHold(a.caller, key, a.id, ttl)
 	h.singleUse = true
-	creating, abort := context.WithCancel(h.ctx)
+	creating, abort := context.WithCancel(context.WithoutCancel(ctx))
 	var task group
 	var err error
 	task.start(a.rt, func() {
@@ -45,13 +45,13 @@ func (a *call) createKey(ctx context.Context, key string, ttl time.Duration) (*h
 	if err != nil {
 		return nil, nil, err
 	}
-	return h, a.keep(h, nil), nil
+	return h, a.startHeartbeat(h, nil), nil
 }
 
 // giveBack frees a key of the attempt in the background.
 func (a *call) giveBack(h *hold) {
-	a.keepKey(h)
-	if last, _ := h.latest(); last != nil || h.inDoubt {
+	a.dropPending(h)
+	if last, _ := h.latest(); last != nil || h.doubts > 0 {
 		a.freeLater(h, func(context.Context) {})
 	}
 }

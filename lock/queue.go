@@ -17,7 +17,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
 
 // A ticket is a place in the queue. Its key ends in NUMBER-ID-MODE, so keys sort in the order of the queue.
@@ -30,7 +29,9 @@ type ticket struct {
 
 func isTicket(key string) bool { return strings.HasPrefix(key, queuePrefix) }
 
-// An entrance takes the lock's record with c, or lists a reader and its company in it.
+// An entrance is the write that gets a call into the lock's record, once the queue allows that. For a
+// writer it acquires the record. For a reader it lists the reader, and with it the other readers whose
+// ids are in company. The queue steers it through c.
 type entrance func(c claim, company []string) error
 
 // errOutrun means that other clients have written the lock's record first.
@@ -46,7 +47,7 @@ func (a *call) inTurn(ctx context.Context, enter entrance) error {
 		return err
 	}
 	if other := a.inTheWay(queue); other != nil {
-		err = a.waitBehind(ctx, v, other.view)
+		err = a.blockedBy(ctx, v, other.view)
 	} else if err = a.enterFirst(ctx, enter, v, queue, true); err == nil {
 		return nil
 	}
@@ -54,36 +55,6 @@ func (a *call) inTurn(ctx context.Context, enter entrance) error {
 		return err
 	}
 	return a.waitInQueue(ctx, enter, queue)
-}
-
-// compete calls enter without regard to the queue. A call that keeps losing races for the record pauses
-// for a random time that grows. Otherwise every waiter would write at every release.
-func (a *call) compete(ctx context.Context, enter entrance) error {
-	const tries = 2 // the first conflict may only mean that the guess was old
-	guess := a.past.left
-	if a.o.deleteOnRelease && a.past.token == 0 {
-		guess = &view{}
-	}
-	for window := time.Duration(0); ; guess = nil {
-		written := 0
-		err := enter(claim{guess: guess, check: func(v *view) error {
-			if written == tries {
-				return errOutrun
-			}
-			if a.isOpen(v) {
-				written++
-			}
-			return a.check(ctx, v)
-		}}, nil)
-		if !errors.Is(err, errOutrun) {
-			return err
-		}
-		roundTrip, _ := a.c.link.lastAnswer()
-		window = min(max(2*window, 2*roundTrip, time.Microsecond), a.cfg.PollEvery)
-		if a.rt.Sleep(ctx, jitter(a.rt, window)) != nil {
-			return interrupted(ctx)
-		}
-	}
 }
 
 // waitInQueue takes a ticket behind those of queue, and calls enter when it is the call's turn.
@@ -109,7 +80,7 @@ func (a *call) waitInQueue(ctx context.Context, enter entrance, queue []ticket) 
 			defer a.giveBack(own)
 			return a.enterFirst(ctx, enter, v, queue, false)
 		}
-		if err := a.waitBehind(ctx, v, other.view); err != nil {
+		if err := a.blockedBy(ctx, v, other.view); err != nil {
 			return err
 		}
 		if err := a.outlast(ctx, other); err != nil {
@@ -177,7 +148,7 @@ func (a *call) outlast(ctx context.Context, other *ticket) error {
 		if a.isOpen(v) || a.o.mode == Shared && v.revision != other.revision {
 			return nil, errUnchanged
 		}
-		if err := a.mayWait(); err != nil {
+		if err := a.checkWait(a.obstacle); err != nil {
 			return nil, err
 		}
 		return nil, errWait
@@ -217,7 +188,7 @@ func (a *call) liveTickets(ctx context.Context) ([]ticket, error) {
 			if v.revision == "" || !a.isOpen(v) {
 				return nil, errUnchanged
 			}
-			return nil, nil
+			return nil, nil // deletes the ticket
 		})
 		return err
 	})

@@ -70,7 +70,10 @@ func (l *Lease) free(ctx context.Context) (final bool, err error) {
 	if lost, ok := errors.AsType[*LostError](l.noteEnd()); ok && lost.Reason != LostExpired {
 		return true, lost
 	}
-	if final, err = l.settle(false, nil); final {
+	l.mu.Lock()
+	final, err = l.freed, l.result
+	l.mu.Unlock()
+	if final {
 		return true, err
 	}
 	var left *view

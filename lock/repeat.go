@@ -21,8 +21,6 @@ type repeater struct {
 	name string // of the lock
 	cfg  *Config
 	link *link
-	// givesUp makes a request fail after Config.answerLimit, for callers that must not wait.
-	givesUp atomic.Bool
 	// failure is why a request had to be repeated, or nil if there has been an answer since.
 	failure atomic.Pointer[error]
 }
@@ -76,57 +74,70 @@ func (r *repeater) write(ctx context.Context, key string, request func(context.C
 	return revision, err
 }
 
+// givesUpKey marks the context of a caller that must not wait. Its requests fail after maxFailures
+// failed copies, or when Config.answerLimit has passed.
+type givesUpKey struct{}
+
+const maxFailures = 4
+
+var errGaveUp = errors.New("gave up")
+
 // repeat returns the first answer to request, and the number of copies that it sent. All of them
 // have returned by then.
 func repeat[T any](ctx context.Context, r *repeater, request func(context.Context) (T, error)) (result T, copies int, err error) {
-	rt := r.cfg.Runtime
-	if r.givesUp.Load() {
+	rt, givesUp := r.cfg.Runtime, ctx.Value(givesUpKey{}) != nil
+	if givesUp {
 		var stop func()
-		ctx, stop = withTimeout(ctx, rt, r.cfg.answerLimit(), fmt.Errorf("gave up after %s", r.cfg.answerLimit()))
+		ctx, stop = withTimeout(ctx, rt, r.cfg.answerLimit(), errGaveUp)
 		defer stop()
 	}
-	open, settle := context.WithCancel(ctx)
-	defer settle()
-	var repeated, settled atomic.Bool
+	requestCtx, finish := context.WithCancelCause(ctx)
+	defer finish(nil)
+	var repeated, answered atomic.Bool
+	var failures atomic.Int32
 	var running group
 	began := rt.Now()
 	for sentAt, again := began, ctx.Err() == nil; again; {
 		copies++
 		repeated.Store(copies > 1)
-		pending, returned := context.WithCancel(open)
+		inFlight, landed := context.WithCancel(requestCtx)
 		running.start(rt, func() {
-			defer returned()
-			limited, stop := withTimeout(open, rt, r.cfg.RequestTimeout, r.link.tooSlow)
+			defer landed()
+			limited, stop := withTimeout(requestCtx, rt, r.cfg.RequestTimeout, r.link.tooSlow)
 			defer stop()
 			now := rt.Now()
 			value, failure := request(limited)
-			if !r.isFinal(open, failure, now) {
+			if !r.isFinal(requestCtx, failure, now) {
+				if failures.Add(1) == maxFailures && givesUp {
+					finish(errGaveUp)
+				}
 				return
 			}
 			if repeated.Load() && errors.Is(failure, ErrConflict) {
 				// The copy that was applied may be about to answer, which saves writing again.
-				_ = rt.Sleep(open, (rt.Now()-now)/2)
+				_ = rt.Sleep(requestCtx, (rt.Now()-now)/2)
 			}
-			if !settled.Swap(true) {
+			if !answered.Swap(true) {
 				result, err = value, failure
-				settle()
+				finish(nil)
 			}
 		})
-		sentAt, again = r.awaitRepeat(open, pending, began, sentAt, copies)
+		sentAt, again = r.awaitRepeat(requestCtx, inFlight, began, sentAt, copies)
 	}
-	settle()
+	cause := interrupted(requestCtx)
+	finish(nil)
 	running.wait(context.WithoutCancel(ctx), rt, never)
-	if !settled.Swap(true) {
-		err = r.explain(interrupted(ctx))
+	if !answered.Swap(true) {
+		err = r.explain(cause)
 	}
 	return result, copies, err
 }
 
 // isFinal records the result of a copy that was sent at sentAt, and reports whether it is an answer
 // or a refusal.
-func (r *repeater) isFinal(open context.Context, err error, sentAt time.Duration) bool {
+func (r *repeater) isFinal(ctx context.Context, err error, sentAt time.Duration) bool {
 	if err != nil && (!Definite(err) || errors.Is(err, ErrUnavailable)) {
-		if open.Err() == nil {
+		if ctx.Err() == nil {
 			r.noteFailure(err)
 		}
 		return false
@@ -148,16 +159,19 @@ func (r *repeater) noteFailure(err error) {
 }
 
 // awaitRepeat sleeps until the next copy of a request is due, and returns that time. It reports false
-// if the request is no longer open. pending is done when the last copy, sent at sentAt, has returned.
-func (r *repeater) awaitRepeat(open, pending context.Context, began, sentAt time.Duration, copies int) (time.Duration, bool) {
+// if ctx is done first. inFlight lasts until the last copy, sent at sentAt, has returned.
+func (r *repeater) awaitRepeat(ctx, inFlight context.Context, began, sentAt time.Duration, copies int) (time.Duration, bool) {
 	rt, gap := r.cfg.Runtime, r.cfg.repeatGap()
 	var pause time.Duration
-	if rt.Sleep(pending, began+r.nextRepeat(sentAt-began)-rt.Now()) != nil {
+	switch failed := rt.Sleep(inFlight, began+r.nextRepeat(sentAt-began)-rt.Now()) != nil; {
+	case failed && sentAt-began > r.cfg.TTL: // no lease can depend on so old a request
+		pause = jitter(rt, max(gap, r.cfg.PollEvery))
+	case failed:
 		pause = jitter(rt, gap>>max(0, quickRetries-copies))
-	} else if r.failure.Load() == nil {
+	case r.failure.Load() == nil:
 		r.noteFailure(r.link.tooSlow)
 	}
-	for ; rt.Sleep(open, pause) == nil; pause = jitter(rt, gap/2) {
+	for ; rt.Sleep(ctx, pause) == nil; pause = jitter(rt, gap/2) {
 		if now := rt.Now(); r.link.mayRepeat(sentAt, now, gap) {
 			return now, true
 		}

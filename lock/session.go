@@ -110,8 +110,8 @@ type heartbeat struct {
 	running group
 }
 
-// keep calls renew every RenewEvery until the lease of h ends. If renew is nil, it calls h.renew.
-func (s *session) keep(h *hold, renew func(context.Context) error) *heartbeat {
+// startHeartbeat calls renew every RenewEvery until the lease of h ends. If renew is nil, it calls h.renew.
+func (s *session) startHeartbeat(h *hold, renew func(context.Context) error) *heartbeat {
 	if renew == nil {
 		renew = func(ctx context.Context) error { return h.renew(ctx, noEdit) }
 	}

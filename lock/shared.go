@@ -74,23 +74,25 @@ func (a *call) enterAsWriter(ctx context.Context) (*hold, grant, error) {
 			return nil, grant{}, err
 		}
 	}
-	h.singleUse = a.o.deleteOnRelease
+	h.singleUse = a.o.deleteOnRelease // no earlier, or giving up would delete the list of readers
 	v, _ := h.latest()
 	return h, grant{v.Token, contentOf(&v.record)}, nil
 }
 
-// raiseToken makes sure that the next token of r is at least Config.FirstToken.
+// raiseToken makes sure that r's token is at least Config.FirstToken once 1 has been added to it.
 func (a *call) raiseToken(r *record) { r.Token = max(r.Token+1, a.cfg.FirstToken) - 1 }
 
 // outlastReaders evicts the readers of r, and renews the writer's hold h meanwhile. It watches all of
 // them at once, so that any number of dead readers costs one ttl.
 func (a *call) outlastReaders(ctx context.Context, h *hold, r *record) error {
-	beat := a.keep(h, nil)
+	beat := a.startHeartbeat(h, nil)
 	if err := a.passReaders(ctx, r); err != nil {
 		return err
 	}
 	err := parallel(a.rt, len(r.Readers), func(i int) error {
-		return a.evict(ctx, r.Readers[i], func(*view) error { return a.mayWait() })
+		return a.evict(ctx, r.Readers[i], func(reader *view) error {
+			return a.checkWait(a.heldBy(reader, r.ReadToken))
+		})
 	})
 	if err != nil {
 		return err
@@ -98,13 +100,13 @@ func (a *call) outlastReaders(ctx context.Context, h *hold, r *record) error {
 	return beat.finish(ctx, a.rt)
 }
 
-// passReaders drops the readers that have left from r. If others remain, it calls waitFor.
+// passReaders drops the readers that have left from r. If others remain, it calls noteObstacle.
 func (a *call) passReaders(ctx context.Context, r *record) error {
 	live, err := a.dropReaders(ctx, r)
 	if err != nil || live == nil {
 		return err
 	}
-	return a.waitFor(a.heldBy(live, r.ReadToken))
+	return a.noteObstacle(a.heldBy(live, r.ReadToken))
 }
 
 // dropEvery is the number of tokens after which a reader drops those that have left from the list,
@@ -133,10 +135,12 @@ func (a *call) enterAsReader(ctx context.Context) (*hold, grant, error) {
 			if r.Token%dropEvery == 0 {
 				_, _ = a.dropReaders(ctx, r) // after an error, they only stay on the list
 			}
-			if len(r.Readers) == 0 {
+			if len(r.Readers) == 0 || r.ReadToken < a.cfg.FirstToken {
 				r.ReadToken = r.Token
 			}
-			r.Readers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Readers, company, []string{a.id}))))
+			ids := slices.Concat(r.Readers, company, []string{a.id})
+			slices.Sort(ids)
+			r.Readers = slices.Compact(ids)
 			return nil
 		}
 		listed, err = a.vacate(ctx, a.name, c)

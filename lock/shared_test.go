@@ -25,7 +25,7 @@ func TestSharedHoldersHaveOneToken(t *testing.T) {
 			t.Errorf("readers have the tokens %d and %d", a.Token(), b.Token())
 		}
 		writer := startAcquire(t.Context(), p[2].Client, "k")
-		time.Sleep(3 * ttl) // both renew on the same record
+		time.Sleep(3 * ttl) // both keep renewing
 		if writer.ended() || !a.Valid() || !b.Valid() {
 			t.Fatalf("the writer has acquired: %t; the readers are valid: %t, %t", writer.ended(), a.Valid(), b.Valid())
 		}
@@ -442,6 +442,35 @@ func TestSharedLeaseEndsIfRecordIsReset(t *testing.T) {
 			time.Sleep(renewEvery)
 			if synctest.Wait(); lostReason(context.Cause(l.Context())) != want {
 				t.Errorf("%q: %v, want %s", record, context.Cause(l.Context()), want)
+			}
+		})
+	}
+}
+
+// A reader that has left stays on the list, and must not pass its token on to one with a FirstToken.
+func TestReaderGetsFirstTokenAfterEarlierReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a")
+		mustRelease(t, mustAcquire(t, p[0].Client, "k", shared()))
+		cfg := config("b")
+		cfg.FirstToken = 1000
+		if l := mustAcquire(t, newClient(t, mem, cfg), "k", shared()); l.Token() != 1000 {
+			t.Errorf("token %d", l.Token())
+		}
+	})
+}
+
+func TestWaitLimitNamesReaderThatStillHolds(t *testing.T) {
+	for leaves, stays := range []string{"b", "a"} {
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "a b w")
+			readers := []*lock.Lease{mustAcquire(t, p[0].Client, "k", shared()), mustAcquire(t, p[1].Client, "k", shared())}
+			writer := startAcquire(t.Context(), p[2].Client, "k", lock.WithWaitLimit(3*ttl))
+			time.Sleep(time.Second)
+			mustRelease(t, readers[leaves])
+			writer.wait(t)
+			if held, ok := errors.AsType[*lock.HeldError](writer.err); !ok || held.Owner != stays || held.NeedsWallClock {
+				t.Errorf("%s holds the lock: %v", stays, writer.err)
 			}
 		})
 	}
