@@ -107,6 +107,10 @@ var reverts = []struct {
 		"repeat.go", edits{`repeated.Load()`: `$0 && !UNDONE`}},
 	{"try-writes-on-old-version", "TestRepeatedTryOfFormerHolderOnlyReads",
 		"acquire.go", edits{`g.left != nil`: `$0 && !UNDONE`}},
+	{"reader-below-first-token", "TestReaderGetsFirstTokenAfterEarlierReader",
+		"shared.go", edits{`r.ReadToken < a.cfg.FirstToken`: `$0 && !UNDONE`}},
+	{"departed-reader-named", "TestWaitLimitNamesReaderThatStillHolds",
+		"shared.go", edits{`a.checkWait(a.heldBy(reader, r.ReadToken))`: `a.checkWait(map[bool]*HeldError{false: a.heldBy(reader, r.ReadToken), true: a.obstacle}[UNDONE])`}},
 	{"loss-reported-twice", "TestDoReportsLossOnce",
 		"do.go", edits{`!errors.Is(err, releaseErr)`: `$0 || UNDONE`}},
 }
