@@ -27,6 +27,7 @@ const signalBuffer = 16
 type holder struct {
 	options
 	plan       schedule
+	began      time.Time // --wait counts from here
 	logf       func(format string, args ...any)
 	watcher    *watcher
 	signals    chan os.Signal
@@ -49,7 +50,7 @@ func hold(ctx context.Context, o options, logf func(format string, args ...any))
 		return exitStatus{}, commandError(cmd.Err)
 	}
 	h := &holder{
-		options: o, plan: schedule{ttl: o.ttl, grace: o.grace}, logf: logf,
+		options: o, plan: schedule{ttl: o.ttl, grace: o.grace}, logf: logf, began: time.Now(),
 		signals: make(chan os.Signal, signalBuffer), renewed: make(chan struct{}, 1),
 	}
 	notify(h.signals, termSignals()...)
@@ -128,7 +129,7 @@ const releaseGrace = 3 * time.Second
 func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err error) {
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
-	waiting, patience, endWait := newPatience(ctx, h.options)
+	waiting, patience, endWait := newPatience(ctx, h.options, h.began)
 	defer endWait()
 	warnings := &warnings{off: h.noWarnings, logf: h.logf}
 	client, disconnect, err := h.connect(waiting, warnings)

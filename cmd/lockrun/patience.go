@@ -27,16 +27,17 @@ type patience struct {
 	timer    *time.Timer   // nil if the wait has no limit
 }
 
-// newPatience starts the wait. The context is canceled with errSilent. The caller must call stop.
-func newPatience(parent context.Context, o options) (ctx context.Context, p *patience, stop func()) {
+// newPatience limits a wait that began at the given time. The context is canceled with errSilent. The
+// caller must call stop.
+func newPatience(parent context.Context, o options, began time.Time) (ctx context.Context, p *patience, stop func()) {
 	if o.wait >= noLimit {
-		return parent, &patience{waitEnds: time.Now().Add(noLimit)}, func() {}
+		return parent, &patience{waitEnds: began.Add(noLimit)}, func() {}
 	}
 	overtime := min(o.ttl/overtimeDivisor, maxOvertime)
 	overtime -= overtime / exitShare
 	ctx, cancel := context.WithCancelCause(parent)
-	p = &patience{waitEnds: time.Now().Add(o.wait), silence: max(overtime, minPatience)}
-	p.timer = time.AfterFunc(max(o.wait+overtime, minPatience), func() { cancel(errSilent) })
+	p = &patience{waitEnds: began.Add(o.wait), silence: max(overtime, minPatience)}
+	p.timer = time.AfterFunc(max(o.wait+overtime, minPatience)-time.Since(began), func() { cancel(errSilent) })
 	return ctx, p, func() {
 		p.timer.Stop()
 		cancel(nil)
