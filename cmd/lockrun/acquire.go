@@ -20,9 +20,9 @@ const (
 // An acquirer acquires the lock as its options specify.
 type acquirer struct {
 	options
-	rt       lock.Runtime
-	client   *lock.Client
-	patience *patience
+	rt        lock.Runtime
+	client    *lock.Client
+	waitTimer *waitTimer
 }
 
 // acquire returns the lease. The error matches lock.ErrHeld if others did not release the lock in time,
@@ -30,7 +30,7 @@ type acquirer struct {
 func (a acquirer) acquire(ctx context.Context) (*lock.Lease, error) {
 	lease, first, err := a.tryEach(ctx)
 	held := first
-	if left := a.patience.left(); held != nil && left > 0 {
+	if left := a.waitTimer.left(); held != nil && left > 0 {
 		lease, err = a.client.AcquireAny(ctx, a.lockNames(), lock.WithMode(a.mode()), lock.WithWaitLimit(left))
 		switch {
 		case errors.Is(err, lock.ErrHeld) && ctx.Err() != nil: // while it was leaving the queue
@@ -69,7 +69,7 @@ func (a acquirer) tryEach(ctx context.Context) (*lock.Lease, []*lock.HeldError, 
 		if !ok {
 			return lease, nil, err
 		}
-		a.patience.answered(0)
+		a.waitTimer.answered(0)
 		all = append(all, held)
 	}
 	return nil, all, nil
@@ -91,7 +91,7 @@ func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Leas
 			if err != nil {
 				return nil, err
 			}
-			a.patience.answered(0)
+			a.waitTimer.answered(0)
 			if s.inUse(info, a.mode()) {
 				continue
 			}
@@ -121,14 +121,14 @@ func (a acquirer) retry(ctx context.Context, s *suspect) (*lock.Lease, error) {
 		// The queue may never be empty, although each waiter gives up before it has watched the holder
 		// for a lease. So the job queues again. Within a lease, those ahead take over or leave.
 		limit = s.TTL
-		a.patience.answered(limit)
+		a.waitTimer.answered(limit)
 	}
 	lease, err := a.client.Acquire(ctx, s.Name, lock.WithMode(a.mode()), lock.WithWaitLimit(limit))
 	held, ok := errors.AsType[*lock.HeldError](err)
 	if !ok {
 		return lease, err
 	}
-	a.patience.answered(0)
+	a.waitTimer.answered(0)
 	blamedWaiter := s.blamesWaiter()
 	s.HeldError = held
 	s.freeAt = a.rt.Now() + held.FreeIn

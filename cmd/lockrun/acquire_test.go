@@ -146,9 +146,9 @@ func (f *fleet) start(flags string) *contender {
 		defer close(c.done)
 		ctx, cancel := context.WithTimeout(f.Context(), 3*time.Hour) // longer than any lease here
 		defer cancel()
-		ctx, patience, stop := newPatience(ctx, o, time.Now())
+		ctx, waitTimer, stop := newWaitTimer(ctx, o, time.Now())
 		defer stop()
-		c.lease, c.err = acquirer{o, f.rt, client, patience}.acquire(ctx)
+		c.lease, c.err = acquirer{o, f.rt, client, waitTimer}.acquire(ctx)
 	}()
 	f.Cleanup(func() {
 		<-c.done

@@ -129,7 +129,7 @@ const releaseGrace = 3 * time.Second
 func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err error) {
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
-	waiting, patience, endWait := newPatience(ctx, h.options, h.began)
+	waiting, waitTimer, endWait := newWaitTimer(ctx, h.options, h.began)
 	defer endWait()
 	warnings := &warnings{off: h.noWarnings, logf: h.logf}
 	client, disconnect, err := h.connect(waiting, warnings)
@@ -144,11 +144,11 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 		defer stop()
 		disconnect(ctx)
 	}()
-	patience.answered(0)
+	waitTimer.answered(0)
 	if h.conflictCode != exitOK { // otherwise only the host that runs the job may make cron send mail
 		warnings.show()
 	}
-	lease, err := acquirer{h.options, lock.SystemRuntime{}, client, patience}.acquire(waiting)
+	lease, err := acquirer{h.options, lock.SystemRuntime{}, client, waitTimer}.acquire(waiting)
 	earliestRelease := lock.SystemRuntime{}.Now() + h.atLeast
 	stop()
 	if err := causeOr(ctx, err); err != nil {

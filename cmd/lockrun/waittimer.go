@@ -13,43 +13,43 @@ const (
 	maxOvertime     = 5 * time.Second
 	// exitShare is the part of the overtime that is kept for starting and ending the process.
 	exitShare = 5
-	// minPatience is enough to connect to a distant store, however short --wait and --ttl are.
-	minPatience = 3 * time.Second
+	// minSilence is enough to connect to a distant store, however short --wait and --ttl are.
+	minSilence = 3 * time.Second
 )
 
 var errSilent = errors.New("the store does not answer")
 
-// patience ends the attempt to connect and to acquire the lock if --wait is over and the store is silent.
+// A waitTimer ends the attempt to connect and to acquire the lock if --wait is over and the store is silent.
 // A store that answers may keep lockrun for longer, because it takes a lease to tell that a holder is dead.
-type patience struct {
+type waitTimer struct {
 	waitEnds time.Time
 	silence  time.Duration // how long the next answer may take, once the wait is over
 	timer    *time.Timer   // nil if the wait has no limit
 }
 
-// newPatience limits a wait that began at the given time. The context is canceled with errSilent. The
+// newWaitTimer limits a wait that began at the given time. The context is canceled with errSilent. The
 // caller must call stop.
-func newPatience(parent context.Context, o options, began time.Time) (ctx context.Context, p *patience, stop func()) {
+func newWaitTimer(parent context.Context, o options, began time.Time) (ctx context.Context, w *waitTimer, stop func()) {
 	if o.wait >= noLimit {
-		return parent, &patience{waitEnds: began.Add(noLimit)}, func() {}
+		return parent, &waitTimer{waitEnds: began.Add(noLimit)}, func() {}
 	}
 	overtime := min(o.ttl/overtimeDivisor, maxOvertime)
 	overtime -= overtime / exitShare
 	ctx, cancel := context.WithCancelCause(parent)
-	p = &patience{waitEnds: began.Add(o.wait), silence: max(overtime, minPatience)}
-	p.timer = time.AfterFunc(max(o.wait+overtime, minPatience)-time.Since(began), func() { cancel(errSilent) })
-	return ctx, p, func() {
-		p.timer.Stop()
+	w = &waitTimer{waitEnds: began.Add(o.wait), silence: max(overtime, minSilence)}
+	w.timer = time.AfterFunc(max(o.wait+overtime, minSilence)-time.Since(began), func() { cancel(errSilent) })
+	return ctx, w, func() {
+		w.timer.Stop()
 		cancel(nil)
 	}
 }
 
 // left returns what is left of --wait.
-func (p *patience) left() time.Duration { return time.Until(p.waitEnds) }
+func (w *waitTimer) left() time.Duration { return time.Until(w.waitEnds) }
 
 // answered notes an answer of the store, and that the next one is not due before pause has passed.
-func (p *patience) answered(pause time.Duration) {
-	if p.left() <= 0 {
-		p.timer.Reset(pause + p.silence)
+func (w *waitTimer) answered(pause time.Duration) {
+	if w.left() <= 0 {
+		w.timer.Reset(pause + w.silence)
 	}
 }
