@@ -106,7 +106,7 @@ var reverts = []struct {
 	{"conflict-overtakes-reply", "TestConflictOfCopyDoesNotOvertakeAcknowledgment",
 		"repeat.go", edits{`repeated.Load()`: `$0 && !UNDONE`}},
 	{"try-writes-on-old-version", "TestRepeatedTryOfFormerHolderOnlyReads",
-		"acquire.go", edits{`g.left != nil`: `$0 && !UNDONE`}},
+		"compete.go", edits{`g.left != nil`: `$0 && !UNDONE`}},
 	{"reader-below-first-token", "TestReaderGetsFirstTokenAfterEarlierReader",
 		"shared.go", edits{`r.ReadToken < a.cfg.FirstToken`: `$0 && !UNDONE`}},
 	{"departed-reader-named", "TestWaitLimitNamesReaderThatStillHolds",
