@@ -2,6 +2,7 @@ package lock
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -101,8 +102,7 @@ func (r record) encode() []byte {
 // decodeRecord refuses a record that makes no sense, because a client that guesses at its meaning
 // could take over from a live holder.
 func decodeRecord(value []byte) (record, error) {
-	var r record
-	err := json.Unmarshal(value, &r)
+	r, err := unmarshalRecord(value)
 	switch h := r.Holder; {
 	case r.Version != 0 && r.Version != formatVersion:
 		return r, fmt.Errorf("it has format version %d", r.Version)
@@ -119,7 +119,17 @@ func decodeRecord(value []byte) (record, error) {
 	case h != nil && h.ExpiresMillis < 0:
 		return r, fmt.Errorf("expires_ms %d is negative", h.ExpiresMillis)
 	}
-	err = json.Unmarshal(value, &r.unknown)
+	return r, nil
+}
+
+// unmarshalRecord decodes value and keeps its unknown fields. Most records have none, and take one pass.
+func unmarshalRecord(value []byte) (r record, err error) {
+	strict := json.NewDecoder(bytes.NewReader(value))
+	strict.DisallowUnknownFields()
+	if strict.Decode(&r) == nil && len(bytes.TrimSpace(value[strict.InputOffset():])) == 0 {
+		return r, nil
+	}
+	err = cmp.Or(json.Unmarshal(value, &r), json.Unmarshal(value, &r.unknown))
 	maps.DeleteFunc(r.unknown, func(name string, _ json.RawMessage) bool { // Unmarshal ignores case
 		return slices.ContainsFunc(knownFields[:], func(known string) bool { return strings.EqualFold(name, known) })
 	})
