@@ -123,7 +123,7 @@ func earlyTakeover(p *parts) {
 }
 
 func beatIgnored(p *parts) {
-	s := &beatHidingStore{owner: p.cfg.Owner, tenures: map[string]tenure{}}
+	s := &beatHidingStore{owner: p.cfg.Owner, firstSeen: map[string]firstVersion{}}
 	s.misreadStore = misreadStore{forward(p.store), s.hideBeat}
 	p.store = s
 }
@@ -133,11 +133,11 @@ type beatHidingStore struct {
 	misreadStore
 	owner string
 
-	mu      sync.Mutex
-	tenures map[string]tenure // by key
+	mu        sync.Mutex
+	firstSeen map[string]firstVersion // by key
 }
 
-type tenure struct {
+type firstVersion struct {
 	holder      any
 	first, last lock.Revision
 }
@@ -149,12 +149,12 @@ func (s *beatHidingStore) hideBeat(_ context.Context, key string, stored lock.Re
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := s.tenures[key]
+	t := s.firstSeen[key]
 	if id := r.holder()["id"]; t.holder != id {
-		t = tenure{holder: id, first: stored.Revision}
+		t = firstVersion{holder: id, first: stored.Revision}
 	}
 	t.last = stored.Revision
-	s.tenures[key] = t
+	s.firstSeen[key] = t
 	stored.Revision = t.first
 	return stored
 }
@@ -163,7 +163,7 @@ func (s *beatHidingStore) hideBeat(_ context.Context, key string, stored lock.Re
 func (s *beatHidingStore) real(key string, seen lock.Revision) lock.Revision {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t := s.tenures[key]; t.first == seen {
+	if t := s.firstSeen[key]; t.first == seen {
 		return t.last
 	}
 	return seen
