@@ -73,7 +73,7 @@ func TestRedisLockWithPermissionForOneKey(t *testing.T) {
 	const rules = "on >secret ~lockproof:report &lockproof:* +@all"
 	storetest.Must(t, connectToRedis(t, srv, "").ACLSetUser(t.Context(), "report", strings.Fields(rules)...).Err())
 	client := connectRedisWith(t, srv, func(o *goredis.Options) { o.Username, o.Password = "report", "secret" })
-	storetest.WorksWithoutQueue(t, openRedis(t, client, redis.Config{}), "report")
+	storetest.WorksWithOneKey(t, openRedis(t, client, redis.Config{}), "report")
 }
 
 func TestRedisLockSurvivesMaintenance(t *testing.T) {

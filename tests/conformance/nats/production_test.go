@@ -64,7 +64,7 @@ func TestContractWithMinimalPermissions(t *testing.T) {
 // The server does not answer the writes of the queue.
 func TestLockWithPermissionForOneKey(t *testing.T) {
 	store, _ := openRestricted(t, "$KV.locks.report")
-	storetest.WorksWithoutQueue(t, store, "report")
+	storetest.WorksWithOneKey(t, store, "report")
 }
 
 // openRestricted opens the bucket "locks" as a user who may write only to the given subject.

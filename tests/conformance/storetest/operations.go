@@ -56,9 +56,9 @@ func Survives(t *testing.T, a, b lock.Store, event func()) {
 	}
 }
 
-// WorksWithoutQueue checks the named lock on a store that forbids all other keys: a waiter
+// WorksWithOneKey checks the named lock on a store that forbids all other keys: a waiter
 // that does not ask for a place in a queue gets the lock after each release.
-func WorksWithoutQueue(t *testing.T, store lock.Store, name string) {
+func WorksWithOneKey(t *testing.T, store lock.Store, name string) {
 	t.Helper()
 	config := lock.Config{TTL: 10 * Timeout, PollEvery: 100 * time.Millisecond} // nothing expires
 	holder := Client(t, store, "holder", config)
