@@ -74,9 +74,13 @@ func (c *Client) Close(ctx context.Context) error {
 	ctx, stop := orBriefly(ctx, &c.cfg)
 	defer stop()
 	var errs []error
-	if !c.calls.wait(ctx, c.rt, c.cfg.TTL) || !c.awaitTasks(ctx) {
-		c.onGiveUp.stopAll()
+	if !c.calls.wait(ctx, c.rt, c.cfg.TTL) {
 		errs = append(errs, errStillBusy)
+	} else if !c.awaitTasks(ctx) {
+		errs = append(errs, errStillSending)
+	}
+	if len(errs) > 0 {
+		c.onGiveUp.stopAll()
 		c.tasks.wait(context.WithoutCancel(ctx), c.rt, c.cfg.instant())
 	}
 	c.callbacks.wait(ctx, c.rt, c.cfg.instant())

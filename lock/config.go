@@ -12,14 +12,15 @@ import (
 type Config struct {
 	// Owner is a human-readable name of the client; it need not be unique. Default: a random id.
 	Owner string
-	// TTL is the length of a lease, in whole milliseconds: how long a dead holder blocks the lock.
-	// A live one can be cut off from the store for half of it, with the other defaults. Default 10 s.
+	// TTL is the length of a lease, in whole milliseconds and at most 366 days: how long a dead
+	// holder blocks the lock. A live one can be cut off from the store for half of it, with the other
+	// defaults. Default 10 s.
 	TTL time.Duration
 	// RenewEvery is the time between renewals. It must be at most TTL/3, which is the default.
 	RenewEvery time.Duration
-	// RequestTimeout is the longest wait for the store's answer to one request. Default TTL/2, since
-	// no lease can be kept on a slower store. Meanwhile the request is sent again: after a twentieth
-	// of the TTL, at most 1.5 s, and then at growing intervals of up to a fifth of the TTL.
+	// RequestTimeout is the longest wait for the store's answer to one request, at most TTL. Default
+	// TTL/2, since no lease can be kept on a slower store. Meanwhile the request is sent again: after a
+	// twentieth of the TTL, at most 1.5 s, and then at growing intervals of up to a fifth of the TTL.
 	RequestTimeout time.Duration
 	// PollEvery is the longest time between two reads of a waiter that cannot watch the store. It
 	// reads more often at first. Default TTL/10, at most 3 s.
@@ -29,10 +30,11 @@ type Config struct {
 	// unless both are readers. B must set Fair too, and may be a try.
 	//
 	// A waiter that dies delays the others by up to the ttl of its ticket, and many that die by up
-	// to twice that. The store must be a Scanner, or New fails.
+	// to twice that. With shared mode it may cost a whole TTL, even if that is longer than 30 s.
+	// The store must be a Scanner, or New fails.
 	Fair bool
 	// MaxClockDriftPPM is how fast or slow this process's clock may run, in parts per million.
-	// Mutual exclusion depends on it. Default 10,000 (1 %); NTP stays below 500.
+	// Mutual exclusion depends on it. Default 10,000 (1 %), at most 500,000; NTP stays below 500.
 	MaxClockDriftPPM int64
 	// MaxClockSkew, if positive, enables takeover by wall clock, and is how far this process's
 	// wall clock may be from true time. It is for clients that exit before they could observe a

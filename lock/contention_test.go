@@ -451,7 +451,10 @@ func TestDistantReaderEnters(t *testing.T) {
 		startLoopers(t, s, cfg, 10, 100*ms, shared())
 		time.Sleep(time.Second / 2)
 		far := newClient(t, newLink(s.Store, s.caps, roundTrip), cfg)
-		wantNear(t, "it waited", once(t, far, shared(), lock.WithWaitLimit(ttl)), 0, 8*roundTrip)
+		// It creates its key. Then it reads, scans again and writes, first without and then with a
+		// ticket, which it creates. It may lose one more write before a near reader has listed it.
+		const requests = 9
+		wantNear(t, "it waited", once(t, far, shared(), lock.WithWaitLimit(ttl)), 0, requests*roundTrip*6/5)
 	})
 }
 
@@ -484,6 +487,9 @@ func TestDistantClientsKeepLockBusy(t *testing.T) {
 				}()
 			}
 			limit := 7 * roundTrip // the first grant also takes a ticket
+			if !cfg.Fair {
+				limit += cfg.WithDefaults().PollEvery // the longest pause of a call that keeps losing
+			}
 			for range n {
 				last := fakeNow()
 				if err := <-granted; err != nil {

@@ -37,8 +37,9 @@ var (
 	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("lock client closed")
 
-	errOutOfTime = errors.New("out of time")
-	errStillBusy = errors.New("close lock client: a function under a lock has not returned, or the store does not answer")
+	errOutOfTime    = errors.New("out of time")
+	errStillBusy    = errors.New("close lock client: a function under a lock has not returned")
+	errStillSending = errors.New("close lock client: the store has not answered all requests")
 )
 
 // HeldError reports who holds the requested lock, or whose turn it is to take it.
@@ -75,7 +76,7 @@ func (e *HeldError) Error() string {
 	}
 	s += fmt.Sprintf("; without a renewal it is free in %s", e.FreeIn)
 	if e.NeedsWallClock {
-		s += " (only for this client: wait that long, retry with it, or set Config.MaxClockSkew in all clients)"
+		s += " (if the holder has died, only a client that watches it that long, or has Config.MaxClockSkew, takes over)"
 	}
 	if e.Waited {
 		return ErrWaitLimit.Error() + ": " + s

@@ -148,25 +148,33 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 // of waiting for a ttl. A live holder considers its lease valid until its next renewal; only fencing
 // tokens protect a resource from it. A reader that releases before then may not learn of it.
 //
+// If info has no holder, ForceRelease removes a writer that is still waiting for readers, since that
+// keeps others out too.
+//
 // The error matches ErrConflict if the lock has only other holders by now. Others are as for Inspect.
 func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 	return c.operate(ctx, "force release of", info.Name, func(ctx context.Context, s *session) error {
+		targets, waiting := info.Holders, !info.Held() && len(info.Queue) > 0
+		if waiting {
+			targets = []HolderInfo{info.Queue[0].HolderInfo}
+		}
 		removed := false
-		for _, h := range info.Holders {
+		for _, h := range targets {
 			key := s.name
-			if info.Mode == Shared {
+			if info.Mode == Shared && !waiting {
 				key = s.readerKey(h.ID)
 			}
-			v, err := s.update(ctx, key, nil, func(v *view) (*record, error) {
-				if !v.names(h.ID) {
+			_, err := s.update(ctx, key, nil, func(v *view) (*record, error) {
+				grantedSince := waiting && len(v.Readers) == 0
+				if !v.names(h.ID) || grantedSince {
 					return nil, errUnchanged
 				}
+				removed = true // the write is repeated until the holder is gone
 				return v.withoutHolder(), nil
 			})
 			if err != nil {
 				return err
 			}
-			removed = removed || v.Evicted == h.ID
 		}
 		if removed {
 			return nil

@@ -230,6 +230,42 @@ func TestForceReleaseSparesLaterGrant(t *testing.T) {
 	})
 }
 
+func TestForceReleaseAfterTakeoverIsConflict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b operator")
+		mustAcquire(t, p[0].Client, "k", lock.WithManualRenewal())
+		seen := inspect(t, p[2].Client)
+		next := mustAcquire(t, p[1].Client, "k")
+		if err := p[2].ForceRelease(t.Context(), seen); !errors.Is(err, lock.ErrConflict) || next.Renew(t.Context()) != nil {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestForceReleaseRemovesWriterOnlyWhileItWaits(t *testing.T) {
+	for _, dies := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "reader writer operator")
+			reader := mustAcquire(t, p[0].Client, "k", shared())
+			writer := startAcquire(t.Context(), p[1].Client, "k")
+			synctest.Wait()
+			p[1].store.always(loseRequest)
+			mustRelease(t, reader)
+			seen := inspect(t, p[2].Client)
+			if !dies {
+				p[1].store.set(nil)
+				writer.wait(t)
+			}
+			err := p[2].ForceRelease(t.Context(), seen)
+			_, tryErr := p[0].TryAcquire(t.Context(), "k")
+			if dies && (err != nil || tryErr != nil) || !dies && (!errors.Is(err, lock.ErrConflict) || !errors.Is(tryErr, lock.ErrHeld)) {
+				t.Errorf("the writer dies: %t; ForceRelease: %v; a try: %v", dies, err, tryErr)
+			}
+			p[1].store.set(nil)
+		})
+	}
+}
+
 func TestForceReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 	for _, e := range []effect{breakReply, retried} {
 		synctest.Test(t, func(t *testing.T) {

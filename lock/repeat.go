@@ -164,7 +164,7 @@ func (r *repeater) awaitRepeat(ctx, inFlight context.Context, began, sentAt time
 	rt, gap := r.cfg.Runtime, r.cfg.repeatGap()
 	var pause time.Duration
 	switch failed := rt.Sleep(inFlight, began+r.nextRepeat(sentAt-began)-rt.Now()) != nil; {
-	case failed && sentAt-began > r.cfg.TTL: // no lease can depend on so old a request
+	case failed && sentAt-began > r.cfg.TTL+r.cfg.PollEvery: // too late for a renewal or a timely takeover
 		pause = jitter(rt, max(gap, r.cfg.PollEvery))
 	case failed:
 		pause = jitter(rt, gap>>max(0, quickRetries-copies))

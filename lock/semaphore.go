@@ -18,6 +18,11 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 	if len(names) == 0 {
 		return nil, fmt.Errorf("acquire any lock: no names: %w", ErrRefused)
 	}
+	for _, name := range names {
+		if err := checkName(name); err != nil {
+			return nil, fmt.Errorf("acquire lock %q: %w", name, err)
+		}
+	}
 	began, limit := c.rt.Now(), parseOptions(opts).waitLimit
 	trying, stop := ctx, func() {}
 	if 0 < limit && limit < never {

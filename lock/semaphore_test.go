@@ -218,3 +218,13 @@ func TestAcquireAnyServesFairCallersInOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestAcquireAnyRefusesInvalidNameAlthoughAnotherIsFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
+		if _, err := p[0].AcquireAny(t.Context(), []string{"k", ""}); !errors.Is(err, lock.ErrRefused) {
+			t.Error(err)
+		}
+		wantCalls(t, p[0].store, "it sent")
+	})
+}

@@ -32,10 +32,17 @@ type session struct {
 	deadline time.Duration // the end of the wait limit, or never
 }
 
-// newSession returns an error that matches ErrRefused if name cannot be that of a lock.
-func (c *Client) newSession(name string) (*session, error) {
+// checkName returns an error that matches ErrRefused if name cannot be that of a lock.
+func checkName(name string) error {
 	if name == "" || IsAuxiliary(name) {
-		return nil, fmt.Errorf("%w: the name is empty, or begins with %q or %q", ErrRefused, queuePrefix, readersPrefix)
+		return fmt.Errorf("%w: the name is empty, or begins with %q or %q", ErrRefused, queuePrefix, readersPrefix)
+	}
+	return nil
+}
+
+func (c *Client) newSession(name string) (*session, error) {
+	if err := checkName(name); err != nil {
+		return nil, err
 	}
 	s := &session{c: c, name: name, began: c.rt.Now(), deadline: never}
 	s.repeater = &repeater{name: name, cfg: &c.cfg, link: &c.link}

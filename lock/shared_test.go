@@ -475,3 +475,27 @@ func TestWaitLimitNamesReaderThatStillHolds(t *testing.T) {
 		})
 	}
 }
+
+// Now and then a reader drops those that have left from the list. One whose key it cannot read may
+// still hold the lock.
+func TestReaderWhoseKeyCannotBeReadStaysListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b w")
+		mustAcquire(t, p[0].Client, "k", shared())
+		key := readerKey(inspect(t, p[0].Client).Holders[0].ID)
+		refused := new(atomic.Bool)
+		p[1].store.set(func(c call) effect {
+			if c.key != key {
+				return pass
+			}
+			refused.Store(true)
+			return refuse
+		})
+		for !refused.Load() {
+			mustRelease(t, mustAcquire(t, p[1].Client, "k", shared()))
+		}
+		if _, err := p[2].TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
+			t.Errorf("a writer while a reads: %v", err)
+		}
+	})
+}
