@@ -29,7 +29,7 @@ type Client struct {
 	onClose, onGiveUp stopList
 
 	mu         sync.Mutex
-	leftBehind []error // of the cleanups that have failed since Close was called
+	leftBehind []error // of the releases and cleanups that have failed since Close was called
 }
 
 // New returns a Client for the locks in store. It sends no request. The error names an
@@ -126,12 +126,17 @@ func (c *Client) cleanUp(ctx context.Context, limit time.Duration, f func(contex
 		defer remove()
 		ctx, stop := withTimeout(ctx, c.rt, limit, errUnanswered)
 		defer stop()
-		if err := f(ctx); !isFreed(err) && c.onClose.isStopped() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.leftBehind = append(c.leftBehind, err)
-		}
+		c.noteLeftBehind(f(ctx))
 	})
+}
+
+// noteLeftBehind keeps the result of freeing a key for Close, if it is a failure and Close has been called.
+func (c *Client) noteLeftBehind(err error) {
+	if !isFreed(err) && c.onClose.isStopped() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.leftBehind = append(c.leftBehind, err)
+	}
 }
 
 // A stopList has functions that are to be called when something stops.

@@ -279,6 +279,20 @@ func TestCloseReportsFailedPendingRelease(t *testing.T) {
 	})
 }
 
+func TestCloseReportsPendingReleaseThatIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		a.store.always(breakRequest)
+		first := startRelease(context.Background(), l)
+		synctest.Wait()
+		a.store.always(refuse)
+		if err, own := a.Close(t.Context()), <-first; err == nil || own == nil {
+			t.Errorf("Close: %v, Release: %v", err, own)
+		}
+	})
+}
+
 func TestCloseWithdrawsWaiters(t *testing.T) {
 	for _, holder := range []string{"own holder", "other holder"} {
 		eachOrder(t, holder, func(t *testing.T, cfg lock.Config) {

@@ -31,6 +31,8 @@ func (l *Lease) Release(ctx context.Context) error {
 	final, err := l.free(limited)
 	if !final && ctx.Err() != nil && l.s.rt.Now() < l.ValidUntil() {
 		l.releaseLater()
+	} else {
+		l.s.c.noteLeftBehind(err)
 	}
 	return err
 }

@@ -115,6 +115,8 @@ var reverts = []struct {
 		"shared.go", edits{`evicted[i] = err == nil`: `$0 || UNDONE && keys[i] == nil`}},
 	{"takeover-taken-for-force", "TestForceReleaseAfterTakeoverIsConflict",
 		"inspect.go", edits{`grantedSince :=`: `removed = removed || UNDONE && v.Evicted == h.ID; $0`}},
+	{"close-hides-failed-release", "TestCloseReportsPendingReleaseThatIsRefused",
+		"release.go", edits{`l.s.c.noteLeftBehind(err)`: `if !UNDONE { $0 }`}},
 	{"loss-reported-twice", "TestDoReportsLossOnce",
 		"do.go", edits{`!errors.Is(err, releaseErr)`: `$0 || UNDONE`}},
 }
