@@ -79,7 +79,11 @@ type clockedLease struct {
 
 func (l clockedLease) ValidUntil() (time.Duration, bool) {
 	until, _ := l.refLease.ValidUntil()
-	return l.clock.Runtime.Now() + until - l.clock.Now(), true
+	left := until - l.clock.Now()
+	if !l.Valid() { // a clock that is set back must not make an ended lease look valid again
+		left = min(left, 0)
+	}
+	return l.clock.Runtime.Now() + left, true
 }
 
 // leaseFromReply takes the time of each acknowledged write of a holder off the clock, so that the
