@@ -461,19 +461,20 @@ func TestReaderGetsFirstTokenAfterEarlierReader(t *testing.T) {
 }
 
 func TestWaitLimitNamesReaderThatStillHolds(t *testing.T) {
-	for leaves, stays := range []string{"b", "a"} {
-		synctest.Test(t, func(t *testing.T) {
-			p, _ := newTestClients(t, "a b w")
-			readers := []*lock.Lease{mustAcquire(t, p[0].Client, "k", shared()), mustAcquire(t, p[1].Client, "k", shared())}
-			writer := startAcquire(t.Context(), p[2].Client, "k", lock.WithWaitLimit(3*ttl))
-			time.Sleep(time.Second)
-			mustRelease(t, readers[leaves])
-			writer.wait(t)
-			if held, ok := errors.AsType[*lock.HeldError](writer.err); !ok || held.Owner != stays || held.NeedsWallClock {
-				t.Errorf("%s holds the lock: %v", stays, writer.err)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a b")
+		readers := map[string]*lock.Lease{"a": mustAcquire(t, p[0].Client, "k", shared()), "b": mustAcquire(t, p[1].Client, "k", shared())}
+		var left string // the reader that the writer was first told of
+		cfg := config("w")
+		cfg.Hooks.Waiting = func(held *lock.HeldError) {
+			left = held.Owner
+			mustRelease(t, readers[left])
+		}
+		_, err := newClient(t, mem, cfg).Acquire(t.Context(), "k", lock.WithWaitLimit(3*ttl))
+		if held, ok := errors.AsType[*lock.HeldError](err); !ok || held.Owner == left || held.NeedsWallClock {
+			t.Errorf("%s has left: %v", left, err)
+		}
+	})
 }
 
 // Now and then a reader drops those that have left from the list. One whose key it cannot read may
