@@ -359,12 +359,13 @@ func TestPlannedRequestsAreReached(t *testing.T) {
 	}
 }
 
-// Without promises, the order of tokens does not give the gap away.
+// Without promises, the order of tokens does not give the gap away. The mutant reads and writes to release,
+// so its gap is before the third request.
 func TestDowngradeMustNotLetGo(t *testing.T) {
 	for name, want := range map[string]bool{"rwlock": false, "downgrade-lets-go": true} {
 		subject := builtIn(t, name)
 		subject.Promises = nil
-		found := ids(run(t, subject, watchable, only(slow.Size("downgrade/1/delay-request/leaves", "downgrade/"))), false)
+		found := ids(run(t, subject, watchable, only(slow.Size("downgrade/3/delay-request", "downgrade/"))), false)
 		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(verdict.TwoHolders)) })
 		if gap != want {
 			t.Errorf("%s: found %q", name, found)
