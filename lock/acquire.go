@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // Acquire acquires the named lock. It blocks until the lock is granted or ctx is done, and retries
@@ -65,7 +66,8 @@ type call struct {
 	id      string
 	pending []*hold // the keys that it has tried to take, and must give back unless it succeeds
 
-	obstacle *HeldError // what the call has last waited for, or nil
+	obstacle        *HeldError    // what the call has last waited for, or nil
+	obstacleExpires time.Duration // unless it is renewed
 	// cleanups are the tasks that give keys back. unfreed counts those of their keys that may still
 	// keep others from the lock.
 	cleanups group
@@ -185,6 +187,7 @@ func (a *call) noteObstacle(held *HeldError) error {
 		hook(held)
 	}
 	a.obstacle = held
+	a.obstacleExpires = a.rt.Now() + held.FreeIn
 	return a.checkWait(held)
 }
 
@@ -192,7 +195,14 @@ func (a *call) noteObstacle(held *HeldError) error {
 // there is one, or else the writer in v that is evicting readers, or else the owner of the ticket.
 func (a *call) blockedBy(ctx context.Context, v, ticket *view) error {
 	if len(v.Readers) > 0 && a.obstacle != nil && a.obstacle.Token == v.ReadToken {
-		return a.checkWait(a.obstacle) // it is not worth reading all their keys again
+		if a.rt.Now() < a.obstacleExpires {
+			return a.checkWait(a.obstacle) // it is not worth reading all their keys again yet
+		}
+		// The writers that get the record may all give up before they have watched a dead reader
+		// for a ttl. Anybody may evict a reader, so a call that has waited that long does.
+		if _, err := a.dropReaders(ctx, v.clone()); err != nil {
+			return err
+		}
 	}
 	holders, token, err := a.holders(ctx, v)
 	if err != nil {

@@ -500,3 +500,21 @@ func TestReaderWhoseKeyCannotBeReadStaysListed(t *testing.T) {
 		}
 	})
 }
+
+// Writers that give up soon take turns in the record, and none of them lives to see the reader expire.
+func TestWaiterEvictsDeadReaderWithoutTheRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "dead waiter")
+		mustAcquire(t, p[0].Client, "k", shared(), lock.WithManualRenewal())
+		id := inspect(t, p[0].Client).Holders[0].ID
+		const record = `{"v":3,"beat":%[1]d,"token":%[1]d,"holder":{"id":"w%[1]d","ttl_ms":9000},"readers":[%[2]q],"read_token":1}`
+		for token := 2; fakeNow() < 2*ttl; token++ {
+			put(t, mem, "k", fmt.Sprintf(record, token, id))
+			if token == 2 {
+				startAcquire(t.Context(), p[1].Client, "k")
+			}
+			time.Sleep(time.Second)
+		}
+		wantKeys(t, mem, "k")
+	})
+}
