@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
@@ -86,20 +85,27 @@ func (l clockedLease) ValidUntil() (time.Duration, bool) {
 	return l.clock.Runtime.Now() + left, true
 }
 
-// leaseFromReply takes the time of each acknowledged write of a holder off the clock, so that the
-// write seems to have been sent when its reply arrived.
+// leaseFromReply reports each acknowledged write of a holder as a conflict with itself. The lock then
+// writes again, and that write is acknowledged at once without being sent. So the lease counts from
+// when the first reply arrived.
 func leaseFromReply(p *parts) {
-	rt := p.cfg.Runtime
-	var skipped atomic.Int64
-	p.setClock(func() time.Duration { return rt.Now() - time.Duration(skipped.Load()) })
+	var withheld sync.Map // from a key and its holder to the revision that the lock takes for unacknowledged
 	p.onSwap(anyKey, func(inner lock.Store) swapFunc {
 		return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-			sent := rt.Now()
-			revision, err := inner.CompareAndSwap(ctx, key, old, value)
-			if err == nil && parse(value).holder() != nil {
-				skipped.Add(int64(rt.Now() - sent))
+			holder := parse(value).holder()
+			if holder == nil {
+				return inner.CompareAndSwap(ctx, key, old, value)
 			}
-			return revision, err
+			writer := [2]any{key, holder["id"]}
+			if withheld.CompareAndDelete(writer, old) {
+				return old, nil
+			}
+			revision, err := inner.CompareAndSwap(ctx, key, old, value)
+			if err != nil {
+				return "", err
+			}
+			withheld.Store(writer, revision)
+			return "", &lock.ConflictError{Current: lock.Record{Revision: revision, Value: value}, Known: true}
 		}
 	})
 }
