@@ -144,7 +144,7 @@ func (a *call) attempt(ctx context.Context) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.remaining() < a.cfg.TTL/2 { // the reply was slow, and the caller might lose the lease at once
+	if h.remaining() < a.cfg.freshLease() { // the reply was slow
 		_ = h.renew(ctx, noEdit)
 	}
 	if h.remaining() == 0 {

@@ -123,6 +123,10 @@ func (cfg *Config) validate() error {
 	return nil
 }
 
+// freshLease returns how much of a new lease should be left when Acquire returns it. With less, the
+// caller might lose the lease before its first renewal is answered.
+func (cfg *Config) freshLease() time.Duration { return cfg.TTL / 2 }
+
 // maxPace is the TTL above which a client reacts no more slowly.
 const maxPace = 30 * time.Second
 
