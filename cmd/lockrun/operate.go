@@ -85,7 +85,10 @@ semaphore. It exits with 1 if neither exists.`,
 		Long: `Force-release removes a holder from a lock before its lease has ended. It does
 not stop a holder that is alive, which goes on until its next renewal. The next
 holder gets a higher token as usual. If an ID does not hold the lock, nothing is
-removed, and the exit code is 1.`,
+removed, and the exit code is 1.
+
+It also removes a writer that waits for readers, since that keeps others out
+too. Inspect shows such a writer as the first waiter, with its ID.`,
 		Example: "  lockrun force-release --backend nats --lock deploy --holder 5f0c41d2...",
 	})
 	release.Flags().StringArrayVar(&o.holders, "holder", nil,
@@ -189,7 +192,17 @@ func (o *operator) inspect(ctx context.Context, client clients, out io.Writer) e
 	} else if err != nil {
 		return err
 	}
+	writer, err := client.waitingWriter(ctx, o.lock)
+	if err != nil {
+		return err
+	}
+	var first []waiterView
+	if writer != nil { // even an expired one keeps others out, until they have watched it for its ttl
+		first = []waiterView{{Owner: writer.Owner, Mode: writer.Mode, ID: writer.ID, Expired: expired(writer.HolderInfo)}}
+		info.Queue = slices.DeleteFunc(info.Queue, func(w lock.WaiterInfo) bool { return w.ID == writer.ID })
+	}
 	view := viewOf(info)
+	view.Waiters = slices.Insert(view.Waiters, 0, first...)
 	return o.print(out, view, view.details())
 }
 
@@ -254,6 +267,15 @@ func (o *operator) read(ctx context.Context, client clients) (lock.Info, error) 
 	return info, err
 }
 
+// waitingWriter returns the writer that is in the lock's record and waits for readers, or nil.
+func (c clients) waitingWriter(ctx context.Context, name string) (*lock.WaiterInfo, error) {
+	info, err := c.Inspect(ctx, name) // reads no tickets, so the queue can have no other waiter
+	if err != nil || len(info.Queue) == 0 {
+		return nil, err
+	}
+	return &info.Queue[0], nil
+}
+
 // forceRelease goes by ID, because an owner may have acquired the lock again since the
 // operator looked.
 func (o *operator) forceRelease(ctx context.Context, client clients, out io.Writer) error {
@@ -261,28 +283,55 @@ func (o *operator) forceRelease(ctx context.Context, client clients, out io.Writ
 	if err != nil {
 		return err
 	}
+	writer, err := client.waitingWriter(ctx, o.lock)
+	if err != nil {
+		return err
+	}
+	if writer != nil && !slices.Contains(o.holders, writer.ID) {
+		writer = nil
+	}
 	for _, id := range o.holders {
-		if !slices.ContainsFunc(info.Holders, func(h lock.HolderInfo) bool { return h.ID == id }) {
+		holds := slices.ContainsFunc(info.Holders, func(h lock.HolderInfo) bool { return h.ID == id })
+		if !holds && (writer == nil || writer.ID != id) {
 			const text = "nothing was removed: %q is not the ID of a holder of lock %q, which is %s"
 			return &exitError{exitNotFound, fmt.Errorf(text, id, o.lock, viewOf(info).state())}
 		}
 	}
 	spared := func(h lock.HolderInfo) bool { return !slices.Contains(o.holders, h.ID) }
 	info.Holders = slices.DeleteFunc(info.Holders, spared)
-	err = client.ForceRelease(ctx, info)
+	// The writer goes first, or it could be granted the lock as soon as the readers are gone.
+	if writer != nil {
+		err = client.ForceRelease(ctx, lock.Info{Name: o.lock, Queue: []lock.WaiterInfo{*writer}})
+	}
+	if err == nil && info.Held() {
+		err = client.ForceRelease(ctx, info)
+	}
 	if errors.Is(err, lock.ErrConflict) {
 		return &exitError{exitNotFound, err}
 	}
 	if err != nil {
 		return err
 	}
+	return o.printRemoved(out, info, writer)
+}
+
+// printRemoved reports that the holders in info are gone, and so is writer unless it is nil.
+func (o *operator) printRemoved(out io.Writer, info lock.Info, writer *lock.WaiterInfo) error {
 	removed := viewOf(info).Holders
 	var text strings.Builder
 	fmt.Fprintf(&text, "Removed from lock %q with token %d:\n", o.lock, info.Token)
 	for _, h := range removed {
-		fmt.Fprintf(&text, "%s\n", h)
+		text.WriteString(h.line("holder"))
 	}
-	text.WriteString("A holder that is alive goes on until its next renewal, also beside a new holder.\n")
-	text.WriteString("Until then, only fencing tokens protect the resource.\n")
+	if writer != nil {
+		view := holderViewOf(writer.HolderInfo)
+		removed = append(removed, view)
+		text.WriteString(view.line("writer"))
+		text.WriteString("A waiting writer that is alive starts to wait again.\n")
+	}
+	if info.Held() {
+		text.WriteString("A holder that is alive goes on until its next renewal, also beside a new holder.\n")
+		text.WriteString("Until then, only fencing tokens protect the resource.\n")
+	}
 	return o.print(out, map[string]any{"name": o.lock, "token": info.Token, "removed": removed}, text.String())
 }

@@ -146,8 +146,8 @@ mixed      1        0       2s  shared by 1 reader
 	})
 }
 
-// wantOutput runs an operator's command, and checks all that it prints.
-func (f *fleet) wantOutput(op operation, want string) {
+// operate runs an operator's command, and returns what it prints.
+func (f *fleet) operate(op operation) (string, error) {
 	f.Helper()
 	client, err := newClients(f.store, lock.Config{Runtime: f.rt})
 	if err != nil {
@@ -156,8 +156,15 @@ func (f *fleet) wantOutput(op operation, want string) {
 	var out strings.Builder
 	ctx, cancel := context.WithTimeout(f.Context(), operationTimeout)
 	defer cancel()
-	if err := op(ctx, client, &out); err != nil || out.String() != want {
-		f.Errorf("%v, with this output:\n%swant:\n%s", err, &out, want)
+	err = op(ctx, client, &out)
+	return out.String(), err
+}
+
+// wantOutput runs an operator's command, and checks all that it prints.
+func (f *fleet) wantOutput(op operation, want string) {
+	f.Helper()
+	if out, err := f.operate(op); err != nil || out != want {
+		f.Errorf("%v, with this output:\n%swant:\n%s", err, out, want)
 	}
 }
 
@@ -372,6 +379,60 @@ func TestOperateForceReleaseKeepsOtherReaders(t *testing.T) {
 	if after := o.inspect("a").Holders; len(after) != 1 || after[0].ID != before[1].ID {
 		t.Errorf("holders %v, then %v", before, after)
 	}
+}
+
+// A writer that dies while it waits for readers holds nothing, but keeps everybody out for its ttl.
+func TestOperateForceReleaseRemovesWaitingWriter(t *testing.T) {
+	for name, c := range map[string]struct {
+		readerLeaves, readerIsRemoved bool
+		age                           time.Duration
+		next                          string // the flags of a job that must then be granted at once
+	}{
+		"reader stays":      {next: "--shared"},
+		"reader has left":   {readerLeaves: true},
+		"reader is removed": {readerIsRemoved: true},
+		"writer is expired": {age: 2 * time.Hour, next: "--shared"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBothOrders(t, func(f *fleet) {
+				reader := f.hold("--shared")
+				f.start("--ttl=1h").crash()
+				time.Sleep(c.age)
+				if c.readerLeaves {
+					f.release(reader)
+				}
+				view := f.inspect()
+				if len(view.Waiters) != 1 || view.Waiters[0].ID == "" || view.Waiters[0].Expired != (c.age > 0) {
+					f.Fatalf("inspect shows the waiters %+v", view.Waiters)
+				}
+				ids := []string{view.Waiters[0].ID}
+				if !strings.Contains(view.details(), ids[0]) {
+					f.Errorf("inspect does not show the writer's ID:\n%s", view.details())
+				}
+				if c.readerIsRemoved {
+					ids = append(ids, view.Holders[0].ID)
+				}
+				out, err := f.operate((&operator{address: address{lock: "a"}, holders: ids}).forceRelease)
+				if err != nil || strings.Count(out, ", renewed ") != len(ids) {
+					f.Fatalf("%v, with this output:\n%s", err, out)
+				}
+				if stays := !c.readerLeaves && !c.readerIsRemoved; stays != (len(f.inspect().Holders) == 1) {
+					f.Errorf("the holders are now %+v", f.inspect().Holders)
+				}
+				f.granted(f.atOnce(c.next))
+			})
+		})
+	}
+}
+
+// inspect returns what the command inspect says about the lock "a".
+func (f *fleet) inspect() (v lockView) {
+	f.Helper()
+	out, err := f.operate((&operator{address: address{lock: "a"}, json: true}).inspect)
+	if err := errors.Join(err, json.Unmarshal([]byte(out), &v)); err != nil {
+		f.Fatal(err)
+	}
+	return v
 }
 
 func TestOperateFirstTokenNeverLowersToken(t *testing.T) {

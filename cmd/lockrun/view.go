@@ -55,6 +55,10 @@ type semaphoreView struct {
 type waiterView struct {
 	Owner string    `json:"owner"`
 	Mode  lock.Mode `json:"mode"`
+	// ID and Expired are as in holderView. Only inspect sets them, for a writer that waits for readers,
+	// because force-release can remove no other waiter.
+	ID      string `json:"id,omitempty"`
+	Expired bool   `json:"expired,omitempty"`
 }
 
 func viewOf(info lock.Info) lockView {
@@ -63,21 +67,26 @@ func viewOf(info lock.Info) lockView {
 		Holders: []holderView{}, Waiters: []waiterView{}, // not null in JSON
 	}
 	for _, h := range info.Holders {
-		v.Holders = append(v.Holders, holderView{h.ID, h.Owner, h.TTL, h.Seq, h.Renewed, expired(h)})
+		v.Holders = append(v.Holders, holderViewOf(h))
 	}
 	for _, w := range info.Queue {
 		if !expired(w.HolderInfo) {
-			v.Waiters = append(v.Waiters, waiterView{w.Owner, w.Mode})
+			v.Waiters = append(v.Waiters, waiterView{Owner: w.Owner, Mode: w.Mode})
 		}
 	}
 	return v
 }
 
+func holderViewOf(h lock.HolderInfo) holderView {
+	return holderView{h.ID, h.Owner, h.TTL, h.Seq, h.Renewed, expired(h)}
+}
+
 // expired reports whether the ttl of h has passed since its last renewal, by this host's clock.
 func expired(h lock.HolderInfo) bool { return !h.Renewed.IsZero() && time.Since(h.Renewed) > h.TTL }
 
-func (h holderView) String() string {
-	text := fmt.Sprintf("holder %s: %q, ttl %s", humanize.Line(h.ID), h.Owner, h.TTL)
+// line describes h, which is a "holder" or a waiting "writer".
+func (h holderView) line(role string) string {
+	text := fmt.Sprintf("%s %s: %q, ttl %s", role, humanize.Line(h.ID), h.Owner, h.TTL)
 	if h.Renewed.IsZero() {
 		text += fmt.Sprintf(", heartbeat %d", h.Heartbeat)
 	} else {
@@ -86,7 +95,7 @@ func (h holderView) String() string {
 	if h.Expired {
 		text += ", expired"
 	}
-	return text
+	return text + "\n"
 }
 
 // age returns the time since the last heartbeat, in one unit.
@@ -135,7 +144,7 @@ func (v lockView) details() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Lock %q is %s. Its last token is %d.\n", v.Name, v.state(), v.Token)
 	for _, h := range v.Holders {
-		fmt.Fprintf(&b, "%s\n", h)
+		b.WriteString(h.line("holder"))
 	}
 	b.WriteString(waiterLines(v.Waiters))
 	for _, key := range slices.Sorted(maps.Keys(v.Attributes)) {
@@ -156,7 +165,14 @@ func (v semaphoreView) details() string {
 func waiterLines(waiters []waiterView) string {
 	var b strings.Builder
 	for i, w := range waiters {
-		fmt.Fprintf(&b, "waiter %d: %q, %s\n", i+1, w.Owner, w.Mode)
+		fmt.Fprintf(&b, "waiter %d: %q, %s", i+1, w.Owner, w.Mode)
+		if w.ID != "" {
+			fmt.Fprintf(&b, ", ID %s", humanize.Line(w.ID))
+		}
+		if w.Expired {
+			b.WriteString(", expired")
+		}
+		b.WriteString("\n")
 	}
 	return b.String()
 }
