@@ -81,7 +81,9 @@ func TestLossMessageIncludesStoreError(t *testing.T) {
 	inFleet(t, func(f *fleet) {
 		job := f.hold("")
 		job.crash()
-		time.Sleep(defaultTTL / 2)
+		// lockrun builds the message when SIGTERM is due, while the renewal is still being repeated.
+		plan := schedule{ttl: defaultTTL, grace: defaultTTL / defaultGraceDivisor}
+		time.Sleep(plan.terminateAt(job.lease.ValidUntil()) - f.rt.Now())
 		if got := renewalFailure(job.lease); !strings.Contains(got, errOutage.Error()) {
 			f.Errorf("got %q, want the store's error", got)
 		}
@@ -101,6 +103,7 @@ func TestHungServerEndsWait(t *testing.T) {
 		}
 	})
 }
+
 func TestDefaultSchedule(t *testing.T) {
 	for _, ttl := range []time.Duration{minTTL, 14 * time.Second, defaultTTL, time.Hour} {
 		o := options{address: address{backend: "file", lock: "a"}, semaphore: 1, ttl: ttl}
