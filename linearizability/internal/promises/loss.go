@@ -133,6 +133,9 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 		}
 	}
 	for _, t := range l.Attempts {
+		if t.Revived {
+			continue // it can only create a key that is absent, which ends no lease
+		}
 		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {
 			return index.ExemptUnknownOutcome
 		}
