@@ -99,7 +99,7 @@ class Store:
         self.client = client
         self.drift = drift
         self.poll = min(ttl / 10, MAX_POLL)
-        self._patience = ttl
+        self._retry_for = ttl
         self._prefix = namespace + ":"
         self._channel = f"{namespace}:changes:{client.get_connection_kwargs().get('db', 0)}"
         self._seen = {}  # key: the last View
@@ -147,7 +147,7 @@ class Store:
         return self._prefix + key, "revision", "value"
 
     def _request(self, stop, command, *arguments):
-        deadline = now() + self._patience
+        deadline = now() + self._retry_for
         while not stop.is_set():
             try:
                 return command(*arguments)

@@ -19,7 +19,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 HERE = Path(__file__).resolve().parent
-PATIENCE = 40  # seconds, many times each lease
+TIMEOUT = 40  # seconds, many times each lease
 FLUSH = 'redis-cli -u "$REDIS_URL" flushdb'
 QUEUES = {  # the server's variable, and the commands for setup, load and work
     "celery": ("REDIS_URL", FLUSH, "python3 -m tasks",
@@ -114,7 +114,7 @@ def loses(run, *fault):
     run.drop(*fault)
     run.worker()
     run.load.kill()
-    wait(lambda: set(run.load.ids()) <= set(run.ids("end")), PATIENCE + len(run.load.ids()))
+    wait(lambda: set(run.load.ids()) <= set(run.ids("end")), TIMEOUT + len(run.load.ids()))
     lost = set(run.load.ids()) - set(run.ids("end"))
     return bool(lost), f"{len(lost)} of {len(run.load.ids())} tasks never finished"
 
@@ -122,7 +122,7 @@ def loses(run, *fault):
 def stalls(run, *fault):
     run.drop(*fault)
     before = len(run.ids("begin"))
-    wait(lambda: len(run.ids("begin")) >= before + 10, PATIENCE)
+    wait(lambda: len(run.ids("begin")) >= before + 10, TIMEOUT)
     more, alive = len(run.ids("begin")) - before, run.victim.poll() is None
     return alive and not more, f"the worker began {more} more tasks and {'is alive' if alive else 'exited'}"
 
@@ -134,7 +134,7 @@ def repeats(run, offset):
     run.worker(LD_PRELOAD=libraries[0], FAKETIME=offset if run.faulty else "+0")
     for _ in range(2):  # A worker that is mostly idle may never have a task when the other looks for expired leases.
         run.callback(Process(run.load.args, run.env).kill)
-    wait(lambda: len(begun := run.ids("begin")) > len(set(begun)), 3 * PATIENCE)
+    wait(lambda: len(begun := run.ids("begin")) > len(set(begun)), 3 * TIMEOUT)
     begun = run.ids("begin")
     twice = {task for task in begun if begun.count(task) > 1}
     return bool(twice), f"{len(twice)} of {len(set(begun))} tasks ran more than once"

@@ -142,13 +142,13 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Step) {
 	if after == 0 {
 		return
 	}
-	patience, losePatience := context.WithCancel(ctx)
+	timer, fireEarly := context.WithCancel(ctx)
 	if s.GiveUpAtWrite {
-		a.requests.onWrite = losePatience
+		a.requests.onWrite = fireEarly
 	}
 	joinTimer := c.rt.Go(func() {
-		defer losePatience()
-		if c.rt.Sleep(patience, after) != nil && ctx.Err() != nil {
+		defer fireEarly()
+		if c.rt.Sleep(timer, after) != nil && ctx.Err() != nil {
 			return
 		}
 		giveUp()

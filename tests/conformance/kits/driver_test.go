@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// patience ends a test that waits for something that does not come.
-const patience = 2 * time.Minute
+// testTimeout ends a test that waits for something that does not come.
+const testTimeout = 2 * time.Minute
 
 const (
 	ttl      = time.Hour
@@ -103,12 +103,12 @@ func listen(t *testing.T) *net.TCPListener {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
-	must(t, listener.SetDeadline(time.Now().Add(patience)))
+	must(t, listener.SetDeadline(time.Now().Add(testTimeout)))
 	return listener
 }
 
 func (p program) start(t *testing.T, variant string) *driver {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	d := &driver{T: t, listener: listen(t)}
 	d.cmd = exec.CommandContext(ctx, p.command[0], append(slices.Clone(p.command[1:]), variant)...)
@@ -266,7 +266,7 @@ func (d *driver) anyHook() (hook, string) {
 	conn, err := d.listener.Accept()
 	must(d.T, err)
 	d.Cleanup(func() { conn.Close() })
-	must(d.T, conn.SetDeadline(time.Now().Add(patience)))
+	must(d.T, conn.SetDeadline(time.Now().Add(testTimeout)))
 	h := hook{T: d.T, conn: conn, lines: bufio.NewScanner(conn)}
 	return h, h.line()
 }
