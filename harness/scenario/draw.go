@@ -73,6 +73,11 @@ func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	return s
 }
 
+// scanSpreadDivisor divides the ttl to give ScanSpread. The simulator spreads a scan only over the time that its
+// request was on the way. So the limit is far above a usual round trip, to let a scan that is distant or delayed
+// miss a waiter that joins meanwhile. It is the same as the longest WatchLag.
+const scanSpreadDivisor = 4
+
 // drawVariant draws the variant for the scenario's seed. Each choice has its own stream.
 func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	r := sim.NewRandom(s.Seed)
@@ -88,7 +93,7 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 		v.WatchLag = 1 + Duration(r.Choose("world/lag", uint64(s.TTL/4)))
 	}
 	if r.Choose("world/scan", 2) == 0 {
-		v.ScanSpread = s.TTL / 4
+		v.ScanSpread = s.TTL / scanSpreadDivisor
 	}
 	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
 		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
