@@ -22,6 +22,9 @@
 // the Lease in place. A Lease with a holderIdentity but no record belongs to another elector,
 // and is refused.
 //
+// If the user may not delete Leases, Delete removes only the record. For a key with a slash,
+// such as that of a reader or a waiter, it fails instead.
+//
 // The Lease's spec mirrors the record for kubectl: holderIdentity,
 // leaseDurationSeconds (rounded up), leaseTransitions (the fencing token) and, from
 // the writer's wall clock, acquireTime and renewTime. The spec is informational
@@ -123,7 +126,7 @@ type layout interface {
 	// keys returns the keys whose records are in the object, quoted.
 	keys(o *object) []string
 	// remember caches what the next write needs from the object that holds key's
-	// record. It is called for each object whose record is returned to the caller.
+	// record. Get and Wait call it, but Scan does not: few of its records are then written.
 	remember(key string, o *object)
 	// read returns key's record in o. A nil o means that the object does not exist.
 	// A record that does not exist has no revision.
@@ -170,8 +173,9 @@ func get(ctx context.Context, l layout, key string) (lock.Record, error) {
 
 // CompareAndSwap writes value if key's current revision is old; "" means that the
 // record must not exist. It takes one round trip. In the Lease layout it takes two
-// if this Store has not seen revision old, or has seen 10,000 other keys since. A
-// conflict of a create, or in the annotation layout, takes a second one to read the record.
+// if this Store has not seen revision old, has seen it only in a Scan, or has seen 10,000
+// other keys since. A conflict of a create, or in the annotation layout, takes a second
+// one to read the record.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	err := s.check(key, old)
 	var revision lock.Revision

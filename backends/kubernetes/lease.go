@@ -271,8 +271,9 @@ func (l *leases) swap(ctx context.Context, key string, old lock.Revision, value 
 // deleting its Lease.
 const maxCreateAttempts = 4
 
-// create creates key's Lease, or updates it if it is vacant. The last read suggests which. A
-// rejection may mean that the guess was wrong, so it is followed by a read.
+// create creates key's Lease, or updates it if it is vacant. It guesses from the cache which of
+// the two is needed. A rejection may only mean that the guess was wrong, so create then reads
+// the Lease, and tries again if the key still does not exist.
 func (l *leases) create(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	var vacant *object
 	if o := l.cached(key); isVacant(o) {
@@ -303,8 +304,8 @@ func (l *leases) create(ctx context.Context, key string, value []byte) (lock.Rev
 	}
 }
 
-// write stores value in a new Lease if before is nil, and otherwise in the version after before.
-// Fields set by others are preserved.
+// write stores value in a new Lease if before is nil. Otherwise it updates the Lease, provided
+// that before is still its current version, and preserves the fields set by others.
 func (l *leases) write(ctx context.Context, key string, before *object, value []byte) (lock.Revision, error) {
 	metadata := &metav1.ObjectMeta{Name: objectName(key)}
 	var spec map[string]json.RawMessage
@@ -381,8 +382,11 @@ func (l *leases) remove(ctx context.Context, key string, old lock.Revision) erro
 	return &lock.ConflictError{Current: current, Known: true}
 }
 
-// deleteOrVacate deletes the version before of key's Lease. If the Lease must be kept, or the
-// user may not delete it, only the record is removed.
+// deleteOrVacate deletes key's Lease, provided that before is still its current version. If the
+// Lease must be kept, or the user may not delete it, only the record is removed.
+//
+// A key in a directory does need the permission to delete. Readers and waiters use each such
+// key only once, so their vacant Leases would pile up.
 func (l *leases) deleteOrVacate(ctx context.Context, key string, before *object) error {
 	if !metav1.HasAnnotation(before.Metadata, annotationKeep) {
 		old := before.Metadata.ResourceVersion
@@ -391,7 +395,7 @@ func (l *leases) deleteOrVacate(ctx context.Context, key string, before *object)
 		if err == nil {
 			l.cache.Remove(key)
 		}
-		if missingVerb(err) == "" {
+		if missingVerb(err) == "" || outcome.DirOf(key) != "" {
 			return l.explain(err, key, lock.Revision(old))
 		}
 	}
@@ -404,8 +408,8 @@ func (l *leases) deleteOrVacate(ctx context.Context, key string, before *object)
 	return err
 }
 
-// scan lists the Leases with dir's label. The server still looks at the whole namespace, from
-// version 1.31 on in its memory.
+// scan lists the Leases with dir's label. Labels have no index, so the server filters all Leases
+// of the namespace. From version 1.31 on, it does that in its cache instead of reading them from etcd.
 func (l *leases) scan(ctx context.Context, dir string) ([]*object, error) {
 	return l.api.listAll(ctx, l.path, map[string]string{"labelSelector": labelDirectory + "=" + hash(dir)})
 }

@@ -10,6 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// mirroredFormat is the version of the lock's record format that recordSummary describes.
+const mirroredFormat = 3
+
 // recordSummary is the part of a lock record that the spec mirrors.
 type recordSummary struct {
 	V      int    `json:"v"`
@@ -34,7 +37,7 @@ func mirror(before map[string]json.RawMessage, value []byte) map[string]any {
 		delete(spec, name)
 	}
 	var record recordSummary
-	if err := json.Unmarshal(value, &record); err != nil || record.V != 3 {
+	if err := json.Unmarshal(value, &record); err != nil || record.V != mirroredFormat {
 		return spec
 	}
 	now, token := time.Now().UTC().Format(metav1.RFC3339Micro), min(record.Token, math.MaxInt32)

@@ -127,6 +127,21 @@ func TestKubernetesDeleteWithPermissionForOneLease(t *testing.T) {
 	forEachElectionRole(t, func(t *testing.T, store lock.Store) { checkRecreation(t, store, store, "report") })
 }
 
+// Each reader and each waiter has a new key. Emptying its Lease instead of deleting it would
+// fill the namespace with Leases that nothing finds again.
+func TestKubernetesKeyInDirectoryNeedsVerbDelete(t *testing.T) {
+	config, namespace := restricted(t, leaseRule("get create update"))
+	store := openLeases(t, config, namespace)
+	revision := storetest.Create(t, store, "dir/k")
+	err := store.Delete(t.Context(), "dir/k", revision)
+	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "lacks the verb delete") {
+		t.Error("Delete:", err)
+	}
+	if record, err := store.Get(t.Context(), "dir/k"); err != nil || record.Revision != revision {
+		t.Errorf("Get returned %v, %v; want revision %s", record, err, revision)
+	}
+}
+
 func TestKubernetesRefusalNamesVerb(t *testing.T) {
 	config, namespace := oneLease(t)
 	store := openLeases(t, config, namespace)
