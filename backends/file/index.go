@@ -13,40 +13,51 @@ import (
 	"github.com/lockproof/lockproof/backends/internal/outcome"
 )
 
-// The records themselves are not in subdirectories, for two reasons. One watcher sees
-// them all. And a listing may miss a file that a rename replaces meanwhile, whereas an
-// entry of the index never changes.
+// An index is a subdirectory that lists the records of one directory of keys. It has an
+// empty file, called an entry, for each record. The records themselves stay in the store's
+// directory, for two reasons. A single watcher then sees them all. And a listing may miss
+// a file that a rename replaces meanwhile, whereas an entry is never replaced.
 //
-// While a write may leave an entry without a record, it has a temporary file. That
-// tells Open to look for such entries. The functions here need the flock.
+// A crash can leave an entry without its record. So a write keeps a temporary file for as
+// long as that can happen, and Open repairs the indexes if it finds a temporary file.
+//
+// The callers of all functions in this file must hold the flock.
 
 // createIndexed is like replace, for a new key that is in a directory.
 func (s *Store) createIndexed(key string, data []byte, commit func() error) error {
-	index, name := indexName(outcome.DirOf(key)), fileName(key)
-	err := s.replace(name, data, func() error {
-		if err := s.addEntry(index, name); err != nil {
-			return notApplied(err)
-		}
-		return commit()
-	})
-	if err != nil {
-		_ = s.dropStaleEntry(index, name) // err is more informative
+	name, temp := fileName(key), tempPrefix+rand.Text()
+	err := s.writeTemp(temp, data)
+	if err == nil {
+		err = s.addEntry(indexName(outcome.DirOf(key)), name)
 	}
-	return err
+	if err != nil {
+		s.cleanUp(key, temp)
+		return notApplied(err)
+	}
+	if err := s.publish(commit, stepRename, func() error { return s.root.Rename(temp, name) }); err != nil {
+		s.cleanUp(key, temp)
+		return err
+	}
+	return nil
 }
 
-// removeIndexed deletes the record of a key that is in a directory, by making it a
+// removeIndexed deletes the record of a key that is in a directory, by renaming it to a
 // temporary file.
 func (s *Store) removeIndexed(key string, commit func() error) error {
 	name, temp := fileName(key), tempPrefix+rand.Text()
 	if err := s.publish(commit, stepUnlink, func() error { return s.root.Rename(name, temp) }); err != nil {
 		return err
 	}
-	// The key is deleted. If one of these steps fails, the next Open repeats it.
-	if s.dropStaleEntry(indexName(outcome.DirOf(key)), name) == nil {
+	s.cleanUp(key, temp)
+	return nil
+}
+
+// cleanUp removes the entry of key unless the record exists, and then the write's temporary
+// file. If either step fails, the next Open repeats it.
+func (s *Store) cleanUp(key, temp string) {
+	if s.dropStaleEntry(indexName(outcome.DirOf(key)), fileName(key)) == nil {
 		_ = s.root.Remove(temp)
 	}
-	return nil
 }
 
 // addEntry durably adds the name of a record to an index.

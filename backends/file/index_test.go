@@ -111,3 +111,26 @@ func TestFailedCreateLeavesNoIndex(t *testing.T) {
 		})
 	}
 }
+
+// The create fails after it has made its entry, and the process crashes before it removes that.
+func TestOpenRepairsIndexAfterFailedCreate(t *testing.T) {
+	dir, crashed := t.TempDir(), t.TempDir()
+	s := openTest(t, dir)
+	s.hook = func(next step) error {
+		switch next {
+		case stepRename:
+			return syscall.EIO
+		case stepUnindex:
+			return os.CopyFS(crashed, os.DirFS(dir))
+		}
+		return nil
+	}
+	if _, err := s.Put(t.Context(), "dir/k", nil); !errors.Is(err, syscall.EIO) {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(crashed + "/dir=2f.index"); err != nil {
+		t.Fatal(err)
+	}
+	openTest(t, crashed)
+	checkFiles(t, crashed, false)
+}

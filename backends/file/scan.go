@@ -38,6 +38,9 @@ func (s *Store) CanScan() error { return nil }
 
 // List returns the keys that begin with prefix. It reads every record in the
 // directory, because the file name of a long key is truncated.
+//
+// It takes no lock. It relies on the file system to list a name even while a rename replaces
+// the file, as ext4 does; otherwise it may miss a key that is being updated.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	keys, err := s.list(ctx, prefix)
 	if err != nil {
