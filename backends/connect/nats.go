@@ -3,7 +3,6 @@ package connect
 import (
 	"context"
 	"errors"
-	"net"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -25,16 +24,18 @@ func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
 	if e.Server == "" {
 		return nil, nil, errNoServer("NATS", NATSVariable)
 	}
-	dialer := newNATSDialer(e.dialer())
-	stop := context.AfterFunc(ctx, dialer.cut)
+	// The client library takes no context for connecting, and its Close blocks while it waits for
+	// the greeting of a server that hangs. Closing the socket interrupts both.
+	dialer := newTrackingDialer(e.dialer())
+	stop := context.AfterFunc(ctx, dialer.closeAll)
 	options := append(nats.ConnOptions(o.pingEvery()), natsgo.Timeout(e.connectTimeout()), natsgo.SetCustomDialer(dialer))
 	conn, err := nats.Connect(e.Server, options...)
 	var store *nats.Store
 	if err == nil {
 		store, err = openBucket(ctx, conn, o)
 	}
-	closeAll := func() {
-		dialer.cut()
+	closeStore := func() {
+		dialer.closeAll()
 		conn.Close()
 		if store != nil {
 			store.Close()
@@ -44,10 +45,10 @@ func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
 		err = errors.Join(lock.CauseOf(ctx), err)
 	}
 	if err != nil {
-		closeAll()
+		closeStore()
 		return nil, nil, err
 	}
-	return store, closeAll, nil
+	return store, closeStore, nil
 }
 
 func openBucket(ctx context.Context, conn *natsgo.Conn, o Options) (*nats.Store, error) {
@@ -60,38 +61,4 @@ func openBucket(ctx context.Context, conn *natsgo.Conn, o Options) (*nats.Store,
 	}, func() error {
 		return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.namespace()})
 	})
-}
-
-// natsDialer can cut its connection. The client library takes no context for connecting, and
-// its Close blocks while it waits for the greeting of a server that hangs.
-type natsDialer struct {
-	dialer *net.Dialer
-	ctx    context.Context
-	cut    context.CancelFunc // closes the connection, and fails all further dials
-}
-
-func newNATSDialer(dialer *net.Dialer) natsDialer {
-	ctx, cut := context.WithCancel(context.Background())
-	return natsDialer{dialer: dialer, ctx: ctx, cut: cut}
-}
-
-// Dial implements natsgo.CustomDialer.
-func (d natsDialer) Dial(network, address string) (net.Conn, error) {
-	conn, err := d.dialer.DialContext(d.ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return &natsConn{Conn: conn, forget: context.AfterFunc(d.ctx, func() { _ = conn.Close() })}, nil
-}
-
-// natsConn is a connection that its dialer can cut.
-type natsConn struct {
-	net.Conn
-	forget func() bool
-}
-
-// Close implements net.Conn.
-func (c *natsConn) Close() error {
-	c.forget()
-	return c.Conn.Close()
 }

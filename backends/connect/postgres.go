@@ -61,8 +61,8 @@ func Postgres(ctx context.Context, e Endpoint) (pool *pgxpool.Pool, closePool fu
 	if !strings.Contains(e.Server, "pool_max_conns") {
 		config.MaxConns = max(config.MaxConns, postgresPoolSize)
 	}
-	open := newTrackingDialer(e.dialer())
-	config.ConnConfig.DialFunc = open.dial
+	dialer := newTrackingDialer(e.dialer())
+	config.ConnConfig.DialFunc = dialer.DialContext
 	if pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		return nil, nil, err
 	}
@@ -71,44 +71,9 @@ func Postgres(ctx context.Context, e Endpoint) (pool *pgxpool.Pool, closePool fu
 		for _, idle := range pool.AcquireAllIdle(context.Background()) {
 			_ = idle.Hijack().Close(context.Background())
 		}
-		open.close()
+		// Pool.Close alone would wait for the connections in use. For each one that breaks, it
+		// would also wait up to 15 seconds for a cancel request, which pgx sends on a new connection.
+		dialer.closeAll()
 		pool.Close()
 	}, nil
-}
-
-// trackingDialer makes connections, and can close them all. Pool.Close alone would wait for
-// those in use. For each that breaks, it would also wait up to 15 seconds for a cancel request,
-// which pgx sends on a new connection.
-type trackingDialer struct {
-	dialer  *net.Dialer
-	closing context.Context // done after close
-	close   context.CancelFunc
-}
-
-func newTrackingDialer(dialer *net.Dialer) *trackingDialer {
-	closing, cancel := context.WithCancel(context.Background())
-	return &trackingDialer{dialer: dialer, closing: closing, close: cancel}
-}
-
-func (d *trackingDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(d.closing, cancel)()
-	conn, err := d.dialer.DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return &trackedConn{Conn: conn, forget: context.AfterFunc(d.closing, func() { _ = conn.Close() })}, nil
-}
-
-// trackedConn is a connection of a trackingDialer.
-type trackedConn struct {
-	net.Conn
-	forget func() bool
-}
-
-// Close implements [net.Conn].
-func (c *trackedConn) Close() error {
-	c.forget()
-	return c.Conn.Close()
 }
