@@ -197,8 +197,8 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 	return s, nil
 }
 
-// probeSortKey finds out by a read whether a table that may not be described has a sort key.
-// DynamoDB rejects a key with more attributes than the table's.
+// probeSortKey finds out whether the table has a sort key, for a user who may not call
+// DescribeTable. It reads an item with a sort key, which DynamoDB rejects if the table has none.
 func (s *Store) probeSortKey(ctx context.Context) error {
 	_, err := s.get(ctx, "lockproof-check")
 	if hasCode(err, codeValidation) {

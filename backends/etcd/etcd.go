@@ -230,7 +230,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 }
 
 // Scan returns a snapshot of the records in dir, which must end in a slash. It is one
-// linearizable read of a range, which includes the subdirectories that Scan then omits.
+// linearizable read of a range. The server sends the subdirectories too, and Scan omits them.
 func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
 	records, err := s.scan(ctx, dir)
 	return s.place.Scanned(dir, records, err)

@@ -3,8 +3,7 @@
 //
 // It passes package backendtest with every capability: each operation is atomic
 // under one mutex, conflicts carry the current record, revisions are ordered, and a
-// write wakes Wait directly. It is not durable, and waiters are not served in
-// order.
+// write wakes Wait directly. It is not durable.
 //
 // An operation fails only on a conflict, a missing key, an invalid argument or a
 // done context, and every error is definite. The store starts no goroutines.

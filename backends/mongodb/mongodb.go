@@ -11,10 +11,9 @@
 // "majority", j: true), so a failover loses none. On replica sets and sharded
 // clusters, reads use the read concern "linearizable", the only one that keeps a
 // deposed primary from serving stale data. It costs a round trip from the primary
-// to its secondaries, but acquiring a free lock needs no read. A standalone server
-// has the only copy and rejects that read concern, so there it is "local". Open
-// detects the topology once. Every command sets these concerns, overriding those of
-// the client and the collection.
+// to its secondaries. A standalone server has the only copy and rejects that read
+// concern, so there it is "local". Open detects the topology once. Every command but
+// that of List sets these concerns, overriding those of the client and the collection.
 //
 // A revision has three parts: a random incarnation chosen when the document is
 // created, the number of writes in that incarnation, and 128 random bits for the
@@ -322,13 +321,13 @@ func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, e
 // CanScan returns nil.
 func (s *Store) CanScan() error { return nil }
 
-// find calls visit for each document on the primary that matches filter. The command gets
-// option as a further field. The document is valid only during the call of visit.
+// find calls visit for each document on the primary that matches filter. It adds option to
+// the find command. A document is valid only until visit returns.
 func (s *Store) find(ctx context.Context, filter bson.D, option bson.E, visit func(key string, document bson.Raw) error) error {
 	if err := outcome.CheckContext(ctx); err != nil {
 		return err
 	}
-	ctx = mongo.NewSessionContext(ctx, nil)
+	ctx = mongo.NewSessionContext(ctx, nil) // do not join the caller's transaction
 	cursor, err := s.collection.Database().RunCommandCursor(ctx, bson.D{
 		{Key: "find", Value: s.collection.Name()},
 		{Key: "filter", Value: filter},

@@ -88,9 +88,9 @@ const (
 	operationPurge  = "PURGE"
 )
 
-// markerTTL is how long the marker of a key in a directory stays. It is the server's minimum,
-// because Scan has to read the markers too. A watch that lags by more misses the delete until
-// Wait reads the key.
+// markerTTL is how long the delete marker of a key in a directory stays. It is the shortest time
+// that the server allows, because Scan has to read the markers too. A consumer that lags by more
+// than this never gets the marker; Wait then notices the deletion at its next periodic read.
 const markerTTL = time.Second
 
 // Config configures a Store.
@@ -250,8 +250,8 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	return s.place.Deleted(key, err)
 }
 
-// marker returns the header of key's delete marker. One that expires must be a purge: in a
-// bucket with history, the previous version would otherwise become the last again.
+// marker returns the header of key's delete marker. A marker that expires must also purge the
+// key's history. Otherwise the previous version would become current again when it expires.
 func (s *Store) marker(key string) natsgo.Header {
 	if !s.expires || outcome.DirOf(key) == "" {
 		return natsgo.Header{headerOperation: {operationDelete}}
@@ -308,8 +308,8 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 
 // names returns the encoded keys of the bucket. In a cluster they may come from a
 // lagging replica, so names reads until it has seen the message that was the
-// leader's last at the start. That may be a marker that expires first, so after a pause it
-// asks the leader again.
+// leader's last at the start. That message may be a delete marker that expires before it is
+// delivered, so names asks the leader again whenever nothing has arrived for markerTTL.
 func (s *Store) names(ctx context.Context) (map[string]bool, error) {
 	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, err

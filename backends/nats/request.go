@@ -111,8 +111,9 @@ func (s *Store) swap(ctx context.Context, name string, header natsgo.Header, val
 //	create(0) -> wrong last sequence -> last message: a record -> conflict
 //	                                                  a marker -> create(marker)
 //
-// If the key is as it was just expected to be, the conflict was with a message that has since
-// been discarded, such as a marker that expired. That is retried once.
+// The read may find the very sequence that the rejected write expected. The conflict was then
+// with a message that has since been discarded, such as a marker that expired, and create
+// repeats the same write once.
 func (s *Store) create(ctx context.Context, name string, value []byte) (uint64, error) {
 	var expected uint64
 	var repeated bool

@@ -21,7 +21,7 @@ import (
 const (
 	// maxDirect is the most subjects for which the server answers a direct get.
 	maxDirect = 1024
-	// directTimeout limits a direct get. It is not answered if it is forbidden, or goes to a
+	// directTimeout limits a direct get, which gets no answer if it is forbidden or goes to a
 	// replica that hangs.
 	directTimeout = time.Second
 	// maxParallelGets limits the requests that one Scan has in flight. A server drops API
@@ -48,10 +48,12 @@ func (s *Store) CanScan() error {
 
 // Scan returns the records in dir, each as the stream leader had it during the call.
 //
-// One request asks the leader for the directory's keys, and is all that an empty directory
-// takes. A second one reads them all with a direct get. Any replica may answer that, so
-// the answer counts only as far as it matches the leader's position. The remaining keys are
-// read from the leader one by one, as are all if the bucket does not allow direct gets.
+// The first request asks the leader for the directory's keys and the stream's last sequence. An
+// empty directory needs nothing more. The second request reads all records with a direct get.
+// Any replica may answer it, so Scan accepts a record only if the replica has reached the
+// leader's sequence and the record is not newer than that. It reads the remaining keys from the
+// leader, one request each. It reads all keys that way if the bucket does not allow direct gets,
+// or if there are more than 1024.
 //
 // It fails for a directory of more than 100,000 keys.
 func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
@@ -100,8 +102,9 @@ type infoResponse struct {
 	Cluster *jetstream.ClusterInfo `json:"cluster"`
 }
 
-// fromLeader reports whether the stream leader sent r. The followers answer while they know of
-// no leader. A server lists all replicas but itself.
+// fromLeader reports whether the stream leader sent r. Followers also answer while they know of
+// no leader. The sender omits itself from the list of replicas, so it is the leader if it names
+// a leader that is not in the list.
 func (r *infoResponse) fromLeader() bool {
 	if r.Cluster == nil {
 		return true

@@ -58,8 +58,9 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entr
 		Differs: func(e entry) bool { return e.revision() != after },
 		Read:    func(ctx context.Context) (entry, error) { return s.last(ctx, name) },
 		Newer: func(e, than entry) bool {
-			// A key that had revision after and now has no message may have lost its marker,
-			// which was newer than any event.
+			// Sequence 0 means that the key has no message. If the caller has seen a revision,
+			// the key was deleted since and its marker has expired. The marker's sequence is
+			// unknown, so no event can be called newer.
 			return e.sequence > than.sequence && (than.sequence > 0 || after == "")
 		},
 	})

@@ -267,7 +267,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 }
 
 // Scan returns a snapshot of the primary's records in dir, which must end in a slash. The
-// server reads a range of the primary key, which includes the subdirectories that it omits.
+// server reads a range of the primary key, and filters out the rows of subdirectories.
 func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
 	records, err := s.scan(ctx, dir)
 	return s.place.Scanned(dir, records, err)

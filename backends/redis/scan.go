@@ -16,7 +16,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// In the hash of a directory, these are followed by the rest of a key.
+// Prefixes of the fields in the hash of a directory. The rest of a field's name is the part of
+// the key after its last slash.
 const (
 	revisionField = "revision:"
 	valueField    = "value:"
@@ -94,15 +95,16 @@ func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The name of this hash may be shorter than prefix, although its keys are not.
+	// The prefix may end inside a directory: the hash "a/" does not begin with "a/b", but
+	// its key "a/bc" does.
 	if dir := outcome.DirOf(prefix); dir != "" {
 		hashes[dir] = true
 	}
 	for name := range hashes {
 		switch outcome.DirOf(name) {
-		case "":
+		case "": // the hash of a single key
 			found[name] = true
-		case name:
+		case name: // the hash of a directory
 			if err := s.listDir(ctx, name, prefix, found); err != nil {
 				return nil, err
 			}

@@ -61,7 +61,7 @@ func TestContractWithMinimalPermissions(t *testing.T) {
 	storetest.Must(t, conn.LastError()) // a permissions violation
 }
 
-// The server does not answer the writes of the queue.
+// A write to any other key would hang, because the server does not answer a forbidden publish.
 func TestLockWithPermissionForOneKey(t *testing.T) {
 	store, _ := openRestricted(t, "$KV.locks.report")
 	storetest.WorksWithOneKey(t, store, "report")
