@@ -31,7 +31,7 @@ const (
 // If there is no answer, the error is ErrTooHard or that of ctx.
 func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 	var undecided error
-	for _, window := range windows(holds) {
+	for _, window := range windows(withoutImpliedReports(holds)) {
 		s := &search{ctx: ctx, model: m, left: windowSteps}
 		conflict, err := s.conflict(window)
 		if conflict != nil {
@@ -40,6 +40,24 @@ func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 		undecided = cmp.Or(err, undecided)
 	}
 	return nil, undecided
+}
+
+// withoutImpliedReports leaves out each report whose interval contains that of another report about the
+// same client. Both can take effect at the same instant, so the longer one says nothing new. But porcupine
+// may try every subset of the reports that are concurrent.
+func withoutImpliedReports(holds []*Hold) []*Hold {
+	reports, kept := partition(holds, Reported)
+	slices.SortStableFunc(reports, func(a, b *Hold) int {
+		return cmp.Or(cmp.Compare(a.Acquire.To, b.Acquire.To), cmp.Compare(b.Acquire.From, a.Acquire.From))
+	})
+	latestStart := map[int]time.Duration{} // for each client, among the reports that end no later
+	for _, r := range reports {
+		if start, ok := latestStart[r.Client]; !ok || r.Acquire.From > start {
+			latestStart[r.Client] = r.Acquire.From
+			kept = append(kept, r)
+		}
+	}
+	return kept
 }
 
 // windows divides holds by time. Each window also has the earlier holds that it depends on: those that may

@@ -82,3 +82,25 @@ func TestConflictGivesUpOnAnExponentialSearch(t *testing.T) {
 		t.Errorf("got %v, %v; want no conflict and %v", conflict, err, model.ErrTooHard)
 	}
 }
+
+// Forty slow tries report the second holder, and one reports the first. Porcupine tries the second
+// grant too early, and must not try every subset of the forty before it gives up on that.
+func TestManyConcurrentReportsAreDecided(t *testing.T) {
+	holds := []*model.Hold{
+		{ID: 0, Client: 0, Acquire: model.At(0), End: model.Interval{From: 1, To: model.Never}},
+		{ID: 1, Client: 1, Acquire: model.Interval{From: 60, To: 500}, End: model.At(600)},
+		{ID: 2, Client: 0, Kind: model.Reported, Acquire: model.Interval{From: 70, To: 80}},
+	}
+	for i := range time.Duration(40) {
+		holds = append(holds, &model.Hold{ID: len(holds), Client: 1, Kind: model.Reported, Acquire: model.Interval{From: 10 + i, To: 200 - i}})
+	}
+	if ids := conflictOf(t, model.Lease{}, holds); ids != nil {
+		t.Errorf("the conflict is %v, want none", ids)
+	}
+
+	// The longer reports, which are right, do not hide a short one that is wrong.
+	wrong := &model.Hold{ID: len(holds), Client: 1, Kind: model.Reported, Acquire: model.Interval{From: 52, To: 55}}
+	if got, want := conflictOf(t, model.Lease{}, append(holds, wrong)), []int{wrong.ID}; !slices.Equal(got, want) {
+		t.Errorf("the conflict is %v, want %v", got, want)
+	}
+}
