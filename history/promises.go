@@ -118,7 +118,8 @@ type Resilience struct {
 // Fairness has the promises about the order in which waiters are granted the lock.
 type Fairness struct {
 	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
-	// absence of faults. 0 means no limit.
+	// absence of faults. For a reader, those to other readers in the last HandOff of its wait do not
+	// count. 0 means no limit.
 	WaitGrants int `json:"wait_grants,omitzero"`
 	// WaitRoundTrips is how many of its own round trips an undisturbed acquire may need to take its
 	// place among the waiters, or to leave it. The other promises of order apply from then on.

@@ -36,7 +36,7 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 			continue
 		}
 		checked++
-		n := x.grantsToOthers(k, from, x.WaitsBefore(k), limit)
+		n := x.grantsToOthers(k, from, to-handOffLimit(p), limit)
 		if n > 0 {
 			x.tally.Count(index.NotExempt)
 		}
@@ -68,16 +68,19 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 	return roundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
 }
 
-// grantsToOthers counts the grants of k's lock to other clients between two times. The count is
-// exact only if there are more than limit grants in total.
-func (x *checker) grantsToOthers(k *index.Call, from, to time.Duration, limit int) int {
-	lo, hi := x.ByName[k.Lock].GrantsIn(from, to)
+// grantsToOthers counts the grants of k's lock to other clients from a time until k stops waiting. The
+// count is exact only if there are more than limit grants in total.
+//
+// A reader that polls needs some time to notice that it may enter, and any number of other readers may
+// enter meanwhile. They do not keep it out, so they count only up to readersUntil.
+func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration, limit int) int {
+	lo, hi := x.ByName[k.Lock].GrantsIn(from, x.WaitsBefore(k))
 	if hi-lo <= limit {
 		return hi - lo
 	}
 	n := 0
 	for _, g := range x.ByName[k.Lock].Grants[lo:hi] {
-		if g.Client != k.Client {
+		if g.Client != k.Client && (g.Mode.Excludes(k.Mode) || g.Acquire.To <= readersUntil) {
 			n++
 		}
 	}
