@@ -143,6 +143,7 @@ type Cleanup struct {
 	// GrantsFree apply. 0 means that a disturbed acquire may block the lock until somebody takes it over.
 	Withdraws time.Duration `json:"withdraws,omitzero"`
 	// DeadWaiters extends HandOff while a waiter that crashed or was disturbed may still have its place.
+	// It also means that a client that asks again comes after the waiters that have crashed by then.
 	DeadWaiters time.Duration `json:"dead_waiters,omitzero"`
 	// RevivesReaders and RevivesWriters are for a lock that deletes the key of such a holder. No client can
 	// stop a late or repeated request from creating that key again. So a disturbed acquire in that

@@ -31,6 +31,7 @@ type Config struct {
 	//
 	// A waiter that dies delays the others by up to the ttl of its ticket, and many that die by up
 	// to twice that. With shared mode it may cost a whole TTL, even if that is longer than 30 s.
+	// So while waiters keep dying, a client that only tries may never be granted the lock.
 	// The store must be a Scanner, or New fails.
 	Fair bool
 	// MaxClockDriftPPM is how fast or slow this process's clock may run, in parts per million.

@@ -39,7 +39,7 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 	}
 	granted, requested := 0, (*index.Lock)(nil)
 	for _, l := range x.Locks {
-		idle := slices.Concat(x.idleLock(l, bound), x.idlePermit(l, p))
+		idle := slices.Concat(x.idleLock(l, bound, x.deathsInQueue(l, p)), x.idlePermit(l, p))
 		if i := slices.IndexFunc(idle, func(t idleTime) bool { return x.tooLong(t, p) }); i >= 0 {
 			x.stuck(l, idle[i], p)
 		}
@@ -102,7 +102,9 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 // idleLock returns the times in which a client asked for a lock that nobody held. Each client counts separately,
 // because only one that keeps watching can detect a dead holder. One that retries counts as watching, unless
 // it has crashed or was closed, or its attempts are more than half the bound apart.
-func (x *checker) idleLock(l *index.Lock, bound time.Duration) (all []idleTime) {
+//
+// A retry starts at the back of the queue, so the time counts from the last of the deaths before it.
+func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) (all []idleTime) {
 	free, since := []idleTime(nil), moment{0, -1}
 	for _, h := range l.Holds {
 		free = append(free, idleTime{since, moment{h.From, h.Began}})
@@ -119,6 +121,9 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration) (all []idleTime) 
 		}
 		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)
 		demands[client] = d
+		if n, _ := slices.BinarySearchFunc(deaths, began, byTime); n > 0 {
+			d.from = slices.MaxFunc([]moment{d.from, deaths[n-1]}, byTime)
+		}
 		for _, f := range free[sort.Search(len(free), func(i int) bool { return free[i].to.at >= began.at }):] {
 			if f.from.at > ended.at {
 				break
@@ -127,6 +132,21 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration) (all []idleTime) 
 		}
 	}
 	return all
+}
+
+// deathsInQueue returns, in order, when clients crashed while they asked for l. It returns nothing unless
+// the lock declares that a dead waiter keeps its place for a while.
+func (x *checker) deathsInQueue(l *index.Lock, p *history.Params) (deaths []moment) {
+	if p.Promises.DeadWaiters == 0 {
+		return nil
+	}
+	for _, k := range l.Acquires {
+		if x.crashesBy(k, k.Finished) {
+			deaths = append(deaths, x.momentOf(x.CrashAfter(k.Began)))
+		}
+	}
+	slices.SortFunc(deaths, byTime)
+	return deaths
 }
 
 const (

@@ -44,7 +44,8 @@ var Properties = []Definition{
 	{verdict.RenewalOff, verdict.Notice, (*checker).renewalOff, "`renewal_off`",
 		"A lease acquired without automatic renewal is not renewed by the lock."},
 	{verdict.Progress, verdict.Liveness, (*checker).progress, "",
-		"Once the faults have healed, a requested lock or permit is granted in time."},
+		"Once the faults have healed, a requested lock or permit is granted in time. " +
+			"With `dead_waiters`, the time of a client that retries counts from the last crash of a waiter."},
 	{verdict.CallReturns, verdict.Liveness, (*checker).callReturns, "`call_limit`",
 		"A release, renewal, close or canceled acquire returns in time, and with `try_round_trips` so does a try."},
 	{verdict.AcquirePersists, verdict.Liveness, (*checker).acquirePersists, "`keeps_trying`",
