@@ -194,17 +194,14 @@ func (a *call) noteObstacle(held *HeldError) error {
 // blockedBy finds out who is in the way, and calls noteObstacle. That is a holder of the lock in v if
 // there is one, or else the writer in v that is evicting readers, or else the owner of the ticket.
 func (a *call) blockedBy(ctx context.Context, v, ticket *view) error {
-	if len(v.Readers) > 0 && a.obstacle != nil && a.obstacle.Token == v.ReadToken {
-		if a.rt.Now() < a.obstacleExpires {
-			return a.checkWait(a.obstacle) // it is not worth reading all their keys again yet
-		}
-		// The writers that get the record may all give up before they have watched a dead reader
-		// for a ttl. Anybody may evict a reader, so a call that has waited that long does.
-		if _, err := a.dropReaders(ctx, v.clone()); err != nil {
-			return err
-		}
+	sameReaders := len(v.Readers) > 0 && a.obstacle != nil && a.obstacle.Token == v.ReadToken
+	if sameReaders && a.rt.Now() < a.obstacleExpires {
+		return a.checkWait(a.obstacle) // it is not worth reading all their keys again yet
 	}
 	holders, token, err := a.holders(ctx, v)
+	if err == nil && sameReaders {
+		err = a.evictExpired(ctx, holders)
+	}
 	if err != nil {
 		return err
 	}

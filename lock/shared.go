@@ -225,6 +225,22 @@ func (s *session) dropReaders(ctx context.Context, r *record) (live *view, err e
 	return live, err
 }
 
+// evictExpired lets a waiter evict the readers whose keys it has seen expire. The writers that get the
+// record may all give up before they have watched a dead reader for a ttl.
+//
+// Readers that have left are not its business. To write their keys would only make the writer's own
+// eviction conflict.
+func (s *session) evictExpired(ctx context.Context, keys []*view) error {
+	var expired record
+	for _, key := range keys {
+		if s.isOpen(key) {
+			expired.Readers = append(expired.Readers, key.Holder.ID)
+		}
+	}
+	_, err := s.dropReaders(ctx, &expired)
+	return err
+}
+
 // holders returns the keys of those that hold the lock in v, and their token. A writer that has not
 // cleared the list of readers holds nothing.
 func (s *session) holders(ctx context.Context, v *view) (keys []*view, token uint64, err error) {

@@ -502,12 +502,19 @@ func TestReaderWhoseKeyCannotBeReadStaysListed(t *testing.T) {
 }
 
 // Writers that give up soon take turns in the record, and none of them lives to see the reader expire.
+// The waiter leaves alone the key of a reader that has left, or its write could make theirs conflict.
 func TestWaiterEvictsDeadReaderWithoutTheRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newTestClients(t, "dead waiter")
 		mustAcquire(t, p[0].Client, "k", shared(), lock.WithManualRenewal())
 		id := inspect(t, p[0].Client).Holders[0].ID
-		const record = `{"v":3,"beat":%[1]d,"token":%[1]d,"holder":{"id":"w%[1]d","ttl_ms":9000},"readers":[%[2]q],"read_token":1}`
+		const record = `{"v":3,"beat":%[1]d,"token":%[1]d,"holder":{"id":"w%[1]d","ttl_ms":9000},"readers":[%[2]q,"left"],"read_token":1}`
+		p[1].store.set(func(c call) effect {
+			if c.key == readerKey("left") && c.op != "get" {
+				t.Errorf("the waiter sent %s for a reader that has left", c.op)
+			}
+			return pass
+		})
 		for token := 2; fakeNow() < 2*ttl; token++ {
 			put(t, mem, "k", fmt.Sprintf(record, token, id))
 			if token == 2 {
