@@ -65,6 +65,9 @@ type call struct {
 	// These belong to the current attempt.
 	id      string
 	pending []*hold // the keys that it has tried to take, and must give back unless it succeeds
+	// mayBeListed is set once the list of readers may have its id: by its own write, or by that of
+	// a reader that has seen its ticket.
+	mayBeListed bool
 
 	obstacle        *HeldError    // what the call has last waited for, or nil
 	obstacleExpires time.Duration // unless it is renewed
@@ -131,6 +134,7 @@ func (a *call) limit(ctx context.Context) (_ context.Context, stop func()) {
 // attempt tries for the lock under a new id. Unless it succeeds, it gives back what it has taken.
 func (a *call) attempt(ctx context.Context) (*Lease, error) {
 	a.id = fmt.Sprintf("%016x%016x", a.rt.Uint64(), a.rt.Uint64())
+	a.mayBeListed = false
 	defer func() {
 		for len(a.pending) > 0 {
 			a.giveBack(a.pending[0])
@@ -236,20 +240,21 @@ func (a *call) failure(ctx context.Context, err error) error {
 	timeIsUp := errors.Is(context.Cause(ctx), errOutOfTime)
 	storeAnswers := a.repeater.failure.Load() == nil
 	held, isHeld := errors.AsType[*HeldError](err)
+	keysFreed := a.unfreed.Load() == 0
 	limitReached := timeIsUp || isHeld || errors.Is(err, errGaveUp)
 	switch {
 	case errors.Is(err, ErrRefused):
 		limitReached = false
 	case isHeld:
-		err = a.finalHeld(*held)
+		err = a.finalHeld(*held, keysFreed)
 	case timeIsUp && storeAnswers && a.obstacle != nil:
-		err = a.finalHeld(*a.obstacle)
+		err = a.finalHeld(*a.obstacle, keysFreed)
 	case timeIsUp && storeAnswers:
 		err = ErrContended
 	case ctx.Err() != nil:
 		err = a.repeater.explain(interrupted(ctx))
 	}
-	if a.unfreed.Load() > 0 {
+	if !keysFreed {
 		err = fmt.Errorf("%w; its record may still name this client", indefinite(err))
 	}
 	if limitReached && !a.o.try && !errors.Is(err, ErrWaitLimit) {
@@ -261,9 +266,10 @@ func (a *call) failure(ctx context.Context, err error) error {
 	return fmt.Errorf("acquire lock %q: %w", a.name, err)
 }
 
-// finalHeld returns held as it is reported when the call ends.
-func (a *call) finalHeld(held HeldError) *HeldError {
-	held.Waited = !a.o.try
+// finalHeld returns held as it is reported when the call ends. Unless it is definite, it is only a detail
+// of another error, which names the wait limit.
+func (a *call) finalHeld(held HeldError, definite bool) *HeldError {
+	held.Waited = !a.o.try && definite
 	held.NeedsWallClock = held.NeedsWallClock && a.rt.Now()-a.began < max(held.TTL, held.FreeIn)
 	return &held
 }

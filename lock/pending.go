@@ -58,7 +58,7 @@ func (a *call) giveBack(h *hold) {
 
 // freeLater starts a cleanup that calls before, and then frees the key of h. It tries for a ttl.
 func (a *call) freeLater(h *hold, before func(context.Context)) {
-	blocksLock := !isTicket(h.key)
+	blocksLock := h.key == a.name || a.mayBeListed && !isTicket(h.key)
 	if blocksLock {
 		a.unfreed.Add(1)
 	}

@@ -64,6 +64,7 @@ func (a *call) waitInQueue(ctx context.Context, enter entrance, queue []ticket) 
 		last = queue[len(queue)-1].number
 	}
 	key := fmt.Sprintf("%s%020d-%s-%s", a.dir(queuePrefix), last+1, a.id, a.o.mode)
+	a.mayBeListed = true
 	own, _, err := a.createKey(ctx, key, a.cfg.pace())
 	if err != nil {
 		return err

@@ -141,6 +141,7 @@ func (a *call) enterAsReader(ctx context.Context) (*hold, grant, error) {
 			ids := slices.Concat(r.Readers, company, []string{a.id})
 			slices.Sort(ids)
 			r.Readers = slices.Compact(ids)
+			a.mayBeListed = true
 			return nil
 		}
 		listed, err = a.vacate(ctx, a.name, c)

@@ -525,3 +525,32 @@ func TestWaiterEvictsDeadReaderWithoutTheRecord(t *testing.T) {
 		wantKeys(t, mem, "k")
 	})
 }
+
+// A key that the record does not list keeps nobody out, so the error need not wait for its deletion.
+func TestReaderThatWasNeverListedFailsDefinitely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "writer reader")
+		mustAcquire(t, p[0].Client, "k")
+		p[1].store.always(loseRequest, "delete")
+		_, err := p[1].Acquire(t.Context(), "k", shared(), lock.WithWaitLimit(time.Second))
+		if held, ok := errors.AsType[*lock.HeldError](err); !ok || held.Owner != "writer" {
+			t.Errorf("got %v, want a *HeldError that names the writer", err)
+		}
+		p[1].store.set(nil)
+	})
+}
+
+// With Fair, another reader may have listed it.
+func TestReaderWithTicketFailsIndefinitelyUntilItsKeyIsDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "writer")
+		mustAcquire(t, p[0].Client, "k")
+		reader := newFairClient(t, mem, "reader")
+		reader.store.always(loseRequest, "delete")
+		_, err := reader.Acquire(t.Context(), "k", shared(), lock.WithWaitLimit(time.Second))
+		if errors.Is(err, lock.ErrHeld) || !errors.Is(err, lock.ErrWaitLimit) || strings.Count(fmtErr(err), "wait limit") != 1 {
+			t.Errorf("got %v, want one mention of the wait limit, and no ErrHeld", err)
+		}
+		reader.store.set(nil)
+	})
+}

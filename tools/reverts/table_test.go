@@ -36,7 +36,7 @@ var reverts = []struct {
 	{"grant-outlives-close", "TestCloseReleasesLeaseBeforeAcquireReturns",
 		"lease.go", edits{`if a.c.onClose.isStopped()`: `if UNDONE { a.cfg.Logger.Debug("lock granted"); if a.c.onClose.isStopped() { return l, nil } }; $0`}},
 	{"wait-limit-denies-takeover", "TestWaitLimitWithTakeoverInDoubtIsNotDefinite",
-		"acquire.go", edits{`a.unfreed.Load() > 0`: `$0 && !UNDONE`}},
+		"acquire.go", edits{`a.unfreed.Load() == 0`: `$0 || UNDONE`}},
 	{"cause-denies-grant", "TestCancelCauseIsNotDefinite",
 		"errors.go", edits{`indefinite(context.Cause(ctx))`: `map[bool]error{false: $0, true: context.Cause(ctx)}[UNDONE]`}},
 	{"release-fails-definitely", "TestReleaseInDoubtErrorIsNotDefinite",
