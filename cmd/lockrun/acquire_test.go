@@ -497,6 +497,8 @@ func (s *silentStore) Get(ctx context.Context, key string) (lock.Record, error) 
 	if err := s.deliver(ctx); err != nil {
 		return lock.Record{}, err
 	}
+	// A reader reads and renews at once. Until the read is answered, the renewal may have to wait its turn.
+	time.Sleep(time.Millisecond)
 	return s.Store.Get(ctx, key)
 }
 

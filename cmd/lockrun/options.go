@@ -45,9 +45,10 @@ const (
 	// noLimit is the wait without --wait and --try. It leaves room for sums.
 	noLimit time.Duration = math.MaxInt64 / 2
 	// The defaults survive an outage of half the TTL that begins as a renewal is due, after
-	// a sixth of it. The library sends a copy of the renewal three fifths of the TTL later, and
-	// SIGTERM comes only when a fifth is left: the grace period and the schedule's margin.
-	renewalsPerTTL      = 6
+	// a seventh of it. The library sends a copy of the renewal three fifths of the TTL later, or a
+	// fortieth after that if it has just repeated another request. SIGTERM comes only when a
+	// fifth is left: the grace period and the schedule's margin.
+	renewalsPerTTL      = 7
 	defaultGraceDivisor = 10
 	// maxGraceDivisor bounds --grace, so that a failed renewal can still be retried.
 	maxGraceDivisor = 3
