@@ -1,6 +1,7 @@
 package conformance_test
 
 import (
+	"context"
 	"log/slog"
 	"strings"
 	"sync"
@@ -59,7 +60,10 @@ func TestEtcdHeartbeatsFillServerWithoutCompaction(t *testing.T) {
 	locks := storetest.Client(t, openEtcd(t, client, ""), "holder", lock.Config{TTL: 10 * storetest.Timeout})
 	lease, err := locks.Acquire(t.Context(), "job")
 	for err == nil {
-		err = lease.Renew(t.Context())
+		// Renew retries while the server is full, so it needs a deadline.
+		ctx, cancel := context.WithTimeout(t.Context(), storetest.Timeout/10)
+		err = lease.Renew(ctx)
+		cancel()
 	}
 	if !strings.Contains(err.Error(), "--auto-compaction-retention") {
 		t.Error("the error does not name the remedy:", err)
