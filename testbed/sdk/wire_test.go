@@ -28,7 +28,7 @@ func TestRequestsAreDecoded(t *testing.T) {
 		want    string // matches the requests of a write, a conflicting write and a read
 		rejects bool
 	}{
-		"redis":    {`(?s)EVAL(SHA)? [0-9a-f]{4} \([a-z ]+\) \S*key .*first.*second.*key -> .*first`, true},
+		"redis":    {`(?s)EVAL(SHA)? [0-9a-f]{4} \([a-z ]+\) \S*key .*first.*second.*key "" -> .*first`, true},
 		"postgres": {`(?s)first.* -> \w+ [0 ]*1.*second.*SELECT .* -> SELECT 1 \(.*first`, true},
 		"nats":     {`(?s)KV.Create key first -> revision \d+.*KV.Create key second -> error 10071.*KV.Get key -> revision \d+: first`, true},
 		"dynamodb": {`(?s)Item .*first.* -> OK.*second.* -> error ConditionalCheckFailedException.*GetItem .* -> .*first`, true},
