@@ -266,8 +266,8 @@ func (a *call) failure(ctx context.Context, err error) error {
 	return fmt.Errorf("acquire lock %q: %w", a.name, err)
 }
 
-// finalHeld returns held as it is reported when the call ends. Unless it is definite, it is only a detail
-// of another error, which names the wait limit.
+// finalHeld returns held as it is reported when the call ends. If the failure is not definite, the
+// caller wraps the result in an error that names the wait limit, so the result does not name it too.
 func (a *call) finalHeld(held HeldError, definite bool) *HeldError {
 	held.Waited = !a.o.try && definite
 	held.NeedsWallClock = held.NeedsWallClock && a.rt.Now()-a.began < max(held.TTL, held.FreeIn)

@@ -229,8 +229,8 @@ func (s *session) dropReaders(ctx context.Context, r *record) (live *view, err e
 // evictExpired lets a waiter evict the readers whose keys it has seen expire. The writers that get the
 // record may all give up before they have watched a dead reader for a ttl.
 //
-// Readers that have left are not its business. To write their keys would only make the writer's own
-// eviction conflict.
+// It does not write the keys of readers that have left. Only a writer needs that, to drop them from the
+// list, and a waiter's write would make the writer's conflict.
 func (s *session) evictExpired(ctx context.Context, keys []*view) error {
 	var expired record
 	for _, key := range keys {

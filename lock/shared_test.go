@@ -554,3 +554,24 @@ func TestReaderWithTicketFailsIndefinitelyUntilItsKeyIsDeleted(t *testing.T) {
 		reader.store.set(nil)
 	})
 }
+
+// The write that lists the reader is applied, but never answered.
+func TestReaderThatMayBeListedReportsItsUndeletedKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "reader")
+		p[0].store.set(func(c call) effect {
+			switch {
+			case c.op == "cas" && c.key == "k":
+				return loseReply
+			case c.op == "delete":
+				return loseRequest
+			}
+			return pass
+		})
+		_, err := p[0].Acquire(within(t, time.Second), "k", shared())
+		if lock.Definite(err) || !strings.Contains(fmtErr(err), "may still name this client") {
+			t.Errorf("got %v, want an error that says that the record may name the reader", err)
+		}
+		p[0].store.set(nil)
+	})
+}

@@ -103,7 +103,8 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 // because only one that keeps watching can detect a dead holder. One that retries counts as watching, unless
 // it has crashed or was closed, or its attempts are more than half the bound apart.
 //
-// A retry starts at the back of the queue, so the time counts from the last of the deaths before it.
+// deaths are the crashes of waiters, in order. A retry queues behind those waiters, so its client's time
+// counts from the last crash before the retry.
 func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) (all []idleTime) {
 	free, since := []idleTime(nil), moment{0, -1}
 	for _, h := range l.Holds {
