@@ -93,7 +93,7 @@ linters:
       - path: example.*_test\.go
         linters: [gocritic]
         text: exitAfterDefer # log.Fatal keeps an example short
-      - path: live/runtime_test\.go
+      - path: internal/live/runtime_test\.go
         linters: [staticcheck]
         text: SA4000 # two draws of one random source must differ
 

@@ -4,7 +4,6 @@ go 1.26.0
 
 require (
 	github.com/lockproof/lockproof v0.0.0
-	github.com/lockproof/lockproof/backends/connect v0.0.0
 	github.com/lockproof/lockproof/backends/docstore v0.0.0 // indirect
 	github.com/lockproof/lockproof/backends/dynamodb v0.0.0 // indirect
 	github.com/lockproof/lockproof/backends/etcd v0.0.0 // indirect
@@ -13,8 +12,7 @@ require (
 	github.com/lockproof/lockproof/backends/nats v0.0.0
 	github.com/lockproof/lockproof/backends/postgres v0.0.0 // indirect
 	github.com/lockproof/lockproof/backends/redis v0.0.0 // indirect
-	github.com/lockproof/lockproof/bench v0.0.0
-	github.com/lockproof/lockproof/testbed v0.0.0
+	github.com/lockproof/lockproof/internal/servers v0.0.0
 )
 
 require (

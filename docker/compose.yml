@@ -1,5 +1,5 @@
 # The stores that Lockproof is tried on, each for tests only: in memory, on
-# loopback, without passwords. The images are those of testbed/servers/images.go; a test
+# loopback, without passwords. The images are those of internal/servers/container/images.go; a test
 # compares the two. Nothing is kept: `docker compose down` leaves no volume.
 #
 #   docker compose -f docker/compose.yml up --detach --wait dynamodb

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
-	"github.com/lockproof/lockproof/linearizability/model"
 )
 
 // Visualize writes porcupine's visualization of one lock as a self-contained HTML page. It shows the holds around

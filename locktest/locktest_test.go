@@ -11,13 +11,13 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/backends/memory"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects/models"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
-	"github.com/lockproof/lockproof/subjects/models"
-	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // childVariable selects the failing test that TestChild runs.

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/report"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/report"
+	"github.com/lockproof/lockproof/internal/subjects"
 )
 
 // probeSubtest is the name of the subtest that probes, and the argument of Faults that selects it.
@@ -19,7 +19,7 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	if *seedFlag != 0 {
 		t.Skip("-locktest.seed selects only a seed")
 	}
-	config := probe.Config{Notify: func(message string) { t.Log(message) }}
+	config := explore.Config{Notify: func(message string) { t.Log(message) }}
 	if c.backend != nil {
 		config.Backends = []backend.Kind{*c.backend}
 	}
@@ -29,12 +29,12 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	if c.baseline != "" {
 		config.Exhaustive = true
 		var err error
-		if config.Accepted, err = probe.ReadBaseline(c.baseline); err != nil {
+		if config.Accepted, err = explore.ReadBaseline(c.baseline); err != nil {
 			t.Fatalf("locktest: Baseline: %v", err)
 		}
 	}
 	base, _ := c.complete(c.base(subject), subject)
-	sum, err := probe.Run(t.Context(), subject, base, config)
+	sum, err := explore.Run(t.Context(), subject, base, config)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,16 +10,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/report"
 )
 
 // conclude logs the report of a section, and reports whether its verdict is ok. If not, it writes the run folder
 // and fails the test.
 func conclude(t *testing.T, s report.Section) bool {
 	t.Helper()
-	s.Rerun = func(r *harness.Result) string {
+	s.Rerun = func(r *executor.Result) string {
 		if p := r.Scenario.Probe; p != nil {
 			return testCommand(t) + " -locktest.probe=" + p.Name()
 		}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/wire"
 )
 
 // The injected fault of a test is armed at injectAt and ended at endAt.

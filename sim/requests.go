@@ -3,8 +3,8 @@ package sim
 import (
 	"errors"
 
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/wire"
 )
 
 // LogRequests records the clients' store calls in log. It must be called before the first Run. The

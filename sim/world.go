@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/wire"
+	"github.com/lockproof/lockproof/internal/wire"
 )
 
 // Epoch is every node's Wall at the start of a run, apart from clock-offset faults. It is

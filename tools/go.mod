@@ -5,8 +5,7 @@ go 1.26.0
 require (
 	github.com/lockproof/lockproof v0.0.0
 	github.com/lockproof/lockproof/backends/nats v0.0.0 // indirect
-	github.com/lockproof/lockproof/bench v0.0.0
-	github.com/lockproof/lockproof/testbed v0.0.0
+	github.com/lockproof/lockproof/internal/servers v0.0.0
 )
 
 require (

@@ -91,7 +91,7 @@ jobs:
       - run: locksim doctor --install kubernetes # kind's image; each use below creates a cluster
       - name: Test the containers that Lockproof starts
         run: |
-          go test ./testbed/servers -timeout 20m -run '^Test(Container|EachImage|Image)'
+          go test ./internal/servers/container -timeout 20m -run '^Test(Container|EachImage|Image)'
           locksim doctor --start --timeout 20m dynamodb mongodb docstore-firestore kubernetes
       - name: Start the services of compose.yml
         run: |

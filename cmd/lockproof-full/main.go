@@ -13,11 +13,11 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lockbench"
 	"github.com/lockproof/lockproof/cmd/internal/locksim"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/report"
-	"github.com/lockproof/lockproof/testbed/libraries"
-	"github.com/lockproof/lockproof/testbed/libraries/adapter"
-	"github.com/lockproof/lockproof/testbed/sdk"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/internal/report"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/libraries"
+	"github.com/lockproof/lockproof/internal/servers/libraries/adapter"
+	"github.com/lockproof/lockproof/internal/servers/sdk"
 )
 
 const usage = `Lockproof-full is locksim and lockbench with the SDK of every store. There is no
@@ -34,7 +34,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 
 func run(args []string) int {
 	klog.SetLogger(klog.Logger{}) // client-go logs errors that it also returns
-	lookup.Live, lookup.Servers = sdk.All, servers.Kinds
+	lookup.Live, lookup.Servers = sdk.All, container.Kinds
 	if len(args) == 0 {
 		args = []string{"--help"}
 	}

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 

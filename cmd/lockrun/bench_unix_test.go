@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/lock"
 )
 

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/require"
 )
 
 func startDynamoDB(t *testing.T) testServer {
@@ -17,7 +17,7 @@ func startDynamoDB(t *testing.T) testServer {
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": "lockproof", "AWS_SECRET_ACCESS_KEY": "lockproof", "AWS_REGION": "us-east-1"} {
 		t.Setenv(name, value)
 	}
-	server, err := servers.Start(t.Context(), "dynamodb")
+	server, err := container.Start(t.Context(), "dynamodb")
 	require.Server(t, "dynamodb", err)
 	t.Cleanup(func() { _ = server.Stop() })
 	process := server.Local()

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/lock"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/sim"

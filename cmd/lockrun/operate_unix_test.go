@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/lock"
 )
 

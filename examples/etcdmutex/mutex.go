@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/subjects"
 )
 
 // Subject returns the Mutex as a subject for locktest.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/locktest"
 )
 

@@ -5,7 +5,6 @@ go 1.26.0
 // Lockproof is not published yet, so each of its modules that testbed needs is replaced.
 replace (
 	github.com/lockproof/lockproof v0.0.0 => ../..
-	github.com/lockproof/lockproof/backends/connect v0.0.0 => ../../backends/connect
 	github.com/lockproof/lockproof/backends/docstore v0.0.0 => ../../backends/docstore
 	github.com/lockproof/lockproof/backends/dynamodb v0.0.0 => ../../backends/dynamodb
 	github.com/lockproof/lockproof/backends/etcd v0.0.0 => ../../backends/etcd
@@ -14,12 +13,12 @@ replace (
 	github.com/lockproof/lockproof/backends/nats v0.0.0 => ../../backends/nats
 	github.com/lockproof/lockproof/backends/postgres v0.0.0 => ../../backends/postgres
 	github.com/lockproof/lockproof/backends/redis v0.0.0 => ../../backends/redis
-	github.com/lockproof/lockproof/testbed v0.0.0 => ../../testbed
+	github.com/lockproof/lockproof/internal/servers v0.0.0 => ../../internal/servers
 )
 
 require (
 	github.com/lockproof/lockproof v0.0.0
-	github.com/lockproof/lockproof/testbed v0.0.0
+	github.com/lockproof/lockproof/internal/servers v0.0.0
 )
 
 require (

@@ -10,14 +10,14 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/servers"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/locktest"
-	"github.com/lockproof/lockproof/subjects/reference"
-	"github.com/lockproof/lockproof/testbed"
 )
 
 // TestInProcess runs a lock in this process against an embedded NATS server.
 func TestInProcess(t *testing.T) {
-	locktest.Run(t, reference.Subject(), locktest.On(testbed.Backend(t, "nats")), locktest.Faults("all"))
+	locktest.Run(t, reference.Subject(), locktest.On(servers.Backend(t, "nats")), locktest.Faults("all"))
 }
 
 // TestProgram builds an adapter and probes it. Its clients are processes, so they can be paused
@@ -27,5 +27,5 @@ func TestProgram(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../natslock", "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	locktest.Run(t, locktest.Program(t, program), locktest.On(testbed.Backend(t, "nats")), locktest.Faults("probe"))
+	locktest.Run(t, locktest.Program(t, program), locktest.On(servers.Backend(t, "nats")), locktest.Faults("probe"))
 }

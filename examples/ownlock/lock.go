@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/subjects"
 )
 
 // Subject returns the lock as a subject for locktest.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
 // echoVariable makes the test binary copy its input to its output.

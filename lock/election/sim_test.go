@@ -8,10 +8,10 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func seeds() uint64 {

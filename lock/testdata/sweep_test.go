@@ -10,12 +10,12 @@ import (
 	"os"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // sweepSeeds is the number of seeds in one sweep: enough for every property to be checked.

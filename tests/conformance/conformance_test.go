@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/servers/require"
+	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/sdk"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 

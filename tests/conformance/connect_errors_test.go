@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/servers/connect"
 )
 
 func TestConnectOpenNamesMissingSetting(t *testing.T) {

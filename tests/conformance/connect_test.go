@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
+	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/sdk"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // testbedOnly lists the backends of package testbed that package connect lacks, with the
@@ -41,7 +41,7 @@ func TestConnectBackendsMatchTestbed(t *testing.T) {
 			t.Errorf("%s: add it to package connect or to testbedOnly", k.Name)
 		}
 	}
-	for _, s := range servers.Kinds() {
+	for _, s := range container.Kinds() {
 		k, err := connect.Find(s.Name)
 		if err == nil && k.Variable != s.Variable {
 			t.Errorf("%s: testbed reads %s, but connect reads %s", s.Name, s.Variable, k.Variable)
@@ -68,8 +68,8 @@ func serve(t *testing.T, name string) string {
 		t.Setenv("AWS_REGION", "us-east-1")
 		fallthrough
 	default:
-		var s *servers.Server
-		if s, err = servers.Start(t.Context(), name); err == nil {
+		var s *container.Server
+		if s, err = container.Start(t.Context(), name); err == nil {
 			address, stop = s.URL(), s.Stop
 		}
 	}

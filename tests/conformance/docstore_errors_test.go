@@ -25,7 +25,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/backends/dynamodb"
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )

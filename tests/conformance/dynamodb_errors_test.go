@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )

@@ -10,30 +10,30 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/etcd"
+	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 // startEtcd starts a private server, ignoring any that the environment names.
-func startEtcd(t *testing.T, options ...string) *servers.Server {
+func startEtcd(t *testing.T, options ...string) *container.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("ETCDCTL_ENDPOINTS", "")
 	process, err := local.Etcd.Start(t.Context(), options...)
 	require.Server(t, "etcd", err)
-	srv := servers.Child("etcd", process)
+	srv := container.Child("etcd", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return srv
 }
 
 // connectEtcd returns a new client, which uses the address via if it is not empty.
-func connectEtcd(t testing.TB, srv *servers.Server, via string) *clientv3.Client {
+func connectEtcd(t testing.TB, srv *container.Server, via string) *clientv3.Client {
 	t.Helper()
 	client, err := connect.Etcd(srv.Endpoint(via, time.Second))
 	if err != nil {

@@ -12,14 +12,14 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 // etcdWatchers returns the number of watches on a server.
-func etcdWatchers(t *testing.T, srv *servers.Server) int {
+func etcdWatchers(t *testing.T, srv *container.Server) int {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+srv.Address()+"/metrics", nil)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock/fence"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -69,7 +69,7 @@ func dynamoNumber(v types.AttributeValue) int64 {
 
 func TestFenceDynamoDB(t *testing.T) {
 	slow.Test(t)
-	server, err := servers.Start(t.Context(), "dynamodb")
+	server, err := container.Start(t.Context(), "dynamodb")
 	require.Server(t, "dynamodb", err)
 	t.Cleanup(func() { _ = server.Stop() })
 	client, closeIdle := server.DynamoDB("")

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/backends/nats"
+	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/lock/fence"
-	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // natsCounter is a key that holds a value and the greatest token seen. Every change

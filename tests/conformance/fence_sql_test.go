@@ -14,17 +14,17 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // driver "pgx"
 	_ "modernc.org/sqlite"             // driver "sqlite"
 
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock/fence"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 func openPostgresSQL(t *testing.T) *sql.DB {
 	t.Helper()
 	slow.Test(t)
-	srv, err := servers.Start(t.Context(), "postgres")
+	srv, err := container.Start(t.Context(), "postgres")
 	require.Server(t, "postgres", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return openSQL(t, "pgx", srv.URL())

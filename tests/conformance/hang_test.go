@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
-	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/require"
+	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/sdk"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -33,7 +33,7 @@ func TestCancelAndCloseWhileServerHangs(t *testing.T) {
 	}
 }
 
-func testHang(t *testing.T, name string, srv *servers.Server, watching bool) {
+func testHang(t *testing.T, name string, srv *container.Server, watching bool) {
 	kind, err := connect.Find(name)
 	storetest.Must(t, err)
 	proxy := storetest.Proxy(t, srv.Address())

@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/lockproof/lockproof/backends/kubernetes"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -70,7 +70,7 @@ const (
 
 // freshNamespace creates a namespace and deletes it after the test. Without
 // controllers it stays in Terminating, which is good enough.
-func freshNamespace(t testing.TB, srv *servers.Server) string {
+func freshNamespace(t testing.TB, srv *container.Server) string {
 	t.Helper()
 	name := "lockproof-" + strings.ToLower(rand.Text()[:10])
 	client := rawClient(t, srv.RESTConfig(""))

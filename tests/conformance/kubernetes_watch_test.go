@@ -12,9 +12,9 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -103,7 +103,7 @@ func TestKubernetesWaitSurvivesRestart(t *testing.T) {
 	if shared(t, "kubernetes").Local() == nil {
 		t.Skip("cannot restart an external server")
 	}
-	srv, err := servers.Start(t.Context(), "kubernetes")
+	srv, err := container.Start(t.Context(), "kubernetes")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestKubernetesWaitSurvivesRestart(t *testing.T) {
 
 // After a restart the server has no history, so a watch from an old version gets
 // status 410.
-func checkExpiredWatch(t *testing.T, srv *servers.Server, namespace string) {
+func checkExpiredWatch(t *testing.T, srv *container.Server, namespace string) {
 	config, count := counted(srv.RESTConfig(""))
 	var modified atomic.Int64
 	count.modify = func(r *http.Request) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"

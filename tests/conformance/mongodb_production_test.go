@@ -7,10 +7,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/lockproof/lockproof/backends/mongodb"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -18,7 +18,7 @@ func TestMongoDBOpenWarnsOfUnjournaledMajority(t *testing.T) {
 	slow.Test(t)
 	t.Setenv("MONGODB_URI", "")
 	t.Setenv("LOCKPROOF_DOCKER", "off")
-	srv, err := servers.Start(t.Context(), "mongodb")
+	srv, err := container.Start(t.Context(), "mongodb")
 	require.Server(t, "mongodb", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	client := connectToMongoDB(t, srv, "")
@@ -38,7 +38,7 @@ func TestMongoDBOpenWarnsOfMissingPermission(t *testing.T) {
 	slow.Test(t)
 	process, err := local.StartMongod(t.Context(), "--setParameter", "enableTestCommands=1")
 	require.Server(t, "mongodb", err)
-	srv := servers.Child("mongodb", process)
+	srv := container.Child("mongodb", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	client := connectToMongoDB(t, srv, "")
 	collection := freshCollection(t, client)

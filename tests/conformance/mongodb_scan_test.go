@@ -10,8 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/mongodb"
+	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )

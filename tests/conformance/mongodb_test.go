@@ -13,14 +13,14 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/mongodb"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -30,7 +30,7 @@ func connectMongoDB(t testing.TB, via string) *mongo.Client {
 	return connectToMongoDB(t, shared(t, "mongodb"), via)
 }
 
-func connectToMongoDB(t testing.TB, srv *servers.Server, via string) *mongo.Client {
+func connectToMongoDB(t testing.TB, srv *container.Server, via string) *mongo.Client {
 	t.Helper()
 	client, closeAll, err := connect.MongoDB(srv.Endpoint(via, 0))
 	if err != nil {
@@ -109,7 +109,7 @@ func TestMongoDBContractOnStandaloneServer(t *testing.T) {
 	slow.Test(t)
 	process, err := local.StartMongod(t.Context())
 	require.Server(t, "mongodb", err)
-	srv := servers.Child("mongodb", process)
+	srv := container.Child("mongodb", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	collection := freshCollection(t, connectToMongoDB(t, srv, ""))
 	store := openMongoDB(t, collection, mongodb.Config{})

@@ -14,11 +14,11 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/lockproof/lockproof/backends/mongodb"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -33,7 +33,7 @@ func watchingMongoDB(t testing.TB, collection *mongo.Collection) *mongodb.Store 
 }
 
 // countingMongoDB returns a client and a count of its commands with the given name.
-func countingMongoDB(t testing.TB, srv *servers.Server, name string) (*mongo.Client, *atomic.Int64) {
+func countingMongoDB(t testing.TB, srv *container.Server, name string) (*mongo.Client, *atomic.Int64) {
 	t.Helper()
 	var n atomic.Int64
 	client, err := mongo.Connect(options.Client().ApplyURI(srv.URL()).SetMonitor(&event.CommandMonitor{
@@ -115,7 +115,7 @@ func TestMongoDBWaitSeesForeignWrites(t *testing.T) {
 // A wait either survives a restart or fails. It never misses a later change.
 func TestMongoDBWaitMissesNothingAfterRestart(t *testing.T) {
 	slow.Test(t)
-	srv, err := servers.Start(t.Context(), "mongodb")
+	srv, err := container.Start(t.Context(), "mongodb")
 	require.Server(t, "mongodb", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	if srv.Local() == nil {

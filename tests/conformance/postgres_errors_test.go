@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/backends/postgres"
+	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 

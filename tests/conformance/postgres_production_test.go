@@ -8,20 +8,20 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/backends/postgres"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 // startPostgres starts a private server, ignoring any that the environment names.
-func startPostgres(t *testing.T) *servers.Server {
+func startPostgres(t *testing.T) *container.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
-	srv, err := servers.Start(t.Context(), "postgres")
+	srv, err := container.Start(t.Context(), "postgres")
 	require.Server(t, "postgres", err)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return srv

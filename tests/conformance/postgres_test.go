@@ -11,15 +11,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/postgres"
+	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 // connectPostgres returns a new pool, which uses the address via if it is not empty.
-func connectPostgres(t testing.TB, srv *servers.Server, via string) *pgxpool.Pool {
+func connectPostgres(t testing.TB, srv *container.Server, via string) *pgxpool.Pool {
 	t.Helper()
 	pool, closeAll, err := connect.Postgres(t.Context(), srv.Endpoint(via, 0))
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/backends/postgres"
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )

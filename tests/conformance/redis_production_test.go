@@ -10,8 +10,8 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/lockproof/lockproof/backends/redis"
+	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -21,7 +21,7 @@ func openingRedis(t *testing.T, client *goredis.Client) func(*slog.Logger) {
 }
 
 // connectRedisWith returns a client whose options were changed by edit.
-func connectRedisWith(t *testing.T, srv *servers.Server, edit func(*goredis.Options)) *goredis.Client {
+func connectRedisWith(t *testing.T, srv *container.Server, edit func(*goredis.Options)) *goredis.Client {
 	t.Helper()
 	options, err := goredis.ParseURL(srv.URL())
 	storetest.Must(t, err)

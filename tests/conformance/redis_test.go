@@ -11,13 +11,13 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/redis"
+	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -28,7 +28,7 @@ func connectRedis(t testing.TB, via string) *goredis.Client {
 	return connectToRedis(t, shared(t, "redis"), via)
 }
 
-func connectToRedis(t testing.TB, srv *servers.Server, via string) *goredis.Client {
+func connectToRedis(t testing.TB, srv *container.Server, via string) *goredis.Client {
 	t.Helper()
 	client, err := connect.Redis(srv.Endpoint(via, 0))
 	if err != nil {
@@ -39,13 +39,13 @@ func connectToRedis(t testing.TB, srv *servers.Server, via string) *goredis.Clie
 }
 
 // startRedis starts a private server, ignoring any that the environment names.
-func startRedis(t *testing.T, options ...string) *servers.Server {
+func startRedis(t *testing.T, options ...string) *container.Server {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_REDIS_URL", "")
 	process, err := local.Redis.Start(t.Context(), options...)
 	require.Server(t, "redis", err)
-	srv := servers.Child("redis", process)
+	srv := container.Child("redis", process)
 	storetest.StopOnCleanup(t, srv.Stop)
 	return srv
 }

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 // The shared servers that are running, and the errors of those that did not start, by name.
 var (
 	sharedMu      sync.Mutex
-	sharedServers = map[string]*servers.Server{}
+	sharedServers = map[string]*container.Server{}
 	sharedErrors  = map[string]error{}
 )
 
@@ -29,14 +29,14 @@ var usedWith = map[string]string{"dynamodb": "firestore", "firestore": "dynamodb
 //
 // Tests run in the order of their files, store by store, so starting a server stops that of
 // the previous store. A parallel test must therefore start its own.
-func shared(t testing.TB, name string) *servers.Server {
+func shared(t testing.TB, name string) *container.Server {
 	t.Helper()
 	require.Enabled(t, name)
 	sharedMu.Lock()
 	defer sharedMu.Unlock()
 	if sharedServers[name] == nil && sharedErrors[name] == nil {
 		storetest.Must(t, stopSharedExcept(usedWith[name]))
-		if srv, err := servers.Start(context.Background(), name); err != nil {
+		if srv, err := container.Start(context.Background(), name); err != nil {
 			sharedErrors[name] = err
 		} else {
 			sharedServers[name] = srv

@@ -13,10 +13,10 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // This file runs the examples of the backends that need a server. Their own modules cannot start one.
@@ -67,30 +67,30 @@ func started[S interface{ Stop() error }](t *testing.T, name, users string, star
 }
 
 func TestExamplesDynamoDB(t *testing.T) {
-	server := started(t, "dynamodb", os.Getenv(local.DynamoDBVariable), func() (*servers.Server, error) {
-		return servers.Start(t.Context(), "dynamodb")
+	server := started(t, "dynamodb", os.Getenv(local.DynamoDBVariable), func() (*container.Server, error) {
+		return container.Start(t.Context(), "dynamodb")
 	})
 	runExamples(t, "dynamodb", "AWS_ENDPOINT_URL="+server.URL())
 }
 
 func TestExamplesPostgres(t *testing.T) {
-	server := started(t, "postgres", os.Getenv(local.PostgresVariable), func() (*servers.Server, error) { return servers.Start(t.Context(), "postgres") })
+	server := started(t, "postgres", os.Getenv(local.PostgresVariable), func() (*container.Server, error) { return container.Start(t.Context(), "postgres") })
 	runExamples(t, "postgres", "DATABASE_URL="+server.URL())
 }
 
 func TestExamplesRedis(t *testing.T) {
-	server := started(t, "redis", os.Getenv(local.RedisVariable), func() (*servers.Server, error) { return servers.Start(t.Context(), "redis") })
+	server := started(t, "redis", os.Getenv(local.RedisVariable), func() (*container.Server, error) { return container.Start(t.Context(), "redis") })
 	runExamples(t, "redis", "REDIS_ADDR="+server.Address())
 }
 
 func TestExamplesEtcd(t *testing.T) {
-	server := started(t, "etcd", os.Getenv(local.EtcdVariable), func() (*servers.Server, error) { return servers.Start(t.Context(), "etcd") })
+	server := started(t, "etcd", os.Getenv(local.EtcdVariable), func() (*container.Server, error) { return container.Start(t.Context(), "etcd") })
 	runExamples(t, "etcd", "ETCD_ENDPOINT="+server.Address())
 }
 
 func TestExamplesKubernetes(t *testing.T) {
-	config := started(t, "kubernetes", os.Getenv(local.KubernetesVariable), func() (*servers.Server, error) {
-		return servers.Start(t.Context(), "kubernetes")
+	config := started(t, "kubernetes", os.Getenv(local.KubernetesVariable), func() (*container.Server, error) {
+		return container.Start(t.Context(), "kubernetes")
 	}).RESTConfig("")
 	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "jobs"}}`)
 	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`)

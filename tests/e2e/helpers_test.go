@@ -12,13 +12,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // seedVariable is the environment variable that sets the first seed.
@@ -53,7 +53,7 @@ func liveTest(t *testing.T) {
 	})
 }
 
-func wantNoViolation(t *testing.T, r *harness.Result) {
+func wantNoViolation(t *testing.T, r *executor.Result) {
 	t.Helper()
 	if r.Verdict.Malformed != "" {
 		t.Errorf("the history is malformed: %s", r.Verdict.Malformed)

@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/require"
 )
 
 const leaseName = "lockproof-release-test"
@@ -67,7 +67,7 @@ func (g *gate) hold() (open func()) {
 //	b  waits ─────────────────── leads ────────────────────────────────────────────
 func TestLeaderElectionGivesUpTheLeaseOfTheNextLeader(t *testing.T) {
 	require.Enabled(t, "kubernetes")
-	server, err := servers.Start(t.Context(), "kubernetes")
+	server, err := container.Start(t.Context(), "kubernetes")
 	require.Available(t, "kubernetes", err)
 	t.Cleanup(func() {
 		if err := server.Stop(); err != nil {

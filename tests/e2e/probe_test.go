@@ -4,22 +4,22 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/finding"
-	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/reference"
-	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed/sdk"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/internal/subjects/registry"
 )
 
-func probeOn(t *testing.T, subject subjects.Subject, backend string, only ...string) *probe.Summary {
+func probeOn(t *testing.T, subject subjects.Subject, backend string, only ...string) *explore.Summary {
 	t.Helper()
 	slow.Test(t)
 	sdk.Backend(t, backend)
-	s, err := probe.Run(t.Context(), subject, scenario.Scenario{Backend: backend}, probe.Config{Backends: sdk.All(), Only: only})
+	s, err := explore.Run(t.Context(), subject, scenario.Scenario{Backend: backend}, explore.Config{Backends: sdk.All(), Only: only})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,11 +34,11 @@ func TestProbeReferenceHasNoViolation(t *testing.T) {
 			s := probeOn(t, reference.Subject(), backend, "acquire/1/delay-request/cuts-in", "wait/1/delay-request/cuts-in", "release/1/delay-request/cuts-in", "release/1/delay-request",
 				"release/1/lose-reply", "release/1/reset-reply", "hold/0/partition", "hold/0/crash", "hold/0/store-restart")
 			for _, f := range s.Findings {
-				if f.Grade != probe.Limitation {
+				if f.Grade != explore.Limitation {
 					t.Errorf("%s in %s: %s", f.ID, f.Probes[0].Scenario.Probe.Name(), f.Symptom.Detail)
 				}
 			}
-			if s.Count(harness.ProbeOK) == 0 {
+			if s.Count(executor.ProbeOK) == 0 {
 				t.Errorf("none of %d probes was ok", len(s.Probes))
 			}
 		})
@@ -52,7 +52,7 @@ func TestProbeFindsGetPutRaceOnNATS(t *testing.T) {
 	}
 	s := probeOn(t, subject, "nats", "acquire/2/delay-request/cuts-in", "acquire/2/delay-request")
 	if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
-		return f.Kind == "acquire/late/two-holders" && f.Grade == probe.Violation
+		return f.Kind == "acquire/late/two-holders" && f.Grade == explore.Violation
 	}) {
 		t.Errorf("findings: %+v", s.Findings)
 	}

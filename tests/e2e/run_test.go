@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/random"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/subjects/reference"
-	"github.com/lockproof/lockproof/testbed/sdk"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/servers/sdk"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/internal/workload/random"
 )
 
 func TestNATSReference(t *testing.T) {

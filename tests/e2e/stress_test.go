@@ -18,13 +18,13 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/random"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/servers/sdk"
+	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/testbed/sdk"
 )
 
 // Roles of child processes of this test binary.

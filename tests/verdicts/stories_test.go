@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/finding"
-	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/report/story"
 )
 
 // However short a story is, it has every event that the checker cites.
@@ -20,7 +20,7 @@ func TestStoriesHaveCitedEvents(t *testing.T) {
 		}
 		t.Run(strings.TrimPrefix(e.file, "testdata/"), func(t *testing.T) {
 			t.Parallel()
-			r := &harness.Result{}
+			r := &executor.Result{}
 			r.Params, r.History = readHistory(t, e.file)
 			for _, f := range findingsOf(t, r) {
 				var shown []int
@@ -36,11 +36,11 @@ func TestStoriesHaveCitedEvents(t *testing.T) {
 	}
 }
 
-func findingsOf(t *testing.T, r *harness.Result) []finding.Finding {
+func findingsOf(t *testing.T, r *executor.Result) []finding.Finding {
 	t.Helper()
 	if r.Params.Profile != nil {
-		probe.Check(t.Context(), r)
-		return probe.Findings(r)
+		explore.Check(t.Context(), r)
+		return explore.Findings(r)
 	}
 	r.Verdict = linearizability.Check(t.Context(), r.Params, r.History)
 	f, ok := finding.OfRun(r)

@@ -53,7 +53,7 @@ func TestPublicAPI(t *testing.T) {
 }
 
 func TestPublicAPIFindsViolations(t *testing.T) {
-	const header = `package live; import "` + module + `/internal/child"; `
+	const header = `package sim; import "` + module + `/internal/child"; `
 	for _, text := range []string{
 		`func F(t *child.Tail) {}`,
 		`func (P) M() []child.Tail { return nil }`,
@@ -61,8 +61,8 @@ func TestPublicAPIFindsViolations(t *testing.T) {
 		`type P struct{ child.Tail }`,
 		`var V child.Tail`,
 	} {
-		wantFinding(t, checkPublicAPI(bad(t, "live/x.go", header+text)), "internal/child.Tail")
+		wantFinding(t, checkPublicAPI(bad(t, "sim/x.go", header+text)), "internal/child.Tail")
 	}
 	good := `type P struct{ output child.Tail }; func f(child.Tail) {}; func F() { var _ child.Tail }`
-	report(t, checkPublicAPI(bad(t, "live/x.go", header+good)))
+	report(t, checkPublicAPI(bad(t, "sim/x.go", header+good)))
 }

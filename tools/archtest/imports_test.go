@@ -18,39 +18,40 @@ type layer struct {
 // layers lists the source tree from the bottom up. A package may import its own layer
 // and those listed before it. It belongs to the layer with the longest matching dir.
 var layers = []layer{
-	{dir: "internal", external: true},
+	{dir: "internal", external: true}, // small helpers; the larger internal packages follow
 	{dir: "lock", only: []string{}},
 	{dir: "lockotel", only: []string{"lock"}, external: true},
 	{dir: "backends/internal", only: []string{"lock"}},
 	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
-	{dir: "backends/connect", only: []string{"lock", "backends", "internal"}, external: true},
+	{dir: "internal/servers/connect", only: []string{"lock", "backends", "internal"}, external: true},
 	{dir: "adapters", only: []string{}},
 	{dir: "adapters/libraries", only: []string{}, external: true},
+	{dir: "internal/drift", only: []string{}},
 	{dir: "fault", only: []string{}},
-	{dir: "wire", only: []string{"internal", "fault"}, external: true},
+	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
 	{dir: "internal/historytest", only: []string{"fault", "history"}},
 	{dir: "linearizability", only: []string{"fault", "internal", "history"}, external: true},
-	{dir: "subjects", only: []string{"internal/redact", "lock", "history"}, external: true},
-	{dir: "sim", only: []string{"lock", "fault", "wire"}},
-	{dir: "live", only: []string{"internal", "lock", "fault", "wire", "history", "subjects"}},
+	{dir: "internal/subjects", only: []string{"internal/redact", "lock", "history"}, external: true},
+	{dir: "sim", only: []string{"lock", "fault", "internal/drift", "internal/wire"}},
+	{dir: "internal/live", only: []string{"internal", "internal/drift", "lock", "fault", "internal/wire", "history", "internal/subjects"}},
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
-	{dir: "harness/script", only: []string{"fault", "history"}},
-	{dir: "harness/scenario", only: []string{"lock", "fault", "history", "subjects", "sim", "live", "harness/script"}},
-	{dir: "harness/backend"},
-	{dir: "harness/world"},
-	{dir: "harness/call", only: []string{"lock", "history", "subjects", "sim", "harness"}},
-	{dir: "harness"},
-	{dir: "harness/random"},
-	{dir: "harness/library", only: []string{"lock", "fault", "wire", "history", "subjects", "sim", "harness"}},
-	{dir: "harness/replica", only: []string{"internal", "fault", "wire", "history", "subjects", "sim", "live", "harness"}},
-	{dir: "harness/finding", only: []string{"history", "linearizability", "harness"}},
-	{dir: "harness/search"},
-	{dir: "harness/probe"},
-	{dir: "report", only: []string{"internal", "lock", "fault", "sim", "wire", "history", "linearizability", "harness"}, external: true},
+	{dir: "internal/executor/script", only: []string{"fault", "history"}},
+	{dir: "internal/executor/scenario", only: []string{"lock", "fault", "history", "internal/subjects", "sim", "internal/live", "internal/executor/script"}},
+	{dir: "internal/executor/backend"},
+	{dir: "internal/executor/world"},
+	{dir: "internal/executor/call", only: []string{"lock", "history", "internal/subjects", "sim", "internal/executor"}},
+	{dir: "internal/executor"},
+	{dir: "internal/workload/random"},
+	{dir: "internal/workload/library", only: []string{"lock", "fault", "internal/wire", "history", "internal/subjects", "sim", "internal/executor"}},
+	{dir: "internal/workload/replica", only: []string{"internal", "fault", "internal/wire", "history", "internal/subjects", "sim", "internal/live", "internal/executor"}},
+	{dir: "internal/explore/finding", only: []string{"history", "linearizability", "internal/executor"}},
+	{dir: "internal/explore/search"},
+	{dir: "internal/explore"},
+	{dir: "internal/report", only: []string{"internal", "lock", "fault", "sim", "internal/wire", "history", "linearizability", "internal/executor", "internal/explore"}, external: true},
 	{dir: "locktest"},
-	{dir: "testbed", external: true},
-	{dir: "bench", external: true},
+	{dir: "internal/servers", external: true},
+	{dir: "internal/workload/bench", external: true},
 	{dir: "cmd", external: true},
 	{dir: "tools", external: true},
 	{dir: "tests", external: true},
@@ -67,6 +68,15 @@ func layerOf(dir string) int {
 		}
 	}
 	return best
+}
+
+// inTree reports whether dir is in a tree that layer.only names. There, "internal" stands for
+// the small helpers alone, and not for the layers that share their folder.
+func inTree(dir, tree string) bool {
+	if tree == "internal" {
+		return layerOf(dir) == layerOf("internal")
+	}
+	return within(dir, tree)
 }
 
 // checkImports reports the imports of s that break a rule. Test files are exempt from
@@ -108,7 +118,7 @@ func importProblem(s *source, imported string) string {
 		}
 	case layerOf(dir) > from:
 		return fmt.Sprintf("%s imports upward: %s", l.dir, dir)
-	case l.only != nil && !slices.ContainsFunc(l.only, func(tree string) bool { return within(dir, tree) }):
+	case l.only != nil && !slices.ContainsFunc(l.only, func(tree string) bool { return inTree(dir, tree) }):
 		return fmt.Sprintf("%s must not import %s, only %v", l.dir, dir, l.only)
 	}
 	return ""
@@ -130,21 +140,21 @@ func TestImportsFindsViolations(t *testing.T) {
 		{"backends/nats/x.go", module + "/sim", "upward"},
 		{"backends/internal/watch/x.go", "github.com/nats-io/nats.go", "third-party"},
 		{"backends/internal/watch/x.go", module + "/backends/memory", "upward"},
-		{"backends/connect/x.go", module + "/testbed/servers", "upward"},
+		{"internal/servers/connect/x.go", module + "/internal/servers/container", "upward"},
 		{"fault/x.go", module + "/lock", "fault must not import"},
-		{"sim/x.go", module + "/harness", "upward"},
+		{"sim/x.go", module + "/internal/executor", "upward"},
 		{"sim/x.go", "golang.org/x/exp/rand", "third-party"},
-		{"linearizability/x.go", module + "/harness", "upward"},
-		{"subjects/x.go", module + "/sim", "upward"},
-		{"live/x.go", module + "/sim", "live must not import"},
-		{"harness/x.go", "github.com/nats-io/nats.go", "third-party"},
-		{"harness/x.go", module + "/report", "upward"},
-		{"harness/x.go", porcupine, "only linearizability"},
-		{"harness/x_test.go", porcupine, "only linearizability"},
-		{"report/x.go", module + "/live", "report must not import"},
-		{"report/x_test.go", module + "/cmd/locksim", "commands"},
-		{"testbed/x.go", module + "/bench", "upward"},
-		{"bench/x.go", module + "/cmd/internal/cli", "commands"},
+		{"linearizability/x.go", module + "/internal/executor", "upward"},
+		{"internal/subjects/x.go", module + "/sim", "upward"},
+		{"internal/live/x.go", module + "/sim", "live must not import"},
+		{"internal/executor/x.go", "github.com/nats-io/nats.go", "third-party"},
+		{"internal/executor/x.go", module + "/internal/report", "upward"},
+		{"internal/executor/x.go", porcupine, "only linearizability"},
+		{"internal/executor/x_test.go", porcupine, "only linearizability"},
+		{"internal/report/x.go", module + "/internal/live", "report must not import"},
+		{"internal/report/x_test.go", module + "/cmd/locksim", "commands"},
+		{"internal/servers/x.go", module + "/internal/workload/bench", "upward"},
+		{"internal/workload/bench/x.go", module + "/cmd/internal/cli", "commands"},
 		{"cmd/lockbench/x.go", module + "/cmd/locksim", "commands"},
 		{"attic/x.go", "fmt", "no layer"},
 	} {

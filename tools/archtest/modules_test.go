@@ -31,8 +31,9 @@ var modules = []requirements{
 		"github.com/mattn/go-runewidth",           // columns of a terminal
 		"golang.org/x/net",                        // HPACK, which imports only the standard library
 		"golang.org/x/sys",                        // clocks and locks of the system
+		"gonum.org/v1/gonum",                      // confidence intervals of benchmarks
 	}, []string{
-		"github.com/pmezard/go-difflib", "github.com/rivo/uniseg", "go.yaml.in/yaml/v3", "gonum.org/v1/gonum",
+		"github.com/pmezard/go-difflib", "github.com/rivo/uniseg", "go.yaml.in/yaml/v3",
 	}, "a user of lock or locktest gets no SDK, no server and no Docker", ""},
 	{"backends/nats", []string{module, "github.com/nats-io/nats.go"}, []string{
 		"github.com/klauspost/compress", "github.com/nats-io/nkeys", "github.com/nats-io/nuid", "golang.org/x/crypto", "golang.org/x/sys", "golang.org/x/text",
@@ -52,9 +53,7 @@ var modules = []requirements{
 	}, "a user of one store gets its SDK and no other's", ""},
 	{"backends/docstore", []string{module, "gocloud.dev", "github.com/aws/aws-sdk-go-v2", "github.com/aws/aws-sdk-go-v2/service/dynamodb"}, nil, "a user of one store gets its SDK; DynamoDB must be told to read what was written", ""},
 	{"lockotel", []string{module, "go.opentelemetry.io/"}, nil, "OpenTelemetry is optional", ""},
-	{"backends/connect", []string{""}, nil, "it opens any store by URL", ""},
-	{"testbed", []string{""}, nil, "it starts every kind of server", ""},
-	{"bench", []string{""}, nil, "it measures on every kind of server", ""},
+	{"internal/servers", []string{""}, nil, "it starts every kind of server, and connects to it", ""},
 	{"cmd", []string{""}, nil, "nothing imports it", ""},
 	{"tests", []string{""}, nil, "nothing imports it", ""},
 	{"tools", []string{""}, nil, "nothing imports it", ""},

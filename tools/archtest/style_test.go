@@ -74,8 +74,7 @@ func assignsStatus(a *ast.AssignStmt) bool {
 
 func TestConditions(t *testing.T) {
 	for _, s := range goFiles(load(t)) {
-		// The probe engine does not follow this rule yet.
-		if !s.isTest() && !strings.HasPrefix(s.path, "harness/probe_") && s.path != "harness/lab.go" {
+		if !s.isTest() {
 			report(t, checkConditions(s))
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
 // Headline returns a Markdown table with a row for each store and fault. Each directory BACKEND-FAULT in

@@ -57,7 +57,7 @@ import (
 	"testing"
 
 	"` + rootModule + `/locktest"
-	"` + rootModule + `/subjects/reference"
+	"` + rootModule + `/internal/subjects/reference"
 )
 
 func TestLock(t *testing.T) { locktest.Run(t, reference.Subject(), locktest.Seeds(20)) }

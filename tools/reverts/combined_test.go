@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness/random"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // breakages are bugs where features meet, which a sweep of reference/combined must find. Files are

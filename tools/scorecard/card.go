@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/internal/explore"
 )
 
 // rowsDir has a JSON file for each row, and a text file with the stories of its violations.
@@ -60,16 +60,16 @@ type stamp struct {
 // A probeResult has the fields of locksim probe --json that the scorecard keeps, and counts of the rest.
 type probeResult struct {
 	stamp
-	Library   string            `json:"library,omitempty"`
-	Server    string            `json:"server"`
-	Verdict   string            `json:"verdict"`
-	Message   string            `json:"message"`
-	TTL       time.Duration     `json:"ttl_ns"`
-	Seconds   float64           `json:"wall_seconds"`
-	Planned   int               `json:"planned"`
-	Covered   string            `json:"covered,omitempty"`
-	Findings  []finding         `json:"findings"`
-	NotTested []probe.NotTested `json:"not_tested,omitempty"`
+	Library   string              `json:"library,omitempty"`
+	Server    string              `json:"server"`
+	Verdict   string              `json:"verdict"`
+	Message   string              `json:"message"`
+	TTL       time.Duration       `json:"ttl_ns"`
+	Seconds   float64             `json:"wall_seconds"`
+	Planned   int                 `json:"planned"`
+	Covered   string              `json:"covered,omitempty"`
+	Findings  []finding           `json:"findings"`
+	NotTested []explore.NotTested `json:"not_tested,omitempty"`
 	// Statuses is the number of probes with each status.
 	Statuses map[string]int `json:"statuses"`
 }
@@ -186,11 +186,11 @@ func (l lock) adapterPath() string {
 	case l.Subject == "":
 		return l.Library.adapterFile()
 	case l.Subject == "reference":
-		return "subjects/reference"
+		return "internal/subjects/reference"
 	case l.Library.Backend == simulator:
-		return "subjects/models/" + l.Subject + ".go"
+		return "internal/subjects/models/" + l.Subject + ".go"
 	}
-	return "testbed/libraries"
+	return "internal/servers/libraries"
 }
 
 func (c *card) row(id string) *row {

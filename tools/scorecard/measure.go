@@ -13,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/bench/result"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/servers"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/testbed"
 )
 
 // steps update a row. One that fails removes its earlier result.
@@ -108,8 +108,8 @@ func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 func parseProbe(text []byte) (*probeResult, error) {
 	var run struct {
 		probeResult
-		Coverage  probe.Coverage `json:"bounds"`
-		NotTested []string       `json:"not_tested"`
+		Coverage  explore.Coverage `json:"bounds"`
+		NotTested []string         `json:"not_tested"`
 		Findings  []struct {
 			finding
 			Grade verdict.Grade `json:"grade"`
@@ -130,7 +130,7 @@ func parseProbe(text []byte) (*probeResult, error) {
 	}
 	for _, text := range run.NotTested {
 		what, why, _ := strings.Cut(text, ": ")
-		run.probeResult.NotTested = append(run.probeResult.NotTested, probe.NotTested{What: what, Why: why})
+		run.probeResult.NotTested = append(run.probeResult.NotTested, explore.NotTested{What: what, Why: why})
 	}
 	for _, f := range run.Findings {
 		f.Probe, f.Warning, f.Limitation = strings.TrimPrefix(f.Run, "probe "), f.Grade == verdict.GradeWarning, f.Grade == verdict.GradeLimitation
@@ -207,7 +207,7 @@ func reproduced(text string) (seen string, ok bool) {
 func (w *workspace) script(ctx context.Context, l lock, b bug) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
 	defer cancel()
-	kind, err := backend.Find(testbed.All(), l.Library.Backend)
+	kind, err := backend.Find(servers.All(), l.Library.Backend)
 	if err != nil {
 		return "", err
 	}

@@ -223,7 +223,7 @@ func TestReproduced(t *testing.T) {
 // A computed deadline hides what a library does after its lease; see adapters/libraries/README.md.
 func TestAdaptersAddNoDeadline(t *testing.T) {
 	deadline := regexp.MustCompile(`(?i)valid_?(for|since)\(`)
-	for _, pattern := range []string{"adapters/libraries/*/*", "testbed/libraries/adapter/*.go"} {
+	for _, pattern := range []string{"adapters/libraries/*/*", "internal/servers/libraries/adapter/*.go"} {
 		files, _ := filepath.Glob(filepath.Join(root, pattern))
 		if len(files) == 0 {
 			t.Errorf("no file matches %s", pattern)

@@ -24,8 +24,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lockproof/lockproof/testbed/local"
-	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/servers/require"
 )
 
 // errUnexpected means that a model's result is not the expected one.

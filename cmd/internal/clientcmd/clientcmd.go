@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/registry"
 )
 
 // Name is the name of the command.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/protocol"
-	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 )
 
 // conversation drives a server that runs the reference lock on an in-memory store.

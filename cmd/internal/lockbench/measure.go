@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/internal/workload/bench"
 )
 
 func acquireCommand() *cobra.Command {

@@ -13,13 +13,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lockproof/lockproof/bench/report"
-	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/cmd/internal/lockbench/report"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // outputFlags select where results are written.

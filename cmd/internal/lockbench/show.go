@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/bench/report"
-	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lockbench/report"
 	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
 func showCommand() *cobra.Command {

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
 // pollPause lets the other process run.

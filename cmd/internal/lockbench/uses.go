@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
-	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // The default numbers of renewals in a ttl, of the lock and of an election.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 )
 
 func TestBackendsAreListed(t *testing.T) {

@@ -16,13 +16,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/report"
 )
 
 func checkCommand() *cobra.Command {
@@ -66,7 +66,7 @@ func runCheck(cmd *cobra.Command, path string, set []string, o outputFlags) erro
 
 // checkHistory reads and checks a history. If it is interrupted, it reports only a violation.
 func checkHistory(ctx context.Context, path string, set []string) (report.Section, error) {
-	r := &harness.Result{}
+	r := &executor.Result{}
 	path, folder, err := historyPath(path, r)
 	if err != nil {
 		return report.Section{}, err
@@ -91,7 +91,7 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 		}
 	}
 	if r.Params.Profile != nil || r.Scenario.Probe != nil {
-		probe.Check(ctx, r)
+		explore.Check(ctx, r)
 	} else {
 		r.Verdict = linearizability.Check(ctx, r.Params, r.History)
 	}
@@ -113,7 +113,7 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 
 // historyPath returns the path of the history file. If path is a run folder, it also reads the rest of the record
 // into r, and returns the folder. A file that is missing there only makes the report poorer.
-func historyPath(path string, r *harness.Result) (file string, folder report.Folder, err error) {
+func historyPath(path string, r *executor.Result) (file string, folder report.Folder, err error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return path, folder, nil
 	}

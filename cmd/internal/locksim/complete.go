@@ -8,11 +8,11 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed/libraries"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/servers/libraries"
+	"github.com/lockproof/lockproof/internal/subjects/registry"
 )
 
 // registerCompletions adds completion to the flags shared by probe, run and sweep start.

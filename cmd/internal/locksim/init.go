@@ -12,7 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/adapters"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 )
 
 func initCommand() *cobra.Command {

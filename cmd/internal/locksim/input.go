@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/resultfile"
-	"github.com/lockproof/lockproof/report"
 )
 
 // stdinPath is the path that means standard input.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/testbed/local"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/servers/local"
 )
 
 // install installs the missing servers of the backends, and continues after a failure. A server that

@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/internal/report"
 )
 
 // Exit codes.

@@ -18,13 +18,13 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/finding"
-	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/world"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/report"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/internal/report"
+	"github.com/lockproof/lockproof/internal/subjects"
 )
 
 // probeFlags are the flags of locksim probe.
@@ -117,12 +117,12 @@ func (f *probeFlags) validate() error {
 	return lookup.CheckBackend(f.backend)
 }
 
-func (f *probeFlags) config() (c probe.Config, err error) {
-	c = probe.Config{Backends: lookup.Live(), Strict: f.strict, FailFast: f.failFast, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
+func (f *probeFlags) config() (c explore.Config, err error) {
+	c = explore.Config{Backends: lookup.Live(), Strict: f.strict, FailFast: f.failFast, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
 	if f.baseline == "" {
 		return c, nil
 	}
-	switch c.Accepted, err = probe.ReadBaseline(f.baseline); {
+	switch c.Accepted, err = explore.ReadBaseline(f.baseline); {
 	case errors.Is(err, fs.ErrNotExist) && !f.updateBaseline:
 		return c, fmt.Errorf("--baseline: %w\nlocksim probe --update-baseline creates it", err)
 	case errors.Is(err, fs.ErrNotExist):
@@ -157,7 +157,7 @@ func (f *probeFlags) prepare(cmd *cobra.Command) error {
 }
 
 // open calls prepare, reads the baseline, and opens the result files. Those must not be among the inputs.
-func (f *probeFlags) open(cmd *cobra.Command, inputs ...string) (c probe.Config, out *output, err error) {
+func (f *probeFlags) open(cmd *cobra.Command, inputs ...string) (c explore.Config, out *output, err error) {
 	if err := f.prepare(cmd); err != nil { // before any file is opened
 		return c, nil, err
 	}
@@ -188,7 +188,7 @@ func (f *probeFlags) lookUp(ctx context.Context) (subjects.Subject, error) {
 }
 
 // probeAll probes with each subject as the victim, and reports the result.
-func (f *probeFlags) probeAll(ctx context.Context, c probe.Config, out *output) error {
+func (f *probeFlags) probeAll(ctx context.Context, c explore.Config, out *output) error {
 	first, err := f.probe(ctx, c, out)
 	if err != nil {
 		return out.finishEarly(ctx, f.subject, f.backend, err)
@@ -207,7 +207,7 @@ func (f *probeFlags) probeAll(ctx context.Context, c probe.Config, out *output) 
 }
 
 // probe runs the probes, and updates the baseline.
-func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (report.Section, error) {
+func (f *probeFlags) probe(ctx context.Context, c explore.Config, out *output) (report.Section, error) {
 	subject, err := f.lookUp(ctx)
 	if err != nil {
 		return report.Section{}, err
@@ -227,12 +227,12 @@ func (f *probeFlags) probe(ctx context.Context, c probe.Config, out *output) (re
 }
 
 // update adds the new violations to the baseline, unless the run was interrupted.
-func (f *probeFlags) update(s *probe.Summary, out *output) {
+func (f *probeFlags) update(s *explore.Summary, out *output) {
 	if s.Interrupted {
 		s.Notes = append(s.Notes, f.baseline+" was not updated, because the run was interrupted")
 		return
 	}
-	added, err := probe.UpdateBaseline(f.baseline, s)
+	added, err := explore.UpdateBaseline(f.baseline, s)
 	if err != nil {
 		out.errs = append(out.errs, "--baseline: "+cli.ErrorLine(err))
 		return
@@ -242,7 +242,7 @@ func (f *probeFlags) update(s *probe.Summary, out *output) {
 
 // runProbes probes a subject, and shows progress and messages on standard error: as a bar on a terminal,
 // and otherwise in lines that become less frequent.
-func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c probe.Config, out *output) (*probe.Summary, error) {
+func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c explore.Config, out *output) (*explore.Summary, error) {
 	var mu sync.Mutex // Notify may be called at any time
 	bar, line := out.progress("probing", 0), progressLines(out.stderr)
 	defer bar.done()
@@ -263,7 +263,7 @@ func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenari
 			out.tell(bar, f)
 		}
 	}
-	c.Progress = func(p probe.Progress) {
+	c.Progress = func(p explore.Progress) {
 		mu.Lock()
 		defer mu.Unlock()
 		planned = p.Planned
@@ -276,7 +276,7 @@ func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenari
 			line("probing: %d of %d, %s", p.Done, p.Planned, humanize.Counted(p.Violations, "violation"))
 		}
 	}
-	return probe.Run(ctx, subject, s, c)
+	return explore.Run(ctx, subject, s, c)
 }
 
 // tell prints a finding with its story while the run goes on.

@@ -12,16 +12,16 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/harness/random"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/report"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/report"
-	"github.com/lockproof/lockproof/subjects"
 )
 
 // replayFlags are the flags of locksim replay.
@@ -93,7 +93,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	defer out.close()
 	run := random.Run
 	if s.Probe != nil {
-		run = probe.Replay
+		run = explore.Replay
 	}
 	r, err := run(cmd.Context(), subject, s, lookup.Live()...)
 	if err != nil {
@@ -117,7 +117,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 }
 
 // shrink reports the smallest scenario that fails as r does.
-func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, out *output) error {
+func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, out *output) error {
 	if r.Verdict.Verdict != verdict.Violation {
 		return fmt.Errorf("the run does not fail, so it cannot be shrunk: its verdict is %s", r.Verdict.Verdict)
 	}
@@ -132,7 +132,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, ou
 }
 
 // compareRecording compares a run with its recording. mismatch is "" if they agree.
-func compareRecording(recorded, r *harness.Result) (note, mismatch string) {
+func compareRecording(recorded, r *executor.Result) (note, mismatch string) {
 	hash := fmt.Sprintf("trace hash %016x", r.TraceHash)
 	switch {
 	case !scenario.Simulated(r.Scenario.Backend):
@@ -169,7 +169,7 @@ func sameRun(a, b history.Params) bool {
 }
 
 // readRecording reads a scenario file, or a run folder with its recorded result.
-func readRecording(ctx context.Context, path string) (scenario.Scenario, *harness.Result, error) {
+func readRecording(ctx context.Context, path string) (scenario.Scenario, *executor.Result, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		s, err := readScenario(ctx, path)
 		return s, nil, err

@@ -12,10 +12,10 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/internal/report"
 )
 
 // textWidth is the width at which text is wrapped.
@@ -73,7 +73,7 @@ func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 }
 
 // printRace writes the run folder of a race, and prints its finding.
-func printRace(w io.Writer, r *harness.Result, dir string) error {
+func printRace(w io.Writer, r *executor.Result, dir string) error {
 	section, options := report.Section{Result: r}, terminalOptions(w)
 	options.FindingsOnly = true
 	err := (&output{flags: outputFlags{dir: dir}}).writeFolder(&section)

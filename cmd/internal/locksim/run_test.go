@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/report"
 )
 
 func TestBudgetIsDividedAmongFaultGroups(t *testing.T) {

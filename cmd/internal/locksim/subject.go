@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/subjects"
 )
 
 // subjectFlags is the flag --subject, which may be given twice.

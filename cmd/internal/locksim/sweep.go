@@ -16,12 +16,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/report"
-	"github.com/lockproof/lockproof/testbed/fleet"
+	"github.com/lockproof/lockproof/internal/report"
 )
 
 func sweepCommand() *cobra.Command {

@@ -18,9 +18,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	natsstore "github.com/lockproof/lockproof/backends/nats"
+	"github.com/lockproof/lockproof/cmd/internal/fleet"
+	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/testbed/fleet"
-	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // sweepSeeds allows a long manual run:

@@ -14,12 +14,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/probe"
-	"github.com/lockproof/lockproof/harness/replica"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/testbed/fleet"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // sweepProbeFlags are --probe, and the arguments of locksim probe that it adds to a command of a sweep.
@@ -155,7 +155,7 @@ func (f *sweepProbeFlags) work(ctx context.Context, w *fleet.Worker, joined func
 	if theirs := w.Sweep.Spec.Probes; theirs != own.Probes {
 		return fmt.Errorf("sweep %s is for %s; this worker is for %s", w.Sweep.Name, cmp.Or(theirs, "simulated seeds"), own.Probes)
 	}
-	player := probe.NewWorker()
+	player := explore.NewWorker()
 	defer func() { err = errors.Join(err, player.Close()) }()
 	for range f.given { // each of two subjects is the victim in turn
 		subject, err := f.lookUp(ctx)

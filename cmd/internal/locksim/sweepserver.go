@@ -21,8 +21,8 @@ import (
 	natsstore "github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/statefile"
-	"github.com/lockproof/lockproof/testbed/local"
 )
 
 // defaultSweepDir has a slash on every system, so that help is the same on all.

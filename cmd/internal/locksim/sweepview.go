@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/report"
-	"github.com/lockproof/lockproof/testbed/fleet"
+	"github.com/lockproof/lockproof/internal/report"
 )
 
 // sweepView shows the progress of a sweep: a bar on a terminal, and periodic lines otherwise.

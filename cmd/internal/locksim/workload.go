@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 )
 
 // setWorkload applies the values of --workload to w. Each is a comma-separated list of NAME=VALUE pairs.

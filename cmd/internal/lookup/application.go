@@ -13,12 +13,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/replica"
-	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/testbed/local"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // ApplicationHelp describes the command after "--".

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/testbed"
-	"github.com/lockproof/lockproof/testbed/local"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/servers"
+	"github.com/lockproof/lockproof/internal/servers/local"
 )
 
 // TCPBackend stands for the backends that are named by their addresses.
@@ -16,7 +16,7 @@ const TCPBackend = backend.TCPPrefix + "HOST:PORT"
 
 // Live and Servers return what this program can open. Only lockproof-full replaces them.
 var (
-	Live    = testbed.All
+	Live    = servers.All
 	Servers = local.Kinds
 )
 

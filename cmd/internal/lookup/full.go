@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/subjects/registry"
-	"github.com/lockproof/lockproof/testbed/local"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/subjects/registry"
 )
 
 // Full is the name of the program that has the commands of locksim and lockbench with the SDK of

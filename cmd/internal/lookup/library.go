@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/lockproof/lockproof/harness/world"
+	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/faketime"
-	"github.com/lockproof/lockproof/subjects"
-	"github.com/lockproof/lockproof/subjects/models"
-	"github.com/lockproof/lockproof/subjects/reference"
-	"github.com/lockproof/lockproof/testbed/libraries"
+	"github.com/lockproof/lockproof/internal/servers/libraries"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/models"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 )
 
 // librarySubject returns a lib:NAME subject. It needs no trust, because its program is [Full].

@@ -5,7 +5,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability/model"
+	"github.com/lockproof/lockproof/linearizability/internal/model"
 )
 
 // Never is the time of what does not happen, and is later than every event.

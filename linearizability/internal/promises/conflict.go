@@ -6,7 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/model"
+	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
-	"github.com/lockproof/lockproof/linearizability/model"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
 // open connects a further client of the same process, with a listener and request IDs of its own.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/adapters"
-	"github.com/lockproof/lockproof/subjects/protocol"
-	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/internal/servers/require"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
 // toyArgument makes the test binary run the toy adapter.

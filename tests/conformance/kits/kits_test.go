@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
 func TestKits(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/testbed/local"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 

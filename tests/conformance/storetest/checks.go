@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
 )
 

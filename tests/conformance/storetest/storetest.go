@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
-	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
 )
 

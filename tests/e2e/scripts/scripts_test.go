@@ -22,7 +22,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/internal/servers/require"
 )
 
 var scripts = flag.String("scripts", "", "directory in testdata whose scripts to run: smoke, examples or kits")

@@ -1,4 +1,4 @@
-# Libraries for Go. A row with a subject must have the version that is in testbed/go.mod.
+# Libraries for Go. A row with a subject must have the version that is in internal/servers/go.mod.
 
 - id: client-go
   title: client-go leader election

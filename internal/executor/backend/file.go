@@ -1,0 +1,67 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/lockproof/lockproof/backends/file"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/lock"
+)
+
+// File returns the backend that stores locks in a temporary directory.
+func File() Kind {
+	return Kind{
+		Name: "file", Summary: "a store of local files, in a temporary directory", Faults: InProcessFaults,
+		Open: openFile, Attach: attachFile,
+	}
+}
+
+func openFile(_ context.Context, o Options) (Instance, error) {
+	if err := o.RejectExpiry("file"); err != nil {
+		return nil, err
+	}
+	temp, err := tempdir.New("file")
+	if err != nil {
+		return nil, err
+	}
+	// The baseline has a directory of its own, which no client watches.
+	locks, baseline := filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "baseline")
+	for _, dir := range []string{locks, baseline} {
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return nil, errors.Join(fmt.Errorf("create a directory for the locks: %w", err), temp.Remove())
+		}
+	}
+	dial := func(context.Context, string) (*Connection, error) { return connectFile(locks, baseline) }
+	return &Servers{Description: "files in a temporary directory", Directory: temp.Path(), Dial: dial, Stop: temp.Remove}, nil
+}
+
+func attachFile(_ context.Context, s subjects.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {
+	store, err := file.Open(s.Directory, file.Config{AllowVolatile: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	return store, func() { _ = store.Close() }, nil
+}
+
+// connectFile opens the directories as another process would. A memory file system is fine for temporary
+// data.
+func connectFile(dir, baselineDir string) (*Connection, error) {
+	store, err := file.Open(dir, file.Config{AllowVolatile: true})
+	if err != nil {
+		return nil, err
+	}
+	baseline, err := file.Open(baselineDir, file.Config{AllowVolatile: true})
+	if err != nil {
+		_ = store.Close()
+		return nil, err
+	}
+	return &Connection{Store: store, Baseline: storeBaseline(baseline), Close: func() {
+		_ = store.Close()
+		_ = baseline.Close()
+	}}, nil
+}

@@ -1,0 +1,103 @@
+package world
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
+)
+
+// Pair returns a subject whose clients alternate between a and b, beginning with a. It has the name of a, and the abilities
+// that both have; [Unshared] lists the others. It fails unless both are programs or neither is. If their contracts or
+// permits differ, its ValidateSettings fails.
+func Pair(a, b subjects.Subject) (subjects.Subject, error) {
+	switch {
+	case a.UsesOracle || b.UsesOracle:
+		return subjects.Subject{}, fmt.Errorf("%s and %s cannot share a run: one checks the records of all clients", a.Name, b.Name)
+	case (a.Program == nil) != (b.Program == nil), a.RealServer != b.RealServer:
+		return subjects.Subject{}, fmt.Errorf("%s and %s cannot share a run: both must be programs, or neither", a.Name, b.Name)
+	case a.BucketTTL != b.BucketTTL:
+		return subjects.Subject{}, fmt.Errorf("%s and %s cannot share a store: only one needs its keys to expire", a.Name, b.Name)
+	}
+	s := subjects.Subject{
+		Name: a.Name, Members: []subjects.Subject{a, b}, Digest: a.Digest + b.Digest,
+		Contract: a.Contract, RealServer: a.RealServer, BucketTTL: a.BucketTTL,
+		Raw: a.Raw || b.Raw, ValueConditions: a.ValueConditions || b.ValueConditions, Preemptible: a.Preemptible && b.Preemptible,
+		SharedMode: a.SharedMode && b.SharedMode, LossSignal: a.LossSignal && b.LossSignal, Reentrant: a.Reentrant && b.Reentrant,
+		ReadInWrite: a.ReadInWrite && b.ReadInWrite, Downgrades: a.Downgrades && b.Downgrades,
+	}
+	s.Promises = func(set subjects.Settings) history.Promises {
+		return commonPromises(a.PromisesFor(set), b.PromisesFor(set))
+	}
+	s.ValidateSettings = func(set subjects.Settings) error { return validatePair(a, b, set) }
+	if a.Program != nil {
+		s.Program = commonProgram(a.Program, b.Program)
+	} else {
+		s.New = func(env subjects.Env) (subjects.Locker, error) { return s.ForClient(env.Client).New(env) }
+	}
+	return s, nil
+}
+
+// validatePair returns an error if a subject rejects the settings, or if the two differ in what excuses two holders.
+// A history has one contract, which would accuse one of them or excuse the other.
+func validatePair(a, b subjects.Subject, set subjects.Settings) (err error) {
+	p, q := a.PromisesFor(set), b.PromisesFor(set)
+	switch {
+	case a.ContractFor(p) != b.ContractFor(q):
+		return fmt.Errorf("it declares %s, but %s declares %s; two subjects must declare the same", a.ContractFor(p), b.Name, b.ContractFor(q))
+	case max(1, p.Holders) != max(1, q.Holders):
+		return fmt.Errorf("its number of permits is %d, but that of %s is %d; two subjects must have the same", max(1, p.Holders), b.Name, max(1, q.Holders))
+	case p.FencedOnly != q.FencedOnly:
+		return fmt.Errorf("it differs from %s in the promise fenced_only; two subjects must both make it, or neither", b.Name)
+	}
+	for _, s := range []subjects.Subject{a, b} {
+		if s.ValidateSettings != nil {
+			err = errors.Join(err, s.ValidateSettings(set))
+		}
+	}
+	return err
+}
+
+// commonPromises returns what two locks promise together. Of different promises only the basic ones remain, since
+// the others qualify each other.
+func commonPromises(p, q history.Promises) history.Promises {
+	if p == q {
+		return p
+	}
+	return history.Promises{Holders: p.Holders, FencedOnly: p.FencedOnly, Tokens: p.Tokens && q.Tokens, ShortestLease: min(p.ShortestLease, q.ShortestLease)}
+}
+
+// commonProgram returns what can be done with both programs. It has no command.
+func commonProgram(a, b *subjects.Program) *subjects.Program {
+	return &subjects.Program{
+		Can: slices.DeleteFunc(slices.Clone(a.Can), func(c protocol.Capability) bool { return !slices.Contains(b.Can, c) }),
+		WallClockErr: func() error {
+			return cmp.Or(scenario.ProgramFaultError(fault.ClockOffset, a), scenario.ProgramFaultError(fault.ClockOffset, b))
+		},
+	}
+}
+
+// Unshared returns a line for each thing that a run of a [Pair] does not test, because its members differ in it.
+// For any other subject it returns nil.
+func Unshared(s subjects.Subject, set subjects.Settings) (lines []string) {
+	for _, m := range s.Members {
+		add := func(differs bool, what string) {
+			if differs {
+				lines = append(lines, fmt.Sprintf("%s of %s: the two subjects differ in that, so test it alone", what, m.Name))
+			}
+		}
+		add(m.SharedMode != s.SharedMode, "the shared mode")
+		add(m.LossSignal != s.LossSignal, "the loss signal")
+		add(m.Reentrant != s.Reentrant, "the reentry")
+		add(m.ReadInWrite != s.ReadInWrite, "the read inside a write")
+		add(m.Downgrades != s.Downgrades, "the downgrade")
+		add(m.PromisesFor(set) != s.PromisesFor(set), "the further promises")
+	}
+	return lines
+}

@@ -1,0 +1,55 @@
+package explore
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+func TestMeasureTakeover(t *testing.T) {
+	renews, works := history.Event{At: 10, Op: history.OpRequest}, history.Event{At: 40, Client: 1, Op: history.OpWork}
+	exit := func(at int64, phase history.Phase) history.Event {
+		return history.Event{At: at, Op: history.OpExit, Phase: phase}
+	}
+	for name, c := range map[string]struct {
+		h       history.Events
+		want    scenario.Duration
+		crashed bool
+	}{
+		"a takeover":          {history.Events{renews, exit(20, history.Info), works}, 30, true},
+		"no requests":         {history.Events{exit(20, history.Info), works}, 20, true},
+		"no takeover":         {history.Events{renews, exit(20, history.Info)}, 0, true},
+		"it had given up":     {history.Events{renews, exit(20, history.Fail), exit(30, history.Info), works}, 0, false},
+		"it had been deposed": {history.Events{renews, works, exit(50, history.Info)}, 30, false},
+	} {
+		if got, crashed := measureTakeover(history.Work{}, c.h); got != c.want || crashed != c.crashed {
+			t.Errorf("%s: got %d, %t", name, got, crashed)
+		}
+	}
+}
+
+func TestAdviceToStopIsForLeaders(t *testing.T) {
+	works, cut, starts := history.Event{Op: history.OpWork}, history.Event{Op: history.OpFault}, history.Event{Op: history.OpStart}
+	for i, c := range []struct {
+		step string
+		h    history.Events
+		want bool
+	}{
+		{replica.Leader, history.Events{starts, works, cut, works}, true},
+		{replica.Leader, history.Events{starts, works, cut, starts, works}, false},
+		{replica.Standby, history.Events{starts, cut, works}, false},
+	} {
+		r := &executor.Result{History: c.h}
+		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: c.step}, Fault: fault.Fault{Effect: fault.Partition}}
+		if _, advice := describeApplication(r, verdict.Symptom{Kind: verdict.LateWork}); strings.HasPrefix(advice, "Stop") != c.want {
+			t.Errorf("%d: %s", i, advice)
+		}
+	}
+}

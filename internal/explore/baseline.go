@@ -1,0 +1,108 @@
+package explore
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// maxBaselineSize bounds a baseline file, which has a line for each finding.
+const maxBaselineSize = 1 << 20
+
+const baselineHeader = `# Known findings of locksim probe, which do not fail a run.
+# One ID per line; # begins a comment.
+`
+
+// findingID matches a Finding.ID. The slash tells a baseline from a file that was named by mistake.
+var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+(:\S*)?$`)
+
+// swappedSuffix ends the IDs of a run with Config.Swapped.
+const swappedSuffix = ":swapped"
+
+// ReadBaseline returns the IDs in a baseline file, for Config.Accepted. The file has one Finding.ID
+// per line. Empty lines are ignored, and so is everything from a # to the end of its line.
+func ReadBaseline(path string) ([]string, error) {
+	_, ids, err := readBaseline(path)
+	return ids, err
+}
+
+func readBaseline(path string) (text string, ids []string, err error) {
+	b, err := resultfile.ReadFile(path, maxBaselineSize)
+	if err != nil {
+		return "", nil, err
+	}
+	for i, line := range strings.Split(strings.TrimPrefix(string(b), "\uFEFF"), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		switch id := strings.TrimSpace(line); {
+		case id == "":
+		case !findingID.MatchString(id):
+			return "", nil, fmt.Errorf("%s:%d: want the ID of one finding", path, i+1)
+		default:
+			ids = append(ids, id)
+		}
+	}
+	return string(b), ids, nil
+}
+
+// UpdateBaseline appends the violations of s that a baseline file lacks, marks them as accepted, and
+// returns their IDs. It creates the file if necessary. It never removes a line, because a finding that
+// depends on timing need not show in every run.
+func UpdateBaseline(path string, s *Summary) (added []string, err error) {
+	text, known, err := readBaseline(path)
+	perm := fs.FileMode(0o644)
+	if errors.Is(err, fs.ErrNotExist) {
+		text = baselineHeader
+	} else if err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(path); err == nil {
+		perm = info.Mode().Perm()
+	}
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	for _, f := range s.Findings {
+		for _, id := range f.IDs() {
+			if f.Grade == verdict.GradeViolation && !f.Unconfirmed && !slices.Contains(known, id) {
+				added, known = append(added, id), append(known, id)
+				text += id + "  # " + humanize.Line(f.Title) + "\n"
+			}
+		}
+	}
+	if err := statefile.Replace(path, []byte(text), perm); err != nil {
+		return nil, err
+	}
+	for i := range s.Findings {
+		f := &s.Findings[i]
+		f.Accepted = f.Accepted || f.Fails()
+	}
+	return added, nil
+}
+
+// NoteStale adds a note that lists the IDs in c.Accepted that no finding has. It does nothing if only
+// some of the probes were run.
+func (s *Summary) NoteStale(c Config) {
+	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
+		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped
+		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
+	})
+	for _, f := range s.Findings {
+		if f.Fails() && slices.Contains(stale, f.Kind) {
+			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; list the whole id, or update the baseline")
+		}
+	}
+	complete := !s.Interrupted && s.Incomplete == "" && len(c.Only) == 0
+	if len(stale) > 0 && complete {
+		s.Notes = append(s.Notes, "in the baseline, but not found in this run: "+strings.Join(stale, ", "))
+	}
+}

@@ -1,0 +1,73 @@
+package explore_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+func writeBaseline(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "known.txt")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
+	const before = "\uFEFF# ours\r\n\n a/gone # see issue 7\na/known"
+	path := writeBaseline(t, before)
+	s := &explore.Summary{Findings: []finding.Finding{
+		{ID: "a/new", Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Grade: verdict.GradeLimitation},
+	}}
+	added, err := explore.UpdateBaseline(path, s)
+	if err != nil || !slices.Equal(added, []string{"a/new"}) {
+		t.Fatalf("added %q, %v", added, err)
+	}
+	if !s.Findings[0].Accepted || !s.Findings[1].Accepted || s.Findings[2].Accepted {
+		t.Errorf("findings: %+v", s.Findings)
+	}
+	if b, _ := os.ReadFile(path); string(b) != before+"\na/new  # Two lines\n" {
+		t.Errorf("the file has %q", b)
+	}
+	if ids, err := explore.ReadBaseline(path); err != nil || !slices.Equal(ids, []string{"a/gone", "a/known", "a/new"}) {
+		t.Errorf("read %q, %v", ids, err)
+	}
+}
+
+func TestBaselineRejectsOtherFiles(t *testing.T) {
+	for _, text := range []string{"a/b\nimport redis\n", "a/b\na/b a/c\n", "#\nword\n"} {
+		path := writeBaseline(t, text)
+		if _, err := explore.UpdateBaseline(path, &explore.Summary{}); err == nil || !strings.Contains(err.Error(), "known.txt:2:") {
+			t.Errorf("%q: got %v, want an error for line 2", text, err)
+		}
+	}
+}
+
+func TestBaselineStaleEntriesNeedAFullRun(t *testing.T) {
+	accepted := []string{"a/gone", "a/known"}
+	for _, c := range []struct {
+		only        []string
+		interrupted bool
+		incomplete  string
+		want        []string
+	}{
+		{want: []string{"in the baseline, but not found in this run: a/gone"}},
+		{only: []string{"release"}},
+		{interrupted: true},
+		{incomplete: "the run was stopped at its first violation"},
+	} {
+		s := &explore.Summary{Findings: []finding.Finding{{ID: "a/known"}}, Interrupted: c.interrupted, Incomplete: c.incomplete}
+		s.NoteStale(explore.Config{Accepted: accepted, Only: c.only})
+		if !slices.Equal(s.Notes, c.want) {
+			t.Errorf("%+v: notes %q", c, s.Notes)
+		}
+	}
+}

@@ -1,0 +1,190 @@
+package explore
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// lockProbes has probes of every shape, in the order of a plan.
+func lockProbes() []script.Probe {
+	release := script.Point{Step: "release", Index: 1}
+	return []script.Probe{
+		{Script: "A.acquire"}, {Script: "A.acquire+pass"}, {Script: "A.acquire+A2.try"}, {Script: "A.acquire+A2.try+A.acquire-other"},
+		{Script: script.Hold},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.DelayRequest}},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}, Then: "pass"},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}, Then: "pass+B.try"},
+		{Script: script.Once, Point: release, Fault: fault.Fault{Effect: fault.ResetRequest}, Second: script.Second{Fault: fault.Fault{Effect: fault.LoseReply}}},
+		{Script: script.Hold, Point: script.Point{Step: "hold"}, Fault: fault.Fault{Effect: fault.StoreClock, Target: fault.Store}},
+	}
+}
+
+func applicationProbes() []script.Probe {
+	probes := []script.Probe{{Script: replica.InTurn}, {Script: replica.Together}}
+	for _, name := range []fault.Effect{fault.ResetRequest, fault.ErrorReply, fault.ConflictReply} {
+		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader, Index: 1}, Fault: fault.Fault{Effect: name}})
+	}
+	return probes
+}
+
+func drawSymptom(t *rapid.T) verdict.Symptom {
+	s := verdict.Symptom{Client: rapid.IntRange(0, 1).Draw(t, "client"), At: 1, Kind: rapid.SampledFrom([]verdict.SymptomKind{
+		verdict.TwoHolders, verdict.LeaseLost, verdict.Stuck, verdict.NotFreed, verdict.CallFails, verdict.CallHangs,
+		verdict.NeverTold, verdict.ToldLate, verdict.ExpiredGrant, verdict.LateWork, verdict.Overwrite,
+		verdict.RanTwice, verdict.TaskLost, verdict.TakesNoTasks,
+	}).Draw(t, "kind")}
+	switch rapid.IntRange(0, 7).Draw(t, "grade") {
+	case 0:
+		s.Grade = verdict.GradeLimitation
+	case 1:
+		s.Grade = verdict.GradeWarning
+	case 2:
+		s.Declare.Lease = history.Fixed
+	}
+	return s
+}
+
+// drawEntries returns some probes of a lock or of an application, with arbitrary symptoms.
+func drawEntries(t *rapid.T) []*entry {
+	e, probes := testEngine(), lockProbes()
+	if rapid.Bool().Draw(t, "application") {
+		e.Scenario.Application, probes = &subjects.Application{}, applicationProbes()
+	}
+	e.Profile.Permanent = rapid.Bool().Draw(t, "permanent")
+	for _, p := range probes {
+		symptoms := rapid.SliceOfNDistinct(rapid.Custom(drawSymptom), 0, 3, func(s verdict.Symptom) verdict.SymptomKind { return s.Kind }).Draw(t, p.Name())
+		slices.SortStableFunc(symptoms, func(a, b verdict.Symptom) int { return int(a.Grade) - int(b.Grade) })
+		r := e.resultOf(p, symptoms...)
+		r.Outcome.Steps = []executor.StepSpan{{Step: rapid.SampledFrom([]string{"hold", script.StepLateRelease, script.StepReuse}).Draw(t, "step")}}
+		r.History = history.Events{{Op: history.OpRelease}}
+		e.adopt(r)
+	}
+	return e.entries
+}
+
+func summaryOf(entries []*entry, accepted []string) *Summary {
+	e := testEngine()
+	e.Accepted = accepted
+	for _, x := range entries {
+		e.adopt(x.result())
+	}
+	e.summarize()
+	return &e.Summary
+}
+
+func baselineOf(s *Summary) (ids []string) {
+	for _, f := range s.Findings {
+		if f.Grade == verdict.GradeViolation {
+			ids = append(ids, f.IDs()...)
+		}
+	}
+	return ids
+}
+
+func namesSymptom(id string, kind verdict.SymptomKind) bool {
+	name, _, _ := strings.Cut(id, ":")
+	return strings.HasSuffix(name, "/"+string(kind))
+}
+
+func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := summaryOf(drawEntries(t), nil)
+		for _, r := range s.Probes {
+			for _, symptom := range r.Verdict.Symptoms {
+				if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
+					named := slices.ContainsFunc(f.IDs(), func(id string) bool { return namesSymptom(id, symptom.Kind) })
+					grave := showsOverlap(symptom) || symptom.Kind == verdict.RanTwice || symptom.Kind == verdict.TakesNoTasks
+					led := !grave || f.Symptom.Kind == symptom.Kind
+					alike := f.Grade == symptom.Grade && f.Symptom.Declare == symptom.Declare
+					shows := named && slices.Contains(f.Probes, r)
+					return shows && led && alike
+				}) {
+					t.Fatalf("no finding has the %s %s of %s", symptom.Grade, symptom.Kind, r.Scenario.Probe.Name())
+				}
+			}
+		}
+	})
+}
+
+func TestBaselineMustListEveryID(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		entries := drawEntries(t)
+		ids := baselineOf(summaryOf(entries, nil))
+		if slices.ContainsFunc(summaryOf(entries, ids).Findings, finding.Finding.Fails) {
+			t.Fatalf("the baseline %q does not accept its own run", ids)
+		}
+		for _, id := range ids {
+			failing := filter(summaryOf(entries, filter(ids, func(other string) bool { return other != id })).Findings, finding.Finding.Fails)
+			if len(failing) == 0 || failing[0].ID != id {
+				t.Fatalf("without %s in the baseline, %d findings fail, and the first is not that one", id, len(failing))
+			}
+		}
+	})
+}
+
+func TestBaselineTellsTheFaultsOfAnApplicationApart(t *testing.T) {
+	for _, kind := range []verdict.SymptomKind{verdict.LateWork, verdict.Overwrite, verdict.Stuck} {
+		e := testEngine()
+		e.Scenario.Application = &subjects.Application{}
+		for _, p := range applicationProbes()[2:] {
+			e.addFailure(p, verdict.Symptom{Kind: kind})
+		}
+		if all := summaryOf(e.entries, nil); len(all.Findings) != 1 {
+			t.Errorf("%s: %d findings, want 1", kind, len(all.Findings))
+		}
+		known := baselineOf(summaryOf(e.entries[:1], nil))
+		if status, _ := summaryOf(e.entries, known).Verdict(); status != verdict.Violation {
+			t.Errorf("%q accepts the same symptom after other faults", known)
+		}
+	}
+}
+
+func TestGroupingListsASymptomWithTheGraverOneThatItAccompanies(t *testing.T) {
+	e := testEngine()
+	e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders}, verdict.Symptom{Kind: verdict.CallFails})
+	s := summaryOf(e.entries, nil)
+	if want := []string{"A.acquire/no-fault/two-holders", "A.acquire/no-fault/call-fails"}; len(s.Findings) != 1 || !slices.Equal(baselineOf(s), want) {
+		t.Errorf("%d findings with the IDs %q", len(s.Findings), baselineOf(s))
+	}
+}
+
+func TestSymptomsThatShrinkToTheSameProbeAreOneFinding(t *testing.T) {
+	e, stuck := testEngine(), verdict.Symptom{Kind: verdict.Stuck}
+	e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.NotFreed}, stuck)
+	e.addFailure(script.Probe{Script: "A.acquire+B.wait"}, stuck)
+	if s := summaryOf(e.entries, nil); len(s.Findings) != 1 || len(baselineOf(s)) != 2 {
+		t.Errorf("%d findings with the IDs %q", len(s.Findings), baselineOf(s))
+	}
+}
+
+func TestGroupingFoldsWhatOneDeclarationWouldAllow(t *testing.T) {
+	e := testEngine()
+	for _, p := range lockProbes() {
+		e.addFailure(p, verdict.Symptom{Kind: verdict.TwoHolders, Declare: history.Contract{Lease: history.Fixed}})
+	}
+	if ids := baselineOf(summaryOf(e.entries, nil)); !slices.Equal(ids, []string{"lock/undeclared-fixed/two-holders"}) {
+		t.Errorf("IDs %q", ids)
+	}
+}
+
+func TestBaselineDoesNotDecideAnUndecidedSymptom(t *testing.T) {
+	e := testEngine()
+	e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.CallFails}, verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true})
+	s := summaryOf(e.entries, []string{"A.acquire/no-fault/call-fails"})
+	if status, _ := s.Verdict(); status != verdict.Unknown || len(s.Seen) != 1 {
+		t.Errorf("verdict %s, seen %q", status, s.Seen)
+	}
+}

@@ -1,0 +1,134 @@
+package explore
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/subjects/program"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A staged run is the result of one job, which a test makes up.
+type staged struct {
+	symptoms   []verdict.Symptom
+	err        error
+	overloaded bool
+}
+
+func showing(symptoms ...verdict.Symptom) staged { return staged{symptoms: symptoms} }
+
+// stage gives a probe the runs, each of which the engine must ask for, and no further one.
+func stage(t *testing.T, e *engine, runs []staged) {
+	t.Helper()
+	x := e.add(script.Probe{Script: "A.acquire"})
+	e.enqueueNew()
+	for i, r := range runs {
+		if x.job == nil {
+			t.Fatalf("the probe ran %d times, want %d", i, len(runs))
+		}
+		e.queue.window.suspect = rank(r.overloaded)
+		if err := errors.Join(e.record(x, e.resultOf(x.probe, r.symptoms...), r.err), e.review()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if x.job != nil {
+		t.Fatalf("the probe runs more than %d times", len(runs))
+	}
+	e.summarize()
+}
+
+func TestRepetition(t *testing.T) {
+	two, fails := verdict.Symptom{Kind: verdict.TwoHolders}, verdict.Symptom{Kind: verdict.CallFails}
+	timeout := verdict.Symptom{Kind: verdict.Stuck, Timing: true}
+	clean, stuck := showing(), showing(timeout)
+	stall := showing(verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true})
+	overload := staged{symptoms: stuck.symptoms, overloaded: true}
+	died := &program.Error{Reason: errors.New("exited")}
+	for name, c := range map[string]struct {
+		runs        []staged
+		want        verdict.Status
+		found, seen string
+	}{
+		"clean":                      {[]staged{clean}, verdict.OK, "", ""},
+		"timeout recurs":             {[]staged{stuck, clean, stuck}, verdict.Violation, "stuck", ""},
+		"timeout does not recur":     {[]staged{stuck, clean, clean}, verdict.Unknown, "", "stuck in 1 probe, such as A.acquire, but not confirmed"},
+		"two holders need not recur": {[]staged{showing(two), clean, clean}, verdict.Violation, "two-holders", ""},
+		"stall, then clean":          {[]staged{stall, clean}, verdict.OK, "", "two holders in 1 probe"},
+		"only stalls":                {[]staged{stall, stall, stall, stall}, verdict.Unknown, "", "two holders in 1 probe"},
+		"stalls are made up for":     {[]staged{stuck, stall, stall, stuck}, verdict.Violation, "stuck", "two holders in 1 probe"},
+		"overload confirms nothing":  {[]staged{stuck, overload, clean, clean}, verdict.Unknown, "", "stuck in 1 probe"},
+		"overloads are made up for":  {[]staged{stuck, overload, overload, overload, overload, stuck}, verdict.Violation, "stuck", ""},
+		"graver when repeated":       {[]staged{showing(fails), showing(two, fails), showing(two)}, verdict.Violation, "two-holders call-fails", ""},
+		"timeout before a violation": {[]staged{showing(timeout, fails), clean, clean}, verdict.Violation, "call-fails", "stuck in 1 probe"},
+		"timeout after a violation":  {[]staged{showing(two, timeout), showing(two), showing(two)}, verdict.Violation, "two-holders", "stuck in 1 probe"},
+		"process dies":               {[]staged{{err: died}, clean}, verdict.OK, "", ""},
+		"dies after two holders":     {[]staged{{symptoms: showing(two).symptoms, err: died}, clean}, verdict.Unknown, "", "two holders in 1 probe"},
+		"start fails":                {[]staged{{err: executor.ErrSetup}, clean}, verdict.Unknown, "", ""},
+		"start fails in an overload": {[]staged{{err: executor.ErrSetup, overloaded: true}, clean}, verdict.OK, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := testEngine()
+			stage(t, e, c.runs)
+			var found []string
+			for _, id := range baselineOf(&e.Summary) {
+				found = append(found, strings.TrimPrefix(id, "A.acquire/no-fault/"))
+			}
+			if got, why := e.Verdict(); got != c.want || strings.Join(found, " ") != c.found {
+				t.Errorf("verdict %s (%s), found %q", got, why, found)
+			}
+			if seen := strings.Join(e.Seen, "\n"); !strings.HasPrefix(seen, c.seen) || c.seen == "" && seen != "" {
+				t.Errorf("seen %q", seen)
+			}
+		})
+	}
+}
+
+func TestBaselineDoesNotHideATimeoutThatDidNotRecur(t *testing.T) {
+	e, fails := testEngine(), verdict.Symptom{Kind: verdict.CallFails}
+	e.Accepted = []string{"A.acquire/no-fault/call-fails"}
+	stage(t, e, []staged{showing(fails, verdict.Symptom{Kind: verdict.Stuck, Timing: true}), showing(fails), showing(fails)})
+	if got, _ := e.Verdict(); got != verdict.Unknown {
+		t.Errorf("verdict %s", got)
+	}
+}
+
+// The baseline has the ID of the simplest probe, whose first run a stall leaves undecided.
+func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
+	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
+	e.FailFast, e.Accepted = true, []string{"A.acquire/no-fault/two-holders"}
+	short, long := e.add(script.Probe{Script: "A.acquire"}), e.add(script.Probe{Script: "A.acquire+pass"})
+	e.enqueueNew()
+	finish := func(x *entry, s verdict.Symptom) error {
+		return errors.Join(e.record(x, e.resultOf(x.probe, s), nil), e.review())
+	}
+	stall := verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true}
+	if err := errors.Join(finish(short, stall), finish(long, two), finish(short, two)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(finish(short, two), finish(long, verdict.Symptom{Kind: verdict.CallFails})); !errors.Is(err, errFailFast) {
+		t.Errorf("a new violation gives %v", err)
+	}
+}
+
+// A run may end before it tries to inject its fault, for example because a replica starts slowly.
+func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
+	for want, symptoms := range map[verdict.Status][]verdict.Symptom{verdict.OK: nil, verdict.Unknown: {{Kind: verdict.LateWork, Undecided: true}}} {
+		e := testEngine()
+		e.addFailure(script.Probe{Script: "A.acquire"})
+		x := e.add(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.ClockOffset}})
+		first := e.resultOf(x.probe, symptoms...)
+		first.Outcome.Status = executor.ProbeUnknown
+		err := e.record(x, first, nil)
+		for err == nil && x.job != nil {
+			err = e.record(x, nil, fault.UnsupportedError("no clock"))
+		}
+		e.summarize()
+		if got, _ := e.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {
+			t.Errorf("%v, verdict %s, not tested %v; want %s", err, got, e.NotTested, want)
+		}
+	}
+}

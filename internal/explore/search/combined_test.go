@@ -1,0 +1,100 @@
+package search
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/executor/fixture"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/internal/workload/random"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+func TestCombinedPassesAllFaults(t *testing.T) {
+	base := fixture.Default(t, "reference/combined", "all")
+	s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(60, fixture.Count(60, 50)), Workers: 2})
+	for _, p := range s.Properties {
+		unused := p.Name == verdict.Starvation || p.Name == verdict.Recovery
+		if !p.Informational && !unused && p.Verdict != verdict.OK {
+			t.Errorf("%s is %s: %s", p.Name, p.Verdict, p.Detail)
+		}
+	}
+	for _, f := range s.Failures {
+		t.Log(fixture.ReplayHint(f.Scenario))
+	}
+}
+
+func TestCombinedReplaysFromFile(t *testing.T) {
+	for seed := range uint64(5) {
+		s := fixture.Draw(t, light(fixture.Short(t, "reference/combined", "all")), seed)
+		file, err := s.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		decoded, err := scenario.Decode(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var hashes [2]uint64
+		for i, s := range []scenario.Scenario{s, decoded} {
+			r, err := random.Run(t.Context(), reference.Combined(), s)
+			if err != nil || !r.Seeded {
+				t.Fatalf("seed %d is not reproduced by its flags, or failed: %v", seed, err)
+			}
+			hashes[i] = r.TraceHash
+		}
+		if hashes[0] != hashes[1] {
+			t.Errorf("seed %d with %v: the replay differs", seed, s.Features)
+		}
+	}
+}
+
+func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
+	subject := reference.Combined()
+	withFeatures := subject.WithFeatures
+	subject.WithFeatures = func(names []string) (subjects.Subject, error) {
+		s, err := withFeatures(names)
+		open := s.New
+		s.New = func(env subjects.Env) (subjects.Locker, error) {
+			env.Oracle.Check(!slices.Contains(names, "warning"), "broke a claim")
+			return open(env)
+		}
+		return s, err
+	}
+	s := fixture.Draw(t, light(fixture.Short(t, subject.Name, "none")), 1)
+	s.Features = []string{"fair", "warning", "panics"}
+	r, err := random.Run(t.Context(), subject, s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r, err = Shrink(t.Context(), subject, r); err != nil {
+		t.Fatal(err)
+	}
+	if p, _ := r.Verdict.Property(random.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: warning") {
+		t.Errorf("the verdict is %s: %s", r.Verdict.Verdict, p.Detail)
+	}
+}
+
+func TestWallClockTakeover(t *testing.T) {
+	const ok, violation = verdict.OK, verdict.Violation
+	for subject, want := range map[string]map[string]verdict.Status{
+		"reference/wall-clock": {verdict.MutualExclusion: ok, verdict.LockLinearizability: ok, verdict.Progress: ok},
+		"skew-exceeded":        {verdict.MutualExclusion: violation, verdict.TokenOrder: ok, verdict.ProtectedEffectFenced: ok},
+	} {
+		t.Run(subject, func(t *testing.T) {
+			base := light(fixture.Default(t, subject, "clock,crash"))
+			s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(20, fixture.Count(20, 50)), Workers: 2})
+			for name, status := range want {
+				if p := property(t, s, name); p.Verdict != status {
+					t.Errorf("%s is %s, want %s: %s", name, p.Verdict, status, p.Detail)
+				}
+			}
+			if s.Coverage.Takeovers == 0 {
+				t.Error("no client took over from a dead holder")
+			}
+		})
+	}
+}

@@ -1,0 +1,210 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// runView returns the view of one history, with the checker's own verdict.
+func runView(r *executor.Result) *view {
+	s := search.Summarize(r)
+	s.Verdict, s.Vacuous, s.Base.TTL = r.Verdict.Verdict, r.Verdict.Vacuous, scenario.Duration(r.Params.TTL)
+	if r.Interrupted {
+		s.Verdict = verdict.Worst(s.Verdict, verdict.Unknown)
+	}
+	return seedsView(s)
+}
+
+// seedsView returns the view of one or more random runs.
+func seedsView(s *search.Summary) *view {
+	v := &view{Findings: seedFindings(s), Outcome: seedsOutcome(s), random: newRandomData(s), overview: overview{
+		Subject: cmp.Or(s.Base.Subject, "recorded history"), Backend: s.Base.Backend, Verdict: s.Verdict, Interrupted: s.Interrupted,
+		Warnings: seedWarnings(s), TTL: s.Base.TTL.D(), TraceHash: hexHash(s.HashOfHashes), WallSeconds: rounded(s.Counters.Wall.Seconds()),
+	}}
+	v.Other = s.Base.OtherSubject
+	v.Title = titleOf(v.Subject+when(v.Other != "", " with "+v.Other), v.Backend)
+	if s.Sample != nil && s.Sample.Server != "" && !scenario.Simulated(v.Backend) {
+		v.Server = s.Sample.Server
+		v.Title += " (" + v.Server + ")"
+	}
+	switch first := s.Base.Seed; {
+	case v.Backend == "":
+	case isOneRun(s):
+		v.Title, v.TraceHash = v.Title+", "+s.Sample.Scenario.Label(), hexHash(s.Sample.TraceHash)
+	case s.Gaps || s.Interrupted || s.Seeds < s.Requested: // the seeds that ran need not be contiguous
+		v.Title += fmt.Sprintf(", seeds from %d", first)
+	default:
+		v.Title += fmt.Sprintf(", seeds %d-%d", first, first+uint64(s.Seeds-1))
+	}
+	if len(s.Groups) > 1 {
+		var groups []string
+		for _, kinds := range s.Groups {
+			groups = append(groups, faultsFlag(kinds, v.Backend))
+		}
+		v.Notes = []string{"the seeds took turns with each of these faults: " + clauses(groups...)}
+	}
+	v.random.Properties = seedProperties(s)
+	v.addProperties(v.random.Properties)
+	v.Tables = append(v.Tables, v.random.tables(s, v.TraceHash)...)
+	return v
+}
+
+func isOneRun(s *search.Summary) bool { return s.Seeds == 1 && s.Requested < 2 && s.Sample != nil }
+
+// seedFindings returns a finding for each way in which seeds failed, and one for the first seed that was undecided.
+func seedFindings(s *search.Summary) (all []entry) {
+	add := func(r *executor.Result, seeds int) {
+		f, ok := finding.OfRun(r)
+		f.Shown, f.Runs = seeds, s.Seeds
+		if i := slices.IndexFunc(all, func(e entry) bool { return e.Title == f.Title && e.Unconfirmed == f.Unconfirmed }); i >= 0 {
+			all[i].Shown = seeds
+		} else if ok {
+			all = append(all, entry{Finding: f})
+		}
+	}
+	if len(s.Failures) > 0 {
+		add(s.Failures[0], s.Failed)
+	}
+	for _, m := range s.Mechanisms {
+		add(cmp.Or(m.Shrunk, m.Run), m.Seeds)
+	}
+	if len(s.Undecided) > 0 {
+		add(s.Undecided[0], s.UndecidedCount)
+	}
+	return all
+}
+
+func seedsOutcome(s *search.Summary) string {
+	runs, interrupted := humanize.Counted(s.Seeds, "seed"), ""
+	switch {
+	case isOneRun(s) && s.Sample.Verdict.Malformed != "":
+		return "the history could not be checked: " + s.Sample.Verdict.Malformed
+	case !s.Interrupted:
+	case isOneRun(s):
+		interrupted = "interrupted after " + humanize.Duration(s.Sample.Params.End) + " of " + humanize.Duration(s.Base.Length())
+	case s.Requested > 0:
+		interrupted = "interrupted after " + humanize.Count(s.Seeds) + " of " + humanize.Counted(s.Requested, "seed")
+	default:
+		interrupted = "interrupted after " + runs
+	}
+	switch {
+	case s.Verdict == verdict.Violation && isOneRun(s):
+		return interrupted
+	case s.Verdict == verdict.Violation:
+		return clauses(interrupted, humanize.Count(s.Failed)+" of "+runs+" failed")
+	case s.Interrupted:
+		return interrupted + "; no violation until then"
+	case s.Vacuous != "":
+		return "no violation, but that proves nothing: " + s.Vacuous
+	case s.Verdict != verdict.OK:
+		return humanize.Count(s.UndecidedCount) + " of " + humanize.Counted(s.Seeds, "run") + " ended unknown"
+	case slices.ContainsFunc(s.Properties, isLimitation):
+		return "no violation, but a limitation"
+	}
+	return "no violation"
+}
+
+// seedWarnings returns what qualifies the verdict.
+func seedWarnings(s *search.Summary) (all []string) {
+	if storeBroken(s) {
+		blame := "A violation is caused by the store, not by the lock."
+		if p, _ := verdict.Decisive(s.Properties, verdict.Violation); p.Name == verdict.Recovery {
+			blame = "The lock promises to recover from that, and did not. Other violations may be caused by the store."
+		}
+		all = append(all, "Store contract broken: a fault made the store break its contract. "+blame)
+	}
+	if beyond := s.Base.Plan.Uncovered(s.Base.MaxClockDriftPPM); len(beyond) > 0 && isOneRun(s) {
+		promised := "nothing"
+		if s.Sample.Params.Promises.Recovery > 0 {
+			promised = "only recovery"
+		}
+		all = append(all, "Beyond the promise: the lock promises "+promised+" under "+joinWords(beyond.Effects())+" as strong as this.")
+	}
+	if c := s.Counters; 2*c.Stalled > c.Virtual {
+		all = append(all, fmt.Sprintf("Host overloaded: it was stalled for %s of %s. Stalls do not count against a lock, "+
+			"so a slow one can pass. Repeat the run on an idle machine.", humanize.Duration(c.Stalled), humanize.Duration(c.Virtual)))
+	}
+	return all
+}
+
+// seedProperties returns the properties, without what holds for only one of many seeds.
+func seedProperties(s *search.Summary) (all []verdict.Property) {
+	for _, p := range s.Properties {
+		if s.Seeds > 1 {
+			p.Events = nil
+		}
+		if s.Seeds > 1 && p.Verdict == verdict.OK {
+			p.Detail = "held in " + humanize.Counted(s.Seeds, "seed")
+			if isLimitation(p) {
+				p.Detail += ", apart from overlaps that have an excuse"
+			}
+		}
+		p.Detail = clean(p.Detail)
+		all = append(all, p)
+	}
+	return all
+}
+
+// isLimitation reports whether p did not hold, in a way that does not fail the run. Each exemption from mutual
+// exclusion is an overlap. What happens to a resource that ignores the lock's tokens is not the lock's doing.
+func isLimitation(p verdict.Property) bool {
+	if p.Name == verdict.MutualExclusion && p.Verdict == verdict.OK {
+		return len(p.Exempted) > 0
+	}
+	return p.Informational && p.Verdict == verdict.Violation && p.Name != verdict.ProtectedEffectUnfenced
+}
+
+// propertyLabel returns what a property counts as.
+func propertyLabel(p verdict.Property) string {
+	switch {
+	case isLimitation(p):
+		return "limitation"
+	case p.Informational:
+		return "informational"
+	case p.Verdict != verdict.NotApplicable:
+		return p.Verdict.String()
+	case p.Promised():
+		return "not checked"
+	}
+	return "not promised"
+}
+
+// addProperties adds the properties as checks, as a brief table of their names by class and result, and as a detailed
+// table for each class.
+func (v *view) addProperties(properties []verdict.Property) {
+	brief := table{brief: true}
+	for i, p := range properties {
+		class, label, status := string(p.Class), propertyLabel(p), p.Verdict
+		if p.Informational {
+			status = verdict.NotApplicable
+		}
+		v.Checks = append(v.Checks, check{group: class, name: p.Name, message: p.Detail, status: status})
+		if i == 0 || p.Class != properties[i-1].Class {
+			v.Tables = append(v.Tables, table{Title: strings.TrimSpace(class + " properties"), detail: true})
+		}
+		detail := p.Detail
+		if p.Promised() {
+			detail += " (" + p.Counts() + ")"
+		}
+		v.Tables[len(v.Tables)-1].add(p.Name, label, detail)
+		switch row := slices.IndexFunc(brief.Rows, func(r []string) bool { return r[0] == class && r[1] == label }); {
+		case isLimitation(p):
+			brief.add(class, label, p.Name+": "+detail)
+		case p.Informational:
+		case row < 0:
+			brief.add(class, label, p.Name)
+		default:
+			brief.Rows[row][2] += ", " + p.Name
+		}
+	}
+	v.Tables = append(v.Tables, brief)
+}

@@ -1,0 +1,185 @@
+package story
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/internal/wire"
+)
+
+// An abbreviator rewrites the texts of one story so that they are short, and the same in every run. The name that
+// the harness made up for the lock of a probe becomes "lock", and a second one "lock2". A random id is named after the
+// client that made it up, as in "c0#1". A timestamp is shown relative to the first one, as in "T+1.002s".
+type abbreviator struct {
+	secrets *redact.Redactor
+	locks   []string
+	ids     map[string]string
+	epoch   time.Time
+	// values has the values of each field of a JSON record, up to two.
+	values map[string][]string
+}
+
+// namespacePattern matches the namespace of a run on a real server.
+const namespacePattern = `lockproof[-_][[:xdigit:]]{16}`
+
+var (
+	namespace = regexp.MustCompile(namespacePattern)
+	probeLock = regexp.MustCompile(`(?:` + namespacePattern + `[-_:/.]?)?(lock-\d{6,})`)
+	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
+	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
+	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
+	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
+	jsonKey   = regexp.MustCompile(`,?"\w+":`)
+)
+
+// newAbbreviator returns an abbreviator for the locks and the requests of a story.
+func newAbbreviator(locks []string, requests []wire.Request) *abbreviator {
+	a := &abbreviator{secrets: redact.FromProcess(), locks: locks, ids: map[string]string{}, values: map[string][]string{}}
+	issued := map[string]int{} // by author
+	for _, q := range requests {
+		text := a.names(q.Text + " " + q.Reply)
+		for _, id := range randomID.FindAllString(text, -1) {
+			if a.ids[id] == "" {
+				author := authorOf(requests, id)
+				issued[author]++
+				a.ids[id] = author + "#" + strconv.Itoa(issued[author])
+			}
+		}
+		for _, m := range jsonField.FindAllStringSubmatch(text, -1) {
+			if seen := a.values[m[1]]; len(seen) < 2 {
+				a.values[m[1]] = appendNew(seen, m[2])
+			}
+		}
+	}
+	return a
+}
+
+// authorOf names the client that made up an id: the only one that sent it without having been told it.
+func authorOf(requests []wire.Request, id string) string {
+	var authors []int
+	told := map[int]bool{}
+	for i := range requests {
+		q := &requests[i]
+		if !told[q.Client] && strings.Contains(q.Text, id) {
+			authors = appendNew(authors, q.Client)
+		}
+		told[q.Client] = told[q.Client] || strings.Contains(q.Reply, id)
+	}
+	if len(authors) != 1 {
+		return "id"
+	}
+	return Name(authors[0])
+}
+
+// names shortens the names of the lock and the namespace, and timestamps.
+func (a *abbreviator) names(text string) string {
+	text = probeLock.ReplaceAllStringFunc(text, func(found string) string {
+		switch i := slices.Index(a.locks, probeLock.FindStringSubmatch(found)[1]); i {
+		case -1:
+			return found
+		case 0:
+			return "lock"
+		default:
+			return "lock" + strconv.Itoa(i+1)
+		}
+	})
+	return timestamp.ReplaceAllStringFunc(namespace.ReplaceAllString(text, "ns"), a.relative)
+}
+
+// text abbreviates a message, and removes credentials and control characters from it.
+func (a *abbreviator) text(text string) string {
+	if text == "" {
+		return ""
+	}
+	text = a.names(a.secrets.String(text))
+	return humanize.Line(randomID.ReplaceAllStringFunc(text, func(id string) string { return cmp.Or(a.ids[id], id) }))
+}
+
+// longRecord is the length from which a request does not fit on a line beside its time and client.
+const longRecord = 50
+
+// request abbreviates a request or reply. Of a long JSON record it keeps the fields that change during the
+// story, name a client, or are flags that are set.
+func (a *abbreviator) request(text string) string {
+	text = inlineParameters(a.text(text))
+	if len(text) > longRecord {
+		changing := jsonField.ReplaceAllStringFunc(text, func(field string) string {
+			if m := jsonField.FindStringSubmatch(field); len(a.values[m[1]]) == 1 && m[2] != "true" && !strings.Contains(field, "#") {
+				return ""
+			}
+			return field
+		})
+		if jsonField.MatchString(changing) {
+			text = strings.ReplaceAll(changing, ",}", "}")
+		}
+	}
+	// Spaces between fields let a record wrap.
+	return jsonKey.ReplaceAllStringFunc(text, func(key string) string { return strings.NewReplacer(",", " ", `"`, "").Replace(key) })
+}
+
+var (
+	placeholder = regexp.MustCompile(`\$\d+`)
+	parameter   = regexp.MustCompile(` (\$\d+)=("[^"]*"|\S*)`)
+)
+
+// inlineParameters rewrites "WHERE a = $1 with $1=7" as "WHERE a = 7".
+func inlineParameters(text string) string {
+	i := strings.LastIndex(text, " with $1=")
+	if i < 0 {
+		return text
+	}
+	values := map[string]string{}
+	for _, m := range parameter.FindAllStringSubmatch(text[i:], -1) {
+		values[m[1]] = m[2]
+	}
+	return placeholder.ReplaceAllStringFunc(text[:i], func(name string) string { return cmp.Or(values[name], name) })
+}
+
+// relative returns a timestamp relative to the first one, or unchanged if it is none.
+func (a *abbreviator) relative(text string) string {
+	t, ok := parseTimestamp(text)
+	if ok && a.epoch.IsZero() {
+		a.epoch = t
+	}
+	// A number that is further off is more likely an id than a skewed clock.
+	const maxOffset = 30 * 24 * time.Hour
+	d, sign := t.Sub(a.epoch).Round(time.Millisecond), "+"
+	if d < 0 {
+		d, sign = -d, "-"
+	}
+	switch {
+	case !ok || d < 0 || d > maxOffset:
+		return text
+	case d == 0:
+		return "T"
+	}
+	return "T" + sign + strings.TrimSuffix(strings.TrimRight(Time(d), "0s"), ".") + "s"
+}
+
+// parseTimestamp parses a date and time, or a Unix time in seconds or any of their thousandths.
+func parseTimestamp(text string) (time.Time, bool) {
+	if strings.Contains(text, ":") {
+		for _, zone := range []string{"Z07:00", "Z0700", "Z07", ""} {
+			if t, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+				return t, true
+			}
+		}
+		return time.Time{}, false
+	}
+	const digits = 19 // of a Unix time in nanoseconds
+	ns, err := strconv.ParseInt((strings.Replace(text, ".", "", 1) + strings.Repeat("0", digits))[:digits], 10, 64)
+	return time.Unix(0, ns), err == nil
+}
+
+func appendNew[T comparable](all []T, one T) []T {
+	if slices.Contains(all, one) {
+		return all
+	}
+	return append(all, one)
+}

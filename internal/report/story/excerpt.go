@@ -1,0 +1,368 @@
+package story
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/wire"
+)
+
+// An excerpt is the part of a run in which a finding came about.
+type excerpt struct {
+	*executor.Result
+	cited    []int
+	from, to time.Duration
+	// locks are the locks of the excerpt, with that of the finding first. If clients is not empty, it has those
+	// that are followed closely.
+	locks    []string
+	clients  []int
+	spans    []*Span
+	requests []wire.Request
+	short    *abbreviator
+	// slow is the time from which a message counts as delayed.
+	slow time.Duration
+}
+
+func newExcerpt(f finding.Finding) *excerpt {
+	r := f.Run
+	x := &excerpt{Result: r, cited: f.Cited(), to: f.Symptom.At, spans: Spans(&r.Params, r.History), slow: cmp.Or(r.Params.TTL, time.Second) / 10}
+	if f.Symptom.Kind == "" {
+		x.to = End(&r.Params, r.History)
+	}
+	x.locks = []string{f.Symptom.Lock}
+	for i := range r.History {
+		x.locks = appendNew(x.locks, r.History[i].Lock)
+	}
+	x.locks = slices.DeleteFunc(x.locks, func(name string) bool { return name == "" })
+	if r.Params.Profile == nil { // A probe is short, and all of it may matter.
+		x.narrow(f)
+	}
+	x.requests = slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !x.hasRequest(&q) })
+	if r.Params.HasTasks() && f.Symptom.Kind != "" {
+		x.followTask(f)
+	}
+	x.short = newAbbreviator(x.locks, x.requests)
+	return x
+}
+
+// narrow limits the excerpt to the lock and the clients of a finding, from a ttl before its first event.
+func (x *excerpt) narrow(f finding.Finding) {
+	first, _ := f.Interval()
+	x.from, x.clients = first-x.Params.TTL, f.Clients()
+	if f.Symptom.Lock != "" {
+		x.locks = x.locks[:1]
+	}
+	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.From > x.to || s.To < x.from || !x.hasLock(s.First.Lock) })
+}
+
+// followTask limits the excerpt to the task of a finding, or else to the replica that has stopped. It keeps the
+// requests that name the task, that a fault has hit, or that are next to an event of the task.
+func (x *excerpt) followTask(f finding.Finding) {
+	const near = 2 * history.WorkSlack
+	first, _ := f.Interval()
+	id := f.Symptom.Task
+	x.from, x.clients = first-near, []int{f.Symptom.Client}
+	for _, i := range x.cited {
+		if e := &x.History[i]; e.Op == history.OpTask {
+			x.clients = appendNew(x.clients, e.Client)
+		}
+	}
+	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.Kind == Work && s.First.Task != id })
+	name := regexp.MustCompile(`\b` + regexp.QuoteMeta(wire.Shorten(id)) + `\b`)
+	x.requests = slices.DeleteFunc(x.requests, func(q wire.Request) bool {
+		switch {
+		case max(q.Sent, q.Answered) < x.from && q.Fault == "":
+			return true
+		case id == "":
+			return q.Client != f.Symptom.Client
+		case q.Fault != "", len(id) > 2 && name.MatchString(q.Text+" "+q.Reply): // a shorter ID may be any number
+			return false
+		}
+		return !slices.ContainsFunc(x.cited, func(i int) bool {
+			e := &x.History[i]
+			return e.Op == history.OpTask && e.Client == q.Client && (q.Answered-e.Time()).Abs() < near
+		})
+	})
+}
+
+func (x *excerpt) hasLock(name string) bool { return name == "" || slices.Contains(x.locks, name) }
+
+func (x *excerpt) hasClient(client int) bool {
+	return len(x.clients) == 0 || client == fault.Store || slices.Contains(x.clients, client)
+}
+
+// lockName matches the names that the harness gives to locks.
+var lockName = regexp.MustCompile(`lock-\d{1,6}\b`)
+
+// hasRequest reports whether a request belongs to the excerpt. That of a bystander does unless it
+// certainly changed nothing, since it may have removed the lock.
+func (x *excerpt) hasRequest(q *wire.Request) bool {
+	names := lockName.FindAllString(q.Text, -1)
+	otherLock := len(names) > 0 && len(x.locks) > 0 && !slices.ContainsFunc(names, x.hasLock)
+	framing := q.Reply == q.Op && slices.Contains([]string{"BEGIN", "COMMIT"}, q.Op) && q.Delivered-q.Sent < x.slow
+	switch {
+	case q.Sent > x.to, max(q.Sent, q.Delivered, q.Answered) < x.from:
+		return false
+	case q.Fault != "" && x.hasClient(q.Client):
+		return true
+	case q.Background, otherLock, framing:
+		return false
+	case x.hasClient(q.Client):
+		return true
+	}
+	harmless := slices.Contains([]string{"Get", "Scan", "Wait"}, q.Op) || slices.Contains([]string{"conflict", "refused", "unavailable"}, q.Reply)
+	return !harmless && q.Delivered > 0 && q.Delivered <= x.to
+}
+
+// during returns the spans of a kind that a client is in at a time.
+func (x *excerpt) during(kind SpanKind, client int, at time.Duration) (found []*Span) {
+	for _, s := range x.spans {
+		if s.Client == client && s.Kind == kind && s.has(at) {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// holders returns the clients that hold the lock of the finding, or work, at a time.
+func (x *excerpt) holders(at time.Duration) (clients []int) {
+	for _, s := range x.spans {
+		holds := s.Kind == Work || s.Kind == Hold && slices.Index(x.locks, s.First.Lock) == 0
+		if holds && s.has(at) {
+			clients = appendNew(clients, s.Client)
+		}
+	}
+	return clients
+}
+
+// aimedAt reports whether e is a fault of the single request q.
+func aimedAt(e *history.Event, q *wire.Request) bool {
+	single := e.Fault != nil && e.Fault.Nth > 0
+	return single && e.Client == q.Client && e.Fault.Effect == q.Fault
+}
+
+// quietOps are left out unless they are cited: they are frequent, or a request shows them better.
+var quietOps = []history.Op{
+	history.OpAsk, history.OpRead, history.OpWrite, history.OpLoad, history.OpStore, history.OpInspect,
+	history.OpRequest, history.OpClaim, history.OpStall, history.OpSkip, history.OpDrain,
+}
+
+// hasEvent reports whether an event that is not cited belongs to the excerpt. span is its call or fault, or nil.
+func (x *excerpt) hasEvent(e *history.Event, span *Span) bool {
+	switch at := e.Time(); {
+	case at > x.to, at == x.to && e.Phase == history.Invoke, at == 0 && e.Op == history.OpStart:
+		return false
+	case e.Fault != nil:
+		return span != nil && x.hasFault(e)
+	case e.Task != "" && len(x.cited) > 0: // the checker cites all that concerns its task
+		return false
+	case at < x.from, !x.hasLock(e.Lock), slices.Contains(quietOps, e.Op):
+		return false
+	}
+	return x.hasClient(ClientOf(e)) || e.Op == history.OpRelease || e.Op == history.OpLost
+}
+
+// hasFault reports whether the start or end of a fault needs a line: its target is in the story, and no other
+// line says the same.
+func (x *excerpt) hasFault(e *history.Event) bool {
+	involved := x.hasClient(ClientOf(e))
+	for i := range x.requests {
+		q := &x.requests[i]
+		if aimedAt(e, q) && fault.Describe(q.Fault).OnMessage() {
+			return false
+		}
+		involved = involved || q.Client == e.Client
+	}
+	hasWords := e.Phase == history.Invoke || e.Fault.Ends() != ""
+	return involved && hasWords && e.Fault.Effect != fault.Crash
+}
+
+func (x *excerpt) eventLines() (lines []*Line) {
+	spanOf := map[*history.Event]*Span{}
+	for _, s := range x.spans {
+		if s.Kind == Call || s.Kind == Fault {
+			spanOf[s.First], spanOf[s.Last] = s, s
+		}
+	}
+	for i := range x.History {
+		e := &x.History[i]
+		_, cited := slices.BinarySearch(x.cited, i)
+		if !cited && !x.hasEvent(e, spanOf[e]) {
+			continue
+		}
+		l := &Line{
+			Kind: Event, At: e.Time(), Client: ClientOf(e), Text: x.short.text(Describe(e) + x.qualifiers(e)),
+			event: e, order: i, changes: x.changes(e),
+		}
+		if cited {
+			l.Cited = []int{i}
+		}
+		switch {
+		case e.Fault != nil:
+			l.Faulted, l.effect, l.redundant = true, e.Fault.Effect, !x.hasFault(e)
+			l.At = x.tookEffect(e, spanOf[e])
+		case e.Op == history.OpCrash:
+			l.Faulted, l.effect = true, fault.Crash
+		default:
+			l.call = spanOf[e]
+		}
+		if l.call != nil && e.Phase == history.OK && x.sentNothing(l.call) {
+			l.Notes = []string{"without a request"}
+		}
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+// tookEffect returns when a fault began or ended. The end is recorded afterwards, when its target may have gone on.
+func (x *excerpt) tookEffect(e *history.Event, span *Span) time.Duration {
+	at := e.Time()
+	if span == nil || span.Last != e || !fault.Describe(e.Fault.Effect).Blocks {
+		return at
+	}
+	for _, q := range x.requests {
+		if q.Client == e.Client && q.Delivered > max(span.From+x.slow, span.To-x.slow) {
+			at = min(at, q.Delivered)
+		}
+	}
+	return at
+}
+
+// changes reports whether an event changes who holds or wants the lock.
+func (x *excerpt) changes(e *history.Event) bool {
+	switch e.Op {
+	case history.OpWork:
+		at := e.Time()
+		return slices.ContainsFunc(x.during(Work, e.Client, at), func(s *Span) bool { return s.From == at })
+	case history.OpRenew, history.OpOutput, history.OpStart, history.OpExit: // a program may restart again and again
+		return false
+	}
+	return e.Phase != history.Invoke && !e.Held && !slices.Contains(quietOps, e.Op)
+}
+
+// qualifiers returns what tells an event from others like it, in parentheses: its lock, thread, grant and token.
+func (x *excerpt) qualifiers(e *history.Event) string {
+	var words []string
+	if slices.Index(x.locks, e.Lock) > 0 {
+		words = append(words, e.Lock)
+	}
+	at := e.Time()
+	other := func(s *Span) bool {
+		next := e.Phase != history.Invoke && s.From == at // in the simulator, a call begins at the instant that the last one returns
+		return !next && s.First.Lock == e.Lock && s.First.Process != e.Process
+	}
+	concurrent := slices.ContainsFunc(slices.Concat(x.during(Hold, e.Client, at), x.during(Call, e.Client, at)), other)
+	if e.Op == history.OpAcquire && concurrent {
+		words = append(words, "another thread")
+	}
+	if e.Grant != 0 && (isGrant(e) || concurrent) {
+		words = append(words, fmt.Sprint("grant ", e.Grant))
+	}
+	if e.Token != 0 && slices.Contains([]history.Op{history.OpAcquire, history.OpRead, history.OpWrite}, e.Op) {
+		words = append(words, fmt.Sprint("token ", e.Token))
+	}
+	if len(words) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(words, ", ") + ")"
+}
+
+// sentNothing reports whether a client, whose requests were logged by then, exchanged nothing with the server during a call.
+func (x *excerpt) sentNothing(call *Span) bool {
+	logged := false
+	for i := range x.Requests {
+		if q := &x.Requests[i]; q.Client == call.Client && q.Sent <= call.To {
+			if q.Sent >= call.From || q.Answered > call.From {
+				return false
+			}
+			logged = true
+		}
+	}
+	return logged && call.To <= x.to
+}
+
+// requestLines returns the lines of the requests, as they stood at the end of the excerpt.
+func (x *excerpt) requestLines() (lines []*Line) {
+	several := slices.ContainsFunc(x.requests, func(q wire.Request) bool { return q.Server > 0 })
+	hasCalls := slices.ContainsFunc(x.spans, func(s *Span) bool { return s.Kind == Call })
+	connections := x.connections()
+	for _, q := range x.requests {
+		if q.Answered > x.to {
+			q.Answered = 0
+		}
+		if q.Delivered > x.to {
+			q.Delivered, q.Reply = 0, ""
+		}
+		l := Line{Kind: Request, Client: q.Client, Text: x.short.request(q.Text), Reply: x.short.request(q.Reply), effect: q.Fault, order: len(x.History)}
+		if q.Fault != "" {
+			if i := slices.IndexFunc(x.History, func(e history.Event) bool { return aimedAt(&e, &q) }); i >= 0 {
+				l.Faulted, l.order = true, i // before what the clients do about the fault
+			}
+		}
+		if several {
+			l.Text = fmt.Sprintf("@%d %s", q.Server+1, l.Text)
+		}
+		if open := x.during(Call, q.Client, q.Sent); len(open) == 1 {
+			l.call = open[0]
+		} else if len(open) == 0 && hasCalls && len(x.during(Call, q.Client, q.Sent-1)) == 0 {
+			l.Notes = []string{"in background"}
+		}
+		if own := connections[q.Client]; len(own) > 1 {
+			l.Notes = append(l.Notes, fmt.Sprint("connection ", slices.Index(own, q.Connection)+1))
+		}
+		if q.Answered > 0 || q.Fault != "" || x.to-q.Sent > x.slow { // or else it is merely on its way
+			lines = append(lines, x.follow(l, &q)...)
+		}
+	}
+	return lines
+}
+
+// connections returns the connections of each client in the order of their use, if the lock ends with its connection.
+func (x *excerpt) connections() map[int][]int64 {
+	if m := x.Params.Profile; m == nil || m.Takeover == 0 || !m.Tied(x.Params.TTL) {
+		return nil
+	}
+	used := map[int][]int64{}
+	for _, q := range x.requests {
+		used[q.Client] = appendNew(used[q.Client], q.Connection)
+	}
+	return used
+}
+
+// follow completes the line of a request with what became of it. A delayed request or reply gets a second line.
+func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
+	l.At, l.Undelivered, l.Unanswered = max(q.Sent, q.Delivered), q.Delivered == 0, q.Answered == 0
+	later := l
+	later.late, later.order = true, len(x.History)
+	if q.Fault != "" && fault.Describe(q.Fault).OnMessage() {
+		l.Notes = append(l.Notes, "fault: "+string(q.Fault))
+	}
+	out, back, slow := q.Delivered-q.Sent, q.Answered-q.Delivered, x.slow
+	if l.Faulted && fault.Describe(q.Fault).Impact == fault.Delays { // however briefly
+		slow = min(slow, max(out, back))
+	}
+	switch {
+	case l.Undelivered:
+		l.Notes = append(l.Notes, "not delivered")
+	case out >= slow:
+		l.At, l.Reply, l.Undelivered, l.Unanswered = q.Sent, "", true, true
+		l.Notes, later.Notes = append(l.Notes, "held up"), []string{"arrives, sent at " + Time(q.Sent)}
+		return []*Line{&l, &later}
+	case back >= slow:
+		l.Reply, l.Unanswered = "", true
+		later.order, later.At, later.Notes = -1, q.Answered, []string{"reply to the request of " + Time(l.At)}
+		later.late = len(x.during(Fault, q.Client, q.Answered-back/2)) > 0 // or else the server let it wait
+		return []*Line{&l, &later}
+	case l.Unanswered:
+		l.Notes = append(l.Notes, "gets no reply")
+	}
+	return []*Line{&l}
+}

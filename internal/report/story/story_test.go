@@ -1,0 +1,201 @@
+package story
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A recorder builds a run in which each step takes a millisecond.
+type recorder struct {
+	executor.Result
+	now    time.Duration
+	grants int64
+	cited  []int
+}
+
+func newProbe() *recorder {
+	return &recorder{Result: executor.Result{Params: history.Params{TTL: time.Second, Profile: &history.Profile{}}}}
+}
+
+func (r *recorder) event(client int, op history.Op, phase history.Phase) *history.Event {
+	r.now += time.Millisecond
+	r.History = append(r.History, history.Event{At: int64(r.now), Client: client, Process: client, Lock: "lock-1", Op: op, Phase: phase})
+	return &r.History[len(r.History)-1]
+}
+
+func (r *recorder) request(client int, text, reply string) *wire.Request {
+	r.now += time.Millisecond
+	op, _, _ := strings.Cut(text, " ")
+	r.Requests = append(r.Requests, wire.Request{Client: client, Op: op, Text: text, Reply: reply, Sent: r.now, Delivered: r.now, Answered: r.now})
+	return &r.Requests[len(r.Requests)-1]
+}
+
+// call adds a call that succeeds with the given requests.
+func (r *recorder) call(client int, op history.Op, requests ...string) *recorder {
+	r.event(client, op, history.Invoke).Grant = r.grants
+	for _, text := range requests {
+		r.request(client, text, "1")
+	}
+	if op == history.OpAcquire {
+		r.grants++
+	}
+	r.event(client, op, history.OK).Grant = r.grants
+	return r
+}
+
+func (r *recorder) cite() { r.cited = append(r.cited, len(r.History)-1) }
+
+func (r *recorder) inject(client int, effect fault.Effect) {
+	r.event(client, history.OpFault, history.Invoke).Fault = &fault.Fault{Effect: effect, Target: client}
+}
+
+// want checks a story of at most limit lines against patterns. One that begins with ! must not match.
+func (r *recorder) want(t *testing.T, limit int, patterns ...string) {
+	t.Helper()
+	symptom := verdict.Symptom{Kind: verdict.TwoHolders, Detail: "two holders", Lock: "lock-1", At: r.now, Events: r.cited}
+	s := Of(finding.Finding{Run: &r.Result, Symptom: symptom}, limit)
+	text := strings.Join(s.Remarks, "\n") + "\n"
+	for _, l := range s.Lines {
+		text += fmt.Sprintf("%s %s -> %s [%s]\n", l.Who(), l.Text, l.Reply, l.Note())
+	}
+	if len(s.Lines) > limit+len(r.cited) {
+		t.Errorf("too long:\n%s", text)
+	}
+	for _, pattern := range patterns {
+		if p, absent := strings.CutPrefix(pattern, "!"); regexp.MustCompile(p).MatchString(text) == absent {
+			t.Errorf("want %s in\n%s", pattern, text)
+		}
+	}
+}
+
+func TestInnerReleaseOutranksOtherTurns(t *testing.T) {
+	r := newProbe()
+	for range 10 {
+		r.call(0, history.OpAcquire, "SETNX").call(0, history.OpRelease, "DEL")
+	}
+	r.call(0, history.OpAcquire, "SETNX").cite()
+	r.call(0, history.OpReenter).call(0, history.OpLeave, "DEL")
+	r.request(0, "UNLINK", "1")
+	r.call(1, history.OpAcquire, "SETNX").cite()
+	r.want(t, 6, `reentered.*without a request`, `DEL -> 1 \[inner hold released`, `UNLINK.*in background`, `c1 SETNX -> 1 \[acquired`)
+}
+
+func TestCitedGrantAndFaultSurviveManyLines(t *testing.T) {
+	r := newProbe()
+	r.call(0, history.OpAcquire, "SETNX").cite()
+	r.inject(0, fault.Pause)
+	for range 40 {
+		r.call(1, history.OpAcquire, "SETNX")
+	}
+	r.want(t, 3, `c0 SETNX.*acquired`, `c0 fault: is paused`)
+}
+
+func TestOutputWhereBehaviorChanges(t *testing.T) {
+	r := newProbe()
+	say := func(text string) { r.event(0, history.OpOutput, history.Info).Detail = text }
+	chatter := func(word string) {
+		for i := range 30 {
+			say(strings.Repeat(word, i+1))
+			say(fmt.Sprint("healthy ", i))
+		}
+	}
+	chatter("a")
+	r.inject(0, fault.Partition)
+	chatter("b")
+	say("keep-alive failed")
+	chatter("c")
+	r.event(0, history.OpWork, history.Info)
+	r.cite()
+	r.want(t, 5, `prints: keep-alive failed`, `!healthy`)
+}
+
+func TestRandomRunHasLateWriteOfBystander(t *testing.T) {
+	r := newProbe()
+	r.Params.Profile = nil
+	r.request(0, "DEL lock-1", "1")
+	r.inject(0, fault.Pause)
+	r.inject(3, fault.Partition)
+	r.now += 5 * time.Second
+	r.call(1, history.OpAcquire, "SETNX lock-1").cite()
+	for range 7 {
+		r.request(2, "PTTL lock-1", fmt.Sprint(r.now.Milliseconds()))
+		r.request(3, "Get lock-1", "b")
+	}
+	r.request(1, "SETNX lock-10", "1")
+	r.Requests[0].Delivered, r.Requests[0].Answered = r.now, r.now
+	r.call(2, history.OpAcquire, "SETNX lock-1").cite()
+	r.want(t, 10, `c0 DEL lock-1 -> 1 \[arrives, sent at 0.001s`, `c0 fault: is paused`, `PTTL.*x7 until`, `!c3`, `!lock-10`)
+}
+
+// While one thread of a client releases and another waits, a request may belong to either.
+func TestRequestsOfConcurrentCallsAreNotLabeled(t *testing.T) {
+	r := newProbe().call(0, history.OpAcquire, "SETNX")
+	r.event(0, history.OpAcquire, history.Invoke).Process = 9
+	r.call(0, history.OpRelease, "SETNX", "DEL", "SETNX")
+	r.want(t, 10, `acquire starts \(another thread`, `c0 released`, `!SETNX.*release`)
+}
+
+func TestStatementsStandForTheirTransaction(t *testing.T) {
+	r := newProbe()
+	r.event(0, history.OpAcquire, history.Invoke)
+	for _, q := range [][2]string{{"COMMIT", "error 40001"}, {"BEGIN READ WRITE", "BEGIN"}, {"UPDATE t", "UPDATE 1"}, {"COMMIT", "COMMIT"}} {
+		r.request(0, q[0], q[1])
+	}
+	r.event(0, history.OpAcquire, history.OK)
+	r.want(t, 10, `error 40001`, `UPDATE 1 \[acquired`, `!BEGIN`)
+}
+
+func TestHolderThatStopsRenewing(t *testing.T) {
+	r := newProbe().call(0, history.OpAcquire, "SETNX")
+	r.Params.Profile.RenewEvery = history.Duration(300 * time.Millisecond)
+	r.want(t, 10, `!sent nothing`)
+	r.now += time.Second
+	r.request(0, "PING", "PONG").Background = true
+	r.Params.End = r.now
+	r.want(t, 10, `c0 sent nothing from 0.002s to 1.004s, though it usually renews every 300ms`)
+}
+
+func TestResumedLeaseIsHeldAgain(t *testing.T) {
+	p, h := historytest.Parse("acquire c0 0-1; expire c0 5; resume c0 9; release c0 12-13")
+	var got []time.Duration
+	for _, s := range Spans(&p, h) {
+		if s.Kind == Hold {
+			got = append(got, s.From, s.To)
+		}
+	}
+	if want := []time.Duration{1, 5, 9, 12}; !slices.Equal(got, want) {
+		t.Errorf("held during %v, want %v", got, want)
+	}
+}
+
+func TestClientResumesBeforeItsNextRequest(t *testing.T) {
+	r := newProbe()
+	r.inject(0, fault.Pause)
+	r.now += time.Second
+	r.request(0, "PEXPIRE", "1")
+	r.event(0, history.OpFault, history.OK).Fault = &fault.Fault{Effect: fault.Pause}
+	r.want(t, 10, `resumes.*\nc0 PEXPIRE`)
+}
+
+func TestConnectionsAreNumberedIfTheyOwnTheLock(t *testing.T) {
+	r := newProbe()
+	r.request(0, "LOCK a", "1").Connection = 7
+	r.request(1, "LOCK a", "0").Connection = 8
+	r.request(0, "UNLOCK a", "0").Connection = 9
+	r.Params.Profile.Takeover = history.Duration(time.Second)
+	r.want(t, 10, "!connection")
+	r.Params.Profile.Takeover = history.Duration(time.Millisecond)
+	r.want(t, 10, "c0 LOCK.*connection 1", "c0 UNLOCK.*connection 2", "!c1 .*connection")
+}

@@ -1,0 +1,124 @@
+package report
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+func TestTerminal(t *testing.T) {
+	for name, p := range sampleSections() {
+		t.Run(name, func(t *testing.T) {
+			for file, verbose := range map[string]bool{name + ".txt": false, name + "-verbose.txt": true} {
+				got := render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{Verbose: verbose}, p...) })
+				golden(t, file, got)
+				if bytes.ContainsRune(got, '\x1b') {
+					t.Error("escape sequence without Color")
+				}
+			}
+		})
+	}
+}
+
+func TestTerminalWidth(t *testing.T) {
+	for _, width := range []int{72, 80, 100, 120} {
+		for name, p := range sampleSections() {
+			got := render(t, func(b *bytes.Buffer) error {
+				return errors.Join(Terminal(b, TerminalOptions{Width: width}, p...), Terminal(b, TerminalOptions{Width: width, Verbose: true}, p...))
+			})
+			for line := range strings.SplitSeq(string(got), "\n") {
+				if humanize.Columns(line) > width && !strings.Contains(line, "replay: ") {
+					t.Errorf("%s at %d: %d columns: %s", name, width, humanize.Columns(line), line)
+				}
+			}
+		}
+	}
+}
+
+func TestTerminalColorOnlyAddsEscapes(t *testing.T) {
+	p := sampleSections()["violation"]
+	both := func(color bool) []byte {
+		return render(t, func(b *bytes.Buffer) error {
+			return errors.Join(Terminal(b, TerminalOptions{Color: color}, p...), Terminal(b, TerminalOptions{Color: color, Verbose: true}, p...))
+		})
+	}
+	plain, colored := both(false), string(both(true))
+	for _, code := range []string{"\x1b[1;32m", "\x1b[1;31m", "\x1b[1;33m", "\x1b[1;2m", "\x1b[1m", "\x1b[0m"} {
+		colored = strings.ReplaceAll(colored, code, "")
+	}
+	if colored != string(plain) {
+		t.Errorf("with colors removed:\n%s\nwithout:\n%s", colored, plain)
+	}
+}
+
+func TestTerminalEscapesControlCharacters(t *testing.T) {
+	r := violating()
+	r.Server = "evil\x1b[2J\x07\u202e"
+	r.Verdict.Properties[0].Detail = "lock \x1b]0;title\x07 \u009b31m"
+	got := render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{}, Section{Result: r}) })
+	for _, c := range got {
+		if c < ' ' && c != '\n' {
+			t.Fatalf("control character %q in\n%s", c, got)
+		}
+	}
+	if strings.ContainsAny(string(got), "\u202e\u009b") {
+		t.Errorf("a control character is left in\n%s", got)
+	}
+}
+
+// Every property fits in 80 columns, under the heading of its class.
+func TestTerminalGroupsPropertiesByClass(t *testing.T) {
+	r := &executor.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
+	r.Verdict = linearizability.Check(context.Background(), r.Params, r.History)
+	var b strings.Builder
+	if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
+		t.Fatal(err)
+	}
+	heading, seen := "", map[string]string{}
+	for line := range strings.SplitSeq(b.String(), "\n") {
+		if humanize.Columns(line) > defaultWidth && !strings.Contains(line, "replay:") {
+			t.Errorf("%d columns: %s", humanize.Columns(line), line)
+		}
+		words := strings.Fields(line)
+		if strings.HasPrefix(line, indent+indent) {
+			continue // continuation of a detail
+		}
+		switch {
+		case len(words) == 2 && words[1] == "properties":
+			heading = words[0]
+		case len(words) > 1:
+			seen[words[0]] = heading
+		}
+	}
+	for _, p := range r.Verdict.Properties {
+		if p.Class == "" || seen[p.Name] != string(p.Class) {
+			t.Errorf("%s is listed under %q, want %q", p.Name, seen[p.Name], p.Class)
+		}
+	}
+}
+
+// A run whose requests are not observed must not claim that all were answered.
+func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
+	for backend, want := range map[string]bool{scenario.BackendSim: true, "nats": true, "nats with processes": false} {
+		r := &executor.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
+		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
+		r.Counters.StoreOps, r.Verdict.Verdict, r.Coverage = 5, verdict.OK, measured()
+		var b strings.Builder
+		if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Contains(b.String(), "unanswered"); got != want {
+			t.Errorf("%s: %s", backend, &b)
+		}
+	}
+}

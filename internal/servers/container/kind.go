@@ -1,0 +1,143 @@
+package container
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/servers/local"
+)
+
+const (
+	// kindNode is the node image of kind v0.30.0. Kind recommends the digest, because the tag
+	// may be rebuilt for a later release.
+	kindNode = "kindest/node:v1.34.0@sha256:7416a61b42b1662ca6ca89f02028ac133a309a2a30ba309614e8ec94d976dc5a"
+	// kindStartTimeout bounds a start whose context has no earlier deadline.
+	kindStartTimeout = 10 * time.Minute
+	kindStopTimeout  = 2 * time.Minute
+)
+
+// kindImage is only pulled and looked for; kind runs it.
+var kindImage = image{server: "kubernetes", reference: kindNode, variable: local.KubernetesVariable}
+
+// kindConfig describes a cluster of one node, with its API on loopback only.
+const kindConfig = `kind: Cluster
+apiVersion: kind.x-k8s.io/v1alpha4
+networking:
+  apiServerAddress: 127.0.0.1
+nodes:
+  - role: control-plane
+    image: ` + kindNode + "\n"
+
+// kindCluster is a Kubernetes cluster in Docker, created by kind. Its node is a privileged
+// container that, unlike the other servers, survives if this process is killed. `kind get
+// clusters` and `kind delete clusters` clean up after that.
+type kindCluster struct {
+	command string
+	name    string
+	dir     string
+	once    sync.Once
+	stopErr error
+}
+
+// startKindCluster creates a cluster with a random name and waits up to ten minutes for its
+// node. Without kind, a Docker engine or the node's image, the error is a *MissingError.
+func startKindCluster(ctx context.Context) (*kindCluster, error) {
+	command, err := findKind(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "lockproof-kind-")
+	if err != nil {
+		return nil, fmt.Errorf("servers: kind: %w", err)
+	}
+	k := &kindCluster{command: command, name: "lockproof-" + strings.ToLower(rand.Text()[:8]), dir: dir}
+	if err := k.create(ctx); err != nil {
+		_ = k.Stop()
+		return nil, err
+	}
+	return k, nil
+}
+
+// findKind returns the path of kind, or a *MissingError if it, Docker or the image is missing.
+// kind would pull the image, a gigabyte, without asking.
+func findKind(ctx context.Context) (command string, err error) {
+	command, err = exec.LookPath("kind")
+	if err != nil {
+		return "", kindImage.missing("there is no kind in PATH", "install it (go install sigs.k8s.io/kind@v0.30.0)")
+	}
+	_, err = kindImage.source(ctx)
+	return command, err
+}
+
+// kindSource says that kind would create the cluster, or why it cannot.
+func kindSource(ctx context.Context) (string, error) {
+	command, err := findKind(ctx)
+	return command + " creates a cluster in Docker", err
+}
+
+func (k *kindCluster) create(ctx context.Context) error {
+	if err := os.WriteFile(k.configFile(), []byte(kindConfig), 0o600); err != nil {
+		return fmt.Errorf("servers: kind: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, kindStartTimeout)
+	defer cancel()
+	return k.run(ctx, k.createArguments())
+}
+
+func (k *kindCluster) createArguments() []string {
+	return []string{
+		"create", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig(),
+		"--config", k.configFile(), "--wait", "5m",
+	}
+}
+
+func (k *kindCluster) deleteArguments() []string {
+	return []string{"delete", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig()}
+}
+
+// run runs kind. Its flag --quiet must not be used: that also discards its errors.
+func (k *kindCluster) run(ctx context.Context, arguments []string) error {
+	cmd := exec.CommandContext(ctx, k.command, arguments...)
+	cmd.WaitDelay = outputGrace
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return fmt.Errorf("servers: kind %s cluster: %w; output:\n%s", arguments[0], err, bytes.TrimSpace(out))
+}
+
+func (k *kindCluster) configFile() string { return filepath.Join(k.dir, "kind.yaml") }
+
+// Kubeconfig returns the path of the cluster's temporary kubeconfig file. The user's own is
+// not touched.
+func (k *kindCluster) Kubeconfig() string { return filepath.Join(k.dir, "kubeconfig") }
+
+// Describe returns a short description of the server, such as its name and version.
+func (k *kindCluster) Describe() string {
+	node, _, _ := strings.Cut(kindNode, "@")
+	return "Kubernetes in Docker by kind (" + node + ")"
+}
+
+// Stop deletes the cluster. It is idempotent.
+func (k *kindCluster) Stop() error {
+	k.once.Do(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), kindStopTimeout)
+		defer cancel()
+		k.stopErr = k.run(ctx, k.deleteArguments())
+		if err := os.RemoveAll(k.dir); err != nil && k.stopErr == nil {
+			k.stopErr = fmt.Errorf("servers: kind: %w", err)
+		}
+	})
+	return k.stopErr
+}

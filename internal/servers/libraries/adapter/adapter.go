@@ -1,0 +1,70 @@
+// Package adapter has an adapter for each library in package libraries, written with the Go kit. Each
+// uses its library as the documentation advises, and declares no promises.
+package adapter
+
+import (
+	"fmt"
+	"os"
+	"runtime/debug"
+	"strings"
+
+	"github.com/go-logr/logr"
+	"k8s.io/klog/v2"
+
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
+	"github.com/lockproof/lockproof/internal/servers/libraries"
+	"github.com/lockproof/lockproof/internal/subjects"
+)
+
+// Run serves the subject protocol for the clients of l until standard input ends, and exits.
+func Run(l libraries.Library) {
+	switch l.Name {
+	case "lib:redsync":
+		serve(l, "github.com/go-redsync/redsync/v4", redsyncAdapter)
+	case "lib:redislock":
+		serve(l, "github.com/bsm/redislock", redislockAdapter)
+	case "lib:etcd-mutex":
+		serve(l, "go.etcd.io/etcd/client/v3", etcdMutexAdapter)
+	case "lib:client-go":
+		klog.SetLogger(logr.Discard())
+		serve(l, "k8s.io/client-go", clientGoAdapter)
+	case "lib:pg-advisory":
+		serve(l, "github.com/jackc/pgx/v5", pgAdvisoryAdapter)
+	}
+}
+
+// serve runs an adapter for each client, under a name that has the version of the library's module.
+func serve[L any](l libraries.Library, module string, newAdapter func() lockproof.Adapter[L]) {
+	release := version(module)
+	lockproof.RunMany(func() lockproof.Adapter[L] {
+		a := newAdapter()
+		a.Name = strings.TrimSpace(a.Name + " " + release)
+		return validating(l, a)
+	})
+}
+
+// validating returns a with a Connect that ends the process if l rejects the settings.
+func validating[L any](l libraries.Library, a lockproof.Adapter[L]) lockproof.Adapter[L] {
+	if connect := a.Connect; l.ValidateSettings != nil {
+		a.Connect = func(env lockproof.Env) error {
+			if err := l.ValidateSettings(subjects.Settings(env.Settings)); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				os.Exit(1) // the kit would retry
+			}
+			return connect(env)
+		}
+	}
+	return a
+}
+
+// version returns the version of a module that is linked into this program, or "".
+func version(module string) string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, m := range info.Deps {
+			if m.Path == module {
+				return m.Version
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,38 @@
+// Package sdk has the backends of package testbed with a lock.Store on each, for locks that are
+// written against that interface. It also uses external servers and Docker. It links the SDK of every
+// store, which takes minutes to compile.
+//
+//	locktest.Run(t, subject, locktest.On(sdk.Backend(t, "dynamodb")))
+package sdk
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/servers"
+	"github.com/lockproof/lockproof/internal/servers/container"
+	"github.com/lockproof/lockproof/internal/servers/setup"
+)
+
+// All is like testbed.All.
+func All() []backend.Kind {
+	kinds := servers.All()
+	for i, k := range kinds {
+		if k.NeedsSDK {
+			kinds[i] = drivers[k.Name].complete(k)
+		}
+	}
+	return kinds
+}
+
+// Stores returns the backends in [All] that have a lock.Store.
+func Stores() []backend.Kind {
+	return slices.DeleteFunc(All(), func(k backend.Kind) bool { return k.NoStore })
+}
+
+// Backend is like testbed.Backend.
+func Backend(t testing.TB, name string) backend.Kind {
+	t.Helper()
+	return setup.Backend(t, name, All(), container.Kinds())
+}

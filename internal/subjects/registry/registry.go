@@ -1,0 +1,42 @@
+// Package registry finds the built-in subjects by name.
+package registry
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/models"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+)
+
+// All returns the built-in subjects: the reference lock and its variants, the models, a toy lock
+// that can downgrade, and the mutants.
+func All() []subjects.Subject {
+	return slices.Concat([]subjects.Subject{reference.Subject()}, Variants(), Models(),
+		[]subjects.Subject{reference.RWLock()}, reference.Mutants())
+}
+
+// Variants returns the other uses of the reference lock.
+func Variants() []subjects.Subject {
+	return []subjects.Subject{
+		reference.Fair(), reference.Semaphore(), reference.FairSemaphore(), reference.Election(), reference.Combined(), reference.WallClock(),
+	}
+}
+
+// Models returns the models of published locks.
+func Models() []subjects.Subject {
+	return []subjects.Subject{
+		models.NATSLock(), models.DocLock(), models.DocLockReused(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
+	}
+}
+
+// Find returns the built-in subject with the given name.
+func Find(name string) (subjects.Subject, error) {
+	for _, s := range All() {
+		if s.Name == name {
+			return s, nil
+		}
+	}
+	return subjects.Subject{}, fmt.Errorf("unknown subject %q; see locksim list, or locksim list models variants mutants", name)
+}

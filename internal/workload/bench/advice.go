@@ -1,0 +1,191 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
+)
+
+// advise chooses among the measured settings, tries the choice, and returns the answer.
+func (t *tuner) advise(ctx context.Context) (string, error) {
+	best := t.measured.best(t.Needs)
+	switch {
+	case t.measured.broken():
+		return "That happened without any fault, so no setting is safe.", nil
+	case best == nil:
+		return t.reject("No setting works: every holder lost its lock before it was made to fail."), nil
+	case t.Needs.Survive > 0 && best.renews && best.survives < 0:
+		t.Incomplete = true
+		return "Outages cannot be injected here, so no setting is known to survive them. With " + best.describe(""), nil
+	case !best.meets(t.Needs):
+		t.marked, t.remark = best, result.Nearest
+		needs := describeNeeds(t.Needs)
+		return t.reject("No setting that was tried " + needs + ". The nearest is " + best.describe("")), nil
+	}
+	refutation, err := t.confirm(ctx, best)
+	if err != nil {
+		return "", err
+	}
+	if refutation != "" {
+		t.marked, t.remark = best, result.Refuted
+		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s.", best.ttl, refutation)), nil
+	}
+	for _, u := range best.uses {
+		t.Settings = append(t.Settings, u.Settings)
+	}
+	if describe := t.c.Subject.DescribeSettings; describe != nil {
+		t.Settings = append(t.Settings, describe(subjects.Settings{TTL: best.ttl, RenewEvery: best.renew}))
+	}
+	verb := "With "
+	if t.Needs != (result.Needs{}) {
+		verb, t.marked, t.remark = "Use ", best, result.Advised
+	}
+	return verb + best.describe(", confirmed by a final trial"), nil
+}
+
+// reject marks the result as one without advice, and returns its answer. If the host was overloaded, that may be
+// the reason, so the result is only incomplete.
+func (t *tuner) reject(answer string) string {
+	if t.lastRound.overloaded() || slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
+		t.Incomplete = true
+		return "Unknown, because the host was overloaded. " + answer
+	}
+	t.Failed = true
+	return answer
+}
+
+func describeNeeds(n result.Needs) string {
+	var needs []string
+	if n.MaxFailover > 0 {
+		needs = append(needs, "fails over within "+n.MaxFailover.String())
+	}
+	if n.Survive > 0 {
+		needs = append(needs, "survives an outage of "+n.Survive.String())
+	}
+	return list(needs)
+}
+
+// describe returns the setting and what it gives, beginning in mid-sentence. evidence ends the first sentence.
+func (s *setting) describe(evidence string) string {
+	text := "ttl " + s.ttl.String()
+	if len(s.uses) > 0 { // each has its own renewal interval
+		text += " for " + list(s.usesWhere(func(Use) bool { return true }))
+	} else if s.renews {
+		text += ", renew every " + duration(s.actualRenew())
+	}
+	text += ": fails over within " + duration(s.failover)
+	either := func(f func(*search) bool) string {
+		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
+	}
+	if s.survives > 0 {
+		tried := either(func(x *search) bool { return x.passed() >= 0 })
+		text += fmt.Sprintf(" and survives an outage (%s) of %s", tried, duration(s.survives))
+	}
+	text += fmt.Sprintf(", with a margin of %d%%%s.", marginPercent, evidence)
+	if !s.renews {
+		text += " The lock is not renewed, so work must end within the ttl."
+	}
+	if s.survives == 0 {
+		fatal := either(func(x *search) bool { return x.passed() >= 0 && withoutMargin(x.passed()-s.reserve()) <= 0 })
+		text += " Even the shortest outage (" + fatal + ") can cost the lock."
+	}
+	if s.skew.failed > 0 {
+		text += " Clocks must differ by less than " + duration(cmp.Or(s.skew.passed(), s.skew.failed)) + "."
+	}
+	if len(s.outagesWhere(func(x *search) bool { return x.overlaps > 0 })) > 0 {
+		text += " A longer outage can lead to two holders."
+	}
+	return text
+}
+
+// usesWhere returns the names of the uses that satisfy f.
+func (s *setting) usesWhere(f func(Use) bool) (names []string) {
+	for _, u := range s.uses {
+		if f(u) {
+			names = append(names, u.Name)
+		}
+	}
+	return names
+}
+
+// actualRenew returns the renewal interval: the one asked for, unless the holder clearly has another.
+func (s *setting) actualRenew() time.Duration {
+	if !s.partial && s.renewedEvery > 0 && (s.renewedEvery-s.renew).Abs() > s.renew/4 {
+		return s.renewedEvery
+	}
+	return s.renew
+}
+
+// addSetting adds the cell of a setting.
+func (t *tuner) addSetting(s *setting) {
+	target := t.c.with(s.ttl, Renewal{Every: s.renew})
+	labels := slices.Concat(leaseLabels(target), conditions{t.c.Network}.labels(t.c.Network))
+	cell := result.Cell{
+		Name: cellName(labels), Labels: labels, Overlaps: s.undisturbed.overlaps, Overloaded: s.undisturbed.overloaded(),
+	}
+	if s == t.marked {
+		cell.Remark = t.remark
+	} else if s.partial {
+		cell.Remark = partialRemark
+	}
+	add := func(name, unit string, value float64, better result.Direction, overlaps int) {
+		if value >= 0 {
+			m := result.Metric{Name: name, Unit: unit, Value: value, Better: better, Overlaps: overlaps}
+			cell.Metrics = append(cell.Metrics, m)
+		}
+	}
+	add(result.FailsOverName, "ns", float64(s.failover), result.LowerIsBetter, 0)
+	add(result.SurvivesName, "ns", float64(s.survives), result.HigherIsBetter, 0)
+	add(result.SlowestName, "ns", float64(s.slowest()), result.LowerIsBetter, s.failovers.overlaps)
+	for i, o := range outages {
+		x := &s.outages[i]
+		add(result.OutageName(o), "ns", float64(x.passed()), result.HigherIsBetter, x.overlaps)
+	}
+	if s.skew.failed > 0 {
+		add(result.SkewBreaksName, "ns", float64(s.skew.failed), result.HigherIsBetter, 0)
+	} else {
+		add(result.SkewToleratedName, "ns", float64(s.skew.passed()), result.HigherIsBetter, 0)
+	}
+	if s.requests > 0 && !s.partial {
+		unit := math.Pow(10, math.Floor(math.Log10(s.requests))-1) // a few periods give two digits at best
+		add(result.RequestRateName, "1/h", math.Round(s.requests/unit)*unit, result.LowerIsBetter, 0)
+	}
+	cell.AddDistribution(result.NewDistribution(result.FailoverName, s.failovers.samples))
+	t.Cells = append(t.Cells, cell)
+	t.noteLimits(s)
+}
+
+// noteLimits adds a note for each thing that the cell of a setting does not show.
+func (t *tuner) noteLimits(s *setting) {
+	tallies := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed}
+	skipped := []error{s.skew.skipped}
+	for i := range s.outages {
+		tallies, skipped = append(tallies, &s.outages[i].tally), append(skipped, s.outages[i].skipped)
+	}
+	if s == t.marked && s.reserve() > 0 {
+		names := s.usesWhere(func(u Use) bool { return u.Reserve > 0 })
+		t.Notef("The table is of the lock alone; %s survive %s less.", list(names), duration(s.reserve()))
+	}
+	for _, err := range skipped {
+		if err != nil {
+			t.Notef("Not measured: %v.", err)
+		}
+	}
+	for _, x := range tallies {
+		if x.unchecked != "" {
+			t.Incomplete = true
+			t.Notef("Mutual exclusion could not be checked: %s.", x.unchecked)
+		}
+	}
+	if s == t.measured.best(t.Needs) && s.renews && s.actualRenew() != s.renew {
+		t.Notef("With ttl %s the holder sent requests every %s, not every %s as it was asked to.",
+			s.ttl, duration(s.renewedEvery), duration(s.renew))
+	}
+}

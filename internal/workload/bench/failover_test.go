@@ -1,0 +1,124 @@
+package bench_test
+
+import (
+	"context"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/bench"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
+)
+
+const (
+	ttl   = bench.DefaultTTL
+	lease = ttl * 101 / 100 // with the allowance for clock drift
+)
+
+var crash = []fault.Effect{fault.Crash}
+
+func TestFailoverIsTheRestOfTheLease(t *testing.T) {
+	failures := []fault.Effect{fault.Crash, fault.Partition, fault.PartitionRequests, fault.Pause}
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: reference(t), Failures: failures}))
+	for _, c := range r.Cells {
+		wantBetween(t, c.Name+" p50", quantile(t, c, 0.5), lease-ttl/6-30*ms, lease-ttl/6+30*ms)
+		wantBetween(t, c.Name+" p99", quantile(t, c, 0.99), lease-30*ms, lease+30*ms)
+	}
+	if r.Failed || r.Incomplete || len(r.Notes) != 1 {
+		t.Errorf("%+v", r)
+	}
+}
+
+// If the holders waited for a renewal before they fail, most of the lease would be over.
+func TestFailoverOfUnrenewedLock(t *testing.T) {
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(unrenewed(t)), Failures: crash}))
+	wantBetween(t, "p99", quantile(t, r.Cells[0], 0.99), lease-30*ms, lease+30*ms)
+	wantText(t, strings.Join(r.Notes, "\n"), "not renewed")
+}
+
+// A lease that outlasts the ttl need not have been renewed.
+func TestFailoverOfRoundedLease(t *testing.T) {
+	target := simulated(variant(t, "rounded", func(s *subjects.Settings) { s.TTL = ttl }, withoutRenewal))
+	target.TTL = 1200 * ms
+	duration := bench.DefaultFailoverTTLs * ttl // each trial takes as long as the real lease
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: crash, Duration: duration}))
+	wantBetween(t, "p99", quantile(t, r.Cells[0], 0.99), lease-30*ms, lease+30*ms)
+}
+
+// overclaiming is a lease whose holder believes in it for too long.
+type overclaiming struct{ subjects.Lease }
+
+func (l overclaiming) Lost() context.Context { return context.Background() }
+
+func (l overclaiming) ValidUntil() (time.Duration, bool) { return math.MaxInt64 / 2, true }
+
+func TestFailoverReportsOverlapWithoutFailure(t *testing.T) {
+	subject := variant(t, "overclaiming", nil, func(ctx context.Context, l subjects.Locker, name string) (subjects.Lease, error) {
+		lease, err := withoutRenewal(ctx, l, name)
+		return overclaiming{lease}, err
+	})
+	if r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(subject), Failures: crash, Trials: 10})); !r.Failed {
+		t.Error(r.Answer)
+	}
+}
+
+func TestFailoverMeetsLongPartition(t *testing.T) {
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
+		Target: reference(t), Failures: crash, Trials: 10, Parallel: 5, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: time.Minute}}, {{Effect: fault.Latency, Amount: int64(2 * ms)}}},
+	}))
+	wantBetween(t, "the slowest", time.Duration(r.Cells[1].Distributions[0].Max), 2*ttl, 70*time.Second)
+	wantText(t, r.Answer, "With partition 1m0s") // the worst row, not the last
+}
+
+func TestFailoverFaultsReachTheTakeover(t *testing.T) {
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
+		Target: reference(t), Failures: crash, Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}, {{Effect: fault.Jitter, Amount: int64(100 * ms)}}, {{Effect: fault.Partition, Duration: 500 * ms}}},
+	}))
+	for _, c := range r.Cells[1:] {
+		if more := quantile(t, c, 0.99) - quantile(t, r.Cells[0], 0.99); more < 100*ms {
+			t.Errorf("%s takes only %s longer", c.Name, more)
+		}
+	}
+}
+
+func TestFailoverClockSkewReachesWallClockLock(t *testing.T) {
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
+		Target: simulated(builtIn(t, "lockgate-2020")), Failures: crash, Trials: 50, Faults: []fault.Plan{{}, {{Effect: fault.ClockOffset, Amount: int64(-ttl)}}, {{Effect: fault.ClockOffset, Amount: int64(2 * ttl)}}},
+	}))
+	// A holder whose clock is ahead writes a later expiry, and one that is behind loses the lock at once.
+	wantBetween(t, "the delay", quantile(t, r.Cells[1], 0.5)-quantile(t, r.Cells[0], 0.5), ttl*3/4, ttl*5/4)
+	if r.Cells[0].Overlaps != 0 || r.Cells[1].Overlaps != 0 || r.Cells[2].Overlaps == 0 || !r.Failed {
+		t.Errorf("%+v", r.Cells)
+	}
+}
+
+func TestFailoverChecksTheOldHolder(t *testing.T) {
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(builtIn(t, "lockgate-2020")), Failures: []fault.Effect{fault.Crash, fault.Pause}, Trials: 20}))
+	if r.Cells[0].Overlaps != 0 || r.Cells[1].Overlaps == 0 {
+		t.Errorf("%+v", r.Cells)
+	}
+}
+
+func TestFailoverNotesIgnoredTTL(t *testing.T) {
+	for _, own := range []time.Duration{300 * ms, 6 * time.Second, time.Minute} {
+		r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(fixedTTL(t, own)), Trials: 20}))
+		wantText(t, strings.Join(r.Notes, "\n"), "does not seem to use the ttl")
+		if own == time.Minute && (!r.Incomplete || len(r.Cells[0].Distributions) > 0 || !strings.Contains(r.Answer, "20 of 20 took over 20s")) {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
+func TestFailoverCountsFalseFailovers(t *testing.T) {
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
+		Target: reference(t), Failures: []fault.Effect{bench.NoFailure}, Parallel: 10, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: 2 * ttl}}},
+	}))
+	calm, _ := r.Cells[0].Metric(result.FalseFailoversName)
+	rough, _ := r.Cells[1].Metric(result.FalseFailoversName)
+	if calm.Value != 0 || calm.High == 0 || rough.Low <= calm.High || r.Failed || r.Incomplete {
+		t.Errorf("%+v", r)
+	}
+}

@@ -1,0 +1,70 @@
+package bench
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
+)
+
+var burst = result.Label{Key: result.CaseLabel, Value: string(Burst)}
+
+// uniform returns a tally of n samples, spread evenly from low to high milliseconds.
+func uniform(n, low, high time.Duration) *tally {
+	t := &tally{timed: time.Second}
+	for i := range n {
+		t.add((low*n + (high-low)*i) * time.Millisecond / n)
+	}
+	return t
+}
+
+// stalled marks t as measured on a host that stalled for half of the time.
+func stalled(t *tally) *tally {
+	t.stalled = t.timed / 2
+	return t
+}
+
+func TestPeersVerdicts(t *testing.T) {
+	for _, c := range []struct {
+		first, peer *tally
+		want        string
+	}{
+		{uniform(200, 90, 110), uniform(200, 54, 74), "faster"},
+		{uniform(200, 90, 110), uniform(200, 140, 160), "slower"},
+		{uniform(200, 90, 110), uniform(200, 95, 115), "about the same"},
+		{uniform(20, 0, 200), uniform(20, 0, 128), "too noisy to compare"},
+		{uniform(20, 0, 200), uniform(20, 0, 200), "too noisy to compare"},
+		{stalled(uniform(200, 90, 110)), uniform(200, 54, 74), "not compared"},
+		{uniform(200, 90, 110), stalled(uniform(200, 140, 160)), "not compared"},
+	} {
+		b, names := newBenchmark(result.Peers, Target{}), []string{"first", "peer"}
+		for i, one := range []*tally{c.first, c.peer} {
+			b.addCell(one, result.AcquireName, false, burst, result.Label{Key: result.SubjectLabel, Value: names[i]})
+		}
+		answer := compare(b.Cells, names)
+		if got := b.Cells[1].Remark; got != c.want || !strings.Contains(answer, "peer is "+c.want+" in burst") {
+			t.Errorf("%q, want %q: %s", got, c.want, answer)
+		}
+	}
+}
+
+func TestOverloadedFiguresAreNotTheAnswer(t *testing.T) {
+	b := newBenchmark(result.Acquire, Target{})
+	b.addCell(stalled(uniform(200, 90, 110)), result.AcquireName, false, burst)
+	if got, want := acquireAnswer(b.Cells), "Acquire in a burst: unknown (overloaded host)."; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+	if got := failoverAnswer(b.Cells); !strings.Contains(got, "overloaded") {
+		t.Error(got)
+	}
+}
+
+func TestOverloadedTrialRefutesNothing(t *testing.T) {
+	for stalled, unknown := range map[time.Duration]bool{0: false, time.Second: true} {
+		tuner := tuner{benchmark: newBenchmark(result.Tune, Target{}), lastRound: tally{timed: 2 * time.Second, stalled: stalled}}
+		if answer := tuner.reject("No advice."); tuner.Incomplete != unknown || tuner.Failed == unknown {
+			t.Errorf("stalled for %v: %q, incomplete %v, failed %v", stalled, answer, tuner.Incomplete, tuner.Failed)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package result_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
+)
+
+func FuzzRead(f *testing.F) {
+	f.Add([]byte(`{"schema":"lockproof.bench/v1","kind":"acquire","date":"2026-01-01T00:00:00Z","machine":{"os":"linux","arch":"amd64","cores":2,"go":"go1.26"},"cells":[{"name":"nats/reacquire","metrics":[{"name":"acquire/CAS","unit":"x","value":1.1}]}]}`))
+	f.Add([]byte(`{"schema":"lockproof.bench/v2"}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		r, err := result.Read(b)
+		if err != nil {
+			return
+		}
+		var file bytes.Buffer
+		if err := r.Write(&file); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := result.Read(file.Bytes()); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

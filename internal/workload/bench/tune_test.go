@@ -1,0 +1,311 @@
+package bench_test
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/bench"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/lock"
+)
+
+const s = time.Second
+
+// marked returns the cell with a remark.
+func marked(t *testing.T, r *result.Result, remark string) result.Cell {
+	t.Helper()
+	i := slices.IndexFunc(r.Cells, func(c result.Cell) bool { return c.Remark == remark })
+	if i < 0 || len(r.Cells[i].Distributions) == 0 {
+		t.Fatalf("no setting with samples is %s: %s", remark, r.Answer)
+	}
+	return r.Cells[i]
+}
+
+func value(c result.Cell, name string) time.Duration { return time.Duration(c.Value(name)) }
+
+func TestTuneAdvice(t *testing.T) {
+	cases := []struct {
+		needs  result.Needs
+		ttls   []time.Duration
+		answer string
+	}{
+		{result.Needs{}, nil, "Use ttl 8s, renew every 2.67s:"}, // 9 s with its drift and margin is 3 ms too long
+		{result.Needs{MaxFailover: 100 * ms}, nil, "No setting that was tried fails over within 100ms. The nearest is ttl 2s,"},
+		{result.Needs{MaxFailover: 15 * s, Survive: 5 * s}, nil, "Use ttl 13s, renew every 4.33s:"},
+		{result.Needs{Survive: 20 * s}, nil, "Use ttl 3"},
+		{result.Needs{Survive: 4 * s}, []time.Duration{30 * s, 5 * s, 10 * s}, "Use ttl 10s,"},
+		{result.Needs{}, []time.Duration{30 * s}, "With ttl 30s, renew every 10s:"},
+		{result.Needs{MaxFailover: 15 * s, Survive: 9 * s}, nil, "Use ttl 13s, renew every 1.3s:"},
+		{result.Needs{MaxFailover: 15 * s, Survive: 14 * s}, nil, "No setting that was tried fails over within 15s and survives an outage of 14s. The nearest is ttl 13s,"},
+		{result.Needs{MaxFailover: 950 * ms}, nil, "Use ttl 800ms,"},
+	}
+	for _, c := range slow.Size(cases[:2], cases) {
+		r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: c.needs, TTLs: c.ttls}))
+		if !strings.HasPrefix(r.Answer, c.answer) || r.Failed != strings.HasPrefix(c.answer, "No") || r.Incomplete {
+			t.Errorf("%+v: failed %v: %s\nwant %s", c.needs, r.Failed, r.Answer, c.answer)
+		}
+	}
+}
+
+func TestTuneLeavesMarginAndReserve(t *testing.T) {
+	const reserve = 2 * s
+	uses := func(_, _ time.Duration) []bench.Use { return []bench.Use{{Name: "a"}, {Name: "b", Reserve: reserve}} }
+	needs := result.Needs{MaxFailover: 30 * s, Survive: 8 * s}
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: needs, Uses: uses}))
+	wantText(t, r.Answer, "for a and b:")
+	c := marked(t, r, result.Advised)
+	wantBetween(t, "the stated failover", value(c, result.FailsOverName), value(c, result.SlowestName)*109/100, 30*s)
+	for _, kind := range []fault.Effect{fault.Hold, fault.Partition, fault.Disconnect, fault.Pause} {
+		longest := value(c, result.OutageName(kind))
+		wantBetween(t, "the stated "+string(kind), value(c, result.SurvivesName), 8*s, (longest-reserve)*10/11)
+	}
+}
+
+// brittleStore fails for good after limit errors in a row, like a library whose renewal thread gives up.
+type brittleStore struct {
+	subjects.RawStore
+	limit    func() int
+	failures int
+}
+
+func (b *brittleStore) CompareAndSwap(
+	ctx context.Context, key string, old lock.Revision, value []byte,
+) (lock.Revision, error) {
+	if b.failures >= b.limit() {
+		return "", lock.ErrUnavailable
+	}
+	revision, err := b.RawStore.CompareAndSwap(ctx, key, old, value)
+	if err == nil {
+		b.failures = 0
+	} else if ctx.Err() == nil && !errors.Is(err, lock.ErrConflict) {
+		b.failures++
+	}
+	return revision, err
+}
+
+// brittle returns a lock that gives up after limit() errors, but not after timeouts.
+func brittle(t *testing.T, limit func() int) bench.Target {
+	subject := variant(t, "brittle", nil, nil)
+	open := subject.New
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		env.Store = &brittleStore{RawStore: env.Store, limit: limit}
+		return open(env)
+	}
+	return simulated(subject)
+}
+
+// One reset is not enough: connections must be refused for the whole outage.
+func TestTuneTriesResets(t *testing.T) {
+	target := brittle(t, func() int { return 3 })
+	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 10 * s}}
+	r := must(t)(bench.Tune(t.Context(), c))
+	stall := value(r.Cells[0], result.OutageName(fault.Hold))
+	if !r.Failed || !strings.HasPrefix(r.Answer, "No setting") || stall < 10*s {
+		t.Errorf("%s\n%+v", r.Answer, r.Cells[0].Metrics)
+	}
+}
+
+func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
+	inTrial, starts := false, 0
+	progress := func(step string) {
+		if strings.HasPrefix(step, "starting") {
+			starts++
+			inTrial = starts > 1
+		}
+	}
+	losesLock := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[inTrial] })
+	failsOverLate := simulated(variant(t, "late", func(set *subjects.Settings) {
+		if inTrial {
+			set.TTL += set.TTL / 2
+		}
+	}, nil))
+	targets := map[string]bench.Target{"did not survive an outage (disconnect)": losesLock, "a failover took": failsOverLate}
+	for want, target := range targets {
+		starts, target.Progress = 0, progress
+		target.Subject.DescribeSettings = func(subjects.Settings) string { return "settings" }
+		c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
+		r := must(t)(bench.Tune(t.Context(), c))
+		wantText(t, r.Answer, want)
+		if !r.Failed || r.Settings != nil || r.Cells[0].Remark != result.Refuted {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
+// A library that retries after a random delay survives an outage only most of the time.
+func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
+	rounds := 0
+	target := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[rounds == 3] })
+	target.Progress = func(step string) { rounds += strings.Count(step, "final trial") }
+	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
+	wantText(t, must(t)(bench.Tune(t.Context(), c)).Answer, "No advice")
+}
+
+func TestTuneNamesTheLibrarysSettings(t *testing.T) {
+	target := reference(t)
+	target.Subject.DescribeSettings = func(s subjects.Settings) string { return "Lease " + s.TTL.String() + ", Beat " + s.RenewEvery.String() }
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}}))
+	if !slices.Equal(r.Settings, []string{"Lease 30s, Beat 10s"}) {
+		t.Error(r.Settings)
+	}
+}
+
+// lateStopLease has no deadline. Its loss signal replaces that of the lease.
+type lateStopLease struct {
+	subjects.Lease
+	lost context.Context
+}
+
+func (lateStopLease) ValidUntil() (time.Duration, bool) { return 0, false }
+func (l lateStopLease) Lost() context.Context           { return l.lost }
+
+// stopsLate returns a lock that behaves like client-go with ReleaseOnCancel. A holder gives up a
+// third of the ttl before its lease ends, but stops only once the store answers again. So it stops in
+// time after a short outage, and too late during a long one.
+func stopsLate(t *testing.T) subjects.Subject {
+	subject := variant(t, "late-stop", nil, nil)
+	open := subject.New
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		locker, err := open(env)
+		return lockerFunc(func(ctx context.Context, name string) (subjects.Lease, error) {
+			lease, err := locker.Acquire(ctx, name, subjects.Options{})
+			if err != nil {
+				return nil, err
+			}
+			lost, lose := context.WithCancel(context.Background())
+			env.Runtime.Go(func() {
+				defer lose()
+				for {
+					until, _ := lease.ValidUntil()
+					left := until - env.Settings.TTL/3 - env.Runtime.Now()
+					if left <= 0 || env.Runtime.Sleep(lease.Lost(), left) != nil {
+						break
+					}
+				}
+				for answered := false; !answered; {
+					ctx, cancel := subjects.WithTimeout(context.Background(), env.Runtime, 200*ms)
+					_, err := env.Store.Get(ctx, "any")
+					cancel()
+					answered = errors.Is(err, lock.ErrNotFound) || env.Runtime.Sleep(context.Background(), 10*ms) != nil
+				}
+			})
+			return lateStopLease{lease, lost}, nil
+		}), err
+	}
+	return subject
+}
+
+func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
+	for _, c := range []struct {
+		subject subjects.Subject
+		warns   bool
+	}{{stopsLate(t), true}, {builtIn(t, "reference"), false}} {
+		r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(c.subject), TTLs: []time.Duration{15 * s}, Renewals: []bench.Renewal{{Every: 2 * s}}}))
+		if strings.Contains(r.Answer, "A longer outage can lead to two holders") != c.warns {
+			t.Errorf("%s: %s", c.subject.Name, r.Answer)
+		}
+	}
+}
+
+// On a slow host, renewals at the first, short ttl come later than they were asked for.
+func TestTuneGoesOnAfterSlowRenewals(t *testing.T) {
+	slow.Test(t)
+	subject := variant(t, "slow", func(c *subjects.Settings) { c.RenewEvery = max(c.RenewEvery, 400*ms) }, nil)
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(subject), Needs: result.Needs{MaxFailover: 15 * s, Survive: 9 * s}}))
+	wantText(t, r.Answer, "Use ttl 13s, renew every 1.3s:")
+}
+
+func TestTuneFigures(t *testing.T) {
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{
+		Target: reference(t), TTLs: []time.Duration{48 * s}, Renewals: []bench.Renewal{{Divisor: 3}, {Every: 6 * s}},
+	}))
+	for i, renew := range []time.Duration{16 * s, 6 * s} {
+		c := r.Cells[i]
+		// At the worst phase the lease has ttl - renew left. At the best one it would have all of the ttl.
+		wantBetween(t, "the pause", value(c, result.OutageName(fault.Pause)), 48*s-renew-4*s, 48*s-renew)
+		wantBetween(t, "the partition", value(c, result.OutageName(fault.Partition)), 3*s, 48*s-renew)
+		wantBetween(t, "the failover", value(c, result.SlowestName), 48*s, 49*s)
+		if value(c, result.SkewToleratedName) != 4*48*s {
+			t.Errorf("%+v", c.Metrics)
+		}
+	}
+}
+
+func TestTuneCountsRequests(t *testing.T) {
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(builtIn(t, "dynamolock")), TTLs: []time.Duration{48 * s}}))
+	// The model renews four times and polls twenty times in a ttl.
+	if got, want := r.Cells[0].Value(result.RequestRateName), 24*3600/48.0; got != want {
+		t.Errorf("%v requests per hour, want %v", got, want)
+	}
+}
+
+func TestTuneFindsSkewThatBreaks(t *testing.T) {
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(builtIn(t, "lockgate-2020")), Needs: result.Needs{MaxFailover: time.Minute}, TTLs: []time.Duration{24 * s}}))
+	// Just before a renewal, two thirds of the lease are left.
+	wantBetween(t, "the skew", value(marked(t, r, result.Advised), result.SkewBreaksName), 15*s, 21*s)
+	wantText(t, r.Answer, "Clocks must differ by less than")
+}
+
+func TestTuneRejectsIgnoredTTL(t *testing.T) {
+	slow.Test(t)
+	for _, own := range []time.Duration{s, 3 * s, 6 * s, 10 * s, 15 * s, time.Minute} {
+		r, err := bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(fixedTTL(t, own))})
+		if err == nil || !strings.Contains(err.Error(), "ignores the ttl") || strings.Contains(r.Answer, "Use") {
+			t.Errorf("a fixed ttl of %s: %v: %s", own, err, r.Answer)
+		}
+	}
+}
+
+func TestTuneRejectsShorterLease(t *testing.T) {
+	_, err := bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(fixedTTL(t, s)), TTLs: []time.Duration{3 * s}})
+	if err == nil || !strings.Contains(err.Error(), "ignores the ttl") {
+		t.Error(err)
+	}
+}
+
+func TestTuneWarnsOfTwoHolders(t *testing.T) {
+	c := bench.TuneConfig{Target: simulated(builtIn(t, "natslock")), TTLs: []time.Duration{10 * s}, Needs: result.Needs{Survive: s}}
+	if r := must(t)(bench.Tune(t.Context(), c)); !r.Failed || !strings.Contains(r.Answer, "without any fault") {
+		t.Errorf("a lock that races: %s", r.Answer)
+	}
+	c.Subject = builtIn(t, "lockgate-2020")
+	wantText(t, must(t)(bench.Tune(t.Context(), c)).Answer, "A longer outage can lead to two holders.")
+}
+
+func TestTuneWithHighLatency(t *testing.T) {
+	slow.Test(t)
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Network: fault.Plan{{Effect: fault.Latency, Amount: int64(400 * ms)}}, Needs: result.Needs{MaxFailover: 40 * s}}))
+	wantText(t, r.Answer, "Use ttl 3")
+}
+
+func TestTuneReportsActualRenewal(t *testing.T) {
+	stubborn := variant(t, "stubborn", func(set *subjects.Settings) { set.RenewEvery = set.TTL / 3 }, nil)
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(stubborn), TTLs: []time.Duration{30 * s}, Renewals: []bench.Renewal{{Every: 2 * s}}}))
+	wantText(t, r.Answer, "renew every 10s")
+	wantText(t, strings.Join(r.Notes, "\n"), "not every 2s")
+}
+
+func TestTuneUnrenewedLock(t *testing.T) {
+	target := simulated(unrenewed(t))
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target}))
+	wantText(t, r.Answer, "Use ttl 8s: fails over")
+	wantText(t, r.Answer, "not renewed")
+	if r = must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, Needs: result.Needs{Survive: s}})); !r.Failed {
+		t.Error(r.Answer)
+	}
+}
+
+func TestTuneRejectsContradiction(t *testing.T) {
+	_, err := bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: result.Needs{MaxFailover: 5 * s, Survive: 5 * s}})
+	if err == nil || !strings.Contains(err.Error(), "no lock can") {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,264 @@
+package random_test
+
+import (
+	"context"
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/fixture"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/program"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// expiring is a simulated program whose lock is one key that expires and is never renewed. It speaks
+// the subject protocol, but needs no compiler. The zero value is correct.
+type expiring struct {
+	promises history.Promises
+	// lease returns the expiry of the key. nil: the ttl.
+	lease func(ttl time.Duration) time.Duration
+	// poll is the time between attempts. 0: that of the settings.
+	poll time.Duration
+	// monotonic: the holder times its lease by a clock that stops during suspend.
+	monotonic bool
+	// expiredOnly: the holder cannot tell how long its lease is valid, only whether it has expired.
+	expiredOnly bool
+	// endless: the holder never considers its lease over.
+	endless bool
+	// localMutex: a client cannot acquire again before it has released.
+	localMutex bool
+	// failure, if set, is the error of every attempt.
+	failure string
+	// releaseFailure, if set, is the error of every release.
+	releaseFailure string
+}
+
+// expiringKey is the key of one world.
+type expiringKey struct {
+	world  *sim.World
+	holder *expiringClient
+	until  time.Duration
+}
+
+// sweep runs the lock with a ttl of 1s and the given faults.
+func (e expiring) sweep(t *testing.T, faults string, seeds int) (*search.Summary, error) {
+	t.Helper()
+	return e.newSweep(t, faults, seeds).Run(t.Context())
+}
+
+func (e expiring) newSweep(t *testing.T, faults string, seeds int) search.Sweep {
+	t.Helper()
+	var key expiringKey
+	subject := subjects.Subject{
+		Name: "expiring", Contract: history.Contract{Lease: history.Fixed},
+		Promises: func(subjects.Settings) history.Promises { return e.promises },
+		New: func(env subjects.Env) (subjects.Locker, error) {
+			n := env.Node.(*sim.Node)
+			if key.world != n.World() {
+				key = expiringKey{world: n.World()}
+			}
+			env.Monotonic = n.Local
+			return program.Start(env, &expiringClient{expiring: e, node: n, key: &key, settings: env.Settings}, nil).Locker(), nil
+		},
+	}
+	// The harness must treat the lock as it does a program, whose requests it cannot see. A subject that
+	// says so from the start is refused by the simulator, so this one says it as a feature of each run.
+	external := subject
+	external.RealServer = true
+	subject.DrawFeatures = func(func(uint64) uint64) []string { return []string{"external"} }
+	subject.WithFeatures = func([]string) (subjects.Subject, error) { return external, nil }
+	base := scenario.Scenario{
+		Subject: subject.Name, Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(12 * time.Second),
+	}.WithDefaults()
+	base.Workload.Parallel, base.Workload.Abandon = 0, 1000
+	return search.Sweep{Subject: subject, Base: base, First: 1, Seeds: seeds}
+}
+
+// expiringClient is a program.Transport to one client, which has one lease at a time.
+type expiringClient struct {
+	expiring
+	node     *sim.Node
+	key      *expiringKey
+	settings subjects.Settings
+	lines    [][]byte
+	wake     context.CancelFunc // of a Receive that waits
+
+	cancel     context.CancelFunc
+	unreleased bool
+	until      time.Duration // by now
+	kept       int64         // when it last answered that the lease is valid
+}
+
+func (c *expiringClient) Close() {}
+
+func (c *expiringClient) Receive() ([]byte, error) {
+	for len(c.lines) == 0 {
+		var asleep context.Context
+		asleep, c.wake = context.WithCancel(context.Background())
+		_ = c.node.Runtime().Sleep(asleep, time.Hour)
+	}
+	line := c.lines[0]
+	c.lines = c.lines[1:]
+	return line, nil
+}
+
+func (c *expiringClient) Send(line []byte) error {
+	r, err := protocol.DecodeRequest(line)
+	answer := func(a protocol.Response) {
+		a.ID = r.ID
+		line, _ := json.Marshal(a)
+		c.lines = append(c.lines, line)
+		if c.wake != nil {
+			c.wake()
+		}
+	}
+	switch r.Type {
+	case protocol.Init:
+		answer(protocol.Response{Type: protocol.OK, Protocol: protocol.Version})
+	case protocol.Acquire:
+		var ctx context.Context
+		ctx, c.cancel = context.WithCancel(context.Background())
+		c.node.Go(func() { answer(c.acquire(ctx, r.Try)) })
+	case protocol.Cancel:
+		c.cancel()
+	case protocol.Check:
+		answer(c.state())
+	case protocol.Release:
+		if c.releaseFailure != "" {
+			answer(protocol.Response{Type: protocol.Error, Message: c.releaseFailure})
+			break
+		}
+		if c.unreleased = false; c.key.holder == c {
+			c.key.until = 0
+		}
+		answer(protocol.Response{Type: protocol.OK})
+	}
+	return err
+}
+
+func (c *expiringClient) now() time.Duration {
+	if c.monotonic {
+		return c.node.Monotonic()
+	}
+	return c.node.Local()
+}
+
+func (c *expiringClient) acquire(ctx context.Context, try bool) protocol.Response {
+	w := c.node.World()
+	for c.failure != "" || c.localMutex && c.unreleased || w.Now() < c.key.until {
+		if !try && c.node.Runtime().Sleep(ctx, max(c.poll, c.settings.PollEvery)) == nil {
+			continue
+		}
+		if c.failure != "" {
+			return protocol.Response{Type: protocol.Error, Message: c.failure}
+		}
+		return protocol.Response{Type: protocol.Held}
+	}
+	lease := c.settings.TTL
+	if c.lease != nil {
+		lease = c.lease(lease)
+	}
+	c.key.holder, c.key.until = c, w.Now()+lease
+	c.unreleased, c.until = true, c.now()+lease*98/100
+	return c.state()
+}
+
+func (c *expiringClient) state() protocol.Response {
+	a := protocol.Response{Type: protocol.OK, At: int64(c.node.Local())}
+	switch left := int64(c.until - c.now()); {
+	case c.endless:
+	case !c.expiredOnly:
+		a.Valid = &left
+	case left > 0:
+		c.kept = a.At
+	default:
+		a.Type, a.Since = protocol.Lost, c.kept
+	}
+	return a
+}
+
+func TestProgramVerdicts(t *testing.T) {
+	slow.Simulation(t)
+	type promises = history.Promises
+	for name, c := range map[string]struct {
+		lock   expiring
+		faults string
+		broken string // the property that must be violated, if any
+	}{
+		"correct":                {expiring{}, "suspend,pause,crash", ""},
+		"never renews":           {expiring{endless: true}, "none", verdict.MutualExclusion},
+		"expired on waking":      {expiring{expiredOnly: true}, "pause,clock-rate", ""},
+		"killed before waking":   {expiring{expiredOnly: true}, "pause,crash", ""},
+		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", verdict.MutualExclusion},
+		"prompt hand-off":        {expiring{promises: promises{HandOff: 110 * time.Millisecond}}, "pause,crash", ""},
+		"slow hand-off":          {expiring{poll: 2 * time.Second, promises: promises{HandOff: 110 * time.Millisecond}}, "none", verdict.HandOff},
+		"unfair":                 {expiring{promises: promises{Fairness: history.Fairness{FairAfter: 200 * time.Millisecond}}}, "none", verdict.Fairness},
+		"local mutex":            {expiring{localMutex: true, promises: promises{RenewalOff: true}}, "none", ""},
+		"constant lease promise": {expiring{promises: promises{ShortestLease: 990 * time.Millisecond, NoRetake: true}}, "crash", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := c.lock.sweep(t, c.faults, slow.Size(12, 40))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if c.broken == "" && s.Verdict != verdict.OK {
+				t.Errorf("verdict %s %s: %+v", s.Verdict, s.Vacuous, s.Mechanisms)
+			}
+			if c.broken != "" && property(t, s, c.broken).Verdict != verdict.Violation {
+				t.Errorf("%s is not violated", c.broken)
+			}
+		})
+	}
+}
+
+func TestProgramUncheckedPromises(t *testing.T) {
+	promises := history.Promises{GrantsFree: true, ShortestHold: time.Millisecond}
+	names := []string{verdict.NoSpuriousRefusal, verdict.LeaseKept}
+	for _, promises.Holders = range []int{1, 2} {
+		s, err := expiring{promises: promises}.sweep(t, "none", 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range names {
+			if p := property(t, s, name); p.Verdict != verdict.NotApplicable || !p.Promised() {
+				t.Errorf("%d holders: %s is %s: %s", promises.Holders, name, p.Verdict, p.Detail)
+			}
+		}
+	}
+}
+
+func TestProgramPromisesWithoutEvidence(t *testing.T) {
+	for name, promises := range map[string]history.Promises{
+		verdict.RenewalOff:          {RenewalOff: true},
+		verdict.LockLinearizability: {Release: history.ReleaseProvesGone},
+	} {
+		sw := expiring{promises: promises}.newSweep(t, "none", 1)
+		sw.Base.Workload.Abandon = 500
+		if p := property(t, sweep(t, sw), name); p.Verdict != verdict.NotApplicable || !p.Promised() {
+			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
+		}
+	}
+}
+
+// The holder sleeps past the end of validity that it last reported, but by its own clock time is left.
+func TestProgramQueriedAfterSuspend(t *testing.T) {
+	sw := expiring{monotonic: true}.newSweep(t, "none", 5)
+	sw.FixedPlan, sw.Base.Clients, sw.Base.Duration = true, 2, 3*sw.Base.TTL
+	sw.Base.Workload.ThinkMax = scenario.Duration(time.Millisecond)
+	sw.Base.Plan = fault.Plan{
+		{Effect: fault.Pause, Target: 1, Duration: 500 * time.Millisecond}, // so that c0 is the holder
+		{Effect: fault.Suspend, Trigger: fault.Trigger{Start: 600 * time.Millisecond}, Duration: 2 * time.Second},
+	}
+	s := sweep(t, sw)
+	if s.Failed != s.Seeds || property(t, s, verdict.MutualExclusion).Size < int64(time.Millisecond) {
+		t.Errorf("%d of %d seeds failed, want two holders in each, for more than an instant: %+v", s.Failed, s.Seeds, s.Mechanisms)
+	}
+}

@@ -1,0 +1,323 @@
+//go:build linux
+
+package replica_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// An elector is a service whose standbys ask so rarely that a leader's mistakes overlap with nobody's work.
+type elector struct {
+	// take is SET, which states the lease, or TAKE, which does not.
+	take string
+	// trusts is for how long it works after a renewal. drains makes it work on after its release.
+	trusts time.Duration
+	drains bool
+	// fenced makes its work a write that the store refuses without the lock.
+	fenced bool
+	// unfenced makes it a write that the store always applies.
+	unfenced bool
+	// fragile makes it give up its work, but not its lock, after one write has failed.
+	fragile bool
+	// resumes, if set, is how long after the loss of its lock it works again.
+	resumes time.Duration
+	// copies is for how long a standby needs its leader. If that goes earlier, it never asks for the lock.
+	copies time.Duration
+	// hangs is for how long after its start a standby that is granted the lock does not begin to work.
+	hangs time.Duration
+}
+
+var electors = map[string]func(address, lock string){
+	"careful":         elector{take: "TAKE", trusts: lease / 2}.run,
+	"overstays":       elector{take: "TAKE", trusts: 3 * lease / 2}.run,
+	"overstays-known": elector{take: "SET", trusts: 3 * lease / 2}.run,
+	"drains":          elector{take: "SET", trusts: lease / 2, drains: true}.run,
+	"fenced":          elector{take: "SET", trusts: time.Hour, fenced: true}.run,
+	"unfenced":        elector{take: "SET", trusts: lease / 2, unfenced: true}.run,
+	"fragile":         elector{take: "SET", trusts: lease / 2, fenced: true, fragile: true}.run,
+	"resumes":         elector{take: "SET", trusts: lease / 2, resumes: 6 * lease}.run,
+	"copies":          elector{take: "SET", trusts: lease / 2, copies: 5 * lease}.run,
+	"hangs":           elector{take: "SET", trusts: lease / 2, hangs: 5 * lease}.run,
+}
+
+func (e elector) run(address, lock string) {
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
+	call := func(op, argument string) bool {
+		reply, _ := ask(address, op, lock, strconv.Itoa(os.Getpid()), argument, "PX", strconv.FormatInt(lease.Milliseconds(), 10))
+		return reply == "+OK"
+	}
+	failed := false
+	work := func() {
+		switch {
+		case e.unfenced:
+			call("APPEND", "tick")
+		case !e.fenced:
+			fmt.Println("tick")
+		case !failed:
+			failed = !call("FCALL", "tick") && e.fragile
+		}
+		time.Sleep(lease / 20)
+	}
+	renewed, waited := time.Now(), time.Duration(0)
+	for ; !call(e.take, "NX"); renewed = time.Now() {
+		time.Sleep(2 * lease)
+		waited += 2 * lease
+		if waited < e.copies && !call("EXISTS", "XX") {
+			time.Sleep(time.Hour)
+		}
+	}
+	if 0 < waited && waited < e.hangs {
+		time.Sleep(time.Hour)
+	}
+	for time.Since(renewed) < e.trusts && len(stop) == 0 {
+		work()
+		if sent := time.Now(); call("RENEW", "XX") {
+			renewed = sent
+		}
+	}
+	if e.trusts > lease { // or timeouts and a slow renewal could keep all its work within the lease
+		work()
+	}
+	call("DEL", "XX")
+	for end := time.Now().Add(lease / 2); e.drains && time.Now().Before(end); {
+		work()
+	}
+	for time.Sleep(e.resumes); e.resumes > 0; {
+		work()
+	}
+	os.Exit(1)
+}
+
+// checkKinds checks the kinds of the findings that fail s.
+func checkKinds(t *testing.T, s *explore.Summary, want string) {
+	t.Helper()
+	skipIfStalled(t, s)
+	status, why := s.Verdict()
+	if got := violations(s); !strings.HasSuffix(got, want) || want == "" && status != verdict.OK {
+		for _, r := range s.Probes {
+			t.Logf("%s: %v", r.Scenario.Probe.Name(), r.History)
+		}
+		t.Fatalf("got %q, %s %s; want %q; measured %+v", got, status, why, want, s.Profile)
+	}
+}
+
+func TestLeaseEnds(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	store := startStore(t)
+	type test struct {
+		program, only string
+		ttl           time.Duration
+		want          string
+		untested      bool
+	}
+	sideBySide(t, map[string]test{
+		"within a declared lease": {program: "careful", only: "leader/0/partition,leader/0/terminate", ttl: lease},
+		"after a declared lease":  {program: "overstays", only: "leader/0/partition", ttl: lease, want: "late-work"},
+		"after a stated lease":    {program: "overstays-known", only: "leader/0/partition", want: "late-work"},
+		"an unknown lease":        {program: "careful", only: "in-turn", untested: true},
+		"after a release":         {program: "drains", only: "leader/0/terminate", want: "late-work"},
+		"refused writes":          {program: "fenced", only: "leader/1/lose-request"},
+	}, func(t *testing.T, _ string, c test) {
+		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, c.program, "{address}", "{lock}"}, Work: "tick"}
+		a.TTL = scenario.Duration(c.ttl)
+		s, err := run(t, backend.TCPPrefix+store, a, strings.Split(c.only, ",")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, c.want)
+		if got := slices.ContainsFunc(s.NotTested, func(n explore.NotTested) bool { return strings.Contains(n.Why, "--ttl") }); got != c.untested {
+			t.Errorf("not tested: %v", s.NotTested)
+		}
+		if r := s.Probes[0]; !c.untested && (r.Params.TTL != lease || r.Scenario.Application.TTL != a.TTL) {
+			t.Errorf("the ttl is %s, and %s in the scenario", r.Params.TTL, r.Scenario.Application.TTL)
+		}
+	})
+}
+
+func TestLateEffects(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	store := startStore(t)
+	type test struct{ only, want string }
+	sideBySide(t, map[string]test{
+		"fragile": {"leader/3/error-reply", "leader/interrupted/stuck"},
+		"resumes": {"leader/0/partition", "leader/interrupted/late-work"},
+		"copies":  {"leader/0/crash", ""},
+		"hangs":   {"leader/0/crash", "stuck"},
+	}, func(t *testing.T, program string, c test) {
+		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
+		s, err := run(t, backend.TCPPrefix+store, a, c.only)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, c.want)
+		if said := strings.Contains(fmt.Sprint(s.NotTested), "a standby that has run for less than"); said != (program == "copies") {
+			t.Errorf("not tested: %v", s.NotTested)
+		}
+		if said := strings.Contains(fmt.Sprint(s.Seen), "no takeover"); said != (program == "copies") {
+			t.Errorf("seen: %v", s.Seen)
+		}
+	})
+}
+
+// The leader stops in time, but its last write is still on its way.
+func TestLateWriteNeedsFence(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	store := startStore(t)
+	sideBySide(t, map[string]int{"unfenced": 1, "fenced": 0}, func(t *testing.T, program string, want int) {
+		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
+		s, err := run(t, backend.TCPPrefix+store, a, "leader/2/delay-request")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, "")
+		if got := s.Count(executor.ProbeLimitation); got != want {
+			t.Errorf("%d limitations, want %d: %v", got, want, s.Probes[0].History)
+		}
+	})
+}
+
+func TestStrictGivesStandbyNoMoreTime(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := subjects.Application{Command: []string{os.Args[0], serviceFlag, "copies", "{address}", "{lock}"}, Work: "tick"}
+	s, err := explore.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a},
+		scenario.Scenario{Backend: backend.TCPPrefix + startStore(t)}, explore.Config{Strict: true, Only: []string{"leader/0/crash"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "stuck")
+}
+
+const flockService = "exec 9>{shared}/lock; flock 9; while :; do echo tick; sleep 0.1 9>&-; done"
+
+func TestProbeWithoutTakeoverSaysSo(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}, "leader/0/crash", "leader/0/pause")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "")
+	if s.Count(executor.ProbeOK) != 1 || !strings.Contains(fmt.Sprint(s.NotTested), "a takeover during pause") {
+		t.Errorf("%d probes are ok; not tested: %v", s.Count(executor.ProbeOK), s.NotTested)
+	}
+}
+
+// The first run after the measurement has a leader that hangs, and the next one a set-up that is slow.
+func TestSlowStartCostsOneRun(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := subjects.Application{Command: []string{"sh", "-c", "[ -e {shared}/slow ] && sleep 600; " + flockService}, Work: "tick"}
+	a.Setup = "cd " + t.TempDir() + "; echo >>runs; case $(wc -l <runs) in 3) touch {shared}/slow;; [4-9]) sleep 25;; esac"
+	s, err := run(t, "none", a, "leader/0/terminate")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "")
+}
+
+// Each run has a server of its own. Those of the first crash and of the first probe do not come up.
+func TestSlowServerCostsOneRun(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	var starts atomic.Int32
+	kind := backend.None()
+	kind.Open = func(ctx context.Context, o backend.Options) (backend.Instance, error) {
+		if n := starts.Add(1); n == 2 || n == 4 {
+			return nil, context.DeadlineExceeded
+		}
+		return backend.None().Open(ctx, o)
+	}
+	a := &subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}
+	s, err := explore.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a},
+		scenario.Scenario{Backend: kind.Name}, explore.Config{Backends: []backend.Kind{kind}, Only: []string{"leader/0/terminate"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "")
+}
+
+func TestFailingJobs(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const work = " {shared}/lock sh -c 'echo tick; sleep 1; echo tick'"
+	sideBySide(t, map[string]string{
+		"flock -n" + work:            "",
+		"sleep 1.5; flock -n" + work: "",
+		"flock -w 1.5" + work:        "",
+		"flock" + work + "; mkdir {shared}/done 2>/dev/null || { echo 'error: it exists'; echo bye; false; }": "replica-fails",
+	}, func(t *testing.T, job, want string) {
+		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, want)
+		explained := func(e history.Event) bool {
+			return e.Op == history.OpExit && strings.HasSuffix(e.Detail, "error: it exists")
+		}
+		if want != "" && !slices.ContainsFunc(s.Findings[0].Probes[0].History, explained) {
+			t.Error("no exit has the last error")
+		}
+		if want == "" && strings.Contains(job, "-n") && !strings.Contains(strings.Join(s.Notes, " "), "if the lock is held") {
+			t.Errorf("the notes are %q", s.Notes)
+		}
+	})
+}
+
+// After the measurement, the first replica gives up its lock before the fault. That used to pass as a takeover.
+func TestFaultAtFormerLeaderIsNotReached(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	// Lines that a stalled host reads together are one unit of work, and the script waits for three.
+	const resigns = "rmdir {shared}/resign 2>/dev/null && { for i in 1 2 3; do sleep 1; echo tick; done; sleep 600; }; "
+	a := subjects.Application{Command: []string{"sh", "-c", resigns + flockService}, Work: "tick"}
+	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -lt 3 ] || mkdir {shared}/resign"
+	s, err := run(t, "none", a, "leader/0/pause")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if status, _ := s.Verdict(); status != verdict.Unknown {
+		t.Errorf("the verdict is %s, though no leader was paused", status)
+		for _, f := range s.Findings {
+			t.Logf("%s: %s: %v", f.ID, f.Symptom.Detail, f.Run.History)
+		}
+	}
+}
+
+// Only in the run that first measures a crash do the replicas ignore the lock.
+func TestOverlapInRepeatedMeasurementCounts(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := subjects.Application{Command: []string{"sh", "-c", "while [ -e {shared}/open ]; do echo tick; sleep 0.1; done; " + flockService}, Work: "tick"}
+	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -ne 2 ] || touch {shared}/open"
+	s, err := run(t, "none", a, "leader/0/crash")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if status, _ := s.Verdict(); status == verdict.OK {
+		t.Error("the verdict is ok, though two replicas have worked at once")
+	}
+}

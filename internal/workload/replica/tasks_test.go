@@ -1,0 +1,245 @@
+//go:build linux
+
+package replica_test
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/filecall"
+	"github.com/lockproof/lockproof/internal/report/story"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+)
+
+const (
+	workerFlag = "-worker"
+	taskLength = 300 * time.Millisecond
+)
+
+// worker is a queue's worker with some bug, or its load.
+func worker(bug, address, queue string) {
+	for i := 0; bug == "load"; i++ {
+		id := fmt.Sprint("job-", i)
+		if reply, _ := askWithin(time.Minute, address, "PUSH", queue, id); reply == "+OK" {
+			fmt.Printf("OK\nsubmitted %s at %d\n", id, time.Now().UnixMilli())
+		}
+		time.Sleep(taskLength)
+	}
+	take := cmp.Or(map[string]string{"peeks": "PEEK", "pops": "POP", "remembers": "POP"}[bug], "CLAIM")
+	note := filepath.Join(os.Getenv("LOCKSIM_DIR"), "task")
+	if id, err := os.ReadFile(note); err == nil && bug == "remembers" {
+		fmt.Printf("begin %s\nend %[1]s\n", id)
+	}
+	for ; ; time.Sleep(taskLength / 10) {
+		reply, err := askWithin(time.Minute, address, take, queue, "next")
+		if err != nil && bug == "gives-up" {
+			time.Sleep(time.Hour)
+		}
+		if id, ok := strings.CutPrefix(reply, "+"); ok {
+			_ = os.WriteFile(note, []byte(id), 0o600)
+			fmt.Println("begin", id)
+			time.Sleep(taskLength)
+			fmt.Println("end", id)
+			_, _ = askWithin(time.Minute, address, "ACK", queue, id) // if this fails, the task runs again
+		}
+	}
+}
+
+// startQueue starts a server for worker, and returns its address.
+func startQueue(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	var mu sync.Mutex
+	queues, hidden := map[string][]string{}, map[string]time.Time{}
+	hides := map[string]time.Duration{"CLAIM": lease, "POP": time.Hour}
+	serve := func(conn net.Conn) {
+		defer conn.Close()
+		var op, queue, id, skip string
+		if _, err := fmt.Fscan(bufio.NewReader(conn), &skip, &skip, &op, &skip, &queue, &skip, &id); err != nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		reply := "+OK"
+		switch i := slices.IndexFunc(queues[queue], func(id string) bool { return time.Now().After(hidden[queue+id]) }); {
+		case op == "PUSH":
+			queues[queue] = append(queues[queue], id)
+		case op == "ACK":
+			hidden[queue+id] = time.Now().Add(time.Hour)
+		case i < 0:
+			reply = "$-1"
+		default:
+			id = queues[queue][i]
+			reply, hidden[queue+id] = "+"+id, time.Now().Add(hides[op])
+		}
+		fmt.Fprint(conn, reply+"\r\n")
+	}
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go serve(conn)
+		}
+	}()
+	return backend.TCPPrefix + l.Addr().String()
+}
+
+func workers(bug string) subjects.Application {
+	return subjects.Application{
+		Command: []string{os.Args[0], workerFlag, bug, "{address}", "{lock}"}, Load: os.Args[0] + " " + workerFlag + " load {address} {lock}",
+		Task: `^begin (\S+)`, Done: `^end (\S+)`, TTL: history.Duration(lease),
+	}
+}
+
+func TestStoryFollowsTaskThatRunsTwice(t *testing.T) {
+	t.Parallel()
+	a := workers("peeks")
+	a.Delivery = history.AtMostOnce
+	s, err := run(t, startQueue(t), a)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "task/no-fault/ran-twice")
+	f, begins := s.Findings[0], 0
+	for _, l := range story.Of(f, 100).Lines {
+		if id, ok := strings.CutPrefix(l.Text, "begins task "); ok {
+			begins++
+			if id != f.Symptom.Task {
+				t.Errorf("the story of %s has the task %s", f.Symptom.Task, id)
+			}
+		}
+	}
+	if begins != 2 {
+		t.Errorf("the task begins %d times in the story", begins)
+	}
+}
+
+func TestTasksUnderFaults(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	queue := startQueue(t)
+	type test struct {
+		bug        string
+		delivery   history.Delivery
+		only, want string
+	}
+	sideBySide(t, map[string]test{
+		"correct":              {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
+		"not at most once":     {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
+		"loses a reply":        {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
+		"needs a restart":      {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
+		"may lose":             {"pops", history.AtMostOnce, "claim/1/reset-reply,work/0/crash", ""},
+		"hidden by the others": {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+	}, func(t *testing.T, _ string, c test) {
+		a := workers(c.bug)
+		a.Delivery = c.delivery
+		s, err := run(t, queue, a, strings.Split(c.only, ",")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, c.want)
+		if len(s.Findings) == 0 || s.Profile.Permanent != (c.bug == "pops") {
+			t.Errorf("no task was interrupted, or the profile is wrong: %+v", s.Profile)
+		}
+	})
+}
+
+func TestWrongClockMeetsShortTasks(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	_, noPython := exec.LookPath("python3")
+	_, noFaketime := faketime.Library()
+	if err := errors.Join(noPython, noFaketime, filecall.Available()); err != nil {
+		t.Skip(err)
+	}
+	program, err := filepath.Abs("testdata/sweeper.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sideBySide(t, map[string]string{"time": "task/clock/ran-twice", "monotonic": ""}, func(t *testing.T, clock, want string) {
+		a := workers("")
+		a.Command = []string{"python3", program, clock, "{shared}"}
+		// The load lets no backlog build up, so a worker is free to look at the claims.
+		a.Load = "while i=$((i+1)); do : >{shared}/job-$i; echo job-$i; while sleep 0.5; [ -e {shared}/job-$i ]; do :; done; done"
+		s, err := run(t, "none", a, "ack/1/clock-ahead", "ack/1/clock-behind")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkKinds(t, s, want)
+		for _, r := range s.Probes {
+			checkAllReadyAtFault(t, r)
+		}
+	})
+}
+
+// checkAllReadyAtFault checks that each replica had sent a request when the first fault of a probe began.
+func checkAllReadyAtFault(t *testing.T, r *executor.Result) {
+	t.Helper()
+	for client := range script.Roles {
+		early := func(q wire.Request) bool { return q.Client == client && q.Sent <= r.Firings[0].At }
+		if len(r.Firings) == 0 || !slices.ContainsFunc(r.Requests, early) {
+			t.Errorf("%s: no fault, or c%d was still starting", r.Scenario.Probe.Name(), client)
+		}
+	}
+}
+
+func TestTasksInRequests(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := workers("none")
+	a.Task, a.Done = `^CLAIM .* -> (job-\d+)`, `^ACK \S+ (\S+)`
+	s, err := run(t, startQueue(t), a, "work/0/crash")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKinds(t, s, "")
+	if s.Count(executor.ProbeLimitation) != 1 {
+		t.Errorf("the interrupted task did not begin again: %v", s.Probes[0].History)
+	}
+}
+
+func TestWrongTaskSetup(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	queue := startQueue(t)
+	sideBySide(t, map[string]func(*subjects.Application){
+		"match only once":          func(a *subjects.Application) { a.Task, a.Done = `^\w+ (job-\d+)`, "" },
+		"must match the same text": func(a *subjects.Application) { a.Done = `^end job-(\d+)` },
+		"printed the ID":           func(a *subjects.Application) { a.Load += " | sed -u p" },
+	}, func(t *testing.T, want string, spoil func(*subjects.Application)) {
+		a := workers("none")
+		spoil(&a)
+		if _, err := run(t, queue, a); !errors.Is(err, executor.ErrSetup) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestTurnsNeedTask(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const turns = "while :; do flock {shared}/lock sh -c 'echo job begins; sleep 0.3; echo job ends; sleep 0.2'; sleep 0.2; done"
+	if _, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", turns}, Work: "^job"}); !errors.Is(err, replica.ErrTakesTurns) {
+		t.Errorf("got %v", err)
+	}
+}
