@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -81,9 +82,6 @@ func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 	}
 }
 
-// maxStretch is how many times its own length a wait is extended while the host stalls.
-const maxStretch = 4
-
 // Timer returns a function that gives what is left of limit, which begins now. The time in which the host
 // stalls does not count.
 func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
@@ -91,9 +89,9 @@ func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	deadline := from + limit
 	return func() time.Duration {
 		if now := d.Now(); now >= deadline {
-			deadline = from + limit + min(d.Stalled(from), maxStretch*limit)
-			if deadline > now { // measuring stalls is slow, and one is noticed only when it ends
-				deadline = max(deadline, now+limit/8)
+			deadline = from + limit + min(d.Stalled(from), timing.MaxStretch(limit))
+			if deadline > now {
+				deadline = max(deadline, now+timing.MinStretch(limit))
 			}
 		}
 		return deadline - d.Now()

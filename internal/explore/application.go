@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -175,7 +176,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		e.add(*calm.Scenario.Probe).optional = false
 	}
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
-	each := min(2*crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL)*3/2)
+	each := timing.ApplicationProbe(crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL))
 	workers := e.workers(executor.Fresh)
 	e.queue.window.startAt(workers)
 	waves := time.Duration((len(e.selected())+workers-1)/workers + 1)

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -43,7 +44,7 @@ func (e *engine) checkProxied(ctx context.Context, points []request) error {
 		// After a timeout the victim may have undone its acquire. Only the host excuses a later grant.
 		last := results[1]
 		from, to, overtaken := overtakenUnseen(last)
-		prompt := last.Params.RequestTimeout / 2
+		prompt := timing.BeforeTimeout(last.Params.RequestTimeout)
 		if takenUnseen(results[0]) || overtaken && to-from < prompt {
 			return e.bypassed()
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -54,9 +55,9 @@ func (e *engine) measure(ctx context.Context) error {
 		}
 		e.measureUse(results)
 		m, ttl := e.Profile, e.Scenario.TTL
-		slowTakeover := m.Takeover > ttl*5/4 && allStalled(expiries)
+		slowTakeover := m.Takeover.D() > timing.SlowTakeover(ttl.D()) && allStalled(expiries)
 		missedRenewal := !m.Renewed && allStalled(ofScript(results, script.Hold))
-		slowHandOff := m.HandOff > ttl/8 && allStalled(ofScript(results, script.Waiter))
+		slowHandOff := m.HandOff.D() > timing.SlowHandOff(ttl.D()) && allStalled(ofScript(results, script.Waiter))
 		if !slowTakeover && !missedRenewal && !slowHandOff {
 			e.Incomplete = e.contradiction()
 			return nil
@@ -79,7 +80,7 @@ func (e *engine) contradiction() string {
 	case m.Permanent:
 	case kind == history.Fixed && m.Renewed:
 		return `the lease is declared fixed, but it did not expire while it was held; declare it "renewed" or "connection"`
-	case kind == history.Connection && !m.Deadline && m.Lease > e.Scenario.TTL*3/4:
+	case kind == history.Connection && !m.Deadline && m.Lease.D() > timing.OutlastsCrash(e.Scenario.TTL.D()):
 		return `the lease is declared to end with its connection, but it outlasted a crash; declare it "renewed" or "fixed"`
 	}
 	return ""
@@ -107,7 +108,7 @@ func (e *engine) measureExpiry(ctx context.Context, retry int) ([]*executor.Resu
 	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
 	e.Profile, longest = m, m.TakeoverLimit(ttl.D())
 	if kind != history.Permanent {
-		slow := time.AfterFunc(max(history.StartupTime, 2*ttl.D()), func() {
+		slow := time.AfterFunc(max(history.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
 			e.notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. "+
 				`If the lock never expires, declare its lease "permanent".`, longest))
 		})
@@ -166,7 +167,7 @@ func (e *engine) noteProfile() {
 	if t.WakeUp >= t.Period {
 		e.noteNotTested(string(verdict.MissedRelease), "a hand-off takes too much of a lease to tell it from an expiry")
 	}
-	if m.Lease < m.Takeover/4 && !m.Tied(e.Scenario.TTL.D()) && !m.Renewed {
+	if m.Lease.D() < timing.MinMeasuredLease(m.Takeover.D()) && !m.Tied(e.Scenario.TTL.D()) && !m.Renewed {
 		e.noteNotTested("early expiry", "a try waits for the lock and is not refused, so the lease could not be measured")
 	}
 	if m.RenewEvery > m.Takeover && !m.Tied(e.Scenario.TTL.D()) && !m.Session {
@@ -259,7 +260,7 @@ func (e *engine) interval(r *executor.Result, client int, step executor.StepSpan
 			requests[i].Op = ""
 		}
 	}
-	gaps := repetitions(requests, e.Scenario.TTL.D()/200)
+	gaps := repetitions(requests, timing.SameCall(e.Scenario.TTL.D()))
 	// A write that conflicts with another client's is retried after a round trip, which has no upper bound
 	// on a busy host. Retries can be most of the gaps, but they take little of the time. So the median is
 	// weighted by length.
@@ -301,13 +302,9 @@ func total(gaps []time.Duration) (sum time.Duration) {
 	return sum
 }
 
-const (
-	// leasesPerProbe is about how long a probe takes.
-	leasesPerProbe = 4
-	// typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
-	typicalProbes = 600
-)
+// typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
+const typicalProbes = 600
 
 func estimate(lease time.Duration, probes, workers int) string {
-	return (lease * leasesPerProbe * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
+	return (timing.LibraryProbe(lease) * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -51,7 +52,9 @@ func mayShareByDesign(p *script.Probe) bool {
 // stalled reports whether the host stalled for a third of some lease in a run.
 func stalled(r *executor.Result) bool {
 	p := &r.Params
-	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool { return p.Stalled(s.From, s.From+p.TTL) > p.TTL/3 })
+	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool {
+		return p.Stalled(s.From, s.From+p.TTL) > timing.Stall(p.TTL)
+	})
 }
 
 func allStalled(results []*executor.Result) bool {

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -44,7 +45,7 @@ func (e *engine) planTasks(calm *executor.Result) {
 		}
 		e.Calls = append(e.Calls, call)
 	}
-	if declared := e.subject.Application.TTL; declared > 0 && e.Profile.Takeover > 2*declared {
+	if declared := e.subject.Application.TTL; declared > 0 && e.Profile.Takeover.D() > timing.OverdueExpiry(declared.D()) {
 		e.note("an interrupted task waited for more than twice the --ttl, so the time limits count from that")
 	}
 	if replica.TooShort(m) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // A window limits the probes in flight to what the host and the server can take, like the congestion window of TCP
@@ -79,7 +80,7 @@ func (w *window) adjust(r *executor.Result) {
 		w.fastest = delay
 	}
 	switch {
-	case starved || delay-w.fastest > r.Params.RequestTimeout/16:
+	case starved || delay-w.fastest > timing.Congestion(r.Params.RequestTimeout):
 		w.size, w.growth = max(w.least, w.size*shrinkage), regrowth
 	case w.size >= w.first && w.load() > maxLoad: // it may be the load of others, so that is no reason to go lower
 		w.size, w.growth = max(w.first, w.size*shrinkage), regrowth

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // A Reaction is what the clients do while a fault lasts.
@@ -161,19 +162,16 @@ func aim(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
 	return f
 }
 
-// clockShift is the offset of a client's clock, in periods. It exceeds any allowance for skew that is
-// proportional to the lease, and any wait of a script.
-const clockShift = 60
-
 // amounts returns the sizes in which an effect is probed.
 func amounts(info fault.Info, period time.Duration) []int64 {
 	switch {
 	case info.Effect == fault.ClockOffset:
-		return []int64{clockShift * int64(period), -clockShift * int64(period)}
+		shift := int64(timing.LibraryClockShift(period))
+		return []int64{shift, -shift}
 	case info.MinAmount == 0:
 		return []int64{0}
 	case info.Unit == fault.Nanoseconds:
-		return []int64{min(2*int64(period), info.MaxAmount)}
+		return []int64{min(int64(timing.StoreShift(period)), info.MaxAmount)}
 	}
 	return []int64{info.MaxAmount / 2}
 }

@@ -11,9 +11,6 @@ const (
 	Roles
 )
 
-// Margin is the factor by which a probe outwaits a bound, so that the history shows it exceeded.
-const Margin = 1.125
-
 // The names of steps, which are parts of a probe. The other steps are named after their call.
 const (
 	StepAcquire     = "acquire"

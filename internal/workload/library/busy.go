@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // whileBusy runs call while the victim has a try of another lock in flight. The request of that try is delayed, so
@@ -55,7 +56,7 @@ func (p *player) whileBusy(call func()) {
 // one connection or thread cannot get that far, so the wait is short unless the client is seen to use another.
 func (p *player) awaitOvertaking(since time.Duration, returned func() bool) {
 	overtakes := func(q wire.Request) bool { return q.Client == victim && q.Delivered > 0 }
-	if !p.Await(p.Lease/8, returned) && slices.ContainsFunc(p.Log(since), overtakes) {
-		p.Await(p.Lease/8, returned)
+	if !p.Await(timing.Overtake(p.Lease), returned) && slices.ContainsFunc(p.Log(since), overtakes) {
+		p.Await(timing.Overtake(p.Lease), returned)
 	}
 }

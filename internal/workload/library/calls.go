@@ -7,6 +7,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // The options of exclusive acquires.
@@ -87,7 +88,7 @@ func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition)
 
 // awaitGrant insists for as long as a correct lock may need, and aborts the probe if that is not enough.
 func (p *player) awaitGrant(set ...*executor.Acquisition) {
-	if !p.insist(p.Timer(beyond(p.LivenessTimeout(p.scope(set)))), set...) {
+	if !p.insist(p.Timer(timing.Beyond(p.LivenessTimeout(p.scope(set)))), set...) {
 		p.abort("an acquire was not granted in time, but the lock may have been held")
 	}
 }
@@ -115,7 +116,7 @@ func (p *player) finish(set ...*executor.Acquisition) {
 		p.wait(p.Expiry, none(busy, set...))
 		return
 	}
-	p.await(beyond(p.CallLimit(p.scope(set))), none(busy, set...))
+	p.await(timing.Beyond(p.CallLimit(p.scope(set))), none(busy, set...))
 	if some(busy, set) {
 		p.abort("a call did not return in time")
 	}

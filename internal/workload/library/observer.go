@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"
@@ -43,7 +44,7 @@ func (p *player) challengeAll() {
 func (p *player) keep(set ...*executor.Acquisition) {
 	p.challenge(set...)
 	if p.probe.Profile.RenewEvery > 0 {
-		p.sleep(7 * p.Period / 6)
+		p.sleep(timing.PastExpiry(p.Period))
 		p.challenge()
 	}
 	p.release(set...)
@@ -61,7 +62,7 @@ func (p *player) takeTurn(client int, o subjects.Options) *executor.Acquisition 
 func (p *player) tryFor(limit time.Duration) {
 	a := p.try(observer)
 	p.repeat(p.Timer(limit), func() bool { return granted(a) }, func() {
-		p.sleep(p.Lease / 12)
+		p.sleep(timing.TryEvery(p.Lease))
 		a = p.try(observer)
 	})
 	if !granted(a) {
@@ -80,5 +81,5 @@ func (p *player) acquireFor(limit time.Duration) {
 // awaitSilence waits until the victim has stopped sending requests for the lock.
 func (p *player) awaitSilence() {
 	p.sleep(p.gap())
-	p.await(beyond(p.Silence), p.silent)
+	p.await(timing.Beyond(p.Silence), p.silent)
 }

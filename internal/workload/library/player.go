@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 const victim, contender, observer = script.Victim, script.Contender, script.Observer
@@ -130,10 +131,7 @@ const instant = time.Millisecond
 
 // brief leaves most of a lease. It limits the wait for what may never come, such as the next request of a
 // waiter that does not poll.
-func (p *player) brief() time.Duration { return p.Lease / 6 }
+func (p *player) brief() time.Duration { return timing.BriefWait(p.Lease) }
 
 // overstay outlasts a lease that is not renewed.
-func (p *player) overstay() time.Duration { return 3 * p.Period / 2 }
-
-// beyond returns a time after which the history shows that a bound was exceeded.
-func beyond(bound time.Duration) time.Duration { return time.Duration(float64(bound) * script.Margin) }
+func (p *player) overstay() time.Duration { return timing.Overstay(p.Period) }

@@ -6,6 +6,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // react plays what the clients do while the fault lasts, and ends the fault.
@@ -27,11 +28,11 @@ func (p *player) react() {
 	case script.Retries:
 		p.retry()
 	case script.Cancels:
-		p.cancel(p.Lease / 3)
+		p.cancel(timing.Cancel(p.Lease))
 	case script.CancelsEarly:
-		p.cancel(p.brief() / 4)
+		p.cancel(timing.EarlyCancel(p.Lease))
 	case script.Brief:
-		p.sleep(p.Lease / 8)
+		p.sleep(timing.BriefFault(p.Lease))
 		p.heal()
 		p.goOn()
 	case script.Long:
@@ -93,10 +94,10 @@ func (p *player) goOn() {
 func (p *player) tryOften() {
 	p.release(p.of[contender]...)
 	won := func() bool { return holding(p.rival()) }
-	p.repeat(p.Timer(beyond(p.Period)), won, func() {
+	p.repeat(p.Timer(timing.Beyond(p.Period)), won, func() {
 		p.finish(p.startAs(script.B, trying))
 		if !won() {
-			p.sleep(p.Lease / 50)
+			p.sleep(timing.RapidTryEvery(p.Lease))
 		}
 	})
 	if !won() {
@@ -116,7 +117,7 @@ func (p *player) cutIn() {
 	}
 	p.unblock()
 	if released(rival) {
-		p.wait(beyond(p.WakeUp), none(waiting, p.of[victim]...))
+		p.wait(timing.Beyond(p.WakeUp), none(waiting, p.of[victim]...))
 		if some(waiting, p.of[victim]) {
 			p.challenge()
 		}
@@ -135,7 +136,7 @@ func (p *player) outlast() {
 	p.sleep(p.overstay())
 	p.awaitTakeover(p.startAs(script.B, blocking))
 	if p.mustSignalLoss() {
-		p.await(beyond(p.Period), none(p.unaware, p.of[victim]...))
+		p.await(timing.Beyond(p.Period), none(p.unaware, p.of[victim]...))
 	}
 	p.unblock()
 }
@@ -160,7 +161,7 @@ func (p *player) overlap() {
 		p.settle()
 		p.finish(held...)
 		if some(released, held) {
-			p.tryFor(beyond(p.Release))
+			p.tryFor(timing.Beyond(p.Release))
 		}
 		return
 	}
@@ -182,7 +183,7 @@ func (p *player) retry() {
 	p.settle()
 	p.release(p.of[contender]...)
 	if !some(open, p.of[victim]) {
-		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Lease/3 - p.Now())
+		p.sleep(time.Duration(p.fault.firedAt.Load()) + timing.RetryAge(p.Lease) - p.Now())
 		p.finish(p.startAs(script.A, subjects.Options{Try: true, Shared: shared(p.holders[script.A])}))
 	}
 	p.contend()
@@ -206,7 +207,7 @@ func (p *player) unblock() {
 	p.settle()
 	if blocked {
 		p.wait(p.brief(), none(waiting, rival))
-		if left := status(rival).Validity; left > 0 && left < p.Lease/2 {
+		if left := status(rival).Validity; left > 0 && left < timing.MinRivalValidity(p.Lease) {
 			p.release(rival)
 		}
 	}
@@ -215,7 +216,7 @@ func (p *player) unblock() {
 // settle lets the victim act on the start or the end of the fault. A fixed lease leaves no time for stalls.
 func (p *player) settle() {
 	if p.fixed() {
-		p.wait(p.Lease/3, p.settled)
+		p.wait(timing.FixedSettle(p.Lease), p.settled)
 	} else {
 		p.await(p.brief(), p.settled)
 	}

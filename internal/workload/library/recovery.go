@@ -6,6 +6,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // recoverWith plays what follows every fault, beginning with a continuation if there is one.
@@ -28,7 +29,7 @@ func (p *player) continueWith(s script.Sequence) {
 	})
 	p.makeCalls(s, script.Step{})
 	if !some(open, p.ofRoles) {
-		p.tryFor(beyond(p.Release))
+		p.tryFor(timing.Beyond(p.Release))
 	}
 	if some(p.stale, p.of[victim]) && !some(p.current, p.ofRoles) && !some(waiting, p.ofRoles) {
 		p.acquireFor(p.victimTimeout())
@@ -41,7 +42,7 @@ func (p *player) continueWith(s script.Sequence) {
 
 // releaseAgingRival releases the contender's lease if it might expire during the next calls.
 func (p *player) releaseAgingRival() {
-	if p.older(p.rival(), p.Lease/3) {
+	if p.older(p.rival(), timing.MaxRivalAge(p.Lease)) {
 		p.release(p.rival())
 	}
 }
@@ -118,7 +119,7 @@ func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 	if p.mustSignalLoss() {
 		p.await(p.victimTimeout(), none(p.unaware, set...))
 	}
-	p.wait(2*p.probe.Profile.RenewEvery.D(), none(p.unaware, set...))
+	p.wait(timing.NextRenewals(p.probe.Profile.RenewEvery.D()), none(p.unaware, set...))
 }
 
 // handOn lets a victim that still waits, and then the observer, acquire the lock that all holders have left.

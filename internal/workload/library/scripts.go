@@ -11,15 +11,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/lock"
-)
-
-// The lengths of holds, in periods.
-const (
-	// longHold shows a lock that fails to renew in the second lease, and one that renews only once in the third.
-	longHold = 3
-	// longestHold shows a lock that counts its renewals, or whose credit runs out.
-	longestHold = 25
 )
 
 // playScript plays the probe's script. Until the fault fires, that must make the same calls as without one,
@@ -40,7 +33,7 @@ func (p *player) playScript() {
 			p.awaitGrant(waiter)
 		})
 	case script.Hold:
-		p.hold(longHold * p.Period)
+		p.hold(timing.LongHold(p.Period))
 	case script.Crashed:
 		p.expire()
 	case script.Idle:
@@ -51,10 +44,10 @@ func (p *player) playScript() {
 	case script.Threads:
 		p.twoThreads()
 	case script.Marathon:
-		p.hold(longestHold * p.Period)
+		p.hold(timing.Marathon(p.Period))
 	case script.MarathonCrash: // renewals that add to the lease show only once nobody releases it
 		p.acquire(victim)
-		p.sleep(longestHold * p.Period)
+		p.sleep(timing.Marathon(p.Period))
 		p.crash(victim)
 		p.acquire(contender)
 	case script.LongWait:
@@ -81,7 +74,7 @@ func (p *player) hold(d time.Duration) {
 func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 	rival := p.startAs(script.B, blocking)
 	p.repeat(p.countdown(d), func() bool { return p.superseded(a) }, func() {
-		p.insist(p.countdown(p.Period/4), rival)
+		p.insist(p.countdown(timing.ChallengeEvery(p.Period)), rival)
 		if !holding(rival) {
 			p.challenge()
 		}
@@ -113,7 +106,7 @@ func (p *player) expire() {
 	var try *executor.Acquisition
 	p.repeat(p.countdown(m.TakeoverLimit(p.scenario.TTL.D())), func() bool { return granted(next) || granted(try) }, func() {
 		try = p.try(observer)
-		p.insist(p.countdown(p.Period/25), next)
+		p.insist(p.countdown(timing.MeasureEvery(p.Period)), next)
 	})
 }
 
@@ -136,7 +129,7 @@ func (p *player) longWait() {
 	held, waiter := p.acquire(contender), p.start(victim, blocking)
 	p.awaitQueued(waiter)
 	p.repeat(p.countdown(p.overstay()), func() bool { return !waiting(waiter) || !holding(held) }, func() {
-		p.wait(2*p.Lease/3, none(waiting, waiter))
+		p.wait(timing.FullTurn(p.Lease), none(waiting, waiter))
 		if waiting(waiter) {
 			p.release(held)
 			held = p.try(contender)
@@ -180,13 +173,13 @@ func (p *player) takeOverTogether() {
 func (p *player) burstSize() (grants int32, limit time.Duration) {
 	switch {
 	case scenario.Simulated(p.scenario.Backend):
-		return 100, 3 * p.Period // a simulated lock has no races but those between its requests
+		return 100, timing.Burst(p.Period) // a simulated lock has no races but those between its requests
 	case p.SendsRequests():
-		return 500, 3 * p.Period
+		return 500, timing.Burst(p.Period)
 	}
 	// Without requests, only chance finds a race. Its window may be one system call in a turn of
 	// milliseconds, so it takes thousands of grants.
-	return 5000, 20 * p.Period
+	return 5000, timing.BlindBurst(p.Period)
 }
 
 // burstHold is the longest hold in a burst.
@@ -229,7 +222,7 @@ func (p *player) burst(o subjects.Options) {
 	}
 	if hangs.Load() {
 		p.abort("a call did not return in time")
-	} else if !p.SendsRequests() && granted.Load() < grants/4 && p.Stalled(from) > limit/2 {
+	} else if !p.SendsRequests() && granted.Load() < grants/4 && p.Stalled(from) > timing.BurstStall(limit) {
 		p.skip("the host was so busy that the lock was seldom granted")
 	}
 	p.acquire(observer)

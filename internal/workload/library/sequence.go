@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // playSequence plays a generated script. After its calls, the lock must become free, and each client must be able
@@ -82,7 +83,7 @@ func (p *player) makeCall(c script.Call) {
 	case script.VerbRenew:
 		// A renewal that directly follows the grant cannot show that it extends the lease. But no client is busy for that long.
 		if p.fixed() && p.current(a) && !p.wasBusy {
-			p.sleep(p.Lease / 2)
+			p.sleep(timing.RenewalAge(p.Lease))
 		}
 		p.call(history.OpExtend, a)
 	case script.VerbReenter:
@@ -179,8 +180,9 @@ func (p *player) pass() {
 		}
 		return
 	}
-	for range 2 {
-		p.sleep(p.overstay() / 2)
+	const challenges = 2
+	for range challenges {
+		p.sleep(p.overstay() / challenges)
 		p.challengeAll()
 	}
 	if p.fault.armed() { // it waits for a later renewal

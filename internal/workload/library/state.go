@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 func status(a *executor.Acquisition) executor.Status {
@@ -88,7 +89,7 @@ func (p *player) mustSignalLoss() bool {
 }
 
 // starved reports whether the host has stalled for a good part of a lease.
-func (p *player) starved() bool { return p.Stalled(p.began) > p.Lease/3 }
+func (p *player) starved() bool { return p.Stalled(p.began) > timing.Stall(p.Lease) }
 
 // hit reports whether a fault has hit a client, or it has crashed.
 func (p *player) hit(client int) bool {
@@ -112,7 +113,7 @@ func (p *player) scope(set []*executor.Acquisition) history.FaultScope {
 
 // victimTimeout is longer than the victim may need to acquire a free lock, or to learn of a loss.
 func (p *player) victimTimeout() time.Duration {
-	return beyond(p.LivenessTimeout(p.scope(p.of[victim])))
+	return timing.Beyond(p.LivenessTimeout(p.scope(p.of[victim])))
 }
 
 // sessionAtRisk returns for how much longer the victim's session may expire because it has missed heartbeats.
@@ -144,9 +145,9 @@ func (p *player) polled(client int, since time.Duration) bool {
 func (p *player) gap() time.Duration {
 	m := p.probe.Profile
 	if m.RenewEvery > 0 {
-		return max(3*m.RenewEvery.D()/2, p.Period/2)
+		return timing.RenewalGap(m.RenewEvery.D(), p.Period)
 	}
-	return min(3*m.PollEvery.D()/2, p.brief())
+	return timing.PollGap(m.PollEvery.D(), p.Lease)
 }
 
 // silent reports whether the victim has sent no request that names the first lock for a gap.

@@ -7,6 +7,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // sleep, wait and await are like the Driver's Sleep, Until and Await, but query the leases meanwhile, and return
@@ -48,9 +49,6 @@ func (p *player) repeat(left func() time.Duration, done func() bool, body func()
 	}
 }
 
-// queriesPerLease is how often a lease is queried, when it is queried regularly.
-const queriesPerLease = 8
-
 // queryLeases asks the holders about their leases, if that is due. A query may send requests, which would
 // be mistaken for renewals. So a lease is queried only once there has been a fault or a later grant, or
 // if its deadline may move.
@@ -63,7 +61,7 @@ func (p *player) queryLeases() {
 	}
 	due := p.Now() >= p.nextQuery
 	if due {
-		p.nextQuery = p.Now() + p.Lease/queriesPerLease
+		p.nextQuery = p.Now() + timing.QueryEvery(p.Lease)
 	} else if grants == p.grants {
 		return
 	}

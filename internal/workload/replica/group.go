@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // A group is the replicas of one probe, as its generator sees them.
@@ -106,12 +107,10 @@ func (g *group) progressed(replicas ...*replica) func() bool {
 
 // awaitWork waits until one of some replicas works, or the history shows that none does.
 func (g *group) awaitWork(replicas ...*replica) {
-	if !g.until(withMargin(g.workLimit()), g.progressed(replicas...)) {
+	if !g.until(timing.Beyond(g.workLimit()), g.progressed(replicas...)) {
 		g.stop(errStuck)
 	}
 }
-
-func withMargin(t time.Duration) time.Duration { return time.Duration(float64(t) * script.Margin) }
 
 func (g *group) workLimit() time.Duration { return g.probe.Profile.WorkLimit(g.lease) }
 
@@ -131,7 +130,7 @@ const (
 // startLimit returns how long a replica may need to begin its work, or to ask for the lock.
 func (g *group) startLimit() time.Duration {
 	if g.measures() {
-		return max(firstStartLimit, 10*g.lease)
+		return max(firstStartLimit, timing.FirstStart(g.lease))
 	}
 	return g.workLimit()
 }
@@ -185,7 +184,7 @@ func (g *group) standBy(replicas ...*replica) {
 	}
 	g.awaitAsking(g.startLimit()+g.probe.Profile.Work.Ready.D(), replicas)
 	g.awaitReady(replicas...)
-	g.wait(g.lease / 3) // for the rest of their first attempt
+	g.wait(timing.RestOfAttempt(g.lease))
 }
 
 // awaitAsking waits until each replica has asked for the lock, worked or exited, and then lets a further probe start.
@@ -224,7 +223,7 @@ func (g *group) startHeld(ready func() bool, replicas ...*replica) {
 		}
 		r.start()
 	}
-	firstCall := g.d.Timer(2*g.probe.Profile.Work.Startup.D() + g.lease) // a program need not make any file call
+	firstCall := g.d.Timer(timing.Start(g.probe.Profile.Work.Startup.D(), g.lease)) // a program need not make any file call
 	missing := func(r *replica) bool {
 		noCall := g.d.TracesFiles() && firstCall() > 0 && len(g.d.Requests(r.index, 0)) == 0
 		return (noCall || r.unconnected()) && r.status().exits == 0

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // Play plays the probe of s on a new server, and returns its unchecked record. Its status is executor.ProbeNotReached,
@@ -178,7 +179,7 @@ func (g *group) record() (*executor.Result, error) {
 func (g *group) addLeases(r *executor.Result) error {
 	c := g.requests
 	r.History = c.withoutFalseWork(r.History, r.Requests)
-	steady := r.Counters.Stalled < g.lease/3 // or a leader may have been replaced
+	steady := r.Counters.Stalled < timing.Stall(g.lease) // or a leader may have been replaced
 	turns := (steady || g.measures()) && takesTurns(r.History, r.Requests)
 	filled := steady && g.probe.HasFault() && fillsIn(*g.params(), r.History)
 	if turns || filled {

@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // The scripts.
@@ -59,21 +60,20 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 
 // amount returns the size in which an effect is probed.
 func amount(info fault.Info, lease time.Duration) int64 {
-	const shift = 100 // leases: more than any allowance for skew
 	switch {
 	case info.MinAmount == 0:
 		return 0
 	case info.Unit != fault.Nanoseconds:
 		return info.MaxAmount / 4
 	case info.OnStore():
-		return int64(2 * lease)
-	case info.Impact != fault.Skews: // a round trip takes half a lease
-		return int64(lease / 4)
+		return int64(timing.StoreShift(lease))
+	case info.Impact != fault.Skews:
+		return int64(timing.Latency(lease))
 	case info.Span == fault.Instant:
-		return int64(shift * lease)
+		return int64(timing.LeaderClockShift(lease))
 	}
 	// A clock that was ahead would go back when the fault ends, and stop a scheduler for longer than the probe lasts.
-	return int64(-shift * lease)
+	return -int64(timing.LeaderClockShift(lease))
 }
 
 // probesOf returns a probe for each trigger of f in a step, given what its target sends.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // steps takes the steps of the probe.
@@ -24,7 +25,7 @@ func (g *group) steps() {
 	case g.probe.Point.Step == Takeover:
 		g.lead(g.replicas[script.Observer])
 		g.kill(g.replicas[script.Observer])
-		g.wait(withMargin(g.probe.Profile.Takeover.D()))
+		g.wait(timing.Beyond(g.probe.Profile.Takeover.D()))
 		fallthrough
 	case g.probe.Point.Step == Starting:
 		g.disturbStart(victim, contender)
@@ -71,7 +72,7 @@ func (g *group) watch(hit ...*replica) {
 		return max(s.asked, s.progress) < since
 	}
 	g.until(g.workLimit(), func() bool { return !slices.ContainsFunc(hit, away) })
-	g.wait(withMargin(max(g.lease, m.Takeover.D(), m.RenewEvery.D()) + m.Work.Every.D()))
+	g.wait(timing.Beyond(max(g.lease, m.Takeover.D(), m.RenewEvery.D()) + m.Work.Every.D()))
 	g.awaitWork(g.replicas...)
 }
 
@@ -108,8 +109,8 @@ func (g *group) arm(f fault.Fault) (end func()) {
 func (g *group) awaitMoment() {
 	if g.probe.Point.Step != Standby {
 		since, every := g.d.Now(), g.probe.Profile.RenewEvery.D()
-		g.until(withMargin(every), func() bool { return g.replicas[script.Victim].status().asked > since })
-		g.wait(every / 10)
+		g.until(timing.Beyond(every), func() bool { return g.replicas[script.Victim].status().asked > since })
+		g.wait(timing.AfterRenewal(every))
 	}
 	g.waitBySeed(g.lease)
 }
@@ -148,11 +149,11 @@ func (g *group) disturb(standbys []*replica) {
 	switch {
 	case !g.until(g.workLimit()+g.probe.Profile.RenewEvery.D(), g.fired.Load):
 	case breaksConnections(f) && g.probe.Reaction != script.Long:
-		g.wait(g.lease / 8)
+		g.wait(timing.BriefFault(g.lease))
 	case f.Effect == fault.Crash && g.probe.Point.Step == Leader:
 		g.awaitWork(standbys...)
 	case g.until(g.takeoverLimit(), g.progressed(standbys...)):
-		g.wait(g.lease / 3)
+		g.wait(timing.SuccessorWork(g.lease))
 	}
 	if g.probe.Reaction == Terminated {
 		victim.wanted.Store(false)
@@ -188,7 +189,7 @@ func (g *group) disturbStart(victim, contender *replica) {
 	case f.AtRequest():
 		g.until(g.startLimit(), hit)
 	default:
-		g.until(2*measured.Startup.D()+g.lease, worked)
+		g.until(timing.Start(measured.Startup.D(), g.lease), worked)
 	}
 	g.started()
 	contender.start()
@@ -196,8 +197,8 @@ func (g *group) disturbStart(victim, contender *replica) {
 	case f.Instant() || !g.fired.Load():
 	case f.AtRequest():
 		g.awaitWork(contender)
-	case g.until(withMargin(g.workLimit()), g.progressed(contender)):
-		g.wait(g.lease / 3)
+	case g.until(timing.Beyond(g.workLimit()), g.progressed(contender)):
+		g.wait(timing.SuccessorWork(g.lease))
 	case worked(): // it has kept the contender out, though it never reached the server
 		g.stop(g.failure(victim, bypassed))
 	}
@@ -208,7 +209,7 @@ func (g *group) disturbStart(victim, contender *replica) {
 func (g *group) awaitAttempt(r *replica) {
 	works, seen := g.progressed(r), map[string]bool{}
 	if !g.d.TracesFiles() {
-		g.d.Until(g.lease/4, func() bool { return g.until(0, works) })
+		g.d.Until(timing.Attempt(g.lease), func() bool { return g.until(0, works) })
 		return
 	}
 	advances := func() bool {
@@ -218,7 +219,7 @@ func (g *group) awaitAttempt(r *replica) {
 		}
 		return works() || len(seen) > known
 	}
-	for g.until(g.lease/4+g.probe.Profile.Work.Startup.D(), advances) {
+	for g.until(timing.Attempt(g.lease)+g.probe.Profile.Work.Startup.D(), advances) {
 		if works() {
 			return
 		}

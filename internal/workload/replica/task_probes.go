@@ -7,6 +7,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // The steps of InTurn in which a fault hits a replica that takes tasks. The fifth is Server.
@@ -64,8 +65,9 @@ func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.
 	p := script.Probe{Script: InTurn, Point: at, Fault: f}
 	other := p
 	switch {
-	case f.Effect == fault.ClockOffset: // more would move a schedule beyond the end of the probe
-		p.Fault.Amount, other.Fault.Amount = int64(2*lease), int64(-2*lease)
+	case f.Effect == fault.ClockOffset:
+		p.Fault.Amount = int64(timing.TaskClockShift(lease))
+		other.Fault.Amount = -p.Fault.Amount
 	case breaksConnections(f), f.Effect == fault.Crash && at.Step == Work:
 		other.Reaction = script.Long
 	case f.Effect == fault.Partition && at.Step == Idle:

@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // playTasks takes the steps of any probe of tasks.
@@ -38,7 +39,7 @@ func (g *group) taskSteps() {
 	g.wait(g.params().TaskMargin()) // so that some tasks are over before the fault
 	g.waitBySeed(g.period())
 	g.disturbTask()
-	g.wait(g.period() + 2*g.probe.Profile.Work.Every.D())
+	g.wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
 	g.drain()
 	g.tryEachAlone()
 }
@@ -94,7 +95,7 @@ func (g *group) startOthers(every time.Duration) {
 // nextTaker waits until one of some replicas begins a task, and returns it. If none does, the script stops.
 func (g *group) nextTaker(replicas ...*replica) *replica {
 	since := g.d.Now()
-	if !g.until(withMargin(g.params().TaskTimeout()), g.progressed(replicas...)) {
+	if !g.until(timing.Beyond(g.params().TaskTimeout()), g.progressed(replicas...)) {
 		g.stop(errStuck)
 	}
 	return replicas[max(0, slices.IndexFunc(replicas, func(r *replica) bool { return r.status().progress > since }))]
@@ -129,22 +130,19 @@ func (g *group) poll(limit time.Duration, done func(*history.TaskLog) bool) bool
 // races is how often a probe repeats a brief delay. Each time, a rival has some chance to come in time.
 const races = 5
 
-// briefDelay returns the length of a delay that is too short to excuse a second run.
-func (g *group) briefDelay() time.Duration { return min(g.lease/5, time.Second/2) }
-
 // disturbTask injects the fault of the probe, and ends it.
 func (g *group) disturbTask() {
 	if g.probe.Reaction == script.Brief {
 		for range races {
 			_, end := g.strike()
-			g.d.Sleep(g.briefDelay())
+			g.d.Sleep(timing.RaceDelay(g.lease))
 			end()
 		}
 		return
 	}
 	victim, end := g.strike()
 	f, m, struck := g.probe.Fault, g.probe.Profile, g.d.Now()
-	switch lasts := m.Timing(g.lease).Expiry + 2*m.Work.Every.D(); {
+	switch lasts := m.Timing(g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
 	case !g.fired.Load(), f.Instant():
 	case g.probe.Reaction == Terminated:
 		victim.wanted.Store(false)
@@ -166,9 +164,9 @@ func (g *group) disturbTask() {
 		}
 		g.fired.Store(delayed)
 	case g.probe.Reaction == script.Long: // for longer than most clients retry
-		g.wait(history.StartupTime + 2*m.Work.Every.D())
+		g.wait(history.StartupTime + timing.NextTasks(m.Work.Every.D()))
 	case breaksConnections(f):
-		g.wait(g.params().TaskMargin() / 8)
+		g.wait(timing.BriefFault(g.params().TaskMargin()))
 	default:
 		g.wait(lasts)
 	}
@@ -195,8 +193,8 @@ func (g *group) delayNextAck() bool {
 		end := g.arm(f)
 		defer end()
 	}
-	if g.until(withMargin(m.Every.D()+m.Tasks.Length.D()), g.fired.Load) {
-		g.d.Sleep(g.briefDelay())
+	if g.until(timing.Beyond(m.Every.D()+m.Tasks.Length.D()), g.fired.Load) {
+		g.d.Sleep(timing.RaceDelay(g.lease))
 	}
 	return g.fired.Load()
 }
@@ -243,7 +241,7 @@ func (g *group) drain() {
 	}
 	defer g.pauseLoad()()
 	p, began := g.params(), g.d.Now()
-	m, timeout := p.Profile.Work.Tasks, withMargin(p.TaskTimeout())
+	m, timeout := p.Profile.Work.Tasks, timing.Beyond(p.TaskTimeout())
 	g.d.Note(history.Event{At: int64(began), Op: history.OpDrain, Phase: history.Invoke})
 	defer g.d.Note(history.Event{Op: history.OpDrain, Phase: history.OK})
 	idleSince, left := began, g.d.Timer(timeout)

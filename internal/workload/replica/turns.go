@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // ErrTakesTurns is wrapped by the set-up error for replicas that have no leader.
@@ -46,7 +47,7 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 		}
 		// Otherwise the former replica must have left out a unit.
 		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == former.Client })
-		return next >= 0 && units[i+next].At-former.At < usualGap*4/3
+		return next >= 0 && units[i+next].At-former.At < int64(timing.SkipOverMean(time.Duration(usualGap)))
 	}
 	return !slices.ContainsFunc(turns, intrudes)
 }
@@ -55,7 +56,7 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 // One worker may win every task until a fault holds it up, and the checker would take that for an overlap.
 func fillsIn(p history.Params, h history.Events) (fills bool) {
 	usual := p.Profile.Work.Every.D()
-	if p.Profile.Work.Job || usual < p.TTL/2 { // a leader works several times in a lease
+	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
 	for _, w := range history.WorkIntervals(&p, h) {
@@ -64,7 +65,7 @@ func fillsIn(p history.Params, h history.Events) (fills bool) {
 			if !slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpWork && from < e.Time() && e.Time() < to }) {
 				continue
 			}
-			if w.Client != script.Victim || to-from < usual*3/2 { // both are at work
+			if w.Client != script.Victim || to-from < timing.SkipOverLongest(usual) { // both are at work
 				return false
 			}
 			fills = true

@@ -1,0 +1,266 @@
+// Package timing is the table of the times by which probes act: how long they wait, how often they
+// try the lock, and how large their faults are. Nearly every entry is a multiple or a fraction of a
+// time that belongs to the lock, so that the same probes suit a lease of a second and of a minute.
+// The limits by which a history is judged are in a table of their own, package limits.
+//
+// The name of an entry's parameter says what the entry is a multiple of:
+//
+//   - ttl is the length of lease that the lock was asked for.
+//   - lease is how long a holder can count on the lock without a renewal.
+//   - period is how long the lock may stay with a holder that has gone. It is at least the ttl.
+//
+// The victim is the client that a probe's faults hit, the contender competes with it for the lock,
+// and the observer tries the lock to test that it is taken or free. A fixed lease is one that the
+// library does not renew in the background.
+//
+// A change to an entry, even to its rounding, moves the calls of every probe that uses it, and so
+// can change simulated traces and the IDs of findings.
+package timing
+
+import "time"
+
+// ---- All probes: waiting for a limit ----
+
+// Beyond is how long a probe waits for something that must happen within limit. The extra eighth
+// lets the history show that the limit was exceeded, and not merely reached.
+func Beyond(limit time.Duration) time.Duration { return time.Duration(float64(limit) * 1.125) }
+
+// MaxStretch is the most by which a wait is extended to make up for stalls of the host, so that a
+// probe ends even on a host that hardly runs it.
+func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
+
+// MinStretch is the least by which a wait is extended, if it is extended at all. Smaller steps would
+// be useless, because measuring stalls is slow, and a stall is noticed only when it ends.
+func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
+
+// Stall is how much of a lease the host must stall before the stall can explain a lost lease. A
+// holder that renews two thirds into its lease has only the last third to spare.
+func Stall(lease time.Duration) time.Duration { return lease / 3 }
+
+// ---- All probes: the length and size of faults ----
+
+// BriefFault is how long a fault lasts that should do no harm. It is less than the default timeout
+// of a request, which is a sixth of the ttl.
+func BriefFault(lease time.Duration) time.Duration { return lease / 8 }
+
+// StoreShift is how far the store's clock is set ahead, or its replica lags. It is more than a whole
+// lease, so that the fault spans a lease however recently it was renewed.
+func StoreShift(period time.Duration) time.Duration { return 2 * period }
+
+// LibraryClockShift is how far the clock of a library's client is set wrong. It exceeds any
+// allowance for skew that is proportional to the lease, and any wait of a script.
+func LibraryClockShift(period time.Duration) time.Duration { return 60 * period }
+
+// LeaderClockShift is like LibraryClockShift, for a replica of an application with a leader.
+func LeaderClockShift(lease time.Duration) time.Duration { return 100 * lease }
+
+// TaskClockShift is how far the clock of a replica that takes tasks is set wrong. It is enough to
+// make any lease look expired. More would move a scheduled task beyond the end of the probe.
+func TaskClockShift(period time.Duration) time.Duration { return 2 * period }
+
+// Latency is the delay, each way, of a replica's slow network. A round trip then takes half a
+// lease, so a renewal is late but can still succeed.
+func Latency(lease time.Duration) time.Duration { return lease / 4 }
+
+// RaceDelay is how long a request or reply that concerns a task is delayed to widen a race. It is
+// too short to excuse a second run of the task.
+func RaceDelay(lease time.Duration) time.Duration { return min(lease/5, time.Second/2) }
+
+// ---- Libraries: holds ----
+
+// PastExpiry is how long a renewed lease is held before the observer tries the lock again. Without
+// its renewals, the lease would have just expired.
+func PastExpiry(period time.Duration) time.Duration { return 7 * period / 6 }
+
+// Overstay is a time that clearly outlasts a lease that is not renewed.
+func Overstay(period time.Duration) time.Duration { return 3 * period / 2 }
+
+// LongHold shows a lock that fails to renew, in the second period, and a lock that renews only
+// once, in the third.
+func LongHold(period time.Duration) time.Duration { return 3 * period }
+
+// Marathon is the longest hold. It shows a lock that allows only a number of renewals, or whose
+// renewals each add a little less time than has passed.
+func Marathon(period time.Duration) time.Duration { return 25 * period }
+
+// FullTurn is how long the contender holds each fixed lease when it keeps the victim waiting. It is
+// most of the lease, and leaves time to release before the lease expires.
+func FullTurn(lease time.Duration) time.Duration { return 2 * lease / 3 }
+
+// Burst is how long the clients take turns as fast as they can. It spans several leases, so that
+// whatever a race has left behind expires during the burst.
+func Burst(period time.Duration) time.Duration { return 3 * period }
+
+// BlindBurst is like Burst, for a lock whose requests cannot be seen. Only chance finds a race in
+// such a lock, so the burst needs the time for thousands of grants.
+func BlindBurst(period time.Duration) time.Duration { return 20 * period }
+
+// BurstStall is how much of a burst the host must stall before that explains a lack of grants.
+func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
+
+// ---- Libraries: short waits, which leave most of a lease for the next calls ----
+
+// BriefWait limits the wait for something that may never come, such as the next request of a
+// waiter that does not poll.
+func BriefWait(lease time.Duration) time.Duration { return lease / 6 }
+
+// FixedSettle limits the wait for the victim to react to the start or the end of a fault, if its
+// lease is fixed. It is longer than BriefWait, because this wait is not extended for stalls.
+func FixedSettle(lease time.Duration) time.Duration { return lease / 3 }
+
+// Overtake limits the wait for a call to get past a delayed request of the same client. A client
+// with one connection never gets past, and its lease must survive the wait, even if made twice.
+func Overtake(lease time.Duration) time.Duration { return lease / 8 }
+
+// Cancel limits the wait for a canceled call to return while its message is held back. It is more
+// than the default timeout of a request, so a call that ignores its cancellation can time out.
+func Cancel(lease time.Duration) time.Duration { return lease / 3 }
+
+// EarlyCancel is like Cancel, but lets the message arrive well before its request times out.
+func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 4 }
+
+// ---- Libraries: the age of a lease ----
+
+// RetryAge is how long after a fault the victim tries the lock again. If the try adopts a record
+// that the failed call has left, and does not renew it, the lease is short by this much, which is
+// enough to show.
+func RetryAge(lease time.Duration) time.Duration { return lease / 3 }
+
+// RenewalAge is how long a fixed lease is held before it is renewed manually. A renewal directly
+// after the grant would hardly move the expiry, and so could not show that it extends the lease.
+func RenewalAge(lease time.Duration) time.Duration { return lease / 2 }
+
+// MaxRivalAge is the age at which the contender gives up a fixed lease, because the lease might
+// expire during the calls that are meant to meet it.
+func MaxRivalAge(lease time.Duration) time.Duration { return lease / 3 }
+
+// MinRivalValidity is how much of its lease the contender must have left when a delayed grant
+// arrives. With less, the lease might expire before the observer has tried the lock.
+func MinRivalValidity(lease time.Duration) time.Duration { return lease / 2 }
+
+// ---- Libraries: how often the lock is tried or a lease is queried ----
+
+// ChallengeEvery is the interval between the observer's tries during a long hold. A lease that
+// lapses between two renewals has several chances to show.
+func ChallengeEvery(period time.Duration) time.Duration { return period / 4 }
+
+// QueryEvery is the interval at which a holder is asked whether its lease is valid. It bounds how
+// long the holder's belief goes unrecorded.
+func QueryEvery(lease time.Duration) time.Duration { return lease / 8 }
+
+// TryEvery is the interval between the observer's tries of a lock that should become free. Several
+// tries fit into the quarter of a period for which a released lock may stay held.
+func TryEvery(lease time.Duration) time.Duration { return lease / 12 }
+
+// MeasureEvery is the interval between the observer's tries of a crashed holder's lock. The last
+// refusal gives the length of the lease, so this is the precision of that measurement.
+func MeasureEvery(period time.Duration) time.Duration { return period / 25 }
+
+// RapidTryEvery is the interval between the contender's tries when it looks for a short overlap,
+// which a waiter that polls at the usual rate would miss.
+func RapidTryEvery(lease time.Duration) time.Duration { return lease / 50 }
+
+// ---- Libraries: waiting for a client's regular requests ----
+
+// RenewalGap is a time in which a client that still renews a lease sends a request, even if the
+// renewal is late. Half a period is the minimum, because the measured interval may be too short.
+func RenewalGap(renewEvery, period time.Duration) time.Duration {
+	return max(3*renewEvery/2, period/2)
+}
+
+// PollGap is a time in which a client that still polls sends a request, even if the poll is late.
+// It is at most BriefWait, so that a slow poller does not hold up every probe.
+func PollGap(pollEvery, lease time.Duration) time.Duration {
+	return min(3*pollEvery/2, BriefWait(lease))
+}
+
+// NextRenewals is how long a holder gets to learn of a lost lease from its renewals. It covers two,
+// because the first may already have been under way.
+func NextRenewals(renewEvery time.Duration) time.Duration { return 2 * renewEvery }
+
+// ---- Applications: waiting for replicas ----
+
+// FirstStart is how long a program may need to start while nothing is known about it, if its lease
+// is long. Some programs wait for a lease or more before they first work.
+func FirstStart(lease time.Duration) time.Duration { return 10 * lease }
+
+// Start is how long a replica may need from its start to its first request or work: twice the time
+// that was measured, and a lease for which it may wait first.
+func Start(startup, lease time.Duration) time.Duration { return 2*startup + lease }
+
+// Attempt is how long a replica gets for one attempt at the lock while the victim is held up. It is
+// too short to cost the victim a lease that it has.
+func Attempt(lease time.Duration) time.Duration { return lease / 4 }
+
+// RestOfAttempt is how long a standby gets, after its first request, to finish its first attempt at
+// the lock. A fault that began earlier would test a starting replica, and not a standby.
+func RestOfAttempt(lease time.Duration) time.Duration { return lease / 3 }
+
+// AfterRenewal is how long after a renewal a fault begins. The renewal is complete by then, and the
+// leader has nearly the whole interval to go before it can notice the fault.
+func AfterRenewal(renewEvery time.Duration) time.Duration { return renewEvery / 10 }
+
+// SuccessorWork is how long a fault goes on after another replica has begun to work, so that an
+// overlap with the former leader is long enough to show.
+func SuccessorWork(lease time.Duration) time.Duration { return lease / 3 }
+
+// NextTasks is the time that a wait adds for the replicas to come to a task, given the longest time
+// between two tasks. It covers two, because a replica may just have missed the first.
+func NextTasks(every time.Duration) time.Duration { return 2 * every }
+
+// ---- Applications: telling a leader from replicas that take turns ----
+
+// LeaderGap is the time between two units of work from which on a replica may be no leader, because
+// a leader works several times in a lease.
+func LeaderGap(ttl time.Duration) time.Duration { return ttl / 2 }
+
+// SkipOverMean is the gap in a replica's work that shows that it left out a unit, given the mean gap.
+// A skipped unit doubles the gap, and the threshold is lower because the units are not evenly spaced.
+func SkipOverMean(mean time.Duration) time.Duration { return mean * 4 / 3 }
+
+// SkipOverLongest is like SkipOverMean, given the longest gap in a run without faults.
+func SkipOverLongest(longest time.Duration) time.Duration { return longest * 3 / 2 }
+
+// ---- Measuring a lock ----
+
+// SlowTakeover is the takeover time above which a measurement on a stalling host is repeated,
+// because the stalls may have lengthened it, and every limit with it.
+func SlowTakeover(ttl time.Duration) time.Duration { return ttl * 5 / 4 }
+
+// SlowHandOff is like SlowTakeover, for the time of a hand-off.
+func SlowHandOff(ttl time.Duration) time.Duration { return ttl / 8 }
+
+// OutlastsCrash is how long a crashed holder's lock must stay taken to show that it ends by expiry,
+// and not with the connection. It is less than the ttl, because a measured lease is a lower bound.
+func OutlastsCrash(ttl time.Duration) time.Duration { return ttl * 3 / 4 }
+
+// MinMeasuredLease is the shortest measured lease that is plausible for a takeover time. A shorter
+// one means that the tries waited for the lock, so that no refusal showed how long it was taken.
+func MinMeasuredLease(takeover time.Duration) time.Duration { return takeover / 4 }
+
+// SameCall is the gap up to which two requests count as parts of one renewal or poll. No library
+// renews or polls that often.
+func SameCall(ttl time.Duration) time.Duration { return ttl / 200 }
+
+// BeforeTimeout is a time after a request within which its client has surely not given up on it.
+func BeforeTimeout(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
+
+// ---- Scheduling probes, and telling the user how long they take ----
+
+// Congestion is the rise in the server's latency at which fewer probes are run side by side. It is
+// small, so that the load falls long before requests time out.
+func Congestion(requestTimeout time.Duration) time.Duration { return requestTimeout / 16 }
+
+// LibraryProbe is about how long a probe of a library takes.
+func LibraryProbe(lease time.Duration) time.Duration { return 4 * lease }
+
+// ApplicationProbe is about how long a probe of an application takes, given the length of the run
+// that measured a crash. If nobody took over in that run, it was much longer than a probe, so the
+// limit for a takeover caps the estimate.
+func ApplicationProbe(crashRun, workLimit time.Duration) time.Duration {
+	return min(2*crashRun, workLimit*3/2)
+}
+
+// OverdueExpiry is how long the lock or task of a crashed holder may stay taken before the user is
+// told. A lease of ttl would have expired long before.
+func OverdueExpiry(ttl time.Duration) time.Duration { return 2 * ttl }
