@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"reflect"
 	"time"
 )
@@ -71,18 +70,6 @@ type Traffic struct {
 	Work bool `json:"work,omitempty"`
 }
 
-// WorkSlack is how much later than it began a unit of work may be recorded, on a host that does not stall.
-const WorkSlack = 50 * time.Millisecond
-
-// WorkLimit returns how long it may take until some replica works, once nothing keeps it from that.
-func (m Profile) WorkLimit(ttl time.Duration) time.Duration {
-	limit := m.Timing(ttl).LivenessTimeout(ThisClient)
-	if m.Takeover == 0 {
-		limit = max(limit, m.TakeoverLimit(ttl))
-	}
-	return limit + m.Work.Startup.D() + 2*m.Work.Every.D()
-}
-
 // maxProfileTime bounds the durations of a profile, so that their multiples cannot overflow.
 const maxProfileTime = 720 * time.Hour
 
@@ -95,109 +82,6 @@ func (m Profile) Validate() error {
 func (m Profile) HasDeadline(client int) bool {
 	return m.Deadline && (client%2 == 0 || !m.OtherLacksDeadline)
 }
-
-// Tied reports whether the lock ends with its holder's connection or process, and not by expiry.
-func (m Profile) Tied(ttl time.Duration) bool { return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4 }
-
-// LeaseKind returns the kind of lease that the measurements suggest. Only a declaration excuses anything.
-func (m Profile) LeaseKind(ttl time.Duration) LeaseKind {
-	switch {
-	case m.Permanent:
-		return Permanent
-	case m.Tied(ttl):
-		return Connection
-	case m.Renewed:
-		return Renewed
-	}
-	return Fixed
-}
-
-// TakeoverLimit returns how long to wait for the lock of a crashed holder, while it is being measured. Unless
-// the holder has reported its lease, that covers those of libraries that ignore the ttl, which last up to a minute.
-func (m Profile) TakeoverLimit(ttl time.Duration) time.Duration {
-	if m.Deadline {
-		return m.Timing(max(ttl, m.Lease.D())).LivenessTimeout(ThisClient)
-	}
-	return 70 * time.Second
-}
-
-// StartupTime is how long a client may need to start and connect, or to reconnect after a fault.
-const StartupTime = 10 * time.Second
-
-// Timing has the bounds of a probe. Its script waits by them, and its history is checked against them.
-type Timing struct {
-	// Period is how long the lock may stay with a holder that has gone.
-	Period time.Duration
-	// Lease is how long a holder can count on the lock without a renewal.
-	Lease time.Duration
-	// ShortestLease is how long a lease that is not renewed must last.
-	ShortestLease time.Duration
-	// Expiry is how long a waiter needs to take over from a holder that does not renew.
-	Expiry time.Duration
-	// Release is how long a lock may stay held after its release has returned.
-	Release time.Duration
-	// WakeUp is how long a waiter may need to notice a release.
-	WakeUp time.Duration
-	// Unblock is how long a waiter may need to get a free lock after brief faults.
-	Unblock time.Duration
-	// Silence is how long a client may go on sending requests for a lock that it has given up.
-	Silence time.Duration
-	// Brief is how long faults must last to keep a holder from renewing. Shorter ones should cost nothing.
-	Brief time.Duration
-	// livenessTimeout is the result of LivenessTimeout for an undisturbed client.
-	livenessTimeout time.Duration
-}
-
-// Timing returns the bounds for a lock that was asked for leases of ttl.
-func (m Profile) Timing(ttl time.Duration) Timing {
-	period, handOff, lease := max(ttl, m.Takeover.D()), m.HandOff.D(), m.Lease.D()
-	// A waiter that polls may have been lucky when the hand-off was measured.
-	notice := max(2*handOff, min(m.PollEvery.D(), period))
-	t := Timing{
-		Period: period,
-		Lease:  period,
-		// A measured lease counts only if it is longer than declared, by more than a server that rounds to
-		// seconds explains. A tenth is for clock drift.
-		ShortestLease: max(ttl, lease-time.Second) * 9 / 10,
-		Expiry:        3*period/2 + notice,
-		// These two end well before the lease does, which would hide the bug.
-		Release: period / 4,
-		WakeUp:  period/4 + 2*handOff + min(m.PollEvery, m.Takeover/4).D(),
-		// A release may be retried, but that is pointless once the lease has expired.
-		Silence: 3 * period,
-		// A renewal is due a third to two thirds into the lease, and needs a sixth of it.
-		Brief: ttl - min(max(cmp.Or(m.RenewEvery.D(), ttl/2), ttl/3), 2*ttl/3) - ttl/6,
-		// A write in doubt may cost one lease, and its retry another. This allows for twice that.
-		livenessTimeout: 4*period + notice,
-	}
-	// A bound above the shortest lease would hide a wait for its expiry. Only a slow waiter justifies that.
-	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
-	if !m.Renewed && lease > 0 {
-		t.Lease = lease
-	}
-	return t
-}
-
-// FaultScope says what the faults so far have done to a client.
-type FaultScope uint8
-
-// The scopes, from the mildest to the worst.
-const (
-	// NoFault means that there was no fault.
-	NoFault FaultScope = iota
-	// OtherClient means that another client had a fault, and may have left a lease behind.
-	OtherClient
-	// ThisClient means that the client or the server had a fault, so that the client may have to reconnect.
-	ThisClient
-)
-
-// LivenessTimeout returns how long a client may need to acquire a lock that nobody holds, or to learn of a loss.
-func (t Timing) LivenessTimeout(e FaultScope) time.Duration {
-	return t.livenessTimeout + [...]time.Duration{OtherClient: t.Expiry, ThisClient: max(t.Expiry, StartupTime)}[e]
-}
-
-// CallLimit returns how long a call may take that does not wait for the lock.
-func (t Timing) CallLimit(e FaultScope) time.Duration { return max(t.LivenessTimeout(e), StartupTime) }
 
 // Stalled returns for how long the host stalled between two true times.
 func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {

@@ -43,21 +43,6 @@ type TaskProfile struct {
 // HasTasks reports whether the clients are replicas that take turns at tasks.
 func (p *Params) HasTasks() bool { return p.Profile != nil && p.Contract.Delivery != "" }
 
-// TaskTimeout returns how long replicas that have nothing else to do may need to take a task and finish it. Many queues look for
-// expired leases only now and then, so one measurement of that time cannot replace a declared lease. p must have tasks.
-func (p *Params) TaskTimeout() time.Duration {
-	m := p.Profile
-	limit := m.WorkLimit(p.TTL)
-	if p.Contract.Lease == "" {
-		limit = max(limit, m.TakeoverLimit(p.TTL))
-	}
-	return limit + m.Work.Tasks.Length.D()
-}
-
-// TaskMargin returns how long a replica may have a task before it begins it, and after it is done: a lease, up to
-// StartupTime. Replicas fetch tasks in advance, and acknowledge them in batches. p must have tasks.
-func (p *Params) TaskMargin() time.Duration { return min(p.Profile.Timing(p.TTL).Period, StartupTime) }
-
 // A Task is all that a history says about one ID.
 type Task struct {
 	ID string

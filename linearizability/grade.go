@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -191,7 +192,7 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 		candidates = append(candidates, history.Contract{SharedByThreads: true})
 	}
 	if t.Contract.Lease == "" && t.IsProbe() {
-		candidates = append(candidates, history.Contract{Lease: t.Profile.LeaseKind(t.TTL)})
+		candidates = append(candidates, history.Contract{Lease: limits.MeasuredLeaseKind(*t.Profile, t.TTL)})
 	}
 	for _, c := range candidates {
 		p := t.Strictly(ctx)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -41,7 +42,7 @@ func probeHistory(text string) (history.Params, history.Events) {
 			p.Contract.Lease = kind
 		}
 	}
-	p.Contract.Lease = cmp.Or(p.Contract.Lease, p.Profile.LeaseKind(p.TTL))
+	p.Contract.Lease = cmp.Or(p.Contract.Lease, limits.MeasuredLeaseKind(*p.Profile, p.TTL))
 	if has("undeclared") {
 		p.Contract.Lease = ""
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -177,7 +178,7 @@ func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 		return nil, nil, err
 	}
 	return func() error {
-		ctx, cancel := context.WithTimeout(d.ctx, history.StartupTime)
+		ctx, cancel := context.WithTimeout(d.ctx, limits.StartupTime)
 		defer cancel()
 		return swap(ctx, []byte("baseline"))
 	}, connection.Close, nil

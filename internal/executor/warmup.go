@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -22,7 +23,7 @@ var ErrBypassed = errors.New("the lock is granted without the client's proxy, so
 	"connect only to the server address that the harness gives, or use the backend none")
 
 // warmUpTime is how long a client may need for its first turn, which includes the start of its process.
-const warmUpTime = 2 * history.StartupTime
+const warmUpTime = 2 * limits.StartupTime
 
 // WarmUp lets each given client acquire and release a lock of its own, so that it is connected and has loaded
 // what it needs. If one cannot, the error wraps ErrSetup. If all can but one bypasses its proxy, it also wraps
@@ -74,11 +75,11 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"
 	err := a.Err()
-	_ = a.Release(history.StartupTime) // the try shows whether it hangs
+	_ = a.Release(limits.StartupTime) // the try shows whether it hangs
 	try := d.Start(a.status.Client, d.NewLock(), subjects.Options{Try: true})
-	d.Until(history.StartupTime, func() bool { return try.Status().Phase != Waiting })
+	d.Until(limits.StartupTime, func() bool { return try.Status().Phase != Waiting })
 	tryErr := try.Err()
-	works = try.Granted() && try.Release(history.StartupTime) == nil
+	works = try.Granted() && try.Release(limits.StartupTime) == nil
 	for _, err := range []error{tryErr, err} {
 		if err != nil && !errors.Is(err, lock.ErrHeld) {
 			return works, fmt.Errorf("%s: %w", text, err)

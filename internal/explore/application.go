@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -60,7 +61,7 @@ func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *hi
 	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
 	if mayNotBeReady && !strict {
 		later := *m
-		later.Work.Ready = 2 * (m.Work.Ready + history.Duration(history.StartupTime))
+		later.Work.Ready = 2 * (m.Work.Ready + history.Duration(limits.StartupTime))
 		crash, takeover, err = crashLeader(ctx, play, s, later)
 		if err != nil {
 			return nil, err
@@ -176,7 +177,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		e.add(*calm.Scenario.Probe).optional = false
 	}
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
-	each := timing.ApplicationProbe(crash.Counters.Wall, e.Profile.WorkLimit(replica.Params(calm.Scenario).TTL))
+	each := timing.ApplicationProbe(crash.Counters.Wall, limits.WorkLimit(e.Profile, replica.Params(calm.Scenario).TTL))
 	workers := e.workers(executor.Fresh)
 	e.queue.window.startAt(workers)
 	waves := time.Duration((len(e.selected())+workers-1)/workers + 1)
@@ -211,7 +212,7 @@ func (e *engine) noteSlowStandby() {
 	if first := e.samples[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready {
 		e.Seen = append(e.Seen, "no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")
 	}
-	if ready := e.Profile.Work.Ready.D(); ready > history.StartupTime && !e.Profile.Work.Job {
+	if ready := e.Profile.Work.Ready.D(); ready > limits.StartupTime && !e.Profile.Work.Job {
 		e.noteNotTested("a takeover by a standby that has run for less than "+humanize.Duration(ready),
 			"it was not seen to be ready sooner, so an earlier crash of the leader may leave nobody working")
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -92,7 +93,7 @@ const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
 // scripts are timed as if it never expired. Unless it is declared permanent, script.Crashed reports that.
 func (e *engine) measureExpiry(ctx context.Context, retry int) ([]*executor.Result, error) {
 	kind, ttl := e.contract().Lease, e.Scenario.TTL
-	longest := history.Profile{}.TakeoverLimit(ttl.D())
+	longest := limits.TakeoverLimit(history.Profile{}, ttl.D())
 	results, err := e.sample(ctx, retry, script.Once)
 	if err != nil {
 		return nil, err
@@ -100,15 +101,15 @@ func (e *engine) measureExpiry(ctx context.Context, retry int) ([]*executor.Resu
 	if results[0].Bypassed { // its first turn may have had the requests with which it connects
 		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
 	}
-	if lease := results[0].Outcome.Validity; lease > max(longest, history.Profile{}.Timing(ttl.D()).LivenessTimeout(history.NoFault)) {
+	if lease := results[0].Outcome.Validity; lease > max(longest, limits.NewTiming(history.Profile{}, ttl.D()).LivenessTimeout(limits.NoFault)) {
 		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take at least %s; pass the ttl to the library, "+
 			"or accept that time with --ttl %[2]s", executor.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, maxWorkers))
 	}
 	once := results[0].Outcome
 	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
-	e.Profile, longest = m, m.TakeoverLimit(ttl.D())
+	e.Profile, longest = m, limits.TakeoverLimit(m, ttl.D())
 	if kind != history.Permanent {
-		slow := time.AfterFunc(max(history.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
+		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
 			e.notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. "+
 				`If the lock never expires, declare its lease "permanent".`, longest))
 		})
@@ -163,14 +164,14 @@ func showsSharing(r *executor.Result) bool {
 // noteProfile says what the profile keeps the probes from testing, and what is wrong with it.
 func (e *engine) noteProfile() {
 	m := e.Profile
-	t := m.Timing(e.Scenario.TTL.D())
+	t := limits.NewTiming(m, e.Scenario.TTL.D())
 	if t.WakeUp >= t.Period {
 		e.noteNotTested(string(verdict.MissedRelease), "a hand-off takes too much of a lease to tell it from an expiry")
 	}
-	if m.Lease.D() < timing.MinMeasuredLease(m.Takeover.D()) && !m.Tied(e.Scenario.TTL.D()) && !m.Renewed {
+	if m.Lease.D() < timing.MinMeasuredLease(m.Takeover.D()) && !limits.Tied(m, e.Scenario.TTL.D()) && !m.Renewed {
 		e.noteNotTested("early expiry", "a try waits for the lock and is not refused, so the lease could not be measured")
 	}
-	if m.RenewEvery > m.Takeover && !m.Tied(e.Scenario.TTL.D()) && !m.Session {
+	if m.RenewEvery > m.Takeover && !limits.Tied(m, e.Scenario.TTL.D()) && !m.Session {
 		e.note("the holder renews less often than the lock of a crashed one expires")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -244,7 +245,7 @@ func inEveryHold(p script.Probe) bool {
 // faultsAt is like step.Faults, without those that cannot fire at q.
 func (e *engine) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, script.Reaction] {
 	return func(yield func(fault.Fault, script.Reaction) bool) {
-		for f, reaction := range step.Faults(q.trigger(), e.Profile.Timing(e.Scenario.TTL.D()).Period) {
+		for f, reaction := range step.Faults(q.trigger(), limits.NewTiming(e.Profile, e.Scenario.TTL.D()).Period) {
 			unanswered := f.FiresAt() == fault.Applied && q.Answered == 0
 			if unanswered || f.Effect.NeedsProtocol() && !q.Conflicts {
 				continue

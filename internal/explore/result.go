@@ -9,9 +9,9 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -53,7 +53,7 @@ func mayShareByDesign(p *script.Probe) bool {
 func stalled(r *executor.Result) bool {
 	p := &r.Params
 	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool {
-		return p.Stalled(s.From, s.From+p.TTL) > timing.Stall(p.TTL)
+		return p.Stalled(s.From, s.From+p.TTL) > limits.LongStall(p.TTL)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -249,7 +250,7 @@ func describeLease(m history.Profile, ttl history.Duration) string {
 	switch {
 	case m.Permanent:
 		return "was not seen to expire"
-	case m.Tied(ttl.D()):
+	case limits.Tied(m, ttl.D()):
 		return "none; the lock ends with the holder's process"
 	case m.Session:
 		return length + ", kept by the client's session"

@@ -95,7 +95,7 @@ var (
 const holdShared = StepHold + sharedSuffix
 
 // Faults yields the faults, each with a reaction, that begin at a request of s, of which at has the Op and Nth.
-// If at is zero, it yields those that begin with the step. period is as in history.Timing.
+// If at is zero, it yields those that begin with the step. period is as in limits.Timing.
 func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fault, Reaction] {
 	return func(yield func(fault.Fault, Reaction) bool) {
 		for _, info := range probedEffects() {

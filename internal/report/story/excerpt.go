@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -66,7 +67,7 @@ func (x *excerpt) narrow(f finding.Finding) {
 // followTask limits the excerpt to the task of a finding, or else to the replica that has stopped. It keeps the
 // requests that name the task, that a fault has hit, or that are next to an event of the task.
 func (x *excerpt) followTask(f finding.Finding) {
-	const near = 2 * history.WorkSlack
+	const near = 2 * limits.WorkSlack
 	first, _ := f.Interval()
 	id := f.Symptom.Task
 	x.from, x.clients = first-near, []int{f.Symptom.Client}
@@ -327,7 +328,7 @@ func (x *excerpt) requestLines() (lines []*Line) {
 
 // connections returns the connections of each client in the order of their use, if the lock ends with its connection.
 func (x *excerpt) connections() map[int][]int64 {
-	if m := x.Params.Profile; m == nil || m.Takeover == 0 || !m.Tied(x.Params.TTL) {
+	if m := x.Params.Profile; m == nil || m.Takeover == 0 || !limits.Tied(*m, x.Params.TTL) {
 		return nil
 	}
 	used := map[int][]int64{}

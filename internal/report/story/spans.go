@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 )
 
 // A Span is a time in which a client did one thing, or in which a fault was active.
@@ -55,7 +56,7 @@ func Spans(p *history.Params, h history.Events) (all []*Span) {
 	if p.Profile == nil {
 		return all
 	}
-	for _, w := range history.WorkIntervals(p, h) {
+	for _, w := range limits.WorkIntervals(p, h) {
 		unit := &history.Event{Op: history.OpWork, Client: w.Client}
 		all = append(all, &Span{Kind: Work, Client: w.Client, From: w.From, To: w.To, First: unit, Last: unit})
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -26,7 +27,7 @@ import (
 // those of Lab.Run; with one, the record is of what happened until then, or nil.
 func Play(ctx context.Context, lab *executor.Lab, subject subjects.Subject, s scenario.Scenario, at executor.Placement, measures bool) (*executor.Result, error) {
 	s = s.WithVariant(subject)
-	p := &player{Timing: s.Probe.Profile.Timing(s.TTL.D()), probe: *s.Probe, scenario: s, sharedMode: subject.SharedMode}
+	p := &player{Timing: limits.NewTiming(s.Probe.Profile, s.TTL.D()), probe: *s.Probe, scenario: s, sharedMode: subject.SharedMode}
 	p.first.Fault, p.first.reaction = p.probe.Fault, p.probe.Reaction
 	p.second.Fault, p.second.reaction = p.probe.Second.Fault, p.probe.Second.Reaction
 	p.fault = &p.first

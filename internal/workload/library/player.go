@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
@@ -21,7 +22,7 @@ const victim, contender, observer = script.Victim, script.Contender, script.Obse
 // player then halts: its calls and waits do nothing, and a new acquire is nil, which counts as one that has failed.
 type player struct {
 	*executor.Driver
-	history.Timing
+	limits.Timing
 	probe      script.Probe
 	scenario   scenario.Scenario
 	sharedMode bool // the lock has one

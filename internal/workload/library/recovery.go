@@ -5,6 +5,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
@@ -161,7 +162,7 @@ func (p *player) reuse() {
 	}
 	a := p.takeTurn(victim, blocking)
 	// A broken connection in a pool may excuse the loss of that lease or an error of its release, but only for a while.
-	kept, reconnecting := released(a) && !p.superseded(a), p.fault.healedAt+history.StartupTime-p.Now()
+	kept, reconnecting := released(a) && !p.superseded(a), p.fault.healedAt+limits.StartupTime-p.Now()
 	if !kept && p.fault.Target == fault.Store && reconnecting > 0 {
 		p.sleep(reconnecting + instant)
 		p.takeTurn(victim, blocking)

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/lock"
@@ -104,7 +105,7 @@ func (p *player) expire() {
 	}
 	// The lease is still being measured. The observer's refusals show how long it lasts at least.
 	var try *executor.Acquisition
-	p.repeat(p.countdown(m.TakeoverLimit(p.scenario.TTL.D())), func() bool { return granted(next) || granted(try) }, func() {
+	p.repeat(p.countdown(limits.TakeoverLimit(m, p.scenario.TTL.D())), func() bool { return granted(next) || granted(try) }, func() {
 		try = p.try(observer)
 		p.insist(p.countdown(timing.MeasureEvery(p.Period)), next)
 	})
@@ -188,7 +189,7 @@ const burstHold = 2 * time.Millisecond
 // burst lets all roles take turns as fast as they can, to find the races that have no request to aim at.
 func (p *player) burst(o subjects.Options) {
 	grants, limit := p.burstSize()
-	from, timeout := p.Now(), limit+script.Roles*p.CallLimit(history.NoFault)
+	from, timeout := p.Now(), limit+script.Roles*p.CallLimit(limits.NoFault)
 	var granted atomic.Int32
 	var hangs atomic.Bool
 	turn := func(client int) {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
@@ -89,7 +89,7 @@ func (p *player) mustSignalLoss() bool {
 }
 
 // starved reports whether the host has stalled for a good part of a lease.
-func (p *player) starved() bool { return p.Stalled(p.began) > timing.Stall(p.Lease) }
+func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
 
 // hit reports whether a fault has hit a client, or it has crashed.
 func (p *player) hit(client int) bool {
@@ -100,15 +100,15 @@ func (p *player) hit(client int) bool {
 }
 
 // scope returns how closely the faults so far concern the clients of the acquires.
-func (p *player) scope(set []*executor.Acquisition) history.FaultScope {
+func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
 	case slices.ContainsFunc(set, func(a *executor.Acquisition) bool { return concerned(status(a).Client) }):
-		return history.ThisClient
+		return limits.ThisClient
 	case concerned(victim):
-		return history.OtherClient
+		return limits.OtherClient
 	}
-	return history.NoFault
+	return limits.NoFault
 }
 
 // victimTimeout is longer than the victim may need to acquire a free lock, or to learn of a loss.

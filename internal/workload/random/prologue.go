@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/call"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
@@ -21,7 +21,7 @@ func warmUp(d *executor.Driver) error {
 }
 
 // acquireTimeout returns how long the prologue waits for a lock that is free, or soon will be.
-func (g *generator) acquireTimeout() time.Duration { return history.StartupTime + 2*g.scenario.TTL.D() }
+func (g *generator) acquireTimeout() time.Duration { return limits.StartupTime + 2*g.scenario.TTL.D() }
 
 // playPrologue plays scenario.Prologue until the long hold begins, and leaves the rest of it to c0 and c1, which then
 // go on with the workload. It reports whether c0 got the lock for that hold, and whether it did without its proxy.

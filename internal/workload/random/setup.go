@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/call"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -151,10 +152,10 @@ func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wai
 		}
 		name := d.NewLock()
 		holder := d.Acquire(0, name)
-		holder.Wait(history.StartupTime)
+		holder.Wait(limits.StartupTime)
 		waiter := d.Acquire(1, name)
 		stolen := waiter.Wait(hold)
-		found.held = !stolen && holder.Check(history.StartupTime)
+		found.held = !stolen && holder.Check(limits.StartupTime)
 		_, err := d.Inject(fault.Fault{Effect: fault.Crash}, nil)
 		if crashed := d.Now(); !stolen && waiter.Wait(wait) {
 			found.takeover = d.Now() - crashed

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -112,12 +113,12 @@ func (g *group) awaitWork(replicas ...*replica) {
 	}
 }
 
-func (g *group) workLimit() time.Duration { return g.probe.Profile.WorkLimit(g.lease) }
+func (g *group) workLimit() time.Duration { return limits.WorkLimit(g.probe.Profile, g.lease) }
 
 // takeoverLimit returns how long a standby may need to take over, or the leader to notice a fault.
 func (g *group) takeoverLimit() time.Duration {
 	m := g.probe.Profile
-	return max(m.Timing(g.lease).Expiry, m.RenewEvery.D()) + m.Work.Startup.D() + m.Work.Every.D()
+	return max(limits.NewTiming(m, g.lease).Expiry, m.RenewEvery.D()) + m.Work.Startup.D() + m.Work.Every.D()
 }
 
 const (

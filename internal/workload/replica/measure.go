@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -76,7 +77,7 @@ func (g *group) measure(r *executor.Result) error {
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	began, last, every := firstWork(r.History)
-	if time.Duration(last-began) <= 2*history.WorkSlack {
+	if time.Duration(last-began) <= 2*limits.WorkSlack {
 		return g.failure(victim, "the program works only for an instant, in which no overlap could show; "+
 			"--work must match at its beginning and at its end, at least 0.2s apart")
 	}
@@ -87,7 +88,7 @@ func (g *group) measure(r *executor.Result) error {
 	work.Ready = max(work.Startup, history.Duration(asked.At-first(r.History, history.OpStart, contender.index).At))
 	work.AmbiguousWork, work.FailsIfHeld = g.secrets.String(c.learned()), c.failsIfHeld(r.History, r.Requests, work.Job)
 	if work.Job {
-		work.Leader = c.traffic(r.Requests, victim.index, time.Duration(began)+2*history.WorkSlack, exit.Time())
+		work.Leader = c.traffic(r.Requests, victim.index, time.Duration(began)+2*limits.WorkSlack, exit.Time())
 	} else {
 		work.Leader = c.traffic(r.Requests, victim.index, time.Duration(began)+settleTime, r.Params.End)
 		work.Standby = c.traffic(r.Requests, contender.index, asked.Time()+settleTime, r.Params.End)

@@ -16,11 +16,11 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // Play plays the probe of s on a new server, and returns its unchecked record. Its status is executor.ProbeNotReached,
@@ -166,7 +166,7 @@ func (g *group) record() (*executor.Result, error) {
 		r.History = append(r.History, history.Event{At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: errSlowStart.Error()})
 	case g.probe.HasFault() && !g.fired.Load(), missedTask(r):
 		r.Outcome.Status = executor.ProbeNotReached
-	case history.StallHidesOverlap(&p, r.History):
+	case limits.StallHidesOverlap(&p, r.History):
 		const why = "the host stalled so much that two replicas may only have seemed to work in turn"
 		r.History = append(r.History, history.Event{At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: why})
 	case aimsAtTakeover(g.probe) && !slices.ContainsFunc(g.replicas[script.Contender:], worked):
@@ -179,7 +179,7 @@ func (g *group) record() (*executor.Result, error) {
 func (g *group) addLeases(r *executor.Result) error {
 	c := g.requests
 	r.History = c.withoutFalseWork(r.History, r.Requests)
-	steady := r.Counters.Stalled < timing.Stall(g.lease) // or a leader may have been replaced
+	steady := r.Counters.Stalled < limits.LongStall(g.lease) // or a leader may have been replaced
 	turns := (steady || g.measures()) && takesTurns(r.History, r.Requests)
 	filled := steady && g.probe.HasFault() && fillsIn(*g.params(), r.History)
 	if turns || filled {

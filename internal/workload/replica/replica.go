@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/redact"
 )
@@ -164,7 +165,7 @@ func (r *replica) note(e history.Event) {
 	defer r.mu.Unlock()
 	e.At, e.Client = cmp.Or(e.At, int64(r.d.Now())), r.index
 	// A program may print without end. Work that follows so closely adds nothing, nor does its later output.
-	const workEvery, maxText = history.WorkSlack / 10, 200
+	const workEvery, maxText = limits.WorkSlack / 10, 200
 	s := &r.state
 	switch e.Op {
 	case history.OpStart:

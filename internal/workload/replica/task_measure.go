@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/limits"
 )
 
 // sampleTasks is how many tasks show what a program usually does.
@@ -20,7 +21,7 @@ func (g *group) firstTaskRun() {
 	g.learnSubmissions()
 	g.requests.learns = false // from now on, the first replica may lose a race
 	g.startOthers(g.measureTasks().Every.D())
-	g.wait(max(3*time.Second, g.params().TaskMargin()))
+	g.wait(max(3*time.Second, limits.TaskMargin(g.params())))
 	g.awaitTasks(sampleTasks)
 	ended := func(l *history.TaskLog) bool {
 		return slices.ContainsFunc(l.Tasks, func(t *history.Task) bool { return t.Done })
@@ -107,7 +108,7 @@ func Redelivery(r *executor.Result) (t *history.Task, wait time.Duration) {
 }
 
 // TooShort reports whether tasks are known to be over before a fault can hit them.
-func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*history.WorkSlack }
+func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*limits.WorkSlack }
 
 // missedTask reports whether a fault that was meant to interrupt a task came too late.
 func missedTask(r *executor.Result) bool {

@@ -6,6 +6,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
@@ -33,7 +34,7 @@ var taskEffects = map[string][]fault.Effect{
 
 // TaskProbes returns the probes with a fault for an application with tasks.
 func TaskProbes(p history.Params) (probes []script.Probe) {
-	lease := p.Profile.Timing(p.TTL).Period.Round(time.Millisecond)
+	lease := limits.NewTiming(*p.Profile, p.TTL).Period.Round(time.Millisecond)
 	for _, step := range []string{Work, Idle} {
 		for _, effect := range taskEffects[step] {
 			probes = append(probes, probesAtTime(fault.Fault{Effect: effect}, script.Point{Step: step}, lease)...)

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
 )
@@ -88,8 +89,8 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 
 // measureRequests sets the requests of a claim and of an acknowledgment in m.
 func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*history.TaskRun) {
-	const reach = 5 * history.WorkSlack
-	const readDelay = history.WorkSlack // by which a line may seem to follow the next request
+	const reach = 5 * limits.WorkSlack
+	const readDelay = limits.WorkSlack // by which a line may seem to follow the next request
 	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: g.secrets, withReply: true}, func(q wire.Request, r *history.TaskRun) time.Duration {
 		return r.From - q.Answered
 	})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
 )
@@ -32,7 +33,7 @@ func TestTaskRequestsAreMeasured(t *testing.T) {
 		send(603, "EXEC", "", "[1]")
 	}
 	g, m := &group{journal: journal{secrets: redact.FromProcess()}}, history.TaskProfile{Ends: true}
-	for _, late := range []time.Duration{0, history.WorkSlack / 2} {
+	for _, late := range []time.Duration{0, limits.WorkSlack / 2} {
 		for _, r := range runs {
 			r.To += late
 		}

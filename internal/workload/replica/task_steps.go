@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
@@ -36,7 +37,7 @@ func (g *group) taskSteps() {
 		g.drain()
 		return
 	}
-	g.wait(g.params().TaskMargin()) // so that some tasks are over before the fault
+	g.wait(limits.TaskMargin(g.params())) // so that some tasks are over before the fault
 	g.waitBySeed(g.period())
 	g.disturbTask()
 	g.wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
@@ -52,7 +53,7 @@ func (g *group) params() *history.Params {
 }
 
 // period returns how long a task may stay with a replica that has gone.
-func (g *group) period() time.Duration { return g.probe.Profile.Timing(g.lease).Period }
+func (g *group) period() time.Duration { return limits.NewTiming(g.probe.Profile, g.lease).Period }
 
 // startFirst starts the first replica, and waits until it has begun n tasks.
 func (g *group) startFirst(n int) {
@@ -61,7 +62,7 @@ func (g *group) startFirst(n int) {
 	r.start()
 	for i := range n {
 		works := func() bool { return r.status().units > i }
-		g.until(g.params().TaskTimeout(), func() bool { return works() || r.status().failures >= exits })
+		g.until(limits.TaskTimeout(g.params()), func() bool { return works() || r.status().failures >= exits })
 		switch {
 		case works() && r.unconnected():
 			g.stop(g.failure(r, bypassed))
@@ -83,19 +84,19 @@ func (g *group) startOthers(every time.Duration) {
 		g.wait(every / script.Roles)
 		r.start()
 	}
-	g.awaitAsking(g.params().TaskTimeout(), g.replicas[1:])
+	g.awaitAsking(limits.TaskTimeout(g.params()), g.replicas[1:])
 	// Without a server, awaitAsking returns at once. A call on a shared file or a task then shows that a replica is ready.
 	starting := func(r *replica) bool {
 		s := r.status()
 		return s.asked <= s.started && s.units+s.exits == 0
 	}
-	g.until(history.StartupTime+g.probe.Profile.Work.Startup.D(), func() bool { return !slices.ContainsFunc(g.replicas[1:], starting) })
+	g.until(limits.StartupTime+g.probe.Profile.Work.Startup.D(), func() bool { return !slices.ContainsFunc(g.replicas[1:], starting) })
 }
 
 // nextTaker waits until one of some replicas begins a task, and returns it. If none does, the script stops.
 func (g *group) nextTaker(replicas ...*replica) *replica {
 	since := g.d.Now()
-	if !g.until(timing.Beyond(g.params().TaskTimeout()), g.progressed(replicas...)) {
+	if !g.until(timing.Beyond(limits.TaskTimeout(g.params())), g.progressed(replicas...)) {
 		g.stop(errStuck)
 	}
 	return replicas[max(0, slices.IndexFunc(replicas, func(r *replica) bool { return r.status().progress > since }))]
@@ -111,8 +112,8 @@ func (g *group) awaitTasks(n int) {
 // awaitIdle waits until r has been without a task for long enough to have acknowledged its last. It gives up on one that is always busy.
 func (g *group) awaitIdle(r *replica) {
 	m := g.probe.Profile.Work
-	g.poll(g.params().TaskMargin()+m.Tasks.Length.D(), func(l *history.TaskLog) bool {
-		recently := g.d.Now() - 2*history.WorkSlack
+	g.poll(limits.TaskMargin(g.params())+m.Tasks.Length.D(), func(l *history.TaskLog) bool {
+		recently := g.d.Now() - 2*limits.WorkSlack
 		return r.state.progress < recently && (!m.Tasks.Ends || l.Interrupted(r.index, recently) == nil)
 	})
 }
@@ -142,17 +143,17 @@ func (g *group) disturbTask() {
 	}
 	victim, end := g.strike()
 	f, m, struck := g.probe.Fault, g.probe.Profile, g.d.Now()
-	switch lasts := m.Timing(g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
+	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
 	case !g.fired.Load(), f.Instant():
 	case g.probe.Reaction == Terminated:
 		victim.wanted.Store(false)
 		g.inject(fault.Fault{Effect: fault.Terminate, Target: victim.index}, nil)()
-		g.wait(2 * history.WorkSlack) // for its signal handler
+		g.wait(2 * limits.WorkSlack) // for its signal handler
 		fallthrough
 	case f.Impact() == fault.Kills:
 		end()
-		g.wait(g.params().TaskMargin())
-		g.until(history.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.runs() }) // a supervisor's grace period
+		g.wait(limits.TaskMargin(g.params()))
+		g.until(limits.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.runs() }) // a supervisor's grace period
 		g.kill(victim)
 	case g.probe.Reaction == resets:
 		g.inject(fault.Fault{Effect: fault.Disconnect, Target: victim.index}, nil)()
@@ -164,9 +165,9 @@ func (g *group) disturbTask() {
 		}
 		g.fired.Store(delayed)
 	case g.probe.Reaction == script.Long: // for longer than most clients retry
-		g.wait(history.StartupTime + timing.NextTasks(m.Work.Every.D()))
+		g.wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
 	case breaksConnections(f):
-		g.wait(timing.BriefFault(g.params().TaskMargin()))
+		g.wait(timing.BriefFault(limits.TaskMargin(g.params())))
 	default:
 		g.wait(lasts)
 	}
@@ -175,7 +176,7 @@ func (g *group) disturbTask() {
 		g.restart(victim)
 	}
 	if m.Takeover == 0 && g.app.TTL == 0 { // this run measures how long the others must watch for a second run
-		g.poll(g.params().TaskTimeout(), func(l *history.TaskLog) bool {
+		g.poll(limits.TaskTimeout(g.params()), func(l *history.TaskLog) bool {
 			t := l.Interrupted(victim.index, struck)
 			return t == nil || t.Done || len(t.Runs) > 1
 		})
@@ -241,7 +242,7 @@ func (g *group) drain() {
 	}
 	defer g.pauseLoad()()
 	p, began := g.params(), g.d.Now()
-	m, timeout := p.Profile.Work.Tasks, timing.Beyond(p.TaskTimeout())
+	m, timeout := p.Profile.Work.Tasks, timing.Beyond(limits.TaskTimeout(p))
 	g.d.Note(history.Event{At: int64(began), Op: history.OpDrain, Phase: history.Invoke})
 	defer g.d.Note(history.Event{Op: history.OpDrain, Phase: history.OK})
 	idleSince, left := began, g.d.Timer(timeout)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
@@ -59,7 +60,7 @@ func fillsIn(p history.Params, h history.Events) (fills bool) {
 	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
-	for _, w := range history.WorkIntervals(&p, h) {
+	for _, w := range limits.WorkIntervals(&p, h) {
 		for i := 1; i < len(w.Units); i++ {
 			from, to := w.Units[i-1], w.Units[i]
 			if !slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpWork && from < e.Time() && e.Time() < to }) {

@@ -33,10 +33,6 @@ func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
 // be useless, because measuring stalls is slow, and a stall is noticed only when it ends.
 func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
 
-// Stall is how much of a lease the host must stall before the stall can explain a lost lease. A
-// holder that renews two thirds into its lease has only the last third to spare.
-func Stall(lease time.Duration) time.Duration { return lease / 3 }
-
 // ---- All probes: the length and size of faults ----
 
 // BriefFault is how long a fault lasts that should do no harm. It is less than the default timeout

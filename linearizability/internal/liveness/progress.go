@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -95,7 +96,7 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 // the lock was stuck until then.
 func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 	for _, h := range p.HoldsOf(d.last.Lock) {
-		if at := h.Acquire.From; d.From+p.LivenessTimeout(history.NoFault) < at && at < d.To {
+		if at := h.Acquire.From; d.From+p.LivenessTimeout(limits.NoFault) < at && at < d.To {
 			times = append(times, at)
 		}
 	}
@@ -143,7 +144,7 @@ func workResumes(p *timeline.Pass) {
 					last = max(last, min(f.To, at))
 				}
 			}
-			if p.Exceeds(last, at, p.Profile.WorkLimit(p.TTL)) {
+			if p.Exceeds(last, at, limits.WorkLimit(*p.Profile, p.TTL)) {
 				idle := humanize.Duration(at - last)
 				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: 1, At: at}
 				p.Report(s, []int{lastWork, p.LastEvent(0, at, history.OpStart, history.OpExit), p.LastEvent(1, at, history.OpStart, history.OpExit)},

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -43,13 +44,13 @@ func callSucceeds(p *timeline.Pass) {
 		}
 		s := verdict.Symptom{Lock: k.Lock, Client: k.Client, At: k.To}
 		switch {
-		case k.Waits() && k.Refused() && k.To-k.From < p.PollEvery/2:
+		case k.Waits() && k.Refused() && k.To-k.From < limits.ShortestWait(p.PollEvery):
 			s.Kind, s.Note = verdict.NoWait, "gives up at once"
 			p.Report(s, []int{k.Ended}, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(onEndedLease(p, k), index.ExemptMayHaveExpired):
-		case p.Exempts(afterLongStall(p, k.To) || p.Stalled(max(k.From, k.To-p.Period), k.To, p.RequestTimeout/2), index.ExemptStalled):
+		case p.Exempts(afterLongStall(p, k.To) || p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout)), index.ExemptStalled):
 		default:
 			s.Kind, s.Note = verdict.CallFails, k.Name()+" fails"
 			p.Report(s, []int{k.Ended}, "got an error from its %s, which no fault explains%s", k.Name(), index.DetailSuffix(k.Result.Detail))
@@ -100,7 +101,7 @@ func ReplicaSucceeds(p *timeline.Pass) {
 		case e.Phase == history.OK:
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(p.Profile.Work.FailsIfHeld && !worked[e.Client], index.ExemptMayBeHeld):
-		case p.Exempts(afterLongStall(p, at) || p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
+		case p.Exempts(afterLongStall(p, at) || p.Stalled(at-p.Period, at, limits.LongStall(p.TTL)), index.ExemptStalled):
 		default:
 			s := verdict.Symptom{Kind: verdict.ReplicaFails, Note: "fails without a fault", Client: e.Client, At: at}
 			p.Report(s, []int{p.LastEvent(e.Client, at, history.OpStart), p.LastEvent(e.Client, at, history.OpOutput), i},

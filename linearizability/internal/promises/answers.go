@@ -1,5 +1,9 @@
 package promises
 
+// This file checks what a lock tells its clients. The property valid-answers covers what a lease
+// says about its own validity, and holder-answers covers what failed acquires and inspects say
+// about the holder.
+
 import (
 	"cmp"
 	"fmt"
@@ -7,28 +11,36 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// validAnswers checks that a lease reports itself valid exactly as long as its hold lasts.
-// A loss may be recorded up to NoticeSlack after the lease reports it.
+// validAnswers checks the answers to queries of a lease's validity (history.OpAsk). A lease must
+// answer "valid" during its hold, and "not valid" afterwards:
 //
-//	hold    |==================|
-//	ask          no (wrong)        yes (wrong)
+//	hold     |==================|
+//	answer        not valid         valid        both are wrong
+//
+// A lease may answer "not valid" up to NoticeSlack before the recorded end of its hold, because the
+// holder may be notified of the end that much later. With the promise Exact, the remaining time
+// that a valid lease reports is checked too.
 func (x *checker) validAnswers(p *history.Params) verdict.Property {
 	asked := 0
-	renewed := map[int64]*history.Event{} // by grant, the last event of a renewal
+	// renewed has, for each grant ID, the latest invoke or result of a renewal so far.
+	renewed := map[int64]*history.Event{}
 	for i := range x.Events {
 		switch e := &x.Events[i]; {
 		case e.Op == history.OpRenew:
 			renewed[e.Grant] = e
 		case e.Op == history.OpAsk && e.TTL > 0:
+			// The answer is "valid", and e.TTL is the remaining time.
 			asked++
 			if !x.checkValid(i, x.ByGrant[e.Grant].Holds) && p.Promises.Exact && p.TTL > 0 {
 				x.checkRemaining(i, renewed[e.Grant], p)
 			}
 		case e.Op == history.OpAsk:
+			// The answer is "not valid".
 			asked++
 			x.checkInvalid(i, x.ByGrant[e.Grant].Holds, p.NoticeSlack)
 		}
@@ -36,48 +48,64 @@ func (x *checker) validAnswers(p *history.Params) verdict.Property {
 	if asked == 0 {
 		return notApplicable("no lease was queried for its validity")
 	}
+	// Every answer counts as judged, unless checkInvalid has counted it as exempt.
 	x.tally[index.NotExempt] = asked - x.tally[index.ExemptCutShort] - x.tally[index.ExemptStalled]
 	return x.result(first, "%s about the validity of a lease, none wrong", humanize.Counted(asked, "answer"))
 }
 
-// wrongAnswer records that the query with event i was answered wrongly. cause is a further event, or -1.
+// wrongAnswer records a violation for event i, a query of a lease's validity that was answered
+// wrongly. cause is the event that contradicts the answer, or -1. size is by how much time the
+// answer is off, and format and args complete the sentence "the lease said that it is ...".
 func (x *checker) wrongAnswer(i, cause int, size time.Duration, format string, args ...any) {
 	e := &x.Events[i]
 	x.violate(e.Lock, e.Time(), size, []int{x.ByGrant[e.Grant].Acquire.Ended, cause, i},
 		"c%d's lease of %s (grant %d) said at %s that it is %s", e.Client, e.Lock, e.Grant, index.Text(e.Time()), fmt.Sprintf(format, args...))
 }
 
-// checkValid checks event i, a query that reported a lease valid, and reports whether that was wrong. A released
-// lease ends when the release returns.
+// checkValid checks event i, a query that was answered with "valid", against the holds of its
+// grant. If the hold had ended before the query was made, checkValid records a violation and
+// returns true.
 func (x *checker) checkValid(i int, holds []*index.Hold) (wrong bool) {
-	e, h := &x.Events[i], holds[0]
+	e := &x.Events[i]
+	// The answer is about the last hold that had begun by the time of the query.
+	h := holds[0]
 	for _, resumed := range holds[1:] {
 		if resumed.From <= e.Time() {
 			h = resumed
 		}
 	}
-	end, since := h.Known, e.Earliest()
+	end := h.Known        // when the holder certainly knew that the hold had ended
+	since := e.Earliest() // the earliest time to which the answer can refer
 	if h.EndOp == history.OpRelease {
+		// A lease may still call itself valid while its release is in progress.
 		end = h.Grant.Release.ReturnedAt()
 	}
 	if end < since {
-		reason := map[history.Op]string{history.OpExpire: "by its holder's clock", history.OpLost: "reported lost", history.OpRelease: "released"}
+		reason := map[history.Op]string{
+			history.OpExpire:  "by its holder's clock",
+			history.OpLost:    "reported lost",
+			history.OpRelease: "released",
+		}
 		x.wrongAnswer(i, h.Ended, since-end, "valid for %s, but it ended at %s (%s)",
 			index.Text(e.TTL), index.Text(end), cmp.Or(reason[h.EndOp], h.EndOp.String()))
 	}
 	return end < since
 }
 
-// checkInvalid checks event i, a query that reported a lease invalid. That is wrong if its hold lasted more than slack longer.
+// checkInvalid checks event i, a query that was answered with "not valid", against the holds of its
+// grant. It records a violation if a hold had begun before the query, and went on for more than
+// slack after the answer. Time in which the client was paused does not count.
 func (x *checker) checkInvalid(i int, holds []*index.Hold, slack time.Duration) {
 	e := &x.Events[i]
 	for _, h := range holds {
-		to, until := min(h.To, x.End), index.Text(h.To)
+		to := min(h.To, x.End)
+		until := index.Text(h.To)
 		if h.Ended < 0 {
 			until = "the end of the run"
 		}
 		switch {
 		case h.From > e.Earliest() || h.To <= e.Time()+slack:
+			// This hold began after the query or ended in time, so it agrees with the answer.
 		case x.End <= e.Time()+slack:
 			x.tally.Count(index.ExemptCutShort)
 		case to <= x.Deadline(h.Client, e.Time(), slack):
@@ -88,24 +116,30 @@ func (x *checker) checkInvalid(i int, holds []*index.Hold, slack time.Duration) 
 	}
 }
 
-// checkRemaining compares the validity that event i reports with the last event of a renewal, which may be nil.
-// It allows for clock drift, and for a renewal in flight.
+// checkRemaining checks that event i, a query that was answered with "valid", does not report more
+// remaining time than the lease can have. renewal is the latest invoke or result of a renewal
+// before the query, or nil if there is none.
+//
+// The limit is one ttl from when the last renewal or the acquire returned, plus margins for clock
+// drift and NoticeSlack. While a renewal is in flight, the limit is a whole ttl plus the margins,
+// because the renewal may have extended the lease just now.
 func (x *checker) checkRemaining(i int, renewal *history.Event, p *history.Params) {
 	e := &x.Events[i]
 	last := cmp.Or(renewal, x.ByGrant[e.Grant].Acquire.Result)
-	limit := p.TTL + 3*p.MaxDrift() + p.NoticeSlack
+	limit := limits.LongestOwnLease(p)
 	if last.Phase != history.Invoke {
 		limit -= e.Earliest() - last.Time()
 	}
-	if e.TTL > max(limit, 1) { // 1 says only that it is valid
+	// An answer of 1 ns is never too long, because it means "valid for an unknown time".
+	if e.TTL > max(limit, 1) {
 		x.wrongAnswer(i, -1, e.TTL-limit, "valid for %s, which should be at most %s: it was last extended no later than %s",
 			index.Text(e.TTL), index.Text(limit), index.Text(last.Time()))
 	}
 }
 
-// holderAnswers checks what failed acquires and inspects report about the holder: whether there
-// is one, its token, and the bound on its remaining lease. lockLinearizability checks that they
-// report the right client.
+// holderAnswers checks what failed acquires and inspects report about the holder of a lock: whether
+// there is a holder, the holder's token, and how long the holder's lease may still last. Whether
+// they name the right client is checked by lockLinearizability.
 func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 	if !p.Promises.Exact {
 		return notApplicable("not promised: answers about the holder may be wrong")
@@ -113,7 +147,9 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 	disturbances := x.disturbances(p)
 	checked := 0
 	for _, k := range x.Calls {
-		ret, answers := k.Result, k.Op == history.OpInspect || k.Op == history.OpAcquire && !k.Succeeded()
+		ret := k.Result
+		// Only an inspect, or an acquire that was not granted, says anything about the holder.
+		answers := k.Op == history.OpInspect || k.Op == history.OpAcquire && !k.Succeeded()
 		if !k.Returned() || !answers {
 			continue
 		}
@@ -126,6 +162,8 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 		if wrong == "" && (k.Op == history.OpInspect || ret.Phase == history.Fail) {
 			wrong, proof = x.checkHolder(k, disturbances, p)
 		}
+		// The call counts as judged if it gave an answer or was found wrong. A call that only
+		// returned an error is exempt if a fault or a slow server may have caused the error.
 		switch {
 		case wrong != "" || ret.Phase == history.OK || ret.Held:
 			x.tally.Count(index.NotExempt)
@@ -145,25 +183,34 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 	return x.result(first, "%s about the holder of a lock, none wrong", humanize.Counted(checked, "answer"))
 }
 
-// checkWaitLimit describes what is wrong with the reason that an acquire gave for failing, or
-// returns "". proof is the event of a grant that shows it, or -1.
-// It may report a wait limit that it did not reach, or reach its limit without
-// reporting that another client held the lock throughout.
+// checkWaitLimit checks the reason that the call k gave for failing. An acquire must not claim to
+// have reached its wait limit before it has. And an acquire that did reach its limit, while another
+// client held the lock all the time, must report the lock as held.
+//
+// wrong describes the mistake, and is "" if there is none. proof is the event of the grant that
+// contradicts the answer, or -1.
 func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
+	// The acquire should report "held" as a definite failure. "Held" with an unknown outcome is
+	// accepted too if any client was disturbed during the call.
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
-	sawHolder := ret.Requests > 0 && k.To-k.From >= p.TTL/4 && undisturbed(disturbances, k.Client, k.From, k.To)
+	// An acquire must have seen the holder if it sent requests, was not very short, and was
+	// undisturbed.
+	sawHolder := ret.Requests > 0 && k.To-k.From >= limits.WaitToSeeHolder(p.TTL) && undisturbed(disturbances, k.Client, k.From, k.To)
 	switch {
 	case ret.TimedOut && !limited:
 		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail), -1
 	case !limited || reported || !sawHolder:
 		return "", -1
 	case slowLink(p, k.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
-		return "", -1 // it may have had no time to withdraw, and so cannot report a definite failure
+		// On a slow network, the acquire may have had no time to undo its writes. It then cannot
+		// report a definite failure.
+		return "", -1
 	}
 	l := x.ByName[k.Lock]
-	g := x.heldThroughout(l, l.GrantsBefore(k.From), k.From-p.TTL/2, k.To)
+	// Look for a grant that kept k out from well before the call until the call returned.
+	g := x.heldThroughout(l, l.GrantsBefore(k.From), k.From-limits.HeldBeforeWait(p.TTL), k.To)
 	if g != nil && g.Mode.Excludes(k.Mode) {
 		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s",
 			g.Client, g.ID, index.DetailSuffix(ret.Detail)), g.Acquire.Ended
@@ -171,8 +218,10 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 	return "", -1
 }
 
-// heldThroughout returns the grant, among the first known ones, that definitely held a lock
-// throughout [from, to], or nil.
+// heldThroughout returns a grant that certainly held l during all of [from, to], or nil if it finds
+// none. The candidates are the last four of l.Grants[:known], where known is the number of grants
+// that had returned when the call in question began. To overlook an older grant can only favor the
+// lock.
 func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duration) *index.Grant {
 	for _, g := range l.Grants[max(0, known-4):known] {
 		if g.LastHold().From < from && g.LastHold().To > to && to < g.Expiry {
@@ -182,34 +231,41 @@ func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duratio
 	return nil
 }
 
-// checkHolder describes what is wrong with the reported holder, or returns "". proof is the event of a grant that shows it, or -1.
+// checkHolder checks what k reported about the holder. k is an inspect, or an acquire that has
+// definitely failed. wrong describes the mistake, and is "" if there is none. proof is the event of
+// the grant that contradicts the answer, or -1.
 func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	refused := k.Op == history.OpAcquire
 	l := x.ByName[k.Lock]
 	known := l.GrantsBefore(k.From)
-	longest := p.TTL + 2*p.MaxDrift() + p.NoticeSlack
+	longest := limits.LongestReportedLease(p)
 	switch {
 	case refused && ret.Unsure:
 		return "reported a definite failure although one of its writes may still be applied" + index.DetailSuffix(ret.Detail), -1
 	case refused && !ret.Held:
+		// The acquire failed for another reason, and so says nothing about the holder.
 		return "", -1
 	case refused && ret.TTL > longest:
 		return fmt.Sprintf("was told that the lock may be free in %s, but no lease is longer than %s",
 			index.Text(ret.TTL), index.Text(p.TTL)), -1
 	case ret.Phase == history.Fail && !refused:
+		// An inspect may fail only if a fault or a slow server may have caused the failure.
 		if ret.Requests > 0 && undisturbed(disturbances, k.Client, k.From, k.To) {
 			return "failed although it was undisturbed" + index.DetailSuffix(ret.Detail), -1
 		}
 		return "", -1
 	case ret.Phase != history.OK && !refused:
+		// An inspect with an unknown outcome gave no answer.
 		return "", -1
 	case refused && ret.Holder == nil && x.mayBeReserved(l, k.Began, k.To, p):
+		// A refusal without a holder means that the lock is free, but reserved for a waiter.
 		if g := x.heldThroughout(l, known, k.From, k.To); g != nil {
 			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
 		}
 		return "", -1
 	case !refused && ret.Holder == nil:
+		// The inspect reported the lock as free.
 		if g := x.heldThroughout(l, known, k.From, k.To); g != nil {
 			return fmt.Sprintf("reported it free, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
 		}
@@ -220,7 +276,10 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 	return "", -1
 }
 
-// checkHolderToken compares a reported token with those of the neighboring grants.
+// checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. known is
+// the number of grants of l that had returned when the call began. The token must not be less than
+// the token of the last of these grants. If ret names a holder, it must also have a token, and that
+// token must not belong to another client. The results are as for checkHolder.
 func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event) (wrong string, proof int) {
 	if known > 0 {
 		if g := l.Grants[known-1]; ret.Token < g.Token {
@@ -234,7 +293,9 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 	if ret.Token == 0 {
 		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder), -1
 	}
-	// A holder that never learned of its grant has a token that is not in the history.
+	// Look for the owner of the token among the grants around the time of the call. It is no
+	// violation if there is none, because a client may have taken the lock without learning of it,
+	// and the history then has no grant with that token.
 	for _, g := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
 		owns := g.Token == ret.Token && g.Mode == history.Exclusive
 		if owns && g.Client != *ret.Holder && l.InEpoch(g, l.Epoch(ret.Time())) {

@@ -1,5 +1,8 @@
 package promises
 
+// This file has what the properties with time limits share: it computes deadlines, and tells
+// whether something other than the lock may be to blame for a delay.
+
 import (
 	"cmp"
 	"slices"
@@ -9,9 +12,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// checkDeadline tallies one case that a client had to finish within d, and that lasted from one
-// time to another. It returns the deadline and whether it was missed. A case that took at most d
-// is tallied under early.
+// checkDeadline judges and tallies one case with a time limit: the client had to do something
+// within d of the time from, and the case ended at the time to. It returns the deadline, and
+// whether the deadline was missed. Pauses of the client and late timers extend the deadline, and a
+// case that is in time only for that reason is tallied as exempt.
+//
+// A case that ended within d is tallied under early. The caller passes NotExempt if the client did
+// what it had to, and ExemptCutShort if the case ended otherwise, as by a crash.
 func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
 	if to-from <= d {
 		x.tally.Count(early)
@@ -26,7 +33,9 @@ func (x *checker) checkDeadline(client int, from, to, d time.Duration, early ind
 	return due, true
 }
 
-// disturbances returns the pauses, stalls and disturbed intervals, sorted by start.
+// disturbances returns the intervals in which a client was disturbed, sorted by start: its pauses,
+// the stalls of the host, and Params.Disturbed. If Params.Disturbed is empty, the history does not
+// say whom the faults hit, so all clients count as disturbed until one ttl after HealAt.
 func (x *checker) disturbances(p *history.Params) []history.Interval {
 	intervals := slices.Clone(x.Pauses)
 	if len(p.Disturbed) == 0 {
@@ -42,12 +51,13 @@ func undisturbed(intervals []history.Interval, client int, from, to time.Duratio
 	return !slices.ContainsFunc(intervals, func(i history.Interval) bool { return affects(i, client, from, to) })
 }
 
-// affects reports whether an interval applies to the client at some time in [from, to].
+// affects reports whether the interval i applies to the client at some time in [from, to].
 func affects(i history.Interval, client int, from, to time.Duration) bool {
 	return (i.Client == history.AllClients || i.Client == client) && i.From <= to && i.To >= from
 }
 
-// countDisturbed returns the number of clients disturbed in [from, to].
+// countDisturbed returns the number of different clients that the intervals affect in [from, to].
+// The intervals for history.AllClients together count as one client.
 func countDisturbed(intervals []history.Interval, from, to time.Duration) int {
 	clients := map[int]bool{}
 	for _, l := range intervals {
@@ -58,7 +68,9 @@ func countDisturbed(intervals []history.Interval, from, to time.Duration) int {
 	return len(clients)
 }
 
-// roundTrips returns how long n requests in a row may take if each takes roundTrip, and the first has to connect.
+// roundTrips returns how long n requests in a row may take, if each takes roundTrip and the first
+// also has to open a connection. It computes in floating point to avoid an overflow, and returns at
+// most history.Forever.
 func roundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration {
 	if n == 0 {
 		return 0
@@ -66,8 +78,9 @@ func roundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration
 	return time.Duration(min(float64(n)*float64(roundTrip)+float64(p.Reconnect), float64(history.Forever)))
 }
 
-// unmeasured returns ExemptNotMeasured if the duration of a wait proves nothing. A call has no
-// request count if the server was slow although no fault was injected.
+// unmeasured returns ExemptNotMeasured if the duration of the call k says nothing about the lock,
+// because the server may have been slow (see measured). Otherwise it returns NotExempt, also for a
+// call that did not return.
 func (x *checker) unmeasured(k *index.Call) index.Exemption {
 	if k.Returned() && !x.measured(k.Ended) {
 		return index.ExemptNotMeasured
@@ -76,11 +89,16 @@ func (x *checker) unmeasured(k *index.Call) index.Exemption {
 }
 
 // measured reports whether the store can be assumed to have responded promptly to the call that
-// returned with event ret. If the history has no request counts at all, as for an external
-// program, only Params.Disturbed can say otherwise.
+// returned with event ret.
+//
+// A result normally has the number of requests that its call sent. The executor leaves that number
+// out to mark a call during which the server was slow although no fault was injected. Some
+// histories, such as those of external programs, have no request counts at all. In those, every
+// call counts as measured, and only Params.Disturbed can excuse a slow call.
 func (x *checker) measured(ret int) bool { return !x.HasRequestCounts || x.Events[ret].Requests > 0 }
 
-// cutShort returns ExemptCutShort if a crash or the end of the history came before the result of k.
+// cutShort returns ExemptCutShort if k has no result, because its client crashed or the history
+// ended first. Otherwise it returns NotExempt.
 func cutShort(k *index.Call) index.Exemption {
 	if !k.Returned() {
 		return index.ExemptCutShort

@@ -1,5 +1,8 @@
 package promises
 
+// This file checks the property hand-off. It first finds the intervals in which each lock was
+// certainly free (freeTimes), and then compares each wait with those intervals (checkWait).
+
 import (
 	"cmp"
 	"slices"
@@ -7,20 +10,31 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// handOff checks that an undisturbed waiter is granted a free lock within HandOff. An unreleased
-// lease occupies the lock until the next grant, as may an acquire with an unknown outcome that its
-// client could not withdraw (see withdrawnBy), and any acquire of a client that is too slow to keep
-// what it acquires. An undisturbed one has HandOff to release what it may have acquired:
+// handOff checks that an undisturbed waiter is granted a free lock within the promised time
+// HandOff. After a release, that time counts from when the release returns:
 //
 //	c0  |=======|-release-|
-//	c1       |-----waits----- - - - HandOff|                       due by here
+//	c1       |-----waits--|<-- HandOff -->|    c1 must have the lock by here
 //
-//	c0  |--acquire--given up| - - HandOff|
-//	c1       |-----waits------------------ - - - - - - HandOff|    due by here
+// An acquire that is given up may have taken the lock without its caller's knowledge. An
+// undisturbed client has HandOff to free the lock again, and only then does the waiter's time
+// begin:
+//
+//	c0  |--acquire, given up--|<-- HandOff -->|
+//	c1       |-----waits----------------------|<-- HandOff -->|
+//
+// In these cases the lock does not count as free, although no client considers itself the holder:
+//
+//   - after a lease that was not released, until the next grant;
+//   - after an acquire in doubt that its client could not undo (see withdrawnBy), until the next
+//     grant;
+//   - during any acquire of a client with a slow link (see slowLink), because that client may take
+//     the lock and lose it again before it learns of the grant.
 func (x *checker) handOff(p *history.Params) verdict.Property {
 	if p.Promises.HandOff == 0 {
 		return notApplicable("not promised: a free lock may be granted late")
@@ -28,7 +42,8 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
-		// Stalls extend the deadline. Those long enough to make a request fail are in Disturbed too.
+		// In a history without request counts, a stall of the host only extends deadlines. A stall
+		// that is long enough to make a request fail is listed in p.Disturbed as well.
 		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = map[string][]index.Span{}
@@ -36,7 +51,8 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 		f.free[l.Name] = f.freeTimes(l)
 	}
 	for _, k := range x.Waits() {
-		// A prompt grant of a lock that was free all along says nothing about hand-offs.
+		// Tally a wait only if it is exempt, took too long, or ended with a hand-off. A prompt
+		// grant of a lock that was free all along says nothing about hand-offs.
 		before := len(x.violations)
 		if why := f.checkWait(k); why != index.NotExempt || len(x.violations) > before || x.handedOver(k) {
 			x.tally.Count(why)
@@ -46,8 +62,8 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 		humanize.Counted(x.tally[index.NotExempt], "hand-off"), index.Text(f.limit))
 }
 
-// handedOver reports whether a wait ended with the next grant after a conflicting
-// one that was released during the wait.
+// handedOver reports whether the wait k ended with a hand-off: k was granted the lock, and the
+// previous grant had kept k out and was released during the wait.
 func (x *checker) handedOver(k *index.Call) bool {
 	grants := x.ByName[k.Lock].Grants
 	i, granted := slices.BinarySearchFunc(grants, k.Ended, func(g *index.Grant, ret int) int { return cmp.Compare(g.Acquire.Ended, ret) })
@@ -58,30 +74,40 @@ func (x *checker) handedOver(k *index.Call) bool {
 	return previous.Release.Succeeded() && previous.Release.From >= k.From && previous.Mode.Excludes(k.Mode)
 }
 
-// handOffChecker finds clients that wait for a free lock.
+// A handOffChecker finds the clients that wait too long for a free lock.
 type handOffChecker struct {
-	x        *checker
-	p        *history.Params
-	limit    time.Duration
-	excluded []history.Interval      // extend deadlines
-	faults   []history.Interval      // may have made requests fail
-	free     map[string][]index.Span // of each lock
+	x *checker
+	p *history.Params
+	// limit is how long a free lock may take to reach a waiter; see handOffLimit.
+	limit time.Duration
+	// excluded are the intervals in which a client was disturbed, sorted by start. They do not
+	// count toward that client's deadlines.
+	excluded []history.Interval
+	// faults are the intervals in which a client's requests may have failed. They are the same as
+	// excluded, except that handOff may leave out the stalls of the host.
+	faults []history.Interval
+	// free has the result of freeTimes for each lock, by name.
+	free map[string][]index.Span
 }
 
-// checkWait compares one wait with the intervals in which its lock was free. It returns an
-// exemption if it cannot tell whether the wait was too long.
+// checkWait compares the wait k with the intervals in which its lock was free, and records a
+// violation for each interval in which k waited too long. It returns how the wait is to be tallied:
+// NotExempt if the wait could be judged, and otherwise the reason why not.
 func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 	x := f.x
 	if why := x.unmeasured(k); why != index.NotExempt {
 		return why
 	}
-	until, why := x.WaitEnd(k), cutShort(k)
+	until := x.WaitEnd(k)
+	why := cutShort(k)
 	switch {
 	case x.DamagedDuring(k.Lock, k.From, until):
 		why = index.ExemptTampered
 	case !f.undisturbed(k.Client, k.From, until), slowLink(f.p, k.Client):
 		why = index.ExemptDisturbed
 	}
+	// Visit the free intervals that overlap the wait. Even a wait with an exemption is a violation
+	// if it was too long without the time in which its client was disturbed.
 	times := f.free[k.Lock]
 	first, _ := slices.BinarySearchFunc(times, k.From, func(f index.Span, at time.Duration) int { return cmp.Compare(f.To, at) })
 	for _, free := range times[first:] {
@@ -104,7 +130,10 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 	return why
 }
 
-// deadWaiters returns how much longer a hand-off between two times may take, because a dead waiter may be in the way.
+// deadWaiters returns the extra time that is allowed for a hand-off of the lock during [from, to].
+// That is the promised time DeadWaiters if a dead waiter may have been in the queue then, and
+// otherwise 0. A dead waiter is an entry in the queue that its client has left behind, for example
+// by crashing, and that the other waiters have to time out.
 func (f *handOffChecker) deadWaiters(lock string, from, to time.Duration) time.Duration {
 	if f.p.Promises.DeadWaiters == 0 {
 		return 0
@@ -117,11 +146,12 @@ func (f *handOffChecker) deadWaiters(lock string, from, to time.Duration) time.D
 	return 0
 }
 
-// freeTimes returns, in order, the intervals longer than HandOff in which a lock was
-// definitely free.
+// freeTimes returns, in order, the intervals longer than f.limit in which l was certainly free.
 func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 	x := f.x
-	taken := make([]index.Span, 0, len(l.Grants)+len(l.Attempts)+1) // when it may have been held
+	// Collect the intervals in which the lock may have been taken: by damage to its record, by a
+	// grant, or by an acquire that was not granted.
+	taken := make([]index.Span, 0, len(l.Grants)+len(l.Attempts)+1)
 	taken = append(taken, l.Damaged...)
 	for k := range l.Grants {
 		taken = append(taken, f.held(l, k))
@@ -134,12 +164,16 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 			}
 		}
 	}
+	// The lock was free in the gaps between those intervals. An empty interval at the end of the
+	// history closes the last gap.
 	taken = append(taken, index.Span{From: x.End, To: x.End})
 	slices.SortFunc(taken, func(a, b index.Span) int { return cmp.Compare(a.From, b.From) })
 	var free []index.Span
 	since := time.Duration(0)
 	if len(f.p.Disturbed) == 0 {
-		since = f.p.HealAt + 2*f.p.TTL
+		// The history does not say whom the faults hit, so the lock is not known to be free until
+		// well after the faults have healed.
+		since = f.p.HealAt + limits.QuietAfterHealing(f.p.TTL)
 	}
 	for _, t := range taken {
 		if t.From-since > f.limit {
@@ -150,23 +184,30 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 	return free
 }
 
-// held returns the interval in which grant k may have held the lock, except for the moment before
-// its client learned of it. An unreleased grant counts until the next one, because a client that
-// waits for it to expire may have only just started its timer.
+// held returns the interval in which the grant l.Grants[k] may have occupied the lock.
+//
+// A grant that was not released occupies the lock until the next grant, and not only until its
+// lease expires, because a client that waits for the expiry may have only just started its timer.
 func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	g := l.Grants[k]
-	from := g.Sent // it may have acquired and lost the lock before without knowing it
+	// A disturbed or slow client may have taken the lock long before its acquire returned, and may
+	// even have lost and retaken the lock without knowing. Any other client learns of its grant at
+	// once, so the moment before the return is ignored.
+	from := g.Sent
 	if f.responsive(g.Client, g.Sent, g.Acquire.Ended) && !slowLink(f.p, g.Client) {
 		from = g.Acquire.To
 	}
-	// Even a release that proves nothing must free the lock if nothing kept it from the store.
-	// A client that may have retaken its own lease unknowingly may have to release it more than once.
+	// A successful release has freed the lock if the lock promises so. Without that promise, it
+	// must still have freed the lock if no fault kept its request from the store.
 	freed := g.Release.Succeeded() && (f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
+	// One release may not be enough if the client may have acquired its own lease again without
+	// knowing, because the client may then have to release the lease more than once.
 	if freed && (!g.Reacquired || !g.MayEndEarly) {
 		return index.Span{From: from, To: g.Release.ReturnedAt()}
 	}
 	if k+1 < len(l.Grants) && f.p.Promises.Tokens {
-		// A grant with a greater token came later.
+		// If the next grant is a writer with a greater token, it took the lock after g, so g was
+		// over when that grant returned.
 		if next := l.Grants[k+1]; next.Token > g.Token && next.Mode == history.Exclusive {
 			return index.Span{From: from, To: next.Acquire.To}
 		}
@@ -174,13 +215,17 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	return index.Span{From: from, To: f.takenAfter(l, g.Acquire.To)}
 }
 
-// takenAfter returns the time of the first exclusive grant that definitely took the lock after
-// the given time.
+// takenAfter returns the time at which the first writer returned that certainly took l after the
+// time at. By then, whoever had the lock at the time at has lost it. takenAfter returns index.Never
+// if there is no such writer.
 func (f *handOffChecker) takenAfter(l *index.Lock, at time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(at):] {
 		if g.Mode == history.Shared {
 			continue
 		}
+		// g took the lock after the time at if its request was sent later. It also did if its
+		// client was responsive during the last f.limit of the call and that period began later,
+		// because the call would have returned sooner if it had taken the lock before that period.
 		if from := g.Acquire.To - f.limit; g.Sent > at || from > at && f.responsive(g.Client, from, g.Acquire.Ended) {
 			return g.Acquire.To
 		}
@@ -188,39 +233,51 @@ func (f *handOffChecker) takenAfter(l *index.Lock, at time.Duration) time.Durati
 	return index.Never
 }
 
-// mayHold returns the interval in which an acquire that was not granted may have held the lock. A
-// failed one may have acquired and lost it without knowing. Any write of it reaches the store
-// before the disturbance ends.
+// mayHold returns the interval in which t, an acquire that was not granted, may nevertheless have
+// occupied l. The interval is empty if t cannot have occupied the lock.
 func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	switch {
 	case !t.InDoubt() && f.responsive(t.Client, t.From, t.Ended):
+		// The acquire definitely failed, and its client saw all replies in time.
 		return index.Span{From: t.Finished, To: t.Finished}
 	case !t.InDoubt():
+		// The acquire definitely failed, but its client may have missed a reply. The acquire may
+		// then have taken the lock and lost it again during the call.
 		return index.Span{From: t.From, To: t.Finished}
 	}
+	// The outcome of the acquire is unknown. Find the earliest time at which it may have taken the
+	// lock.
 	from := t.From
 	if f.undisturbed(t.Client, t.From, t.Finished) && (!t.Returned() || f.x.measured(t.Ended)) {
-		from = max(t.From, t.Finished-f.limit) // it would have returned if it had taken the lock earlier
+		// An undisturbed acquire that had taken the lock any earlier would have returned a grant.
+		from = max(t.From, t.Finished-f.limit)
 	}
+	// A client that keeps running undisturbed has f.limit to free what it may have taken.
 	released := t.Finished + f.limit
 	if t.Returned() && !t.Revived && f.x.measured(t.Ended) && f.undisturbed(t.Client, t.Finished, released) && !f.x.crashesBy(t, released) {
 		return index.Span{From: from, To: released}
 	}
+	// Otherwise the lock may stay occupied until the client has undone the acquire's writes, or
+	// until a writer takes the lock over. Only a takeover after the client's disturbance counts,
+	// because a write of the acquire may reach the store until the disturbance ends.
 	takenOver := f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))
 	return index.Span{From: from, To: min(takenOver, f.x.withdrawnBy(t, f.p, f.excluded))}
 }
 
-// responsive reports whether a client was undisturbed during a call that began at from and
-// returned with event at.
+// responsive reports whether the client got prompt replies from the time from until one of its
+// calls returned with the event at: no fault affected the client, and the server was not slow.
 func (f *handOffChecker) responsive(client int, from time.Duration, at int) bool {
 	return f.x.measured(at) && f.undisturbed(client, from, f.x.Events[at].Time())
 }
 
+// undisturbed reports whether no fault can have made a request of the client fail in [from, to].
 func (f *handOffChecker) undisturbed(client int, from, to time.Duration) bool {
 	return undisturbed(f.faults, client, from, to)
 }
 
-// slowLink reports whether a client's round trip is longer than the lock copes with under contention.
+// slowLink reports whether the client's round trip to the store, even without faults, is longer
+// than the MaxRoundTrip that the lock promises to cope with. It returns false if the round trip is
+// unknown, or the lock does not make that promise.
 func slowLink(p *history.Params, client int) bool {
 	return client < len(p.RoundTrips) && p.RoundTrips[client] > cmp.Or(p.Promises.MaxRoundTrip, history.Forever)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -78,7 +79,7 @@ func progressBound(p *history.Params) time.Duration {
 	case p.LivenessTTLs > 0:
 		return ttl * time.Duration(p.LivenessTTLs)
 	case p.RoundTrip > 0:
-		return ttl + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
+		return limits.Failover(p)
 	}
 	return 0
 }
@@ -117,7 +118,7 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 	for _, k := range l.Acquires {
 		client, began, ended := k.Client, x.momentOf(k.Began), x.momentOf(k.Ended)
 		d, known := demands[client]
-		if !known || began.at-d.to.at > bound/2 || x.RestartedBetween(client, d.from.event, began.event) {
+		if !known || began.at-d.to.at > limits.LongestRetryGap(bound) || x.RestartedBetween(client, d.from.event, began.event) {
 			d = idleTime{began, ended}
 		}
 		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -131,7 +132,7 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 		return timeline.OwnEnd
 	}
 	return func(h *index.Hold) time.Duration {
-		end := h.To - history.WorkSlack
+		end := h.To - limits.WorkSlack
 		for _, s := range slices.Backward(p.Stalls) {
 			if s.From < h.To && s.To > end {
 				end -= min(s.To, h.To) - s.From
@@ -175,7 +176,7 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
 	for _, pause := range p.Pauses(h.Client) {
 		asked := p.NextRequest(h.Client, pause.To)
-		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= p.TTL/3
+		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
 		if inTime && pause.Overlaps(h.Acquire.From, h.To) {
 			first = min(first, pause.From)
 		}
@@ -320,12 +321,12 @@ func workArrivesInOrder(p *timeline.Pass) {
 	events := p.Index.Events
 	for i := range events {
 		e := &events[i]
-		if e.Delay <= history.WorkSlack {
+		if e.Delay <= limits.WorkSlack {
 			continue
 		}
 		arrived := e.Time() + e.Delay
 		j := i + slices.IndexFunc(events[i:], func(o history.Event) bool {
-			return o.Op == history.OpWork && o.Client != e.Client && o.Time()+o.Delay < arrived-history.WorkSlack
+			return o.Op == history.OpWork && o.Client != e.Client && o.Time()+o.Delay < arrived-limits.WorkSlack
 		})
 		if j > i {
 			s := verdict.Symptom{Kind: verdict.StaleHolder, Note: "its request is applied after the takeover", Client: e.Client, At: arrived}
@@ -350,7 +351,7 @@ func noOverwrite(p *timeline.Pass) {
 			continue
 		}
 		p.Tally.Count(index.NotExempt)
-		if held.Client != e.Client && left > history.WorkSlack {
+		if held.Client != e.Client && left > limits.WorkSlack {
 			s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: e.Time(), Timing: true}
 			p.Report(s, []int{p.LastEvent(held.Client, held.Time(), history.OpClaim), i},
 				"overwrote the lease of c%d, which had %s left", held.Client, workTime(left))

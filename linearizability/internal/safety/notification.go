@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -56,7 +57,7 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	}
 	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool { return o.From > rival.From || o.To <= rival.From })
 	scope, _ := p.FaultScope(h.Client, rival.From)
-	return scope == history.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
+	return scope == limits.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
 
 // showsLossUntil returns until when rival shows that h has lost the lock. That ends when h reenters
@@ -102,7 +103,7 @@ func workEndsWithLease(p *timeline.Pass) {
 		ended, last, reason := index.Never, time.Duration(0), ""
 		for _, at := range h.Units {
 			end, why := leaseEnd(p, h.Client, at)
-			if end <= ended && p.Exceeds(end, at, history.WorkSlack) {
+			if end <= ended && p.Exceeds(end, at, limits.WorkSlack) {
 				ended, last, reason = end, at, why
 			}
 		}

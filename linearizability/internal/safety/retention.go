@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -39,7 +40,7 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
-	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, p.Lease/3)
+	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, limits.LongStall(p.Lease))
 	if p.Exempts(heldUp, index.ExemptDisturbed) {
 		return
 	}
@@ -61,7 +62,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	switch {
 	case p.Exempts(mayHaveEnded(p, h, at), index.ExemptMayHaveExpired):
 	case p.Exempts(slices.ContainsFunc(faults, explains), index.ExemptDisturbed):
-	case p.Exempts(p.Stalled(at-p.Period, at, p.TTL/3), index.ExemptStalled):
+	case p.Exempts(p.Stalled(at-p.Period, at, limits.LongStall(p.TTL)), index.ExemptStalled):
 	case len(faults) > 0:
 		s.Kind, s.Note, s.Grade = verdict.LeaseDropped, "lost after a brief fault", verdict.GradeWarning
 		p.Report(s, []int{h.Began, h.Ended}, "lost the lock to a fault that left time to renew it")
@@ -83,7 +84,10 @@ func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.F
 // to a session, and so be half over when it is granted. After other faults, an early grant says nothing
 // about the length of the lease, and it harms no holder.
 func leaseAsDeclared(p *timeline.Pass) {
-	least := map[history.LeaseKind]time.Duration{history.Fixed: p.TTL * 9 / 10, history.Renewed: p.TTL / 2}[p.Contract.Lease]
+	least := map[history.LeaseKind]time.Duration{
+		history.Fixed:   limits.ShortestFixedLease(p.TTL),
+		history.Renewed: limits.ShortestRenewedLease(p.TTL),
+	}[p.Contract.Lease]
 	for _, h := range p.AllHolds() {
 		if h.EndOp != history.OpCrash || least == 0 {
 			continue
@@ -95,7 +99,7 @@ func leaseAsDeclared(p *timeline.Pass) {
 			continue
 		}
 		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Effect != fault.Crash && f.From <= next.From })
-		if !p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, p.TTL/3), index.ExemptDisturbed) {
+		if !p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, limits.LongStall(p.TTL)), index.ExemptDisturbed) {
 			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Lock: h.Lock, Client: next.Client, At: next.From}
 			p.Report(s, []int{h.Began, h.Ended, next.Began},
 				"was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",

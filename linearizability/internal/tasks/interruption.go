@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
@@ -13,11 +14,11 @@ import (
 // held returns the longest time for which the process of a run can have had its task. Claims and acknowledgments
 // are not in the history.
 func held(p *timeline.Pass, t *history.Task, r *history.TaskRun) index.Span {
-	claimed := r.From - p.TaskMargin()
+	claimed := r.From - limits.TaskMargin(&p.Params)
 	if t.Submissions > 0 {
 		claimed = min(claimed, t.Known)
 	}
-	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+p.TaskMargin(), r.Process.To)}
+	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+limits.TaskMargin(&p.Params), r.Process.To)}
 }
 
 // interrupted reports whether something that began before a time has kept the process of a run from renewing or
@@ -63,14 +64,14 @@ func mayBeDropped(p *timeline.Pass, t *history.Task, before time.Duration) bool 
 		return interrupted(p, t, t.Runs[0], before)
 	}
 	for i, e := range p.Index.Events {
-		if e.Op != history.OpFault || e.Time() < t.Known-p.TaskMargin() || e.Time() >= before {
+		if e.Op != history.OpFault || e.Time() < t.Known-limits.TaskMargin(&p.Params) || e.Time() >= before {
 			continue
 		}
 		if !slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return (f.Began == i || f.Ended == i) && harmless(p, f) }) {
 			return true
 		}
 	}
-	return stalled(p, t.Known, t.Known+p.TaskMargin())
+	return stalled(p, t.Known, t.Known+limits.TaskMargin(&p.Params))
 }
 
 // serverFailed reports whether the server broke its guarantees between two times.
@@ -81,6 +82,6 @@ func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 // serverWasDown reports whether the load, which has no proxy, may have got an error for what it printed at a time.
 func serverWasDown(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.OfServer() && f.Fault.Span() == fault.Recovering && f.Overlaps(at-history.WorkSlack, at)
+		return f.OfServer() && f.Fault.Span() == fault.Recovering && f.Overlaps(at-limits.WorkSlack, at)
 	})
 }

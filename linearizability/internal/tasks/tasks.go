@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/liveness"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -51,7 +52,7 @@ func runsOnce(p *timeline.Pass) {
 			s := verdict.Symptom{Kind: verdict.RanTwice, Note: "the task runs twice", Task: t.ID, Client: again.Process.Client, At: again.From}
 			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *history.TaskRun) bool { return interrupted(p, t, r, s.At) })
 			switch {
-			case serverFailed(p, t.Known-p.TaskMargin(), s.At):
+			case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), s.At):
 				excuse(&s, reliableServer)
 			case p.Contract.Delivery == history.AtLeastOnce && len(whole) <= allowed:
 				excuse(&s, exactlyOnce)
@@ -71,7 +72,7 @@ func noneIsLost(p *timeline.Pass) {
 	}
 	log, end := history.Tasks(h[:ended]), h[ended].Time()
 	idleSince := max(h[began].Time(), log.BacklogEnd(m))
-	overdue, atMostOnce := p.Exceeds(idleSince, end, p.TaskTimeout()), p.Contract.Delivery == history.AtMostOnce
+	overdue, atMostOnce := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params)), p.Contract.Delivery == history.AtMostOnce
 	for _, t := range log.Unfinished(m, h[began].Time()) {
 		s := verdict.Symptom{Kind: verdict.TaskLost, Note: "the task is lost", Task: t.ID, Client: victim(h), At: end}
 		format := "never began task %s, nor did any other replica in %s"
@@ -84,7 +85,7 @@ func noneIsLost(p *timeline.Pass) {
 			continue
 		case p.Exempts(len(t.Runs) == 0 && serverWasDown(p, t.Known), index.ExemptUnknownOutcome): // the load may ignore errors
 			continue
-		case serverFailed(p, t.Known-p.TaskMargin(), end):
+		case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), end):
 			excuse(&s, reliableServer)
 		case atMostOnce && mayBeDropped(p, t, end):
 			excuse(&s, exactlyOnce)
@@ -108,7 +109,7 @@ func replicaGoesOn(p *timeline.Pass) {
 		}
 	}
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
-	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, p.TaskTimeout()) {
+	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return
 	}
 	idle := index.Text(p.End - since)
@@ -144,7 +145,7 @@ func victim(h history.Events) int {
 func cite(p *timeline.Pass, t *history.Task, until time.Duration) []int {
 	events := slices.DeleteFunc(slices.Clone(t.Events), func(i int) bool { return p.Index.Events[i].Time() > until })
 	for client := range p.Clients {
-		if exit := p.LastEvent(client, until, history.OpExit); exit >= 0 && p.Index.Events[exit].Time() > t.Known-history.WorkSlack {
+		if exit := p.LastEvent(client, until, history.OpExit); exit >= 0 && p.Index.Events[exit].Time() > t.Known-limits.WorkSlack {
 			events = append(events, exit)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
@@ -45,7 +46,7 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
 	if len(t.requests) > 0 { // the reply may be to an old request, such as a watch
-		start = max(start-t.Lease/2, lastRequest(start))
+		start = max(start-limits.OldestGrantRequest(t.Lease), lastRequest(start))
 	}
 	for _, f := range t.Faults {
 		// A delayed request of an earlier call is like a fault of another client: it counts only if the acquire waited for it.
@@ -53,10 +54,10 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
 			start = min(start, f.From)
 		} else if len(t.requests) > 0 && t.Blocked(h, f) {
-			start = min(start, lastRequest(f.To-t.RequestTimeout/2))
+			start = min(start, lastRequest(f.To-limits.FaultEndSlack(t.RequestTimeout)))
 		}
 	}
-	return max(h.Acquire.From, start-t.Lease/10)
+	return max(h.Acquire.From, start-limits.LeaseStartSlack(t.Lease))
 }
 
 // missedRenewal returns when an interruption had kept the holder of h from renewing for too long, or Never.
@@ -71,7 +72,7 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
 		}
 		takesOver := func(o *index.Hold) bool {
-			return o.Began != h.Began && o.From > i.From && p.Running(i.To, o.From) <= 2*p.Expiry
+			return o.Began != h.Began && o.From > i.From && p.Running(i.To, o.From) <= limits.TakeoverWindow(p.Expiry)
 		}
 		if h.Acquire.From < reach.To && reach.From <= h.Known && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
 			first = min(first, expiry)

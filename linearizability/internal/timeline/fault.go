@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
@@ -57,16 +58,16 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 
 // FaultScope returns what the faults up to a time have done to a client, and since when none has kept it
 // from working. That is later than at if one is still active.
-func (t *Timeline) FaultScope(client int, at time.Duration) (e history.FaultScope, healed time.Duration) {
+func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope, healed time.Duration) {
 	for _, f := range t.Faults {
 		switch {
 		case f.From > at:
 		case f.Hits(client):
-			e, healed = history.ThisClient, max(healed, f.To)
+			e, healed = limits.ThisClient, max(healed, f.To)
 		case f.Effect == fault.Crash:
-			e, healed = max(e, history.OtherClient), max(healed, f.From)
+			e, healed = max(e, limits.OtherClient), max(healed, f.From)
 		default:
-			e, healed = max(e, history.OtherClient), max(healed, f.To)
+			e, healed = max(e, limits.OtherClient), max(healed, f.To)
 		}
 	}
 	return e, healed
@@ -85,7 +86,7 @@ func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 
 // Overdue returns the first part of s in which a client had to wait for longer than its limit, after the faults until
 // then had healed. ok is false if there is none.
-func (p *Pass) Overdue(client int, s index.Span, limit func(history.FaultScope) time.Duration) (late index.Span, ok bool) {
+func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) time.Duration) (late index.Span, ok bool) {
 	for _, at := range p.TimesToCheck(s) {
 		scope, healed := p.FaultScope(client, at)
 		late = index.Span{From: max(s.From, healed), To: at}
@@ -101,7 +102,7 @@ func (p *Pass) Overdue(client int, s index.Span, limit func(history.FaultScope) 
 func (t *Timeline) WithRecovery(f Fault) index.Span {
 	switch {
 	case f.OfServer():
-		f.To += history.StartupTime
+		f.To += limits.StartupTime
 	case t.Profile.Session && (f.OfNetwork() || f.Impact() == fault.Pauses):
 		f.To += t.Expiry
 	}
@@ -121,7 +122,7 @@ func (t *Timeline) Pauses(client int) (pauses []index.Span) {
 // Blocked reports whether the acquire of h waited for the end of f, as it does behind another client's open
 // transaction: it sent nothing for a timeout before that, and was granted soon after.
 func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
-	end := f.To - t.RequestTimeout/2 // the end of a fault is recorded late
+	end := f.To - limits.FaultEndSlack(t.RequestTimeout) // the end of a fault is recorded late
 	waited := h.Acquire.From < end && end <= h.Acquire.To && h.Acquire.To < f.To+t.Expiry
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
@@ -171,7 +172,7 @@ func addingUp(gaps []index.Span, length, window time.Duration) (all []interrupti
 
 // LongStalls returns the times in which the host stalled for a third of a lease, which is like a pause of every client.
 func (p *Pass) LongStalls() (all []index.Span) {
-	for _, i := range addingUp(p.Stalls, p.TTL/3, p.TTL) {
+	for _, i := range addingUp(p.Stalls, limits.LongStall(p.TTL), p.TTL) {
 		all = append(all, i.Span)
 	}
 	return all

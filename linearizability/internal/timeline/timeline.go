@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -18,7 +19,7 @@ import (
 // A Timeline is a valid history with its parameters. All its lists are in the order of their start.
 type Timeline struct {
 	history.Params
-	history.Timing
+	limits.Timing
 	Index *index.Index
 	// Holds has the holds of each lock, in the order of Index.Locks. An application has one lock.
 	Holds [][]*index.Hold
@@ -34,7 +35,7 @@ type Timeline struct {
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Index: x}
 	t.End, t.Profile = x.End, cmp.Or(p.Profile, new(history.Profile))
-	t.Timing = t.Profile.Timing(p.TTL)
+	t.Timing = limits.NewTiming(*t.Profile, p.TTL)
 	for _, l := range x.Locks {
 		t.Holds = append(t.Holds, l.Holds)
 	}
@@ -64,7 +65,7 @@ func (t *Timeline) readProbe() {
 // readWork makes each work interval of a replica a hold.
 func (t *Timeline) readWork() {
 	t.Holds = make([][]*index.Hold, 1)
-	for _, w := range history.WorkIntervals(&t.Params, t.Index.Events) {
+	for _, w := range limits.WorkIntervals(&t.Params, t.Index.Events) {
 		t.Holds[0] = append(t.Holds[0], &index.Hold{
 			Span: index.Span{From: w.From, To: w.To}, Acquire: index.Span{From: w.After, To: w.From},
 			Client: w.Client, Grant: new(index.Grant), Known: w.To, Units: w.Units,

@@ -1,0 +1,295 @@
+package limits
+
+// This file is the table of the checker's time limits. A rule that needs a multiple or a fraction
+// of a lease takes it from here. Changing a value, or even its rounding, can change a verdict.
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+// Limits that do not depend on the lock.
+const (
+	// StartupTime is how long a client may need to start and connect, or to reconnect after a fault.
+	StartupTime = 10 * time.Second
+
+	// WorkSlack is how much later than it began a unit of work may be recorded, on a host that does
+	// not stall. The delay arises because a replica's output has to be written and read first.
+	WorkSlack = 50 * time.Millisecond
+
+	// unmeasuredTakeover is how long a takeover may take if nothing is known about the lease. Some
+	// libraries ignore the ttl and use a lease of their own, which lasts up to a minute.
+	unmeasuredTakeover = 70 * time.Second
+)
+
+// Stalls.
+
+// LongStall is the threshold for a stall: once the stalls of the host add up to this long, a
+// correct lock may lose a lease. A holder that renews two thirds into its lease has only the last
+// third to spare. The checker, the workloads and package explore all use this threshold to decide
+// whether a stall may explain what happened to a lease.
+func LongStall(ttl time.Duration) time.Duration { return ttl / 3 }
+
+// RequestHeadroom is the part of a request's timeout that a healthy server leaves unused. If the
+// host stalls for longer during a call, the stall may have made a request of that call time out.
+func RequestHeadroom(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
+
+// Leases.
+
+// renewalInterval is the usual time between two renewals. Most libraries renew three times in a
+// lease, so that the lease survives a renewal that fails.
+func renewalInterval(ttl time.Duration) time.Duration { return ttl / 3 }
+
+// ShortestFixedLease is how long a lease of the given length must last if nobody renews it. It may
+// end a tenth early, because clocks drift.
+func ShortestFixedLease(lease time.Duration) time.Duration { return lease * 9 / 10 }
+
+// ShortestRenewedLease is how long a renewed lease must last if its holder crashes right after the
+// grant. The lease may belong to a session that is older than the grant, and so be half over.
+func ShortestRenewedLease(ttl time.Duration) time.Duration { return ttl / 2 }
+
+// OldestGrantRequest is how long before the return of an acquire its lease is assumed to start at
+// most, if no fault delayed the acquire. A lease normally starts with the last request of the
+// acquire. But that request may be a watch that was sent long before the lock became free.
+func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
+
+// LeaseStartSlack is how long before the last request of an acquire its lease may have started. An
+// attempt may take several requests, and the lease may count from the first of them.
+func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
+
+// TakeoverWindow is how soon another client must be granted the lock after a holder was kept from
+// renewing, if the missed renewal is to explain that grant. expiry is [Timing.Expiry]. A holder
+// that still has the lock after twice the time of a takeover must have renewed its lease again.
+func TakeoverWindow(expiry time.Duration) time.Duration { return 2 * expiry }
+
+// Tied reports whether the profile m shows a lock that ends with its holder's connection or
+// process. The lock of a crashed holder is then free so early that it cannot have expired.
+func Tied(m history.Profile, ttl time.Duration) bool {
+	return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4
+}
+
+// MeasuredLeaseKind returns the kind of lease that the profile m suggests. The result serves as
+// advice to the user, because the checker makes allowances only for a kind that was declared.
+func MeasuredLeaseKind(m history.Profile, ttl time.Duration) history.LeaseKind {
+	switch {
+	case m.Permanent:
+		return history.Permanent
+	case Tied(m, ttl):
+		return history.Connection
+	case m.Renewed:
+		return history.Renewed
+	}
+	return history.Fixed
+}
+
+// Calls and faults in a probe.
+
+// FaultEndSlack is how long before its recorded end a fault may really have ended. The end is
+// recorded only after the fault has been undone.
+func FaultEndSlack(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
+
+// ShortestWait is how long a blocking acquire must wait before it may report that the lock is
+// held. An acquire that gives up within half a polling interval has not waited to ask again.
+func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 }
+
+// Timing has the limits that depend on a lock's profile. The script of a probe waits by these
+// limits, and the history of the probe is checked against them.
+type Timing struct {
+	// Period is how long the lock may stay with a holder that has gone: the ttl, or the measured
+	// time of a takeover if that is longer. Most other limits are multiples of Period.
+	Period time.Duration
+	// Lease is how long a holder can count on the lock without a renewal. It is the measured lease
+	// if the lock does not renew by itself, and otherwise Period.
+	Lease time.Duration
+	// ShortestLease is how long a lease that is not renewed must last.
+	ShortestLease time.Duration
+	// Expiry is how long a waiter may need to take over from a holder that does not renew.
+	Expiry time.Duration
+	// Release is how long a lock may stay held after its release has returned.
+	Release time.Duration
+	// WakeUp is how long a waiter may need to notice a release.
+	WakeUp time.Duration
+	// Unblock is how long a waiter may need to get a free lock after brief faults.
+	Unblock time.Duration
+	// Silence is how long a client may go on sending requests for a lock that it has given up.
+	Silence time.Duration
+	// Brief is how long faults must last to keep a holder from renewing in time. A shorter fault is
+	// called brief, and should not cost the holder its lease.
+	Brief time.Duration
+	// livenessTimeout is the result of LivenessTimeout if there was no fault.
+	livenessTimeout time.Duration
+}
+
+// NewTiming returns the limits for a lock with the profile m that was asked for leases of ttl.
+func NewTiming(m history.Profile, ttl time.Duration) Timing {
+	var t Timing
+	t.Period = max(ttl, m.Takeover.D())
+	t.Lease = t.Period
+	if !m.Renewed && m.Lease > 0 {
+		t.Lease = m.Lease.D()
+	}
+
+	// A lock is held to its measured lease only if that exceeds the ttl by more than a second,
+	// because some servers round a lease up to whole seconds.
+	t.ShortestLease = ShortestFixedLease(max(ttl, m.Lease.D()-time.Second))
+
+	// A hand-off may take twice as long as it did when it was measured. A waiter that polls may need
+	// a whole polling interval to notice a free lock, because it may have been lucky then.
+	slowHandOff := 2 * m.HandOff.D()
+	notice := max(slowHandOff, min(m.PollEvery.D(), t.Period))
+
+	// A takeover may take half as long again as usual, because servers expire leases late.
+	t.Expiry = 3*t.Period/2 + notice
+
+	// Release and WakeUp must end well before the lease does. Otherwise the expiry of the lease
+	// would hide a release that freed nothing, or a waiter that missed the release.
+	t.Release = t.Period / 4
+	t.WakeUp = t.Release + slowHandOff + min(m.PollEvery, m.Takeover/4).D()
+
+	// Unblock stays within the shortest lease, because a longer limit would hide that a waiter had
+	// to wait for an expiry. It is longer only for a waiter that is slow to notice a free lock.
+	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
+
+	// A client may retry a release for a while, but that is pointless once the lease has expired.
+	t.Silence = 3 * t.Period
+
+	// A fault may begin just when a renewal is due. That is taken to be between one and two thirds
+	// into the lease, and halfway if no renewal was seen. After the fault, the holder needs a sixth
+	// of the lease to renew. A brief fault fits between the two.
+	renewalDue := min(max(cmp.Or(m.RenewEvery.D(), ttl/2), renewalInterval(ttl)), 2*ttl/3)
+	t.Brief = ttl - renewalDue - ttl/6
+
+	// A write whose outcome is unknown may block the lock for one lease, and its retry for another.
+	// The timeout allows for twice that.
+	t.livenessTimeout = 4*t.Period + notice
+	return t
+}
+
+// FaultScope says what the faults so far have done to a client.
+type FaultScope uint8
+
+// The scopes, from the mildest to the worst.
+const (
+	// NoFault means that there was no fault.
+	NoFault FaultScope = iota
+	// OtherClient means that another client had a fault, and may have left a lease behind.
+	OtherClient
+	// ThisClient means that the client itself or the server had a fault, so that the client may also
+	// have to reconnect.
+	ThisClient
+)
+
+// LivenessTimeout returns how long a client may need to acquire a lock that nobody holds, or to
+// learn that it has lost a lock. After a fault, the timeout includes the time for a leftover lease
+// to expire, or the time to reconnect if that is longer and the fault hit the client.
+func (t Timing) LivenessTimeout(scope FaultScope) time.Duration {
+	switch scope {
+	case OtherClient:
+		return t.livenessTimeout + t.Expiry
+	case ThisClient:
+		return t.livenessTimeout + max(t.Expiry, StartupTime)
+	}
+	return t.livenessTimeout
+}
+
+// CallLimit returns how long a call may take that does not wait for the lock, such as a release.
+// It is at least StartupTime, because any call may have to open a connection.
+func (t Timing) CallLimit(scope FaultScope) time.Duration {
+	return max(t.LivenessTimeout(scope), StartupTime)
+}
+
+// TakeoverLimit returns how long to wait for the lock of a crashed holder, while the time of a
+// takeover is still being measured. The limit follows from the lease if the holder has reported one.
+func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
+	if m.Deadline {
+		return NewTiming(m, max(ttl, m.Lease.D())).LivenessTimeout(ThisClient)
+	}
+	return unmeasuredTakeover
+}
+
+// Replicas of an application.
+
+// longestUsualGap is the longest time between two units of work of a replica that works steadily.
+// It is twice the longest time that was measured, because the measurement is short.
+func longestUsualGap(w history.Work) time.Duration { return 2 * w.Every.D() }
+
+// longestWorkGap is the longest time between two units of work in which a replica is assumed to
+// have kept the lock. In half a lease, it could have lost the lock and got it back. A job has no
+// such limit, because it takes the lock only once.
+func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
+	if w.Job {
+		return history.Forever
+	}
+	return max(ttl/2, longestUsualGap(w))
+}
+
+// ReplicaNotice is how long a replica that has lost its lease during a pause may go on working,
+// counted from its first request after the pause. Its next renewal must reveal the loss.
+func ReplicaNotice(ttl time.Duration) time.Duration { return renewalInterval(ttl) }
+
+// WorkLimit returns how long it may take until some replica works, once no fault prevents that.
+// A replica has to start, to get the lock, and to reach its first unit of work.
+func WorkLimit(m history.Profile, ttl time.Duration) time.Duration {
+	limit := NewTiming(m, ttl).LivenessTimeout(ThisClient)
+	if m.Takeover == 0 { // no takeover has been measured yet
+		limit = max(limit, TakeoverLimit(m, ttl))
+	}
+	return limit + m.Work.Startup.D() + longestUsualGap(m.Work)
+}
+
+// TaskTimeout returns how long idle replicas may need to take a task and finish it. If no lease is
+// declared, the timeout is at least TakeoverLimit: many queues look for expired leases only now
+// and then, so one measured takeover may have been unusually fast. p.Profile must not be nil.
+func TaskTimeout(p *history.Params) time.Duration {
+	m := *p.Profile
+	limit := WorkLimit(m, p.TTL)
+	if p.Contract.Lease == "" {
+		limit = max(limit, TakeoverLimit(m, p.TTL))
+	}
+	return limit + m.Work.Tasks.Length.D()
+}
+
+// TaskMargin returns how long a replica may own a task before it begins the task, and again after
+// it is done. Replicas fetch tasks in advance, and acknowledge them in batches. The margin is one
+// [Timing.Period], but at most StartupTime. p.Profile must not be nil.
+func TaskMargin(p *history.Params) time.Duration {
+	return min(NewTiming(*p.Profile, p.TTL).Period, StartupTime)
+}
+
+// Promises: the guarantees that a lock declares in history.Promises.
+
+// LongestReportedLease is the longest remaining lease that a refused acquire may report for the
+// holder. It exceeds the ttl by the drift of two clocks, the holder's and the caller's.
+func LongestReportedLease(p *history.Params) time.Duration {
+	return p.TTL + 2*p.MaxDrift() + p.NoticeSlack
+}
+
+// LongestOwnLease is the longest validity that a holder may report right after a renewal. The
+// checker subtracts the true time since that renewal, which the holder measures on its own clock.
+// So this limit allows for one drift more than LongestReportedLease.
+func LongestOwnLease(p *history.Params) time.Duration { return LongestReportedLease(p) + p.MaxDrift() }
+
+// WaitToSeeHolder is how long an acquire must have waited before it is expected to know that the
+// lock is held. A shorter wait may have ended before the first reply came.
+func WaitToSeeHolder(ttl time.Duration) time.Duration { return ttl / 4 }
+
+// HeldBeforeWait is how long before an acquire another client must have got the lock, if the
+// acquire is expected to report that holder. A client may not have heard of a newer grant yet.
+func HeldBeforeWait(ttl time.Duration) time.Duration { return ttl / 2 }
+
+// QuietAfterHealing is how long after the end of all faults a lock may still be taken because of
+// them. A late request may take the lock for up to one ttl, and its lease lasts for another.
+func QuietAfterHealing(ttl time.Duration) time.Duration { return 2 * ttl }
+
+// Failover is how long a waiter may need to take over from a crashed holder in a random run. It
+// waits out one ttl with the drift of two clocks, polls once more, and then reads and writes.
+func Failover(p *history.Params) time.Duration {
+	return p.TTL + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
+}
+
+// LongestRetryGap is the longest time between two acquires of a client that count as one wait for
+// the lock, given the limit on such a wait. A client that asks less often is away for too much of
+// that limit to be sure of noticing that the holder has died.
+func LongestRetryGap(waitLimit time.Duration) time.Duration { return waitLimit / 2 }
