@@ -89,7 +89,7 @@ func (p *player) mustSignalLoss() bool {
 }
 
 // starved reports whether the host has stalled for a good part of a lease.
-func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
+func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.scenario.TTL.D()) }
 
 // hit reports whether a fault has hit a client, or it has crashed.
 func (p *player) hit(client int) bool {

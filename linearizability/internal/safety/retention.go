@@ -40,7 +40,7 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
-	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, limits.LongStall(p.Lease))
+	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, limits.LongStall(p.TTL))
 	if p.Exempts(heldUp, index.ExemptDisturbed) {
 		return
 	}
