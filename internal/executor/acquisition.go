@@ -14,79 +14,115 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// An Acquisition is one acquire, and the calls on the lease that it is granted. It lets a generator go on while they are
-// in progress. The client makes them one at a time, in the order in which they were asked for. It is safe for concurrent use.
+// An Acquisition is one client's acquire of a lock, together with the later calls on the lease that
+// the client is granted. The calls run on goroutines of the client, so the generator can go on
+// while a call is in progress, and can follow it with Status. The client makes the calls one at a
+// time, in the order in which the generator asked for them.
+//
+// An Acquisition is safe for concurrent use.
 type Acquisition struct {
 	d       *Driver
 	options subjects.Options
 
-	mu      sync.Mutex
-	status  Status
+	// mu guards the fields below.
+	mu     sync.Mutex
+	status Status
+	// persist is set if a failed acquire is to be repeated; see Persist.
 	persist bool
-	// client and thread are nil until the acquire begins, and grant until it is granted.
+	// client is the process that makes the calls. It is nil until the acquire begins.
 	client *call.Client
+	// thread records the calls in the history. It is nil until the acquire begins.
 	thread *call.Thread
-	grant  *call.Grant
-	steps  []call.Step // the calls on the lease that have not returned; the first is in progress
-	cancel func()      // cancels the call in progress, or is nil
+	// grant is nil until the lock is granted. A downgrade replaces it with the shared grant.
+	grant *call.Grant
+	// steps is the queue of the calls on the lease that have not returned. The first is in
+	// progress.
+	steps []call.Step
+	// cancel cancels the call in progress. It is nil if there is no call that can be canceled.
+	cancel func()
 }
 
-// Phase is the stage of an Acquisition.
+// A Phase says how far an Acquisition has got.
 type Phase int
 
-// The phases, in their order. Only Persist leads back.
+// The phases, in the order in which an Acquisition passes through them. The only way back is
+// Persist, which returns a failed acquire from Done to Waiting.
 const (
-	// Waiting means that the acquire has not returned, or will be repeated.
+	// Waiting means that the acquire has not returned, or that it has failed and will be repeated.
 	Waiting Phase = iota
-	// Holding means that it was granted, and no release was asked for. The lease may have ended.
+	// Holding means that the lock was granted, and that the generator has not asked for a release.
+	// The lease may have expired or been lost since the grant.
 	Holding
-	// Releasing means that a release was asked for and has not returned.
+	// Releasing means that the generator has asked for a release, which has not returned yet.
 	Releasing
-	// Done means that the acquire failed, the release returned, or the client crashed or was closed.
+	// Done means that the acquire or a downgrade has failed, that the release has returned, or that
+	// the client has crashed or been closed.
 	Done
 )
 
 // Status is a snapshot of an Acquisition.
 type Status struct {
 	Times
+	// Client is the index of the client.
 	Client int
-	Lock   string
-	Phase  Phase
-	// Err is the error of the last attempt that failed, or of the last call on the lease.
+	// Lock is the name of the lock.
+	Lock  string
+	Phase Phase
+	// Err is the error of the latest failed attempt to acquire. After the grant, it is the result
+	// of the latest call on the lease other than a query (history.OpAsk).
 	Err error
-	// Validity is how long the lease was valid at its grant, or 0 if it has no deadline.
+	// Validity is how long the lease had left when it was granted, by the client's clock. It is 0
+	// if the lease has no deadline, and otherwise at least 1ns.
 	Validity time.Duration
-	// Busy reports that the acquire or a call on the lease has not returned.
+	// Busy reports that the acquire or a call on the lease has not returned. Queries do not count.
 	Busy bool
-	// Valid reports that it is Holding, and that the holder knows of no expiry or loss.
-	Valid, Expired, Lost bool
-	Shared, Canceled     bool
-	// Reentered reports that the lease has an inner one, and Unreleased that its release failed and may be repeated.
-	Reentered, Unreleased bool
-	// Renewable reports that the lease has a manual renewal, and Closable that its client can be closed.
-	Renewable, Closable bool
+	// Valid reports that the phase is Holding, and that the holder knows of no expiry or loss.
+	Valid bool
+	// Expired reports that the lease has run out by the holder's own clock.
+	Expired bool
+	// Lost reports that the lock has told the holder that the lease is lost, and that no release
+	// has begun since.
+	Lost bool
+	// Shared reports that the lock was asked for in shared mode, or has been downgraded to that
+	// mode.
+	Shared bool
+	// Canceled reports that Cancel was called before the lock was granted.
+	Canceled bool
+	// Reentered reports that the holder has acquired the lock a second time, as a reentrant lock
+	// allows, and has not yet released that inner lease.
+	Reentered bool
+	// Unreleased reports that the release failed with an error other than lock.ErrLost. The client
+	// may then still hold the lock, and can repeat the release with history.OpRepeat.
+	Unreleased bool
+	// Renewable reports that the holder can renew the lease by an explicit call.
+	Renewable bool
+	// Closable reports that the client has a Close method. It is set when the lock is granted.
+	Closable bool
 }
 
-// Times are the true times of an Acquisition's calls. Asked is the start of its first attempt.
+// Times are the true times at which the acquire and the release of an Acquisition began and ended.
+// If the acquire was repeated, Asked is the start of the first attempt.
 type Times = call.Times
 
-// Acquire makes a client begin to acquire the lock called name, and returns at once. After an error the
-// client acquires again, as an application would.
+// Acquire makes a client begin to acquire the lock called name, and returns at once. If an attempt
+// fails, the client tries again, as a real user of the lock would.
 func (d *Driver) Acquire(client int, name string) *Acquisition {
 	a := d.Start(client, name, subjects.Options{})
 	a.Persist(true)
 	return a
 }
 
-// Start is like Acquire, but makes one attempt, with the given options.
+// Start is like Acquire, but uses the given options, and does not try again after an error. The
+// exception is a blocking acquire that fails with lock.ErrHeld, which is always repeated.
 func (d *Driver) Start(client int, name string, o subjects.Options) *Acquisition {
 	a := &Acquisition{d: d, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
 	d.Once(client, a.acquire)
 	return a
 }
 
-// Persist sets whether the client repeats a blocking acquire until it is granted or canceled. That includes one
-// that has already failed.
+// Persist sets whether the client repeats a failed acquire until the lock is granted or Cancel is
+// called. If the acquire has failed already, Persist(true) starts it again. Persist has no effect
+// on a try, which is an acquire that does not wait.
 func (a *Acquisition) Persist(on bool) {
 	again := false
 	a.update(func(s *Status) {
@@ -94,7 +130,8 @@ func (a *Acquisition) Persist(on bool) {
 		failed := s.Phase == Done && a.grant == nil
 		again = a.persist && failed && !s.Canceled
 		if again {
-			s.Phase, a.client = Waiting, nil
+			s.Phase = Waiting
+			a.client = nil
 		}
 	})
 	if again {
@@ -102,6 +139,8 @@ func (a *Acquisition) Persist(on bool) {
 	}
 }
 
+// update calls f with a.mu held, and then wakes the callers of Driver.Until, because their
+// conditions may depend on the status.
 func (a *Acquisition) update(f func(*Status)) {
 	a.mu.Lock()
 	f(&a.status)
@@ -109,16 +148,23 @@ func (a *Acquisition) update(f func(*Status)) {
 	a.d.Notify()
 }
 
-// acquire runs on a task of the client.
+// acquire makes attempts to acquire the lock until one succeeds or no further attempt is wanted. It
+// runs on a goroutine of the client.
 func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t := c.NewThread()
-	a.update(func(*Status) { a.client, a.thread = c, t })
-	// goesOn ends the acquire with err, unless it is to be repeated.
+	a.update(func(*Status) {
+		a.client = c
+		a.thread = t
+	})
+
+	// goesOn notes that an attempt has failed with err, and reports whether to make another
+	// attempt. If not, it sets the phase to Done.
 	goesOn := func(err error) (again bool) {
 		a.update(func(s *Status) {
-			// A library may limit a wait, and its caller then waits again.
+			// Some libraries wait only for a limited time, and then report that the lock is held. A
+			// user who wants to block would call such a library again.
 			limited := !a.options.Try && errors.Is(err, lock.ErrHeld)
 			again = (a.persist || limited) && ctx.Err() == nil
 			if !s.Canceled {
@@ -131,18 +177,24 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 		return again
 	}
 	for err := a.attempt(ctx, cancel); err != nil && goesOn(err); err = a.attempt(ctx, cancel) {
+		// Wait for one poll interval before the next attempt.
 		if c.Env().Runtime.Sleep(ctx, c.Env().Settings.PollEvery) != nil {
 			cancel()
 		}
+		// The generator may have called Cancel or Persist(false) in the meantime.
 		if !goesOn(err) {
 			return
 		}
 	}
 }
 
-// attempt makes one acquire. stop prevents further ones.
+// attempt calls the lock's acquire once, and moves to the phase Holding if the lock is granted. If
+// the generator cancels the attempt, stop is called to prevent further attempts.
 func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
+	// earlier is the start of the first attempt, or 0 if this attempt is the first.
 	var earlier time.Duration
+	// began is called when the call begins. It stores the function that cancels the call, and uses
+	// that function at once if Cancel has been called already.
 	began := func(giveUp func()) {
 		cancel := func() {
 			giveUp()
@@ -150,7 +202,8 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 		}
 		a.mu.Lock()
 		canceled := a.status.Canceled
-		earlier, a.cancel = a.status.Asked, cancel
+		earlier = a.status.Asked
+		a.cancel = cancel
 		a.status.Asked = cmp.Or(earlier, a.d.Now())
 		a.mu.Unlock()
 		if canceled {
@@ -164,7 +217,11 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 	until, bounded := g.Lease().ValidUntil()
 	validity := max(1, until-a.client.Env().Runtime.Now())
 	a.update(func(s *Status) {
-		a.grant, a.cancel, s.Phase, s.Times, s.Err = g, nil, Holding, g.State().Times, nil
+		a.grant = g
+		a.cancel = nil
+		s.Phase = Holding
+		s.Times = g.State().Times
+		s.Err = nil
 		s.Asked = cmp.Or(earlier, s.Asked)
 		_, s.Renewable = g.Lease().(subjects.Renewer)
 		_, s.Closable = a.client.Locker().(subjects.Closer)
@@ -175,18 +232,26 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 	return nil
 }
 
-// Status returns the current state. For a program, that is as of its last message.
+// Status returns the current state. If the subject is a program, the state of the lease is the one
+// that the program last reported.
 func (a *Acquisition) Status() Status {
 	a.mu.Lock()
-	s, c, g := a.status, a.client, a.grant
+	s := a.status
+	c := a.client
+	g := a.grant
 	s.Busy = s.Phase == Waiting || slices.ContainsFunc(a.steps, func(k call.Step) bool { return k.Op != history.OpAsk })
 	a.mu.Unlock()
 	if c != nil && c.Crashed() {
-		s.Phase, s.Busy, s.Unreleased = Done, false, false
+		s.Phase = Done
+		s.Busy = false
+		s.Unreleased = false
 	}
 	if g != nil {
 		state := g.State()
-		s.Valid, s.Expired, s.Lost, s.Reentered = s.Phase == Holding && state.Valid, state.Expired, state.Lost, state.Reentered
+		s.Valid = s.Phase == Holding && state.Valid
+		s.Expired = state.Expired
+		s.Lost = state.Lost
+		s.Reentered = state.Reentered
 	}
 	return s
 }
@@ -200,18 +265,19 @@ func (a *Acquisition) Err() error { return a.Status().Err }
 // Granted reports whether the lock was granted. The lease may have ended since.
 func (a *Acquisition) Granted() bool { return a.Grant() != nil }
 
-// Grant returns the grant, or nil.
+// Grant returns the grant, or nil if the lock has not been granted.
 func (a *Acquisition) Grant() *call.Grant {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.grant
 }
 
-// Wait waits for the grant for at most limit, and reports whether it came.
+// Wait waits until the lock is granted, for at most limit, and reports whether it was granted.
 func (a *Acquisition) Wait(limit time.Duration) bool { return a.d.Until(limit, a.Granted) }
 
-// Valid reports whether the lease was granted and has neither expired nor been reported lost. For a program
-// that is as of its last message.
+// Valid reports whether the lock was granted, the client has not crashed, and the lease has neither
+// expired nor been reported lost. Valid reads the lease itself, whereas Status.Valid is what has
+// been recorded so far. If the subject is a program, the answer rests on the program's last report.
 func (a *Acquisition) Valid() bool {
 	g := a.Grant()
 	if g == nil || g.Lease().Lost().Err() != nil || a.client.Crashed() {
@@ -221,13 +287,16 @@ func (a *Acquisition) Valid() bool {
 	if !bounded {
 		return true
 	}
-	if node := a.client.Env().Node; node != nil { // only the node's own tasks may use its runtime
+	// In the simulator, only the client's own goroutines may use its runtime. The caller is the
+	// generator, so it reads the client's clock from the simulated node instead.
+	if node := a.client.Env().Node; node != nil {
 		return node.Local() < until
 	}
 	return a.client.Env().Runtime.Now() < until
 }
 
-// HasDeadline reports whether the lease was granted, and tells its holder when it ends.
+// HasDeadline reports whether the lock was granted with a lease that tells its holder when it will
+// end.
 func (a *Acquisition) HasDeadline() bool {
 	g := a.Grant()
 	if g == nil {
@@ -237,8 +306,8 @@ func (a *Acquisition) HasDeadline() bool {
 	return bounded
 }
 
-// Check is like Valid, but first asks the holder, which may send requests. It returns false if there is no
-// answer within limit.
+// Check is like Valid, but first makes the client query its lease, for which the lock may send
+// requests to the server. Check returns false if the client has not answered within limit.
 func (a *Acquisition) Check(limit time.Duration) bool {
 	a.Call(history.OpAsk)
 	answered := func() bool {
@@ -250,12 +319,14 @@ func (a *Acquisition) Check(limit time.Duration) bool {
 	return a.d.Until(limit, answered) && a.Valid()
 }
 
-// Cancel cancels the acquire, if it has not returned.
+// Cancel cancels the acquire and prevents further attempts. It does nothing if the lock has been
+// granted.
 func (a *Acquisition) Cancel() {
 	var giveUp func()
 	a.update(func(s *Status) {
 		if a.grant == nil {
-			s.Canceled, giveUp = true, a.cancel
+			s.Canceled = true
+			giveUp = a.cancel
 		}
 	})
 	if giveUp != nil {
@@ -263,7 +334,8 @@ func (a *Acquisition) Cancel() {
 	}
 }
 
-// Interrupt is like Cancel, but also cancels a call on the lease.
+// Interrupt is like Cancel, but also cancels a call on the lease that is in progress, such as a
+// release.
 func (a *Acquisition) Interrupt() {
 	a.Cancel()
 	a.mu.Lock()
@@ -274,10 +346,12 @@ func (a *Acquisition) Interrupt() {
 	}
 }
 
+// errNoReturn is the error of Release if the acquire or the release hangs.
 var errNoReturn = errors.New("the call did not return in time")
 
-// Release cancels the acquire, or releases the lease if it was granted. It returns the error of the release,
-// or an error if a call does not return within limit.
+// Release ends the Acquisition: it cancels the acquire, or releases the lease if the lock was
+// granted. It waits for at most limit for each of the two calls, and fails if one does not return.
+// Otherwise it returns the error of the release, or nil if there was nothing to release.
 func (a *Acquisition) Release(limit time.Duration) error {
 	a.Cancel()
 	if !a.d.Until(limit, func() bool { return a.Status().Phase != Waiting }) {
@@ -290,28 +364,36 @@ func (a *Acquisition) Release(limit time.Duration) error {
 	case !a.Granted():
 		return nil
 	case a.Times().Released == 0:
-		return lock.ErrLost // the client crashed
+		return lock.ErrLost // the client crashed before a release had returned
 	}
 	return a.Err()
 }
 
-// Call asks for a call on the lease, and returns at once. op is OpRelease, OpAsk (a query), OpExtend, OpReenter,
-// OpLeave, OpDowngrade or OpClose of package history, which do nothing unless the phase is Holding; or OpRepeat,
-// which does nothing unless the lease is Unreleased.
+// Call asks the client to make a call on the lease, and returns at once. The op is one of
+// OpRelease, OpAsk, OpExtend, OpReenter, OpLeave, OpDowngrade, OpClose and OpRepeat of package
+// history; call.Step says what each does. OpRepeat is ignored unless Status.Unreleased is set, and
+// the other calls are ignored unless the phase is Holding.
 func (a *Acquisition) Call(op history.Op) { a.enqueue(call.Step{Op: op}) }
 
-// ReenterShared is like Call with OpReenter, for a shared inner lease.
+// ReenterShared is like Call(history.OpReenter), but the holder acquires the lock the second time
+// in shared mode.
 func (a *Acquisition) ReenterShared() {
 	a.enqueue(call.Step{Op: history.OpReenter, Options: subjects.Options{Shared: true}})
 }
 
+// enqueue adds a call to the queue, if the call is possible in the current state. If the queue was
+// empty, enqueue starts a goroutine of the client to make the call.
 func (a *Acquisition) enqueue(k call.Step) {
 	a.mu.Lock()
-	n, s := len(a.steps), &a.status
+	n := len(a.steps)
+	s := &a.status
+	// A query is dropped if the queue ends with another query that has not begun. Otherwise queries
+	// would pile up while the client is paused.
 	asksAgain := k.Op == history.OpAsk && n >= 2 && a.steps[n-1].Op == history.OpAsk
 	made := s.Phase == Holding && !asksAgain
 	if k.Op == history.OpRepeat {
-		made, s.Unreleased = s.Unreleased, false
+		made = s.Unreleased
+		s.Unreleased = false
 	}
 	if made {
 		a.steps = append(a.steps, k)
@@ -325,13 +407,15 @@ func (a *Acquisition) enqueue(k call.Step) {
 	}
 }
 
-// makeCalls runs on a task of the client until no call is left.
+// makeCalls makes the queued calls, one after another, until the queue is empty. It runs on a
+// goroutine of the client.
 func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 	for more := true; more; {
 		a.mu.Lock()
 		step := a.steps[0]
 		step.Grant = a.grant
 		a.mu.Unlock()
+		// Let Interrupt cancel the call, unless the call is only a query.
 		if step.Op != history.OpAsk {
 			step.Began = func(cancel func()) {
 				a.mu.Lock()
@@ -339,28 +423,35 @@ func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 				a.cancel = cancel
 			}
 		}
-		var shared *call.Grant
+		var shared *call.Grant // the new grant, if the call is a downgrade
 		var err error
-		if c == a.client { // or it has crashed
+		// If c is another process, then the process that held the lease has crashed, and the call
+		// is skipped.
+		if c == a.client {
 			shared, err = a.thread.Do(ctx, step)
 		}
 		a.update(func(s *Status) {
-			a.steps, a.cancel, a.grant = a.steps[1:], nil, cmp.Or(shared, a.grant)
+			a.steps = a.steps[1:]
+			a.cancel = nil
+			a.grant = cmp.Or(shared, a.grant)
 			more = len(a.steps) > 0
 			s.returned(step, err)
 		})
 	}
 }
 
-// returned updates s after a call on the lease.
+// returned updates s after the call step on the lease has returned err.
 func (s *Status) returned(step call.Step, err error) {
 	unreleased := err != nil && !errors.Is(err, lock.ErrLost)
 	switch step.Op {
 	case history.OpAsk:
 		return
 	case history.OpExtend:
-		if errors.Is(err, errors.ErrUnsupported) { // a Go program declares the call before it has a lease
-			s.Renewable, err = false, nil
+		// An adapter written in Go declares manual renewal before it has seen a lease, so it may
+		// learn only now that the library has none.
+		if errors.Is(err, errors.ErrUnsupported) {
+			s.Renewable = false
+			err = nil
 		}
 	case history.OpDowngrade:
 		s.Shared = s.Shared || err == nil
@@ -371,7 +462,9 @@ func (s *Status) returned(step call.Step, err error) {
 		s.Phase = Done
 	case history.OpRelease:
 		times := step.Grant.State().Times
-		s.Phase, s.Releasing, s.Released, s.Unreleased = Done, times.Releasing, times.Released, unreleased
+		s.Phase = Done
+		s.Releasing, s.Released = times.Releasing, times.Released
+		s.Unreleased = unreleased
 	case history.OpRepeat:
 		s.Unreleased = unreleased
 	}

@@ -21,19 +21,31 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// A Driver takes the steps of a generator. It is safe for concurrent use by the tasks that Go starts. All times are
-// true times.
+// A Driver is what a generator uses to act on a run: to start calls of the clients, to inject
+// faults, to wait, and to look at the requests that the clients have sent. Lab.Run creates one
+// Driver for each script.
+//
+// A Driver is safe for concurrent use by the goroutines that its Go method starts. All its times
+// are true times, which no clock fault affects.
 type Driver struct {
+	// The stage has the world and the clients, which may outlive the script.
 	*stage
 	subject  subjects.Subject
 	scenario scenario.Scenario
-	rt       lock.Runtime
-	ctx      context.Context
-	names    *atomic.Int64 // lock names used so far
+	// rt starts the generator's goroutines and lets them sleep. No fault affects it.
+	rt lock.Runtime
+	// ctx ends when the run ends.
+	ctx context.Context
+	// names counts the lock names that NewLock has returned. Scripts on one server share the
+	// counter.
+	names *atomic.Int64
 
-	faults  sync.Mutex // guards the rest
+	// faults guards the fields below.
+	faults sync.Mutex
+	// firings lists the faults that were given to Inject and have fired.
 	firings []sim.Firing
-	healed  time.Duration // when the plan was over
+	// healed is the time by which the faults of the plan are over. It is 0 until PlayPlan sets it.
+	healed time.Duration
 }
 
 // World returns the world in which the script is played.
@@ -42,19 +54,22 @@ func (d *Driver) World() world.World { return d.world }
 // Server returns the name and version of the server.
 func (d *Driver) Server() string { return d.world.Server() }
 
-// Settings returns the lease settings of the clients.
+// Settings returns the lease settings of client 0. The other clients have the same settings, unless
+// the scenario gives each client its own.
 func (d *Driver) Settings() subjects.Settings { return d.scenario.Settings(0) }
 
-// Err returns why the run has ended early, or nil: its context has ended, or the subject cannot be tested.
+// Err returns nil while the run goes on. If the run has ended early, Err returns the reason: either
+// the context of Lab.Run has ended, or the subject cannot be tested.
 func (d *Driver) Err() error { return context.Cause(d.ctx) }
 
 // Context returns a context that ends with the run.
 func (d *Driver) Context() context.Context { return d.ctx }
 
-// Now returns the time since the start of the run.
+// Now returns the true time, which counts from the creation of the world.
 func (d *Driver) Now() time.Duration { return d.world.Now() }
 
-// Stalled returns for how long the host has failed to run the harness or a client since a time.
+// Stalled returns the total length of the stalls since the given time, in which the host failed to
+// run the executor or a client. It is always 0 in the simulator.
 func (d *Driver) Stalled(since time.Duration) time.Duration { return d.world.Stalled(since) }
 
 // Random returns a uniformly distributed duration from 0 to limit.
@@ -62,16 +77,20 @@ func (d *Driver) Random(limit time.Duration) time.Duration {
 	return time.Duration(d.rt.Uint64() % uint64(limit+1))
 }
 
-// Go starts a task, and returns a function that waits for it.
+// Go runs f on a new goroutine of the generator, and returns a function that waits until f has
+// returned. A generator must not use the go statement, because the simulator schedules its
+// goroutines.
 func (d *Driver) Go(f func()) (join func()) { return d.rt.Go(f) }
 
-// Sleep waits for t, and reports whether the run goes on.
+// Sleep waits for the duration t. It returns false if the run ends first.
 func (d *Driver) Sleep(t time.Duration) bool { return d.rt.Sleep(d.ctx, t) == nil }
 
-// Until waits until done returns true, for at most limit, and reports whether it did. done is called again
-// after each change of an Acquisition, after Notify, and in a probe after each change of a request.
+// Until waits until done returns true, for at most limit, and reports whether done has returned
+// true. It does not poll. It calls done again whenever an Acquisition changes, whenever Notify is
+// called, and, in a probe, whenever a request is sent or makes progress.
 func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 	for deadline := d.Now() + limit; ; {
+		// Get the signal before testing the condition, so that no change in between is missed.
 		changed := d.changed.signal(d.ctx)
 		if done() {
 			return true
@@ -83,14 +102,18 @@ func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 	}
 }
 
-// Timer returns a function that gives what is left of limit, which begins now. The time in which the host
-// stalls does not count.
+// Timer starts a countdown from limit, and returns a function that tells how much time is left.
+// Time in which the host stalls does not count, because the lock cannot make progress during a
+// stall. Stalls extend the countdown by at most timing.MaxStretch, so that it ends even on an
+// overloaded host.
 func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	from := d.Now()
 	deadline := from + limit
 	return func() time.Duration {
 		if now := d.Now(); now >= deadline {
 			deadline = from + limit + min(d.Stalled(from), timing.MaxStretch(limit))
+			// Extend the wait by a minimum amount, because measuring stalls is too slow to do
+			// often, and a stall that is still going on has not been counted yet.
 			if deadline > now {
 				deadline = max(deadline, now+timing.MinStretch(limit))
 			}
@@ -99,7 +122,8 @@ func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	}
 }
 
-// Await is like Until, but the time in which the host stalls does not count.
+// Await is like Until, but time in which the host stalls does not count toward the limit; see
+// Timer.
 func (d *Driver) Await(limit time.Duration, done func() bool) bool {
 	timer := d.Timer(limit)
 	for left := limit; left > 0 && d.Err() == nil; left = timer() {
@@ -110,31 +134,37 @@ func (d *Driver) Await(limit time.Duration, done func() bool) bool {
 	return done()
 }
 
-// Notify makes the calls of Until test their conditions again.
+// Notify makes all waiting calls of Until and Await test their conditions again. A generator calls
+// it after changing state of its own on which a condition depends.
 func (d *Driver) Notify() { d.changed.notify() }
 
 // Note adds an event to the history; see call.Run.Note.
 func (d *Driver) Note(e history.Event) { d.calls.Note(e) }
 
-// NewLock returns a lock name that no script has used on the server. All have the same length.
+// NewLock returns a lock name that no script has used on the server. All names have the same
+// length, so that no name is a prefix of another.
 func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.names.Add(1)) }
 
-// HasServer reports whether the lock has a server, and its requests are logged.
+// HasServer reports whether the clients send their requests to a server, and those requests are
+// logged. It is false for a lock that is kept in files.
 func (d *Driver) HasServer() bool { return d.world.Requests() != nil && !d.TracesFiles() }
 
-// TracesFiles reports whether the clients' system calls on their shared directory are logged as requests.
+// TracesFiles reports whether the clients share a directory instead of a server, and their system
+// calls on that directory are logged as requests.
 func (d *Driver) TracesFiles() bool {
 	l, ok := d.world.(*world.Live)
 	return ok && l.TracesFiles()
 }
 
-// SendsRequests reports whether the lock has a server, or was seen to make file calls. It may do neither, and
-// use a semaphore of the kernel, for example.
+// SendsRequests reports whether the lock has requests that the generator can see: it has a server,
+// or it has made a traced system call on a file. A lock that uses a semaphore of the kernel, for
+// example, has no such requests.
 func (d *Driver) SendsRequests() bool {
 	return d.HasServer() || d.TracesFiles() && d.world.Requests().Last() > 0
 }
 
-// Log returns all requests that the clients have sent since a time.
+// Log returns all requests that the clients have sent since the given time, in the order of
+// sending.
 func (d *Driver) Log(since time.Duration) []wire.Request {
 	if !d.SendsRequests() {
 		return nil
@@ -142,23 +172,32 @@ func (d *Driver) Log(since time.Duration) []wire.Request {
 	return d.world.Requests().Since(since)
 }
 
-// Requests returns the requests that a client has sent since a time, without those that maintain a connection
-// or wait for a change. In an encrypted or unknown protocol, each write that got a reply is a request.
+// Requests returns the requests that one client has sent since the given time. It leaves out
+// requests that only maintain a connection, and requests that wait for a record to change.
+//
+// If the protocol is encrypted or unknown, the log has an entry for each write to the connection.
+// Only a write that got a reply counts as a request then, because a write without a reply may be
+// just a part of a request.
 func (d *Driver) Requests(client int, since time.Duration) []wire.Request {
 	return slices.DeleteFunc(d.Log(since), func(r wire.Request) bool {
-		idle, partial := r.Background || r.Op == "Wait", r.Opaque && r.Reply == ""
+		idle := r.Background || r.Op == "Wait"
+		partial := r.Opaque && r.Reply == ""
 		return r.Client != client || idle || partial
 	})
 }
 
-// Abandon keeps the Lab from reusing the clients, which may have calls in progress.
+// Abandon keeps the Lab from reusing the clients for a later script. A generator calls it when it
+// stops early, because the clients may then still have calls in progress.
 func (d *Driver) Abandon() { d.abandoned.Store(true) }
 
 func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend) }
 
-// Baseline returns a raw conditional write on a new record, through the proxy of client 0; see
-// backend.Connection.Baseline. The caller must call hangUp. If the backend has none, the error wraps
-// errors.ErrUnsupported.
+// Baseline opens a connection through the proxy of client 0, and creates a new record. It returns a
+// function that makes one conditional write to that record, without any lock library. No lock on
+// this store can be faster than that write, so benchmarks compare locks with it.
+//
+// The caller must call hangUp to close the connection. If the backend has no baseline, the error
+// wraps errors.ErrUnsupported.
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 	l, ok := d.world.(*world.Live)
 	if !ok {

@@ -1,5 +1,7 @@
 package executor
 
+// This file injects faults, and records in the history when each fault began and ended.
+
 import (
 	"context"
 	"sync"
@@ -11,16 +13,23 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Inject starts a fault now, or arms one that fires at a request. It lasts until end is called, and the history shows
-// when it began and ended. fired, if not nil, is called when it begins, and must not block. If the fault cannot be
-// injected here, the error says why and wraps errors.ErrUnsupported.
+// Inject starts the fault f now. If f is aimed at a request, Inject only arms it, and f fires when
+// that request comes. The fault lasts until the caller calls end, which may be called more than
+// once. The history shows when the fault fired and when it ended.
+//
+// If fired is not nil, it is called when the fault fires, and must not block. If the world cannot
+// inject f, the error says why and wraps errors.ErrUnsupported.
 func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
-	firing := -1 // its index while it is active; guarded by d.faults
+	// firing is the fault's index in d.firings while the fault is active, and -1 before and after.
+	// It is guarded by d.faults.
+	firing := -1
+	// ended records the end of the fault, if the fault is active.
 	ended := func() {
 		d.faults.Lock()
 		defer d.faults.Unlock()
 		if firing >= 0 {
-			d.firings[firing].Until, firing = d.Now(), -1
+			d.firings[firing].Until = d.Now()
+			firing = -1
 			d.Note(faultEvent(&f, history.OK))
 		}
 	}
@@ -42,19 +51,26 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	}
 	return sync.OnceValue(func() error {
 		defer ended()
+		// A replica is judged by its first request after the fault, and may send that request as
+		// soon as the fault is lifted. So the end is recorded before stop lifts the fault.
 		if d.subject.Application != nil && f.Target != fault.Store {
-			ended() // a replica is judged by its first request after the fault, which may come at once
+			ended()
 		}
 		return stop()
 	}), nil
 }
 
+// faultEvent returns the event for the start of f (phase Invoke) or for its end (phase OK). A fault
+// of the store has a negative target, and is recorded under client 0.
 func faultEvent(f *fault.Fault, phase history.Phase) history.Event {
 	return history.Event{Op: history.OpFault, Phase: phase, Client: max(0, f.Target), Fault: f}
 }
 
-// PlayPlan injects the faults of the scenario's plan, each later by delay, and returns the time at which all are
-// healed. The simulator has scheduled them already, so there it returns at once, and delay must be 0.
+// PlayPlan injects the faults of the scenario's plan, each later than planned by delay. It returns
+// the time by which all of them have ended.
+//
+// In the live world, PlayPlan blocks until that time. The simulator schedules the plan by itself,
+// so there PlayPlan returns at once, and delay must be 0.
 func (d *Driver) PlayPlan(delay time.Duration) (healed time.Duration) {
 	healed = d.scenario.HealAt() + delay
 	if !d.simulated() {
@@ -79,11 +95,13 @@ func (d *Driver) PlayPlan(delay time.Duration) (healed time.Duration) {
 	return healed
 }
 
-// playFault injects a fault of a plan, and ends it after its duration, or by the deadline.
+// playFault waits for the start time of f, which is a fault of the plan, and injects f. It ends the
+// fault when its duration is over, or at the deadline if that comes first.
 func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	if !d.Sleep(f.Start - d.Now()) {
 		return nil
 	}
+	// The context armed is canceled when the fault fires.
 	armed, fired := context.WithCancel(d.ctx)
 	defer fired()
 	end, err := d.Inject(f, fired)
@@ -92,10 +110,14 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	}
 	until := f.End()
 	if f.Nth > 0 {
+		// The fault waits for the Nth request, so its duration counts from when it fires.
 		_ = d.rt.Sleep(armed, deadline-d.Now())
 		until = d.Now() + f.Duration
+		// A lost message leaves the connection of an external subject silent. Ending the fault
+		// would reset the connection and so tell the client of the loss, so the fault stays until
+		// the deadline.
 		if lost := f.Span() == fault.Instant && !f.Instant(); lost && world.External(d.subject) {
-			until = deadline // the connection stays silent, and ending the fault would reset it
+			until = deadline
 		}
 	}
 	d.Sleep(min(until, deadline) - d.Now())

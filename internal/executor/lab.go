@@ -18,79 +18,114 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// A Lab plays scripts, and keeps the server open between them. Scripts may run concurrently, or reuse clients,
-// if they differ only in their probe. The caller must call Close.
+// A Lab plays scripts. Starting a server or a client process is slow, so a Lab keeps the server
+// open between scripts, and can keep clients for reuse as well. Scripts may run concurrently, or
+// reuse each other's clients, only if their subjects and scenarios differ in nothing but the probe.
+//
+// The caller must call Close when it has no more scripts to run.
 type Lab struct {
-	// Backends must contain the backend of each script, unless that is scenario.BackendSim.
+	// Backends are the backends that the Lab can open. They must include the backend of each
+	// script, except for the simulator, which is always available.
 	Backends []backend.Kind
-	// StuckAfter is as in sim.Config.
+	// StuckAfter is how long, in real time, a simulated goroutine may run without yielding before
+	// the run fails with sim.ErrStuck. Zero means the default of sim.Config.
 	StuckAfter time.Duration
 
-	names  atomic.Int64 // lock names used so far
+	// names counts the lock names that live scripts have used; see Driver.NewLock.
+	names atomic.Int64
+	// memory is the result of Memory, in bytes.
 	memory atomic.Uint64
-	// using is held exclusively by a script that disturbs the server, and shared by the others.
+	// using is held while a live script runs. A script whose fault hits the server holds it
+	// exclusively, because that fault would disturb every other script. Other scripts share it.
 	using sync.RWMutex
 
-	opening   sync.Mutex
-	server    *world.Server // nil if none is open
+	// opening is held while a script checks which server is open, and opens another if necessary.
+	opening sync.Mutex
+	// server is the open server, or nil.
+	server *world.Server
+	// openedFor has the settings with which the server was opened.
 	openedFor labKey
-	// starts limits the number of scripts whose clients start at once, which takes much CPU time.
+	// starts is a semaphore that limits how many scripts start their clients at the same time,
+	// because starting a process takes much CPU time.
 	starts chan struct{}
 
-	mu   sync.Mutex
+	// mu guards idle.
+	mu sync.Mutex
+	// idle has the stages whose clients are still running and can serve another script.
 	idle []*stage
 }
 
-// maxStarts is the capacity of Lab.starts. With more than one, a client that hangs does not hold up all.
+// maxStarts is the capacity of Lab.starts. It is more than 1 so that one client that hangs while it
+// starts does not hold up all other scripts.
 const maxStarts = 2
 
-// labKey is what an open backend depends on.
+// A labKey has the settings that affect how a server is opened. Scripts with equal keys can use the
+// same open server.
 type labKey struct {
-	backend     string
-	realServer  bool
-	expiresKeys bool
-	ttl         scenario.Duration // 0 if the backend does not use it
+	backend     string            // the name of the backend
+	realServer  bool              // the subject is a library that opens its own connections
+	expiresKeys bool              // the store must remove keys that were not written for a ttl
+	ttl         scenario.Duration // the ttl of the scenario, or 0 if the server does not depend on it
 }
 
-// A Script is a generator, and what it needs to run.
+// A Script is what Lab.Run plays: a generator, and a description of the clients and the world that
+// the generator needs.
 type Script struct {
+	// Subject is the lock under test.
 	Subject subjects.Subject
-	// Scenario gives the backend, the number of clients and the lease settings, and the plan for Driver.PlayPlan.
-	Scenario  scenario.Scenario
+	// Scenario gives the backend, the number of clients, the lease settings, and the faults that
+	// Driver.PlayPlan injects.
+	Scenario scenario.Scenario
+	// Placement says whether the clients may be reused or share processes. The simulator ignores
+	// it.
 	Placement Placement
-	// Log, Skewed and Classify are as in world.Config. So is Boot, which by default opens the subject's lock.
-	Log      world.Log
-	Skewed   []int
+	// Log selects what is logged as a request if the subject uses a lock.Store.
+	Log world.Log
+	// Skewed lists the clients whose wall clock the generator may set wrong. The world must know
+	// them in advance, because a program needs to be started with a fake clock.
+	Skewed []int
+	// Classify, if set, assigns a class to each request, so that a fault can be aimed at the
+	// requests of one class; see world.Config.
 	Classify func(wire.Request) fault.Class
-	Boot     func(world.Machine) (world.Client, error)
-	// Fault, if set, is the fault of a probe, for which the Lab prepares client 0 or the server.
+	// Boot is called whenever a client starts or restarts. If it is nil, the client opens the
+	// subject's lock and waits for the generator's calls.
+	Boot func(world.Machine) (world.Client, error)
+	// Fault is the fault that a probe is going to inject, or zero. The Lab does not inject it, but
+	// prepares for it. For example, a victim that will be paused needs a process to itself, and a
+	// script that stops the server must run alone.
 	Fault fault.Fault
-	// KeepsVictim lets client 0 come from, and go on to, other such scripts. They must not disturb it.
+	// KeepsVictim allows the victim, client 0, to be reused among the scripts that set this field.
+	// Such a script must leave the victim undisturbed. Every other script gets a new victim.
 	KeepsVictim bool
-	// Cold skips the Driver.WarmUp of new clients.
+	// Cold skips the warm-up (Driver.WarmUp) that new clients otherwise get before Play is called.
 	Cold bool
-	// Play is the generator. It may block only in the Driver's methods, since it may run in the simulator, and must
-	// wait for the tasks that it starts with Driver.Go.
+	// Play is the generator. It may block only in the Driver's methods, because it may run in the
+	// simulator, which must see every wait. Before it returns, it must wait for the goroutines that
+	// it has started with Driver.Go.
 	Play func(*Driver) error
 }
 
-// Placement says where the clients of a live script come from. Client 0 is new, unless KeepsVictim is set.
+// A Placement says in which processes the clients of a live script run. With every placement,
+// client 0 is a new client, unless Script.KeepsVictim is set.
 type Placement int
 
 // The placements, from the most to the least expensive.
 const (
 	// Fresh gives each client a new process.
 	Fresh Placement = iota
-	// Reused is like Fresh for client 0. The others may have served earlier scripts.
+	// Reused gives client 0 a new process, but the other clients may have served earlier scripts.
 	Reused
-	// Shared is like Reused, but the clients with the same index share a process. The program must have
-	// protocol.CanHostMany.
+	// Shared is like Reused, but clients of different scripts that have the same index run in one
+	// process. The subject must be a program that declares protocol.CanHostMany.
 	Shared
 )
 
-// Run starts the clients of s in the world of its backend, plays it, and stops them. If ctx ends, the Driver's waits
-// return at once, and Run returns the cause when Play has returned. If the lock does not work at all, the error wraps
-// ErrSetup. If s.Fault cannot be injected, it wraps errors.ErrUnsupported.
+// Run starts the clients of s in the simulator or against a real server, as the scenario's backend
+// demands, and calls s.Play. Afterwards it stops the clients, or keeps them for another script.
+//
+// If ctx ends, the Driver's waits return at once, and Run returns the cause of ctx as soon as Play
+// has returned. If the lock does not work even without faults, the error wraps ErrSetup. If s.Fault
+// cannot be injected, the error wraps errors.ErrUnsupported.
 func (lab *Lab) Run(ctx context.Context, s Script) (err error) {
 	if err := s.Scenario.ValidateFor(s.Subject); err != nil {
 		return err
@@ -107,7 +142,8 @@ func (lab *Lab) Run(ctx context.Context, s Script) (err error) {
 	return lab.server.MaskError(lab.runLive(ctx, s))
 }
 
-// runSim plays s in a new simulated world. Each has the same lock names, so that a script can be repeated exactly.
+// runSim plays s in a new simulated world. Lock names are counted from 1 in each such world, so
+// that a script can be repeated exactly, whatever the Lab has run before.
 func (lab *Lab) runSim(ctx context.Context, s Script) error {
 	s.Scenario.World = cmp.Or(s.Scenario.World, &scenario.Variant{Watch: true, ConflictReturnsCurrent: true})
 	st, err := newStage(s, func(c world.Config) (world.World, error) { return world.NewSim(c, lab.StuckAfter) })
@@ -117,14 +153,17 @@ func (lab *Lab) runSim(ctx context.Context, s Script) error {
 	return cmp.Or(st.play(ctx, s, new(atomic.Int64), func() {}), st.world.Close())
 }
 
-// runLive waits until s may use the server, and plays it there.
+// runLive waits until s may use the open server, and plays s against it.
 func (lab *Lab) runLive(ctx context.Context, s Script) error {
-	disturbsServer, using := s.Fault.Target == fault.Store, lab.using.RLocker()
+	disturbsServer := s.Fault.Target == fault.Store
+	using := lab.using.RLocker()
 	if disturbsServer {
 		using = &lab.using
 	}
 	using.Lock()
 	defer using.Unlock()
+
+	// Take a place in the semaphore, and keep it until the clients have warmed up.
 	lab.starts <- struct{}{}
 	st, err := lab.liveStage(ctx, s)
 	if err != nil {
@@ -132,7 +171,8 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 		return err
 	}
 	if disturbsServer {
-		defer lab.StopIdle() // their connections are broken
+		// The fault will break the connections of the idle clients too.
+		defer lab.StopIdle()
 	}
 	err = st.play(ctx, s, &lab.names, func() {
 		<-lab.starts
@@ -143,20 +183,24 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 	return errors.Join(err, lab.putAway(st, s, err == nil && !st.abandoned.Load()))
 }
 
-// liveStage returns an idle stage that suits s, or else a new one.
+// liveStage returns an idle stage that suits s, or else a new stage. If s is a probe, liveStage
+// also prepares the victim for the probe's fault.
 func (lab *Lab) liveStage(ctx context.Context, s Script) (st *stage, err error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	st = lab.takeIdle(s.Placement)
 	if st == nil {
-		st, err = newStage(s, func(c world.Config) (world.World, error) { return lab.server.NewLive(ctx, c, s.Placement == Shared) })
+		st, err = newStage(s, func(c world.Config) (world.World, error) {
+			return lab.server.NewLive(ctx, c, s.Placement == Shared)
+		})
 	}
 	if err != nil || s.Scenario.Probe == nil {
 		return st, err
 	}
 	l := st.world.(*world.Live)
 	if !s.KeepsVictim {
+		// Stop any old victim. The world starts a new one when the script begins.
 		l.ParkVictim()
 	}
 	if err := l.PlaceVictim(s.Scenario.Probe.Name(), s.Fault); err != nil {
@@ -165,19 +209,23 @@ func (lab *Lab) liveStage(ctx context.Context, s Script) (st *stage, err error) 
 	return st, nil
 }
 
-// putAway keeps a stage for the next script, or stops its clients.
+// putAway disposes of the stage on which s was played. It keeps the stage for another script if the
+// stage is reusable and the placement allows reuse. Otherwise it stops the clients.
 func (lab *Lab) putAway(st *stage, s Script, reusable bool) error {
 	if !reusable || s.Placement == Fresh {
 		err := st.world.Close()
 		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
-			return nil // a call hangs, which the script has waited for
+			// A client could not stop because a call of the lock hangs. A script with a warm-up
+			// waits for its calls, so it has already seen the hang and dealt with it.
+			return nil
 		}
 		return err
 	}
 	if !s.KeepsVictim {
 		st.world.(*world.Live).ParkVictim()
 	}
-	// Even a victim that is kept takes a turn, which holds up the start of further scripts while the host is busy.
+	// Warm up the victim before the next script, even if the victim is kept. A warm-up occupies a
+	// place in lab.starts, so it holds back further scripts while the host is busy.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
@@ -185,7 +233,8 @@ func (lab *Lab) putAway(st *stage, s Script, reusable bool) error {
 	return nil
 }
 
-// takeIdle removes an idle stage with a placement, and returns it, or nil.
+// takeIdle removes a stage that suits the placement from lab.idle, and returns it. It returns nil
+// if there is no such stage.
 func (lab *Lab) takeIdle(at Placement) *stage {
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
@@ -198,7 +247,8 @@ func (lab *Lab) takeIdle(at Placement) *stage {
 	return nil
 }
 
-// open opens the backend of s, unless a suitable one is open.
+// open makes sure that lab.server suits s. If the open server was opened with other settings, open
+// closes it and opens a new one.
 func (lab *Lab) open(ctx context.Context, s Script) (err error) {
 	lab.opening.Lock()
 	defer lab.opening.Unlock()
@@ -212,15 +262,18 @@ func (lab *Lab) open(ctx context.Context, s Script) (err error) {
 	if err := lab.Close(); err != nil {
 		return err
 	}
-	lab.openedFor, lab.starts = key, make(chan struct{}, maxStarts)
+	lab.openedFor = key
+	lab.starts = make(chan struct{}, maxStarts)
 	lab.server, err = world.OpenServer(ctx, s.Subject, s.Scenario, lab.Backends)
 	return redact.FromProcess().Error(err)
 }
 
-// Memory returns the memory, in bytes, that the process of the first client used after its first turn.
+// Memory returns how many bytes the process of client 0 used after its warm-up, in the first script
+// in which that could be measured. Callers use it to decide how many scripts to run at once. It is
+// 0 before then, and if clients have no processes of their own.
 func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
 
-// StopIdle stops the clients that wait for another script.
+// StopIdle stops the clients that were kept for reuse and are not running a script.
 func (lab *Lab) StopIdle() {
 	lab.mu.Lock()
 	idle := lab.idle
@@ -228,7 +281,9 @@ func (lab *Lab) StopIdle() {
 	lab.mu.Unlock()
 	var all sync.WaitGroup
 	for _, st := range idle {
-		all.Go(func() { _ = st.world.Close() }) // a script has seen any error
+		// The error is ignored, because the scripts that used these clients have already reported
+		// their own failures.
+		all.Go(func() { _ = st.world.Close() })
 	}
 	all.Wait()
 }

@@ -6,56 +6,75 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 )
 
-// ProbeStatus is the result of one probe.
+// A ProbeStatus sums up the result of one probe.
 type ProbeStatus string
 
 // The statuses of a probe.
 const (
-	ProbeOK        ProbeStatus = "ok"
+	// ProbeOK means that the checker found nothing wrong.
+	ProbeOK ProbeStatus = "ok"
+	// ProbeViolation means that the lock broke a rule that it must keep.
 	ProbeViolation ProbeStatus = "violation"
-	// ProbeLimitation means that the victim went on believing in a lease that had ended, in a lock
-	// that offers nothing against that, or that the server broke its contract.
+	// ProbeLimitation means that something went wrong that this kind of lock cannot prevent. For
+	// example, the victim went on trusting a lease that had ended, and the lock offers no way to
+	// find that out; or a fault made the server break its own guarantees.
 	ProbeLimitation ProbeStatus = "limitation"
-	// ProbeWarning means that a brief fault cost a lease or blocked the lock, and nobody was misled.
+	// ProbeWarning means that a brief fault made a holder lose its lease, or made clients wait
+	// needlessly. No client wrongly believed that it held the lock.
 	ProbeWarning ProbeStatus = "warning"
-	// ProbeNotReached means that the fault did not fire.
+	// ProbeNotReached means that the fault did not fire, for example because the victim never sent
+	// the request at which the fault was aimed.
 	ProbeNotReached ProbeStatus = "not reached"
-	// ProbeNoTakeover means that nothing went wrong, but that no standby took over from the leader whom the fault stopped.
+	// ProbeNoTakeover means that a fault stopped the leader of an application, and that no standby
+	// took over. Nothing went wrong, but the takeover that the probe was meant to test did not
+	// happen.
 	ProbeNoTakeover ProbeStatus = "no takeover"
-	// ProbeUnknown means that the run decides nothing, for example because the host stalled.
+	// ProbeUnknown means that the run allows no verdict, for example because the host stalled.
 	ProbeUnknown ProbeStatus = "unknown"
 )
 
-// Outcome is what a probe did. What went wrong is in the symptoms of its verdict.
+// An Outcome has the parts of a Result that only a probe has: its status, and observations from
+// which later probes are planned. What went wrong, if anything, is in Result.Verdict.Symptoms.
 type Outcome struct {
 	Status ProbeStatus `json:"status"`
 	// Reason says why the status is ProbeNotReached or ProbeUnknown.
 	Reason string `json:"reason,omitempty"`
-	// Validity is how long the first grant was valid for its holder, or 0 if the lock has no deadline.
+	// Validity is how long the victim's first lease had left when it was granted, or 0 if the lease
+	// has no deadline.
 	Validity time.Duration `json:"validity_ns,omitempty"`
 	// ContenderLacksDeadline reports that the contender was granted a lease without a deadline.
 	ContenderLacksDeadline bool `json:"-"`
-	// StandbyTookLock reports that the standby of an application was granted the lock after the leader's fault.
+	// StandbyTookLock reports that a standby of an application was granted the lock after the fault
+	// had hit the leader.
 	StandbyTookLock bool `json:"standby_took_lock,omitempty"`
-	// Manual and Closes are as in history.Profile, for the first grant.
-	Manual, Closes bool `json:"-"`
-	// Situation is the state in which the fault left the clients, if a continuation can follow.
+	// Manual reports that the victim's first lease could be renewed by an explicit call.
+	Manual bool `json:"-"`
+	// Closes reports that the victim's client has a Close method.
+	Closes bool `json:"-"`
+	// Situation is the state in which the fault left the victim and the contender, such as holding
+	// or waiting. Later probes repeat the fault, and continue with calls that are legal in this
+	// state. It is nil if no call can follow, for example after a crash.
 	Situation *script.Situation `json:"-"`
-	// Steps are the parts of the script that were run, in order.
+	// Steps are the named parts of the probe that were run, such as "acquire" and "hold", in order.
 	Steps []StepSpan `json:"steps,omitempty"`
-	// Stray is a line that a program wrote among the messages of the protocol, or "".
+	// Stray is a line of a program's standard output that was not a message of the adapter
+	// protocol, or "" if there was none. It is shown to the author of the adapter.
 	Stray string `json:"-"`
-	// Earlier names the probes that the victim's process had served before.
+	// Earlier names the probes that ran in the victim's process before this one. A failure may
+	// depend on state that they left in the process.
 	Earlier []string `json:"-"`
 }
 
-// StepSpan is the true time in which a step of a script ran.
+// A StepSpan says when one named part of a probe ran, and which requests were sent in it.
 type StepSpan struct {
-	Step string        `json:"step"`
+	// Step is the name of the part, such as script.StepAcquire.
+	Step string `json:"step"`
+	// From and To are the true times at which the step began and ended, counted from the start of
+	// the probe.
 	From time.Duration `json:"from_ns"`
 	To   time.Duration `json:"to_ns"`
-	// The requests of the step are Result.Requests[First:End]. Times would not tell, because in the
-	// simulator much happens at one instant.
+	// The requests of the step are Result.Requests[First:End]. From and To are not enough to find
+	// them, because in the simulator several steps can happen at the same instant.
 	First int `json:"first_request"`
 	End   int `json:"end_request"`
 }

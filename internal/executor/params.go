@@ -1,5 +1,9 @@
 package executor
 
+// This file builds the history.Params of a run. They tell the checker what the lock has promised,
+// and which delays and losses it must excuse because a fault, the host or the simulated network
+// caused them. Driver.Record calls the functions of this file.
+
 import (
 	"cmp"
 	"slices"
@@ -12,22 +16,37 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// liveNoticeSlack is how late a loss may be reported on an idle host. Timer lateness measured during
-// the run extends it.
+// liveNoticeSlack is how late a lock in a live run may tell its holder that the lease has ended, if
+// the host is idle. The checker adds the delays of timers that were measured during the run.
 const liveNoticeSlack = 500 * time.Millisecond
 
-// params returns the settings of the run that the checkers need.
+// params returns the checker's parameters as far as they follow from the scenario and the subject.
+// end is the length of the history.
 func (d *Driver) params(end time.Duration) history.Params {
-	s, promises := d.scenario, d.calls.Promises()
+	s := d.scenario
+	promises := d.calls.Promises()
 	return history.Params{
-		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, End: end, LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(),
-		NoticeSlack: time.Millisecond, Contract: d.subject.ContractFor(promises), Promises: promises, Clients: s.Clients,
+		TTL:              s.TTL.D(),
+		MaxClockDriftPPM: s.MaxClockDriftPPM,
+		End:              end,
+		// A run ends with s.LivenessTTLs ttls without faults. The checker's limit for a grant is
+		// shorter, so that a lock that exceeds the limit does so before the run ends.
+		LivenessTTLs: s.LivenessTTLs - 2,
+		PollEvery:    s.PollEvery.D(),
+		NoticeSlack:  time.Millisecond, // allowForHost raises it for a live run
+		Contract:     d.subject.ContractFor(promises),
+		Promises:     promises,
+		Clients:      s.Clients,
 	}
 }
 
-// allowForFaults states in r.Params when faults paused a client, or made the store break its contract.
+// allowForFaults adds to r.Params what the faults of the run did: when the last fault ended, when
+// clients were paused, when the store lost writes or refused requests, and whether the store broke
+// its own guarantees.
 func (r *Result) allowForFaults() {
-	const lateAfterSuspend = 250 * time.Millisecond // how late timers may then be
+	// After a host wakes from a suspend, its timers may fire this much late. The client counts as
+	// paused for that time too.
+	const lateAfterSuspend = 250 * time.Millisecond
 	p := &r.Params
 	for _, x := range r.Firings {
 		p.HealAt = max(p.HealAt, x.Until)
@@ -45,7 +64,8 @@ func (r *Result) allowForFaults() {
 	}
 }
 
-// allowForHost states in r.Params how late the host has run its processes since a time.
+// allowForHost adds to r.Params the stalls and the timer delays of the host on which a live run
+// took place. since is the true time at which the history begins, and from which its times count.
 func (r *Result) allowForHost(facts world.Facts, since time.Duration) {
 	p := &r.Params
 	for _, s := range facts.Stalls {
@@ -53,19 +73,30 @@ func (r *Result) allowForHost(facts world.Facts, since time.Duration) {
 			p.Stalls = append(p.Stalls, history.Stall{From: max(0, s.From-since), To: s.To - since})
 		}
 	}
-	p.Lateness, p.NoticeSlack = facts.Lateness, liveNoticeSlack
+	p.Lateness = facts.Lateness
+	p.NoticeSlack = liveNoticeSlack
 }
 
-// allowForVariant extends the limits in r.Params by the delays of the simulated world. If a promise depends on what
-// its network and store did to each client of a random run, it states that too.
+// allowForVariant adapts r.Params to the variant of the simulated world (scenario.Variant), which
+// says how slow the store, the network and the scheduler are. It extends the time limits by the
+// delays that the variant causes. If the lock has promises that depend on round trips, it also
+// describes the network of a random run.
 func (r *Result) allowForVariant() {
-	p, s, v := &r.Params, r.Scenario, r.Scenario.World
+	p := &r.Params
+	s := r.Scenario
+	v := r.Scenario.World
 	if p.Promises.HandOff > 0 {
-		p.Promises.HandOff += 2 * v.WatchLag.D() // a late response with a stale record
+		// The lag counts twice, because a watch may respond late by WatchLag, and with a record
+		// that is already as old as WatchLag.
+		p.Promises.HandOff += 2 * v.WatchLag.D()
 	}
 	if v.PreemptEvery > 0 {
+		// The goroutine that reports a loss may be preempted several times on the way.
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
+
+	// The rest describes the network. The checker needs that only in a random run, and only if a
+	// promise is stated in round trips or depends on their length.
 	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
 	if s.Probe != nil || promised.MaxRoundTrip == 0 && !countsTrips {
@@ -78,28 +109,34 @@ func (r *Result) allowForVariant() {
 	p.Outages = r.faultIntervals(p.Reconnect + s.Backlog())
 }
 
-// setDisturbed sets r.Params.Disturbed to the intervals in which faults may have kept a client from the
-// store, including the time to recover: a late message, a timeout, the backoff before a retry.
+// setDisturbed sets r.Params.Disturbed to the intervals in which a fault or a long stall may have
+// kept a client from the store. The interval of a fault includes the time that the client needs to
+// recover: a request may have to time out, and the client may wait before it tries again. external
+// says whether the subject opens its own connections.
 func (r *Result) setDisturbed(external bool) {
-	p, s := &r.Params, r.Scenario
+	p := &r.Params
+	s := r.Scenario
 	p.Disturbed = r.faultIntervals(s.RequestTimeout.D() + 2*s.PollEvery.D())
 	if external {
 		p.Disturbed = untilConnected(p, r.History)
 	}
+	// A stall that is long enough to make requests time out disturbs every client.
 	for _, stall := range p.Stalls {
 		if stall.To-stall.From >= s.RequestTimeout.D() {
 			p.Disturbed = append(p.Disturbed, history.Interval{Client: history.AllClients, From: stall.From, To: stall.To})
 		}
 	}
 	if len(p.Disturbed) == 0 {
-		// An empty list would mean that all clients were disturbed until HealAt.
+		// To the checker, an empty list means that all clients were disturbed until HealAt. A list
+		// with one empty interval says that no client was disturbed.
 		p.Disturbed = []history.Interval{{Client: history.AllClients}}
 	}
 	slices.SortStableFunc(p.Disturbed, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 }
 
-// faultIntervals returns when faults affected requests, each extended by a time. Faults of clocks do not, unless a
-// rate exceeds the drift that the lock tolerates.
+// faultIntervals returns, for each fault that may have affected requests, the interval in which the
+// fault was active, with extension added to its end. Clock faults are left out, except for a clock
+// whose rate is off by more than the drift that the lock must tolerate.
 func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval) {
 	for _, x := range r.Firings {
 		f := x.Fault
@@ -112,6 +149,7 @@ func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval
 				continue
 			}
 		case fault.Latency, fault.Jitter:
+			// A message that was sent just before the fault ended is still delayed.
 			i.To += time.Duration(f.Amount)
 		}
 		all = append(all, i)
@@ -119,7 +157,8 @@ func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval
 	return all
 }
 
-// intervalOf returns an interval of the clients that f affects.
+// intervalOf returns the given interval for the client that f affects, or for all clients if f is a
+// fault of the store.
 func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 	if f.Target == fault.Store {
 		return history.Interval{Client: history.AllClients, From: from, To: to}
@@ -127,11 +166,16 @@ func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 	return history.Interval{Client: f.Target, From: from, To: to}
 }
 
-// untilConnected returns p.Disturbed for a library that makes its own connections. Such a library has
-// its own timeouts and backoff, so after each start and each fault a client counts as disturbed until
-// a grant, refusal or renewal shows that it reaches the store.
+// untilConnected returns the intervals of p.Disturbed, extended for a subject that opens its own
+// connections. Such a subject has its own timeouts and backoff, so the executor cannot know how
+// long it needs to recover. Instead, after each start and after each fault, a client counts as
+// disturbed until the history shows that it has reached the store: it is granted the lock, is told
+// that the lock is held, or renews a lease.
 func untilConnected(p *history.Params, h history.Events) []history.Interval {
+	// causes lists the intervals after which a client may have to connect. The first is the start
+	// of the run, for all clients. The loop adds crashes and closes.
 	causes := append([]history.Interval{{Client: -1}}, p.Disturbed...)
+	// responses has, for each client, the times at which it is known to have reached the store.
 	responses := make([][]time.Duration, p.Clients)
 	for _, e := range h {
 		switch at := time.Duration(e.At); e.Op {
@@ -143,6 +187,9 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 			}
 		}
 	}
+
+	// For each client that a cause affects, extend the cause to the client's next response, or to
+	// the end of the run if there is no such response.
 	var all []history.Interval
 	for _, cause := range causes {
 		for client, times := range responses {
@@ -159,9 +206,11 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 	return all
 }
 
-// dropUncheckable removes the promises that cannot be checked in this run from r.Params, and notes why.
+// dropUncheckable removes from r.Params the promises that even a correct lock could break in this
+// run, and gives the reason for each in r.Unchecked.
 func (r *Result) dropUncheckable() {
-	p, s := &r.Params.Promises, r.Scenario
+	p := &r.Params.Promises
+	s := r.Scenario
 	r.Unchecked = map[string]string{}
 	late := s.World != nil && (s.World.WatchLag > 0 || s.World.PreemptEvery > 0)
 	if p.FairAfter > 0 && late && !p.StrictOrder {
@@ -174,7 +223,9 @@ func (r *Result) dropUncheckable() {
 	}
 }
 
-// outsideRecovery reports whether f is not one of the faults that history.Promises.Recovery covers.
+// outsideRecovery reports whether f lies outside the promise history.Promises.Recovery. That
+// promise covers only the faults that lose a write, or that change the lock's record from outside.
 func outsideRecovery(f fault.Fault) bool {
-	return !slices.Contains([]fault.Effect{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}, f.Effect)
+	covered := []fault.Effect{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}
+	return !slices.Contains(covered, f.Effect)
 }

@@ -1,5 +1,7 @@
 package executor
 
+// This file turns what the clients and the world have recorded into a Result that can be checked.
+
 import (
 	"cmp"
 	"net/url"
@@ -15,9 +17,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Record returns what has happened to the given locks since a time, with times that count from there. The
-// result is unchecked, and a probe's Outcome has only what the processes showed. If the subject is stuck in the
-// simulator, Record must be called after Lab.Run, with stuck set.
+// Record returns what has happened to the given locks. The record begins at the true time given by
+// since, and all times in it count from there. The history has not been checked, so the result has
+// no verdict, and the Outcome of a probe has only the fields Stray and Earlier. Record empties the
+// Driver's history, so a second call does not return the same events.
+//
+// A generator normally calls Record as its last action, with stuck false. If Lab.Run fails with
+// sim.ErrStuck, the generator never gets that far. The caller of Lab.Run then calls Record with
+// stuck true, which keeps Record from calling into the subject.
 func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result {
 	end := d.Now()
 	if !stuck {
@@ -26,13 +33,22 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	facts := d.world.Facts()
 	d.noteFacts(facts, locks)
 	r := &Result{
-		Scenario: d.scenario, SubjectDigest: d.subject.Digest, Server: d.Server(), TraceHash: facts.TraceHash,
-		Params: d.params(end - since), History: d.calls.Take(since, end, locks), Requests: d.Log(since), Oracle: d.calls.Oracle,
+		Scenario:      d.scenario,
+		SubjectDigest: d.subject.Digest,
+		Server:        d.Server(),
+		TraceHash:     facts.TraceHash,
+		Params:        d.params(end - since),
+		History:       d.calls.Take(since, end, locks),
+		Requests:      d.Log(since),
+		Oracle:        d.calls.Oracle,
 	}
 	d.faults.Lock()
-	r.Firings, r.Params.HealAt = slices.Concat(facts.Planned, d.firings), min(d.healed, end)
+	r.Firings = slices.Concat(facts.Planned, d.firings)
+	r.Params.HealAt = min(d.healed, end)
 	d.faults.Unlock()
 	r.countFrom(since, end)
+
+	// Tell the checker what it must excuse. These functions are in params.go.
 	r.allowForFaults()
 	if d.simulated() {
 		r.Params.LostWrites = append(r.Params.LostWrites, facts.AmbiguousWrites...)
@@ -42,22 +58,32 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		d.maskDetails(r.History)
 	}
 	if d.scenario.Probe != nil {
-		r.Outcome, facts.StoreOps = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}, int64(len(r.Requests))
+		r.Outcome = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}
+		// The world's own count would include the warm-up and earlier scripts.
+		facts.StoreOps = int64(len(r.Requests))
 		d.completeProbe(r, locks, stuck)
 	}
-	// For a Store on a real server, the counts of requests show which calls were undisturbed.
+	// A subject that uses a lock.Store on a real server gets no list of disturbed intervals. Its
+	// calls are recorded with a request count only if the server was responding to every request,
+	// so the counts already tell the checker which calls were undisturbed.
 	if external := world.External(d.subject); external || d.simulated() {
 		r.setDisturbed(external)
 	}
 	r.dropUncheckable()
+
 	r.Counters = Counters{
-		StoreOps: facts.StoreOps, Indefinite: facts.Indefinite, Events: cmp.Or(facts.Events, int64(len(r.History))),
-		Virtual: r.Params.End, Stalled: r.Params.Stalled(0, r.Params.End),
+		StoreOps:   facts.StoreOps,
+		Indefinite: facts.Indefinite,
+		Events:     cmp.Or(facts.Events, int64(len(r.History))),
+		Virtual:    r.Params.End,
+		Stalled:    r.Params.Stalled(0, r.Params.End),
 	}
 	return r
 }
 
-// noteFacts adds what the simulator did by itself to the history.
+// noteFacts adds events for what the simulator did without the Driver: the faults of the plan, and
+// changes that a fault made to the records of the given locks. Each event gets a time of at least
+// 1ns, because Note replaces a time of 0 with the current time.
 func (d *Driver) noteFacts(facts world.Facts, locks []string) {
 	for _, x := range facts.Planned {
 		begin, end := faultEvent(&x.Fault, history.Invoke), faultEvent(&x.Fault, history.OK)
@@ -72,14 +98,18 @@ func (d *Driver) noteFacts(facts world.Facts, locks []string) {
 	}
 }
 
-// isKeyOf reports whether key belongs to the lock called name, to which the subject may have added a prefix.
-// It may be the lock's record, or a key in a directory that is named after the lock, such as a waiter's or a reader's.
+// isKeyOf reports whether a key of the store belongs to the lock called name. The key may be that
+// of the lock's record, which is the name after any prefix that the subject adds. Or the key may
+// lie in a directory that is named after the lock, as the keys of waiters and readers do.
 func isKeyOf(key, name string) bool {
 	return strings.HasSuffix(key, name) || strings.Contains(key, url.PathEscape(name)+"/")
 }
 
-// countFrom makes the times of r's requests and faults count from since. A fault that is still active lasts until end.
+// countFrom shifts the times of r's requests and faults so that they count from since. A fault that
+// is still active is recorded as ending at end.
 func (r *Result) countFrom(since, end time.Duration) {
+	// A time of 0 means that something has not happened, such as the reply to a request. So 0 stays
+	// 0, and no other time may become 0.
 	shift := func(times ...*time.Duration) {
 		for _, at := range times {
 			if *at > 0 {
@@ -98,9 +128,11 @@ func (r *Result) countFrom(since, end time.Duration) {
 	}
 }
 
-// maskDetails removes the secrets from h, before the checkers quote it.
+// maskDetails removes secrets, such as passwords, from the Detail of each event in h. It must run
+// before the history is checked, because the checker quotes details in its verdict.
 func (d *Driver) maskDetails(h history.Events) {
-	masked := map[string]string{"": ""} // polls and renewals repeat, and masking is slow
+	// Masking is slow, and polls and renewals repeat the same text, so the results are cached.
+	masked := map[string]string{"": ""}
 	for i, e := range h {
 		if _, known := masked[e.Detail]; !known {
 			masked[e.Detail] = d.world.Mask(e.Detail)
@@ -109,14 +141,18 @@ func (d *Driver) maskDetails(h history.Events) {
 	}
 }
 
-// completeProbe adds what the rules for probes need to know of the requests.
+// completeProbe adds to r what the checker needs only for a probe: the request timeout, an event
+// for each request, and events for the times in which a real server did not respond.
 func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 	if d.subject.Application != nil {
-		return // only its generator knows which of them are the lock's
+		// An application also sends requests that have nothing to do with its lock. Only its
+		// generator can tell them apart, so the generator adds the events.
+		return
 	}
 	r.Params.RequestTimeout = d.scenario.RequestTimeout.D()
 	if stuck {
-		r.Params.End += time.Hour // so that the open calls are overdue
+		// The open calls will never return. A much later end makes the checker see them as overdue.
+		r.Params.End += time.Hour
 	}
 	events := requestEvents(r.Requests, locks)
 	if !d.simulated() {
@@ -125,8 +161,9 @@ func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 	r.AddEvents(events)
 }
 
-// AddEvents merges events that were derived from r.Requests into r.History. It omits those after the end of
-// the run: clients go on while a run is recorded, so the requests can reach further than the history.
+// AddEvents merges events that were derived from r.Requests into r.History. It leaves out events
+// after the end of the run. Such events can exist because live clients keep running during Record,
+// so the log of requests can reach further than the history.
 func (r *Result) AddEvents(events history.Events) {
 	for _, e := range events {
 		if e.Time() <= r.Params.End {
@@ -136,7 +173,9 @@ func (r *Result) AddEvents(events history.Events) {
 	call.Sort(r.History)
 }
 
-// requestEvents returns an event for each request that does more than maintain a connection.
+// requestEvents returns an OpRequest event for each request, except for those that only maintain a
+// connection. If the text of a request contains the name of one of the locks, the event names that
+// lock.
 func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 	for _, q := range requests {
 		e := history.Event{At: int64(q.Sent), Client: q.Client, Op: history.OpRequest, Phase: history.Info}
@@ -150,16 +189,26 @@ func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 	return h
 }
 
-// serverStalls returns the events for the times in which a request waited at the server for longer than the
-// clients' timeout, while no fault was active and no later request was answered. A library may send
-// requests that have no reply; a store call always has one.
+// serverStalls finds the intervals in which a real server was unresponsive on its own, so that the
+// checker does not blame the lock for them. It returns a pair of OpStall events for each. In such
+// an interval, a request waited at the server for longer than the clients' timeout, no fault was
+// active, and no later request was answered.
+//
+// library says whether the subject is external. An external subject may send requests to which no
+// reply is due, so an unanswered request proves nothing. A call of a lock.Store is always due a
+// reply.
 func serverStalls(r *Result, library bool) (h history.Events) {
-	timeout, last := r.Params.RequestTimeout, time.Duration(0)
+	timeout := r.Params.RequestTimeout
+	last := time.Duration(0) // the end of the previous stall, so that stalls do not overlap
 	for i, q := range r.Requests {
+		// The request waited at the server between from and to.
 		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
 		if to == 0 && !library {
+			// A store call that was never answered has waited for just over the timeout.
 			to = min(q.Delivered+timeout+1, r.Params.End)
 		}
+		// If the server answered a later request in that time, a stall can have begun only after
+		// that answer.
 		for _, later := range r.Requests[i+1:] {
 			if to-from <= timeout || later.Sent > to {
 				break
@@ -168,6 +217,7 @@ func serverStalls(r *Result, library bool) (h history.Events) {
 				from = max(from, later.Answered)
 			}
 		}
+		// A fault that was active while the request was under way would explain the wait.
 		disturbed := false
 		for _, x := range r.Firings {
 			disturbed = disturbed || x.At <= to && q.Sent <= x.Until
@@ -183,9 +233,10 @@ func serverStalls(r *Result, library bool) (h history.Events) {
 	return h
 }
 
-// waitsAt reports whether a request was sent during a blocking acquire, and so may wait at the server by design.
+// waitsAt reports whether the client sent q while it had a blocking acquire in progress. The server
+// may hold back the reply to such a request on purpose, until the lock is free.
 func waitsAt(h history.Events, q wire.Request) bool {
-	open := map[int]bool{}
+	open := map[int]bool{} // the client's processes (Event.Process) that are in a blocking acquire
 	for _, e := range h {
 		if e.Op == history.OpAcquire && e.Client == q.Client && time.Duration(e.At) <= q.Sent {
 			delete(open, e.Process)
@@ -197,8 +248,10 @@ func waitsAt(h history.Events, q wire.Request) bool {
 	return len(open) > 0
 }
 
-// CheckExclusion checks the history of the given locks for mutual exclusion, and forgets it. The script must
-// have ended their acquisitions, unless the run has ended.
+// CheckExclusion checks the events of the given locks for mutual exclusion, and removes them from
+// the history, so that a long benchmark does not accumulate events. Unless the run has ended, the
+// generator must first end all its acquisitions of these locks, because later events would refer to
+// grants that the history no longer has.
 func (d *Driver) CheckExclusion(locks ...string) verdict.Property {
 	d.flush(locks)
 	h := d.calls.Extract(locks)

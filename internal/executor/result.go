@@ -13,70 +13,92 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Result is the result of one run of a scenario.
+// A Result describes one run of a scenario. Driver.Record fills in what happened, and the workload
+// adds the verdict and its explanation.
 type Result struct {
 	Scenario scenario.Scenario
-	// Seeded reports that the seed and the flags of "locksim run" reproduce the scenario. It is false
-	// if the scenario was shrunk or edited. A simulated sweep sets it only for runs that did
-	// not pass.
+	// Seeded reports that "locksim run" can reproduce the scenario from its seed and flags alone.
+	// It is false if the scenario was shrunk or edited. To save time, a simulated sweep works this
+	// out only for the runs that did not pass.
 	Seeded bool
-	// SubjectDigest is the Digest of the subject that was run.
+	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
 	// Server is the name and version of the server.
-	Server  string
-	Params  history.Params
+	Server string
+	// Params has what the checker must know besides the events, such as the ttl, the lock's
+	// promises, and the times at which faults disturbed each client.
+	Params history.Params
+	// History has the recorded events, ordered by time.
 	History history.Events
+	// Verdict is the checker's judgment of the history. It is zero until the history has been
+	// checked.
 	Verdict verdict.Verdict
-	// Coverage counts what the history covered, and contains its latencies.
+	// Coverage counts what the run exercised, such as its grants, and has the latencies of its
+	// calls.
 	Coverage linearizability.Coverage
-	// TraceHash is a hash of every decision in a simulated run, and 0 for a live run.
+	// TraceHash is a hash of every decision that the simulator made, so a run has been repeated
+	// exactly if its hash is the same. It is 0 for a live run.
 	TraceHash uint64
 	Counters  Counters
-	// Cause says in one clause why a simulated run violated mutual exclusion. It is empty for other
-	// runs, and if the store's writes do not establish a cause.
+	// Cause says in one clause why a simulated run violated mutual exclusion. It is empty for all
+	// other runs, and also if the writes to the store do not show a cause.
 	Cause string
-	// Requests are the requests of all clients. For a probe they are complete, and in the order of sending.
-	// For another run they are the last ones before its violation, in the order of arrival, if they were
-	// logged. Those of a library or a program always are.
+	// Requests are the requests that the clients sent to the store. A probe has all of them, in the
+	// order of sending. A random run has only the last requests before its violation, in the order
+	// of arrival, and only if requests were logged. The requests of an external subject are always
+	// logged.
 	Requests []wire.Request
-	// Outcome is set for a probe.
+	// Outcome is nil unless the run is a probe.
 	Outcome *Outcome
-	// Unchecked says, for each promised property that this run cannot check, why not.
+	// Unchecked lists the properties that the lock promises but that this run cannot check. It maps
+	// the name of each property to the reason.
 	Unchecked map[string]string
-	// Oracle has the checks that the subject has made itself.
+	// Oracle has the results of the assertions that a simulated subject makes about its own API;
+	// see subjects.Oracle.
 	Oracle call.OracleChecks
-	// Firings are the faults that happened.
+	// Firings are the faults that fired, with the times at which they began and ended.
 	Firings []sim.Firing
-	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
-	// did not.
+	// Stuck is set if a simulated subject looped forever, or blocked outside the simulator's
+	// control. It describes what happened, and includes the stacks of the subject's goroutines.
 	Stuck string
-	// Interrupted reports that the run ended early. The verdict covers what was run, and is never ok.
+	// Interrupted reports that the run was canceled before its end. The verdict then covers the
+	// part that was run, and is never ok.
 	Interrupted bool
-	// Bypassed reports that the subject of a live run did not use its proxy, so no network fault
-	// reached it.
+	// Bypassed reports that the subject of a live run did not send its requests through its proxy,
+	// so that no network fault could reach it.
 	Bypassed bool
 }
 
-// Counters count what was done and how long it took.
+// Counters say how much work was done and how long it took, either in one run or in all the runs of
+// a sweep.
 type Counters struct {
-	StoreOps   int64
-	Events     int64
+	// StoreOps is the number of operations that the clients sent to the store.
+	StoreOps int64
+	// Events is the number of events that the simulator processed. For a live run, it is the number
+	// of events in the history.
+	Events int64
+	// Indefinite is the number of store operations whose outcome the client could not know.
 	Indefinite int64
-	// Virtual is the sum of the true time of all runs.
+	// Virtual is the sum of the lengths of the runs in true time, which in the simulator is
+	// simulated time.
 	Virtual time.Duration
-	// Stalled is the part of Virtual in which the host did not run the harness or a client. It is 0 in
-	// the simulator.
+	// Stalled is the part of Virtual in which the host did not run the executor or a client. It is
+	// 0 in the simulator.
 	Stalled time.Duration `json:",omitempty"`
-	// Wall is the time from the start of the first run to the end of the last one.
+	// Wall is the real time from the start of the first run to the end of the last run.
 	Wall time.Duration
-	// CPUTime is the CPU time of the whole process, including the garbage collector. Where that is not
-	// available, it is Wall times the number of cores used. It is 0 for a live run, which mostly
-	// waits, and for an individual run of a sweep.
+	// CPUTime is the CPU time that the whole process used, including the garbage collector. If the
+	// system does not report CPU time, it is Wall times the number of cores used. It is 0 for a
+	// live run, which mostly waits, and for an individual run within a sweep.
 	CPUTime time.Duration `json:"CoreTime"`
 }
 
-// Violated returns the first violated property that is not informational and has events in r's
-// history, or nil. Recovery comes before all others, which the store may have caused.
+// Violated returns the violated property that a report should explain, or nil if there is none. It
+// considers only properties that count toward the verdict and that point to events in r.History.
+//
+// Of these it returns the first, except that verdict.Recovery takes precedence. Recovery is checked
+// after the store has lost or changed data, and then the other violations may be the fault of the
+// store and not of the lock.
 func (r *Result) Violated() *verdict.Property {
 	var first *verdict.Property
 	for i := range r.Verdict.Properties {

@@ -1,5 +1,8 @@
 package executor
 
+// This file has the stage, which is a world together with its running clients, and the means by
+// which a generator runs code on those clients.
+
 import (
 	"cmp"
 	"context"
@@ -12,14 +15,20 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// notifier wakes tasks that wait for a condition. It works in both worlds, because a task waits by
-// sleeping on its runtime.
+// A notifier wakes goroutines that wait for a condition to change. It signals by canceling a
+// context, and not through a channel or a sync.Cond, because a goroutine in the simulator may block
+// only in its runtime's Sleep, which takes a context.
 type notifier struct {
-	mu   sync.Mutex
-	next context.Context // canceled by the next notify; nil if nobody waits
+	mu sync.Mutex
+	// next is the context that the next call of notify cancels. It is nil if signal has not been
+	// called since the last notify.
+	next context.Context
+	// wake cancels next.
 	wake context.CancelFunc
 }
 
+// notify cancels the context that signal has handed out, which wakes all goroutines that sleep on
+// it.
 func (n *notifier) notify() {
 	n.mu.Lock()
 	wake := n.wake
@@ -30,7 +39,8 @@ func (n *notifier) notify() {
 	}
 }
 
-// signal returns a context that ends with the next notify, or with ctx. That must be the same in all calls.
+// signal returns a context that ends at the next call of notify, or when ctx ends. All callers must
+// pass the same ctx, because they share the returned context.
 func (n *notifier) signal(ctx context.Context) context.Context {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -40,26 +50,44 @@ func (n *notifier) signal(ctx context.Context) context.Context {
 	return n.next
 }
 
-// A Task runs on a goroutine of a client, and so is paused and killed with it. Its context ends with the process.
+// A Task is a function that runs on a goroutine of a client, so a fault that pauses or kills the
+// client does the same to the Task. Its context ends when the client's process ends.
 type Task func(context.Context, *call.Client)
 
-// A stage is a world with its clients, on which scripts are played one after another.
+// A stage is a world with its clients. Scripts are played on it one after another, which lets a Lab
+// reuse live clients. A simulated stage plays only one script.
 type stage struct {
-	world     world.World
-	calls     *call.Run
-	changed   notifier
-	shared    bool  // the clients share processes
-	cold      []int // the clients that need a warm-up before the next script
+	world world.World
+	// calls records the calls of all clients in one history.
+	calls *call.Run
+	// changed wakes the callers of Driver.Until.
+	changed notifier
+	// shared reports that the clients share their processes with the clients of other stages; see
+	// Shared.
+	shared bool
+	// cold lists the clients that need a warm-up before the next script.
+	cold []int
+	// abandoned is set by Driver.Abandon. The stage is then not reused.
 	abandoned atomic.Bool
 
-	mu      sync.Mutex
+	// mu guards clients.
+	mu sync.Mutex
+	// clients has an element for each client, by index.
 	clients []clientState
 }
 
-// newStage returns a stage for s, whose world create returns.
+// newStage returns a stage for the script s. It calls create to make the world. The clients do not
+// start until play is called.
 func newStage(s Script, create func(world.Config) (world.World, error)) (st *stage, err error) {
 	st = &stage{clients: make([]clientState, s.Scenario.Clients), shared: s.Placement == Shared}
-	c := world.Config{Subject: s.Subject, Scenario: s.Scenario, Boot: s.Boot, Log: s.Log, Skewed: s.Skewed, Classify: s.Classify}
+	c := world.Config{
+		Subject:  s.Subject,
+		Scenario: s.Scenario,
+		Boot:     s.Boot,
+		Log:      s.Log,
+		Skewed:   s.Skewed,
+		Classify: s.Classify,
+	}
 	if c.Boot == nil {
 		c.Boot = st.boot
 	}
@@ -76,12 +104,15 @@ func newStage(s Script, create func(world.Config) (world.World, error)) (st *sta
 	return st, nil
 }
 
-// play starts the clients, calls ready, and plays a script. names counts the lock names that have been used.
+// play starts the clients that are not running, warms them up unless the script is Cold, and runs
+// the script's generator. It calls ready after the warm-up, even if the warm-up has failed. names
+// is the counter from which Driver.NewLock makes lock names.
 func (s *stage) play(ctx context.Context, script Script, names *atomic.Int64, ready func()) error {
 	d := &Driver{stage: s, subject: script.Subject, scenario: script.Scenario, names: names, ctx: ctx}
 	var played error
 	err := s.world.Run(ctx, func(ctx context.Context, rt lock.Runtime) {
-		d.ctx, d.rt = ctx, rt
+		d.ctx = ctx
+		d.rt = rt
 		if !script.Cold {
 			played = d.WarmUp(0, s.cold...)
 		}
@@ -93,29 +124,41 @@ func (s *stage) play(ctx context.Context, script Script, names *atomic.Int64, re
 	if err != nil {
 		return err
 	}
-	return cmp.Or(d.Err(), played) // if the run has ended early, any other error is a consequence
+	// If the run has ended early, the reason for that comes first, because an error of the
+	// generator is then only a consequence.
+	return cmp.Or(d.Err(), played)
 }
 
-// clientState is what a stage knows of a client.
+// clientState is the state of a client that survives its crashes.
 type clientState struct {
-	process *process // the latest, or nil before the first
-	queued  []Task   // wait for the next process
-	always  Task     // runs in every process
+	// process is the client's latest process, which may have crashed. It is nil until the first
+	// process runs.
+	process *process
+	// queued has the tasks that were given to Once while the client was down. The next process
+	// starts them.
+	queued []Task
+	// always is the task that was given to Always, or nil. Every new process runs it.
+	always Task
 }
 
-// process is a client of the subject's lock, as a world.Client.
+// A process is one life of a client, from its start until it crashes or is stopped. It implements
+// world.Client.
 type process struct {
 	*call.Client
 	stage *stage
-	ctx   context.Context
+	// ctx ends with the process. Run sets it.
+	ctx context.Context
 }
 
+// boot opens the subject's lock on a machine that has just started. It is the default for
+// Script.Boot.
 func (s *stage) boot(m world.Machine) (world.Client, error) {
 	c, err := s.calls.Start(m)
 	return &process{Client: c, stage: s}, err
 }
 
-// Run starts the tasks that have waited for the process.
+// Run implements world.Client. It makes p the client's current process, starts the tasks that were
+// queued while the client was down, and runs the task that was given to Always.
 func (p *process) Run(ctx context.Context) {
 	p.ctx = ctx
 	p.stage.mu.Lock()
@@ -124,8 +167,10 @@ func (p *process) Run(ctx context.Context) {
 		return
 	}
 	state := &p.stage.clients[p.Env().Client]
-	queued, always := state.queued, state.always
-	state.process, state.queued = p, nil
+	queued := state.queued
+	always := state.always
+	state.process = p
+	state.queued = nil
 	p.stage.mu.Unlock()
 	for _, task := range queued {
 		p.start(task)
@@ -135,7 +180,8 @@ func (p *process) Run(ctx context.Context) {
 	}
 }
 
-// start starts a task and returns true, unless p is nil or has crashed.
+// start runs task on a new goroutine of p, and reports whether it did. It does nothing if p is nil
+// or has crashed.
 func (p *process) start(task Task) bool {
 	if p == nil || p.Crashed() {
 		return false
@@ -144,7 +190,8 @@ func (p *process) start(task Task) bool {
 	return true
 }
 
-// Once starts a task on a client, or on its next process if it is down.
+// Once starts task on the given client. If the client is down, the task starts when the client has
+// restarted.
 func (s *stage) Once(client int, task Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,7 +200,7 @@ func (s *stage) Once(client int, task Task) {
 	}
 }
 
-// Always starts a task on a client, and again whenever that has restarted.
+// Always starts task on the given client, and starts it again after each restart of the client.
 func (s *stage) Always(client int, task Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,7 +208,8 @@ func (s *stage) Always(client int, task Task) {
 	s.clients[client].process.start(task)
 }
 
-// flush brings the history of the holds of some locks up to date.
+// flush makes every client record the expiries and losses of its leases on the given locks that
+// have happened but are not in the history yet.
 func (s *stage) flush(locks []string) {
 	s.mu.Lock()
 	clients := slices.Clone(s.clients)

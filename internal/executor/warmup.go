@@ -1,5 +1,9 @@
 package executor
 
+// This file has the warm-up, in which each new client acquires and releases a lock once before a
+// script begins. That acquire and release are called the client's first turn. The warm-up keeps the
+// cost of starting and connecting out of the script, and finds locks that do not work at all.
+
 import (
 	"cmp"
 	"errors"
@@ -14,22 +18,31 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// ErrSetup is wrapped by the error of a run or sweep whose adapter or settings do not fit the lock, for
-// example because a table does not exist. Such a run has no verdict.
+// ErrSetup is wrapped by the error of a run that cannot test the lock because the adapter or the
+// settings are wrong, for example because a table that the lock needs does not exist. Such a run
+// has no verdict.
 var ErrSetup = errors.New("set-up error")
 
-// ErrBypassed means that a lock does not depend on the requests that pass through its client's proxy.
+// ErrBypassed means that a client was granted the lock without sending requests through its proxy.
+// Network faults are injected at the proxy, so none of them would reach the lock.
 var ErrBypassed = errors.New("the lock is granted without the client's proxy, so no fault reaches it; " +
 	"connect only to the server address that the harness gives, or use the backend none")
 
-// warmUpTime is how long a client may need for its first turn, which includes the start of its process.
+// warmUpTime is how long a client may take to be granted its first lock, including the time to
+// start its process.
 const warmUpTime = 2 * limits.StartupTime
 
-// WarmUp lets each given client acquire and release a lock of its own, so that it is connected and has loaded
-// what it needs. If one cannot, the error wraps ErrSetup. If all can but one bypasses its proxy, it also wraps
-// ErrBypassed. outage is for how long faults may keep a client from the server.
+// WarmUp makes each of the given clients acquire and release a lock of its own, so that the client
+// has connected and loaded its code. outage is how long faults may still keep a client from the
+// server, and is 0 if there are no faults.
+//
+// If a client cannot acquire and release its lock, the error wraps ErrSetup. If all clients can,
+// but one of them sent no request through its proxy, the error wraps both ErrSetup and ErrBypassed.
 func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
-	from, limit := d.Now(), outage+warmUpTime+time.Duration(len(clients))*time.Second
+	from := d.Now()
+	// The clients start at the same time and compete for the CPU, so each adds a second to the
+	// limit.
+	limit := outage + warmUpTime + time.Duration(len(clients))*time.Second
 	var all []*Acquisition
 	for _, client := range clients {
 		all = append(all, d.Acquire(client, d.NewLock()))
@@ -46,13 +59,20 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	return nil
 }
 
-// firstTurn awaits and releases a. If disturbed is set, the release may fail. A process that starts is slow, so a
-// lease can expire, or a request time out and leave one behind. It then takes a new lock: whether the old one
-// becomes free is for a script to show.
+// firstTurn waits for at most limit until a is granted, and then releases the lease. If disturbed
+// is set, faults may be active, and a failed release is not an error.
+//
+// A process is slow while it starts, so even with a correct lock the lease may expire, or a request
+// may time out and leave the lock held. So firstTurn makes up to three attempts. Each attempt uses
+// a new lock, because whether the old lock becomes free again is a question for a probe, and not
+// for the warm-up.
 func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) error {
 	const attempts = 3
-	for attempt := 1; ; attempt, a = attempt+1, d.Acquire(a.status.Client, d.NewLock()) {
-		// A process that starts on a busy host gets the time back for which it was stalled.
+	for attempt := 1; ; attempt++ {
+		if attempt > 1 {
+			a = d.Acquire(a.status.Client, d.NewLock())
+		}
+		// If the host stalled during the wait, wait again for as long as the stalls lasted.
 		if from := d.Now(); !a.Wait(limit) && !a.Wait(d.Stalled(from)) {
 			if works, err := d.whyNoGrant(a); !works || attempt == attempts {
 				return err
@@ -60,7 +80,9 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 			continue
 		}
 		switch err := a.Release(limit); {
-		case err == nil, disturbed, attempt == attempts && errors.Is(err, lock.ErrLost): // a script shows what the loss does
+		// A lease that is lost in every attempt is no set-up error. The script goes ahead, and its
+		// history will show what harm the loss does.
+		case err == nil, disturbed, attempt == attempts && errors.Is(err, lock.ErrLost):
 			return nil
 		case errors.Is(err, errNoReturn):
 			return errors.New("a release does not return, even without faults")
@@ -70,33 +92,41 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 	}
 }
 
-// whyNoGrant returns the error for a first acquire that failed, and whether a try of a new lock works. A waiting
-// acquire may hide the store's error behind its retries, and the try does not.
+// whyNoGrant looks for the reason why a, a client's first acquire, was not granted, and returns
+// that reason as an error that is never nil. It cancels a, and makes the client try a new lock
+// without waiting. A blocking acquire may retry forever and so hide the store's error, whereas a
+// try returns the error.
+//
+// works reports that the try and its release succeeded, so that another attempt is worthwhile.
 func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"
 	err := a.Err()
-	_ = a.Release(limits.StartupTime) // the try shows whether it hangs
+	// The error is ignored, because the try below will show whether the client hangs.
+	_ = a.Release(limits.StartupTime)
 	try := d.Start(a.status.Client, d.NewLock(), subjects.Options{Try: true})
 	d.Until(limits.StartupTime, func() bool { return try.Status().Phase != Waiting })
 	tryErr := try.Err()
 	works = try.Granted() && try.Release(limits.StartupTime) == nil
+	// Prefer an error that says more than that the lock is held.
 	for _, err := range []error{tryErr, err} {
 		if err != nil && !errors.Is(err, lock.ErrHeld) {
 			return works, fmt.Errorf("%s: %w", text, err)
 		}
 	}
 	if tryErr != nil {
-		return false, errors.New("a lock that nobody has used is refused as held; check that the adapter passes the lock's name to the library")
+		return false, errors.New("a lock that nobody has used is refused as held; " +
+			"check that the adapter passes the lock's name to the library")
 	}
 	return works, errors.New(text)
 }
 
-// Restart replaces the process of each given client, and warms the new ones up.
+// Restart crashes each of the given clients, starts a new process for it, and warms the new
+// processes up. outage is as for WarmUp.
 func (d *Driver) Restart(outage time.Duration, clients ...int) error {
 	for _, client := range clients {
 		end, err := d.Inject(fault.Fault{Effect: fault.Crash, Target: client}, nil)
 		if err == nil {
-			err = end()
+			err = end() // the end of a crash restarts the client
 		}
 		if err != nil {
 			return err
